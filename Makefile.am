@@ -38,6 +38,7 @@ AM_TESTS_ENVIRONMENT = CK_DEFAULT_TIMEOUT=60; CK_TIMEOUT_MULTIPLIER=10; export C
 
 # Convenience libraries, lowest layer first.
 include base/Makefile.inc
+include model/Makefile.inc
 include ring/Makefile.inc
 include lsm/Makefile.inc
 include catalog/Makefile.inc
@@ -45,9 +46,12 @@ include cql/Makefile.inc
 include net/Makefile.inc
 include replication/Makefile.inc
 include node/Makefile.inc
-include driver/Makefile.inc
+include cassandra/Makefile.inc
+include auth/Makefile.inc
+include cdc/Makefile.inc
+include backup/Makefile.inc
+include admin/Makefile.inc
 include server/Makefile.inc
-include tools/Makefile.inc
 include vtab/Makefile.inc
 include cli/Makefile.inc
 

@@ -1,52 +1,18 @@
-# base/: the foundation that all other modules use.
+# base/: the foundation that all other modules use
 noinst_LTLIBRARIES += libbase.la
-libbase_la_CPPFLAGS = $(AM_CPPFLAGS)
-libbase_la_LIBADD = $(LZ4_LIBS) $(ZSTD_LIBS) $(XXHASH_LIBS) $(UTF8PROC_LIBS) -lsnappy -lz -lgmp -lnettle -lm
 libbase_la_SOURCES = \
 	base/arena.c \
 	base/arena.h \
 	base/assert.h \
 	base/bytes.c \
 	base/bytes.h \
-	base/change/event.c \
-	base/change/event.h \
-	base/change/format.c \
 	base/checksum.c \
 	base/checksum.h \
-	base/columnar/columnar.c \
-	base/columnar/columnar.h \
-	base/columnar/columnar_build.c \
-	base/columnar/cutter.c \
-	base/columnar/cutter.h \
-	base/columnar/numbers.c \
-	base/columnar/numbers.h \
-	base/columnar/strings.c \
-	base/columnar/strings.h \
-	base/columnar/strings_build.c \
-	base/columnar/vectors.c \
-	base/columnar/vectors.h \
 	base/clock.h \
-	base/timestamp/timestamp.h \
-	base/timestamp/trusted_time.h \
 	base/compress.c \
 	base/compress.h \
 	base/consistency.c \
 	base/consistency.h \
-	base/container/arena_array.h \
-	base/container/hash_table.c \
-	base/container/hash_table.h \
-	base/container/histogram.c \
-	base/container/histogram.h \
-	base/container/listing.c \
-	base/container/listing.h \
-	base/container/timer_heap.c \
-	base/container/timer_heap.h \
-	base/guardrail/guardrail.c \
-	base/guardrail/guardrail.h \
-	base/guardrail/size_watch.c \
-	base/guardrail/size_watch.h \
-	base/health/degraded.c \
-	base/health/degraded.h \
 	base/digest.c \
 	base/digits.c \
 	base/digits.h \
@@ -60,109 +26,24 @@ libbase_la_SOURCES = \
 	base/log.c \
 	base/log.h \
 	base/message.h \
-	base/page/block.c \
-	base/page/block.h \
-	base/page/command.c \
-	base/page/command.h \
-	base/page/page.c \
-	base/page/page.h \
-	base/page/page_write.c \
-	base/page/projection.h \
+	base/container/arena_array.h \
+	base/container/hash_table.c \
+	base/container/hash_table.h \
+	base/container/histogram.c \
+	base/container/histogram.h \
+	base/container/listing.c \
+	base/container/listing.h \
+	base/container/timer_heap.c \
+	base/container/timer_heap.h \
+	base/health/degraded.c \
+	base/health/degraded.h \
 	base/redact/redact.c \
 	base/redact/redact.h \
-	base/row/cell_path.c \
-	base/row/cell_path.h \
-	base/row/condition.c \
-	base/row/condition.h \
-	base/row/counter.c \
-	base/row/counter_add.c \
-	base/row/counter_add.h \
-	base/row/index_terms.c \
-	base/row/index_terms.h \
-	base/row/markers.c \
-	base/row/merge.c \
-	base/row/merge.h \
-	base/row/multicell.c \
-	base/row/multicell.h \
-	base/row/mutation.c \
-	base/row/mutation.h \
-	base/row/overwrite/apply.c \
-	base/row/overwrite/lists.c \
-	base/row/overwrite/lists.h \
-	base/row/overwrite/overwrite.h \
-	base/row/overwrite/shift.c \
-	base/row/overwrite/summary.c \
-	base/row/read.c \
-	base/row/read.h \
-	base/row/transaction.c \
-	base/row/transaction.h \
-	base/row/repaired.h \
-	base/row/reconcile.c \
-	base/row/row.c \
-	base/row/row.h \
-	base/row/row_build.c \
-	base/schema/build.c \
-	base/schema/change.c \
-	base/schema/codec.c \
-	base/schema/compaction.c \
-	base/schema/compaction.h \
-	base/schema/guardrails.c \
-	base/schema/guardrails.h \
-	base/schema/index_options.h \
-	base/schema/index_rules.c \
-	base/schema/schema.c \
-	base/schema/schema.h \
-	base/schema/schema_private.h \
-	base/schema/table_options.c \
-	base/schema/sql_definition.h \
-	base/schema/tombstone_gc.c \
-	base/schema/tombstone_gc.h \
-	base/schema/view_rules.c \
-	base/sql/column.c \
-	base/sql/column.h \
-	base/text/analyzer.c \
-	base/text/analyzer.h \
-	base/type/arith.c \
-	base/type/arith.h \
-	base/type/datetime.c \
-	base/type/decimal.c \
-	base/type/decimal_function.c \
-	base/type/duration.c \
-	base/type/float.c \
-	base/type/inet.c \
-	base/type/integer.c \
-	base/type/key.c \
-	base/type/key.h \
-	base/type/key_range.h \
-	base/type/kind.h \
-	base/type/mpz_private.h \
-	base/type/number.c \
-	base/type/order.c \
-	base/type/text.c \
-	base/type/type.c \
-	base/type/type.h \
-	base/type/type_parse.c \
-	base/type/uuid.c \
-	base/type/value.c \
-	base/type/value_json.c \
-	base/type/value_sql.c \
-	base/type/value_text.c \
-	base/view/build.c \
-	base/view/check.c \
-	base/view/conditions.c \
-	base/view/rows.c \
-	base/view/view.h \
-	base/view/view_private.h \
-	base/view/writes.c
+	base/timestamp/timestamp.h \
+	base/timestamp/trusted_time.h
+libbase_la_LIBADD = $(LZ4_LIBS) $(ZSTD_LIBS) $(XXHASH_LIBS) -lsnappy -lz -lnettle -lm
 EXTRA_DIST += \
 	base/README.md \
-	base/gdb.py \
-	base/columnar/README.md \
 	base/container/README.md \
-	base/timestamp/README.md \
-	base/page/README.md \
-	base/row/README.md \
-	base/row/overwrite/README.md \
-	base/schema/README.md \
-	base/type/README.md \
-	base/view/README.md
+	base/gdb.py \
+	base/timestamp/README.md

@@ -128,7 +128,7 @@ def signed64(v):
     return (v + (1 << 63)) % (1 << 64) - (1 << 63)
 
 
-# Types and values (base/type/type.h).
+# Types and values (model/type/type.h).
 
 SCALARS = {1: 'ascii', 2: 'bigint', 3: 'blob', 4: 'boolean', 5: 'counter', 6: 'decimal', 7: 'double', 8: 'float', 9: 'int',
            0x0b: 'timestamp', 0x0c: 'uuid', 0x0d: 'text', 0x0e: 'varint', 0x0f: 'timeuuid', 0x10: 'inet', 0x11: 'date',
@@ -388,7 +388,7 @@ def base_mutation(v):
         int(v['range_count']), int(v['row_count']))
 
 
-# The schema (base/schema/schema.h).
+# The schema (model/schema/schema.h).
 
 def columns_of(table, kind=None):
     """kind: of enum base_column_kind."""

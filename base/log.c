@@ -27,6 +27,9 @@ static const struct {
     const char *name;
     enum base_logger logger;
 } aliases[] = {
+    {"node.backup", BASE_LOG_OF_backup},
+    {"node.cdc", BASE_LOG_OF_cdc},
+    {"node.foreign", BASE_LOG_OF_cassandra},
     {"node.native", BASE_LOG_OF_server_native},
     {"node.share", BASE_LOG_OF_node_ipc},
 };

@@ -36,12 +36,13 @@ enum base_log_level {
     X(net, root)                                                                                   \
     X(net_internode, net)                                                                          \
     X(node, root)                                                                                  \
-    X(node_backup, node)                                                                           \
-    X(node_cdc, node)                                                                              \
+    X(backup, node) \
+ X(backup_local, backup)                                                                           \
+    X(cdc, node)                                                                              \
     X(node_cluster, node)                                                                          \
     X(node_config, node_core)                                                                      \
     X(node_core, node)                                                                             \
-    X(node_foreign, node)                                                                          \
+    X(cassandra, node)                                                                          \
     X(node_ipc, node)                                                                              \
     X(node_query, node)                                                                            \
     X(node_system, node)                                                                           \

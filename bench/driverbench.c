@@ -1,4 +1,4 @@
-/* driverbench measures reads through the native protocol client (driver/). Like other drivers, it
+/* driverbench measures reads through the native protocol client (cassandra/driver/). Like other drivers, it
  * decodes every value of every row. It reads pages of 5,000 rows and prints the best round.
  *
  *   driverbench HOST PORT STATEMENT [ROUNDS] */
@@ -7,8 +7,8 @@
 #include <sys/resource.h>
 
 #include "base/arena.h"
-#include "base/type/type.h"
-#include "driver/client.h"
+#include "model/type/type.h"
+#include "cassandra/driver/client.h"
 
 enum { PAGE_ROWS = 5000 };
 

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "ring/members.h"
 #include "ring/ring.h"
 #include "tests/lib/rng.h"

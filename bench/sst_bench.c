@@ -12,8 +12,8 @@
 
 #include "base/compress.h"
 #include "base/fs.h"
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "lsm/lsm.h"
 #include "lsm/sstable/sstable.h"
 #include "node/os/os.h"

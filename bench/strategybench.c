@@ -17,11 +17,11 @@
 
 #include "base/clock.h"
 #include "base/fs.h"
-#include "base/row/mutation.h"
-#include "base/row/read.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
-#include "base/type/type.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
+#include "model/type/type.h"
 #include "lsm/lsm.h"
 #include "node/os/os.h"
 

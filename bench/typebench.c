@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "base/type/key.h"
+#include "model/type/key.h"
 
 static double now_ns(void)
 {

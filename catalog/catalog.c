@@ -10,7 +10,7 @@
  *     oldest entries are deleted by the transaction that appends, and all entries by the one that
  *     installs a snapshot. */
 #include "catalog/catalog.h"
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 
 #include <stdio.h>
 #include <stdlib.h>

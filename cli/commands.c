@@ -1,5 +1,5 @@
 /* The command table: the help and the function of each of the program's own commands and
- * subcommands. The nodetool commands come from the table in node/admin/commands.c. */
+ * subcommands. The nodetool commands come from the table in admin/commands.c. */
 #include <string.h>
 
 #include "cli/backup/backup.h"

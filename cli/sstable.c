@@ -3,7 +3,7 @@
 
 #include "cli/command_table.h"
 #include "cli/core/command.h"
-#include "tools/tools.h"
+#include "admin/offline/offline.h"
 
 static int print(void *ctx, struct base_slice text)
 {

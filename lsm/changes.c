@@ -5,7 +5,7 @@
  * table's log and save the log's state. lsm/cdc/README.md lists the invariants. */
 #include "base/clock.h"
 #include "base/log.h"
-#include "base/row/mutation.h"
+#include "model/row/mutation.h"
 #include "lsm/cdc/load.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/core/record.h"

@@ -14,8 +14,8 @@
 #include "base/fs.h"
 #include "base/health/degraded.h"
 #include "base/log.h"
-#include "base/row/merge.h"
-#include "base/row/read.h"
+#include "model/row/merge.h"
+#include "model/row/read.h"
 #include "lsm/sstable/format.h"
 
 struct lsmi_owned *lsmi_owned_new(const struct lsm_token_range *tokens, size_t count)

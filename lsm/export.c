@@ -4,7 +4,7 @@
  *
  * Invariant: an export is immutable, and a piece depends only on the export and the cursor, so a
  * piece that was lost in transit can be built again. */
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "lsm/sstable/runs.h"
 #include "lsm/store_private.h"
 

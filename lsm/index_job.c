@@ -15,7 +15,7 @@
 
 #include "base/fs.h"
 #include "base/log.h"
-#include "base/row/index_terms.h"
+#include "model/row/index_terms.h"
 #include "lsm/index/admin.h"
 #include "lsm/index/index.h"
 #include "lsm/sstable/format.h"

@@ -26,7 +26,7 @@
 
 #include <math.h>
 
-#include "base/row/repaired.h"
+#include "model/row/repaired.h"
 #include "lsm/core/table_desc.h"
 #include "lsm/sstable/sstable.h"
 
@@ -79,7 +79,7 @@ struct lsm_options {
      * lsm_allow_new_formats() is called. Files in the new formats can be read in any case. */
     bool keeps_old_formats;
     enum base_columnar_use columnar; /* with the new formats; default BASE_COLUMNAR_IF_SMALLER */
-    /* Checks the partitions and collections of new SSTables (base/guardrail/size_watch.h). May be
+    /* Checks the partitions and collections of new SSTables (model/guardrail/size_watch.h). May be
      * NULL; must outlive the store. */
     const struct base_size_watch *size_watch;
     /* Reads the files without changing them and without the directory's lock: nothing is created,
@@ -163,7 +163,7 @@ BASE_MUST int lsm_flush_before_close(struct lsm_store *store, uint64_t flush_ove
 
 /* Writing. */
 
-/* Applies `group`, a concatenation of `mutation_count` encoded mutations (base/row/mutation.h), as
+/* Applies `group`, a concatenation of `mutation_count` encoded mutations (model/row/mutation.h), as
  * one commit log record, so that a crash preserves all of them or none. All mutations of one
  * partition of a table become visible together, wherever they are in the group. Untrusted input
  * must have passed base_mutation_check.
@@ -193,7 +193,7 @@ BASE_MUST int lsm_sync(struct lsm_store *store, struct base_err *err);
 
 /* Reading. */
 
-/* Opens a source (a partition iterator, base/row/merge.h) over a snapshot of the table. It merges
+/* Opens a source (a partition iterator, model/row/merge.h) over a snapshot of the table. It merges
  * every memtable and SSTable that may hold data for `cmd`, and returns tombstones only with
  * `keep_tombstones`. The source pins what it reads and is not thread-safe. `cmd` and everything it
  * points to must stay valid until the source is closed or passed to lsm_read_release_pins.

@@ -14,7 +14,7 @@
  *
  * Invariant: between calls, `merge` holds exactly the sources of this read. It is emptied before
  * their storage is reused. */
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "lsm/cache/row_source.h"
 #include "lsm/read_private.h"
 #include "lsm/store_private.h"

@@ -17,7 +17,7 @@
  *  3. Only rows within the command's token range, partition and slices are returned. */
 #include "lsm/read_private.h"
 
-#include "base/row/index_terms.h"
+#include "model/row/index_terms.h"
 #include "lsm/core/index_key.h"
 #include "lsm/index/index.h"
 #include "lsm/store_private.h"

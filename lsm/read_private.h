@@ -2,7 +2,7 @@
 #ifndef LSM_READ_PRIVATE_H
 #define LSM_READ_PRIVATE_H
 
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "lsm/dead_ranges/tracker.h"
 #include "lsm/fence.h"
 #include "lsm/memtable/memtable.h"

@@ -11,7 +11,7 @@
 #include <inttypes.h>
 
 #include "base/log.h"
-#include "base/row/index_terms.h"
+#include "model/row/index_terms.h"
 #include "lsm/index/index.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/salvage.h"

@@ -7,7 +7,7 @@
 #include "lsm/core/snapshot.h"
 
 #include "base/fs.h"
-#include "base/row/index_terms.h"
+#include "model/row/index_terms.h"
 #include "lsm/index/index.h"
 #include "lsm/memtable/memtable.h"
 #include "lsm/sstable/format.h"

@@ -25,7 +25,7 @@
 
 #include "base/arena.h"
 #include "base/executor.h"
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "lsm/activity/activity.h"
 #include "lsm/cache/caches.h"
 #include "lsm/cdc/capture.h"

@@ -10,7 +10,7 @@
  * files, which the next open removes. */
 #include "base/checksum.h"
 #include "base/log.h"
-#include "base/row/index_terms.h"
+#include "model/row/index_terms.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/dead_ranges/cache.h"
 #include "lsm/index/index.h"

@@ -6,9 +6,9 @@
  * sees a write that a power loss could undo. In periodic mode it is visible at once, and
  * LSM_DURABLE_SYNCED syncs it after the gate is released. */
 #include "base/log.h"
-#include "base/row/mutation.h"
-#include "base/row/overwrite/overwrite.h"
-#include "base/row/read.h"
+#include "model/row/mutation.h"
+#include "model/row/overwrite/overwrite.h"
+#include "model/row/read.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/core/record.h"
 #include "lsm/dead_ranges/cache.h"

@@ -1,95 +1,18 @@
-# node/
+# node/: the composition of the engines
 noinst_LTLIBRARIES += libnode.la
-libnode_la_CPPFLAGS = $(AM_CPPFLAGS) $(YAML_CFLAGS)
-libnode_la_LIBADD = $(YAML_LIBS) -lcrypt
 libnode_la_SOURCES = \
-	node/admin/admin.c \
-	node/admin/admin.h \
-	node/admin/admin_private.h \
-	node/admin/checkpoint.c \
-	node/admin/cluster.c \
-	node/admin/commands.c \
-	node/admin/commands.h \
-	node/admin/data_loss.c \
-	node/admin/info.c \
-	node/admin/members.c \
-	node/admin/metric_help.c \
-	node/admin/metrics.c \
-	node/admin/metrics.h \
-	node/admin/metrics_cluster.c \
-	node/admin/recover.c \
-	node/admin/render/render.c \
-	node/admin/render/render.h \
-	node/admin/render/render_cluster.c \
-	node/admin/repair.c \
-	node/admin/replicas.c \
-	node/admin/scrub.c \
-	node/admin/services.c \
-	node/admin/snapshots.c \
-	node/admin/table_activity.c \
-	node/admin/tables.c \
-	node/admin/views.c \
-	node/admin/work.c \
 	node/allow_list.c \
-	node/audit/audit.h \
-	node/audit/audit_private.h \
-	node/audit/events.c \
-	node/audit/files.c \
-	node/audit/files.h \
-	node/audit/queue.c \
-	node/audit/record.c \
-	node/audit/service.c \
-	node/audit/statements.c \
-	node/auth/auth.h \
-	node/auth/auth_private.h \
-	node/auth/authorize.c \
-	node/auth/authorize.h \
-	node/auth/directory.c \
-	node/auth/directory.h \
-	node/auth/failures.c \
-	node/auth/grants.c \
-	node/auth/list.c \
-	node/auth/login.c \
-	node/auth/lookup.c \
-	node/auth/password.c \
-	node/auth/restore.c \
-	node/auth/rights.c \
-	node/auth/rights.h \
-	node/auth/roles.c \
-	node/auth/sweep.c \
-	node/auth/watch.c \
-	node/backup/backup.c \
-	node/backup/backup.h \
-	node/backup/checkpoint.c \
-	node/backup/checkpoint.h \
-	node/backup/import.c \
-	node/backup/load.c \
-	node/backup/load.h \
-	node/backup/load_tables.c \
-	node/backup/replication.c \
-	node/backup/replication.h \
-	node/backup/snapshot_files.c \
-	node/backup/snapshot_files.h \
-	node/backup/snapshots.c \
-	node/backup/snapshots.h \
-	node/cdc/changes.c \
-	node/cdc/changes.h \
-	node/cdc/cursor.c \
-	node/cdc/cursor.h \
-	node/cdc/events.c \
-	node/cdc/events.h \
-	node/cdc/gaps.c \
-	node/cdc/gaps.h \
-	node/cdc/id_window.c \
-	node/cdc/id_window.h \
-	node/cdc/merge.c \
-	node/cdc/merge.h \
-	node/cdc/survey.c \
-	node/cdc/survey.h \
-	node/cdc/trim.c \
 	node/client.h \
 	node/copy.c \
 	node/copy.h \
+	node/daemon.c \
+	node/fork.c \
+	node/node_private.h \
+	node/open.c \
+	node/ownership.c \
+	node/services.c \
+	node/topology.c \
+	node/topology.h \
 	node/cluster/blocks_port.c \
 	node/cluster/blocks_port.h \
 	node/cluster/certificates.c \
@@ -128,6 +51,11 @@ libnode_la_SOURCES = \
 	node/config/snitch.c \
 	node/config/snitch.h \
 	node/config/yaml.c \
+	node/conflict/conflict.h \
+	node/conflict/history.c \
+	node/conflict/read_set.c \
+	node/conflict/row_id.c \
+	node/conflict/row_locks.c \
 	node/core/auth_mode.h \
 	node/core/auto_snapshot.c \
 	node/core/backups.h \
@@ -152,27 +80,6 @@ libnode_la_SOURCES = \
 	node/core/timestamp.c \
 	node/core/types.h \
 	node/core/versions.c \
-	node/daemon.c \
-	node/foreign/assignments.c \
-	node/foreign/backend.c \
-	node/foreign/change_logs.c \
-	node/foreign/connections.c \
-	node/foreign/data_size.c \
-	node/foreign/execute.c \
-	node/foreign/foreign.h \
-	node/foreign/foreign_private.h \
-	node/foreign/guardrails.c \
-	node/foreign/query.c \
-	node/foreign/read.c \
-	node/foreign/rows.c \
-	node/foreign/schema.c \
-	node/foreign/select.c \
-	node/foreign/statement.c \
-	node/foreign/topology.c \
-	node/foreign/where.c \
-	node/foreign/write.c \
-	node/foreign/write_checks.c \
-	node/fork.c \
 	node/ipc/availability.c \
 	node/ipc/change_logs.c \
 	node/ipc/channel.c \
@@ -186,10 +93,6 @@ libnode_la_SOURCES = \
 	node/ipc/spill.c \
 	node/ipc/transact.c \
 	node/ipc/write.c \
-	node/node_private.h \
-	node/open.c \
-	node/topology.c \
-	node/topology.h \
 	node/os/dirlock.c \
 	node/os/executor.c \
 	node/os/file_cache.c \
@@ -204,7 +107,6 @@ libnode_la_SOURCES = \
 	node/os/real_random.c \
 	node/os/supervisor.c \
 	node/os/thread.c \
-	node/ownership.c \
 	node/query/administer.c \
 	node/query/administer.h \
 	node/query/async.c \
@@ -229,12 +131,6 @@ libnode_la_SOURCES = \
 	node/query/system_keyspaces.c \
 	node/query/tracing.c \
 	node/query/view_status.c \
-	node/services.c \
-	node/conflict/conflict.h \
-	node/conflict/history.c \
-	node/conflict/read_set.c \
-	node/conflict/row_id.c \
-	node/conflict/row_locks.c \
 	node/session/availability.c \
 	node/session/backend.h \
 	node/session/backend_cluster.c \
@@ -268,22 +164,19 @@ libnode_la_SOURCES = \
 	node/system/system.h \
 	node/system/system_views.c \
 	node/system/view_builds.c
+libnode_la_CPPFLAGS = $(AM_CPPFLAGS) $(YAML_CFLAGS)
+libnode_la_LIBADD = $(YAML_LIBS)
 # Libraries for a program that contains a node.
-NODE_LIBS = libnode.la libdriver.la libreplication.la libnet.la libcql.la libcatalog.la liblsm.la libring.la libbase.la
+NODE_LIBS = libadmin.la libbackup.la libcdc.la libauth.la libcassandra.la libnode.la \
+	libreplication.la libnet.la libcql.la libcatalog.la liblsm.la libring.la libmodel.la libbase.la
 EXTRA_DIST += \
 	node/README.md \
-	node/admin/README.md \
-	node/backup/README.md \
-	node/cdc/README.md \
-	node/audit/README.md \
-	node/auth/README.md \
 	node/cluster/README.md \
 	node/config/README.md \
+	node/conflict/README.md \
 	node/core/README.md \
-	node/foreign/README.md \
 	node/ipc/README.md \
 	node/os/README.md \
 	node/query/README.md \
 	node/session/README.md \
-	node/conflict/README.md \
 	node/system/README.md

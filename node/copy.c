@@ -1,7 +1,7 @@
 /* Copying a standalone store (copy.h).
  *
  * The owner of the store, which may be another process, writes a checkpoint
- * (node/backup/checkpoint.h). This process copies its files, so the owner needs no access to the
+ * (backup/local/checkpoint.h). This process copies its files, so the owner needs no access to the
  * destination. The file is renamed last, so that it never exists without its data directory. */
 #include "node/copy.h"
 
@@ -16,7 +16,7 @@
 #include "base/fs.h"
 #include "base/json.h"
 #include "lsm/inspect/checksums.h"
-#include "node/backup/checkpoint.h"
+#include "backup/local/checkpoint.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/os/os.h"

@@ -18,7 +18,7 @@
 
 #include "node/client.h"
 #include "node/core/core.h"
-#include "node/foreign/foreign.h"
+#include "cassandra/cassandra.h"
 #include "node/ipc/ipc.h"
 #include "node/node_private.h"
 #include "node/session/session.h"

@@ -31,7 +31,7 @@
 #include "node/cluster/cluster.h"
 #include "node/conflict/conflict.h"
 #include "node/core/core.h"
-#include "node/foreign/foreign.h"
+#include "cassandra/cassandra.h"
 #include "node/ipc/ipc.h"
 #include "node/node_private.h"
 #include "node/os/os.h"

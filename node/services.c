@@ -1,7 +1,7 @@
 /* The services that every node in a cluster runs (node/cluster/service.h), in the order in which
  * they are opened. */
-#include "node/audit/audit.h"
-#include "node/auth/auth.h"
+#include "auth/audit/audit.h"
+#include "auth/auth.h"
 #include "node/node_private.h"
 #include "node/query/guardrails.h"
 #include "node/query/query.h"

@@ -2,7 +2,7 @@
 #ifndef NODE_TOPOLOGY_H
 #define NODE_TOPOLOGY_H
 
-#include "node/backup/replication.h"
+#include "backup/local/replication.h"
 
 struct node_session;
 

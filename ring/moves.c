@@ -28,7 +28,7 @@
  *  6. The fence advances when a move gets another target, even if the same members receive the
  *     writes. A write that was planned earlier does not wait for a quorum of the new target, whose
  *     members could miss it both as a write and in the data that they stream. */
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "ring/members.h"
 #include "ring/ring_private.h"
 

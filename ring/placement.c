@@ -17,7 +17,7 @@
  *
  * To add a strategy, add to `strategies` its name and a function that either sets the factors in a
  * `struct walk` or builds the ranges itself. */
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "ring/members.h"
 #include "ring/ring.h"
 #include "ring/ring_private.h"

@@ -3,7 +3,7 @@
  *
  * A ring is an array of (token, host) in strictly ascending token order. A host owns the range
  * (previous token, token] for each of its tokens, and the first range wraps around from the last
- * token. Tokens are Cassandra's Murmur3 tokens (base/type/key.h), INT64_MIN to INT64_MAX.
+ * token. Tokens are Cassandra's Murmur3 tokens (model/type/key.h), INT64_MIN to INT64_MAX.
  *
  * ring/members.h has membership, replication strategies, placements and token allocation for
  * additional members. */

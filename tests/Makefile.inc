@@ -9,7 +9,7 @@ include tests/unit/replication/Makefile.inc
 include tests/unit/ring/Makefile.inc
 include tests/unit/node/Makefile.inc
 include tests/unit/server/Makefile.inc
-include tests/unit/tools/Makefile.inc
+include tests/unit/admin/Makefile.inc
 include tests/unit/vtab/Makefile.inc
 include tests/unit/cli/Makefile.inc
 include tests/sim/Makefile.inc

@@ -3,7 +3,7 @@
  * A declared index is a column's position in the table as it is declared to SQLite.
  *
  * A non-frozen collection or UDT is stored as one cell per element, but appears to SQL as one
- * serialized value (base/row/multicell.h converts both ways). An assignment replaces the whole
+ * serialized value (model/row/multicell.h converts both ways). An assignment replaces the whole
  * value: as in Cassandra, it writes a tombstone one microsecond earlier and then the elements. An
  * empty collection is the same as NULL.
  *
@@ -13,11 +13,11 @@
  * constant likewise adds the difference between that constant and the value that was read. */
 #include "vtab/vtab_private.h"
 
-#include "base/row/index_terms.h"
-#include "base/row/multicell.h"
-#include "base/row/row.h"
-#include "base/schema/schema.h"
-#include "base/sql/column.h"
+#include "model/row/index_terms.h"
+#include "model/row/multicell.h"
+#include "model/row/row.h"
+#include "model/schema/schema.h"
+#include "model/sql/column.h"
 
 /* Expiry. */
 

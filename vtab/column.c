@@ -2,7 +2,7 @@
  * that the paths within a batch need no stack frame. */
 #include "vtab/cursor.h"
 
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 
 /* Returns the value of the hidden column ttl or writetime. */
 static int get_ttl_or_writetime(struct cursor *c, bool want_ttl, struct base_sql_value *out,

@@ -25,8 +25,8 @@
 #include <unistd.h>
 
 #include "base/consistency.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "vtab/sqlite/statement.h"
 
 #define LOOKUPS_MAX 16       /* rows of a transactional table that an IN looks up together */

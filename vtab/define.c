@@ -4,7 +4,7 @@
  *
  * NOT NULL and DEFAULT are not declared. SQLite enforces neither for a virtual table, but it would
  * take `x IS NULL` to be false, although CQL and expiry can leave such a column NULL. */
-#include "base/schema/sql_definition.h"
+#include "model/schema/sql_definition.h"
 #include "node/query/create_table.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/vtab_private.h"

@@ -2,8 +2,8 @@
  * the cursor evaluates on each decoded row. A NULL never matches.
  *
  * A declared index is a column's position in the table as it is declared to SQLite. */
-#include "base/row/index_terms.h"
-#include "base/schema/schema.h"
+#include "model/row/index_terms.h"
+#include "model/schema/schema.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/vtab_private.h"
 

@@ -3,7 +3,7 @@
  *
  * The host is the extension's state for one SQLite connection. A link is a data directory or
  * cluster as one SQLite connection uses it. */
-#include "base/schema/sql_definition.h"
+#include "model/schema/sql_definition.h"
 #include "vtab/backup/backup.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/time.h"
@@ -16,10 +16,10 @@
 #include "config.h"
 
 #include "base/consistency.h"
-#include "base/row/multicell.h"
-#include "base/type/key.h"
+#include "model/row/multicell.h"
+#include "model/type/key.h"
 #include "cql/cql.h"
-#include "node/cdc/events.h"
+#include "cdc/events.h"
 #include "node/copy.h"
 
 /* The user data of a registered function. It holds a reference to the host. */

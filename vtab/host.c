@@ -10,7 +10,7 @@
  *    parent opened. Any use of that fails, and at the end it is abandoned instead of closed.
  * 3. Links live as long as the host. Only their nodes are opened and closed. */
 #include "base/consistency.h"
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "node/copy.h"
 #include "node/topology.h"
 #include "server/server.h"

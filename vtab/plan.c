@@ -25,8 +25,8 @@
  * 6. GROUP BY and DISTINCT are consumed for the partition key and a prefix of the clustering key,
  *    if values of these columns are equal in SQL only when they are the same key. */
 #include "vtab/plan.h"
-#include "base/row/index_terms.h"
-#include "base/schema/schema.h"
+#include "model/row/index_terms.h"
+#include "model/schema/schema.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/vtab_private.h"
 

@@ -15,8 +15,8 @@
 
 #include <stdio.h>
 
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/statement.h"
 

@@ -10,9 +10,9 @@
 #include "vtab/sqlite/time.h"
 #include "vtab/vtab_private.h"
 
-#include "base/row/multicell.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/row/multicell.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 
 int vtabi_row_init(struct vtabi_row *row, const struct vtabi_binding *binding)
 {

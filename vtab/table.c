@@ -20,7 +20,7 @@
  *    plan runs only with a binding that has the key_layout for which the plan was made. A statement
  *    that fails with another plan is prepared again for its next run. */
 #include "base/checksum.h"
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "node/query/create_table.h"
 #include "node/query/owned_tables.h"
 #include "vtab/backup/backup.h"

@@ -24,7 +24,7 @@
 
 #include <unistd.h>
 
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "vtab/sqlite/statement.h"
 
 /* Discards the reads that the session has recorded for validation. */

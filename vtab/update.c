@@ -22,9 +22,9 @@
 #include <unistd.h>
 
 #include "base/consistency.h"
-#include "base/row/mutation.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "vtab/sqlite/statement.h"
 
 #define STATEMENT_SAVEPOINT (INT_MAX - 1) /* above all of SQLite's levels */

@@ -22,9 +22,9 @@
 #include <unistd.h>
 
 #include "base/arena.h"
-#include "base/columnar/vectors.h"
-#include "base/row/read.h"
-#include "base/type/type.h"
+#include "model/columnar/vectors.h"
+#include "model/row/read.h"
+#include "model/type/type.h"
 #include "node/client.h"
 #include "vtab/definition/definition.h"
 #include "vtab/plan.h"

@@ -2,7 +2,7 @@
  * the existing row and the table's default (docs/decisions/0082). */
 #include "vtab/vtab_private.h"
 
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 
 #include <math.h>
 

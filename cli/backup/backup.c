@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "cli/backup/backup_private.h"
-#include "tools/backup/write.h"
+#include "backup/repository/write.h"
 
 enum { JSON_SIZE_MAX = 256 << 20, KEEP_MAX = 1000000, AGE_MAX = 1000000000 };
 

@@ -8,7 +8,7 @@
 #include "base/json.h"
 #include "cli/core/command.h"
 #include "node/client.h"
-#include "tools/backup/write.h"
+#include "backup/repository/write.h"
 
 /* Cancellation (progress.c). */
 

@@ -5,7 +5,7 @@
 #include "cli/backup/restore_private.h"
 #include "cli/backup/source.h"
 #include "node/copy.h"
-#include "tools/backup/write.h"
+#include "backup/repository/write.h"
 
 #define MILLISECOND_NS UINT64_C(1000000)
 #define RENEW_NS (60000 * MILLISECOND_NS)

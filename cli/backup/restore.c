@@ -6,10 +6,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "base/row/merge.h"
+#include "model/row/merge.h"
 #include "cli/backup/backup.h"
 #include "cli/backup/restore_private.h"
-#include "node/backup/load.h"
+#include "backup/local/load.h"
 
 enum { JSON_SIZE_MAX = 64 << 20 };
 

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 
 #include "base/checksum.h"
-#include "base/schema/sql_definition.h"
+#include "model/schema/sql_definition.h"
 #include "cli/backup/restore_private.h"
 #include "node/query/owned_tables.h"
 

@@ -2,12 +2,12 @@
 #ifndef CLI_BACKUP_RESTORE_PRIVATE_H
 #define CLI_BACKUP_RESTORE_PRIVATE_H
 
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "cli/backup/backup_private.h"
 #include "cql/core/context.h"
-#include "node/backup/load.h"
+#include "backup/local/load.h"
 #include "node/topology.h"
-#include "tools/restore/restore.h"
+#include "backup/restore/restore.h"
 
 #define CLI_RESTORE_AUTH_KEYSPACE BASE_SLICE_LIT("system_auth")
 #define CLI_RESTORE_NAME_FMT "%.*s.%.*s"

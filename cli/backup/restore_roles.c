@@ -10,14 +10,14 @@
 #include <stdlib.h>
 
 #include "base/consistency.h"
-#include "base/row/multicell.h"
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/multicell.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "cli/backup/restore_private.h"
 #include "cql/auth/permission.h"
 #include "cql/core/execution.h"
 #include "cql/cql.h"
-#include "node/backup/load.h"
+#include "backup/local/load.h"
 
 #define ATTRIBUTES "can_login, is_superuser, salted_hash"
 #define SELECT_ROLE(more) "SELECT role, " ATTRIBUTES more " FROM system_auth.roles WHERE role = ?"

@@ -22,13 +22,13 @@
 
 #include "base/checksum.h"
 #include "base/consistency.h"
-#include "base/row/read.h"
-#include "base/schema/sql_definition.h"
-#include "base/type/type.h"
+#include "model/row/read.h"
+#include "model/schema/sql_definition.h"
+#include "model/type/type.h"
 #include "cli/backup/restore_private.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
-#include "node/backup/load.h"
+#include "backup/local/load.h"
 #include "node/query/owned_tables.h"
 
 #define MARK_KEY "restore"

@@ -9,8 +9,8 @@
 
 #include "cli/core/http.h"
 #include "net/net.h"
-#include "tools/backup/write.h"
-#include "tools/tools.h"
+#include "backup/repository/write.h"
+#include "admin/offline/offline.h"
 
 enum {
     RESPONSE_SIZE_MAX = 64 << 20,

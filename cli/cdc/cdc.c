@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "cli/core/command.h"
-#include "node/cdc/events.h"
+#include "cdc/events.h"
 #include "node/client.h"
 #include "server/server.h"
 

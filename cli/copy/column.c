@@ -7,9 +7,9 @@
  *
  * The row's "floor" is the latest write time at which target data yields to the source. Anything
  * later was written by another client during the copy. README.md explains the timestamps. */
-#include "base/row/cell_path.h"
-#include "base/row/multicell.h"
-#include "base/type/type.h"
+#include "model/row/cell_path.h"
+#include "model/row/multicell.h"
+#include "model/type/type.h"
 #include "cli/copy/copy_private.h"
 #include "node/client.h"
 

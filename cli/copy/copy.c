@@ -12,7 +12,7 @@
 
 #include "base/checksum.h"
 #include "base/consistency.h"
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cli/copy/copy.h"
 #include "cli/copy/copy_private.h"
 #include "cli/core/command.h"

@@ -11,8 +11,8 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
-#include "base/row/row.h"
-#include "base/schema/schema.h"
+#include "model/row/row.h"
+#include "model/schema/schema.h"
 
 struct base_live_row;
 struct base_read;

@@ -3,9 +3,9 @@
  *
  * A row's "floor" is the latest write time at which target data yields to the source. It is just
  * before the start of the copy, unless the copy has since written the row (README.md). */
-#include "base/row/mutation.h"
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "cli/copy/copy_private.h"
 #include "node/client.h"
 

@@ -2,7 +2,7 @@
  * but may have different ids.
  *
  * Every cell keeps its write time and TTL (column.c). A cassandra:// source does not report the row
- * marker (node/foreign/README.md), so the copied marker gets the latest write time in the row, or
+ * marker (cassandra/README.md), so the copied marker gets the latest write time in the row, or
  * the time of the copy if none is known, and expires with the last cell if all cells expire. If the
  * target already has the row (struct cli_row_overwrite), only the differences are written. The
  * row's "floor" is the latest write time at which target data yields to the source. README.md
@@ -10,10 +10,10 @@
 #include <stdlib.h>
 
 #include "base/checksum.h"
-#include "base/row/multicell.h"
-#include "base/row/mutation.h"
-#include "base/row/read.h"
-#include "base/type/type.h"
+#include "model/row/multicell.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
+#include "model/type/type.h"
 #include "cli/copy/copy_private.h"
 #include "node/client.h"
 

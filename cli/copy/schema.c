@@ -1,17 +1,17 @@
 /* Schema copy. Creates the objects that the target lacks by executing the statements that DESCRIBE
  * prints for the source. */
-#include "base/schema/sql_definition.h"
-#include "base/type/type.h"
+#include "model/schema/sql_definition.h"
+#include "model/type/type.h"
 #include "cli/copy/copy_private.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
-#include "node/backup/load.h"
+#include "backup/local/load.h"
 #include "node/client.h"
 #include "node/query/create_table.h"
 #include "node/query/owned_tables.h"
 #include "node/topology.h"
 
-/* a cassandra:// client refreshes its schema once a second (node/foreign/schema.c) */
+/* a cassandra:// client refreshes its schema once a second (cassandra/schema.c) */
 #define SCHEMA_REFRESH_US 1100000
 
 static bool is_system(struct base_slice keyspace)

@@ -5,7 +5,7 @@
 #include "cli/text/format.h"
 #include "cli/text/statement.h"
 #include "config.h"
-#include "driver/token_map.h"
+#include "cassandra/driver/token_map.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* cqlsh's COPY command: parses the statement and its options, resolves the table's columns and
  * reports progress. See copy_private.h. */
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cli/shell/copy_private.h"
 #include "cli/shell/shell_private.h"
 #include "cli/text/statement.h"

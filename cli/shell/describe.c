@@ -1,7 +1,7 @@
 /* DESCRIBE. The server executes the statement, as Cassandra 4 and later do, and this file formats
  * the result like cqlsh. */
 #include "base/consistency.h"
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cli/shell/shell_private.h"
 #include "cli/text/statement.h"
 

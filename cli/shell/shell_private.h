@@ -7,7 +7,7 @@
 
 #include "base/arena.h"
 #include "cli/text/table.h"
-#include "driver/client.h"
+#include "cassandra/driver/client.h"
 
 #define CLI_SHELL_PAGE_SIZE 100 /* cqlsh's default, in rows */
 

@@ -1,6 +1,6 @@
 /* Query tracing for TRACING and SHOW SESSION. Reads a session and its events from system_traces and
  * prints them as a table. */
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cli/shell/shell_private.h"
 #include "cli/text/format.h"
 

@@ -7,7 +7,7 @@
  *    column's value, and [limit], [ttl] and [timestamp] get values of their own. */
 #include "cli/text/statement.h"
 #include "cli/stress/stress_private.h"
-#include "driver/client.h"
+#include "cassandra/driver/client.h"
 
 #include <errno.h>
 #include <strings.h>

@@ -9,7 +9,7 @@
 #include "cli/core/wait.h"
 #include "cli/stress/stress.h"
 #include "cli/stress/stress_private.h"
-#include "driver/client.h"
+#include "cassandra/driver/client.h"
 
 static volatile sig_atomic_t interrupted;
 

@@ -8,7 +8,7 @@
 
 #include "base/arena.h"
 #include "cli/stress/histogram.h"
-#include "driver/token_map.h"
+#include "cassandra/driver/token_map.h"
 #include "net/net.h"
 
 struct base_type;

@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "cli/stress/stress_private.h"
-#include "driver/client.h"
+#include "cassandra/driver/client.h"
 
 enum { ROUTE_LEN_MAX = 16 };
 

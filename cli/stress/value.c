@@ -5,7 +5,7 @@
  * 2. Different partitions have different partition keys, and different rows have different
  *    clustering keys, provided that the key is a text, an integer or a blob of at least 8 bytes and
  *    has enough values. A letter carries 4 bits, so a text of n bytes has 16^n values. */
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cli/stress/stress_private.h"
 
 uint64_t cli_stress_mix(uint64_t x)

@@ -16,7 +16,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "cli/stress/worker.h"
 #include "node/client.h"
 

@@ -10,7 +10,7 @@
 #define CLI_STRESS_WORKER_H
 
 #include "cli/stress/stress_private.h"
-#include "driver/client.h"
+#include "cassandra/driver/client.h"
 
 enum { CLI_STRESS_TIMEOUT_S = 12 }; /* request timeout, as in cassandra-stress's driver */
 #define CLI_STRESS_SECOND_NS 1000000000u

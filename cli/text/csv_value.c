@@ -7,7 +7,7 @@
 #include <strings.h>
 #include <time.h>
 
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cli/text/csv.h"
 
 static struct base_slice trim(struct base_slice s)

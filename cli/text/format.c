@@ -5,8 +5,8 @@
  * 2. Display width is counted as text is appended, so colour codes never affect column
  *    alignment. */
 #include "cli/text/format.h"
-#include "base/type/arith.h"
-#include "base/type/type.h"
+#include "model/type/arith.h"
+#include "model/type/type.h"
 #include "cql/core/execution.h"
 
 #include <math.h>

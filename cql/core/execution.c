@@ -1,6 +1,6 @@
 /* Results, warnings and completion of an execution, and the timestamp guardrails. */
 
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "cql/exec.h"
 
 const struct cql_limits cql_limits_default = {.batch_size_warn = 5 << 10,

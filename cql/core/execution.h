@@ -5,10 +5,10 @@
 #ifndef CQL_CORE_EXECUTION_H
 #define CQL_CORE_EXECUTION_H
 
-#include "base/guardrail/guardrail.h"
-#include "base/row/mutation.h"
-#include "base/row/read.h"
-#include "base/row/transaction.h"
+#include "model/guardrail/guardrail.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
+#include "model/row/transaction.h"
 #include "cql/core/ast.h"
 
 struct base_arena;
@@ -100,7 +100,7 @@ struct cql_read {
 
 /* A write. A conditional write (lightweight transaction) is evaluated and applied atomically at the
  * replica. If the condition is false, rc is CONDITION and `current` holds the rows that were
- * examined (base/row/condition.h). */
+ * examined (model/row/condition.h). */
 struct cql_write {
     struct base_write spec;
     const struct base_table *table; /* the table of the first mutation */

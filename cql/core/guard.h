@@ -1,8 +1,8 @@
-/* Enforcement of guardrails (base/guardrail/guardrail.h) during an execution. */
+/* Enforcement of guardrails (model/guardrail/guardrail.h) during an execution. */
 #ifndef CQL_CORE_GUARD_H
 #define CQL_CORE_GUARD_H
 
-#include "base/guardrail/guardrail.h"
+#include "model/guardrail/guardrail.h"
 #include "cql/core/execution.h"
 
 /* Returns true if any guardrail has a threshold. Callers skip their measurements otherwise. */

@@ -1,7 +1,7 @@
 /* Names of statements and types for error messages (cql/core/message.h). */
 
 #include "cql/core/message.h"
-#include "base/type/type.h"
+#include "model/type/type.h"
 
 bool cqli_keyspace_is_virtual(struct base_slice keyspace)
 {

@@ -10,7 +10,7 @@
  *     opaque bytes. */
 #include "base/arena.h"
 #include "base/container/arena_array.h"
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cql/core/message.h"
 
 #include <stdio.h>

@@ -6,7 +6,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cql/auth/requirements.h"
 #include "cql/core/message.h"
 #include "cql/cql.h"

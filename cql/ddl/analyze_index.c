@@ -8,8 +8,8 @@
  * neighbor search is rejected by name. */
 #include <stdio.h>
 
-#include "base/schema/index_options.h"
-#include "base/type/key.h"
+#include "model/schema/index_options.h"
+#include "model/type/key.h"
 #include "cql/core/context.h"
 #include "cql/ddl/ddl.h"
 #include "cql/ddl/ddl_private.h"

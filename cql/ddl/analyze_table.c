@@ -2,10 +2,10 @@
  *
  * Column ids come from a per-table counter. A dropped column that is added again gets its old id
  * back (see check_readded_column() for the exception). As in Cassandra, cells with timestamps up to
- * the time of the DROP stay deleted and newer cells become visible again (base/row/row.h). */
+ * the time of the DROP stay deleted and newer cells become visible again (model/row/row.h). */
 #include <stdio.h>
 
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "cql/core/message.h"
 #include "cql/cql.h"
 #include "cql/ddl/ddl_private.h"
@@ -29,7 +29,7 @@ static struct base_column *find_column(const struct draft *draft, struct base_sl
     return NULL;
 }
 
-/* Orders key columns by position, then static and regular columns by name, as base/schema/schema.h
+/* Orders key columns by position, then static and regular columns by name, as model/schema/schema.h
  * requires. */
 static int compare_columns(const void *a, const void *b)
 {

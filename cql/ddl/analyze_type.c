@@ -1,5 +1,5 @@
 /* Analysis of CREATE TYPE, ALTER TYPE and DROP TYPE. */
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "cql/core/context.h"
 #include "cql/ddl/ddl.h"
 #include "cql/ddl/ddl_private.h"

@@ -1,7 +1,7 @@
 /* Analysis of CREATE, ALTER and DROP MATERIALIZED VIEW. A view is a table whose columns are taken
  * from its base table and keep their ids. The rules and messages are those of Cassandra's
  * CreateViewStatement and AlterViewStatement. */
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "cql/core/message.h"
 #include "cql/cql.h"
 #include "cql/ddl/ddl_private.h"

@@ -3,8 +3,8 @@
  * The clause may contain IS NOT NULL, and any restriction on the base table's primary key columns
  * that a SELECT with ALLOW FILTERING accepts, except token(). It is validated by the rules of
  * SELECT. Operands are evaluated once, here, and the schema stores their values. */
-#include "base/schema/schema.h"
-#include "base/type/type.h"
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 #include "cql/core/context.h"
 #include "cql/ddl/ddl_private.h"
 #include "cql/exec.h"

@@ -1,6 +1,6 @@
-/* The `compaction` property of a table. base/schema/compaction.h validates the map, and this file
+/* The `compaction` property of a table. model/schema/compaction.h validates the map, and this file
  * turns it into the options that the schema stores and shows. */
-#include "base/schema/compaction.h"
+#include "model/schema/compaction.h"
 #include "cql/core/context.h"
 #include "cql/ddl/ddl_private.h"
 

@@ -2,7 +2,7 @@
 #ifndef CQL_DDL_DDL_H
 #define CQL_DDL_DDL_H
 
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "cql/core/execution.h"
 
 struct cql_ddl {

@@ -2,7 +2,7 @@
 #ifndef CQL_DDL_DDL_PRIVATE_H
 #define CQL_DDL_DDL_PRIVATE_H
 
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 
 struct base_type;
 struct cql_context;

@@ -1,9 +1,9 @@
 /* Formats schema objects as CQL CREATE statements. Parsing the output yields the same schema, which
  * a test verifies, so names and strings are quoted wherever necessary. */
 #include "cql/ddl/describe.h"
-#include "base/schema/index_options.h"
-#include "base/schema/sql_definition.h"
-#include "base/type/type.h"
+#include "model/schema/index_options.h"
+#include "model/schema/sql_definition.h"
+#include "model/type/type.h"
 #include "cql/cql.h"
 #include "cql/ddl/ddl_private.h"
 #include "cql/parse/parse.h"

@@ -8,7 +8,7 @@
  * 3. Names are quoted where CQL requires it, because cqlsh prints them verbatim. */
 #include <stdlib.h>
 
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cql/core/message.h"
 #include "cql/cql.h"
 #include "cql/ddl/ddl_private.h"

@@ -2,8 +2,8 @@
  * default value causes no warning, so the output of DESCRIBE can be executed without any. */
 #include <stdio.h>
 
-#include "base/schema/sql_definition.h"
-#include "base/schema/tombstone_gc.h"
+#include "model/schema/sql_definition.h"
+#include "model/schema/tombstone_gc.h"
 #include "cql/core/ast.h"
 #include "cql/ddl/ddl_private.h"
 

@@ -7,8 +7,8 @@
 
 #include "base/arena.h"
 #include "base/compress.h"
-#include "base/schema/sql_definition.h"
-#include "base/schema/tombstone_gc.h"
+#include "model/schema/sql_definition.h"
+#include "model/schema/tombstone_gc.h"
 #include "cql/cql.h"
 #include "cql/ddl/ddl_private.h"
 

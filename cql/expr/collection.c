@@ -4,7 +4,7 @@
  * A collection is checked element by element, so that an error can name the element. The receiver
  * resolves ambiguous syntax: {} is an empty map or set, (x) is just x unless a tuple is expected,
  * and [x, y] is a list or a vector. */
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "cql/core/context.h"
 #include "cql/core/message.h"
 #include "cql/expr/expr.h"

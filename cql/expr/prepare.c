@@ -1,5 +1,5 @@
 /* Error reporting and table lookup during statement preparation (cql/expr/expr.h). */
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "cql/core/ast.h"
 #include "cql/core/context.h"
 #include "cql/expr/expr.h"

@@ -5,10 +5,10 @@
  * multi-cell collections, counters) are built in the scratch buffer. The buffer can move when it
  * grows, so slots hold offsets that become pointers only after the whole row is loaded. */
 #include "cql/expr/row.h"
-#include "base/row/cell_path.h"
-#include "base/row/multicell.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/row/cell_path.h"
+#include "model/row/multicell.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "cql/expr/expr.h"
 
 #define SCRATCH_LEN_MAX ((size_t)1 << 30)

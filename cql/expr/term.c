@@ -4,7 +4,7 @@
  * Such a term is prepared once per scope (cqli_term_prepare_typed()) and then checked against its
  * receiver, which is the column or argument that takes the value. All other terms take their type
  * from the receiver (collection.c). The error messages are Cassandra's. */
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "cql/core/context.h"
 #include "cql/core/message.h"
 #include "cql/expr/expr.h"

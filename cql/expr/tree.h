@@ -9,7 +9,7 @@
 #ifndef CQL_EXPR_TREE_H
 #define CQL_EXPR_TREE_H
 
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cql/core/execution.h"
 
 struct cqli_eval;

@@ -7,7 +7,7 @@
 #include "cql/function/aggregate.h"
 
 #include "base/arena.h"
-#include "base/type/arith.h"
+#include "model/type/arith.h"
 #include "cql/expr/eval.h"
 #include "cql/function/function.h"
 

@@ -8,9 +8,9 @@
  *    not depend on the number of rows. */
 #include "cql/function/aggregate.h"
 #include "base/arena.h"
-#include "base/columnar/vectors.h"
+#include "model/columnar/vectors.h"
 #include "base/container/arena_array.h"
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "cql/core/message.h"
 #include "cql/function/function.h"
 

@@ -5,7 +5,7 @@
  * and ascii can be cast to text. A cast to the same type is a no-op. */
 #include "cql/function/function.h"
 
-#include "base/type/arith.h"
+#include "model/type/arith.h"
 #include "cql/core/message.h"
 
 /* Returns true for timestamp and date. */

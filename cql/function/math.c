@@ -2,7 +2,7 @@
  * same type, computing and narrowing as Java does. */
 #include "cql/function/function.h"
 
-#include "base/type/arith.h"
+#include "model/type/arith.h"
 
 #include <math.h>
 

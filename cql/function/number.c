@@ -3,7 +3,7 @@
  * text, so they are rounded only once. */
 #include "cql/function/function.h"
 
-#include "base/type/arith.h"
+#include "model/type/arith.h"
 
 #include <math.h>
 

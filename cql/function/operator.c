@@ -12,7 +12,7 @@
  *    only one type. */
 #include "cql/function/function.h"
 
-#include "base/type/arith.h"
+#include "model/type/arith.h"
 #include "cql/core/message.h"
 
 #include <math.h>

@@ -6,7 +6,7 @@
  * 2. Days are in UTC. A timeuuid counts 100 ns intervals since 1582-10-15. */
 #include "cql/function/function.h"
 
-#include "base/type/arith.h"
+#include "model/type/arith.h"
 
 #define DAY_MS 86400000LL
 #define DAY_NS 86400000000000LL

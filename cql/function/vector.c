@@ -4,7 +4,7 @@
 #include "cql/core/message.h"
 #include "cql/function/function.h"
 
-#include "base/type/arith.h"
+#include "model/type/arith.h"
 
 #include <math.h>
 

@@ -5,7 +5,7 @@
  *    column has a list of times in cell order, with one entry per field for a UDT. The first
  *    element or field selection picks one entry.
  * 2. The result is null for a part that does not exist and for an empty slice. */
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "cql/function/function.h"
 
 enum { WRITETIME, MAXWRITETIME, TTL };

@@ -1,7 +1,7 @@
 /* BATCH (Cassandra's BatchStatement, whose rules and error messages are used). BEGIN BATCH ...
  * APPLY BATCH and the native protocol's BATCH message differ only in where their statements come
  * from. */
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "cql/modify/modify.h"
 #include "cql/modify/modify_private.h"
 

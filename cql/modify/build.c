@@ -8,8 +8,8 @@
  *     the arena. */
 #include "cql/modify/modify_private.h"
 
-#include "base/row/index_terms.h"
-#include "base/type/key.h"
+#include "model/row/index_terms.h"
+#include "model/type/key.h"
 #include "cql/core/guard.h"
 #include "cql/exec.h"
 

@@ -12,10 +12,10 @@
 #include <stdlib.h>
 
 #include "base/container/arena_array.h"
-#include "base/row/cell_path.h"
-#include "base/row/multicell.h"
-#include "base/schema/schema.h"
-#include "base/type/type.h"
+#include "model/row/cell_path.h"
+#include "model/row/multicell.h"
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 #include "cql/expr/row.h"
 #include "cql/modify/modify_private.h"
 
@@ -485,7 +485,7 @@ static int put_simple(struct cqli_update *u, struct base_row_builder *row,
 }
 
 /* Sums the operations on one counter and appends the delta as a shard with a random host id
- * (base/row/counter_add.h). */
+ * (model/row/counter_add.h). */
 static int put_counter(struct cqli_update *u, struct base_row_builder *row,
                        const struct cqli_operation *op, const struct cqli_operands *operands,
                        size_t n)

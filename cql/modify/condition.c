@@ -1,12 +1,12 @@
 /* IF conditions of a lightweight transaction (LWT). Conditions are prepared against the table. At
- * execution their operands are evaluated and encoded as base/row/condition.h describes, and the
+ * execution their operands are evaluated and encoded as model/row/condition.h describes, and the
  * replica tests them against the row.
  *
  * Invariant: the replica receives only valid comparisons. Operands that must not be null are
  * checked here. */
-#include "base/row/cell_path.h"
-#include "base/schema/schema.h"
-#include "base/type/type.h"
+#include "model/row/cell_path.h"
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 #include "cql/modify/modify_private.h"
 
 static const struct {

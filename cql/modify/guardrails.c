@@ -1,7 +1,7 @@
 /* Guardrails on the target and the values of an INSERT, UPDATE or DELETE. They measure only what
- * the statement writes. base/guardrail/size_watch.h covers what several statements accumulate. */
-#include "base/schema/schema.h"
-#include "base/type/type.h"
+ * the statement writes. model/guardrail/size_watch.h covers what several statements accumulate. */
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 #include "cql/core/guard.h"
 #include "cql/modify/modify_private.h"
 

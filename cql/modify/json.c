@@ -2,8 +2,8 @@
  * case unless they are quoted ("\"Name\""). An omitted column is set to null, or left unchanged
  * with DEFAULT UNSET. If a name occurs twice, the last value is used. */
 #include "base/json.h"
-#include "base/schema/schema.h"
-#include "base/type/type.h"
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 #include "cql/modify/modify_private.h"
 
 static int decode_column_name(struct cqli_update *u, const struct base_json_token *key,

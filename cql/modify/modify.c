@@ -8,8 +8,8 @@
  *  3. A statement that names no clustering column applies to the static row (INSERT, UPDATE) or to
  *     the whole partition (DELETE without a column list). */
 #include "cql/modify/modify.h"
-#include "base/schema/schema.h"
-#include "base/type/type.h"
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 #include "cql/core/context.h"
 #include "cql/modify/modify_private.h"
 #include "cql/parse/parse.h"

@@ -16,7 +16,7 @@
 #define CQL_MODIFY_MODIFY_PRIVATE_H
 
 #include "base/container/hash_table.h"
-#include "base/row/condition.h"
+#include "model/row/condition.h"
 #include "cql/core/execution.h"
 #include "cql/expr/expr.h"
 #include "cql/restrictions/restrictions.h"

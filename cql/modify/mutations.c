@@ -5,9 +5,9 @@
  *  1. Each partition has one entry.
  *  2. Rows that were added in order and without duplicates (the common case) are encoded as they
  *     are. Otherwise they are sorted, and versions of one row are combined by the shared row merge
- *     (base/row/row.h). */
-#include "base/row/mutation.h"
-#include "base/schema/schema.h"
+ *     (model/row/row.h). */
+#include "model/row/mutation.h"
+#include "model/schema/schema.h"
 #include "cql/modify/modify_private.h"
 
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* Column operations (Cassandra's Operation). Validates SET assignments and the column list of
  * DELETE and converts them to struct cqli_operation. Error messages match Cassandra's. */
-#include "base/schema/schema.h"
-#include "base/type/type.h"
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 #include "cql/expr/row.h"
 #include "cql/modify/modify_private.h"
 

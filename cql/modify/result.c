@@ -13,9 +13,9 @@
  * file. A regular column has its value if a row is written or a condition tests the column. The
  * same applies to static columns. */
 #include "base/consistency.h"
-#include "base/row/multicell.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/row/multicell.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "cql/modify/modify_private.h"
 
 /* State for building the result. `columns` lists the `count` columns that follow [applied]. */

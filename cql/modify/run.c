@@ -16,8 +16,8 @@
  *     ones (sequence.c). Partition, range and row tombstones precede them all. The commit drops
  *     what is shadowed, and then assigns the final timestamps. */
 #include "base/consistency.h"
-#include "base/row/multicell.h"
-#include "base/schema/schema.h"
+#include "model/row/multicell.h"
+#include "model/schema/schema.h"
 #include "cql/core/guard.h"
 #include "cql/exec.h"
 #include "cql/modify/modify.h"

@@ -8,7 +8,7 @@
 #include <stdio.h>
 
 #include "base/redact/redact.h"
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cql/cql.h"
 #include "cql/parse/grammar.h"
 #include "cql/parse/parse.h"

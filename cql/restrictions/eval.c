@@ -3,8 +3,8 @@
  *
  * Values become keys, so they must be normalized (invariant 2 in cql/expr/README.md). As in
  * Cassandra, the partitions of an IN are read in the order of their values, without duplicates. */
-#include "base/row/index_terms.h"
-#include "base/type/key.h"
+#include "model/row/index_terms.h"
+#include "model/type/key.h"
 #include "cql/core/guard.h"
 #include "cql/exec.h"
 #include "cql/expr/expr.h"

@@ -5,8 +5,8 @@
  *
  * A storage-attached index (SAI) supports exactly the relations that it supports in Cassandra. A
  * plain index also supports a range on any scalar column, which Cassandra's does not. */
-#include "base/row/index_terms.h"
-#include "base/type/type.h"
+#include "model/row/index_terms.h"
+#include "model/type/type.h"
 #include "cql/expr/expr.h"
 #include "cql/restrictions/restrictions.h"
 

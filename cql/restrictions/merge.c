@@ -5,7 +5,7 @@
  * 1. by_column[i] is NULL or covers column i.
  * 2. An EQ or IN is the only restriction on its columns. A slice has at most one lower and one
  *    upper bound. */
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "cql/expr/expr.h"
 #include "cql/restrictions/restrictions.h"
 

@@ -6,8 +6,8 @@
  * 2. Every expression is prepared with its column's type, so its value can be used as a key
  *    component. */
 #include "cql/restrictions/restrictions.h"
-#include "base/schema/schema.h"
-#include "base/type/type.h"
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 #include "cql/expr/expr.h"
 #include "cql/parse/parse.h"
 

@@ -10,7 +10,7 @@
 #ifndef CQL_RESTRICTIONS_RESTRICTIONS_H
 #define CQL_RESTRICTIONS_RESTRICTIONS_H
 
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "cql/core/ast.h"
 
 struct base_table;
@@ -27,7 +27,7 @@ BASE_MUST int cqli_restrictions_prepare(struct cqli_prepare *p, const struct cql
                                         enum cqli_restrict_for use, bool allow_filtering,
                                         const struct cqli_restrictions **out);
 /* An evaluated WHERE clause, allocated in the arena: the partitions as encoded pkeys (token and
- * partition key, base/type/key.h) and the slices (clustering ranges) that apply to all of them. For
+ * partition key, model/type/key.h) and the slices (clustering ranges) that apply to all of them. For
  * UPDATE and DELETE, a single row is a slice with lo == hi, a BASE_KEY_AT key. */
 struct cqli_target {
     struct base_slice *pkeys; /* NULL if the statement scans a token range instead */

@@ -5,7 +5,7 @@
  * discards rows after they are read. A single filter that an index supports does not count as
  * filtering, nor do several that are all supported by SAI. Anything more requires ALLOW
  * FILTERING. */
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "cql/expr/expr.h"
 #include "cql/restrictions/restrictions.h"
 

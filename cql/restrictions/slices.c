@@ -1,5 +1,5 @@
 /* Conversion of clustering restrictions to slices: sorted, disjoint ranges of encoded clustering
- * keys (base/type/key.h).
+ * keys (model/type/key.h).
  *
  * EQ and IN restrictions produce one key prefix for each combination of values. They may be
  * followed by one slice restriction, which ends the prefix. A multi-column bound is a single range
@@ -12,8 +12,8 @@
  * 2. The result is ascending and has no duplicates, regardless of the order and repetition of IN
  *    values. Ranges that meet at the same position between rows are merged. */
 #include "base/container/arena_array.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "cql/core/execution.h"
 #include "cql/expr/expr.h"
 #include "cql/restrictions/restrictions.h"

@@ -8,8 +8,8 @@
  * target. The stamp keeps a client from continuing in a table whose earlier pages no longer belong
  * to it. */
 #include "base/checksum.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "cql/select/select_private.h"
 
 enum { VERSION_PLAIN = 1, VERSION_STAMPED = 2 };

@@ -3,8 +3,8 @@
  *
  * The paging state is untrusted. Its position must lie within the statement's target, and its
  * limits are capped at the statement's. */
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "cql/auth/permission.h"
 #include "cql/core/guard.h"
 #include "cql/select/select_private.h"

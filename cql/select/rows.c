@@ -4,8 +4,8 @@
  * Invariant: if a row does not fit, result.rows and row_count are left unchanged. */
 #include "base/container/arena_array.h"
 #include "base/json.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "cql/function/function.h"
 #include "cql/select/select_private.h"
 

@@ -1,5 +1,5 @@
 /* Validation of ORDER BY, GROUP BY and DISTINCT, with Cassandra's rules and error messages. */
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "cql/parse/parse.h"
 #include "cql/select/select_private.h"
 

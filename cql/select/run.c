@@ -15,9 +15,9 @@
  *    is notified.
  * 4. Only the current step's read may return a batch. It is consumed before the next call to a
  *    port, and is dropped if that read is closed. */
-#include "base/type/key.h"
+#include "model/type/key.h"
 
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "cql/function/function.h"
 #include "cql/select/select.h"
 #include "cql/select/select_private.h"

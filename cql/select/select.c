@@ -5,8 +5,8 @@
  * aggregate query every selector is an expression, because the aggregation keeps the first row of
  * each group. */
 #include "cql/select/select.h"
-#include "base/schema/schema.h"
-#include "base/type/type.h"
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 #include "cql/core/context.h"
 #include "cql/core/message.h"
 #include "cql/parse/parse.h"
@@ -126,7 +126,7 @@ static int prepare_aggregation(struct cqli_prepare *p, struct cqli_select *selec
     return BASE_OK;
 }
 
-/* Returns true if batches (base/columnar/vectors.h) provide all that the statement reads. */
+/* Returns true if batches (model/columnar/vectors.h) provide all that the statement reads. */
 static bool can_use_batches(const struct cqli_select *select)
 {
     for (size_t i = 0; i < select->selector_count; i++)

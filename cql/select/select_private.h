@@ -12,7 +12,7 @@
 #define CQL_SELECT_SELECT_PRIVATE_H
 
 #include "base/arena.h"
-#include "base/columnar/vectors.h"
+#include "model/columnar/vectors.h"
 #include "cql/expr/expr.h"
 #include "cql/expr/row.h"
 #include "cql/restrictions/restrictions.h"

@@ -10,8 +10,8 @@
  * rows. */
 #include <stdio.h>
 
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "cql/exec.h"
 #include "cql/select/select_private.h"
 

@@ -2,8 +2,8 @@
  * the result, the IF conditions and the mutations. A retry calls it again with different rows, so
  * each call resets the run's arena and rebuilds the result, which is the only output stored outside
  * that arena. */
-#include "base/row/transaction.h"
-#include "base/type/type.h"
+#include "model/row/transaction.h"
+#include "model/type/type.h"
 #include "cql/exec.h"
 #include "cql/modify/modify.h"
 #include "cql/select/select.h"

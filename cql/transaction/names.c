@@ -1,7 +1,7 @@
 /* Name resolution for LET variables. A reference row.column may appear wherever a value may. It
  * resolves to an index in the array of values, after those of the bind markers: column i of a LET
  * has the index `first` + i. */
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "cql/transaction/transaction_private.h"
 
 const struct cqli_let *cqli_let_find(const struct cqli_transaction *t, struct base_slice name)

@@ -3,8 +3,8 @@
  * Cassandra's, except for features that Cassandra has not implemented yet: LET values may be
  * compared with each other, used in arithmetic and inserted, and an aggregate may be used where one
  * row is required. */
-#include "base/schema/schema.h"
-#include "base/type/type.h"
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 #include "cql/core/context.h"
 #include "cql/core/message.h"
 #include "cql/modify/modify.h"

@@ -7,9 +7,9 @@
  *     statement and its bound values, and are evaluated once.
  *  2. After CQL_PENDING, cqli_exec_finish() is called exactly once, and nothing is freed before
  *     that. */
-#include "base/row/mutation.h"
-#include "base/row/transaction.h"
-#include "base/schema/schema.h"
+#include "model/row/mutation.h"
+#include "model/row/transaction.h"
+#include "model/schema/schema.h"
 #include "cql/exec.h"
 #include "cql/modify/modify.h"
 #include "cql/select/select.h"

@@ -9,7 +9,7 @@
 #define CQL_TRANSACTION_TRANSACTION_PRIVATE_H
 
 #include "base/arena.h"
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "cql/core/execution.h"
 #include "cql/expr/expr.h"
 

@@ -4,7 +4,7 @@
  *  1. A count is checked against the remaining bytes before memory is allocated for its items.
  *  2. Types nest at most BASE_TYPE_DEPTH_MAX levels deep, which bounds the recursion. */
 #include "base/arena.h"
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cql/core/message.h"
 #include "cql/wire/wire.h"
 

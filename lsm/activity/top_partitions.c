@@ -4,7 +4,7 @@
  * partition with more than 1/capacity of the accesses is therefore always among the results. */
 #include "lsm/activity/activity.h"
 
-#include "base/type/key.h"
+#include "model/type/key.h"
 
 void lsmi_sampler_init(struct lsm_sampler *sampler)
 {

@@ -9,7 +9,7 @@
 #include <pthread.h>
 
 #include "base/checksum.h"
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "lsm/core/cache_options.h"
 
 enum {

@@ -5,7 +5,7 @@
 
 #include <stdatomic.h>
 
-#include "base/row/merge.h"
+#include "model/row/merge.h"
 
 struct lsm_cache_stats;
 struct lsmi_row_cache;

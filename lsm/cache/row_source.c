@@ -5,12 +5,12 @@
  * the same command and skips the items that it has already returned. The source therefore never
  * has to predict how many rows a read needs, and knows nothing about limits and filters.
  *
- * Range tombstones are clipped to the slices as base/row/merge.h specifies. A slice's "near" bound
+ * Range tombstones are clipped to the slices as model/row/merge.h specifies. A slice's "near" bound
  * is the one at which reading starts, and its "far" bound the one at which it ends. */
 #include "lsm/cache/row_source.h"
 
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "lsm/cache/row_cache.h"
 #include "lsm/sstable/format.h"
 

@@ -3,7 +3,7 @@
 #ifndef LSM_CACHE_ROW_SOURCE_H
 #define LSM_CACHE_ROW_SOURCE_H
 
-#include "base/row/merge.h"
+#include "model/row/merge.h"
 
 struct base_read;
 struct lsm_sstable;

@@ -3,7 +3,7 @@
 
 #include "base/checksum.h"
 #include "base/fs.h"
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "lsm/cache/row_cache.h"
 #include "lsm/sstable/format.h"
 

@@ -1,7 +1,7 @@
 /* The set of a store's change logs, and the limit on their total size (lsm/cdc/capture.h). */
 #include "lsm/cdc/capture.h"
 
-#include "base/change/event.h"
+#include "model/change/event.h"
 #include "base/health/degraded.h"
 
 enum { OVERDRAFT_MIN = 256 << 10, LOGS_PER_TABLE_MAX = 4096 };

@@ -2,7 +2,7 @@
 #include "lsm/cdc/effect.h"
 
 #include "base/arena.h"
-#include "base/row/merge.h"
+#include "model/row/merge.h"
 
 /* By how much the effect of a mutation with given timestamps may exceed it (effect.h). */
 enum { SURVIVOR_BYTES_MAX = 8 << 20 };

@@ -10,7 +10,7 @@
 #include <stdatomic.h>
 
 #include "base/err.h"
-#include "base/row/mutation.h"
+#include "model/row/mutation.h"
 
 struct base_source;
 

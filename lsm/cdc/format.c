@@ -1,7 +1,7 @@
 /* Encodings of a change log (lsm/cdc/format.h), and the IDs of changes. */
 #include "lsm/cdc/format.h"
 
-#include "base/row/mutation.h"
+#include "model/row/mutation.h"
 
 #define BLOCK_MAGIC UINT32_C(0x31424c52)         /* "RLB1" */
 #define STATE_MAGIC UINT64_C(0x3153434443474c52) /* "RLGCDCS1" */

@@ -1,8 +1,8 @@
 /* Turns the contents of a bulk load's SSTable into changes (lsm/cdc/load.h). */
 #include "lsm/cdc/load.h"
 
-#include "base/row/mutation.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 
 enum { MUTATION_SIZE = 64 << 10, WRITE_SIZE = 1 << 20 };
 

@@ -4,7 +4,7 @@
 #ifndef LSM_CDC_LOAD_H
 #define LSM_CDC_LOAD_H
 
-#include "base/row/merge.h"
+#include "model/row/merge.h"
 #include "lsm/cdc/log.h"
 
 struct lsmi_load_changes {

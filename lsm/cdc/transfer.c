@@ -2,7 +2,7 @@
  *
  * The receiver appends the changes to a log with the same ID. That log gets its state file with the
  * last piece, so a restart before then removes it. */
-#include "base/row/mutation.h"
+#include "model/row/mutation.h"
 #include "lsm/cdc/log.h"
 
 enum { PIECE_VERSION = 1, PIECE_HEADER = 66, IS_LAST = 1, IS_OPTIONAL = 2 };

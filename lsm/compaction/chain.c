@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "lsm/sstable/format.h"
 
 struct link {

@@ -1,6 +1,6 @@
 /* Compaction task. Merges several SSTables of a table into a new one, in bounded steps.
  *
- * The merge (base/row/merge.h) reconciles rows and purges tombstones. Partitions outside the
+ * The merge (model/row/merge.h) reconciles rows and purges tombstones. Partitions outside the
  * configured token ranges are then dropped.
  *
  * Invariants:
@@ -9,7 +9,7 @@
  *  2. Memory use is one read window per chain of inputs (chain.h) plus the writer's block, index
  *     and filter. */
 #include "lsm/compaction/compaction.h"
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "lsm/compaction/chain.h"
 #include "lsm/compaction/shadowed.h"
 #include "lsm/lsm.h"

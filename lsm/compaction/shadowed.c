@@ -6,7 +6,7 @@
  * their own, the cell is kept. */
 #include "lsm/compaction/shadowed.h"
 
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "lsm/sstable/format.h"
 
 enum { ROW_SIZE_MAX = 1 << 30 };

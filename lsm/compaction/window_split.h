@@ -3,7 +3,7 @@
 #ifndef LSM_COMPACTION_WINDOW_SPLIT_H
 #define LSM_COMPACTION_WINDOW_SPLIT_H
 
-#include "base/row/merge.h"
+#include "model/row/merge.h"
 
 struct lsmi_sink;
 

@@ -3,7 +3,7 @@
 #ifndef LSM_CORE_CLUSTERING_BOUNDS_H
 #define LSM_CORE_CLUSTERING_BOUNDS_H
 
-#include "base/row/merge.h"
+#include "model/row/merge.h"
 
 enum { LSMI_BOUND_LEN_MAX = 48 };
 

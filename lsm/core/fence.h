@@ -2,7 +2,7 @@
 #ifndef LSM_CORE_FENCE_H
 #define LSM_CORE_FENCE_H
 
-#include "base/type/key_range.h"
+#include "model/type/key_range.h"
 
 struct lsm_fence {
     /* Nonzero, and unique until the store is closed. A fence gets a new id whenever further loss

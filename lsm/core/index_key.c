@@ -1,7 +1,7 @@
 /* Keys of secondary index entries (lsm/core/index_key.h). */
 #include "lsm/core/index_key.h"
-#include "base/row/index_terms.h"
-#include "base/type/key.h"
+#include "model/row/index_terms.h"
+#include "model/type/key.h"
 
 int lsmi_index_put_term(struct base_slice term, struct base_buf *out)
 {
@@ -19,7 +19,7 @@ int lsmi_index_put_term(struct base_slice term, struct base_buf *out)
 }
 
 /* An index file stores a row key as a clustering key. It must therefore end with the terminator
- * BASE_KEY_AT (base/type/key.h) and fit in BASE_CKEY_LEN_MAX bytes. If the row's key is too long,
+ * BASE_KEY_AT (model/type/key.h) and fit in BASE_CKEY_LEN_MAX bytes. If the row's key is too long,
  * the clustering key is omitted and the entry refers to the whole partition. If the partition key
  * alone is too long, only its 8-byte token is kept and the entry refers to all partitions with that
  * token. */
@@ -48,7 +48,7 @@ bool lsm_index_get_row_key(struct base_slice bytes, struct lsm_row_key *out)
     if (bytes.len < 11 || bytes.data[bytes.len - 1] != BASE_KEY_AT)
         return false;
     out->token = base_token_get(bytes.data);
-    if (out->token == INT64_MIN) /* no key has this token (base/type/key.h) */
+    if (out->token == INT64_MIN) /* no key has this token (model/type/key.h) */
         return false;
     if (bytes.len == 11 && bytes.data[8] == 0 && bytes.data[9] == 0)
         return true;

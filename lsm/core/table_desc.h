@@ -3,7 +3,7 @@
 #define LSM_CORE_TABLE_DESC_H
 
 #include "base/bytes.h"
-#include "base/schema/compaction.h"
+#include "model/schema/compaction.h"
 #include "lsm/core/cache_options.h"
 
 struct base_drop_filter;

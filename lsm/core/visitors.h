@@ -4,7 +4,7 @@
 #ifndef LSM_CORE_VISITORS_H
 #define LSM_CORE_VISITORS_H
 
-#include "base/type/key_range.h"
+#include "model/type/key_range.h"
 
 struct base_item;
 struct base_partition;

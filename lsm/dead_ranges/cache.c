@@ -13,8 +13,8 @@
 #include <stdatomic.h>
 
 #include "base/container/hash_table.h"
-#include "base/row/mutation.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 
 enum { SHARD_COUNT = 8, FILTER_SIZE = 2048, WATCHES_MAX = 64 };
 

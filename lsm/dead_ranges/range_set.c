@@ -1,7 +1,7 @@
 /* A small set of clustering ranges (lsm/dead_ranges/range_set.h). Each change rebuilds the set. */
 #include "lsm/dead_ranges/range_set.h"
 
-#include "base/type/key.h"
+#include "model/type/key.h"
 
 const struct base_slice lsmi_position_first = {(const uint8_t *)"\x00", 1};
 const struct base_slice lsmi_position_last = {(const uint8_t *)"\xff", 1};

@@ -1,13 +1,13 @@
 /* A small set of clustering ranges.
  *
- * The bounds of a range are positions: clustering keys that lie between rows (base/type/key.h), or
+ * The bounds of a range are positions: clustering keys that lie between rows (model/type/key.h), or
  * one of the two infinities below. Positions compare with memcmp, and a range contains the rows
  * between its bounds. The set may forget ranges, or parts of them, to stay within its limits or
  * when memory runs out. It never covers a row that was not added, or that was subtracted. */
 #ifndef LSM_DEAD_RANGES_RANGE_SET_H
 #define LSM_DEAD_RANGES_RANGE_SET_H
 
-#include "base/row/merge.h"
+#include "model/row/merge.h"
 
 enum { LSMI_RANGE_SET_MAX = 32, LSMI_POSITION_LEN_MAX = 1024 };
 

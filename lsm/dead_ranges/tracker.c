@@ -5,8 +5,8 @@
  * live rows is then a dead range, which is reported if the merge had to drop enough rows in it. */
 #include "lsm/dead_ranges/tracker.h"
 
-#include "base/columnar/columnar.h"
-#include "base/type/key.h"
+#include "model/columnar/columnar.h"
+#include "model/type/key.h"
 
 enum {
     ADMIT_ROWS = 32, /* dropped rows that admit a partition */

@@ -4,7 +4,7 @@
 #ifndef LSM_DEAD_RANGES_TRACKER_H
 #define LSM_DEAD_RANGES_TRACKER_H
 
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "lsm/dead_ranges/cache.h"
 
 struct lsmi_dead_tracker {

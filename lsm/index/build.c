@@ -16,7 +16,7 @@
 #include <stdio.h>
 
 #include "base/fs.h"
-#include "base/row/index_terms.h"
+#include "model/row/index_terms.h"
 #include "lsm/compaction/compaction.h"
 #include "lsm/core/index_key.h"
 #include "lsm/sstable/sink.h"

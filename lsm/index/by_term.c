@@ -13,8 +13,8 @@
  * sorts them for each input. */
 #include "lsm/index/index.h"
 
-#include "base/row/index_terms.h"
-#include "base/type/key.h"
+#include "model/row/index_terms.h"
+#include "model/type/key.h"
 #include "lsm/core/index_key.h"
 
 enum { PAGE_KEYS = 64, EXACT_COUNT_MAX = 256, INPUT_MEMORY_MIN = 1024 };

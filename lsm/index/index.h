@@ -1,6 +1,6 @@
 /* Secondary indexes, attached to memtables and SSTables in the manner of Cassandra's
  * storage-attached indexes (SAI). They are internal to lsm/; see docs/formats/index.md. A term is
- * an indexed value. The store treats terms as opaque bytes, which base/row/index_terms.h computes.
+ * an indexed value. The store treats terms as opaque bytes, which model/row/index_terms.h computes.
  * A row key is a row's partition key followed by its clustering key.
  *
  *  - lsm/memtable/index_trees.c indexes a memtable, with one tree per index.
@@ -169,7 +169,7 @@ BASE_MUST int lsmi_lookup_estimate(const struct lsmi_lookup_config *config,
  * even on failure, which is NOMEM and leaves *row_keys unchanged. */
 BASE_MUST int lsmi_row_keys_intersect(struct lsmi_row_keys **row_keys, struct lsmi_row_keys *other,
                                       struct base_err *err);
-/* Opens an iterator over the row keys listed in `cmd->row_keys` (base/row/read.h, key_list.c).
+/* Opens an iterator over the row keys listed in `cmd->row_keys` (model/row/read.h, key_list.c).
  * `cmd` must outlive it. */
 BASE_MUST int lsmi_row_keys_from_list(const struct base_read *cmd, struct lsmi_row_keys **out,
                                       struct base_err *err);

@@ -1,7 +1,7 @@
 /* Iterator over the row keys that a read command lists explicitly (lsm/index/index.h). The list
  * comes from another node, so it is untrusted. It is decoded and validated on demand. */
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "lsm/core/index_key.h"
 #include "lsm/index/index.h"
 

@@ -7,7 +7,7 @@
  * result. */
 #include "lsm/index/index.h"
 
-#include "base/row/index_terms.h"
+#include "model/row/index_terms.h"
 
 /* Relative costs; a unit is about 50 ns. */
 #define KEY_COST 2.0    /* passing one index entry */

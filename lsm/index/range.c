@@ -9,8 +9,8 @@
  * not including `limit`. */
 #include "lsm/index/index.h"
 
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 
 enum {
     PAGE_KEYS = 64,

@@ -13,8 +13,8 @@
  *  2. After LSMI_INDEX_SCAN_MISSES_MAX misses, a row key is returned even though it does not match.
  *     Otherwise a single call could scan a whole SSTable. The caller finds that the row does not
  *     match, counts it as wasted work, and can stop at its limit. */
-#include "base/row/index_terms.h"
-#include "base/type/key.h"
+#include "model/row/index_terms.h"
+#include "model/type/key.h"
 #include "lsm/index/index.h"
 
 struct lsmi_index_scan {

@@ -6,7 +6,7 @@
 #ifndef LSM_INSPECT_INSPECT_H
 #define LSM_INSPECT_INSPECT_H
 
-#include "base/type/key_range.h"
+#include "model/type/key_range.h"
 #include "lsm/core/index_key.h"
 #include "lsm/core/record.h"
 #include "lsm/core/visitors.h"
@@ -35,14 +35,14 @@ BASE_MUST bool lsm_edit_next(struct base_reader *edit, struct lsm_edit *out);
 BASE_MUST int lsm_sstable_visit(struct base_fs *fs, const char *path,
                                 const struct lsm_sstable_visitor *visitor, struct base_err *err);
 
-/* Opens a source (base/row/merge.h) that merges SSTables from lsm_sstable_open_file() in the token
+/* Opens a source (model/row/merge.h) that merges SSTables from lsm_sstable_open_file() in the token
  * range (token_after, token_upto]. It returns tombstones and expired data unchanged, and fails at
  * the first corruption. The SSTables must stay open until the source is closed. */
 BASE_MUST int lsm_sstables_read(struct lsm_sstable *const *sstables, size_t count,
                                 int64_t token_after, int64_t token_upto, struct base_source **out,
                                 struct base_err *err);
 
-/* In an index file, the partition keys are index terms (base/row/index_terms.h; decode them with
+/* In an index file, the partition keys are index terms (model/row/index_terms.h; decode them with
  * base_pkey_decode) and the rows are row keys (decode them with lsm_index_get_row_key). */
 
 #endif

@@ -1,5 +1,5 @@
 /* Reading the rows of SSTables that belong to no open store (inspect.h). */
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "lsm/inspect/inspect.h"
 #include "lsm/sstable/format.h"
 

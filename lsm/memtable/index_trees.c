@@ -5,8 +5,8 @@
  * incoming row only. This suffices because the other values of the merged row were indexed when
  * they arrived. Keys made stale by an update or a deletion remain until the memtable is freed, so
  * an index may return false positives. */
-#include "base/row/index_terms.h"
-#include "base/row/mutation.h"
+#include "model/row/index_terms.h"
+#include "model/row/mutation.h"
 #include "lsm/core/index_key.h"
 #include "lsm/memtable/memtable.h"
 

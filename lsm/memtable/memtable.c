@@ -11,7 +11,7 @@
  * An update merges the incoming row with the newest version (base_row_merge()), so a reader finds a
  * single encoded row however often the row was written. */
 #include "lsm/memtable/memtable.h"
-#include "base/row/mutation.h"
+#include "model/row/mutation.h"
 
 /* Undo list entry: identifies a version chain that received a new version. */
 struct lsmi_mt_undo {

@@ -15,7 +15,7 @@
 #include <stdatomic.h>
 
 #include "base/arena.h"
-#include "base/row/merge.h"
+#include "model/row/merge.h"
 #include "lsm/memtable/btree.h"
 
 struct base_indexer;

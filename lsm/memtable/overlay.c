@@ -7,8 +7,8 @@
  *  1. One sequence numbers the mutations of all tables, so a single mark identifies a savepoint.
  *  2. No memtable's sequence number exceeds the overlay's.
  *  3. An open source holds a reference to its memtable and may outlive the overlay. */
-#include "base/row/mutation.h"
-#include "base/row/read.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
 #include "lsm/lsm.h"
 #include "lsm/memtable/memtable.h"
 

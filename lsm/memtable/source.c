@@ -1,4 +1,4 @@
-/* Memtable read path: a source (partition iterator, base/row/merge.h) over a snapshot of one
+/* Memtable read path: a source (partition iterator, model/row/merge.h) over a snapshot of one
  * memtable, taken when the source is opened. It returns rows interleaved with markers, the bounds
  * of range tombstones.
  *
@@ -18,8 +18,8 @@
 
 #include <math.h>
 
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 
 /* Returns the newest version of the chain that is visible at `seq`, or NULL. */
 static const struct lsmi_row_version *find_visible_version(const struct lsmi_row_version *version,

@@ -9,7 +9,7 @@
 
 #include <stdlib.h>
 
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "lsm/compaction/window_split.h"
 #include "lsm/index/index.h"
 #include "lsm/sstable/format.h"

@@ -12,8 +12,8 @@
 #include "lsm/spill/spill.h"
 
 #include "base/compress.h"
-#include "base/row/mutation.h"
-#include "base/row/read.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
 #include "lsm/compaction/compaction.h"
 #include "lsm/memtable/memtable.h"
 #include "lsm/spill/temp_file.h"

@@ -11,7 +11,7 @@
  *     heads are ordered by the length and remaining bytes in their records (compare_suffix()). */
 #include "lsm/sstable/block.h"
 
-#include "base/row/merge.h"
+#include "model/row/merge.h"
 #include "lsm/sstable/block_layout.h"
 
 static uint32_t get_offset(const struct lsmi_block *b, const uint8_t *offsets, uint32_t i)

@@ -16,9 +16,9 @@
 
 #include <stdatomic.h>
 
-#include "base/columnar/columnar.h"
-#include "base/row/row.h"
-#include "base/type/key.h"
+#include "model/columnar/columnar.h"
+#include "model/row/row.h"
+#include "model/type/key.h"
 
 struct base_item;
 

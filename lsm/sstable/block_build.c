@@ -12,7 +12,7 @@
  *  2. A block is smaller than 2 GiB, so offsets and lengths fit in a u32. */
 #include "lsm/sstable/block.h"
 
-#include "base/row/merge.h"
+#include "model/row/merge.h"
 #include "lsm/sstable/block_layout.h"
 
 #define BLOCK_LEN_MAX 0x7fffff00u

@@ -1,7 +1,7 @@
 /* Export of raw data blocks for streaming (runs.h). A run is a sequence of contiguous data blocks.
  * It is located through the index and read in a single call. Only the checksums are verified here,
  * so that corruption is detected by the store that holds the block. */
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "lsm/core/table_desc.h"
 #include "lsm/sstable/cursor.h"
 #include "lsm/sstable/format.h"

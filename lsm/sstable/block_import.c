@@ -7,7 +7,7 @@
  *  2. A block is copied unchanged if all its partitions are in an imported range. Its rows are
  *     re-encoded instead if it straddles a range boundary or refers to a static row in an earlier
  *     block. */
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "lsm/core/table_desc.h"
 #include "lsm/sstable/block.h"
 #include "lsm/sstable/format.h"

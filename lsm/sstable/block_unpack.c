@@ -15,7 +15,7 @@
  *     by at most LSMI_READ_SLACK bytes, and writes by at most LSMI_WRITE_SLACK bytes.
  *  2. The size in the header determines the allocation. It is bounded by the largest size to which
  *     the packed bytes can expand, and the records must fill it exactly. */
-#include "base/row/merge.h"
+#include "model/row/merge.h"
 #include "lsm/sstable/block.h"
 #include "lsm/sstable/block_layout.h"
 

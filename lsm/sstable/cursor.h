@@ -4,7 +4,7 @@
 #ifndef LSM_SSTABLE_CURSOR_H
 #define LSM_SSTABLE_CURSOR_H
 
-#include "base/type/key_range.h"
+#include "model/type/key_range.h"
 #include "lsm/sstable/block.h"
 #include "lsm/sstable/block_layout.h"
 

@@ -12,7 +12,7 @@
 
 #include "base/checksum.h"
 #include "base/compress.h"
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "lsm/sstable/block_layout.h"
 #include "lsm/sstable/format.h"
 

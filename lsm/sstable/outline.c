@@ -5,8 +5,8 @@
  * same times. Only values differ, so both make the same rows live in any merge. */
 #include "lsm/sstable/outline.h"
 
-#include "base/page/projection.h"
-#include "base/row/read.h"
+#include "model/page/projection.h"
+#include "model/row/read.h"
 #include "lsm/sstable/block.h"
 #include "lsm/sstable/block_layout.h"
 

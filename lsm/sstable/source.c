@@ -1,4 +1,4 @@
-/* Partition iterator over an SSTable. It implements the source interface of base/row/merge.h on top
+/* Partition iterator over an SSTable. It implements the source interface of model/row/merge.h on top
  * of lsm/sstable/cursor.h.
  *
  * A block that begins inside a partition repeats the partition tombstone, the open range tombstone
@@ -14,7 +14,7 @@
  *     with its prefix.
  *  2. `open` is the range tombstone in effect just before `row`.
  *  3. `target` may be used as scratch between slices. `pkey` is the partition's key. */
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "lsm/sstable/cursor.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/outline.h"

@@ -4,8 +4,8 @@
 #ifndef LSM_SSTABLE_SSTABLE_H
 #define LSM_SSTABLE_SSTABLE_H
 
-#include "base/columnar/cutter.h"
-#include "base/row/merge.h"
+#include "model/columnar/cutter.h"
+#include "model/row/merge.h"
 
 struct base_fs;
 struct base_read;
@@ -174,7 +174,7 @@ BASE_MUST int lsmi_sst_source_init(struct lsmi_sst_source *src, struct lsm_sstab
                                    const struct base_read *cmd, struct base_err *err);
 /* Like lsmi_sst_source_init(), for an input of the merge. If the read is of one partition and
  * starts outside the SSTable's clustering bounds, the source reads nothing until the merge gets
- * there. It assumes that it has the partition, and returns a placeholder (base/row/merge.h). The
+ * there. It assumes that it has the partition, and returns a placeholder (model/row/merge.h). The
  * caller keeps a reference to `sst` until the source is closed. */
 BASE_MUST int lsmi_sst_source_init_lazy(struct lsmi_sst_source *src, struct lsm_sstable *sst,
                                         const struct base_read *cmd, struct base_err *err);

@@ -4,7 +4,7 @@
  * whereas inspection continues with the next. A block that begins inside a partition repeats the
  * state that precedes it, so each block can be reported independently. */
 #include "base/fs.h"
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "lsm/inspect/inspect.h"
 #include "lsm/sstable/cursor.h"
 #include "lsm/sstable/format.h"

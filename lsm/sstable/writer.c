@@ -6,7 +6,7 @@
  * block, and its outline if it has large values) until the data ends. The writer then appends the
  * index level by level, the filter, the metadata and the footer, and syncs once.
  *
- * Rows pass through a cutter (base/columnar/cutter.h), which turns long runs of them into columnar
+ * Rows pass through a cutter (model/columnar/cutter.h), which turns long runs of them into columnar
  * blocks. All other items go to the builder of row blocks.
  *
  * Invariants:
@@ -21,7 +21,7 @@
 #include "base/checksum.h"
 #include "base/compress.h"
 #include "base/fs.h"
-#include "base/guardrail/size_watch.h"
+#include "model/guardrail/size_watch.h"
 #include "lsm/sstable/block.h"
 #include "lsm/sstable/block_layout.h"
 #include "lsm/sstable/format.h"

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "base/schema/tombstone_gc.h"
+#include "model/schema/tombstone_gc.h"
 #include "lsm/lsm.h"
 #include "node/cluster/owned_ranges.h"
 #include "ring/members.h"

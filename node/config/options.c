@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "base/redact/redact.h"
-#include "base/schema/guardrails.h"
+#include "model/schema/guardrails.h"
 #include "net/net.h"
 #include "node/config/option.h"
 #include "node/config/settings.h"

@@ -2,7 +2,7 @@
 #ifndef NODE_CONFIG_SETTINGS_H
 #define NODE_CONFIG_SETTINGS_H
 
-#include "base/guardrail/guardrail.h"
+#include "model/guardrail/guardrail.h"
 #include "lsm/core/cache_options.h"
 #include "node/config/audit_options.h"
 #include "node/config/config.h"
@@ -104,7 +104,7 @@ BASE_MUST int nodei_check_unimplemented_option(struct nodei_settings *settings, 
 void nodei_log_unimplemented_options(struct base_log *log, const struct nodei_settings *settings);
 /* Returns true if the option takes a list, which nodei_settings_set expects as "a,b". */
 bool nodei_settings_takes_list(const char *name);
-/* Returns the schema changes that the drop_*_enabled options forbid (base/schema/guardrails.h). */
+/* Returns the schema changes that the drop_*_enabled options forbid (model/schema/guardrails.h). */
 unsigned nodei_settings_forbidden_changes(const struct nodei_settings *settings);
 /* The largest numbers of threads in the worker pools. Each is at least 1. */
 struct nodei_pool_sizes {

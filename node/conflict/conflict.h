@@ -7,7 +7,7 @@
 #ifndef NODE_CONFLICT_CONFLICT_H
 #define NODE_CONFLICT_CONFLICT_H
 
-#include "base/row/mutation.h"
+#include "model/row/mutation.h"
 #include "node/core/core.h"
 
 struct base_read;

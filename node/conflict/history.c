@@ -19,8 +19,8 @@
 
 #include "base/arena.h"
 #include "base/fs.h"
-#include "base/row/overwrite/overwrite.h"
-#include "base/row/read.h"
+#include "model/row/overwrite/overwrite.h"
+#include "model/row/read.h"
 #include "base/timestamp/timestamp.h"
 #include "lsm/lsm.h"
 #include "lsm/spill/spill.h"

@@ -9,8 +9,8 @@
  *  4. In an explicit transaction, a read after a blind write has the time of that write. Another
  *     commit since then may have hidden the write from the read. */
 #include "base/arena.h"
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "node/client.h"
 #include "node/conflict/conflict.h"
 

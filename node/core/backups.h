@@ -1,4 +1,4 @@
-/* The state of a node's snapshots and checkpoints. node/backup/ maintains it. It is declared here
+/* The state of a node's snapshots and checkpoints. backup/local/ maintains it. It is declared here
  * because schema changes and system tables, which are lower layers, use it too. */
 #ifndef NODE_CORE_BACKUPS_H
 #define NODE_CORE_BACKUPS_H
@@ -7,7 +7,7 @@
 #include <stdatomic.h>
 
 #include "base/executor.h"
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 
 struct node;
 struct nodei_checkpoint;

@@ -1,8 +1,8 @@
 /* Maps the requests for change logs, and schema changes, to the functions of lsm/cdc/changes.h. */
 #include "node/core/changes_port.h"
 
-#include "base/schema/schema.h"
-#include "base/type/type.h"
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 #include "cql/cql.h"
 #include "lsm/cdc/changes.h"
 #include "replication/cdc/messages.h"

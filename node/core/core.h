@@ -13,8 +13,8 @@
 #include "base/clock.h"
 #include "base/executor.h"
 #include "base/message.h"
-#include "base/row/transaction.h"
-#include "base/schema/schema.h"
+#include "model/row/transaction.h"
+#include "model/schema/schema.h"
 #include "catalog/catalog.h"
 #include "cql/core/execution.h"
 #include "node/config/settings.h"
@@ -224,7 +224,7 @@ struct node {
     struct base_executor *executor;
     struct cat_catalog *catalog;
     struct lsm_store *store;
-    struct nodei_backups *backups; /* node/backup/backup.h; set in the owner */
+    struct nodei_backups *backups; /* backup/local/backup.h; set in the owner */
     struct nodei_history *history; /* node/conflict/; set once the process has been the owner */
     struct cat_identity identity;
     struct base_mono_ns started;

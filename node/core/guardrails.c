@@ -7,7 +7,7 @@
 
 #include "base/fs.h"
 #include "base/log.h"
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "cql/auth/permission.h"
 #include "lsm/lsm.h"
 #include "node/core/core.h"

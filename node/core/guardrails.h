@@ -1,11 +1,11 @@
-/* A node's record of guardrail violations (base/guardrail/guardrail.h). All functions are
+/* A node's record of guardrail violations (model/guardrail/guardrail.h). All functions are
  * thread-safe. */
 #ifndef NODE_CORE_GUARDRAILS_H
 #define NODE_CORE_GUARDRAILS_H
 
 #include <stdatomic.h>
 
-#include "base/guardrail/size_watch.h"
+#include "model/guardrail/size_watch.h"
 
 struct node;
 

@@ -1,6 +1,6 @@
 /* A thread-safe connection pool. A thread has exclusive use of a connection for one request and
  * then returns it. The pool is used for connections to the process that owns the data directory
- * (node/ipc/) and to a cluster over the native protocol (node/foreign/). */
+ * (node/ipc/) and to a cluster over the native protocol (cassandra/). */
 #ifndef NODE_CORE_POOL_H
 #define NODE_CORE_POOL_H
 

@@ -46,8 +46,8 @@
 
 #include "base/compress.h"
 #include "base/log.h"
-#include "base/row/index_terms.h"
-#include "base/schema/tombstone_gc.h"
+#include "model/row/index_terms.h"
+#include "model/schema/tombstone_gc.h"
 #include "cql/auth/permission.h"
 #include "cql/cql.h"
 #include "lsm/lsm.h"

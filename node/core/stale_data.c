@@ -16,7 +16,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "lsm/lsm.h"
 #include "node/core/core.h"
 #include "ring/members.h"

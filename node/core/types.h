@@ -4,7 +4,7 @@
 
 #include <math.h>
 
-#include "base/row/mutation.h"
+#include "model/row/mutation.h"
 #include "node/config/config.h"
 
 /* Options of node_query_run(). `page_size` is in rows; CQL_PAGE_SIZE_NONE disables paging.

@@ -24,8 +24,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "base/page/command.h"
-#include "base/row/read.h"
+#include "model/page/command.h"
+#include "model/row/read.h"
 #include "lsm/spill/spill.h"
 #include "net/fork.h"
 #include "node/client.h"

@@ -20,7 +20,7 @@
  * "request -> response body". */
 enum nodei_ipc_request {
     NODEI_REQUEST_SCHEMA = 1, /* empty -> output of base_schema_encode() */
-    NODEI_REQUEST_PAGE, /* consistency u8, encoded base_command -> a page (base/page/page.h) */
+    NODEI_REQUEST_PAGE, /* consistency u8, encoded base_command -> a page (model/page/page.h) */
     /* consistency u8, flags u8, count varint, condition (varint length, bytes), mutations -> the
      * current values if the code is CONDITION, otherwise empty */
     NODEI_REQUEST_WRITE,

@@ -22,9 +22,9 @@
 
 #include "base/checksum.h"
 #include "base/consistency.h"
-#include "base/page/command.h"
-#include "base/row/mutation.h"
-#include "base/row/transaction.h"
+#include "model/page/command.h"
+#include "model/row/mutation.h"
+#include "model/row/transaction.h"
 #include "node/client.h"
 #include "node/session/session.h"
 

@@ -2,7 +2,7 @@
 #ifndef NODE_QUERY_ADMINISTER_H
 #define NODE_QUERY_ADMINISTER_H
 
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "cql/core/context.h"
 
 struct cql_admin;

@@ -7,7 +7,7 @@
  *     started the operation. `in_call` distinguishes the two cases. */
 #include "node/query/async.h"
 #include "base/log.h"
-#include "base/row/mutation.h"
+#include "model/row/mutation.h"
 #include "cql/cql.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"

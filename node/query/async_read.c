@@ -11,8 +11,8 @@
 
 #include <unistd.h>
 
-#include "base/columnar/vectors.h"
-#include "base/page/page.h"
+#include "model/columnar/vectors.h"
+#include "model/page/page.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"

@@ -1,5 +1,5 @@
 /* The authorizer interface. It is consulted before a client's statement accesses anything, and is
- * implemented in node/auth. */
+ * implemented in auth. */
 #ifndef NODE_QUERY_AUTHORIZER_H
 #define NODE_QUERY_AUTHORIZER_H
 

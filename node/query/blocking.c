@@ -8,7 +8,7 @@
 
 #include "base/consistency.h"
 #include "base/json.h"
-#include "base/sql/column.h"
+#include "model/sql/column.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
 #include "node/client.h"

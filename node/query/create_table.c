@@ -8,8 +8,8 @@
 #include <stdio.h>
 
 #include "base/log.h"
-#include "base/schema/sql_definition.h"
-#include "base/type/type.h"
+#include "model/schema/sql_definition.h"
+#include "model/type/type.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
 #include "node/client.h"

@@ -3,7 +3,7 @@
 #ifndef NODE_QUERY_CREATE_TABLE_H
 #define NODE_QUERY_CREATE_TABLE_H
 
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 
 struct node_session;
 

@@ -7,7 +7,7 @@
 
 #include "base/health/degraded.h"
 #include "base/log.h"
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/query/guardrails.h"

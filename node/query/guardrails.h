@@ -1,4 +1,4 @@
-/* Guardrails (base/guardrail/guardrail.h) for the clients of both kinds of ports. */
+/* Guardrails (model/guardrail/guardrail.h) for the clients of both kinds of ports. */
 #ifndef NODE_QUERY_GUARDRAILS_H
 #define NODE_QUERY_GUARDRAILS_H
 

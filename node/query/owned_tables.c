@@ -12,8 +12,8 @@
 #include <stdio.h>
 
 #include "base/consistency.h"
-#include "base/row/read.h"
-#include "base/schema/sql_definition.h"
+#include "model/row/read.h"
+#include "model/schema/sql_definition.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/ddl.h"

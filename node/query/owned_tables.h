@@ -4,7 +4,7 @@
 #define NODE_QUERY_OWNED_TABLES_H
 
 #include "base/arena.h"
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 
 struct node;
 

@@ -9,7 +9,7 @@
 
 #include <unistd.h>
 
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "cql/core/execution.h"
 #include "node/cluster/service.h"
 
@@ -25,7 +25,7 @@ struct nodei_client {
     struct cql_ports ports; /* passed to cql_exec; the ops derive the client from it */
     struct node *node;
     char keyspace[BASE_NAME_LEN_MAX + 1]; /* set by USE, or empty */
-    /* The login whose rights apply (node/auth/rights.h), or NULL for a caller that has all rights.
+    /* The login whose rights apply (auth/rights.h), or NULL for a caller that has all rights.
      * The client's creator holds the reference. */
     struct nodei_principal *principal;
     bool internal; /* the node itself, which may change system keyspaces */

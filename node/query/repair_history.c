@@ -12,7 +12,7 @@
 #include "base/clock.h"
 #include "base/consistency.h"
 #include "base/log.h"
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"

@@ -15,9 +15,9 @@
 
 #include "base/clock.h"
 #include "base/consistency.h"
-#include "base/row/read.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/row/read.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
 #include "node/client.h"

@@ -15,7 +15,7 @@
 #include "base/log.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
-#include "node/backup/load.h"
+#include "backup/local/load.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"

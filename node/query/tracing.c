@@ -27,7 +27,7 @@
 #include "base/consistency.h"
 #include "base/log.h"
 #include "base/redact/redact.h"
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"

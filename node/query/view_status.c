@@ -3,7 +3,7 @@
  * again at the next start. */
 #include "base/consistency.h"
 #include "base/log.h"
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"

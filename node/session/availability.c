@@ -3,7 +3,7 @@
  * schema. */
 #include <unistd.h>
 
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"

@@ -2,8 +2,8 @@
  * (docs/architecture.md). The rest of this directory uses only this table of functions.
  *
  * Requests do not depend on a store. A read command names a table, keys, columns, operators and
- * values (base/row/read.h), and a mutation holds columns, values and timestamps
- * (base/row/mutation.h). The table's schema is enough to decode either.
+ * values (model/row/read.h), and a mutation holds columns, values and timestamps
+ * (model/row/mutation.h). The table's schema is enough to decode either.
  *
  * To add a backend, define its struct nodei_backend in a new file and select it in node/open.c. */
 #ifndef NODE_SESSION_BACKEND_H

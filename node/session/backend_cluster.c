@@ -19,8 +19,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/page/page.h"
-#include "base/type/key.h"
+#include "model/page/page.h"
+#include "model/type/key.h"
 #include "net/net.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"

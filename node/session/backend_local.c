@@ -27,12 +27,12 @@
 #include <unistd.h>
 
 #include "base/consistency.h"
-#include "base/row/condition.h"
-#include "base/row/counter_add.h"
-#include "base/row/mutation.h"
-#include "base/row/transaction.h"
-#include "base/schema/guardrails.h"
-#include "base/schema/schema.h"
+#include "model/row/condition.h"
+#include "model/row/counter_add.h"
+#include "model/row/mutation.h"
+#include "model/row/transaction.h"
+#include "model/schema/guardrails.h"
+#include "model/schema/schema.h"
 #include "lsm/cdc/changes.h"
 #include "lsm/lsm.h"
 #include "lsm/spill/spill.h"

@@ -8,9 +8,9 @@
  *  2. A logged write is a single transaction or is rejected. An unlogged write of many partitions
  *     is split into consecutive transactions. */
 #include "base/consistency.h"
-#include "base/row/mutation.h"
-#include "base/row/transaction.h"
-#include "base/schema/schema.h"
+#include "model/row/mutation.h"
+#include "model/row/transaction.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"

@@ -15,11 +15,11 @@
  *     has read from its own writes.
  *  3. Once a guard has `must_be_alone`, all later ones do, and the buffer has one partition. */
 #include "base/consistency.h"
-#include "base/row/condition.h"
-#include "base/row/mutation.h"
-#include "base/row/read.h"
-#include "base/row/transaction.h"
-#include "base/schema/schema.h"
+#include "model/row/condition.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
+#include "model/row/transaction.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"

@@ -1,6 +1,6 @@
 /* Change logs over the native protocol. A client that has only a role cannot reach the members'
  * logs, so the node that it has contacted relays its requests and checks its permissions.
- * node/foreign/change_logs.c is the client, and server/native/change_logs.c the server.
+ * cassandra/change_logs.c is the client, and server/native/change_logs.c the server.
  *
  * A request is a QUERY message with one of the texts below. They are not CQL, so any other server
  * responds with a syntax error. The result has one column of type blob. */

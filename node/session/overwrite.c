@@ -1,12 +1,12 @@
-/* Applies the timestamp rule of base/row/overwrite/overwrite.h, which raises the timestamps of a
+/* Applies the timestamp rule of model/row/overwrite/overwrite.h, which raises the timestamps of a
  * write above those of the data that it overwrites. A session uses it for the commits and
  * conditional writes of a standalone store, and for writes that wait in a transaction's buffer. */
-#include "base/row/overwrite/overwrite.h"
+#include "model/row/overwrite/overwrite.h"
 #include "base/consistency.h"
-#include "base/page/page.h"
-#include "base/row/read.h"
-#include "base/row/transaction.h"
-#include "base/schema/schema.h"
+#include "model/page/page.h"
+#include "model/row/read.h"
+#include "model/row/transaction.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/conflict/conflict.h"
 #include "node/core/core.h"

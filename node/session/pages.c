@@ -8,8 +8,8 @@
  *  3. The read fails if its table is truncated or dropped, or loses a column, between two pages. */
 #include "node/session/pages.h"
 
-#include "base/page/page.h"
-#include "base/row/read.h"
+#include "model/page/page.h"
+#include "model/row/read.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"

@@ -3,7 +3,7 @@
 #ifndef NODE_SESSION_PAGES_H
 #define NODE_SESSION_PAGES_H
 
-#include "base/row/merge.h"
+#include "model/row/merge.h"
 
 struct base_read;
 struct base_table;
@@ -14,7 +14,7 @@ struct nodei_stream;
 struct nodei_pages_ops {
     /* Requests the next page without waiting. The first page was requested when the read began. */
     int (*request_next)(struct nodei_pages *pages, struct base_err *err);
-    /* Waits for the requested page (base/page/page.h, already validated). *page is valid
+    /* Waits for the requested page (model/page/page.h, already validated). *page is valid
      * until the next `request_next`. Sets *more if further pages follow. */
     int (*take)(struct nodei_pages *pages, struct base_slice *page, bool *more,
                 struct base_err *err);

@@ -8,8 +8,8 @@
  * Interrupts are checked every ROWS_PER_POLL rows. Token range scans and filters can skip any
  * number of rows, so they read through a wrapper source that also checks every ITEMS_PER_POLL
  * items. A batch counts as ITEMS_PER_BATCH rows or items. */
-#include "base/columnar/vectors.h"
-#include "base/row/index_terms.h"
+#include "model/columnar/vectors.h"
+#include "model/row/index_terms.h"
 #include "node/client.h"
 #include "node/conflict/conflict.h"
 #include "node/core/core.h"

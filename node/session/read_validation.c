@@ -1,7 +1,7 @@
 /* Read validation (optimistic concurrency control) for SQL transactions on transactional tables.
  * The session records a digest of each read. Every further read, and the commit, repeats all
  * recorded reads in one round, which is a single atomic backend transaction
- * (base/row/transaction.h), and fails with CONFLICT if a digest has changed.
+ * (model/row/transaction.h), and fails with CONFLICT if a digest has changed.
  *
  * Invariants:
  *  1. Everything that a transaction has read by partition key was true at one moment: that of its
@@ -18,11 +18,11 @@
 
 #include "base/checksum.h"
 #include "base/consistency.h"
-#include "base/page/command.h"
-#include "base/row/mutation.h"
-#include "base/row/read.h"
-#include "base/row/transaction.h"
-#include "base/schema/schema.h"
+#include "model/page/command.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
+#include "model/row/transaction.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/conflict/conflict.h"
 #include "node/core/core.h"

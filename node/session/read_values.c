@@ -7,9 +7,9 @@
 #include "node/session/read_values.h"
 
 #include "base/checksum.h"
-#include "base/row/condition.h"
-#include "base/row/multicell.h"
-#include "base/row/read.h"
+#include "model/row/condition.h"
+#include "model/row/multicell.h"
+#include "model/row/read.h"
 #include "node/client.h"
 #include "node/conflict/conflict.h"
 #include "node/core/core.h"

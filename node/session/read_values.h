@@ -4,7 +4,7 @@
 #ifndef NODE_SESSION_READ_VALUES_H
 #define NODE_SESSION_READ_VALUES_H
 
-#include "base/row/mutation.h"
+#include "model/row/mutation.h"
 
 struct base_read;
 struct base_table;
@@ -27,7 +27,7 @@ BASE_MUST int nodei_test_dependence(struct node_session *session, const struct b
                                     bool is_whole, bool *depends, struct base_err *err);
 /* Starts a list of conditions, in which the next function includes each row only once. */
 void nodei_begin_conditions(struct node_session *session);
-/* Appends the conditions (base/row/condition.h) that the rows of `m` are as noted, and adds their
+/* Appends the conditions (model/row/condition.h) that the rows of `m` are as noted, and adds their
  * number to *count. Returns NOMEM, LIMIT, or CONDITION if `table` has gained a column since, whose
  * value the write could erase. */
 BASE_MUST int nodei_put_noted_conditions(struct node_session *session,

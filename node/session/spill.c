@@ -9,7 +9,7 @@
  * schema has no table that it could then no longer use. */
 #include "node/session/spill.h"
 
-#include "base/row/mutation.h"
+#include "model/row/mutation.h"
 #include "lsm/spill/spill.h"
 #include "node/client.h"
 #include "node/core/core.h"

@@ -5,9 +5,9 @@
  *
  * Writes to tables with views are serialized by node->views_mutex, so each reads the rows as the
  * previous one left them. */
-#include "base/row/mutation.h"
-#include "base/type/key.h"
-#include "base/view/view.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
+#include "model/view/view.h"
 #include "lsm/lsm.h"
 #include "node/client.h"
 #include "node/core/core.h"

@@ -21,9 +21,9 @@
  *  6. Every other write passes the checks of write_checks.h before it counts as buffered. Only
  *     node_txn_end clears `aborted`. */
 #include "base/consistency.h"
-#include "base/row/mutation.h"
-#include "base/row/overwrite/overwrite.h"
-#include "base/schema/schema.h"
+#include "model/row/mutation.h"
+#include "model/row/overwrite/overwrite.h"
+#include "model/schema/schema.h"
 #include "lsm/lsm.h"
 #include "lsm/spill/spill.h"
 #include "node/client.h"

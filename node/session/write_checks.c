@@ -13,7 +13,7 @@
 
 #include "base/checksum.h"
 #include "base/consistency.h"
-#include "base/row/mutation.h"
+#include "model/row/mutation.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"

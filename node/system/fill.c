@@ -10,9 +10,9 @@
 #include <stdio.h>
 #include <sys/socket.h>
 
-#include "base/row/multicell.h"
-#include "base/row/mutation.h"
-#include "base/type/key.h"
+#include "model/row/multicell.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "lsm/lsm.h"
 #include "node/client.h"
 #include "node/core/core.h"

@@ -5,9 +5,9 @@
  * the table, or that may read the column only masked. */
 #include <inttypes.h>
 
-#include "base/schema/index_options.h"
-#include "base/text/analyzer.h"
-#include "base/type/type.h"
+#include "model/schema/index_options.h"
+#include "model/text/analyzer.h"
+#include "model/type/type.h"
 #include "lsm/index/admin.h"
 #include "lsm/lsm.h"
 #include "node/system/system.h"

@@ -5,8 +5,8 @@
  * keyspaces. */
 #include <stdio.h>
 
-#include "base/schema/index_options.h"
-#include "base/type/type.h"
+#include "model/schema/index_options.h"
+#include "model/type/type.h"
 #include "cql/cql.h"
 #include "node/system/system.h"
 #include "ring/members.h"

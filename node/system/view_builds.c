@@ -2,7 +2,7 @@
  * this node has built or is building. */
 #include <inttypes.h>
 
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "node/core/core.h"
 #include "node/system/system.h"
 #include "replication/replication.h"

@@ -1,5 +1,5 @@
 /* Admission control for requests, and accounting of pending store operations. */
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "replication/core/core.h"
 #include "replication/core/subsystem.h"
 #include "replication/replication.h"

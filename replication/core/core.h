@@ -14,7 +14,7 @@
 
 #include "base/container/hash_table.h"
 #include "base/container/timer_heap.h"
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "replication/core/ports.h"
 #include "replication/core/verbs.h"
 

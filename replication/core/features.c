@@ -12,8 +12,8 @@
  * introduces it. BASE_VERSION_GREATEST is incremented once per release that adds features. Call
  * repl_has_feature() or repl_require_feature() wherever use of the feature begins. If a metadata
  * log change needs the feature, add it to required_feature(). */
-#include "base/row/mutation.h"
-#include "base/schema/index_options.h"
+#include "model/row/mutation.h"
+#include "model/schema/index_options.h"
 #include "replication/core/core.h"
 #include "replication/replication.h"
 #include "ring/members.h"

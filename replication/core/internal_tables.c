@@ -3,7 +3,7 @@
 #include "replication/core/core.h"
 #include "replication/replication.h"
 
-#include "base/row/mutation.h"
+#include "model/row/mutation.h"
 
 const struct base_uuid repl_hints_table_id = {
     {0x72, 0x69, 0x6e, 0x67, 0x6c, 0x65, 0x40, 0x01, 0x80, 0, 0, 0, 0, 0, 0, 1}};

@@ -8,9 +8,9 @@
 
 #include "base/container/histogram.h"
 #include "base/message.h"
-#include "base/row/mutation.h"
-#include "base/row/repaired.h"
-#include "base/type/key_range.h"
+#include "model/row/mutation.h"
+#include "model/row/repaired.h"
+#include "model/type/key_range.h"
 
 struct base_change;
 struct base_clock;
@@ -350,7 +350,7 @@ struct repl_config {
     uint64_t repair_interval_ns;   /* auto repair; default 3 days; 0 disables it */
     uint64_t repair_bytes_s;       /* auto repair rate; default 16 MiB/s; 0 is unlimited */
     uint64_t metadata_log_entries; /* log entries to retain; default 1000; at least 1 */
-    /* See base/schema/guardrails.h. Also applies to changes from coordinator-only nodes. */
+    /* See model/schema/guardrails.h. Also applies to changes from coordinator-only nodes. */
     unsigned forbidden_changes;
     uint64_t clock_warn_ns; /* clock skew that is logged; default 100 ms */
     uint64_t clock_fail_ns; /* skew above which the node coordinates no writes; 0 disables */
@@ -535,7 +535,7 @@ struct repl_write {
     uint64_t timeout_ns; /* 0 uses the configured timeout */
     void (*done)(struct repl_write *write);
     struct repl_outcome outcome;
-    /* After CONDITION: the current values that the conditions saw (base/row/condition.h). Valid
+    /* After CONDITION: the current values that the conditions saw (model/row/condition.h). Valid
      * until `done` returns. */
     struct base_slice current;
     void *ctx;
@@ -557,7 +557,7 @@ struct repl_transaction {
  * repl_read_close(), so the caller must hold the table's schema snapshot. `done` may be called
  * before repl_read_start() or repl_read_next() returns. */
 struct repl_read {
-    /* Reads a partition or a token range, with limits as in base/row/read.h. `now_s` must be
+    /* Reads a partition or a token range, with limits as in model/row/read.h. `now_s` must be
      * set. If `columns` is not NULL, a page may lack the values of the columns that are neither
      * listed nor filtered, and must not be stored or merged with other data. With `takes_batches`,
      * a page may contain columnar blocks if the consistency level needs only one replica. */
@@ -569,7 +569,7 @@ struct repl_read {
     uint64_t page_rows_max;
     void (*done)(struct repl_read *read);
     struct repl_outcome outcome;
-    /* The page in the format of base/page/page.h, in the command's order and with
+    /* The page in the format of model/page/page.h, in the command's order and with
      * tombstones. It is valid until the next page is requested or the read is closed. It contains
      * everything after the previous page's end, up to and including its own end. */
     struct base_slice page;

@@ -5,7 +5,7 @@
  * since which no further repair has been recorded, so that no more tombstones have become
  * purgeable. */
 #include "base/health/degraded.h"
-#include "base/schema/tombstone_gc.h"
+#include "model/schema/tombstone_gc.h"
 #include "replication/core/addresses.h"
 #include "replication/core/core.h"
 #include "replication/core/subsystem.h"

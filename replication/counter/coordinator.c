@@ -16,9 +16,9 @@
 #include <stdlib.h>
 
 #include "base/consistency.h"
-#include "base/row/mutation.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "replication/gossip/gossip.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"

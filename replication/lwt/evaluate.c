@@ -14,10 +14,10 @@
  *     the same data. */
 #include "replication/lwt/evaluate.h"
 
-#include "base/row/condition.h"
-#include "base/row/merge.h"
-#include "base/row/mutation.h"
-#include "base/row/overwrite/overwrite.h"
+#include "model/row/condition.h"
+#include "model/row/merge.h"
+#include "model/row/mutation.h"
+#include "model/row/overwrite/overwrite.h"
 
 /* Detecting a mutation that is already stored. */
 

@@ -21,7 +21,7 @@ struct repli_evaluation {
      * report that it was not applied. */
     bool is_stored;
     int64_t newest_us;       /* greatest timestamp in the data read, or BASE_TS_NONE */
-    struct base_buf current; /* the values that the conditions saw (base/row/condition.h) */
+    struct base_buf current; /* the values that the conditions saw (model/row/condition.h) */
     struct base_arena arena;
 };
 /* Evaluates the conditions and sets `holds`, `is_stored`, `newest_us` and `current`. `source` must
@@ -31,7 +31,7 @@ BASE_MUST int repli_lwt_evaluate(struct repli_evaluation *evaluation, struct bas
                                  struct base_err *err);
 
 /* Returns whether `m` may have to be adjusted to the stored data before it is written
- * (base/row/overwrite/overwrite.h). A conditional write must supersede the data that it has read,
+ * (model/row/overwrite/overwrite.h). A conditional write must supersede the data that it has read,
  * even if that was written by a node with a faster clock. `newest_us` is the newest timestamp in
  * the rows read. The result is true in these cases:
  *  - `newest_us`, or the time at which a column was dropped, is not older than all of `m`. The

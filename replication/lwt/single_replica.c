@@ -20,7 +20,7 @@
  *  6. Like other reads, the read waits while Paxos may have chosen a value for the partition that
  *     is not in the local store yet.
  *  7. The mutation's timestamps are raised above the data that it overwrites
- *     (base/row/overwrite/overwrite.h). That takes a second read if the first one found recent data
+ *     (model/row/overwrite/overwrite.h). That takes a second read if the first one found recent data
  *     or did not cover the mutation. */
 #include "replication/lwt/lwt.h"
 
@@ -28,11 +28,11 @@
 
 #include "base/checksum.h"
 #include "base/consistency.h"
-#include "base/row/condition.h"
-#include "base/row/mutation.h"
-#include "base/row/overwrite/overwrite.h"
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/condition.h"
+#include "model/row/mutation.h"
+#include "model/row/overwrite/overwrite.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "replication/core/core.h"
 #include "replication/lwt/evaluate.h"
 #include "replication/replication.h"

@@ -16,7 +16,7 @@
 #include "replication/metadata/metadata.h"
 #include "base/clock.h"
 #include "base/log.h"
-#include "base/schema/guardrails.h"
+#include "model/schema/guardrails.h"
 #include "replication/gossip/gossip.h"
 #include "replication/metadata/join_private.h"
 #include "replication/metadata/metadata_private.h"

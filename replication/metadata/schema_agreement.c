@@ -13,7 +13,7 @@
  * Invariant: every agreement has an RPC or its timer pending, and ends in the event that completes
  * the last of them. All RPCs have timeouts. */
 #include "base/consistency.h"
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "replication/metadata/metadata_private.h"
 #include "replication/replication.h"
 #include "ring/members.h"

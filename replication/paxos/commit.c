@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/consistency.h"
-#include "base/row/mutation.h"
+#include "model/row/mutation.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/write/write.h"
 

@@ -4,7 +4,7 @@
  * Invariant: a transaction enters all of its queues at once, so there is no deadlock. A stalled
  * queue (for example, the responses to its first round were lost) delays the others by at most
  * STALL_NS. */
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "replication/paxos/paxos_private.h"
 
 #define STALL_NS (2 * REPLI_PAXOS_LEASE_NS)

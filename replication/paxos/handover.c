@@ -9,7 +9,7 @@
  * docs/formats/messages.md describes the format. */
 #include <stdlib.h>
 
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
 

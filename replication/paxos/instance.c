@@ -4,8 +4,8 @@
  * accepted but not yet written to the table here (invariant 6). */
 #include <stdlib.h>
 
-#include "base/row/mutation.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"

@@ -12,9 +12,9 @@
 
 #include <stdlib.h>
 
-#include "base/row/mutation.h"
-#include "base/row/transaction.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/row/transaction.h"
+#include "model/type/key.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/health/degraded.h"
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
 #include "ring/members.h"

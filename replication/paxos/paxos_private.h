@@ -24,7 +24,7 @@
 
 #include <sys/queue.h>
 
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "replication/core/core.h"
 #include "replication/paxos/paxos.h"
 
@@ -171,12 +171,12 @@ enum {
     REPLI_PREPARE_DEEP = 0x01,
     /* Wait for another proposer's lease to end instead of getting the rows without a promise. */
     REPLI_PREPARE_WAITS = 0x02,
-    /* The request has length-prefixed read commands (base/page/command.h), not
+    /* The request has length-prefixed read commands (model/page/command.h), not
      * conditions. */
     REPLI_PREPARE_READS = 0x04,
     REPLI_PREPARE_CONFIRM = 0x08, /* Only check whether the promise for this ballot still stands. */
     /* An le64 timestamp follows the flags. The promise is to carry a summary of the data since then
-     * that the mutation would overwrite (base/row/overwrite/overwrite.h). */
+     * that the mutation would overwrite (model/row/overwrite/overwrite.h). */
     REPLI_PREPARE_SUMMARY = 0x10,
     /* Used with REPLI_PREPARE_DEEP by a coordinator that resolves its own interrupted transaction.
      * A deep PREPARE normally waits while a part is recent, so that it does not abort a transaction

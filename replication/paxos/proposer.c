@@ -17,7 +17,7 @@
  *     value with the highest ballot that the promises report and that is not known to be done, or
  *     our own mutation if there is none.
  *  3. Our mutation's timestamps are raised above the data that it overwrites on a majority, so the
- *     value chosen later wins (base/row/overwrite/overwrite.h). Ballots never become timestamps.
+ *     value chosen later wins (model/row/overwrite/overwrite.h). Ballots never become timestamps.
  *  4. After an ACCEPT of our own mutation, the operation starts afresh only if no acceptor can have
  *     accepted it. If nothing has been chosen since, the same mutation is proposed again. Otherwise
  *     the outcome is unknown. The client is notified of that only once a later ballot has been
@@ -26,11 +26,11 @@
 
 #include "base/checksum.h"
 #include "base/consistency.h"
-#include "base/page/page.h"
-#include "base/row/condition.h"
-#include "base/row/mutation.h"
-#include "base/row/overwrite/overwrite.h"
-#include "base/type/key.h"
+#include "model/page/page.h"
+#include "model/row/condition.h"
+#include "model/row/mutation.h"
+#include "model/row/overwrite/overwrite.h"
+#include "model/type/key.h"
 #include "replication/lwt/evaluate.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"

@@ -6,7 +6,7 @@
  * entries := (ballot le64, enum round_end u8, table id 16 bytes, pkey as bytes)* */
 #include <stdlib.h>
 
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
 #include "ring/members.h"

@@ -22,7 +22,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "replication/core/fences.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"

@@ -5,7 +5,7 @@
  * data centre. A pending range needs a majority of both the old and the new replicas. */
 #include "base/clock.h"
 #include "base/consistency.h"
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
 #include "ring/members.h"

@@ -1,7 +1,7 @@
 /* Merges the rows that acceptors return with PREPARE, and derives write timestamps from them. */
-#include "base/page/page.h"
-#include "base/row/merge.h"
-#include "base/row/overwrite/overwrite.h"
+#include "model/page/page.h"
+#include "model/row/merge.h"
+#include "model/row/overwrite/overwrite.h"
 #include "replication/paxos/paxos_private.h"
 
 /* Sets *out to the page for read number `read`, or to the only page. Returns false if it is

@@ -10,9 +10,9 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "base/row/merge.h"
-#include "base/row/mutation.h"
-#include "base/type/key.h"
+#include "model/row/merge.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "replication/core/fences.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"

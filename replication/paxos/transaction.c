@@ -22,7 +22,7 @@
  *  3. Partitions that are only read have parts too. Otherwise the rows read could change before the
  *     other parts are accepted. If nothing is written, it is enough that all promises still stand.
  *  4. Mutations get the time of the commit and are raised above what they overwrite on a majority
- *     (base/row/overwrite/overwrite.h), so the later transaction wins.
+ *     (model/row/overwrite/overwrite.h), so the later transaction wins.
  *  5. Majorities are always those of SERIAL.
  *  6. Writes to tables that are not transactional also meet the client's consistency level before
  *     the result is returned, because those tables can be read at any level. */
@@ -30,11 +30,11 @@
 
 #include "base/clock.h"
 #include "base/consistency.h"
-#include "base/page/command.h"
-#include "base/row/merge.h"
-#include "base/row/mutation.h"
-#include "base/row/overwrite/overwrite.h"
-#include "base/row/transaction.h"
+#include "model/page/command.h"
+#include "model/row/merge.h"
+#include "model/row/mutation.h"
+#include "model/row/overwrite/overwrite.h"
+#include "model/row/transaction.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"

@@ -1,8 +1,8 @@
 /* Encoding of Paxos values: a partition's mutation, followed by a proposal id or by the id and
  * partitions of its transaction (docs/formats/messages.md). */
-#include "base/row/mutation.h"
-#include "base/row/transaction.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/row/transaction.h"
+#include "model/type/key.h"
 #include "replication/paxos/paxos_private.h"
 
 enum { FLAG_ABORTED = 0x01 };

@@ -17,8 +17,8 @@
  * may still have an older or a deleted version of it. For a filter on the partition (a static
  * column or a partition key component), all rows of the partition are read, because the replicas
  * may have different rows. */
-#include "base/row/index_terms.h"
-#include "base/type/key.h"
+#include "model/row/index_terms.h"
+#include "model/type/key.h"
 #include "replication/read/read_private.h"
 
 #define ROW_KEYS_BYTES_MAX ((size_t)4 << 20)

@@ -25,7 +25,7 @@
  *  3. The caller owns the read's `cmd` and `table`. The coordinator owns the position and the
  *     page. */
 #include "base/log.h"
-#include "base/type/key.h"
+#include "model/type/key.h"
 
 #include "base/consistency.h"
 #include "replication/read/read.h"

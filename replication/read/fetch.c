@@ -31,8 +31,8 @@
  *  4. fetch_step() loops instead of recursing. A synchronous response from the local replica is
  *     handled in the next iteration. */
 #include "base/log.h"
-#include "base/schema/tombstone_gc.h"
-#include "base/type/key.h"
+#include "model/schema/tombstone_gc.h"
+#include "model/type/key.h"
 #include "replication/gossip/gossip.h"
 #include "replication/read/read_private.h"
 #include "ring/members.h"

@@ -12,9 +12,9 @@
 #include "replication/read/keyspace_scan.h"
 
 #include "base/log.h"
-#include "base/page/page.h"
-#include "base/row/merge.h"
-#include "base/type/key.h"
+#include "model/page/page.h"
+#include "model/row/merge.h"
+#include "model/type/key.h"
 #include "replication/read/read.h"
 #include "replication/replication.h"
 

@@ -3,7 +3,7 @@
 #ifndef REPLICATION_READ_KEYSPACE_SCAN_H
 #define REPLICATION_READ_KEYSPACE_SCAN_H
 
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "replication/core/core.h"
 
 /* The state of a scan. The caller allocates it and zeroes it before its first use. */

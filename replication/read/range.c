@@ -17,7 +17,7 @@
  *  4. A subrange is planned with the current snapshot each time it is fetched. It is split if its
  *     replicas are no longer the same throughout. */
 #include "base/consistency.h"
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "replication/read/read_private.h"
 #include "ring/members.h"
 

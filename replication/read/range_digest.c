@@ -4,9 +4,9 @@
  * among many thus costs a few small messages and one page of its neighbours. This serves the
  * purpose of Cassandra's Merkle trees, but the hashes are computed on demand.
  *
- * The digests are computed from page bytes (base/page/page.h), so equal pages have equal
+ * The digests are computed from page bytes (model/page/page.h), so equal pages have equal
  * digests. */
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "replication/read/read_private.h"
 
 /* Turns the request into one for the subrange digests of (after, upto]. Returns false if the range

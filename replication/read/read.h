@@ -2,7 +2,7 @@
 #ifndef REPLICATION_READ_READ_H
 #define REPLICATION_READ_READ_H
 
-#include "base/row/merge.h"
+#include "model/row/merge.h"
 #include "replication/core/subsystem.h"
 
 /* Computes a read repair. Appends to `out` the mutations that `replica_version` lacks relative to

@@ -19,9 +19,9 @@
 #ifndef REPLICATION_READ_READ_PRIVATE_H
 #define REPLICATION_READ_READ_PRIVATE_H
 
-#include "base/page/command.h"
-#include "base/page/page.h"
-#include "base/row/read.h"
+#include "model/page/command.h"
+#include "model/page/page.h"
+#include "model/row/read.h"
 #include "replication/core/core.h"
 #include "replication/read/read.h"
 

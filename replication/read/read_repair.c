@@ -13,7 +13,7 @@
  *     view row with a view liveness cell (BASE_COLUMN_VIEW_LIVENESS). The merge keeps only the
  *     versions with the latest such cell, and would discard either the difference or the cells that
  *     it omits. */
-#include "base/row/mutation.h"
+#include "model/row/mutation.h"
 #include "replication/read/read_private.h"
 
 #define GROWN_ROWS_MAX 4096 /* the row limit at which repli_grow_row_limit() stops */

@@ -24,8 +24,8 @@
  *     difference must persist for longer than the write timeout. */
 #include "replication/read/refetch.h"
 
-#include "base/row/mutation.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "replication/read/read_private.h"
 #include "replication/replication.h"
 #include "ring/members.h"

@@ -13,8 +13,8 @@
 
 #include "base/consistency.h"
 #include "base/log.h"
-#include "base/page/page.h"
-#include "base/view/view.h"
+#include "model/page/page.h"
+#include "model/view/view.h"
 #include "replication/read/keyspace_scan.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"

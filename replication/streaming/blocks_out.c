@@ -9,7 +9,7 @@
  *     after the previous one has arrived. An export that is idle for IDLE_NS is closed.
  *  3. Pieces and the pages of row-by-row streaming share the limit `stream_bytes_s`. */
 #include "base/clock.h"
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "replication/read/read.h"
 #include "replication/replication.h"
 #include "replication/streaming/blocks_format.h"

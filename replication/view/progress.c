@@ -4,9 +4,9 @@
  * non-adjacent. */
 #include <stdlib.h>
 
-#include "base/row/mutation.h"
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "replication/core/core.h"
 #include "replication/replication.h"
 

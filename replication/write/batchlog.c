@@ -29,9 +29,9 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "base/row/mutation.h"
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "replication/core/fences.h"
 #include "replication/replication.h"
 #include "replication/write/batchlog_private.h"

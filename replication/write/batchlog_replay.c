@@ -8,9 +8,9 @@
 
 #include "base/consistency.h"
 #include "base/log.h"
-#include "base/row/mutation.h"
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"
 

@@ -1,8 +1,8 @@
 /* Deferred mutations, the payload of hints and batchlog entries: their stored format, and the
  * checks for whether they may still be written. */
-#include "base/row/merge.h"
-#include "base/row/mutation.h"
-#include "base/schema/tombstone_gc.h"
+#include "model/row/merge.h"
+#include "model/row/mutation.h"
+#include "model/schema/tombstone_gc.h"
 #include "replication/gossip/gossip.h"
 #include "replication/replication.h"
 #include "replication/write/write_private.h"

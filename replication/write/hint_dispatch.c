@@ -21,8 +21,8 @@
  *     comes back. */
 #include "base/consistency.h"
 #include "base/log.h"
-#include "base/row/mutation.h"
-#include "base/row/read.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
 #include "replication/replication.h"
 #include "replication/write/hints_private.h"
 #include "replication/write/write.h"

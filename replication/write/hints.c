@@ -11,7 +11,7 @@
  *  4. No hints are delivered during the startup scan. Hints created meanwhile are above the scan's
  *     bound and are counted as they are stored. */
 #include "base/log.h"
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "replication/core/fences.h"
 #include "replication/gossip/gossip.h"
 #include "replication/replication.h"

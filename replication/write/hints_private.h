@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <sys/queue.h>
 
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "replication/core/core.h"
 
 struct repli_forwarded_hint;

@@ -2,9 +2,9 @@
  * Hints are needed too, because a batchlog entry is deleted as soon as each replica has a hint. */
 #include "replication/core/offline.h"
 
-#include "base/row/mutation.h"
-#include "base/row/read.h"
-#include "base/schema/tombstone_gc.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
+#include "model/schema/tombstone_gc.h"
 #include "replication/replication.h"
 #include "replication/write/write_private.h"
 #include "ring/members.h"

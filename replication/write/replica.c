@@ -13,8 +13,8 @@
 
 #include <stdlib.h>
 
-#include "base/row/mutation.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"
 #include "ring/members.h"

@@ -15,7 +15,7 @@
 #include <stdio.h>
 
 #include "base/json.h"
-#include "node/admin/admin.h"
+#include "admin/admin.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"

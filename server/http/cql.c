@@ -13,7 +13,7 @@
  * system_traces.sessions. */
 #include "base/consistency.h"
 #include "base/json.h"
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cql/exec.h"
 #include "node/client.h"
 #include "node/core/core.h"

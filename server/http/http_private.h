@@ -8,9 +8,9 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
-#include "node/admin/admin.h"
-#include "node/audit/audit.h"
-#include "node/auth/rights.h"
+#include "admin/admin.h"
+#include "auth/audit/audit.h"
+#include "auth/rights.h"
 
 struct net_http_request;
 struct node;

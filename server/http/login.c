@@ -17,7 +17,7 @@
 
 #include "base/clock.h"
 #include "base/json.h"
-#include "node/auth/auth.h"
+#include "auth/auth.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/query/query.h"

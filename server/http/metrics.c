@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "net/net.h"
-#include "node/admin/metrics.h"
+#include "admin/metrics.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "server/http/http_private.h"

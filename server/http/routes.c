@@ -8,7 +8,7 @@
 
 #include "base/health/degraded.h"
 #include "base/json.h"
-#include "node/backup/checkpoint.h"
+#include "backup/local/checkpoint.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"

@@ -1,8 +1,8 @@
-/* Describes the requests of the native protocol to the audit log (node/audit/audit.h). */
-#include "node/audit/audit.h"
+/* Describes the requests of the native protocol to the audit log (auth/audit/audit.h). */
+#include "auth/audit/audit.h"
 
 #include "cql/exec.h"
-#include "node/auth/auth.h"
+#include "auth/auth.h"
 #include "server/native/native_private.h"
 
 static struct nodei_audit_client describe_client(const struct serveri_native_conn *conn)

@@ -8,8 +8,8 @@
  *     does not log in, does not complete a message, or does not read its responses. An idle
  *     connection stays open indefinitely, or until native_transport_idle_timeout. */
 #include "base/log.h"
-#include "node/audit/audit.h"
-#include "node/auth/auth.h"
+#include "auth/audit/audit.h"
+#include "auth/auth.h"
 #include "node/client.h"
 #include "node/cluster/certificates.h"
 #include "node/cluster/cluster.h"

@@ -22,7 +22,7 @@
 #include "base/container/hash_table.h"
 #include "cql/wire/wire.h"
 #include "net/byte_stream.h"
-#include "node/auth/rights.h"
+#include "auth/rights.h"
 #include "node/cluster/read_admission.h"
 #include "node/query/query.h"
 

@@ -23,7 +23,7 @@
 #include "base/log.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
-#include "node/audit/audit.h"
+#include "auth/audit/audit.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"

@@ -9,7 +9,7 @@
  *  4. If passwords are required, a connection is ready only with a principal, and it is closed when
  *     that login ends. */
 #include "base/log.h"
-#include "node/auth/auth.h"
+#include "auth/auth.h"
 #include "node/core/core.h"
 #include "server/native/native_private.h"
 

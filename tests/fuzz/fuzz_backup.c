@@ -3,8 +3,8 @@
  * seeds are real manifests whose checksum was replaced by that of checksum_off.c. */
 #include <stdlib.h>
 
-#include "base/schema/schema.h"
-#include "tools/backup/backup_private.h"
+#include "model/schema/schema.h"
+#include "backup/repository/backup_private.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -1,7 +1,7 @@
 /* Fuzz target: a columnar block. Any block that parses must be readable within the promised buffer
  * sizes. If it also passes verification, a block that is built from its rows must return the same
  * rows, and reading a column must give the values of their cells. */
-#include "base/columnar/columnar.h"
+#include "model/columnar/columnar.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

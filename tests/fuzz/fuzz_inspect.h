@@ -3,7 +3,7 @@
 #ifndef TESTS_FUZZ_INSPECT_H
 #define TESTS_FUZZ_INSPECT_H
 
-#include "base/row/row.h"
+#include "model/row/row.h"
 #include "lsm/inspect/inspect.h"
 #include "tests/fuzz/fuzz_lib.h"
 

@@ -2,7 +2,7 @@
  * value must be valid, and printing it as a literal and parsing that must give the same bytes.
  *
  * Input: L type \n term | B type \n bytes | S term */
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cql/core/execution.h"
 #include "cql/cql.h"
 #include "cql/expr/expr.h"

@@ -5,13 +5,13 @@
  * Nothing may crash, and only valid data may reach the store (the simulated store checks this).
  * Every request must get a response or be dropped, and the member must still accept a valid write
  * afterwards. */
-#include "base/type/key.h"
+#include "model/type/key.h"
 
 #include <unistd.h>
 
 #include "base/consistency.h"
-#include "base/row/mutation.h"
-#include "base/schema/schema.h"
+#include "model/row/mutation.h"
+#include "model/schema/schema.h"
 #include "replication/core/verbs.h"
 #include "replication/replication.h"
 #include "tests/lib/make_table.h"

@@ -1,4 +1,4 @@
-/* Fuzz target: READ requests and responses between coordinator and replica (base/page/). The
+/* Fuzz target: READ requests and responses between coordinator and replica (model/page/). The
  * first byte selects a page (0), a reversed page (1) or a read command (any other value).
  *
  * A page that passes validation must iterate without error, to its end and up to any of its own
@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "base/arena.h"
-#include "base/page/command.h"
+#include "model/page/command.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

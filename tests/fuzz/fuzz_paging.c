@@ -1,7 +1,7 @@
 /* Fuzz target: the paging state that clients send (cql/select/paging.c). The first byte selects the
  * statement. A state that decodes must survive a round trip. The statement is executed with the
  * state, and must request only reads that are ordered and within its bounds. */
-#include "base/type/key.h"
+#include "model/type/key.h"
 
 #include <unistd.h>
 

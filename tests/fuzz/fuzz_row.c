@@ -1,8 +1,8 @@
 /* Fuzz target: two rows to merge, or a mutation. Rows that pass validation must merge, purge and
  * yield statistics without BASE_E_CORRUPT, and the results must pass validation too. Invalid rows
  * must not cause a crash. */
-#include "base/row/merge.h"
-#include "base/row/mutation.h"
+#include "model/row/merge.h"
+#include "model/row/mutation.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

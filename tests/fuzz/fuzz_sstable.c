@@ -2,8 +2,8 @@
  * contain well-formed rows and read without error in both directions, by full scan and by
  * partition, with and without large values. Any other file may return errors but must not cause a
  * crash. */
-#include "base/row/read.h"
-#include "base/row/row.h"
+#include "model/row/read.h"
+#include "model/row/row.h"
 #include "lsm/lsm.h"
 #include "lsm/sstable/sstable.h"
 #include "tests/fuzz/fuzz_inspect.h"

@@ -4,7 +4,7 @@
  * The first byte selects the mode. A newline separates the type name from the value. */
 #include "base/arena.h"
 #include "base/json.h"
-#include "base/type/key.h"
+#include "model/type/key.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -7,12 +7,12 @@
 #include <math.h>
 #include <stdio.h>
 
-#include "base/columnar/columnar.h"
+#include "model/columnar/columnar.h"
 #include "base/compress.h"
 #include "base/fs.h"
-#include "base/page/command.h"
-#include "base/row/mutation.h"
-#include "base/type/key.h"
+#include "model/page/command.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "cql/select/select_private.h"
 #include "lsm/cdc/log.h"
 #include "lsm/commitlog/commitlog.h"
@@ -23,7 +23,7 @@
 #include "tests/fuzz/fuzz_internode.h"
 #include "tests/lib/sim_fs.h"
 #include "tests/lib/sim_random.h"
-#include "tests/unit/base/page/read_lib.h"
+#include "tests/unit/model/page/read_lib.h"
 #include "tests/unit/lsm/sstable/sst_lib.h"
 
 static void save(const char *folder, const char *name, struct base_slice head,

@@ -27,7 +27,7 @@ tests_lib_libsim_la_SOURCES = \
 	tests/lib/typed_values.h \
 	tests/lib/view_lib.c \
 	tests/lib/view_lib.h
-tests_lib_libsim_la_LIBADD = libbase.la
+tests_lib_libsim_la_LIBADD = libmodel.la libbase.la
 WRAP_COLUMNAR = -Wl,--wrap=base_columnar_parse
 # A program that fails its k-th allocation adds tests/lib/liballoc_fault.la and these flags.
 check_LTLIBRARIES += tests/lib/liballoc_fault.la
@@ -43,5 +43,5 @@ tests_lib_libfixture_la_SOURCES = \
 	tests/lib/make_table.h \
 	tests/lib/mem_catalog.c \
 	tests/lib/mem_catalog.h
-tests_lib_libfixture_la_LIBADD = libcatalog.la libbase.la
+tests_lib_libfixture_la_LIBADD = libcatalog.la libmodel.la libbase.la
 EXTRA_DIST += tests/lib/console.py

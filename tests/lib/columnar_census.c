@@ -3,7 +3,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
-#include "base/columnar/columnar.h"
+#include "model/columnar/columnar.h"
 
 int __real_base_columnar_parse(struct base_slice bytes, struct base_columnar **out);
 int __wrap_base_columnar_parse(struct base_slice bytes, struct base_columnar **out);

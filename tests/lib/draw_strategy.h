@@ -2,7 +2,7 @@
 #ifndef TESTS_LIB_DRAW_STRATEGY_H
 #define TESTS_LIB_DRAW_STRATEGY_H
 
-#include "base/schema/compaction.h"
+#include "model/schema/compaction.h"
 #include "tests/lib/rng.h"
 
 /* Switches to `strategy`, with sizes and windows so small that outputs are divided. The options of

@@ -4,8 +4,8 @@
 
 #include <stdio.h>
 
-#include "base/schema/schema.h"
-#include "base/type/type.h"
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 
 #define DIE(...) (fprintf(stderr, "make_table: " __VA_ARGS__), fprintf(stderr, "\n"), abort())
 

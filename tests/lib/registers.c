@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/row/condition.h"
-#include "base/row/row.h"
+#include "model/row/condition.h"
+#include "model/row/row.h"
 
 void registers_fini(struct registers *r)
 {

@@ -12,7 +12,7 @@
 #include <stdint.h>
 
 #include "base/bytes.h"
-#include "base/row/merge.h"
+#include "model/row/merge.h"
 
 #define REGISTER_VALUE_SIZE 16
 

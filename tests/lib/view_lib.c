@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/row/mutation.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "tests/lib/rng.h"
 
 #define MUST(call) BASE_ASSERT((call) == BASE_OK)

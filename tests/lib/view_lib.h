@@ -4,8 +4,8 @@
 #ifndef TESTS_LIB_VIEW_LIB_H
 #define TESTS_LIB_VIEW_LIB_H
 
-#include "base/row/read.h"
-#include "base/schema/schema.h"
+#include "model/row/read.h"
+#include "model/schema/schema.h"
 #include "tests/lib/rng.h"
 
 /* The table, and three views of it: a regular column as the partition key, a regular column as a

@@ -20,7 +20,7 @@
 #include <unistd.h>
 
 #include "base/arena.h"
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "lsm/lsm.h"
 #include "node/os/os.h"
 #include "tests/lib/scale.h"

@@ -5,7 +5,7 @@ check_PROGRAMS += tests/sim/lib_test
 TESTS += tests/sim/lib_test
 tests_sim_lib_test_SOURCES = tests/sim/lib_test.c
 tests_sim_lib_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_sim_lib_test_LDADD = tests/lib/libsim.la libbase.la $(CHECK_LIBS)
+tests_sim_lib_test_LDADD = tests/lib/libsim.la libmodel.la libbase.la $(CHECK_LIBS)
 
 # The simulated world: a store, its reference model, and the simulated machine that the store runs on.
 check_LTLIBRARIES += tests/sim/libworld.la
@@ -18,7 +18,7 @@ tests_sim_libworld_la_SOURCES = \
 	tests/sim/model.h \
 	tests/sim/world.c \
 	tests/sim/world.h
-WORLD_LIBS = tests/sim/libworld.la tests/lib/libsim.la liblsm.la libbase.la
+WORLD_LIBS = tests/sim/libworld.la tests/lib/libsim.la liblsm.la libmodel.la libbase.la
 
 check_PROGRAMS += tests/sim/merge_model
 TESTS += tests/sim/merge_model
@@ -68,11 +68,11 @@ threaded_tests_more += tests/sim/threads_test
 # Whole clusters: the simulated world, and the program that injects faults into it.
 check_LTLIBRARIES += tests/sim/libcluster.la
 tests_sim_libcluster_la_SOURCES = \
-	node/cdc/cursor.c \
-	node/cdc/gaps.c \
-	node/cdc/id_window.c \
-	node/cdc/merge.c \
-	node/cdc/survey.c \
+	cdc/cursor.c \
+	cdc/gaps.c \
+	cdc/id_window.c \
+	cdc/merge.c \
+	cdc/survey.c \
 	node/cluster/blocks_port.c \
 	node/core/changes_port.c \
 	node/cluster/fence_port.c \
@@ -118,7 +118,7 @@ tests_sim_libcluster_la_SOURCES = \
 	tests/sim/workload/workload.c \
 	tests/sim/workload/workload.h
 CLUSTER_LIBS = tests/sim/libcluster.la tests/lib/libsim.la tests/lib/libfixture.la libreplication.la libring.la liblsm.la \
-	libcql.la libcatalog.la libbase.la
+	libcql.la libcatalog.la libmodel.la libbase.la
 
 # Gossip at scale. This is a small run; the run with a thousand nodes is manual (docs/performance.md).
 check_PROGRAMS += tests/sim/gossip_scale

@@ -6,7 +6,7 @@
 
 #include "tests/sim/model.h"
 
-#include "base/row/mutation.h"
+#include "model/row/mutation.h"
 
 static void put_number(struct base_buf *out, int64_t v)
 {

@@ -7,7 +7,7 @@
 
 #include "tests/sim/world.h"
 
-#include "base/row/merge.h"
+#include "model/row/merge.h"
 
 struct checked_source {
     struct base_source base;

@@ -2,7 +2,7 @@
 #include "tests/sim/cluster_away.h"
 
 #include "base/clock.h"
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "lsm/lsm.h"
 #include "replication/replication.h"
 #include "ring/members.h"

@@ -13,8 +13,8 @@
 
 #include "tests/lib/make_table.h"
 
-#include "base/schema/schema.h"
-#include "base/type/type.h"
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "tests/sim/workload/workload.h"

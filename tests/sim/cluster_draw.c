@@ -3,7 +3,7 @@
 
 #include <inttypes.h>
 
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "tests/lib/draw_caches.h"
 
 static void draw_world(struct cluster_options *o, struct rng *rng, const struct settings *s,

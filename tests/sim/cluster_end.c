@@ -13,9 +13,9 @@
 
 #include "base/checksum.h"
 #include "base/clock.h"
-#include "base/row/read.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/row/read.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "tests/sim/workload/workload.h"

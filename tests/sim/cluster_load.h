@@ -13,10 +13,10 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "base/row/condition.h"
-#include "base/row/read.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/row/condition.h"
+#include "model/row/read.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "replication/core/ports.h"
 #include "tests/sim/cluster_model.h"
 

@@ -12,7 +12,7 @@
 #include "tests/sim/cluster_world.h"
 
 #include "base/clock.h"
-#include "base/page/command.h"
+#include "model/page/command.h"
 #include "replication/core/verbs.h"
 #include "replication/replication.h"
 

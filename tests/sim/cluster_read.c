@@ -12,10 +12,10 @@
 
 #include "base/clock.h"
 #include "base/consistency.h"
-#include "base/page/page.h"
-#include "base/row/read.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/page/page.h"
+#include "model/row/read.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "replication/replication.h"
 
 static struct rng *rng_of(struct cl_client *c)
@@ -349,7 +349,7 @@ static bool see_live_row(struct cl_client *c, unsigned p, struct base_slice pkey
 }
 
 /* Counts a partition with only a live static row as one row if the whole partition is selected
- * (base/row/read.h). Returns false when the row limit is reached. */
+ * (model/row/read.h). Returns false when the row limit is reached. */
 static bool see_end_of_partition(struct cl_client *c, unsigned p, struct base_slice pkey)
 {
     if (!c->whole || c->sought.active || c->partition_rows[p] || c->static_counted[p] ||

@@ -26,7 +26,7 @@ static const char *const scene_names[SCENES] = {"drawn",     "none",     "recove
 /* Seeds that once failed, each with its bug. A seed yields a different run when the option
  * generator changes, so each bug also has a unit test where possible. */
 static const uint64_t regressions[] = {
-    4, /* A range read resumed among the rows of its last partition (base/page/page.c). */
+    4, /* A range read resumed among the rows of its last partition (model/page/page.c). */
     /* Hints were never removed after their deletion had failed
      * (replication/write/hint_dispatch.c). */
     254, 325,
@@ -40,7 +40,7 @@ static const uint64_t regressions[] = {
      * timestamps (replication/write/deferred_mutations.c). */
     1626,
     /* A page that resumed within a partition lacked the partition tombstone
-     * (base/page/page_write.c). */
+     * (model/page/page_write.c). */
     3810,
     /* An IF NOT EXISTS write that was delivered twice reported the second time that the row existed
      * (replication/lwt/single_replica.c). */

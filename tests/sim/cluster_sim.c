@@ -26,7 +26,7 @@
 #include "tests/sim/cluster_quorum_recovery.h"
 #include "tests/sim/workload/workload.h"
 
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "lsm/lsm.h"
 #include "ring/members.h"
 

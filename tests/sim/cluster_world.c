@@ -14,7 +14,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "catalog/catalog.h"
 #include "lsm/fence.h"
 #include "lsm/lsm.h"

@@ -13,7 +13,7 @@
 #include "tests/lib/scale.h"
 #include "tests/sim/world.h"
 
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "lsm/fence.h"
 
 #define FILES_MAX 64

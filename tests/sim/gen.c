@@ -4,8 +4,8 @@
 #include <stdio.h>
 
 #include "base/arena.h"
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 
 /* Columns by id. Static ones come first, as their ids do not matter to the order of rows. */
 static const uint32_t static_columns[] = {1, 2}, static_collections[] = {3};

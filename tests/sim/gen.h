@@ -1,6 +1,6 @@
 /* Generator of random writes and reads for the store's tests. It produces all shapes of rows, cells
  * and tombstones, over a few hot keys and many cold ones. It builds keys byte by byte in the format
- * of base/type/key.h, so that the tests do not depend on the store's encoder. */
+ * of model/type/key.h, so that the tests do not depend on the store's encoder. */
 #ifndef TESTS_SIM_GEN_H
 #define TESTS_SIM_GEN_H
 

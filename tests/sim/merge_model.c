@@ -8,8 +8,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "base/row/mutation.h"
-#include "base/row/read.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
 #include "lsm/compaction/compaction.h"
 #include "lsm/lsm.h"
 #include "lsm/sstable/sstable.h"

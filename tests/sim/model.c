@@ -9,8 +9,8 @@
 #include <inttypes.h>
 #include <math.h>
 
-#include "base/row/merge.h"
-#include "base/schema/schema.h"
+#include "model/row/merge.h"
+#include "model/schema/schema.h"
 
 #define PRUNE_AT 48 /* new versions in a row, or ranges in a partition, between prunings */
 

@@ -9,8 +9,8 @@
 
 #include <stdio.h>
 
-#include "base/row/mutation.h"
-#include "base/row/read.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
 
 /* A write, as produced by the generator and consumed by the model. */
 

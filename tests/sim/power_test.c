@@ -24,7 +24,7 @@
 #include "tests/sim/world.h"
 
 #include "base/fs.h"
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "lsm/fence.h"
 #include "lsm/lsm.h"
 

@@ -15,8 +15,8 @@
 #include "tests/lib/scale.h"
 #include "tests/sim/world.h"
 
-#include "base/row/read.h"
-#include "base/schema/schema.h"
+#include "model/row/read.h"
+#include "model/schema/schema.h"
 #include "lsm/fence.h"
 #include "tests/lib/draw_caches.h"
 

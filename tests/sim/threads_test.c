@@ -14,7 +14,7 @@
 
 #include "base/arena.h"
 #include "base/clock.h"
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "lsm/lsm.h"
 #include "node/os/os.h"
 #include "tests/lib/sim_fs.h"

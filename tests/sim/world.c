@@ -10,10 +10,10 @@
 #include <stdio.h>
 
 #include "base/arena.h"
-#include "base/columnar/columnar.h"
+#include "model/columnar/columnar.h"
 #include "base/compress.h"
 #include "base/fs.h"
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "lsm/lsm.h"
 #include "tests/lib/draw_caches.h"
 #include "tests/lib/draw_strategy.h"

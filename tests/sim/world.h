@@ -10,8 +10,8 @@
 #include <stdio.h>
 
 #include "base/arena.h"
-#include "base/row/read.h"
-#include "base/schema/schema.h"
+#include "model/row/read.h"
+#include "model/schema/schema.h"
 #include "lsm/lsm.h"
 #include "tests/lib/sim_executor.h"
 #include "tests/lib/sim_fs.h"
@@ -182,7 +182,7 @@ void reader_feed_raw(struct world *w, struct reader *r, struct base_source *cons
 bool reader_step(struct world *w, struct reader *r, size_t n);
 void reader_close(struct world *w, struct reader *r, bool park);
 
-/* Wraps `inner` in a source that checks the contract of base/row/merge.h and sets *complaint on a
+/* Wraps `inner` in a source that checks the contract of model/row/merge.h and sets *complaint on a
  * violation. Takes ownership of `inner`. */
 struct base_source *checked_source_new(struct base_source *inner, bool reversed,
                                        const char **complaint);

@@ -7,7 +7,7 @@
 #include "vtab/backup/backup.h"
 
 #include "base/json.h"
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/copy.h"
 #include "vtab/owned/ownership.h"

@@ -2,7 +2,7 @@
  * even if the statement writes to the table. A column is formatted only when SQLite asks for it. */
 #include "vtab/changes/changes.h"
 
-#include "node/cdc/events.h"
+#include "cdc/events.h"
 #include "vtab/sqlite/value.h"
 
 SQLITE_EXTENSION_INIT3

@@ -4,7 +4,7 @@
  * CQL reserves are valid names. The primary key is translated last, because it may name columns
  * that follow it. */
 #include "base/container/arena_array.h"
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "vtab/definition/parser.h"
 
 /* The constraints that cannot be enforced. `phrase` starts a column constraint, and `table_phrase`

@@ -4,7 +4,7 @@
  * The arguments are therefore joined and parsed as one text. Each argument is an option (name =
  * value), the name of an existing table to attach (lab.readings), a column or a constraint. */
 #include "base/json.h"
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "vtab/definition/parser.h"
 #include "vtab/sqlite/value.h"
 

@@ -7,7 +7,7 @@
 #define VTAB_DEFINITION_DEFINITION_H
 
 #include "base/arena.h"
-#include "base/type/type.h"
+#include "model/type/type.h"
 
 struct base_column;
 struct base_schema;

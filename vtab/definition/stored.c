@@ -1,6 +1,6 @@
 /* The definition that a CQL table stores (docs/decisions/0084). It never changes, so its readers
  * allow for the ALTER TABLE statements that have run since. */
-#include "base/schema/sql_definition.h"
+#include "model/schema/sql_definition.h"
 #include "vtab/definition/parser.h"
 
 #include <stdio.h>

@@ -2,7 +2,7 @@
 #ifndef VTAB_OWNED_OWNERSHIP_H
 #define VTAB_OWNED_OWNERSHIP_H
 
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "vtab/owned/registry.h"
 
 /* Returns the path of `file` relative to `directory`, allocated in `arena`, or NULL if memory is

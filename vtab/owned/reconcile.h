@@ -2,7 +2,7 @@
 #ifndef VTAB_OWNED_RECONCILE_H
 #define VTAB_OWNED_RECONCILE_H
 
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "vtab/owned/registry.h"
 
 struct node;

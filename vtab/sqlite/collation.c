@@ -9,7 +9,7 @@
  * orders operands that are not text by storage class, without calling a collation. */
 #include "vtab/sqlite/collation.h"
 
-#include "base/sql/column.h"
+#include "model/sql/column.h"
 #include "vtab/sqlite/time.h"
 
 #include <ctype.h>

@@ -6,7 +6,7 @@
 #include <sqlite3ext.h>
 #include <stdbool.h>
 
-#include "base/type/type.h"
+#include "model/type/type.h"
 
 /* The collation of DATETIME columns. It orders like that of timestamps. */
 #define VTABI_DATETIME_COLLATION "ringlet_datetime"

@@ -1,9 +1,9 @@
 /* Times and time UUIDs in SQL (time.h). All times are in UTC. */
 #include "vtab/sqlite/time.h"
 
-#include "base/row/multicell.h"
-#include "base/sql/column.h"
-#include "base/type/arith.h"
+#include "model/row/multicell.h"
+#include "model/sql/column.h"
+#include "model/type/arith.h"
 #include "vtab/sqlite/value.h"
 
 #include <ctype.h>

@@ -4,7 +4,7 @@
 
 #include <sqlite3ext.h>
 
-#include "base/type/type.h"
+#include "model/type/type.h"
 
 /* The range of the times that a time UUID can hold, in milliseconds since 1970: from 1582 to
  * 5236. */

@@ -3,7 +3,7 @@
  * 128-bit digests, so their size does not depend on the size of the values. */
 #include "vtab/sqlite/update_from.h"
 
-#include "base/type/type.h"
+#include "model/type/type.h"
 
 /* Hashes the data and replaces the digest's first byte with `tag` + 1. That byte is never zero,
  * which distinguishes a digest from an empty entry or slot. */

@@ -1,8 +1,8 @@
 /* Conversions of values, result codes and messages between SQLite and Ringlet (value.h). */
 #include "vtab/sqlite/value.h"
 
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 
 SQLITE_EXTENSION_INIT3
 

@@ -5,7 +5,7 @@
 
 #include <sqlite3ext.h>
 
-#include "base/type/type.h"
+#include "model/type/type.h"
 
 struct base_table;
 

@@ -8,7 +8,7 @@
 #include <inttypes.h>
 
 #include "base/consistency.h"
-#include "base/row/row.h"
+#include "model/row/row.h"
 #include "tests/sim/workload/workload.h"
 
 enum { PARTITIONS = 3, ROWS = 32, DIGITS = 30 };

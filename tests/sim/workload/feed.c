@@ -1,4 +1,4 @@
-/* Consumers of a change feed, which run the production reader (node/cdc/merge.h) over the simulated
+/* Consumers of a change feed, which run the production reader (cdc/merge.h) over the simulated
  * network.
  *
  * The clients write distinct numbers at QUORUM. A pass of a consumer must either fail, or leave it
@@ -6,8 +6,8 @@
  * happens between their passes, and in most passes some members seem to be down. */
 #include "base/clock.h"
 #include "base/consistency.h"
-#include "base/row/mutation.h"
-#include "node/cdc/merge.h"
+#include "model/row/mutation.h"
+#include "cdc/merge.h"
 #include "replication/replication.h"
 #include "tests/sim/cluster_members.h"
 #include "tests/sim/workload/workload.h"

@@ -13,10 +13,10 @@
  * different filters. The table has no read repair, so that the replicas stay different. */
 #include "base/clock.h"
 #include "base/consistency.h"
-#include "base/page/page.h"
-#include "base/row/index_terms.h"
-#include "base/row/mutation.h"
-#include "base/text/analyzer.h"
+#include "model/page/page.h"
+#include "model/row/index_terms.h"
+#include "model/row/mutation.h"
+#include "model/text/analyzer.h"
 #include "tests/sim/workload/workload.h"
 
 enum { PARTITIONS = 3, ROWS = 4, VALUES = 6, MAP_KEYS = 3, FILTERS_MAX = 4, FINAL_READS = 10 };

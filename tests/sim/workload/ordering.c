@@ -4,8 +4,8 @@
  * coordinator and by any means: a plain write, a lightweight transaction or a transaction. A read
  * must then never return less than the last acknowledged number. */
 #include "base/consistency.h"
-#include "base/row/condition.h"
-#include "base/row/transaction.h"
+#include "model/row/condition.h"
+#include "model/row/transaction.h"
 #include "replication/replication.h"
 #include "tests/sim/workload/workload.h"
 

@@ -2,7 +2,7 @@
  * tables. If the run has two keyspaces, the tables also differ in replication. The first table has
  * a materialized view, whose rows move whenever an account changes. */
 #include "base/clock.h"
-#include "base/row/transaction.h"
+#include "model/row/transaction.h"
 #include "replication/replication.h"
 #include "tests/lib/bank.h"
 #include "tests/sim/workload/workload.h"

@@ -5,8 +5,8 @@
 
 #include "base/clock.h"
 #include "base/consistency.h"
-#include "base/page/page.h"
-#include "base/row/mutation.h"
+#include "model/page/page.h"
+#include "model/row/mutation.h"
 #include "tests/sim/cluster_end.h"
 
 #define FINAL_ATTEMPTS_MAX 50

@@ -12,7 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "catalog/catalog.h"
 #include "catalog/lmdb_catalog.h"
 #include "tests/lib/ck.h"

@@ -6,8 +6,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "base/row/multicell.h"
-#include "base/type/key.h"
+#include "model/row/multicell.h"
+#include "model/type/key.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
 #include "tests/lib/rng.h"

@@ -2,8 +2,8 @@
  * outgrow its capacity or stay cold after a restart, and no read would fail. tests/sim checks the
  * results of reads through the caches against a model. */
 #include "base/fs.h"
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "lsm/cache/saved_keys.h"
 #include "lsm/fence.h"
 #include "tests/lib/ck.h"

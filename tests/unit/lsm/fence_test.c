@@ -3,9 +3,9 @@
 #include <stdio.h>
 
 #include "base/compress.h"
-#include "base/row/mutation.h"
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "lsm/fence.h"
 #include "lsm/inspect/inspect.h"
 #include "tests/lib/ck.h"

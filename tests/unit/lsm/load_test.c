@@ -1,7 +1,7 @@
 /* Tests spills and their commit (lsm/spill/spill.h, lsm_load_*) under disk faults and interrupts. A
  * load of two tables must be present as a whole or not at all, must not outlive an earlier write,
  * and must leave no files if it fails. */
-#include "base/row/mutation.h"
+#include "model/row/mutation.h"
 #include "lsm/spill/spill.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/lsm/store_tables.h"

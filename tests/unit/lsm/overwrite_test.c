@@ -1,12 +1,12 @@
-/* Tests the timestamp rule (base/row/overwrite/) on random partitions. A mutation whose timestamps
+/* Tests the timestamp rule (model/row/overwrite/) on random partitions. A mutation whose timestamps
  * were raised must have the same visible effect as that mutation written far in the future.
  * Overlays serve as a small store. */
 #include <stdio.h>
 
 #include "base/arena.h"
-#include "base/row/overwrite/overwrite.h"
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/overwrite/overwrite.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "lsm/lsm.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/rng.h"

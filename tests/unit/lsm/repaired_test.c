@@ -1,7 +1,7 @@
 /* Tests the repaired state of SSTables for incremental repair. If data that was never compared were
  * marked as repaired, later repairs would skip it, and a row on only one replica would never reach
  * the others. */
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "lsm/lsm.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/lsm/store_tables.h"

@@ -1,9 +1,9 @@
 /* Tests that reads skip SSTables by their clustering bounds and skip ranges without live rows. A
  * model checks that this changes no result, and counts of block accesses check that it saves the
  * work. The table has one partition, whose rows are numbered. */
-#include "base/row/mutation.h"
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "lsm/dead_ranges/cache.h"
 #include "lsm/spill/spill.h"
 #include "tests/lib/ck.h"

@@ -7,9 +7,9 @@
 #include <unistd.h>
 
 #include "base/compress.h"
-#include "base/row/mutation.h"
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "lsm/cdc/changes.h"
 #include "lsm/lsm.h"
 #include "node/os/os.h"

@@ -4,8 +4,8 @@
 #include <stdio.h>
 
 #include "base/compress.h"
-#include "base/row/mutation.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "lsm/compaction/window_split.h"
 #include "lsm/store_private.h"
 #include "tests/lib/ck.h"

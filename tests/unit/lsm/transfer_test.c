@@ -5,8 +5,8 @@
 #include <math.h>
 #include <stdio.h>
 
-#include "base/row/mutation.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "lsm/lsm.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/lsm/store_tables.h"

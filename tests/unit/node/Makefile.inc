@@ -36,11 +36,11 @@ tests_unit_node_ipc_channel_test_SOURCES = tests/unit/node/ipc/channel_test.c
 tests_unit_node_ipc_channel_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_node_ipc_channel_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
 
-check_PROGRAMS += tests/unit/node/cdc/merge_test
-TESTS += tests/unit/node/cdc/merge_test
-tests_unit_node_cdc_merge_test_SOURCES = tests/unit/node/cdc/merge_test.c
-tests_unit_node_cdc_merge_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_cdc_merge_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
+check_PROGRAMS += tests/unit/cdc/merge_test
+TESTS += tests/unit/cdc/merge_test
+tests_unit_cdc_merge_test_SOURCES = tests/unit/cdc/merge_test.c
+tests_unit_cdc_merge_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
+tests_unit_cdc_merge_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
 
 # The whole node.
 check_PROGRAMS += tests/unit/node/ipc/ipc_test
@@ -49,23 +49,23 @@ tests_unit_node_ipc_ipc_test_SOURCES = tests/unit/node/ipc/ipc_test.c tests/unit
 tests_unit_node_ipc_ipc_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_node_ipc_ipc_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
 
-check_PROGRAMS += tests/unit/node/admin/admin_test
-TESTS += tests/unit/node/admin/admin_test
-tests_unit_node_admin_admin_test_SOURCES = tests/unit/node/admin/admin_test.c tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
-tests_unit_node_admin_admin_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_admin_admin_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
+check_PROGRAMS += tests/unit/admin/admin_test
+TESTS += tests/unit/admin/admin_test
+tests_unit_admin_admin_test_SOURCES = tests/unit/admin/admin_test.c tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
+tests_unit_admin_admin_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
+tests_unit_admin_admin_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/node/session/index_test
 TESTS += tests/unit/node/session/index_test
 tests_unit_node_session_index_test_SOURCES = tests/unit/node/session/index_test.c tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
 tests_unit_node_session_index_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_session_index_test_LDADD = libtools.la $(NODE_LIBS) $(CHECK_LIBS)
+tests_unit_node_session_index_test_LDADD = liboffline.la librepository.la $(NODE_LIBS) $(CHECK_LIBS)
 
-check_PROGRAMS += tests/unit/node/admin/admin_cluster_test
-TESTS += tests/unit/node/admin/admin_cluster_test
-tests_unit_node_admin_admin_cluster_test_SOURCES = tests/unit/node/admin/admin_cluster_test.c tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
-tests_unit_node_admin_admin_cluster_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_admin_admin_cluster_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
+check_PROGRAMS += tests/unit/admin/admin_cluster_test
+TESTS += tests/unit/admin/admin_cluster_test
+tests_unit_admin_admin_cluster_test_SOURCES = tests/unit/admin/admin_cluster_test.c tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
+tests_unit_admin_admin_cluster_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
+tests_unit_admin_admin_cluster_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/node/cluster/cluster_test
 TESTS += tests/unit/node/cluster/cluster_test
@@ -105,26 +105,26 @@ tests_unit_node_system_system_cluster_test_SOURCES = tests/unit/node/system/syst
 tests_unit_node_system_system_cluster_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_node_system_system_cluster_test_LDADD = $(SERVER_LIBS) $(CHECK_LIBS)
 
-check_PROGRAMS += tests/unit/node/audit/audit_test
-TESTS += tests/unit/node/audit/audit_test
-tests_unit_node_audit_audit_test_SOURCES = tests/unit/node/audit/audit_test.c
-tests_unit_node_audit_audit_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_audit_audit_test_LDADD = tests/lib/libsim.la $(NODE_LIBS) $(CHECK_LIBS)
+check_PROGRAMS += tests/unit/auth/audit_test
+TESTS += tests/unit/auth/audit_test
+tests_unit_auth_audit_test_SOURCES = tests/unit/auth/audit_test.c
+tests_unit_auth_audit_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
+tests_unit_auth_audit_test_LDADD = tests/lib/libsim.la $(NODE_LIBS) $(CHECK_LIBS)
 
-check_PROGRAMS += tests/unit/node/auth/grants_test
-TESTS += tests/unit/node/auth/grants_test
-tests_unit_node_auth_grants_test_SOURCES = tests/unit/node/auth/grants_test.c tests/unit/node/cluster/loop_client.c tests/unit/node/cluster/loop_client.h \
+check_PROGRAMS += tests/unit/auth/grants_test
+TESTS += tests/unit/auth/grants_test
+tests_unit_auth_grants_test_SOURCES = tests/unit/auth/grants_test.c tests/unit/node/cluster/loop_client.c tests/unit/node/cluster/loop_client.h \
 	tests/unit/node/system/system_cluster.c tests/unit/node/system/system_cluster.h tests/unit/node/system/system_rows.c tests/unit/node/system/system_rows.h \
 	tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
-tests_unit_node_auth_grants_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_auth_grants_test_LDADD = $(SERVER_LIBS) $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/node/auth/roles_test
-TESTS += tests/unit/node/auth/roles_test
-tests_unit_node_auth_roles_test_SOURCES = tests/unit/node/auth/roles_test.c tests/unit/node/cluster/loop_client.c tests/unit/node/cluster/loop_client.h \
+tests_unit_auth_grants_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
+tests_unit_auth_grants_test_LDADD = $(SERVER_LIBS) $(CHECK_LIBS)
+check_PROGRAMS += tests/unit/auth/roles_test
+TESTS += tests/unit/auth/roles_test
+tests_unit_auth_roles_test_SOURCES = tests/unit/auth/roles_test.c tests/unit/node/cluster/loop_client.c tests/unit/node/cluster/loop_client.h \
 	tests/unit/node/system/system_cluster.c tests/unit/node/system/system_cluster.h tests/unit/node/system/system_rows.c tests/unit/node/system/system_rows.h \
 	tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
-tests_unit_node_auth_roles_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_auth_roles_test_LDADD = $(SERVER_LIBS) $(CHECK_LIBS)
+tests_unit_auth_roles_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
+tests_unit_auth_roles_test_LDADD = $(SERVER_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/node/query/paging_test
 TESTS += tests/unit/node/query/paging_test
@@ -167,11 +167,11 @@ tests_unit_node_system_system_alloc_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_node_system_system_alloc_test_LDFLAGS = $(AM_LDFLAGS) $(WRAP_ALLOC)
 tests_unit_node_system_system_alloc_test_LDADD = $(NODE_LIBS) tests/lib/liballoc_fault.la $(CHECK_LIBS)
 threaded_tests_more += \
-	tests/unit/node/admin/admin_cluster_test \
-	tests/unit/node/admin/admin_test \
-	tests/unit/node/audit/audit_test \
-	tests/unit/node/auth/grants_test \
-	tests/unit/node/auth/roles_test \
+	tests/unit/admin/admin_cluster_test \
+	tests/unit/admin/admin_test \
+	tests/unit/auth/audit_test \
+	tests/unit/auth/grants_test \
+	tests/unit/auth/roles_test \
 	tests/unit/node/cluster/cluster_test \
 	tests/unit/node/cluster/pools_test \
 	tests/unit/node/open_test \
@@ -193,14 +193,14 @@ tests_unit_node_cluster_read_admission_test_SOURCES = tests/unit/node/cluster/re
 tests_unit_node_cluster_read_admission_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_node_cluster_read_admission_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
 
-check_PROGRAMS += tests/unit/node/backup/snapshots_test
-TESTS += tests/unit/node/backup/snapshots_test
-tests_unit_node_backup_snapshots_test_SOURCES = tests/unit/node/backup/snapshots_test.c tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
-tests_unit_node_backup_snapshots_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_backup_snapshots_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
+check_PROGRAMS += tests/unit/backup/snapshots_test
+TESTS += tests/unit/backup/snapshots_test
+tests_unit_backup_snapshots_test_SOURCES = tests/unit/backup/snapshots_test.c tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
+tests_unit_backup_snapshots_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
+tests_unit_backup_snapshots_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
 
-check_PROGRAMS += tests/unit/node/backup/load_test
-TESTS += tests/unit/node/backup/load_test
-tests_unit_node_backup_load_test_SOURCES = tests/unit/node/backup/load_test.c tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
-tests_unit_node_backup_load_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_backup_load_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
+check_PROGRAMS += tests/unit/backup/load_test
+TESTS += tests/unit/backup/load_test
+tests_unit_backup_load_test_SOURCES = tests/unit/backup/load_test.c tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
+tests_unit_backup_load_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
+tests_unit_backup_load_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)

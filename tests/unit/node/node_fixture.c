@@ -7,10 +7,10 @@
 #include <unistd.h>
 
 #include "base/consistency.h"
-#include "base/row/mutation.h"
-#include "base/row/read.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "node/client.h"
 
 struct fixture fixture;

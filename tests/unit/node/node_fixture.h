@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "node/core/core.h"
 #include "tests/lib/ck.h"
 

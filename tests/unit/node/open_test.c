@@ -12,7 +12,7 @@
 
 #include "base/consistency.h"
 #include "base/message.h"
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "catalog/catalog.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"

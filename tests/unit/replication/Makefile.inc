@@ -1,55 +1,55 @@
 # tests/unit/replication
 check_PROGRAMS += tests/unit/replication/read/reads_projection_test
 TESTS += tests/unit/replication/read/reads_projection_test
-tests_unit_replication_read_reads_projection_test_SOURCES = tests/unit/replication/read/reads_projection_test.c tests/unit/base/page/read_lib.c \
-	tests/unit/base/page/read_lib.h tests/unit/replication/read/read_world.c tests/unit/replication/read/read_world.h \
-	tests/unit/base/row/row_lib.c
+tests_unit_replication_read_reads_projection_test_SOURCES = tests/unit/replication/read/reads_projection_test.c tests/unit/model/page/read_lib.c \
+	tests/unit/model/page/read_lib.h tests/unit/replication/read/read_world.c tests/unit/replication/read/read_world.h \
+	tests/unit/model/row/row_lib.c
 tests_unit_replication_read_reads_projection_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_replication_read_reads_projection_test_LDADD = tests/lib/libsim.la tests/lib/libfixture.la libreplication.la libring.la liblsm.la \
-	libbase.la $(CHECK_LIBS)
+	libmodel.la libbase.la $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/replication/read/reads_random_test
 TESTS += tests/unit/replication/read/reads_random_test
-tests_unit_replication_read_reads_random_test_SOURCES = tests/unit/replication/read/reads_random_test.c tests/unit/base/page/read_lib.c \
-	tests/unit/base/page/read_lib.h tests/unit/replication/read/read_world.c tests/unit/replication/read/read_world.h \
-	tests/unit/base/row/row_lib.c
+tests_unit_replication_read_reads_random_test_SOURCES = tests/unit/replication/read/reads_random_test.c tests/unit/model/page/read_lib.c \
+	tests/unit/model/page/read_lib.h tests/unit/replication/read/read_world.c tests/unit/replication/read/read_world.h \
+	tests/unit/model/row/row_lib.c
 tests_unit_replication_read_reads_random_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_replication_read_reads_random_test_LDADD = tests/lib/libsim.la tests/lib/libfixture.la libreplication.la libring.la liblsm.la \
-	libbase.la $(CHECK_LIBS)
+	libmodel.la libbase.la $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/replication/read/reads_test
 TESTS += tests/unit/replication/read/reads_test
-tests_unit_replication_read_reads_test_SOURCES = tests/unit/replication/read/reads_test.c tests/unit/base/page/read_lib.c \
-	tests/unit/base/page/read_lib.h tests/unit/replication/read/read_world.c tests/unit/replication/read/read_world.h \
-	tests/unit/base/row/row_lib.c
+tests_unit_replication_read_reads_test_SOURCES = tests/unit/replication/read/reads_test.c tests/unit/model/page/read_lib.c \
+	tests/unit/model/page/read_lib.h tests/unit/replication/read/read_world.c tests/unit/replication/read/read_world.h \
+	tests/unit/model/row/row_lib.c
 tests_unit_replication_read_reads_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_replication_read_reads_test_LDADD = tests/lib/libsim.la tests/lib/libfixture.la libreplication.la libring.la liblsm.la libbase.la \
+tests_unit_replication_read_reads_test_LDADD = tests/lib/libsim.la tests/lib/libfixture.la libreplication.la libring.la liblsm.la libmodel.la libbase.la \
 	$(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/replication/read/reads_by_index_test
 TESTS += tests/unit/replication/read/reads_by_index_test
-tests_unit_replication_read_reads_by_index_test_SOURCES = tests/unit/replication/read/reads_by_index_test.c tests/unit/base/page/read_lib.c \
-	tests/unit/base/page/read_lib.h tests/unit/replication/read/read_world.c tests/unit/replication/read/read_world.h \
-	tests/unit/base/row/row_lib.c
+tests_unit_replication_read_reads_by_index_test_SOURCES = tests/unit/replication/read/reads_by_index_test.c tests/unit/model/page/read_lib.c \
+	tests/unit/model/page/read_lib.h tests/unit/replication/read/read_world.c tests/unit/replication/read/read_world.h \
+	tests/unit/model/row/row_lib.c
 tests_unit_replication_read_reads_by_index_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_replication_read_reads_by_index_test_LDADD = tests/lib/libsim.la tests/lib/libfixture.la libreplication.la libring.la liblsm.la libbase.la \
+tests_unit_replication_read_reads_by_index_test_LDADD = tests/lib/libsim.la tests/lib/libfixture.la libreplication.la libring.la liblsm.la libmodel.la libbase.la \
 	$(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/replication/read/reads_memory_test
 TESTS += tests/unit/replication/read/reads_memory_test
-tests_unit_replication_read_reads_memory_test_SOURCES = tests/unit/replication/read/reads_memory_test.c tests/unit/base/page/read_lib.c \
-	tests/unit/base/page/read_lib.h tests/unit/replication/read/read_world.c tests/unit/replication/read/read_world.h \
-	tests/unit/base/row/row_lib.c
+tests_unit_replication_read_reads_memory_test_SOURCES = tests/unit/replication/read/reads_memory_test.c tests/unit/model/page/read_lib.c \
+	tests/unit/model/page/read_lib.h tests/unit/replication/read/read_world.c tests/unit/replication/read/read_world.h \
+	tests/unit/model/row/row_lib.c
 tests_unit_replication_read_reads_memory_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_replication_read_reads_memory_test_LDFLAGS = $(AM_LDFLAGS) $(WRAP_ALLOC)
 tests_unit_replication_read_reads_memory_test_LDADD = tests/lib/libsim.la tests/lib/libfixture.la libreplication.la libring.la liblsm.la \
-	tests/lib/liballoc_fault.la libbase.la $(CHECK_LIBS)
+	tests/lib/liballoc_fault.la libmodel.la libbase.la $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/replication/gossip/failure_detector_test
 TESTS += tests/unit/replication/gossip/failure_detector_test
 tests_unit_replication_gossip_failure_detector_test_SOURCES = tests/unit/replication/gossip/failure_detector_test.c
 tests_unit_replication_gossip_failure_detector_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_replication_gossip_failure_detector_test_LDADD = libreplication.la libring.la libbase.la $(CHECK_LIBS)
+tests_unit_replication_gossip_failure_detector_test_LDADD = libreplication.la libring.la libmodel.la libbase.la $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/replication/gossip/gossip_test
 TESTS += tests/unit/replication/gossip/gossip_test
@@ -61,10 +61,10 @@ check_PROGRAMS += tests/unit/replication/core/consistency_test tests/unit/replic
 TESTS += tests/unit/replication/core/consistency_test tests/unit/replication/gossip/snitch_test
 tests_unit_replication_core_consistency_test_SOURCES = tests/unit/replication/by_hand.h tests/unit/replication/core/consistency_test.c
 tests_unit_replication_core_consistency_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_replication_core_consistency_test_LDADD = libreplication.la libring.la libbase.la $(CHECK_LIBS)
+tests_unit_replication_core_consistency_test_LDADD = libreplication.la libring.la libmodel.la libbase.la $(CHECK_LIBS)
 tests_unit_replication_gossip_snitch_test_SOURCES = tests/unit/replication/by_hand.h tests/unit/replication/gossip/snitch_test.c
 tests_unit_replication_gossip_snitch_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_replication_gossip_snitch_test_LDADD = libreplication.la libring.la libbase.la $(CHECK_LIBS)
+tests_unit_replication_gossip_snitch_test_LDADD = libreplication.la libring.la libmodel.la libbase.la $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/replication/gossip/gossip_body_test
 TESTS += tests/unit/replication/gossip/gossip_body_test
@@ -72,7 +72,7 @@ tests_unit_replication_gossip_gossip_body_test_SOURCES = tests/unit/replication/
 tests_unit_replication_gossip_gossip_body_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
 tests_unit_replication_gossip_gossip_body_test_LDFLAGS = $(AM_LDFLAGS) $(WRAP_ALLOC)
 tests_unit_replication_gossip_gossip_body_test_LDADD = libreplication.la libring.la tests/lib/libsim.la tests/lib/liballoc_fault.la \
-	libbase.la $(CHECK_LIBS)
+	libmodel.la libbase.la $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/replication/metadata/metadata_test
 TESTS += tests/unit/replication/metadata/metadata_test
@@ -147,7 +147,7 @@ check_PROGRAMS += tests/unit/replication/metadata/metadata_bodies_test
 TESTS += tests/unit/replication/metadata/metadata_bodies_test
 tests_unit_replication_metadata_metadata_bodies_test_SOURCES = tests/unit/replication/metadata/metadata_bodies_test.c
 tests_unit_replication_metadata_metadata_bodies_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_replication_metadata_metadata_bodies_test_LDADD = tests/lib/libsim.la libreplication.la libring.la libbase.la $(CHECK_LIBS)
+tests_unit_replication_metadata_metadata_bodies_test_LDADD = tests/lib/libsim.la libreplication.la libring.la libmodel.la libbase.la $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/replication/write/batchlog_test
 TESTS += tests/unit/replication/write/batchlog_test

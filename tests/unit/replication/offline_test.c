@@ -2,9 +2,9 @@
  * it could lose a committed write, or apply an aborted one or half of a transaction. */
 #include "replication/core/offline.h"
 
-#include "base/row/mutation.h"
-#include "base/row/transaction.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/row/transaction.h"
+#include "model/type/key.h"
 #include "lsm/lsm.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"

@@ -1,9 +1,9 @@
 /* Target program for tests/unit/base/gdb/gdb_test. Builds one instance of each struct that
  * base/gdb.py prints. */
-#include "base/row/merge.h"
-#include "base/row/mutation.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/row/merge.h"
+#include "model/row/mutation.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "tests/lib/make_table.h"
 
 static void need(int rc)

@@ -1,7 +1,7 @@
 /* Tests the parts of `ringlet stress` that need no node. Without these tests, a percentile could be
  * reported too low, the value expected by a read could differ from the one written, or a generated
  * value could be invalid for its type. */
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cli/stress/histogram.h"
 #include "cli/stress/stress_private.h"
 #include "tests/lib/ck.h"

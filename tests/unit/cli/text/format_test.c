@@ -2,7 +2,7 @@
  * misaligned, a control character could reach the terminal, or the output of COPY TO could fail to
  * load again. */
 #include "base/arena.h"
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cli/text/csv.h"
 #include "cli/text/format.h"
 #include "cql/core/execution.h"

@@ -5,10 +5,10 @@
 
 #include <stdio.h>
 
-#include "base/row/row.h"
-#include "base/schema/compaction.h"
-#include "base/type/key.h"
-#include "base/type/type.h"
+#include "model/row/row.h"
+#include "model/schema/compaction.h"
+#include "model/type/key.h"
+#include "model/type/type.h"
 #include "cql/cql.h"
 
 /* Keyspaces. */

@@ -3,7 +3,7 @@
  * DescribeStatementTest. */
 #include <stdio.h>
 
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
 #include "cql/exec.h"

@@ -1,7 +1,7 @@
 /* Tests the analysis of CREATE INDEX and DROP INDEX. Without these tests an index could be created
  * on an unsupported column, two indexes could share a name, an indexed column could be dropped, or
  * DESCRIBE could print the wrong definition. */
-#include "base/text/analyzer.h"
+#include "model/text/analyzer.h"
 #include "cql/core/ast.h"
 #include "cql/cql.h"
 

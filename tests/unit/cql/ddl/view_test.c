@@ -2,7 +2,7 @@
  * affect its views. Without these tests a view could omit a key column of the base table, so that
  * rows overwrite each other, or have a different schema after a restart. Cassandra's behavior is
  * covered by tests/drivers/cql/views.cql. */
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "cql/cql.h"
 #include "tests/unit/cql/parse/script.h"
 

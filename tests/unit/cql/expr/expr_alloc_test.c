@@ -5,7 +5,7 @@
 #include "tests/unit/cql/expr/expr_lib.h"
 
 #include "base/arena.h"
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cql/core/execution.h"
 #include "cql/expr/expr.h"
 

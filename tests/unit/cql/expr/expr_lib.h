@@ -3,7 +3,7 @@
 #ifndef TESTS_UNIT_CQL_EXPR_EXPR_LIB_H
 #define TESTS_UNIT_CQL_EXPR_EXPR_LIB_H
 
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cql/core/execution.h"
 #include "cql/cql.h"
 #include "cql/expr/expr.h"

@@ -5,11 +5,11 @@
 
 #include <unistd.h>
 
-#include "tests/unit/base/type/value_random.h"
+#include "tests/unit/model/type/value_random.h"
 #include "tests/unit/cql/function/literal_lib.h"
 
 #include "base/arena.h"
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cql/core/execution.h"
 #include "cql/expr/expr.h"
 

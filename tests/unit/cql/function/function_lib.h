@@ -3,7 +3,7 @@
 #ifndef TESTS_UNIT_CQL_FUNCTION_FUNCTION_LIB_H
 #define TESTS_UNIT_CQL_FUNCTION_FUNCTION_LIB_H
 
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "tests/unit/cql/expr/expr_lib.h"
 
 static void begin(void)

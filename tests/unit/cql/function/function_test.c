@@ -5,8 +5,8 @@
 
 #include <stdio.h>
 
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "cql/core/execution.h"
 #include "cql/expr/expr.h"
 

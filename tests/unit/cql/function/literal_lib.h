@@ -3,7 +3,7 @@
 #ifndef TESTS_UNIT_CQL_FUNCTION_LITERAL_LIB_H
 #define TESTS_UNIT_CQL_FUNCTION_LITERAL_LIB_H
 
-#include "base/type/type.h"
+#include "model/type/type.h"
 
 /* Returns true if `value`, which must be valid, has no literal. That is the case if it contains
  * text with a NUL, or an empty value of a type other than text, ascii and blob. */

@@ -9,7 +9,7 @@
 #include "tests/unit/cql/modify/modify_run.h"
 
 #include "base/consistency.h"
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
 

@@ -3,11 +3,11 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "base/row/cell_path.h"
-#include "base/row/condition.h"
-#include "base/row/mutation.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/row/cell_path.h"
+#include "model/row/condition.h"
+#include "model/row/mutation.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "cql/core/execution.h"
 #include "tests/lib/ck.h"
 

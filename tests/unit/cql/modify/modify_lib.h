@@ -7,8 +7,8 @@
 #ifndef TESTS_UNIT_CQL_MODIFY_MODIFY_LIB_H
 #define TESTS_UNIT_CQL_MODIFY_MODIFY_LIB_H
 
-#include "base/row/condition.h"
-#include "base/row/mutation.h"
+#include "model/row/condition.h"
+#include "model/row/mutation.h"
 #include "cql/exec.h"
 
 #define WORLD_TS 1000 /* the client's timestamp, omitted when printing */

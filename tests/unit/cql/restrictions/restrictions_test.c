@@ -3,7 +3,7 @@
  *
  * Without these tests a statement that Cassandra rejects could be accepted or vice versa, or a
  * write could go to the wrong rows. */
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
 #include "cql/expr/expr.h"
@@ -426,7 +426,7 @@ START_TEST(test_equal_partition_keys)
 END_TEST
 
 /* Multi-column slices, for every combination of clustering orders. The slices must contain exactly
- * the rows that satisfy the relations, and must neither overlap nor touch (base/row/merge.h). */
+ * the rows that satisfy the relations, and must neither overlap nor touch (model/row/merge.h). */
 
 #define VALUES 4 /* each column takes the values 0 to 3 */
 

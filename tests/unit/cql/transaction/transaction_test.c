@@ -4,7 +4,7 @@
  * different rows, and every partition that it may write is known in advance. */
 #include "tests/unit/cql/data_lib.h"
 
-#include "base/row/transaction.h"
+#include "model/row/transaction.h"
 #include "tests/unit/cql/modify/modify_lib.h"
 
 #define OK(expr) ck_assert_int_eq((expr), BASE_OK)

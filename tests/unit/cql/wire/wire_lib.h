@@ -3,7 +3,7 @@
 #define TESTS_UNIT_CQL_WIRE_WIRE_LIB_H
 
 #include "base/arena.h"
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cql/wire/wire.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/rng.h"

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "base/arena.h"
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cql/core/message.h"
 #include "cql/exec.h"
 #include "cql/wire/wire.h"

@@ -1,7 +1,7 @@
 #include "tests/unit/lsm/cdc/changes_lib.h"
 
-#include "base/row/mutation.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "lsm/fence.h"
 #include "lsm/spill/spill.h"
 #include "tests/lib/ck.h"

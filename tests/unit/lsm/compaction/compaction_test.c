@@ -4,9 +4,9 @@
 
 #include "base/compress.h"
 #include "base/fs.h"
-#include "base/row/read.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/row/read.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "lsm/compaction/compaction.h"
 #include "lsm/lsm.h"
 #include "lsm/sstable/format.h"

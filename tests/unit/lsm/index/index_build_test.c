@@ -7,7 +7,7 @@
 #include "lsm/index/admin.h"
 #include "tests/unit/lsm/index/index_lib.h"
 
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "lsm/lsm.h"
 
 static void count_index_file(void *ctx, const char *path, uint64_t size)

@@ -2,11 +2,11 @@
 
 #include "base/clock.h"
 #include "base/compress.h"
-#include "base/row/cell_path.h"
-#include "base/row/index_terms.h"
-#include "base/row/mutation.h"
-#include "base/text/analyzer.h"
-#include "base/type/key.h"
+#include "model/row/cell_path.h"
+#include "model/row/index_terms.h"
+#include "model/row/mutation.h"
+#include "model/text/analyzer.h"
+#include "model/type/key.h"
 #include "lsm/lsm.h"
 
 static const char columns[] =

@@ -4,9 +4,9 @@
 #ifndef TESTS_UNIT_LSM_INDEX_INDEX_LIB_H
 #define TESTS_UNIT_LSM_INDEX_INDEX_LIB_H
 
-#include "base/row/read.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/row/read.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "lsm/lsm.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/make_table.h"

@@ -7,8 +7,8 @@
 
 #include <math.h>
 
-#include "base/row/index_terms.h"
-#include "base/type/key.h"
+#include "model/row/index_terms.h"
+#include "model/type/key.h"
 #include "lsm/lsm.h"
 #include "tests/lib/scale.h"
 
@@ -19,7 +19,7 @@ static int compare_keys(const void *a, const void *b)
     return base_slice_compare(base_buf_view(a), base_buf_view(b));
 }
 
-/* Builds a random list of row keys in `list`, in the format of base/row/read.h. Reads each listed
+/* Builds a random list of row keys in `list`, in the format of model/row/read.h. Reads each listed
  * partition separately and appends the rows to `rows` with ix_collect(). */
 static void random_places(struct ix_world *w, const struct base_read *cmd, struct base_buf *list,
                           struct base_buf *rows)

@@ -10,9 +10,9 @@
 #include <unistd.h>
 
 #include "base/compress.h"
-#include "base/row/index_terms.h"
-#include "base/row/mutation.h"
-#include "base/type/key.h"
+#include "model/row/index_terms.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "lsm/lsm.h"
 #include "node/os/os.h"
 #include "tests/lib/ck.h"

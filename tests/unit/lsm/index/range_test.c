@@ -3,7 +3,7 @@
  * the number of rows that the store returns shows which plan was used. */
 #include "tests/unit/lsm/index/index_lib.h"
 
-#include "base/row/index_terms.h"
+#include "model/row/index_terms.h"
 #include "lsm/store_private.h"
 
 enum { ROWS = 24000, PARTITION_ROWS = 200, PRIME = 7919 };

@@ -1,8 +1,8 @@
 /* Tests outlines: a read that omits large values must return the same rows with the same times and
  * all requested values, must not read the blocks, and must not affect a read of all values. */
 #include "base/compress.h"
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "lsm/lsm.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/outline.h"

@@ -8,8 +8,8 @@
 #include <stdlib.h>
 
 #include "base/compress.h"
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "lsm/lsm.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/runs.h"

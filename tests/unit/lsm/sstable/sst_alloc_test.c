@@ -9,7 +9,7 @@
 
 #include "base/compress.h"
 #include "base/fs.h"
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "lsm/compaction/compaction.h"
 #include "lsm/lsm.h"
 #include "lsm/sstable/format.h"

@@ -3,7 +3,7 @@
  * could make scans return deleted rows. sst_test.c tests that the rows read back. */
 #include "base/compress.h"
 #include "base/fs.h"
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "lsm/core/visitors.h"
 #include "lsm/inspect/inspect.h"
 #include "lsm/lsm.h"

@@ -4,8 +4,8 @@
 
 #include "base/arena.h"
 #include "base/compress.h"
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "lsm/sstable/outline.h"
 #include "lsm/sstable/sstable.h"
 #include "tests/lib/typed_values.h"

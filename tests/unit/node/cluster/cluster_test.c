@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "base/consistency.h"
-#include "base/row/read.h"
-#include "base/schema/schema.h"
+#include "model/row/read.h"
+#include "model/schema/schema.h"
 #include "catalog/catalog.h"
 #include "lsm/lsm.h"
 #include "node/client.h"

@@ -5,10 +5,10 @@
 #include <unistd.h>
 
 #include "base/consistency.h"
-#include "base/type/type.h"
+#include "model/type/type.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
-#include "node/auth/auth.h"
+#include "auth/auth.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/query/administer.h"

@@ -12,7 +12,7 @@
 #include <sys/wait.h>
 
 #include "base/consistency.h"
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "node/client.h"
 #include "node/ipc/ipc_private.h"
 #include "node/os/os.h"

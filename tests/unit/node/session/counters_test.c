@@ -7,8 +7,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/row/read.h"
-#include "base/schema/schema.h"
+#include "model/row/read.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/node/node_fixture.h"

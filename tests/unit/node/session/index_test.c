@@ -2,10 +2,10 @@
  * reach the store, an index could be lost on restart, or its build status could go unreported. */
 #include "base/consistency.h"
 #include "base/json.h"
-#include "base/row/mutation.h"
-#include "base/row/read.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "lsm/lsm.h"
 #include "node/client.h"
 
@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "tests/unit/node/node_fixture.h"
-#include "tools/tools.h"
+#include "admin/offline/offline.h"
 
 static struct base_buf json, text;
 

@@ -10,8 +10,8 @@
 #include "tests/unit/node/node_fixture.h"
 
 #include "base/consistency.h"
-#include "base/row/read.h"
-#include "base/schema/schema.h"
+#include "model/row/read.h"
+#include "model/schema/schema.h"
 #include "catalog/catalog.h"
 #include "node/client.h"
 #include "tests/lib/scale.h"

@@ -7,9 +7,9 @@
 #include <unistd.h>
 
 #include "base/consistency.h"
-#include "base/row/mutation.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/system/system.h"

@@ -4,9 +4,9 @@
 #include "tests/lib/ck.h"
 #include "tests/unit/node/system/system_rows.h"
 
-#include "base/row/read.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/row/read.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "node/client.h"
 #include "node/system/system.h"
 

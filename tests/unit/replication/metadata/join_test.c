@@ -5,11 +5,11 @@
 #include <unistd.h>
 
 #include "base/consistency.h"
-#include "base/row/mutation.h"
-#include "base/row/read.h"
-#include "base/row/row.h"
-#include "base/schema/schema.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
+#include "model/row/row.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "catalog/catalog.h"
 #include "replication/core/verbs.h"
 #include "replication/replication.h"

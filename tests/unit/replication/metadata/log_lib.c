@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "base/schema/schema.h"
+#include "model/schema/schema.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 

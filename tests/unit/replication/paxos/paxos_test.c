@@ -7,10 +7,10 @@
 #include <stdlib.h>
 
 #include "base/consistency.h"
-#include "base/page/page.h"
-#include "base/row/condition.h"
-#include "base/row/read.h"
-#include "base/type/key.h"
+#include "model/page/page.h"
+#include "model/row/condition.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "tests/lib/registers.h"

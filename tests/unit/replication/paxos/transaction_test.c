@@ -8,9 +8,9 @@
 #include <stdlib.h>
 
 #include "base/consistency.h"
-#include "base/row/read.h"
-#include "base/row/transaction.h"
-#include "base/type/key.h"
+#include "model/row/read.h"
+#include "model/row/transaction.h"
+#include "model/type/key.h"
 #include "replication/core/verbs.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"

@@ -1,15 +1,15 @@
 /* Fixture for coordinated read tests: a few nodes with in-memory stores
- * (tests/unit/base/page/read_lib.h) and a network whose faults the test scripts. There is no
+ * (tests/unit/model/page/read_lib.h) and a network whose faults the test scripts. There is no
  * gossip; the test sets liveness. Simulated time jumps to the next due event. */
 #ifndef TESTS_UNIT_REPLICATION_READ_READ_WORLD_H
 #define TESTS_UNIT_REPLICATION_READ_READ_WORLD_H
 
 #include "base/arena.h"
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "replication/replication.h"
 #include "tests/lib/sim_clock.h"
 #include "tests/lib/sim_random.h"
-#include "tests/unit/base/page/read_lib.h"
+#include "tests/unit/model/page/read_lib.h"
 
 struct base_schema;
 struct base_table;

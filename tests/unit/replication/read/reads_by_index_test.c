@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "base/consistency.h"
-#include "base/type/key.h"
+#include "model/type/key.h"
 #include "replication/read/read_private.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/replication/read/read_world.h"

@@ -7,7 +7,7 @@
 #include "tests/unit/replication/read/read_world.h"
 
 #include "base/consistency.h"
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "replication/replication.h"
 
 static struct rw_world world;

@@ -3,8 +3,8 @@
 #include <ctype.h>
 
 #include "base/consistency.h"
-#include "base/row/mutation.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "replication/read/read_private.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/scale.h"

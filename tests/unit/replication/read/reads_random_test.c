@@ -5,8 +5,8 @@
 #include <stdio.h>
 
 #include "base/consistency.h"
-#include "base/row/mutation.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "replication/read/read_private.h"
 #include "replication/replication.h"
 #include "tests/lib/ck.h"

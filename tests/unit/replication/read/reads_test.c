@@ -6,8 +6,8 @@
 
 #include "base/clock.h"
 #include "base/consistency.h"
-#include "base/row/mutation.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "replication/read/read_private.h"
 #include "replication/replication.h"
 #include "tests/lib/ck.h"

@@ -5,7 +5,7 @@
 
 #include "base/consistency.h"
 #include "base/health/degraded.h"
-#include "base/row/condition.h"
+#include "model/row/condition.h"
 #include "lsm/fence.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"

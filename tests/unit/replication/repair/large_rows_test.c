@@ -6,9 +6,9 @@
 #include <inttypes.h>
 
 #include "base/consistency.h"
-#include "base/page/page.h"
-#include "base/row/mutation.h"
-#include "base/type/key.h"
+#include "model/page/page.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "replication/replication.h"
 #include "tests/lib/make_table.h"
 #include "tests/lib/rng.h"

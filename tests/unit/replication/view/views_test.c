@@ -5,8 +5,8 @@
 
 #include "base/clock.h"
 #include "base/consistency.h"
-#include "base/row/mutation.h"
-#include "base/type/key.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "lsm/fence.h"
 #include "replication/core/core.h"
 #include "replication/replication.h"

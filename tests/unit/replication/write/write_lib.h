@@ -5,7 +5,7 @@
 
 #include <unistd.h>
 
-#include "base/row/read.h"
+#include "model/row/read.h"
 #include "replication/write/write_private.h"
 #include "tests/lib/ck.h"
 #include "tests/sim/cluster_world.h"

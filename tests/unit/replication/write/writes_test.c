@@ -6,8 +6,8 @@
 #include <stdio.h>
 
 #include "base/consistency.h"
-#include "base/row/condition.h"
-#include "base/row/mutation.h"
+#include "model/row/condition.h"
+#include "model/row/mutation.h"
 #include "replication/core/core.h"
 #include "replication/replication.h"
 #include "ring/members.h"

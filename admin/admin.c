@@ -1,0 +1,307 @@
+/* The nodetool commands. Each command returns one JSON document, which render/ formats as text.
+ * This file has the dispatcher and shared helpers. The table is in commands.c, and the commands
+ * are in tables.c, cluster.c, work.c and the other files of this directory.
+ *
+ * A command with the flag `USES_TABLES` runs between nodei_enter_store() and nodei_leave_store(),
+ * so that no table can be dropped while it is in use: DROP waits for a running flush or compaction
+ * of any table. Commands that query or wait for the cluster run outside that section and therefore
+ * block nothing. */
+#include <stdio.h>
+
+#include "admin/admin.h"
+#include "admin/admin_private.h"
+#include "admin/commands.h"
+#include "admin/render/render.h"
+#include "node/client.h"
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "node/session/session.h"
+
+/* Shared helpers. */
+
+void nodei_admin_put_u64(struct nodei_admin *call, const char *key, uint64_t value)
+{
+    base_json_key(&call->json, key);
+    base_json_u64(&call->json, value);
+}
+
+void nodei_admin_put_str(struct nodei_admin *call, const char *key, const char *value)
+{
+    base_json_key(&call->json, key);
+    base_json_str(&call->json, value);
+}
+
+void nodei_admin_put_slice(struct nodei_admin *call, const char *key, struct base_slice value)
+{
+    base_json_key(&call->json, key);
+    base_json_string(&call->json, value);
+}
+
+void nodei_admin_put_bool(struct nodei_admin *call, const char *key, bool value)
+{
+    base_json_key(&call->json, key);
+    base_json_bool(&call->json, value);
+}
+
+void nodei_admin_put_double(struct nodei_admin *call, const char *key, double value)
+{
+    base_json_key(&call->json, key);
+    base_json_double(&call->json, value);
+}
+
+void nodei_admin_put_ratio(struct nodei_admin *call, const char *key, uint64_t part, uint64_t whole)
+{
+    nodei_admin_put_double(call, key, whole ? (double)part / (double)whole : 0.0);
+}
+
+const struct base_keyspace *nodei_admin_find_keyspace(struct nodei_admin *call,
+                                                      struct base_slice name)
+{
+    const struct base_keyspace *keyspace = base_schema_keyspace(call->schema, name);
+    if (!keyspace)
+        base_err_set(call->err, BASE_E_NOTFOUND, "keyspace %.*s does not exist",
+                     BASE_SLICE_ARG(name));
+    return keyspace;
+}
+
+/* Dispatch. */
+
+const struct node_command_help *node_admin_command(size_t i)
+{
+    return i < nodei_command_count ? &nodei_commands[i].about : NULL;
+}
+
+static const struct nodei_command *find_command(const char *name)
+{
+    for (size_t i = 0; i < nodei_command_count; i++)
+        if (strcmp(name, nodei_commands[i].about.name) == 0)
+            return &nodei_commands[i];
+    return NULL;
+}
+
+bool node_admin_changes_state(const char *command, const char *const *args, size_t arg_count)
+{
+    const struct nodei_command *entry = find_command(command);
+    if (!entry || ((entry->flags & READ_ONLY_WITHOUT_ARGS) && arg_count == 0))
+        return false;
+    if ((entry->flags & READ_ONLY_WITH_STATUS) && arg_count == 1 && strcmp(args[0], "status") == 0)
+        return false;
+    return entry->flags & CHANGES_STATE;
+}
+
+bool nodei_admin_has_command(const char *command)
+{
+    return find_command(command) != NULL;
+}
+
+enum nodei_access nodei_admin_get_access(const char *command, const char *const *args,
+                                         size_t arg_count)
+{
+    const struct nodei_command *entry = find_command(command);
+    switch (entry ? entry->flags & (FOR_ANYONE | FOR_SUPERUSER | CHANGES_STATE) : 0) {
+    case FOR_ANYONE:
+        return NODEI_ACCESS_PUBLIC;
+    case FOR_SUPERUSER | CHANGES_STATE:
+        return node_admin_changes_state(command, args, arg_count) ? NODEI_ACCESS_SUPERUSER
+                                                                  : NODEI_ACCESS_PUBLIC;
+    default:
+        return NODEI_ACCESS_UNDECLARED;
+    }
+}
+
+bool nodei_admin_is_long_running(const char *command)
+{
+    const struct nodei_command *entry = find_command(command);
+    return entry && (entry->flags & LONG_RUNNING);
+}
+
+/* Writes the description of a command and one line for each of its flags as one JSON string. */
+static int put_help(struct base_json_writer *w, const struct node_command_help *help)
+{
+    struct base_buf text;
+    base_buf_init(&text, 1 << 16);
+    int rc = base_buf_printf(&text, "%s\n", help->description);
+    for (const struct node_command_flag *f = help->flags; rc == BASE_OK && f && f->syntax; f++)
+        rc = base_buf_printf(&text, "  %s: %s\n", f->syntax, f->text);
+    base_json_string(w, base_buf_view(&text));
+    base_buf_fini(&text);
+    return rc;
+}
+
+/* The JSON key "final" stands for IRREVERSIBLE. */
+int nodei_admin_list_commands(struct base_buf *json, struct base_err *err)
+{
+    struct base_json_writer w;
+    base_json_writer_init(&w, json);
+    base_json_open_array(&w);
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < nodei_command_count; i++) {
+        const struct nodei_command *command = &nodei_commands[i];
+        const struct {
+            const char *key, *text;
+        } texts[] = {{"name", command->about.name},
+                     {"arguments", command->about.arguments},
+                     {"summary", command->about.summary}};
+        const struct {
+            const char *key;
+            unsigned flag;
+        } flags[] = {{"changes", CHANGES_STATE},
+                     {"local", NEEDS_STORE},
+                     {"long", LONG_RUNNING},
+                     {"final", IRREVERSIBLE}};
+        base_json_open_object(&w);
+        for (size_t k = 0; k < BASE_COUNT(texts); k++) {
+            base_json_key(&w, texts[k].key);
+            base_json_str(&w, texts[k].text);
+        }
+        base_json_key(&w, "help");
+        rc = put_help(&w, &command->about);
+        for (size_t k = 0; k < BASE_COUNT(flags); k++) {
+            base_json_key(&w, flags[k].key);
+            base_json_bool(&w, command->flags & flags[k].flag);
+        }
+        base_json_close_object(&w);
+    }
+    base_json_close_array(&w);
+    if (rc == BASE_OK)
+        rc = base_json_finish(&w);
+    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_describe(rc));
+}
+
+static int report_unknown_command(const char *command, struct base_err *err)
+{
+    char all[1000] = "";
+    for (size_t i = 0; i < nodei_command_count; i++) {
+        size_t at = strlen(all);
+        snprintf(all + at, sizeof all - at, "%s%s", i ? ", " : "", nodei_commands[i].about.name);
+    }
+    return base_err_set(err, BASE_E_NOTFOUND, "unknown command \"%s\"; available commands: %s",
+                        command, all);
+}
+
+int node_admin_check_usage(const char *command, size_t arg_count, struct base_err *err)
+{
+    const struct nodei_command *entry = find_command(command);
+    if (!entry)
+        return report_unknown_command(command, err);
+    if (arg_count > 0 && entry->arg_count_max == 0)
+        return base_err_set(err, BASE_E_SYNTAX, "%s takes no arguments", command);
+    if (arg_count < entry->arg_count_min || arg_count > entry->arg_count_max)
+        return base_err_set(err, BASE_E_SYNTAX, "usage: %s %s", command, entry->about.arguments);
+    return BASE_OK;
+}
+
+/* Runs the command and appends its result to `json`, which is left unchanged on failure. */
+static int run_command(struct nodei_admin *call, const struct nodei_command *command,
+                       struct base_buf *json)
+{
+    size_t start = json->len;
+    base_json_writer_init(&call->json, json);
+    if (command->flags & USES_TABLES)
+        nodei_enter_store(call->session);
+    call->schema = node_schema(call->node);
+    int rc = command->run(call);
+    if (command->flags & USES_TABLES)
+        nodei_leave_store(call->session);
+    base_schema_release(call->schema);
+    if (rc == BASE_OK) {
+        rc = base_json_finish(&call->json);
+        if (rc != BASE_OK)
+            base_err_set(call->err, rc, "cannot encode the response: %s", base_err_describe(rc));
+    }
+    if (rc != BASE_OK)
+        json->len = start;
+    return rc;
+}
+
+/* Makes the message begin with the command's name. Lower layers may already have named it. */
+static int prefix_error(const char *command, int rc, struct base_err *err)
+{
+    const char *text = base_err_message(err, rc);
+    const size_t len = strlen(command);
+    if (strncmp(text, command, len) == 0 && (text[len] == ':' || text[len] == ' '))
+        return rc;
+    return base_err_wrap(err, rc, "%s", command);
+}
+
+/* Validates the command and runs it in this process. Two kinds of handle cannot run every command:
+ *  - A secondary instance (`is_secondary`) has opened the store read-only, so it rejects commands
+ *    that change state.
+ *  - A coordinator-only node stores no data, so it rejects commands with the flag `NEEDS_STORE`. If
+ *    it is merely a client of a cluster over the native protocol (`foreign`), it rejects all
+ *    commands. */
+static int run_locally(struct node *node, const struct node_session *caller, const char *command,
+                       const char *const *args, size_t arg_count, struct base_buf *json,
+                       struct base_err *err)
+{
+    int rc = node_admin_check_usage(command, arg_count, err);
+    if (rc != BASE_OK)
+        return rc;
+    const struct nodei_command *entry = find_command(command);
+    if (node->is_secondary && (entry->flags & (CHANGES_STATE | RUNS_READ_ONLY)) == CHANGES_STATE)
+        return base_err_set(err, BASE_E_READONLY, "cannot run %s: the store is open read-only",
+                            command);
+    if (node->coordinator_only && (node->foreign || (entry->flags & NEEDS_STORE)))
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "cannot run %s: this connection stores no data; run it on a node: %s %s", command,
+            node->foreign ? "nodetool" : "ringlet --host HOST", command);
+    struct nodei_admin call = {
+        .node = node, .caller = caller, .args = args, .arg_count = arg_count, .err = err};
+    /* The session holds no reference to the node. The HTTP API also runs commands while the node is
+     * starting or closing, and it stops before the node does. */
+    rc = nodei_session_internal_new(node, &call.session, err);
+    if (rc != BASE_OK)
+        return rc;
+    rc = nodei_begin_request(call.session, err);
+    if (rc == BASE_OK)
+        rc = run_command(&call, entry, json);
+    nodei_txn_fini(call.session); /* `import` writes through the session */
+    nodei_write_call_free(call.session->write_call);
+    nodei_session_internal_free(call.session);
+    return rc == BASE_OK ? BASE_OK : prefix_error(command, rc, err);
+}
+
+/* If another process owns the data directory, `remote_owner` is set and the command is forwarded to
+ * that process. */
+static int run_or_forward(struct node *node, struct node_session *caller, const char *command,
+                          const char *const *args, size_t arg_count, struct base_buf *json,
+                          struct base_err *err)
+{
+    pthread_rwlock_rdlock(&node->owner_lock); /* keeps the store open during the command */
+    const struct nodei_remote_owner_ops *remote_owner = atomic_load(&node->remote_owner);
+    int rc =
+        remote_owner ? BASE_OK : run_locally(node, caller, command, args, arg_count, json, err);
+    pthread_rwlock_unlock(&node->owner_lock);
+    return remote_owner ? remote_owner->admin(node, caller, command, args, arg_count, json, err)
+                        : rc;
+}
+
+int node_admin(struct node *node, const char *command, const char *const *args, size_t arg_count,
+               struct base_buf *json, struct base_err *err)
+{
+    return run_or_forward(node, NULL, command, args, arg_count, json, err);
+}
+
+int node_session_admin(struct node_session *caller, const char *command, const char *const *args,
+                       size_t arg_count, struct base_buf *json, struct base_err *err)
+{
+    return run_or_forward(caller->node, caller, command, args, arg_count, json, err);
+}
+
+int node_admin_render(const char *command, struct base_slice json, bool uses_units,
+                      struct base_buf *text, struct base_err *err)
+{
+    struct nodei_renderer l = {.out = text, .err = err, .uses_units = uses_units};
+    const struct nodei_command *entry = find_command(command);
+    size_t start = text->len;
+    base_err_clear(err);
+    if (entry && entry->show)
+        entry->show(&l, json);
+    else
+        l.rc = base_buf_put_slice(text, json);
+    if (l.rc == BASE_OK)
+        return BASE_OK;
+    text->len = start;
+    return base_err_wrap(err, l.rc, "format the response of %s", command);
+}

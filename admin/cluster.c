@@ -1,0 +1,864 @@
+/* The nodetool commands that describe the cluster: status, ring, describecluster, gossipinfo and
+ * getendpoints.
+ *
+ * nodei_snapshot_open() copies the cluster state in a single call on the event loop's thread, and
+ * the result is built on the caller's thread. A result is therefore a consistent snapshot, and
+ * building it does not block the loop. */
+#include <inttypes.h>
+#include <math.h>
+#include <stdio.h>
+
+#include "model/type/key.h"
+#include "config.h"
+#include "lsm/lsm.h"
+#include "admin/admin_private.h"
+#include "backup/local/replication.h"
+#include "node/client.h"
+#include "node/cluster/cluster.h"
+#include "node/config/snitch.h"
+#include "node/core/core.h"
+#include "node/os/os.h"
+#include "node/system/system.h"
+#include "replication/replication.h"
+#include "ring/ring.h"
+
+/* The cluster snapshot. */
+
+/* The arguments and the result of copy_cluster_state(). */
+struct snapshot_task {
+    struct nodei_snapshot *snapshot;
+    struct base_uuid self;
+    int rc;
+};
+
+static void copy_members(struct nodei_snapshot *snapshot, const struct ring_state *ring,
+                         struct base_uuid self)
+{
+    for (size_t i = 0; i < ring->member_count; i++) {
+        const struct ring_member *from = &ring->members[i];
+        snapshot->members[i] = (struct nodei_member){
+            .host_id = from->host_id,
+            .address = from->address,
+            .dc = from->dc,
+            .rack = from->rack,
+            .tokens = from->tokens,
+            .token_count = from->token_count,
+            .joining = from->state == RING_MEMBER_JOINING,
+            .leaving = from->state == RING_MEMBER_LEAVING,
+            .excluded = from->excluded,
+            .voter = from->voter,
+            .version = from->version,
+            .self = base_uuid_equal(from->host_id, self),
+            .ring_index = i,
+        };
+    }
+    snapshot->member_count = ring->member_count;
+}
+
+/* Copies the cluster state into the snapshot. Runs on the event loop's thread. */
+static void copy_cluster_state(void *ctx, struct repl *repl)
+{
+    struct snapshot_task *snapshot_task = ctx;
+    struct nodei_snapshot *snapshot = snapshot_task->snapshot;
+    struct ring_state *ring = repl_ring(repl);
+    snapshot->members = calloc(ring->member_count + 1, sizeof *snapshot->members);
+    if (!snapshot->members) {
+        snapshot_task->rc = BASE_E_NOMEM;
+        return;
+    }
+    snapshot->ring = ring_state_acquire(ring);
+    copy_members(snapshot, ring, snapshot_task->self);
+    for (size_t i = 0; i < ring->member_count; i++)
+        repl_peer_get(repl, i, &snapshot->members[i].info);
+    snapshot->epoch = repl_epoch(repl);
+    snapshot->version = repl_version(repl);
+    snapshot->stage = repl_stage(repl);
+    snprintf(snapshot->stage_text, sizeof snapshot->stage_text, "%s", repl_stage_text(repl));
+    repl_get_degraded(repl, &snapshot->degraded);
+    snapshot->hints_enabled = repl_hints_enabled(repl);
+    snapshot->hints_paused = repl_hints_paused(repl);
+    snapshot->stats = *repl_get_stats(repl);
+    repl_streaming_get(repl, &snapshot->streaming);
+    snapshot->stream_count =
+        repl_streams_get(repl, snapshot->streams, BASE_COUNT(snapshot->streams));
+}
+
+/* Fills the snapshot for a standalone node, which is its only member. */
+static int fill_standalone_snapshot(struct node *node, struct nodei_snapshot *snapshot)
+{
+    snapshot->members = calloc(1, sizeof *snapshot->members);
+    if (!snapshot->members)
+        return BASE_E_NOMEM;
+    snapshot->stage = REPL_MEMBER;
+    if (!node->coordinator_only)
+        lsm_report_degraded(node->store, &snapshot->degraded);
+    snapshot->epoch = node_schema_epoch(node);
+    snapshot->version = nodei_versions().greatest;
+    nodei_listen_address(node, snapshot->own_address, sizeof snapshot->own_address);
+    snapshot->member_count = 1;
+    snapshot->members[0] = (struct nodei_member){
+        .host_id = node->identity.host_id,
+        .address = base_slice_str(snapshot->own_address),
+        .dc = base_slice_str(nodei_snitch_dc(&node->settings)),
+        .rack = base_slice_str(nodei_snitch_rack(&node->settings)),
+        .self = true,
+        .version = snapshot->version,
+        .info = {.host_id = node->identity.host_id,
+                 .alive = true,
+                 .generation = node->identity.generation,
+                 .epoch = snapshot->epoch},
+    };
+    return BASE_OK;
+}
+
+/* Compares in natural order, in which a run of digits counts as a number: 127.0.0.2 sorts before
+ * 127.0.0.10. */
+static int compare_naturally(struct base_slice a, struct base_slice b)
+{
+    size_t i = 0, k = 0;
+    while (i < a.len && k < b.len) {
+        uint64_t x = 0, y = 0;
+        size_t from_i = i, from_k = k;
+        for (; i < a.len && i - from_i < 18 && a.data[i] >= '0' && a.data[i] <= '9'; i++)
+            x = x * 10 + (uint64_t)(a.data[i] - '0');
+        for (; k < b.len && k - from_k < 18 && b.data[k] >= '0' && b.data[k] <= '9'; k++)
+            y = y * 10 + (uint64_t)(b.data[k] - '0');
+        if (i == from_i || k == from_k) { /* at least one side is not a number */
+            x = a.data[from_i];
+            y = b.data[from_k];
+            i = from_i + 1;
+            k = from_k + 1;
+        }
+        if (x != y)
+            return x < y ? -1 : 1;
+    }
+    return (a.len - i > b.len - k) - (a.len - i < b.len - k);
+}
+
+static int compare_members(const void *a, const void *b)
+{
+    const struct nodei_member *x = a, *y = b;
+    int order = base_slice_compare(x->dc, y->dc);
+    if (order == 0)
+        order = compare_naturally(x->address, y->address);
+    return order ? order : base_slice_compare(x->address, y->address);
+}
+
+/* Sorts the members for display, and builds the map from ring indexes to sorted positions. */
+static int sort_members(struct nodei_snapshot *snapshot)
+{
+    snapshot->ring_to_sorted = calloc(snapshot->member_count + 1, sizeof *snapshot->ring_to_sorted);
+    if (!snapshot->ring_to_sorted)
+        return BASE_E_NOMEM;
+    qsort(snapshot->members, snapshot->member_count, sizeof *snapshot->members, compare_members);
+    for (size_t i = 0; i < snapshot->member_count; i++)
+        snapshot->ring_to_sorted[snapshot->members[i].ring_index] = i;
+    return BASE_OK;
+}
+
+int nodei_snapshot_open(struct node *node, struct nodei_snapshot *snapshot, struct base_err *err)
+{
+    *snapshot = (struct nodei_snapshot){.clustered = nodei_is_clustered(node)};
+    snapshot->now_ns = base_clock_mono(node_real_clock()).ns;
+    struct snapshot_task snapshot_task = {.snapshot = snapshot};
+    int rc = BASE_OK;
+    if (!node->coordinator_only)
+        snapshot_task.self = node->identity.host_id;
+    if (snapshot->clustered) {
+        rc = nodei_run_on_loop(node, copy_cluster_state, &snapshot_task, err);
+        if (rc == BASE_OK && snapshot_task.rc != BASE_OK)
+            rc = base_err_set(err, snapshot_task.rc, "cannot read the cluster state: %s",
+                              base_err_describe(snapshot_task.rc));
+    } else {
+        rc = fill_standalone_snapshot(node, snapshot);
+        if (rc != BASE_OK)
+            base_err_set(err, rc, "%s", base_err_describe(rc));
+    }
+    if (rc == BASE_OK && (rc = sort_members(snapshot)) != BASE_OK)
+        base_err_set(err, rc, "%s", base_err_describe(rc));
+    for (size_t i = 0; rc == BASE_OK && !node->coordinator_only && i < snapshot->member_count;
+         i++) {
+        struct lsm_stats stats;
+        if (!snapshot->members[i].self)
+            continue;
+        snapshot->members[i].info.epoch = snapshot->epoch;
+        lsm_get_stats(node->store, &stats);
+        /* This is the same measure of load that gossip reports for other members. */
+        snapshot->members[i].info.load_bytes = stats.disk_bytes + stats.memtable_bytes;
+    }
+    if (rc != BASE_OK)
+        nodei_snapshot_close(snapshot);
+    return rc;
+}
+
+void nodei_snapshot_close(struct nodei_snapshot *snapshot)
+{
+    if (snapshot->ring)
+        ring_state_release(snapshot->ring);
+    free(snapshot->members);
+    free(snapshot->ring_to_sorted);
+    snapshot->ring = NULL;
+    snapshot->members = NULL;
+    snapshot->ring_to_sorted = NULL;
+    snapshot->member_count = 0;
+}
+
+/* Ownership. */
+
+/* Returns the replication options that the "Owns" column refers to: those of `keyspace`, or else
+ * those that all user keyspaces share. Returns NULL if there are none; `kind` gives the reason. */
+static const struct base_options *common_replication(const struct base_schema *schema,
+                                                     const struct base_keyspace *keyspace,
+                                                     enum nodei_ownership *kind)
+{
+    *kind = NODEI_OWNS_EFFECTIVE;
+    if (keyspace)
+        return &keyspace->replication;
+    const struct base_options *common = NULL;
+    for (size_t i = 0; i < schema->keyspace_count; i++) {
+        const struct base_options *own = &schema->keyspaces[i].replication;
+        if (schema->keyspaces[i].name.len > 7 &&
+            memcmp(schema->keyspaces[i].name.data, "system_", 7) == 0)
+            continue; /* like nodetool, consider only user keyspaces */
+        if (common && !base_options_equal(common, own)) {
+            *kind = NODEI_OWNS_UNKNOWN;
+            return NULL;
+        }
+        common = own;
+    }
+    if (!common)
+        *kind = NODEI_OWNS_TOKENS;
+    return common;
+}
+
+int nodei_snapshot_get_ownership(const struct nodei_snapshot *snapshot,
+                                 const struct base_schema *schema,
+                                 const struct base_keyspace *keyspace, double *owns,
+                                 enum nodei_ownership *kind, struct base_err *err)
+{
+    const struct base_options *replication = common_replication(schema, keyspace, kind);
+    struct ring_placement *placement = NULL;
+    for (size_t i = 0; i < snapshot->member_count; i++)
+        owns[i] = *kind == NODEI_OWNS_UNKNOWN ? (double)NAN : snapshot->ring ? 0 : 1;
+    if (!snapshot->ring || snapshot->ring->ring_count == 0 || *kind == NODEI_OWNS_UNKNOWN)
+        return BASE_OK;
+    if (replication) {
+        int rc =
+            ring_placement_new(snapshot->ring, keyspace ? keyspace->name : (struct base_slice){0},
+                               replication, snapshot->members[0].host_id, &placement, err);
+        if (rc != BASE_OK)
+            return rc;
+    }
+    for (size_t i = 0; i < snapshot->member_count; i++)
+        owns[i] = placement ? ring_placement_get_ownership(placement, snapshot->members[i].host_id)
+                            : ring_get_ownership(snapshot->ring->ring, snapshot->ring->ring_count,
+                                                 snapshot->members[i].host_id);
+    if (placement)
+        ring_placement_release(placement);
+    return BASE_OK;
+}
+
+/* Versions and clocks. */
+
+/* Writes the member's clock offset from the cluster, and whether it reaches the warning
+ * threshold. */
+static void put_clock_offset(struct nodei_admin *call, const struct nodei_member *member)
+{
+    int64_t us = member->info.clock_ahead_us;
+    uint64_t off_us = us < 0 ? -(uint64_t)us : (uint64_t)us,
+             warn_us = call->node->settings.clock_warn_ns / 1000;
+    nodei_admin_put_double(call, "clock_offset_seconds",
+                           member->info.clock_known ? (double)us / 1e6 : (double)NAN);
+    nodei_admin_put_bool(call, "clock_wrong",
+                         member->info.clock_known && warn_us && off_us >= warn_us);
+}
+
+/* Writes the messaging version of each member, and the features of this release that remain
+ * disabled until all members support them. */
+static void put_messaging_versions(struct nodei_admin *call, const struct nodei_snapshot *snapshot)
+{
+    const unsigned greatest = nodei_versions().greatest;
+    char text[512];
+    nodei_admin_put_u64(call, "messages_version", snapshot->version);
+    base_json_key(&call->json, "messages_versions");
+    base_json_open_object(&call->json);
+    for (unsigned version = snapshot->version; version <= UINT8_MAX; version++) {
+        bool first = true;
+        for (size_t i = 0; i < snapshot->member_count; i++) {
+            if (snapshot->members[i].version != version)
+                continue;
+            if (first) {
+                snprintf(text, sizeof text, "%u", version);
+                base_json_key(&call->json, text);
+                base_json_open_array(&call->json);
+            }
+            first = false;
+            base_json_string(&call->json, snapshot->members[i].address);
+        }
+        if (!first)
+            base_json_close_array(&call->json);
+    }
+    base_json_close_object(&call->json);
+    base_json_key(&call->json, "features_waiting");
+    base_json_open_array(&call->json);
+    for (size_t i = 0; snapshot->ring && i < REPL_FEATURE_COUNT; i++) {
+        const struct repl_feature_info *feature = &repl_features[i];
+        if (feature->version > greatest || feature->version <= snapshot->version)
+            continue;
+        repl_list_members_below_version(snapshot->ring, feature->version, text, sizeof text);
+        base_json_open_object(&call->json);
+        nodei_admin_put_str(call, "name", feature->name);
+        nodei_admin_put_u64(call, "messages_version", feature->version);
+        nodei_admin_put_str(call, "lacking", text);
+        base_json_close_object(&call->json);
+    }
+    base_json_close_array(&call->json);
+}
+
+/* The status and ring commands. */
+
+/* Writes a member's degraded states, which are the health problems listed in
+ * base/health/degraded.h. Detailed causes are known only for this node. The states of a member that
+ * is down are omitted, because they are out of date. */
+static void put_degraded(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
+                         const struct nodei_member *member)
+{
+    const uint32_t states = member->self         ? snapshot->degraded.states
+                            : member->info.alive ? member->info.degraded
+                                                 : 0;
+    if (!states)
+        return;
+    base_json_key(&call->json, "degraded");
+    base_json_open_array(&call->json);
+    for (enum base_degraded_state state = 0; state < BASE_DEGRADED_COUNT; state++) {
+        const struct base_degraded_info *info = &base_degraded_states[state];
+        if (!base_degraded_has(states, state))
+            continue;
+        base_json_open_object(&call->json);
+        nodei_admin_put_str(call, "state", info->name);
+        nodei_admin_put_str(call, "cause",
+                            member->self ? snapshot->degraded.causes[state] : info->cause);
+        nodei_admin_put_str(call, "remedy", info->remedy);
+        nodei_admin_put_bool(call, "ready", info->ready_code == BASE_OK);
+        base_json_close_object(&call->json);
+    }
+    base_json_close_array(&call->json);
+}
+
+/* Writes one row of the status output. The key "left_out" means excluded from repair. */
+static void put_member(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
+                       const struct nodei_member *member, double owns)
+{
+    char id[37], code[3] = {member->info.alive ? 'U' : 'D',
+                            member->joining   ? 'J'
+                            : member->leaving ? 'L'
+                                              : 'N',
+                            0};
+    base_uuid_print(member->host_id, id);
+    base_json_open_object(&call->json);
+    nodei_admin_put_slice(call, "datacenter", member->dc);
+    nodei_admin_put_slice(call, "rack", member->rack);
+    nodei_admin_put_slice(call, "address", member->address);
+    nodei_admin_put_str(call, "code", code);
+    nodei_admin_put_str(call, "status", member->info.alive ? "Up" : "Down");
+    nodei_admin_put_str(call, "state",
+                        member->joining   ? "Joining"
+                        : member->leaving ? "Leaving"
+                                          : "Normal");
+    nodei_admin_put_u64(call, "load_bytes", member->info.load_bytes);
+    nodei_admin_put_u64(call, "tokens", member->token_count);
+    nodei_admin_put_double(call, "owns", owns); /* NaN is written as null */
+    nodei_admin_put_str(call, "host_id", id);
+    nodei_admin_put_u64(call, "epoch", member->info.epoch);
+    nodei_admin_put_bool(call, "voter", member->voter);
+    nodei_admin_put_u64(call, "messages_version", member->version);
+    put_clock_offset(call, member);
+    put_degraded(call, snapshot, member);
+    nodei_admin_put_bool(call, "left_out", member->excluded);
+    nodei_admin_put_bool(call, "self", member->self);
+    base_json_close_object(&call->json);
+}
+
+/* Returns the cluster name, preferably from the cluster metadata, because the settings of a
+ * coordinator-only node do not have it. */
+static struct base_slice cluster_name(const struct nodei_admin *call,
+                                      const struct nodei_snapshot *snapshot)
+{
+    return snapshot->ring && snapshot->ring->cluster_name.len
+               ? snapshot->ring->cluster_name
+               : base_slice_str(call->node->settings.cluster_name);
+}
+
+/* Formats the schema version of a metadata log epoch as the UUID that system.local and drivers
+ * show. */
+static void format_schema_version(const struct nodei_admin *call,
+                                  const struct nodei_snapshot *snapshot, uint64_t epoch,
+                                  char text[37])
+{
+    char name[RING_CLUSTER_NAME_LEN_MAX + 1];
+    snprintf(name, sizeof name, "%.*s", BASE_SLICE_ARG(cluster_name(call, snapshot)));
+    base_uuid_print(nodei_schema_version(name, epoch), text);
+}
+
+/* Opens the result object and writes the cluster's members to it. Leaves the object open. */
+static int put_members(struct nodei_admin *call, const struct nodei_snapshot *snapshot)
+{
+    static const char *const kinds[] = {[NODEI_OWNS_TOKENS] = "tokens",
+                                        [NODEI_OWNS_EFFECTIVE] = "effective",
+                                        [NODEI_OWNS_UNKNOWN] = "unknown"};
+    const struct base_keyspace *keyspace = NULL;
+    enum nodei_ownership kind;
+    if (call->arg_count &&
+        !(keyspace = nodei_admin_find_keyspace(call, base_slice_str(call->args[0]))))
+        return BASE_E_NOTFOUND;
+    double *owns = calloc(snapshot->member_count + 1, sizeof *owns);
+    if (!owns)
+        return base_err_no_memory(call->err, NULL);
+    int rc = nodei_snapshot_get_ownership(snapshot, call->schema, keyspace, owns, &kind, call->err);
+    base_json_open_object(&call->json);
+    nodei_admin_put_slice(call, "cluster_name", cluster_name(call, snapshot));
+    nodei_admin_put_u64(call, "epoch", snapshot->epoch);
+    if (keyspace)
+        nodei_admin_put_slice(call, "keyspace", keyspace->name);
+    nodei_admin_put_str(call, "ownership", kinds[kind]);
+    base_json_key(&call->json, "nodes");
+    base_json_open_array(&call->json);
+    for (size_t i = 0; rc == BASE_OK && i < snapshot->member_count; i++)
+        put_member(call, snapshot, &snapshot->members[i], owns[i]);
+    base_json_close_array(&call->json);
+    free(owns);
+    return rc;
+}
+
+/* Writes the time of the last repair and, if a repair is overdue, the members that are down. These
+ * block repair and therefore the purging of tombstones. */
+static void put_repair_blockers(struct nodei_admin *call, const struct nodei_snapshot *snapshot)
+{
+    int64_t repaired_s = snapshot->ring ? ring_repaired_s(snapshot->ring) : 0;
+    uint64_t interval_s = call->node->settings.repair_interval_ns / 1000000000;
+    int64_t age_s = base_clock_wall_s(call->node->clock) - repaired_s;
+    nodei_admin_put_u64(call, "repaired_at", repaired_s > 0 ? (uint64_t)repaired_s : 0);
+    base_json_key(&call->json, "repair_waits_for");
+    base_json_open_array(&call->json);
+    for (size_t i = 0; i < snapshot->member_count; i++) {
+        const struct nodei_member *m = &snapshot->members[i];
+        if (!interval_s || m->info.alive || !m->token_count || m->excluded ||
+            age_s < (int64_t)interval_s)
+            continue;
+        base_json_open_object(&call->json);
+        nodei_admin_put_slice(call, "address", m->address);
+        nodei_admin_put_u64(call, "down_seconds",
+                            m->info.down_since_ns && snapshot->now_ns > m->info.down_since_ns
+                                ? (snapshot->now_ns - m->info.down_since_ns) / 1000000000
+                                : 0);
+        base_json_close_object(&call->json);
+    }
+    base_json_close_array(&call->json);
+}
+
+/* Writes a warning for each keyspace with one replica, or only for the named one. */
+static int put_warnings(struct nodei_admin *call, const struct nodei_snapshot *snapshot)
+{
+    struct node_topology topology = {.dcs =
+                                         calloc(snapshot->member_count + 1, sizeof *topology.dcs)};
+    struct base_buf text;
+    if (!topology.dcs)
+        return base_err_no_memory(call->err, NULL);
+    for (size_t i = 0; i < snapshot->member_count; i++)
+        if (!snapshot->members[i].leaving)
+            node_topology_add(&topology, snapshot->members[i].dc, false);
+    base_buf_init(&text, SIZE_MAX / 2);
+    base_json_key(&call->json, "warnings");
+    base_json_open_array(&call->json);
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < call->schema->keyspace_count; i++) {
+        const struct base_keyspace *keyspace = &call->schema->keyspaces[i];
+        if (call->arg_count && !base_slice_equal(keyspace->name, base_slice_str(call->args[0])))
+            continue;
+        base_buf_reset(&text);
+        rc = node_replication_put_warning(keyspace, &topology, &text);
+        if (rc != BASE_OK || !text.len)
+            continue;
+        base_json_open_object(&call->json);
+        nodei_admin_put_slice(call, "keyspace", keyspace->name);
+        nodei_admin_put_slice(call, "message", base_buf_view(&text));
+        base_json_close_object(&call->json);
+    }
+    base_json_close_array(&call->json);
+    base_buf_fini(&text);
+    free(topology.dcs);
+    return rc == BASE_OK ? rc : base_err_no_memory(call->err, NULL);
+}
+
+int nodei_admin_status(struct nodei_admin *call)
+{
+    struct nodei_snapshot snapshot;
+    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    if (rc == BASE_OK)
+        rc = put_members(call, &snapshot);
+    if (rc == BASE_OK) {
+        put_repair_blockers(call, &snapshot);
+        rc = put_warnings(call, &snapshot);
+        base_json_close_object(&call->json);
+    }
+    nodei_snapshot_close(&snapshot);
+    return rc;
+}
+
+int nodei_admin_ring(struct nodei_admin *call)
+{
+    struct nodei_snapshot snapshot;
+    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    if (rc == BASE_OK)
+        rc = put_members(call, &snapshot);
+    if (rc == BASE_OK) {
+        base_json_key(&call->json, "ring");
+        base_json_open_array(&call->json);
+        for (size_t i = 0; snapshot.ring && i < snapshot.ring->ring_count; i++) {
+            size_t position = snapshot.ring_to_sorted[snapshot.ring->ring_members[i]];
+            const struct nodei_member *owner = &snapshot.members[position];
+            base_json_open_object(&call->json);
+            base_json_key(&call->json, "token");
+            base_json_i64(&call->json, snapshot.ring->ring[i].token);
+            nodei_admin_put_u64(call, "node", position); /* index in the "nodes" array */
+            nodei_admin_put_slice(call, "address", owner->address);
+            nodei_admin_put_slice(call, "datacenter", owner->dc);
+            base_json_close_object(&call->json);
+        }
+        base_json_close_array(&call->json);
+        base_json_close_object(&call->json);
+    }
+    nodei_snapshot_close(&snapshot);
+    return rc;
+}
+
+/* The describecluster command. */
+
+/* Writes the addresses of the live members that are at `epoch`. If `alive` is false, writes those
+ * of all members that are down, whatever their last reported epoch. */
+static void put_addresses_at_epoch(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
+                                   uint64_t epoch, bool alive)
+{
+    base_json_open_array(&call->json);
+    for (size_t i = 0; i < snapshot->member_count; i++) {
+        const struct nodei_member *m = &snapshot->members[i];
+        if (m->info.alive == alive && (!alive || m->info.epoch == epoch))
+            base_json_string(&call->json, m->address);
+    }
+    base_json_close_array(&call->json);
+}
+
+/* Writes an object that maps each schema version to the addresses of the members that have it. */
+static void put_schema_versions(struct nodei_admin *call, const struct nodei_snapshot *snapshot)
+{
+    size_t down = 0;
+    char text[37];
+    base_json_key(&call->json, "schema_versions");
+    base_json_open_object(&call->json);
+    for (size_t i = 0; i < snapshot->member_count; i++) {
+        const struct nodei_member *m = &snapshot->members[i];
+        bool first = m->info.alive;
+        for (size_t k = 0; k < i; k++)
+            first = first && !(snapshot->members[k].info.alive &&
+                               snapshot->members[k].info.epoch == m->info.epoch);
+        down += !m->info.alive;
+        if (!first)
+            continue;
+        format_schema_version(call, snapshot, m->info.epoch, text);
+        /* Epoch 0 means that the member has not reported its epoch yet. A coordinator-only node
+         * never receives these reports. */
+        base_json_key(&call->json, snapshot->clustered && m->info.epoch == 0 ? "UNKNOWN" : text);
+        put_addresses_at_epoch(call, snapshot, m->info.epoch, true);
+    }
+    if (down) {
+        base_json_key(&call->json, "UNREACHABLE");
+        put_addresses_at_epoch(call, snapshot, 0, false);
+    }
+    base_json_close_object(&call->json);
+}
+
+/* Writes the number of members in each data centre, and how many of them are down. */
+static void put_datacenters(struct nodei_admin *call, const struct nodei_snapshot *snapshot)
+{
+    base_json_key(&call->json, "datacenters");
+    base_json_open_object(&call->json);
+    for (size_t i = 0; i < snapshot->member_count; i++) {
+        uint64_t nodes = 0, down = 0;
+        bool first = true;
+        for (size_t k = 0; k < snapshot->member_count; k++) {
+            bool same = base_slice_equal(snapshot->members[k].dc, snapshot->members[i].dc);
+            first = first && !(same && k < i);
+            nodes += same;
+            down += same && !snapshot->members[k].info.alive;
+        }
+        if (!first)
+            continue;
+        base_json_key_slice(&call->json, snapshot->members[i].dc);
+        base_json_open_object(&call->json);
+        nodei_admin_put_u64(call, "nodes", nodes);
+        nodei_admin_put_u64(call, "down", down);
+        base_json_close_object(&call->json);
+    }
+    base_json_close_object(&call->json);
+}
+
+static void put_keyspaces(struct nodei_admin *call)
+{
+    base_json_key(&call->json, "keyspaces");
+    base_json_open_object(&call->json);
+    for (size_t i = 0; i < call->schema->keyspace_count; i++) {
+        const struct base_keyspace *keyspace = &call->schema->keyspaces[i];
+        base_json_key_slice(&call->json, keyspace->name);
+        base_json_open_object(&call->json);
+        for (size_t k = 0; k < keyspace->replication.count; k++) {
+            base_json_key_slice(&call->json, keyspace->replication.items[k].key);
+            base_json_string(&call->json, keyspace->replication.items[k].value);
+        }
+        base_json_close_object(&call->json);
+    }
+    base_json_close_object(&call->json);
+}
+
+int nodei_admin_describecluster(struct nodei_admin *call)
+{
+    struct nodei_snapshot snapshot;
+    uint64_t live = 0, joining = 0, leaving = 0;
+    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    if (rc != BASE_OK)
+        return rc;
+    for (size_t i = 0; i < snapshot.member_count; i++) {
+        live += snapshot.members[i].info.alive;
+        joining += snapshot.members[i].joining;
+        leaving += snapshot.members[i].leaving;
+    }
+    base_json_open_object(&call->json);
+    nodei_admin_put_slice(call, "name", cluster_name(call, &snapshot));
+    nodei_admin_put_str(call, "snitch",
+                        nodei_snitch_class(&call->node->settings) + strlen(NODEI_SNITCH_PACKAGE));
+    nodei_admin_put_bool(call, "dynamic_snitch", snapshot.clustered);
+    nodei_admin_put_str(call, "partitioner", "org.apache.cassandra.dht.Murmur3Partitioner");
+    nodei_admin_put_u64(call, "epoch", snapshot.epoch);
+    put_messaging_versions(call, &snapshot);
+    put_schema_versions(call, &snapshot);
+    nodei_admin_put_u64(call, "live", live);
+    nodei_admin_put_u64(call, "joining", joining);
+    nodei_admin_put_u64(call, "leaving", leaving);
+    nodei_admin_put_u64(call, "unreachable", snapshot.member_count - live);
+    put_datacenters(call, &snapshot);
+    nodei_admin_put_str(call, "release_version", PACKAGE_VERSION);
+    put_keyspaces(call);
+    base_json_close_object(&call->json);
+    nodei_snapshot_close(&snapshot);
+    return rc;
+}
+
+/* The gossipinfo command. */
+
+int nodei_admin_gossipinfo(struct nodei_admin *call)
+{
+    struct nodei_snapshot snapshot;
+    char text[37];
+    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    if (rc != BASE_OK)
+        return rc;
+    base_json_open_array(&call->json);
+    for (size_t i = 0; i < snapshot.member_count; i++) {
+        const struct nodei_member *m = &snapshot.members[i];
+        uint64_t down_ns = m->info.down_since_ns && snapshot.now_ns > m->info.down_since_ns
+                               ? snapshot.now_ns - m->info.down_since_ns
+                               : 0;
+        base_json_open_object(&call->json);
+        nodei_admin_put_slice(call, "address", m->address);
+        nodei_admin_put_u64(call, "generation", m->info.generation);
+        nodei_admin_put_u64(call, "heartbeat", m->info.version);
+        nodei_admin_put_str(call, "status",
+                            m->joining   ? "JOINING"
+                            : m->leaving ? "LEAVING"
+                                         : "NORMAL");
+        nodei_admin_put_bool(call, "alive", m->info.alive);
+        nodei_admin_put_double(call, "phi", m->info.phi);
+        nodei_admin_put_u64(call, "down_seconds", down_ns / 1000000000u);
+        nodei_admin_put_u64(call, "load_bytes", m->info.load_bytes);
+        nodei_admin_put_u64(call, "epoch", m->info.epoch);
+        format_schema_version(call, &snapshot, m->info.epoch, text);
+        nodei_admin_put_str(call, "schema", text);
+        nodei_admin_put_slice(call, "datacenter", m->dc);
+        nodei_admin_put_slice(call, "rack", m->rack);
+        base_uuid_print(m->host_id, text);
+        nodei_admin_put_str(call, "host_id", text);
+        nodei_admin_put_u64(call, "tokens", m->token_count);
+        nodei_admin_put_double(call, "latency_ms", m->info.latency_ms);
+        nodei_admin_put_u64(call, "messages_version", m->version);
+        put_clock_offset(call, m);
+        nodei_admin_put_u64(call, "hint_count", m->info.hint_count);
+        nodei_admin_put_u64(call, "hints_bytes", m->info.hints_bytes);
+        base_json_close_object(&call->json);
+    }
+    base_json_close_array(&call->json);
+    nodei_snapshot_close(&snapshot);
+    return BASE_OK;
+}
+
+/* The getendpoints command. */
+
+#define KEY_PARTS_MAX 32
+
+/* Splits a composite partition key in place and returns the number of components. As in nodetool,
+ * components are separated by colons, and a literal colon or backslash is written as \: or \\. */
+static size_t split_key(char *text, const char *parts[KEY_PARTS_MAX])
+{
+    size_t count = 0;
+    char *out = text;
+    parts[count++] = text;
+    for (const char *at = text; *at; at++) {
+        if (*at == '\\' && at[1]) {
+            *out++ = *++at;
+        } else if (*at == ':' && count < KEY_PARTS_MAX) {
+            *out++ = 0;
+            parts[count++] = out;
+        } else {
+            *out++ = *at;
+        }
+    }
+    *out = 0;
+    return count;
+}
+
+/* Converts one text per partition key column to the column's type, and appends the serialized
+ * partition key to `pk`. */
+static int serialize_key(struct nodei_admin *call, const struct base_table *table,
+                         const char *const *parts, struct base_buf *pk)
+{
+    struct base_slice values[KEY_PARTS_MAX];
+    size_t ends[KEY_PARTS_MAX], count = table->partition_key_count;
+    struct base_buf bytes;
+    int rc = BASE_OK;
+    base_buf_init(&bytes, 1 << 20);
+    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
+        struct base_sql_value value = {.kind = BASE_SQL_TEXT, .bytes = base_slice_str(parts[i])};
+        rc = base_value_from_sql(table->columns[i].type, &value, &bytes, call->err);
+        if (rc != BASE_OK)
+            base_err_wrap(call->err, rc, "column %.*s", BASE_SLICE_ARG(table->columns[i].name));
+        ends[i] = bytes.len;
+    }
+    for (size_t i = 0, at = 0; rc == BASE_OK && i < count; at = ends[i++])
+        values[i] = base_slice(bytes.data + at, ends[i] - at);
+    if (rc == BASE_OK)
+        rc = base_pk_compose(values, count, pk, call->err);
+    base_buf_fini(&bytes);
+    return rc;
+}
+
+/* Computes the token of the partition key that follows the KEYSPACE and TABLE arguments. */
+static int compute_token_of_args(struct nodei_admin *call, const struct base_table *table,
+                                 int64_t *token)
+{
+    const char *parts[KEY_PARTS_MAX];
+    size_t count = call->arg_count - 2;
+    char *text = NULL;
+    struct base_buf pk;
+    base_buf_init(&pk, 1 << 20);
+    int rc = BASE_OK;
+    if (table->partition_key_count > KEY_PARTS_MAX || count > KEY_PARTS_MAX)
+        return base_err_set(call->err, BASE_E_LIMIT, "partition key has more than %d columns",
+                            KEY_PARTS_MAX);
+    memcpy(parts, call->args + 2, count * sizeof parts[0]);
+    if (count == 1 && table->partition_key_count > 1) {
+        text = strdup(parts[0]);
+        if (!text)
+            return base_err_no_memory(call->err, NULL);
+        count = split_key(text, parts);
+    }
+    if (count != table->partition_key_count)
+        rc = base_err_set(
+            call->err, BASE_E_INVALID,
+            "the partition key of %.*s.%.*s has %zu column%s, not %zu (a:b, or one argument each)",
+            BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name),
+            table->partition_key_count, table->partition_key_count == 1 ? "" : "s", count);
+    if (rc == BASE_OK)
+        rc = serialize_key(call, table, parts, &pk);
+    if (rc == BASE_OK)
+        *token = base_token(base_buf_view(&pk));
+    base_buf_fini(&pk);
+    free(text);
+    return rc;
+}
+
+/* Writes the addresses of the token's replicas in ring order, starting with the nearest. */
+static int put_endpoints(const struct nodei_snapshot *snapshot,
+                         const struct base_keyspace *keyspace, int64_t token,
+                         struct base_json_writer *json, struct base_err *err)
+{
+    struct ring_placement *placement = NULL;
+    int rc = BASE_OK;
+    if (snapshot->ring && snapshot->member_count)
+        rc = ring_placement_new(snapshot->ring, keyspace->name, &keyspace->replication,
+                                snapshot->members[0].host_id, &placement, err);
+    if (rc != BASE_OK)
+        return rc;
+    base_json_open_array(json);
+    if (placement) {
+        const struct ring_range *range = ring_placement_find(placement, token);
+        for (size_t i = 0; i < range->read.count; i++)
+            base_json_string(
+                json, snapshot->members[snapshot->ring_to_sorted[range->read.members[i]]].address);
+        ring_placement_release(placement);
+    } else if (snapshot->member_count) {
+        base_json_string(json, snapshot->members[0].address);
+    }
+    base_json_close_array(json);
+    return BASE_OK;
+}
+
+int nodei_admin_getendpoints(struct nodei_admin *call)
+{
+    struct base_slice names[2] = {base_slice_str(call->args[0]), base_slice_str(call->args[1])};
+    const struct base_keyspace *keyspace = nodei_admin_find_keyspace(call, names[0]);
+    const struct base_table *table =
+        keyspace ? base_schema_table(call->schema, names[0], names[1]) : NULL;
+    struct nodei_snapshot snapshot;
+    int64_t token = 0;
+    if (!table)
+        return keyspace ? base_err_set(call->err, BASE_E_NOTFOUND, "table %s.%s does not exist",
+                                       call->args[0], call->args[1])
+                        : BASE_E_NOTFOUND;
+    int rc = compute_token_of_args(call, table, &token);
+    if (rc == BASE_OK)
+        rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    if (rc != BASE_OK)
+        return rc;
+    base_json_open_object(&call->json);
+    base_json_key(&call->json, "token");
+    base_json_i64(&call->json, token);
+    base_json_key(&call->json, "endpoints");
+    rc = put_endpoints(&snapshot, keyspace, token, &call->json, call->err);
+    if (rc == BASE_OK)
+        base_json_close_object(&call->json);
+    nodei_snapshot_close(&snapshot);
+    return rc;
+}
+
+int node_endpoints(struct node *node, const struct base_schema *schema,
+                   struct base_slice keyspace_name, int64_t token, struct base_buf *json,
+                   struct base_err *err)
+{
+    const struct base_keyspace *keyspace = base_schema_keyspace(schema, keyspace_name);
+    struct base_json_writer writer;
+    struct nodei_snapshot snapshot;
+    if (!keyspace)
+        return base_err_set(err, BASE_E_NOTFOUND, "keyspace %.*s does not exist",
+                            BASE_SLICE_ARG(keyspace_name));
+    if (node->foreign)
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "%s: cannot list replicas over this connection; use the cluster's nodetool", node->dir);
+    int rc = nodei_snapshot_open(node, &snapshot, err);
+    if (rc != BASE_OK)
+        return rc;
+    base_json_writer_init(&writer, json);
+    rc = put_endpoints(&snapshot, keyspace, token, &writer, err);
+    if (rc == BASE_OK)
+        rc = base_json_finish(&writer);
+    nodei_snapshot_close(&snapshot);
+    return rc;
+}

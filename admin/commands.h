@@ -1,0 +1,36 @@
+/* The table of the nodetool commands (commands.c), private to admin. */
+#ifndef ADMIN_COMMANDS_H
+#define ADMIN_COMMANDS_H
+
+#include "admin/admin_private.h"
+#include "admin/render/render.h"
+#include "node/core/types.h"
+
+/* The bits of nodei_command.flags. */
+#define CHANGES_STATE 1u /* changes state; over HTTP, requires POST and authentication */
+#define USES_TABLES 2u   /* uses the store's tables, so DROP must wait for it */
+#define NEEDS_STORE 4u   /* needs local files, which a coordinator-only node does not have */
+#define LONG_RUNNING 8u  /* may take hours; scheduled so that it does not block short commands */
+#define READ_ONLY_WITHOUT_ARGS 16u /* with `CHANGES_STATE`: read-only when it has no arguments */
+#define READ_ONLY_WITH_STATUS                                                                      \
+    32u                     /* with `CHANGES_STATE`: read-only with the one argument "status" */
+#define IRREVERSIBLE 64u    /* cannot be undone; the dashboard asks for confirmation */
+#define RUNS_READ_ONLY 128u /* with `CHANGES_STATE`: a read-only store can run it too */
+/* Each command has exactly one of these two, or the HTTP API refuses it. A command that changes
+ * state, or whose output or errors may contain keys, their tokens or cell values, is for superusers
+ * and has `CHANGES_STATE`. Its read-only forms (above) are for anyone. */
+#define FOR_ANYONE 256u
+#define FOR_SUPERUSER 512u
+
+struct nodei_command {
+    struct node_command_help about; /* texts for `ringlet help` and the man page */
+    unsigned flags;
+    size_t arg_count_min, arg_count_max;
+    int (*run)(struct nodei_admin *call);
+    void (*show)(struct nodei_renderer *l, struct base_slice json); /* NULL: print the JSON */
+};
+
+extern const struct nodei_command nodei_commands[]; /* sorted by name */
+extern const size_t nodei_command_count;
+
+#endif

@@ -1,0 +1,279 @@
+/* nodetool info and version, which describe the node that receives the command, and the commands
+ * for the caches that info shows. */
+#include <stdio.h>
+#include <unistd.h>
+
+#include "config.h"
+#include "lsm/lsm.h"
+#include "admin/admin_private.h"
+#include "admin/render/render.h"
+#include "backup/local/checkpoint.h"
+#include "node/client.h"
+#include "node/cluster/cluster.h"
+#include "node/config/snitch.h"
+#include "node/core/core.h"
+#include "node/os/os.h"
+
+enum { CACHE_MIB_MAX = 1 << 24 }; /* 16 TiB, as for the options */
+
+/* Returns the resident memory of the whole process, including the host application's, or 0 if it
+ * cannot be read. */
+static uint64_t resident_bytes(void)
+{
+    unsigned long pages = 0, resident = 0;
+    FILE *f = fopen("/proc/self/statm", "re");
+    if (!f)
+        return 0;
+    if (fscanf(f, "%lu %lu", &pages, &resident) != 2)
+        resident = 0;
+    fclose(f);
+    return (uint64_t)resident * (uint64_t)sysconf(_SC_PAGESIZE);
+}
+
+static int put_option(void *ctx, const char *name, const char *value)
+{
+    nodei_admin_put_str(ctx, name, value);
+    return BASE_OK;
+}
+
+static const struct {
+    const char *key, *title;
+} cache_names[LSM_CACHE_COUNT] = {
+    [LSM_CACHE_KEY] = {"key_cache", "Key Cache"},
+    [LSM_CACHE_ROW] = {"row_cache", "Row Cache"},
+    [LSM_CACHE_COUNTER] = {"counter_cache", "Counter Cache"},
+};
+
+static void put_cache(struct nodei_admin *call, enum lsm_cache which)
+{
+    struct lsm_cache_stats s;
+    lsm_cache_get_stats(call->node->store, which, &s);
+    base_json_key(&call->json, cache_names[which].key);
+    base_json_open_object(&call->json);
+    nodei_admin_put_u64(call, "entries", s.entries);
+    nodei_admin_put_u64(call, "size_bytes", s.size_bytes);
+    nodei_admin_put_u64(call, "capacity_bytes", s.capacity_bytes);
+    nodei_admin_put_u64(call, "hits", s.hits);
+    nodei_admin_put_u64(call, "requests", s.requests);
+    nodei_admin_put_ratio(call, "hit_rate", s.hits, s.requests);
+    nodei_admin_put_u64(call, "save_period_seconds",
+                        call->node->settings.caches[which].save_period_ns / 1000000000u);
+    base_json_close_object(&call->json);
+}
+
+/* A node of an older release reports none of these caches. */
+static void show_caches(struct nodei_renderer *l, struct base_slice json)
+{
+    for (size_t i = 0; i < LSM_CACHE_COUNT; i++) {
+        const struct base_slice cache = base_json_member(json, cache_names[i].key);
+        char size[32], capacity[32], rate[32] = "NaN";
+        if (!cache.len)
+            continue;
+        if (nodei_get_number(cache, "requests") > 0)
+            snprintf(rate, sizeof rate, "%.3f", nodei_get_number(cache, "hit_rate"));
+        nodei_put(
+            l,
+            "%-23s: entries %.0f, size %s, capacity %s, %.0f hits, %.0f requests, %s recent "
+            "hit rate, %.0f save period in seconds\n",
+            cache_names[i].title, nodei_get_number(cache, "entries"),
+            nodei_format_size(nodei_get_number(cache, "size_bytes"), size, sizeof size),
+            nodei_format_size(nodei_get_number(cache, "capacity_bytes"), capacity, sizeof capacity),
+            nodei_get_number(cache, "hits"), nodei_get_number(cache, "requests"), rate,
+            nodei_get_number(cache, "save_period_seconds"));
+    }
+}
+
+/* A node of an older release does not report its last backup. */
+static void show_last_backup(struct nodei_renderer *l, struct base_slice json)
+{
+    const struct base_slice age = base_json_member(json, "last_backup_age_seconds");
+    if (base_slice_equal(age, BASE_SLICE_LIT("null")))
+        nodei_put(l, "%-23s: never\n", "Last backup");
+    else if (age.len)
+        nodei_put(l, "%-23s: %.1f hours ago\n", "Last backup",
+                  nodei_get_number(json, "last_backup_age_seconds") / 3600);
+}
+
+void nodei_show_info(struct nodei_renderer *l, struct base_slice json)
+{
+    char a[32], b[32];
+    struct base_slice cache = base_json_member(json, "block_cache"),
+                      log = base_json_member(json, "commitlog");
+    if (!cache.len || !log.len) {
+        if (l->rc == BASE_OK)
+            l->rc = base_err_set(l->err, BASE_E_INVALID,
+                                 "invalid response: block_cache or commitlog is missing");
+        return;
+    }
+    nodei_put_line(l, "ID", base_json_member(json, "id"));
+    nodei_put(l, "%-23s: %s\n", "Gossip active",
+              nodei_is_true(json, "gossip_active") ? "true" : "false");
+    nodei_put_line(l, "Cluster", base_json_member(json, "cluster_name"));
+    nodei_put_line(l, "Data directory", base_json_member(json, "data_directory"));
+    nodei_put_line(l, "Process", base_json_member(json, "process_id"));
+    nodei_put(l, "%-23s: %s\n", "Load",
+              nodei_format_size(nodei_get_number(json, "load_bytes"), a, sizeof a));
+    nodei_put_line(l, "Generation No", base_json_member(json, "generation"));
+    nodei_put_line(l, "Uptime (seconds)", base_json_member(json, "uptime_seconds"));
+    nodei_put(l, "%-23s: %s\n", "Memory (resident)",
+              nodei_format_size(nodei_get_number(json, "resident_bytes"), a, sizeof a));
+    nodei_put(l, "%-23s: %s\n", "Memtables",
+              nodei_format_size(nodei_get_number(json, "memtable_bytes"), a, sizeof a));
+    nodei_put_line(l, "Data Center", base_json_member(json, "data_center"));
+    nodei_put_line(l, "Rack", base_json_member(json, "rack"));
+    nodei_put_line(l, "Schema epoch", base_json_member(json, "schema_epoch"));
+    nodei_put(l, "%-23s: %.0f (%.0f SSTable%s)\n", "Tables", nodei_get_number(json, "tables"),
+              NODEI_COUNT_ARG(json, "sstables"));
+    show_caches(l, json);
+    nodei_put(
+        l, "%-23s: entries %.0f, size %s, capacity %s, %.0f hits, %.0f requests, %.3f hit rate\n",
+        "Block Cache", nodei_get_number(cache, "entries"),
+        nodei_format_size(nodei_get_number(cache, "size_bytes"), a, sizeof a),
+        nodei_format_size(nodei_get_number(cache, "capacity_bytes"), b, sizeof b),
+        nodei_get_number(cache, "hits"), nodei_get_number(cache, "requests"),
+        nodei_get_number(cache, "hit_rate"));
+    nodei_put(l, "%-23s: %s in %.0f segment%s, %.0f record%s, %.0f sync%s\n", "Commit Log",
+              nodei_format_size(nodei_get_number(log, "size_bytes"), a, sizeof a),
+              NODEI_COUNT_ARG(log, "segments"), NODEI_COUNT_ARG(log, "records"),
+              NODEI_COUNT_ARG(log, "syncs"));
+    show_last_backup(l, json);
+    if (nodei_is_true(json, "disk_full"))
+        nodei_put(l, "%-23s: FULL; operations that need space are retried until it is available\n",
+                  "Disk");
+    if (nodei_is_true(json, "writes_stopped"))
+        nodei_put(l, "%-23s: STOPPED after a failed write; see the log, fix the disk and restart\n",
+                  "Writes");
+}
+
+static int invalidate_cache(struct nodei_admin *call, enum lsm_cache which)
+{
+    lsm_cache_invalidate(call->node->store, which);
+    base_json_open_object(&call->json);
+    put_cache(call, which);
+    base_json_close_object(&call->json);
+    return BASE_OK;
+}
+
+int nodei_admin_invalidatecountercache(struct nodei_admin *call)
+{
+    return invalidate_cache(call, LSM_CACHE_COUNTER);
+}
+
+int nodei_admin_invalidatekeycache(struct nodei_admin *call)
+{
+    return invalidate_cache(call, LSM_CACHE_KEY);
+}
+
+int nodei_admin_invalidaterowcache(struct nodei_admin *call)
+{
+    return invalidate_cache(call, LSM_CACHE_ROW);
+}
+
+/* The arguments are in the order of enum lsm_cache. Nothing changes unless all are valid. */
+int nodei_admin_setcachecapacity(struct nodei_admin *call)
+{
+    unsigned long long mib[LSM_CACHE_COUNT];
+    for (size_t i = 0; i < LSM_CACHE_COUNT; i++) {
+        const char *text = call->args[i];
+        char *end;
+        mib[i] = strtoull(text, &end, 10);
+        if (text[0] < '0' || text[0] > '9' || *end || mib[i] > CACHE_MIB_MAX)
+            return base_err_set(call->err, BASE_E_SYNTAX,
+                                "invalid capacity \"%s\": expected a number of MiB from 0 to %d",
+                                text, CACHE_MIB_MAX);
+    }
+    base_json_open_object(&call->json);
+    for (enum lsm_cache which = 0; which < LSM_CACHE_COUNT; which++) {
+        lsm_cache_set_capacity(call->node->store, which, (uint64_t)mib[which] << 20);
+        put_cache(call, which);
+    }
+    base_json_close_object(&call->json);
+    return BASE_OK;
+}
+
+static void put_store_stats(struct nodei_admin *call, const struct lsm_stats *s)
+{
+    base_json_key(&call->json, "block_cache");
+    base_json_open_object(&call->json);
+    nodei_admin_put_u64(call, "entries", s->cache_entries);
+    nodei_admin_put_u64(call, "size_bytes", s->cache_bytes);
+    nodei_admin_put_u64(call, "capacity_bytes", call->node->settings.file_cache_size);
+    nodei_admin_put_u64(call, "hits", s->cache_hits);
+    nodei_admin_put_u64(call, "requests", s->cache_hits + s->cache_misses);
+    nodei_admin_put_ratio(call, "hit_rate", s->cache_hits, s->cache_hits + s->cache_misses);
+    base_json_close_object(&call->json);
+    base_json_key(&call->json, "commitlog");
+    base_json_open_object(&call->json);
+    nodei_admin_put_u64(call, "size_bytes", s->commitlog_bytes);
+    nodei_admin_put_u64(call, "segments", s->commitlog_segments);
+    nodei_admin_put_u64(call, "records", s->commitlog_records);
+    nodei_admin_put_u64(call, "syncs", s->commitlog_syncs);
+    base_json_close_object(&call->json);
+}
+
+static void put_last_backup(struct nodei_admin *call)
+{
+    const int64_t backup_s = nodei_get_last_backup_s(call->node);
+    const int64_t now_s = node_now_s(call->node), skew_s = 600;
+    base_json_key(&call->json, "last_backup_age_seconds");
+    if (backup_s > 0 && backup_s <= now_s + skew_s) /* a wrong clock must not make it look fresh */
+        base_json_i64(&call->json, now_s > backup_s ? now_s - backup_s : 0);
+    else
+        base_json_null(&call->json);
+}
+
+int nodei_admin_info(struct nodei_admin *call)
+{
+    struct node *node = call->node;
+    struct lsm_stats s;
+    char id[37];
+    lsm_get_stats(node->store, &s);
+    base_uuid_print(node->identity.host_id, id);
+    base_json_open_object(&call->json);
+    nodei_admin_put_str(call, "id", id);
+    nodei_admin_put_str(call, "cluster_name", node->identity.cluster_name);
+    nodei_admin_put_str(call, "release_version", PACKAGE_VERSION);
+    nodei_admin_put_str(call, "data_directory", node->dir);
+    nodei_admin_put_u64(call, "process_id", (uint64_t)getpid());
+    nodei_admin_put_u64(call, "load_bytes", s.disk_bytes);
+    nodei_admin_put_u64(call, "generation", node->identity.generation);
+    nodei_admin_put_u64(call, "uptime_seconds",
+                        (base_clock_mono(node->clock).ns - node->started.ns) / 1000000000u);
+    nodei_admin_put_u64(call, "resident_bytes", resident_bytes());
+    nodei_admin_put_u64(call, "memtable_bytes", s.memtable_bytes);
+    nodei_admin_put_bool(call, "gossip_active", nodei_is_clustered(node));
+    nodei_admin_put_str(call, "data_center", nodei_snitch_dc(&node->settings));
+    nodei_admin_put_str(call, "rack", nodei_snitch_rack(&node->settings));
+    nodei_admin_put_u64(call, "schema_epoch", call->schema->epoch);
+    nodei_admin_put_u64(call, "tables", call->schema->table_count);
+    nodei_admin_put_u64(call, "sstables", s.sstable_count);
+    nodei_admin_put_u64(call, "flushes", s.flushes);
+    nodei_admin_put_u64(call, "compactions", s.compactions);
+    put_last_backup(call);
+    base_json_key(&call->json, "writes_stopped");
+    base_json_bool(&call->json, s.stopped);
+    base_json_key(&call->json, "disk_full");
+    base_json_bool(&call->json, s.disk_full);
+    for (enum lsm_cache which = 0; which < LSM_CACHE_COUNT; which++)
+        put_cache(call, which);
+    put_store_stats(call, &s);
+    base_json_key(&call->json, "options");
+    base_json_open_object(&call->json);
+    int rc = nodei_settings_each(&node->settings, put_option, call);
+    base_json_close_object(&call->json);
+    base_json_close_object(&call->json);
+    return rc;
+}
+
+/* "messages_least" and "messages_greatest" are the lowest and highest internode messaging versions
+ * that this node supports. */
+int nodei_admin_version(struct nodei_admin *call)
+{
+    base_json_open_object(&call->json);
+    nodei_admin_put_str(call, "release_version", PACKAGE_VERSION);
+    nodei_admin_put_u64(call, "format_version", call->node->identity.format_version);
+    nodei_admin_put_u64(call, "messages_least", nodei_versions().least);
+    nodei_admin_put_u64(call, "messages_greatest", nodei_versions().greatest);
+    base_json_close_object(&call->json);
+    return BASE_OK;
+}

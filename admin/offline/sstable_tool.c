@@ -1,0 +1,298 @@
+/* `ringlet sstable dump | metadata | verify`, the counterparts of Cassandra's sstabledump,
+ * sstablemetadata and sstableverify. They read files without opening a node, and SSTables are
+ * immutable, so they also work while a node runs. Names and types come from the data directory's
+ * catalog. Without it, values are printed as bytes. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/stat.h>
+
+#include "base/fs.h"
+#include "base/json.h"
+#include "model/schema/schema.h"
+#include "lsm/lsm.h"
+#include "node/os/os.h"
+#include "admin/offline/offline.h"
+#include "admin/offline/offline_private.h"
+
+#define OUTPUT_SIZE_MAX (1u << 20)
+
+struct tool {
+    struct base_schema *schema; /* NULL if unknown */
+    struct toolsi_printer printer;
+    bool json;
+    size_t file_count, corrupt_count;
+    struct base_err *err;
+    bool includes_indexes; /* also process index files */
+};
+typedef int (*file_fn)(struct tool *tool, const char *path);
+
+static int print(struct tool *tool, struct base_slice text)
+{
+    int rc = tool->printer.print(tool->printer.ctx, text);
+    return rc == BASE_OK
+               ? BASE_OK
+               : base_err_set(tool->err, rc, "cannot write the output: %s", base_err_describe(rc));
+}
+
+/* Selecting files. */
+
+/* Extracts the SSTable id from a name such as "17.sst" or, if `includes_indexes` is set,
+ * "17.3.idx". Returns false for any other name. */
+static bool parse_name(const char *name, bool includes_indexes, uint64_t *id)
+{
+    char *end;
+    if (name[0] < '0' || name[0] > '9')
+        return false;
+    *id = strtoull(name, &end, 10);
+    if (strcmp(end, ".sst") == 0)
+        return true;
+    return includes_indexes && *end == '.' && strtoull(end + 1, &end, 10) > 0 &&
+           strcmp(end, ".idx") == 0;
+}
+
+struct file_name {
+    uint64_t id;
+    char name[56];
+};
+
+struct file_list {
+    struct base_buf names;
+    bool includes_indexes;
+};
+
+static int collect_file_name(void *ctx, const char *name)
+{
+    struct file_list *list = ctx;
+    struct file_name entry = {0};
+    if (!parse_name(name, list->includes_indexes, &entry.id) || strlen(name) >= sizeof entry.name)
+        return BASE_OK;
+    strcpy(entry.name, name);
+    return base_buf_put(&list->names, &entry, sizeof entry);
+}
+
+static int compare_file_ids(const void *a, const void *b)
+{
+    const struct file_name *x = a, *y = b;
+    /* Each SSTable sorts before its index files. */
+    return x->id != y->id ? (x->id > y->id) - (x->id < y->id) : strcmp(y->name, x->name);
+}
+
+static int process_file(struct tool *tool, const char *path, file_fn fn)
+{
+    tool->file_count++;
+    return fn(tool, path);
+}
+
+/* Calls `fn` for the SSTables in `dir` in order of id, and for their index files if
+ * `includes_indexes` is set. */
+static int process_directory(struct tool *tool, const char *dir, file_fn fn)
+{
+    struct file_list list = {.includes_indexes = tool->includes_indexes};
+    char path[NODEI_PATH_LEN_MAX];
+    base_buf_init(&list.names, 64u << 20);
+    int rc = base_fs_list(node_posix_fs(), dir, collect_file_name, &list, tool->err);
+    size_t n = list.names.len / sizeof(struct file_name);
+    struct file_name *files = (struct file_name *)(void *)list.names.data;
+    if (n)
+        qsort(files, n, sizeof *files, compare_file_ids);
+    for (size_t i = 0; i < n && rc == BASE_OK; i++) {
+        int len = snprintf(path, sizeof path, "%s/%s", dir, files[i].name);
+        if (len < 0 || len >= (int)sizeof path)
+            rc = base_err_set(tool->err, BASE_E_LIMIT, "%s: the path is too long", dir);
+        else
+            rc = process_file(tool, path, fn);
+        if (rc == BASE_E_NOTFOUND) /* a running node has removed it by compaction */
+            rc = BASE_OK;
+    }
+    base_buf_fini(&list.names);
+    return rc;
+}
+
+/* Concatenates `path` and `rest`. Returns false if the result is too long to name a file. */
+static bool join_path(char out[NODEI_PATH_LEN_MAX], const char *path, const char *rest)
+{
+    int len = snprintf(out, NODEI_PATH_LEN_MAX, "%s%s", path, rest);
+    return len >= 0 && len < NODEI_PATH_LEN_MAX;
+}
+
+/* Calls `fn` for each SSTable of `argument`, which is a data directory, a store, a directory of
+ * SSTables or a single file. */
+static int process_argument(struct tool *tool, const char *argument, file_fn fn)
+{
+    char path[NODEI_PATH_LEN_MAX], dir[NODEI_PATH_LEN_MAX];
+    const char *const subdirectories[] = {"/store/sst", "/sst", ""};
+    struct stat st;
+    if (stat(argument, &st) != 0)
+        return base_err_set(tool->err, BASE_E_NOTFOUND, "%s: no such file or directory", argument);
+    int rc = toolsi_resolve_argument(argument, path, tool->err);
+    if (rc != BASE_OK)
+        return rc;
+    tool->schema = toolsi_load_enclosing_schema(path);
+    if (!S_ISDIR(st.st_mode))
+        return process_file(tool, path, fn);
+    for (size_t i = 0; i < BASE_COUNT(subdirectories); i++) {
+        if (!join_path(dir, path, subdirectories[i]) || lstat(dir, &st) != 0 || S_ISREG(st.st_mode))
+            continue;
+        rc = process_directory(tool, dir, fn);
+        if (rc == BASE_OK && tool->file_count == 0 &&
+            subdirectories[i][0] == 0) /* a mistyped path must not look like success */
+            rc = base_err_set(tool->err, BASE_E_NOTFOUND,
+                              "%s contains no SSTables; specify a data directory "
+                              "(DATABASE-FILE-ringlet) or an .sst file",
+                              path);
+        return rc;
+    }
+    return BASE_OK;
+}
+
+/* Metadata. */
+
+static void put_statistic_json(struct base_json_writer *json, const struct toolsi_statistic *m)
+{
+    base_json_key(json, m->key);
+    if (m->kind == TOOLSI_U64)
+        base_json_u64(json, m->u64);
+    else if (m->kind == TOOLSI_I64)
+        base_json_i64(json, m->i64);
+    else
+        base_json_str(json, m->text);
+}
+
+static int put_statistic_text(struct base_buf *out, const struct toolsi_statistic *m)
+{
+    if (m->kind == TOOLSI_U64)
+        return base_buf_printf(out, "%s: %" PRIu64 "\n", m->label, m->u64);
+    if (m->kind == TOOLSI_I64)
+        return base_buf_printf(out, "%s: %" PRId64 "\n", m->label, m->i64);
+    return base_buf_printf(out, "%s: %s\n", m->label, m->text);
+}
+
+static int print_file_metadata(struct tool *tool, const char *path)
+{
+    struct lsm_sstable_info info;
+    struct toolsi_statistic members[TOOLSI_STATISTICS_MAX];
+    char ids[3][37];
+    struct base_buf out;
+    struct base_json_writer json;
+    struct lsm_sstable *sst;
+    int rc = lsm_sstable_open_file(node_posix_fs(), path, &sst, tool->err);
+    if (rc != BASE_OK)
+        return rc;
+    lsm_sstable_get_info(sst, &info);
+    lsm_sstable_close(sst);
+    size_t n = toolsi_sstable_list_statistics(&info, ids, members);
+    base_buf_init(&out, OUTPUT_SIZE_MAX);
+    if (tool->json) {
+        base_json_writer_init(&json, &out);
+        base_json_open_object(&json);
+        base_json_key(&json, "file");
+        base_json_str(&json, path);
+        for (size_t i = 0; i < n; i++)
+            put_statistic_json(&json, &members[i]);
+        base_json_close_object(&json);
+        rc = base_json_finish(&json);
+    } else {
+        rc = base_buf_printf(&out, "SSTable: %s\n", path);
+        for (size_t i = 0; i < n && rc == BASE_OK; i++)
+            rc = put_statistic_text(&out, &members[i]);
+    }
+    if (rc == BASE_OK)
+        rc = base_buf_put_u8(&out, '\n');
+    rc = rc == BASE_OK ? print(tool, base_buf_view(&out))
+                       : base_err_set(tool->err, rc, "%s", base_err_describe(rc));
+    base_buf_fini(&out);
+    return rc;
+}
+
+/* Verify and dump. */
+
+/* Prints the result for one file. `corruption` is NULL if the file is intact. */
+static int print_verify_result(struct tool *tool, const char *path,
+                               const struct lsm_sstable_info *info,
+                               const struct base_err *corruption)
+{
+    struct base_buf out;
+    base_buf_init(&out, OUTPUT_SIZE_MAX);
+    int rc;
+    if (tool->json) {
+        struct base_json_writer json;
+        base_json_writer_init(&json, &out);
+        base_json_open_object(&json);
+        base_json_key(&json, "file");
+        base_json_str(&json, path);
+        base_json_key(&json, "ok");
+        base_json_bool(&json, !corruption);
+        if (corruption) {
+            base_json_key(&json, "error");
+            base_json_str(&json, base_err_text(corruption));
+        }
+        base_json_close_object(&json);
+        rc = base_json_finish(&json);
+        if (rc == BASE_OK)
+            rc = base_buf_put_u8(&out, '\n');
+    } else if (corruption) {
+        rc = base_buf_printf(&out, "%s: DAMAGED: %s\n", path, base_err_text(corruption));
+    } else {
+        rc = base_buf_printf(
+            &out, "%s: ok, %" PRIu64 " partitions, %" PRIu64 " rows, %" PRIu64 " bytes\n", path,
+            info->partition_count, info->row_count, info->file_size);
+    }
+    rc = rc == BASE_OK ? print(tool, base_buf_view(&out))
+                       : base_err_set(tool->err, rc, "%s", base_err_describe(rc));
+    base_buf_fini(&out);
+    return rc;
+}
+
+/* Verifies one file and prints the result. Corruption is only counted here, so that the remaining
+ * files are checked before the command fails. */
+static int verify_file(struct tool *tool, const char *path)
+{
+    struct base_err corruption = {0};
+    struct lsm_sstable_info info = {0};
+    struct lsm_sstable *sst;
+    int rc = lsm_sstable_open_file(node_posix_fs(), path, &sst, &corruption);
+    if (rc == BASE_OK) {
+        lsm_sstable_get_info(sst, &info);
+        rc = lsm_sstable_verify(sst, NULL, &corruption);
+        lsm_sstable_close(sst);
+    }
+    if (rc != BASE_OK && rc != BASE_E_CORRUPT && rc != BASE_E_VERSION)
+        return base_err_set(tool->err, rc, "%s", corruption.text);
+    tool->corrupt_count += rc != BASE_OK;
+    return print_verify_result(tool, path, &info, rc == BASE_OK ? NULL : &corruption);
+}
+
+static int dump_file(struct tool *tool, const char *path)
+{
+    int rc = toolsi_sstable_dump(path, tool->schema, &tool->printer, tool->err);
+    return rc == BASE_OK ? BASE_OK : base_err_wrap(tool->err, rc, "%s", path);
+}
+
+int tools_sstable_command(const char *command, const char *path, bool json,
+                          int (*print_fn)(void *, struct base_slice), void *ctx,
+                          struct base_err *err)
+{
+    static const struct {
+        const char *name;
+        file_fn fn;
+    } commands[] = {
+        {"dump", dump_file}, {"metadata", print_file_metadata}, {"verify", verify_file}};
+    struct tool tool = {.printer = {print_fn, ctx}, .json = json, .err = err};
+    file_fn fn = NULL;
+    for (size_t i = 0; i < BASE_COUNT(commands); i++)
+        if (strcmp(command, commands[i].name) == 0)
+            fn = commands[i].fn;
+    tool.includes_indexes =
+        fn == verify_file; /* index files are verified, but not dumped or described */
+    if (!fn)
+        return base_err_set(err, BASE_E_NOTFOUND,
+                            "unknown command \"sstable %s\"; expected dump, metadata or verify",
+                            command);
+    int rc = process_argument(&tool, path, fn);
+    if (tool.schema)
+        base_schema_release(tool.schema);
+    if (rc == BASE_OK && tool.corrupt_count)
+        rc = base_err_set(err, BASE_E_CORRUPT, "%zu of %zu SSTables are corrupt",
+                          tool.corrupt_count, tool.file_count);
+    return rc;
+}

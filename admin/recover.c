@@ -1,0 +1,186 @@
+/* The recover command. When a majority of the metadata log's voters is permanently lost, quorum
+ * recovery lets the surviving members continue without them
+ * (replication/metadata/quorum_recovery.c). This file starts the recovery and reports the data that
+ * is lost. */
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include "model/schema/schema.h"
+#include "admin/admin_private.h"
+#include "admin/render/render.h"
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "replication/replication.h"
+#include "ring/members.h"
+
+enum { POLL_NS = 5 * 1000 * 1000, NAMED_HOSTS_MAX = 256 };
+
+struct recover_call {
+    struct repl_quorum_recovery quorum_recovery;
+    /* the host ids from the command line: the members expected to be lost */
+    struct base_uuid named_hosts[NAMED_HOSTS_MAX];
+    atomic_bool is_done; /* set on the event loop's thread when the recovery has ended */
+};
+
+/* The data loss report. */
+
+/* Writes the share of the keyspace's rows that are lost, and the consistency levels at which
+ * acknowledged writes may be lost. */
+static void put_keyspace_loss(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
+                              const struct base_keyspace *keyspace,
+                              const struct repl_quorum_recovery *quorum_recovery)
+{
+    char levels[64];
+    struct nodei_loss loss = nodei_estimate_loss(snapshot->ring, keyspace, quorum_recovery->lost,
+                                                 quorum_recovery->lost_count);
+    snprintf(levels, sizeof levels, "%s%s%s%s", loss.one ? "ONE" : "", loss.two ? ", TWO" : "",
+             loss.three ? ", THREE" : "", loss.quorum ? ", QUORUM" : "");
+    base_json_open_object(&call->json);
+    nodei_admin_put_slice(call, "name", keyspace->name);
+    nodei_admin_put_double(call, "rows_lost", loss.share);
+    nodei_admin_put_str(call, "writes_at_risk", levels);
+    base_json_close_object(&call->json);
+}
+
+/* Writes the result. `snapshot` is the membership before the recovery. "done" is false after a dry
+ * run. */
+static void put_result(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
+                       const struct repl_quorum_recovery *quorum_recovery)
+{
+    base_json_open_object(&call->json);
+    nodei_admin_put_bool(call, "done", !quorum_recovery->dry);
+    nodei_admin_put_u64(call, "epoch", snapshot->epoch);
+    for (int lost = 0; lost < 2; lost++) {
+        base_json_key(&call->json, lost ? "lost" : "living");
+        base_json_open_array(&call->json);
+        for (size_t i = 0; i < snapshot->member_count; i++) {
+            const struct nodei_member *m = &snapshot->members[i];
+            char id[37];
+            if (nodei_hosts_contain(quorum_recovery->lost, quorum_recovery->lost_count,
+                                    m->host_id) != lost)
+                continue;
+            base_uuid_print(m->host_id, id);
+            base_json_open_object(&call->json);
+            nodei_admin_put_slice(call, "address", m->address);
+            nodei_admin_put_slice(call, "dc", m->dc);
+            nodei_admin_put_str(call, "host_id", id);
+            base_json_close_object(&call->json);
+        }
+        base_json_close_array(&call->json);
+    }
+    base_json_key(&call->json, "keyspaces");
+    base_json_open_array(&call->json);
+    for (size_t i = 0; i < call->schema->keyspace_count; i++)
+        put_keyspace_loss(call, snapshot, &call->schema->keyspaces[i], quorum_recovery);
+    base_json_close_array(&call->json);
+    base_json_close_object(&call->json);
+}
+
+/* The command. */
+
+static int parse_arguments(struct nodei_admin *call, struct recover_call *r)
+{
+    r->quorum_recovery.dry = true;
+    r->quorum_recovery.expected = r->named_hosts;
+    for (size_t i = 0; i < call->arg_count; i++) {
+        if (strcmp(call->args[i], "--yes") == 0)
+            r->quorum_recovery.dry = false;
+        else if (r->quorum_recovery.expected_count == NAMED_HOSTS_MAX)
+            return base_err_set(call->err, BASE_E_LIMIT, "too many host ids (limit %d)",
+                                NAMED_HOSTS_MAX);
+        else if (!base_uuid_parse(base_slice_str(call->args[i]),
+                                  &r->named_hosts[r->quorum_recovery.expected_count++]))
+            return base_err_set(call->err, BASE_E_SYNTAX, "%s is not a valid host id",
+                                call->args[i]);
+    }
+    return BASE_OK;
+}
+
+static void on_recovery_done(struct repl_quorum_recovery *quorum_recovery)
+{
+    atomic_store(&((struct recover_call *)quorum_recovery->ctx)->is_done, true);
+}
+
+static void start_recovery(void *ctx, struct repl *repl)
+{
+    repl_quorum_recovery_start(repl, &((struct recover_call *)ctx)->quorum_recovery);
+}
+
+int nodei_admin_recover(struct nodei_admin *call)
+{
+    struct recover_call r = {.quorum_recovery = {.done = on_recovery_done, .ctx = &r}};
+    struct nodei_snapshot snapshot;
+    atomic_init(&r.is_done, false);
+    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    if (rc == BASE_OK && (!snapshot.clustered || !snapshot.ring))
+        rc = base_err_set(call->err, BASE_E_INVALID,
+                          "this node is standalone and does not belong to a cluster");
+    if (rc == BASE_OK)
+        rc = parse_arguments(call, &r);
+    if (rc == BASE_OK)
+        rc = nodei_run_on_loop(call->node, start_recovery, &r, call->err);
+    /* Stopping the node also ends the recovery, so this loop terminates. */
+    while (rc == BASE_OK && !atomic_load(&r.is_done))
+        nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
+    if (rc == BASE_OK && r.quorum_recovery.outcome.rc != BASE_OK)
+        rc = base_err_set(call->err, r.quorum_recovery.outcome.rc, "%s",
+                          r.quorum_recovery.outcome.err.text);
+    if (rc == BASE_OK)
+        put_result(call, &snapshot, &r.quorum_recovery);
+    free(r.quorum_recovery.lost);
+    nodei_snapshot_close(&snapshot);
+    return rc;
+}
+
+/* Text output. */
+
+static void show_members(struct nodei_renderer *l, struct base_slice members)
+{
+    struct base_json_walk m;
+    base_json_walk_begin(&m, members);
+    while (nodei_next_member(l, &m)) {
+        char address[96];
+        nodei_format_address(base_json_member(m.value, "address"), address, sizeof address);
+        nodei_put(l, "  %-22s ", address);
+        nodei_put_column(l, 16, base_json_member(m.value, "dc"));
+        nodei_put_scalar(l, base_json_member(m.value, "host_id"));
+        nodei_put(l, "\n");
+    }
+}
+
+void nodei_show_recover(struct nodei_renderer *l, struct base_slice json)
+{
+    struct base_json_walk k;
+    bool done = nodei_is_true(json, "done");
+    nodei_put(l, "These members are up and %s the new metadata group:\n",
+              done ? "are" : "would be");
+    show_members(l, base_json_member(json, "living"));
+    nodei_put(l,
+              "These nodes do not respond. They %s removed permanently; one that returns exits and "
+              "can only join as a new node:\n",
+              done ? "are" : "would be");
+    show_members(l, base_json_member(json, "lost"));
+    nodei_put(l,
+              "Data lost with these nodes:\n"
+              "  schema and membership changes after epoch %.0f that only they had received\n",
+              nodei_get_number(json, "epoch"));
+    base_json_walk_begin(&k, base_json_member(json, "keyspaces"));
+    while (nodei_next_member(l, &k)) {
+        double share = nodei_get_number(k.value, "rows_lost");
+        struct base_slice levels = base_json_member(k.value, "writes_at_risk");
+        if (share <= 0 && levels.len <= 2)
+            continue;
+        nodei_put(l, "  keyspace ");
+        nodei_put_scalar(l, base_json_member(k.value, "name"));
+        if (share > 0)
+            nodei_put(l, ": %.1f%% of its rows have no live replica", 100 * share);
+        if (levels.len > 2) {
+            nodei_put(l, "%s writes that only these nodes had acknowledged, at ",
+                      share > 0 ? ";" : ":");
+            nodei_put_scalar(l, levels);
+        }
+        nodei_put(l, "\n");
+    }
+}

@@ -1,0 +1,367 @@
+/* Formats the results of node_admin() as text in nodetool's layout. The only input is the JSON
+ * document, because the command-line program receives it over HTTP. Unknown statistics are printed
+ * under their JSON key, so that an older program can show the result of a newer node. */
+#include <math.h>
+#include <stdio.h>
+
+#include "base/json.h"
+#include "admin/render/render.h"
+#include "node/client.h"
+
+struct label {
+    const char *key, *text;
+};
+static const struct label stats_labels[] = {
+    {"read_count", "Read Count"},
+    {"write_count", "Write Count"},
+    {"sstable_count", "SSTable count"},
+    {"sstables_in_each_level", "SSTables in each level"},
+    {"space_used_live", "Space used (live)"},
+    {"space_used_total", "Space used (total)"},
+    {"sstable_compression_ratio", "SSTable Compression Ratio"},
+    {"number_of_partitions_estimate", "Number of partitions (estimate)"},
+    {"number_of_rows_estimate", "Number of rows (estimate)"},
+    {"fenced_ranges", "Fenced token ranges"},
+    {"tombstone_count", "Tombstone count"},
+    {"memtable_row_count", "Memtable row count"},
+    {"memtable_data_size", "Memtable data size"},
+    {"memtable_switch_count", "Memtable switch count"},
+    {"local_read_count", "Local read count"},
+    {"local_write_count", "Local write count"},
+    {"local_read_write_ratio", "Local read/write ratio"},
+    {"pending_compactions", "Pending compactions"},
+    {"compacted_bytes", "Compacted bytes"},
+    {"bloom_filter_checks", "Bloom filter checks"},
+    {"bloom_filter_false_positives", "Bloom filter false positives"},
+    {"bloom_filter_false_ratio", "Bloom filter false ratio"},
+    {"compacted_partition_maximum_bytes", "Compacted partition maximum bytes"},
+    {"compacted_partition_mean_bytes", "Compacted partition mean bytes"},
+    {"secondary_indexes_built", "Secondary indexes built"},
+    {"space_used_by_secondary_indexes", "Space used by secondary indexes"},
+};
+
+void nodei_put(struct nodei_renderer *l, const char *fmt, ...)
+{
+    char line[1024];
+    va_list ap;
+    va_start(ap, fmt);
+    vsnprintf(line, sizeof line, fmt, ap);
+    va_end(ap);
+    if (l->rc == BASE_OK)
+        l->rc = base_buf_put_str(l->out, line);
+}
+
+bool nodei_next_member(struct nodei_renderer *l, struct base_json_walk *walk)
+{
+    bool more = false;
+    if (l->rc == BASE_OK)
+        l->rc = base_json_walk_next(walk, &more, l->err);
+    return more;
+}
+
+bool nodei_is_key(const struct base_json_walk *walk, const char *name)
+{
+    return base_slice_equal(walk->key.text, base_slice_str(name));
+}
+
+void nodei_put_scalar(struct nodei_renderer *l, struct base_slice value)
+{
+    struct base_json_reader reader;
+    struct base_json_token token;
+    if (value.len == 0) /* an older node does not report this value */
+        value = BASE_SLICE_LIT("null");
+    base_json_begin(&reader, value);
+    if (l->rc == BASE_OK)
+        l->rc = base_json_next(&reader, &token, l->err);
+    if (l->rc != BASE_OK)
+        return;
+    l->rc = token.kind == BASE_JSON_STRING ? base_json_unescape(&token, l->out)
+            : token.kind == BASE_JSON_NULL ? base_buf_put_u8(l->out, '?')
+                                           : base_buf_put_slice(l->out, value);
+}
+
+/* Returns the number of UTF-8 characters, not bytes, since names may be in any script. */
+static size_t count_characters(const uint8_t *text, size_t len)
+{
+    size_t width = 0;
+    for (size_t i = 0; i < len; i++)
+        width += (text[i] & 0xc0) != 0x80;
+    return width;
+}
+
+void nodei_put_column(struct nodei_renderer *l, size_t width, struct base_slice value)
+{
+    size_t start = l->out->len;
+    nodei_put_scalar(l, value);
+    for (size_t used =
+             l->rc == BASE_OK ? count_characters(l->out->data + start, l->out->len - start) : width;
+         used < width; used++)
+        nodei_put(l, " ");
+}
+
+void nodei_format_address(struct base_slice json_string, char *text, size_t size)
+{
+    size_t len = json_string.len >= 2 ? json_string.len - 2 : 0;
+    snprintf(text, size, "%.*s", (int)len, len ? (const char *)json_string.data + 1 : "");
+    char *port = strrchr(text, ':');
+    if (port && strcmp(port, ":7000") == 0)
+        *port = 0;
+}
+
+static double parse_number(struct base_slice value)
+{
+    char text[40] = "";
+    if (value.len && value.len < sizeof text)
+        memcpy(text, value.data, value.len);
+    return strtod(text, NULL);
+}
+
+double nodei_get_number(struct base_slice object, const char *key)
+{
+    return parse_number(base_json_member(object, key));
+}
+
+/* Formats a size in `text` as a number of bytes followed by `suffix`, or with a unit if the
+ * renderer uses units. Returns `text`. */
+static const char *format_bytes(const struct nodei_renderer *l, double bytes, const char *suffix,
+                                char text[32])
+{
+    if (l->uses_units)
+        return nodei_format_size(bytes, text, 32);
+    snprintf(text, 32, "%.0f%s", bytes, suffix);
+    return text;
+}
+
+bool nodei_is_true(struct base_slice object, const char *key)
+{
+    return base_slice_equal(base_json_member(object, key), BASE_SLICE_LIT("true"));
+}
+
+/* The tablestats command. */
+
+static bool is_size(const struct base_json_walk *m)
+{
+    static const char *const keys[] = {"space_used_live",
+                                       "space_used_total",
+                                       "memtable_data_size",
+                                       "compacted_bytes",
+                                       "compacted_partition_maximum_bytes",
+                                       "compacted_partition_mean_bytes",
+                                       "space_used_by_secondary_indexes"};
+    for (size_t i = 0; i < BASE_COUNT(keys); i++)
+        if (nodei_is_key(m, keys[i]))
+            return true;
+    return false;
+}
+
+/* Prints the JSON member `m` as one "label: value" line. */
+static void put_stat(struct nodei_renderer *l, const char *indent, const struct base_json_walk *m)
+{
+    const char *text = NULL;
+    for (size_t i = 0; i < BASE_COUNT(stats_labels); i++)
+        if (nodei_is_key(m, stats_labels[i].key))
+            text = stats_labels[i].text;
+    if (text)
+        nodei_put(l, "%s%s: ", indent, text);
+    else
+        nodei_put(l, "%s%.*s: ", indent, BASE_SLICE_ARG(m->key.text));
+    char size[32];
+    if (l->uses_units && is_size(m))
+        nodei_put(l, "%s", nodei_format_size(parse_number(m->value), size, sizeof size));
+    else
+        nodei_put_scalar(l, m->value);
+    nodei_put(l, "\n");
+}
+
+/* Prints a line that consists of `prefix` and the key of the JSON member `m`. */
+static void put_heading(struct nodei_renderer *l, const char *prefix,
+                        const struct base_json_walk *m)
+{
+    nodei_put(l, "%s", prefix);
+    if (l->rc == BASE_OK)
+        l->rc = base_json_unescape(&m->key, l->out);
+    nodei_put(l, "\n");
+}
+
+static void put_indexes(struct nodei_renderer *l, struct base_slice indexes)
+{
+    struct base_json_walk index;
+    char size[32];
+    base_json_walk_begin(&index, indexes);
+    while (nodei_next_member(l, &index)) {
+        nodei_put(l, "\t\tSecondary index ");
+        if (l->rc == BASE_OK)
+            l->rc = base_json_unescape(&index.key, l->out);
+        nodei_put(l, ": %s, %s, %.0f entries\n",
+                  nodei_is_true(index.value, "built") ? "built" : "being built",
+                  format_bytes(l, nodei_get_number(index.value, "space_used"), " bytes", size),
+                  nodei_get_number(index.value, "entries"));
+    }
+}
+
+static void put_tables(struct nodei_renderer *l, struct base_slice tables)
+{
+    struct base_json_walk table;
+    base_json_walk_begin(&table, tables);
+    while (nodei_next_member(l, &table)) {
+        put_heading(l, "\t\tTable: ", &table);
+        struct base_json_walk stat;
+        base_json_walk_begin(&stat, table.value);
+        while (nodei_next_member(l, &stat)) {
+            if (nodei_is_key(&stat, "secondary_indexes"))
+                put_indexes(l, stat.value);
+            else
+                put_stat(l, "\t\t", &stat);
+        }
+        nodei_put(l, "\n");
+    }
+}
+
+void nodei_show_tablestats(struct nodei_renderer *l, struct base_slice json)
+{
+    struct base_json_walk keyspace;
+    base_json_walk_begin(&keyspace, json);
+    while (nodei_next_member(l, &keyspace)) {
+        if (nodei_is_key(&keyspace, "total_number_of_tables")) {
+            nodei_put(l, "Total number of tables: %.*s\n", BASE_SLICE_ARG(keyspace.value));
+            continue;
+        }
+        nodei_put(l, "----------------\n");
+        put_heading(l, "Keyspace: ", &keyspace);
+        struct base_json_walk stat;
+        base_json_walk_begin(&stat, keyspace.value);
+        while (nodei_next_member(l, &stat)) {
+            if (nodei_is_key(&stat, "tables"))
+                put_tables(l, stat.value);
+            else
+                put_stat(l, "\t", &stat);
+        }
+    }
+    nodei_put(l, "----------------\n");
+}
+
+/* The info command. */
+
+void nodei_put_line(struct nodei_renderer *l, const char *label, struct base_slice value)
+{
+    nodei_put(l, "%-23s: ", label);
+    nodei_put_scalar(l, value);
+    nodei_put(l, "\n");
+}
+
+const char *nodei_format_size(double bytes, char *text, size_t size)
+{
+    static const char *const units[] = {"bytes", "KiB", "MiB", "GiB", "TiB"};
+    size_t unit = 0;
+    while (bytes >= 1024 && unit + 1 < BASE_COUNT(units)) {
+        bytes /= 1024;
+        unit++;
+    }
+    snprintf(text, size, unit ? "%.2f %s" : "%.0f %s", bytes, units[unit]);
+    return text;
+}
+
+/* The commands for flushes and compactions, and version. */
+
+static void render_maintenance(struct nodei_renderer *l, const char *done, struct base_slice json)
+{
+    nodei_put(l, "%s %.0f table%s: %.0f SSTable%s before, %.0f now\n", done,
+              NODEI_COUNT_ARG(json, "tables"), NODEI_COUNT_ARG(json, "sstables_before"),
+              nodei_get_number(json, "sstables_after"));
+}
+
+void nodei_show_flush(struct nodei_renderer *l, struct base_slice json)
+{
+    render_maintenance(l, "flushed", json);
+}
+
+void nodei_show_cleanup(struct nodei_renderer *l, struct base_slice json)
+{
+    render_maintenance(l, "cleaned", json);
+}
+
+void nodei_show_compact(struct nodei_renderer *l, struct base_slice json)
+{
+    render_maintenance(l, "compacted", json);
+    if (nodei_is_true(json, "lacked_space"))
+        nodei_put(l, "warning: the disk is too full to merge all SSTables at once; free some space "
+                     "and run compact again\n");
+}
+
+void nodei_show_rebuild_index(struct nodei_renderer *l, struct base_slice json)
+{
+    char size[32];
+    const double indexes = nodei_get_number(json, "indexes");
+    nodei_put(l, "rebuilt %.0f %s of %.0f SSTable%s: %s\n", indexes,
+              indexes == 1 ? "index" : "indexes", NODEI_COUNT_ARG(json, "sstables"),
+              nodei_format_size(nodei_get_number(json, "bytes"), size, sizeof size));
+}
+
+void nodei_show_rewrite(struct nodei_renderer *l, struct base_slice json)
+{
+    char before[32], after[32];
+    nodei_put(l, "processed %.0f table%s: %s in %.0f SSTable%s before, %s in %.0f now\n",
+              NODEI_COUNT_ARG(json, "tables"),
+              nodei_format_size(nodei_get_number(json, "bytes_before"), before, sizeof before),
+              NODEI_COUNT_ARG(json, "sstables_before"),
+              nodei_format_size(nodei_get_number(json, "bytes_after"), after, sizeof after),
+              nodei_get_number(json, "sstables_after"));
+}
+
+void nodei_show_autocompaction(struct nodei_renderer *l, struct base_slice json)
+{
+    const struct base_slice tables = base_json_member(json, "tables");
+    struct base_json_walk table;
+    if (!tables.len) {
+        nodei_put_scalar(l, base_json_member(json, "status"));
+        nodei_put(l, "\n");
+        return;
+    }
+    nodei_put(l, "%-24s %-32s %s\n", "Keyspace", "Table", "Status");
+    base_json_walk_begin(&table, tables);
+    while (nodei_next_member(l, &table)) {
+        nodei_put_column(l, 24, base_json_member(table.value, "keyspace"));
+        nodei_put(l, " ");
+        nodei_put_column(l, 32, base_json_member(table.value, "table"));
+        nodei_put(l, " %s\n", nodei_is_true(table.value, "running") ? "running" : "not running");
+    }
+}
+
+void nodei_show_compactionthroughput(struct nodei_renderer *l, struct base_slice json)
+{
+    nodei_put(l, "Current compaction throughput: %.10g MiB/s\n",
+              nodei_get_number(json, "compaction_bytes_per_second") / (1 << 20));
+}
+
+/* Prints the tasks with the same columns as nodetool. */
+void nodei_show_compactionstats(struct nodei_renderer *l, struct base_slice json)
+{
+    struct base_json_walk task;
+    char a[32], b[32];
+    nodei_put(l, "concurrent compactors %10.0f\n", nodei_get_number(json, "concurrent_tasks"));
+    nodei_put(l, "compactions completed %10.0f\n", nodei_get_number(json, "compactions_completed"));
+    nodei_put(l, "data compacted %23s\n",
+              format_bytes(l, nodei_get_number(json, "data_compacted"), " bytes", a));
+    base_json_walk_begin(&task, base_json_member(json, "tasks"));
+    for (bool first = true; nodei_next_member(l, &task); first = false) {
+        double completed = nodei_get_number(task.value, "completed"),
+               total = nodei_get_number(task.value, "total");
+        if (first)
+            nodei_put(l, "%-22s %-20s %-20s %14s %14s %-6s %s\n", "compaction type", "keyspace",
+                      "table", "completed", "total", "unit", "progress");
+        nodei_put_column(l, 22, base_json_member(task.value, "kind"));
+        nodei_put(l, " ");
+        nodei_put_column(l, 20, base_json_member(task.value, "keyspace"));
+        nodei_put(l, " ");
+        nodei_put_column(l, 20, base_json_member(task.value, "table"));
+        nodei_put(l, " %14s %14s %-6s %.2f%%\n", format_bytes(l, completed, "", a),
+                  format_bytes(l, total, "", b), "bytes", total > 0 ? 100 * completed / total : 0);
+    }
+}
+
+void nodei_show_version(struct nodei_renderer *l, struct base_slice json)
+{
+    nodei_put(l, "ReleaseVersion: ");
+    nodei_put_scalar(l, base_json_member(json, "release_version"));
+    nodei_put(l, "\n");
+}

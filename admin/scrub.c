@@ -1,0 +1,236 @@
+/* nodetool's verify, scrub and stop (lsm/fence.h).
+ *
+ * verify looks for corrupt files and places a fence on each unreadable token range, which blocks
+ * reads of that range. scrub keeps the readable rows, accepts the loss of the others and removes
+ * the fences.
+ *
+ * Both name tables by their ids, so they run outside a session and DROP TABLE does not wait for
+ * them. */
+#include "lsm/fence.h"
+#include "admin/admin_private.h"
+#include "admin/render/render.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/fence_port.h"
+#include "node/core/core.h"
+#include "replication/replication.h"
+
+#define LOSS_WARNING                                                                               \
+    "Rows in the lost ranges may be missing or out of date, and deleted rows may return. "         \
+    "If other replicas have this data, run `ringlet repair -full` on this node."
+
+struct progress {
+    struct nodei_admin *call;
+    struct base_slice keyspace, table; /* the names of the current table */
+    struct lsm_verify_report report;
+    uint64_t tables, ranges; /* numbers of tables processed and of fenced or lost ranges written */
+};
+
+static void put_range(struct progress *progress, int64_t first, int64_t last)
+{
+    struct nodei_admin *call = progress->call;
+    progress->ranges++;
+    base_json_open_object(&call->json);
+    nodei_admin_put_slice(call, "keyspace", progress->keyspace);
+    nodei_admin_put_slice(call, "table", progress->table);
+    base_json_key(&call->json, "first_token");
+    base_json_i64(&call->json, first);
+    base_json_key(&call->json, "last_token");
+    base_json_i64(&call->json, last);
+    base_json_close_object(&call->json);
+}
+
+static void put_lost_range(void *ctx, const struct lsm_fence *fence)
+{
+    put_range(ctx, fence->first, fence->last);
+}
+
+static bool is_caller_waiting(void *ctx, double fraction)
+{
+    const struct nodei_admin *call = ctx;
+    (void)fraction;
+    return !call->caller || !nodei_interrupted(call->caller);
+}
+
+/* Verifies one table and writes all of its fenced ranges. */
+static int verify_table(struct nodei_admin *call, const struct base_table *table,
+                        struct lsm_table *stored, void *ctx)
+{
+    struct progress *progress = ctx;
+    struct repl_fence *fences = NULL;
+    size_t count = 0;
+    (void)stored;
+    progress->keyspace = table->keyspace;
+    progress->table = table->name;
+    progress->tables++;
+    int rc = lsm_verify(call->node->store, table->id, &(struct lsm_wait){is_caller_waiting, call},
+                        &progress->report, call->err);
+    if (rc == BASE_OK && nodei_list_fences(call->node->store, &fences, &count) != BASE_OK)
+        rc = base_err_no_memory(call->err, "list fences");
+    for (size_t i = 0; i < count; i++)
+        if (base_uuid_equal(fences[i].table_id, table->id))
+            put_range(progress, fences[i].first, fences[i].last);
+    free(fences);
+    return rc == BASE_E_NOTFOUND ? BASE_OK : rc; /* the table was dropped concurrently */
+}
+
+static int scrub_table(struct nodei_admin *call, const struct base_table *table,
+                       struct lsm_table *stored, void *ctx)
+{
+    struct progress *progress = ctx;
+    (void)stored;
+    progress->keyspace = table->keyspace;
+    progress->table = table->name;
+    progress->tables++;
+    int rc = lsm_scrub(call->node->store, table->id, NULL, &progress->report, put_lost_range,
+                       progress, call->err);
+    return rc == BASE_E_NOTFOUND ? BASE_OK : rc;
+}
+
+/* Scrubs the node-local tables of a standalone store. A running member must recover them by itself
+ * (decision 47): lifting a fence on its Paxos state would let it vote too early. */
+static int scrub_local_tables(struct nodei_admin *call, struct progress *progress)
+{
+    static const struct {
+        const struct base_uuid *id;
+        const char *name;
+    } tables[] = {
+        {&repl_paxos_table_id, "paxos"},       {&repl_paxos_done_table_id, "paxos_done"},
+        {&repl_hints_table_id, "hints"},       {&repl_batches_table_id, "batches"},
+        {&repl_views_table_id, "view_builds"},
+    };
+    int rc = BASE_OK;
+    progress->keyspace = BASE_SLICE_LIT("system");
+    for (size_t i = 0; i < BASE_COUNT(tables) && rc == BASE_OK; i++) {
+        progress->table = base_slice_str(tables[i].name);
+        rc = lsm_scrub(call->node->store, *tables[i].id, NULL, &progress->report, put_lost_range,
+                       progress, call->err);
+    }
+    return rc;
+}
+
+/* Does nothing. Iterating with this callback only checks that the named tables exist. */
+static int skip_table(struct nodei_admin *call, const struct base_table *table,
+                      struct lsm_table *stored, void *ctx)
+{
+    (void)call, (void)table, (void)stored, (void)ctx;
+    return BASE_OK;
+}
+
+/* Removes the leading options from the arguments. `accepted` lists those of nodetool's options that
+ * ask for what the command always does. */
+static int skip_options(struct nodei_admin *call, const char *const *accepted)
+{
+    for (; call->arg_count && call->args[0][0] == '-'; call->args++, call->arg_count--) {
+        size_t i = 0;
+        while (accepted[i] && strcmp(accepted[i], call->args[0]) != 0)
+            i++;
+        if (!accepted[i])
+            return base_err_set(call->err, BASE_E_SYNTAX,
+                                "option %s is not supported; run the command without it",
+                                call->args[0]);
+    }
+    return BASE_OK;
+}
+
+/* Runs `fn` on the named tables, and writes the ranges that it reports, under `ranges_key`, and the
+ * totals. `options` lists the accepted options. Leaves the JSON object open. */
+static int process_tables(struct nodei_admin *call, const char *const *options, nodei_table_fn fn,
+                          const char *ranges_key, struct progress *progress)
+{
+    int rc = skip_options(call, options);
+    if (rc == BASE_OK) /* a misspelt name must fail before any loss is accepted */
+        rc = nodei_admin_each_table(call, skip_table, NULL);
+    if (rc != BASE_OK)
+        return rc;
+    base_json_open_object(&call->json);
+    base_json_key(&call->json, ranges_key);
+    base_json_open_array(&call->json);
+    rc = nodei_admin_each_table(call, fn, progress);
+    if (rc == BASE_OK && fn == scrub_table && call->arg_count == 0 &&
+        !nodei_is_clustered(call->node))
+        rc = scrub_local_tables(call, progress);
+    base_json_close_array(&call->json);
+    nodei_admin_put_u64(call, "tables", progress->tables);
+    nodei_admin_put_u64(call, "sstables", progress->report.sstables);
+    nodei_admin_put_u64(call, "index_files", progress->report.index_files);
+    nodei_admin_put_u64(call, "bytes", progress->report.bytes);
+    nodei_admin_put_u64(call, "corrupt_sstables", progress->report.corrupt_sstables);
+    nodei_admin_put_u64(call, "corrupt_index_files", progress->report.corrupt_index_files);
+    return rc;
+}
+
+int nodei_admin_verify(struct nodei_admin *call)
+{
+    static const char *const options[] = {"-e", "--extended-verify", "-f", "--force", NULL};
+    struct progress progress = {.call = call};
+    int rc = process_tables(call, options, verify_table, "fenced_ranges", &progress);
+    if (rc != BASE_OK)
+        return rc;
+    nodei_admin_put_bool(call, "ok",
+                         !progress.ranges && !progress.report.corrupt_sstables &&
+                             !progress.report.corrupt_index_files);
+    base_json_close_object(&call->json);
+    return BASE_OK;
+}
+
+int nodei_admin_scrub(struct nodei_admin *call)
+{
+    static const char *const options[] = {"-s", "--skip-corrupted", "-ns", "--no-snapshot", NULL};
+    struct progress progress = {.call = call};
+    int rc = process_tables(call, options, scrub_table, "lost_ranges", &progress);
+    if (rc != BASE_OK && progress.ranges)
+        base_err_wrap(call->err, rc, "stopped after some ranges were lost (the log lists them)");
+    if (rc != BASE_OK)
+        return rc;
+    if (progress.ranges)
+        nodei_admin_put_str(call, "warning", LOSS_WARNING);
+    base_json_close_object(&call->json);
+    return BASE_OK;
+}
+
+/* Text output. */
+
+/* Prints the totals after `verb`, and then one line, starting with `label`, for each range under
+ * `ranges_key`. */
+static void show_findings(struct nodei_renderer *l, struct base_slice json, const char *verb,
+                          const char *ranges_key, const char *label)
+{
+    struct base_json_walk range;
+    char size[32];
+    nodei_put(l, "%s %.0f table%s: %.0f SSTable%s, %.0f index file%s, %s\n", verb,
+              NODEI_COUNT_ARG(json, "tables"), NODEI_COUNT_ARG(json, "sstables"),
+              NODEI_COUNT_ARG(json, "index_files"),
+              nodei_format_size(nodei_get_number(json, "bytes"), size, sizeof size));
+    double sstables = nodei_get_number(json, "corrupt_sstables");
+    double index_files = nodei_get_number(json, "corrupt_index_files");
+    if (sstables > 0)
+        nodei_put(l, "Corrupt or missing SSTables: %.0f\n", sstables);
+    if (index_files > 0)
+        nodei_put(l, "Corrupt or missing index files: %.0f (they are being rebuilt)\n",
+                  index_files);
+    base_json_walk_begin(&range, base_json_member(json, ranges_key));
+    while (nodei_next_member(l, &range)) {
+        nodei_put(l, "%s: ", label);
+        nodei_put_scalar(l, base_json_member(range.value, "keyspace"));
+        nodei_put(l, ".");
+        nodei_put_scalar(l, base_json_member(range.value, "table"));
+        nodei_put(l, ", tokens %.*s to %.*s\n",
+                  BASE_SLICE_ARG(base_json_member(range.value, "first_token")),
+                  BASE_SLICE_ARG(base_json_member(range.value, "last_token")));
+    }
+}
+
+void nodei_show_verify(struct nodei_renderer *l, struct base_slice json)
+{
+    show_findings(l, json, "Verified", "fenced_ranges", "Fenced");
+    if (base_json_member(json, "fenced_ranges").len > strlen("[]"))
+        nodei_put(l, "Fenced ranges are fetched from other replicas. If there are none, restore a "
+                     "backup, or run `ringlet scrub` to accept the loss.\n");
+}
+
+void nodei_show_scrub(struct nodei_renderer *l, struct base_slice json)
+{
+    show_findings(l, json, "Scrubbed", "lost_ranges", "Lost");
+    if (base_json_member(json, "warning").len)
+        nodei_put(l, "Warning: %s\n", LOSS_WARNING);
+}

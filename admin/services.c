@@ -1,0 +1,313 @@
+/* The nodetool commands that show and control a node's services: the native protocol (which
+ * nodetool calls "binary"), gossip, request tracing, logging, the audit log and the daemon itself.
+ * No setting that they change survives a restart. */
+#include <signal.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/log.h"
+#include "admin/admin_private.h"
+#include "admin/render/render.h"
+#include "auth/audit/audit.h"
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "replication/replication.h"
+
+static int put_running(struct nodei_admin *call, bool is_running)
+{
+    base_json_open_object(&call->json);
+    nodei_admin_put_bool(call, "running", is_running);
+    base_json_close_object(&call->json);
+    return BASE_OK;
+}
+
+void nodei_show_running(struct nodei_renderer *l, struct base_slice json)
+{
+    nodei_put(l, "%s\n", nodei_is_true(json, "running") ? "running" : "not running");
+}
+
+int nodei_admin_statusgossip(struct nodei_admin *call)
+{
+    return put_running(call, nodei_is_clustered(call->node));
+}
+
+/* The native protocol. */
+
+/* The argument and the result of get_listening() and set_listening(). */
+struct listener_task {
+    struct nodei_admin *call;
+    bool listens;
+    int rc;
+};
+
+static void get_listening(void *ctx, struct repl *repl)
+{
+    struct listener_task *task = ctx;
+    struct nodei_cluster *cluster = task->call->node->cluster;
+    (void)repl;
+    task->listens = cluster->view && cluster->view->is_listening(cluster);
+}
+
+static void set_listening(void *ctx, struct repl *repl)
+{
+    struct listener_task *task = ctx;
+    struct nodei_cluster *cluster = task->call->node->cluster;
+    struct base_err *err = task->call->err;
+    if (!cluster->serves_clients && task->listens)
+        task->rc = base_err_set(err, BASE_E_CONFIG,
+                                "this node was started without the native protocol; restart it "
+                                "with start_native_transport: true");
+    else if (task->listens && (repl_stage(repl) == REPL_DRAINED || cluster->close_deadline_ns))
+        task->rc = base_err_set(err, BASE_E_STOPPED, "this node has been drained; restart it");
+    else if (cluster->view)
+        task->rc = cluster->view->set_listening(cluster, task->listens, err);
+    else if (cluster->serves_clients)
+        task->rc = base_err_set(err, BASE_E_STOPPED,
+                                "the native protocol starts when this node has joined its "
+                                "cluster; try again then");
+}
+
+int nodei_admin_statusbinary(struct nodei_admin *call)
+{
+    struct listener_task task = {.call = call};
+    int rc = nodei_is_clustered(call->node)
+                 ? nodei_run_on_loop(call->node, get_listening, &task, call->err)
+                 : BASE_OK;
+    return rc == BASE_OK ? put_running(call, task.listens) : rc;
+}
+
+static int switch_listener(struct nodei_admin *call, bool listens)
+{
+    struct listener_task task = {.call = call, .listens = listens};
+    int rc = nodei_run_on_loop(call->node, set_listening, &task, call->err);
+    if (rc == BASE_OK)
+        rc = task.rc;
+    return rc == BASE_OK ? put_running(call, listens) : rc;
+}
+
+int nodei_admin_disablebinary(struct nodei_admin *call)
+{
+    return switch_listener(call, false);
+}
+
+int nodei_admin_enablebinary(struct nodei_admin *call)
+{
+    return switch_listener(call, true);
+}
+
+/* Request tracing. */
+
+struct probability_task {
+    struct node *node;
+    double probability;
+};
+
+static void get_probability(void *ctx, struct repl *repl)
+{
+    struct probability_task *task = ctx;
+    (void)repl;
+    task->probability = task->node->cluster->trace_probability;
+}
+
+static void set_probability(void *ctx, struct repl *repl)
+{
+    const struct probability_task *task = ctx;
+    (void)repl;
+    task->node->cluster->trace_probability = task->probability;
+}
+
+int nodei_admin_gettraceprobability(struct nodei_admin *call)
+{
+    struct probability_task task = {.node = call->node};
+    int rc = nodei_run_on_loop(call->node, get_probability, &task, call->err);
+    if (rc != BASE_OK)
+        return rc;
+    base_json_open_object(&call->json);
+    nodei_admin_put_double(call, "trace_probability", task.probability);
+    base_json_close_object(&call->json);
+    return BASE_OK;
+}
+
+int nodei_admin_settraceprobability(struct nodei_admin *call)
+{
+    char *end;
+    struct probability_task task = {call->node, strtod(call->args[0], &end)};
+    if (*end || end == call->args[0] || !(task.probability >= 0 && task.probability <= 1))
+        return base_err_set(call->err, BASE_E_SYNTAX,
+                            "invalid probability \"%s\": expected a number from 0 to 1",
+                            call->args[0]);
+    int rc = nodei_run_on_loop(call->node, set_probability, &task, call->err);
+    return rc == BASE_OK ? nodei_admin_gettraceprobability(call) : rc;
+}
+
+void nodei_show_traceprobability(struct nodei_renderer *l, struct base_slice json)
+{
+    const double probability = nodei_get_number(json, "trace_probability");
+    nodei_put(l,
+              probability > 0 && probability < 1 ? "Current trace probability: %g\n"
+                                                 : "Current trace probability: %.1f\n",
+              probability);
+}
+
+/* The daemon. */
+
+/* The daemon's main thread receives the signal and drains the node. The HTTP API sends the
+ * responses of running commands, including this one, before its listener closes. */
+int nodei_admin_stopdaemon(struct nodei_admin *call)
+{
+    if (!nodei_is_clustered(call->node) || !call->node->cluster->is_daemon)
+        return base_err_set(call->err, BASE_E_INVALID,
+                            "this node is embedded in an application, not run by `ringlet node`; "
+                            "stop the application instead");
+    kill(getpid(), SIGTERM);
+    base_json_open_object(&call->json);
+    nodei_admin_put_str(call, "result", "the node is shutting down");
+    base_json_close_object(&call->json);
+    return BASE_OK;
+}
+
+/* The getlogginglevels and setlogginglevel commands. */
+
+static int report_missing_log(struct nodei_admin *call)
+{
+    return base_err_set(
+        call->err, BASE_E_INVALID,
+        "this node has no log: it is embedded in an application, not run by `ringlet node`");
+}
+
+int nodei_admin_getlogginglevels(struct nodei_admin *call)
+{
+    if (!call->node->log)
+        return report_missing_log(call);
+    base_json_open_object(&call->json);
+    for (size_t i = 0; i < BASE_LOGGER_COUNT; i++) {
+        char name[32];
+        const char *level = base_log_explicit_level(call->node->log, i, name);
+        if (level)
+            nodei_admin_put_str(call, name, level);
+    }
+    base_json_close_object(&call->json);
+    return BASE_OK;
+}
+
+/* Sets the level of one logger. Without arguments, restores the levels configured at startup. */
+int nodei_admin_setlogginglevel(struct nodei_admin *call)
+{
+    struct base_log *log = call->node->log;
+    int rc = BASE_OK;
+    if (!log)
+        return report_missing_log(call);
+    if (call->arg_count == 0) {
+        base_log_reset(log);
+        rc = base_log_set_all(log, call->node->settings.logging_levels, call->err);
+    } else {
+        rc = base_log_set(log, base_slice_str(call->args[0]),
+                          base_slice_str(call->arg_count > 1 ? call->args[1] : ""), call->err);
+        if (rc == BASE_E_INVALID) /* the level is malformed */
+            rc = base_err_wrap(call->err, BASE_E_SYNTAX, "logger %s", call->args[0]);
+    }
+    return rc == BASE_OK ? nodei_admin_getlogginglevels(call) : rc;
+}
+
+/* Prints the levels with the same columns as nodetool. */
+void nodei_show_logginglevels(struct nodei_renderer *l, struct base_slice json)
+{
+    struct base_json_walk logger;
+    nodei_put(l, "\n%-50s%10s\n", "Logger Name", "Log Level");
+    base_json_walk_begin(&logger, json);
+    while (nodei_next_member(l, &logger))
+        nodei_put(l, "%-50.*s%10.*s\n", BASE_SLICE_ARG(logger.key.text), (int)logger.value.len - 2,
+                  (const char *)logger.value.data + 1);
+}
+
+/* The audit log. */
+
+static int get_audit_log(struct nodei_admin *call, struct nodei_audit **out)
+{
+    *out = nodei_audit_get(call->node);
+    return *out ? BASE_OK
+                : base_err_set(call->err, BASE_E_INVALID,
+                               "only a member of a cluster has an audit log; run the command on "
+                               "a node that `ringlet node` has started");
+}
+
+int nodei_admin_getauditlog(struct nodei_admin *call)
+{
+    struct nodei_audit *audit;
+    struct nodei_audit_options options;
+    const int rc = get_audit_log(call, &audit);
+    if (rc != BASE_OK)
+        return rc;
+    nodei_audit_get_options(audit, &options);
+    nodei_audit_put_options(&call->json, &options);
+    return BASE_OK;
+}
+
+/* Applies the flag call->args[*at] of enableauditlog, and advances *at if its value is the next
+ * argument. */
+static int apply_audit_flag(struct nodei_admin *call, size_t *at, struct nodei_settings *settings)
+{
+    static const char *const flags[][2] = {{"--blocking", "block"},
+                                           {"--excluded-categories", "excluded_categories"},
+                                           {"--excluded-keyspaces", "excluded_keyspaces"},
+                                           {"--excluded-users", "excluded_users"},
+                                           {"--included-categories", "included_categories"},
+                                           {"--included-keyspaces", "included_keyspaces"},
+                                           {"--included-users", "included_users"},
+                                           {"--max-log-size", "max_log_size"},
+                                           {"--max-queue-weight", "max_queue_weight"},
+                                           {"--roll-cycle", "roll_cycle"}};
+    const char *word = call->args[*at];
+    const struct base_slice flag = base_slice(word, strcspn(word, "="));
+    char name[64];
+    size_t i = 0;
+    while (i < BASE_COUNT(flags) && !base_slice_equal(flag, base_slice_str(flags[i][0])))
+        i++;
+    if (i == BASE_COUNT(flags))
+        return base_err_set(call->err, BASE_E_SYNTAX, "unknown option %s", word);
+    if (!word[flag.len] && ++*at == call->arg_count)
+        return base_err_set(call->err, BASE_E_SYNTAX, "option %s requires a value", word);
+    snprintf(name, sizeof name, NODEI_AUDIT_OPTION_PREFIX "%s", flags[i][1]);
+    const char *value = word[flag.len] ? word + flag.len + 1 : call->args[*at];
+    return nodei_settings_set(settings, name, value, call->err) == BASE_OK
+               ? BASE_OK
+               : base_err_wrap(call->err, BASE_E_SYNTAX, "%s", flags[i][0]);
+}
+
+int nodei_admin_enableauditlog(struct nodei_admin *call)
+{
+    struct nodei_audit *audit;
+    struct nodei_settings settings = call->node->settings;
+    int rc = get_audit_log(call, &audit);
+    for (size_t i = 0; rc == BASE_OK && i < call->arg_count; i++)
+        rc = apply_audit_flag(call, &i, &settings);
+    if (rc == BASE_OK)
+        rc = nodei_audit_enable(audit, &settings.audit, call->err);
+    return rc == BASE_OK ? nodei_admin_getauditlog(call) : rc;
+}
+
+int nodei_admin_disableauditlog(struct nodei_admin *call)
+{
+    struct nodei_audit *audit;
+    const int rc = get_audit_log(call, &audit);
+    if (rc != BASE_OK)
+        return rc;
+    nodei_audit_disable(audit);
+    return nodei_admin_getauditlog(call);
+}
+
+void nodei_show_auditlog(struct nodei_renderer *l, struct base_slice json)
+{
+    struct base_json_walk option;
+    base_json_walk_begin(&option, json);
+    while (nodei_next_member(l, &option)) {
+        nodei_put(l, "%-21.*s", BASE_SLICE_ARG(option.key.text));
+        nodei_put_scalar(l, option.value);
+        nodei_put(l, "\n");
+    }
+}
+
+void nodei_show_nothing(struct nodei_renderer *l, struct base_slice json)
+{
+    (void)l, (void)json;
+}

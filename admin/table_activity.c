@@ -1,0 +1,423 @@
+/* The nodetool commands tablehistograms and toppartitions, and their formatters. The store collects
+ * the data (lsm/activity/activity.h). */
+#include <stdio.h>
+#include <time.h>
+
+#include "base/clock.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
+#include "model/type/type.h"
+#include "lsm/activity/activity.h"
+#include "lsm/lsm.h"
+#include "admin/admin_private.h"
+#include "admin/render/render.h"
+#include "node/client.h"
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "node/os/os.h"
+
+/* The tablehistograms command. */
+
+static const struct {
+    const char *label, *key;
+    double quantile;
+} points[] = {{"50%", "50%", 0.5},  {"75%", "75%", 0.75}, {"95%", "95%", 0.95},
+              {"98%", "98%", 0.98}, {"99%", "99%", 0.99}, {"Min", "min", 0},
+              {"Max", "max", 1}};
+
+/* Writes the percentiles of `h`, each as (value - offset) / divisor. */
+static void put_histogram(struct nodei_admin *call, const char *name,
+                          const struct base_histogram *h, uint64_t offset, double divisor)
+{
+    base_json_key(&call->json, name);
+    base_json_open_object(&call->json);
+    for (size_t i = 0; i < BASE_COUNT(points); i++) {
+        const uint64_t value = base_histogram_percentile(h, points[i].quantile);
+        nodei_admin_put_double(call, points[i].key,
+                               value > offset ? (double)(value - offset) / divisor : 0);
+    }
+    nodei_admin_put_u64(call, "count", h->count);
+    base_json_close_object(&call->json);
+}
+
+static int put_table_histograms(struct nodei_admin *call, const struct base_table *table,
+                                struct lsm_table *stored, void *ctx)
+{
+    struct lsm_latencies latencies;
+    struct base_histogram partition_sizes, cell_counts;
+    (void)ctx;
+    lsm_table_get_histograms(stored, &latencies, &partition_sizes, &cell_counts);
+    base_json_open_object(&call->json);
+    nodei_admin_put_slice(call, "keyspace", table->keyspace);
+    nodei_admin_put_slice(call, "table", table->name);
+    put_histogram(call, "read_latency_micros", &latencies.read_ns, 0, 1000);
+    put_histogram(call, "write_latency_micros", &latencies.write_ns, 0, 1000);
+    put_histogram(call, "sstables_per_read", &latencies.sstables_per_read, 1, 1);
+    put_histogram(call, "partition_size_bytes", &partition_sizes, 0, 1);
+    put_histogram(call, "cell_count", &cell_counts, 1, 1);
+    base_json_close_object(&call->json);
+    return BASE_OK;
+}
+
+int nodei_admin_tablehistograms(struct nodei_admin *call)
+{
+    base_json_open_object(&call->json);
+    base_json_key(&call->json, "tables");
+    base_json_open_array(&call->json);
+    const int rc = nodei_admin_each_table(call, put_table_histograms, NULL);
+    base_json_close_array(&call->json);
+    base_json_close_object(&call->json);
+    return rc;
+}
+
+static void show_table_histograms(struct nodei_renderer *l, struct base_slice table)
+{
+    static const struct {
+        const char *key;
+        int decimals;
+    } columns[] = {{"read_latency_micros", 2},
+                   {"write_latency_micros", 2},
+                   {"sstables_per_read", 2},
+                   {"partition_size_bytes", 0},
+                   {"cell_count", 0}};
+    nodei_put_scalar(l, base_json_member(table, "keyspace"));
+    nodei_put(l, "/");
+    nodei_put_scalar(l, base_json_member(table, "table"));
+    nodei_put(l, " histograms\n%-10s%18s%18s%18s%18s%18s\n", "Percentile", "Read Latency",
+              "Write Latency", "SSTables", "Partition Size", "Cell Count");
+    nodei_put(l, "%-10s%18s%18s%18s%18s\n", "", "(micros)", "(micros)", "", "(bytes)");
+    for (size_t row = 0; row < BASE_COUNT(points); row++) {
+        nodei_put(l, "%-10s", points[row].label);
+        for (size_t i = 0; i < BASE_COUNT(columns); i++)
+            nodei_put(l, "%18.*f", columns[i].decimals,
+                      nodei_get_number(base_json_member(table, columns[i].key), points[row].key));
+        nodei_put(l, "\n");
+    }
+    nodei_put(l, "\n");
+}
+
+void nodei_show_tablehistograms(struct nodei_renderer *l, struct base_slice json)
+{
+    struct base_json_walk walk;
+    base_json_walk_begin(&walk, base_json_member(json, "tables"));
+    while (nodei_next_member(l, &walk))
+        show_table_histograms(l, walk.value);
+}
+
+/* The toppartitions command. */
+
+enum { DURATION_MS_MAX = 3600000, POLL_MS = 20, KEY_TEXT_SIZE_MAX = 64 << 10 };
+
+static const struct {
+    const char *name, *key;
+} samplers[LSM_ACCESS_KINDS] = {
+    [LSM_ACCESS_READ] = {"READS", "reads"}, [LSM_ACCESS_WRITE] = {"WRITES", "writes"}};
+
+struct top_request {
+    uint64_t capacity, top_count, duration_ms;
+    unsigned kinds; /* a bit for each enum lsm_access */
+    bool stops;
+    const char *keyspace, *table; /* NULL selects all */
+};
+
+static bool is_number(const char *text)
+{
+    return text[0] && !text[strspn(text, "0123456789")];
+}
+
+static int parse_number(const char *what, const char *text, uint64_t max, uint64_t *out,
+                        struct base_err *err)
+{
+    *out = is_number(text) ? strtoull(text, NULL, 10) : 0;
+    if (*out >= 1 && *out <= max)
+        return BASE_OK;
+    return base_err_set(err, BASE_E_SYNTAX, "%s must be a number from 1 to %llu, not \"%s\"", what,
+                        (unsigned long long)max, text);
+}
+
+static int parse_samplers(const char *list, unsigned *kinds, struct base_err *err)
+{
+    *kinds = 0;
+    do {
+        const struct base_slice name = base_slice(list, strcspn(list, ","));
+        unsigned kind = 0;
+        while (kind < LSM_ACCESS_KINDS &&
+               !base_slice_equal_nocase(name, base_slice_str(samplers[kind].name)))
+            kind++;
+        if (kind == LSM_ACCESS_KINDS)
+            return base_err_set(err, BASE_E_SYNTAX,
+                                "unknown sampler \"%.*s\"; the samplers are READS and WRITES",
+                                BASE_SLICE_ARG(name));
+        *kinds |= 1u << kind;
+        list += name.len;
+    } while (*list++);
+    return BASE_OK;
+}
+
+static bool is_option(const char *arg, const char *short_name, const char *long_name)
+{
+    return strcmp(arg, short_name) == 0 || strcmp(arg, long_name) == 0;
+}
+
+static int parse_top_request(const struct nodei_admin *call, struct top_request *r)
+{
+    const char *operands[3];
+    size_t count = 0;
+    int rc = BASE_OK;
+    *r = (struct top_request){.capacity = 256, .top_count = 10, .duration_ms = 10000, .kinds = ~0u};
+    for (size_t i = 0; i < call->arg_count && rc == BASE_OK; i++) {
+        const char *arg = call->args[i];
+        const bool has_value = i + 1 < call->arg_count;
+        if (is_option(arg, "-t", "--stop"))
+            r->stops = true;
+        else if (has_value && is_option(arg, "-a", "--samplers"))
+            rc = parse_samplers(call->args[++i], &r->kinds, call->err);
+        else if (has_value && is_option(arg, "-k", "--top-count"))
+            rc = parse_number(arg, call->args[++i], LSM_SAMPLE_CAPACITY_MAX, &r->top_count,
+                              call->err);
+        else if (has_value && is_option(arg, "-s", "--capacity"))
+            rc = parse_number(arg, call->args[++i], LSM_SAMPLE_CAPACITY_MAX, &r->capacity,
+                              call->err);
+        else if (arg[0] != '-' && count < BASE_COUNT(operands))
+            operands[count++] = arg;
+        else
+            rc = base_err_set(call->err, BASE_E_SYNTAX, "unexpected argument \"%s\"", arg);
+    }
+    if (rc == BASE_OK && count > 0 && (count == 3 || is_number(operands[count - 1])))
+        rc = parse_number("the duration in milliseconds", operands[--count], DURATION_MS_MAX,
+                          &r->duration_ms, call->err);
+    r->keyspace = count > 0 && strcmp(operands[0], "*") != 0 ? operands[0] : NULL;
+    r->table = r->keyspace && count > 1 && strcmp(operands[1], "*") != 0 ? operands[1] : NULL;
+    if (rc == BASE_OK && r->top_count > r->capacity)
+        rc = base_err_set(call->err, BASE_E_SYNTAX,
+                          "the number of partitions (-k) must not exceed the capacity (-s)");
+    return rc;
+}
+
+/* Appends the table's id to the struct base_buf at `ids`. */
+static int append_table_id(struct nodei_admin *call, const struct base_table *table,
+                           struct lsm_table *stored, void *ids)
+{
+    (void)stored;
+    return base_buf_put(ids, &table->id, sizeof table->id) == BASE_OK
+               ? BASE_OK
+               : base_err_no_memory(call->err, NULL);
+}
+
+/* Appends the ids of the requested tables to `ids`, or none if all are requested. */
+static int find_tables(struct nodei_admin *call, const struct top_request *r, struct base_buf *ids)
+{
+    const char *names[] = {r->keyspace, r->table};
+    struct nodei_admin named = *call;
+    named.args = names;
+    named.arg_count = r->table ? 2 : 1;
+    int rc = r->keyspace ? nodei_admin_each_table(&named, append_table_id, ids) : BASE_OK;
+    if (rc == BASE_OK && r->keyspace && ids->len == 0)
+        rc = base_err_set(call->err, BASE_E_NOTFOUND, "keyspace %s has no tables", r->keyspace);
+    return rc;
+}
+
+/* Returns an error with the reason if the sampling must end early. The store cannot change owner
+ * during a command, so a daemon that asks for the directory is such a reason.
+ *
+ * An owner that stops or gives up the directory also interrupts the commands of other processes.
+ * The interrupt is therefore read before its possible causes, and reported if there is none. */
+static int check_sampling_may_continue(struct nodei_admin *call)
+{
+    struct node *node = call->node;
+    const bool is_interrupted = call->caller && nodei_interrupted(call->caller);
+    if (atomic_load(&node->is_stopping))
+        return base_err_set(
+            call->err, BASE_E_STOPPED,
+            "the process that owns the data directory is stopping; run the command again");
+    if (!node->cluster && nodei_dirlock_is_daemon_waiting(node->dir))
+        return base_err_set(call->err, BASE_E_INTERRUPTED,
+                            "a node is taking over the data directory; run the command again");
+    if (is_interrupted)
+        return base_err_set(call->err, BASE_E_INTERRUPTED, "interrupted");
+    return node->cluster ? nodei_cluster_check_ready(node, call->err) : BASE_OK;
+}
+
+/* Samples until the duration has passed, another command has stopped the sampling, or
+ * check_sampling_may_continue() fails. Holds no table, so that DROP does not wait. */
+static int run_sampling(struct nodei_admin *call, struct lsm_sample *sample, uint64_t duration_ms)
+{
+    struct node *node = call->node;
+    struct lsm_sampler *sampler = lsm_get_sampler(node->store);
+    if (lsm_sampler_begin(sampler, sample) != BASE_OK)
+        return base_err_set(call->err, BASE_E_BUSY,
+                            "another sampling is running; wait for it, or end it with --stop");
+    const uint64_t end_ns = base_clock_mono(node->clock).ns + duration_ms * 1000000;
+    int rc = BASE_OK;
+    for (uint64_t now_ns; rc == BASE_OK && (now_ns = base_clock_mono(node->clock).ns) < end_ns &&
+                          lsm_sampler_is_running(sampler, sample);) {
+        const uint64_t left_ns = end_ns - now_ns;
+        nanosleep(&(struct timespec){.tv_nsec = left_ns < POLL_MS * 1000000 ? (long)left_ns
+                                                                            : POLL_MS * 1000000},
+                  NULL);
+        rc = check_sampling_may_continue(call);
+    }
+    lsm_sampler_end(sampler, sample);
+    return rc;
+}
+
+/* Appends the partition key as getendpoints takes it, with colons between its columns. */
+static int put_key_text(const struct base_table *table, struct base_slice pkey,
+                        struct base_buf *out)
+{
+    struct base_buf key;
+    struct base_slice *values = calloc(table->partition_key_count, sizeof *values);
+    base_buf_init(&key, pkey.len);
+    int rc = values ? base_pkey_decode(pkey, &key, NULL) : BASE_E_NOMEM;
+    if (rc == BASE_OK)
+        rc = base_pk_split(base_buf_view(&key), values, table->partition_key_count, NULL);
+    for (size_t i = 0; rc == BASE_OK && i < table->partition_key_count; i++) {
+        rc = i ? base_buf_put_u8(out, ':') : BASE_OK;
+        if (rc == BASE_OK)
+            rc = base_value_to_text(table->columns[i].type, values[i], out, NULL);
+    }
+    base_buf_fini(&key);
+    free(values);
+    return rc;
+}
+
+/* Writes one result. A key that cannot be shown, because it is too long, is replaced by its
+ * token. */
+static void put_partition(struct nodei_admin *call, const struct base_table *table,
+                          const struct lsm_sampled_partition *p)
+{
+    struct base_buf text;
+    base_buf_init(&text, KEY_TEXT_SIZE_MAX);
+    base_json_open_object(&call->json);
+    nodei_admin_put_slice(call, "keyspace", table->keyspace);
+    nodei_admin_put_slice(call, "table", table->name);
+    if (p->pkey_len <= sizeof p->pkey &&
+        put_key_text(table, base_slice(p->pkey, p->pkey_len), &text) == BASE_OK) {
+        nodei_admin_put_slice(call, "partition", base_buf_view(&text));
+    } else {
+        char token[40];
+        snprintf(token, sizeof token, "(token %lld)", (long long)p->token);
+        nodei_admin_put_str(call, "partition", token);
+    }
+    base_json_key(&call->json, "token");
+    base_json_i64(&call->json, p->token);
+    nodei_admin_put_u64(call, "count", p->count);
+    nodei_admin_put_u64(call, "error", p->error);
+    base_json_close_object(&call->json);
+    base_buf_fini(&text);
+}
+
+/* Writes the most active partitions, except those of tables that have been dropped meanwhile. */
+static void put_sample(struct nodei_admin *call, const struct lsm_sample *sample,
+                       uint64_t top_count)
+{
+    struct base_schema *schema = node_schema(call->node);
+    base_json_open_object(&call->json);
+    for (int kind = 0; kind < LSM_ACCESS_KINDS; kind++) {
+        if (!sample->partitions[kind])
+            continue;
+        base_json_key(&call->json, samplers[kind].key);
+        base_json_open_array(&call->json);
+        for (size_t i = 0, shown = 0; i < sample->counts[kind] && shown < top_count; i++) {
+            const struct lsm_sampled_partition *p = &sample->partitions[kind][i];
+            const struct base_table *table = base_schema_table_by_id(schema, p->table_id);
+            if (table)
+                put_partition(call, table, p);
+            shown += table != NULL;
+        }
+        base_json_close_array(&call->json);
+    }
+    base_json_close_object(&call->json);
+    base_schema_release(schema);
+}
+
+int nodei_admin_toppartitions(struct nodei_admin *call)
+{
+    struct top_request r;
+    int rc = parse_top_request(call, &r);
+    if (rc != BASE_OK)
+        return rc;
+    if (r.stops) {
+        base_json_open_object(&call->json);
+        nodei_admin_put_bool(call, "stopped",
+                             lsm_sampler_cancel(lsm_get_sampler(call->node->store)));
+        base_json_close_object(&call->json);
+        return BASE_OK;
+    }
+    struct base_buf ids;
+    base_buf_init(&ids, SIZE_MAX / 2);
+    rc = find_tables(call, &r, &ids);
+    struct lsm_sample sample = {.tables = (const struct base_uuid *)(const void *)ids.data,
+                                .table_count = ids.len / sizeof *sample.tables,
+                                .capacity = (size_t)r.capacity};
+    for (int kind = 0; kind < LSM_ACCESS_KINDS && rc == BASE_OK; kind++)
+        if ((r.kinds >> kind & 1) &&
+            !(sample.partitions[kind] = calloc(sample.capacity, sizeof **sample.partitions)))
+            rc = base_err_no_memory(call->err, NULL);
+    if (rc == BASE_OK)
+        rc = run_sampling(call, &sample, r.duration_ms);
+    if (rc == BASE_OK)
+        put_sample(call, &sample, r.top_count);
+    for (int kind = 0; kind < LSM_ACCESS_KINDS; kind++)
+        free(sample.partitions[kind]);
+    base_buf_fini(&ids);
+    return rc;
+}
+
+/* Returns the length of a JSON string's text, with its escapes and without its quotes. */
+static int get_text_len(struct base_slice object, const char *key)
+{
+    const size_t len = base_json_member(object, key).len;
+    return len > 2 ? (int)len - 2 : 0;
+}
+
+/* Expands to the arguments for "%.*s". The escapes stay, so that a key cannot send control
+ * characters to the terminal. */
+#define TEXT_ARG(object, key)                                                                      \
+    get_text_len(object, key),                                                                     \
+        (get_text_len(object, key) ? (const char *)base_json_member(object, key).data + 1 : "")
+
+static void show_partitions(struct nodei_renderer *l, struct base_slice list)
+{
+    struct base_json_walk walk;
+    int name_width = 0, key_width = (int)strlen("Partition");
+    base_json_walk_begin(&walk, list);
+    while (nodei_next_member(l, &walk)) {
+        const int name_len =
+                      get_text_len(walk.value, "keyspace") + 1 + get_text_len(walk.value, "table"),
+                  key_len = get_text_len(walk.value, "partition");
+        name_width = name_len > name_width ? name_len : name_width;
+        key_width = key_len > key_width ? key_len : key_width;
+    }
+    if (name_width == 0) {
+        nodei_put(l, "\tNothing recorded during sampling period...\n");
+        return;
+    }
+    name_width = name_width < 5 ? 5 : name_width;
+    nodei_put(l, "\t%-*s %-*s %10s %10s\n", name_width, "Table", key_width, "Partition", "Count",
+              "+/-");
+    base_json_walk_begin(&walk, list);
+    while (nodei_next_member(l, &walk)) {
+        nodei_put(l, "\t%.*s.%-*.*s ", TEXT_ARG(walk.value, "keyspace"),
+                  name_width - get_text_len(walk.value, "keyspace") - 1,
+                  TEXT_ARG(walk.value, "table"));
+        nodei_put(l, "%-*.*s", key_width, TEXT_ARG(walk.value, "partition"));
+        nodei_put(l, " %10.0f %10.0f\n", nodei_get_number(walk.value, "count"),
+                  nodei_get_number(walk.value, "error"));
+    }
+}
+
+void nodei_show_toppartitions(struct nodei_renderer *l, struct base_slice json)
+{
+    if (base_json_member(json, "stopped").len)
+        nodei_put(l, nodei_is_true(json, "stopped") ? "The sampling has been stopped.\n"
+                                                    : "No sampling is running.\n");
+    for (int kind = 0; kind < LSM_ACCESS_KINDS; kind++) {
+        const struct base_slice list = base_json_member(json, samplers[kind].key);
+        if (!list.len)
+            continue;
+        nodei_put(l, "Frequency of %s by partition:\n", samplers[kind].key);
+        show_partitions(l, list);
+        nodei_put(l, "\n");
+    }
+}

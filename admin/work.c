@@ -1,0 +1,547 @@
+/* The nodetool commands for a node's workload: tpstats, netstats, proxyhistograms, stream
+ * throughput, hinted handoff and drain.
+ *
+ * A standalone node has no internode requests and no hints. It reports zeros for them, and rejects
+ * the commands that require a cluster. */
+#include <time.h>
+
+#include "lsm/lsm.h"
+#include "admin/admin_private.h"
+#include "node/client.h"
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "node/os/os.h"
+#include "replication/replication.h"
+
+/* The tpstats command. */
+
+static void put_pool(struct nodei_admin *call, const struct nodei_stage_stats *pool,
+                     uint64_t blocked)
+{
+    base_json_open_object(&call->json);
+    nodei_admin_put_str(call, "name", pool->name);
+    nodei_admin_put_u64(call, "active", pool->active);
+    nodei_admin_put_u64(call, "pending", pool->pending);
+    nodei_admin_put_u64(call, "completed", pool->completed);
+    nodei_admin_put_u64(call, "blocked", blocked);
+    nodei_admin_put_u64(call, "threads", pool->threads);
+    nodei_admin_put_u64(call, "max_threads", pool->threads_max);
+    base_json_close_object(&call->json);
+}
+
+/* The internode statistics, which count dropped messages by reason. */
+struct drops {
+    struct node *node;
+    struct net_internode_stats net;
+};
+
+static void copy_internode_stats(void *ctx, struct repl *repl)
+{
+    struct drops *drops = ctx;
+    (void)repl;
+    net_internode_get_stats(nodei_internode(drops->node), &drops->net);
+}
+
+static void put_drops(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
+                      const struct net_internode_stats *net)
+{
+    base_json_key(&call->json, "dropped");
+    base_json_open_object(&call->json);
+    nodei_admin_put_u64(call, "expired", snapshot->stats.messages_expired + net->expired);
+    nodei_admin_put_u64(call, "undelivered", net->undelivered);
+    nodei_admin_put_u64(call, "queue_full", net->overloaded);
+    nodei_admin_put_u64(call, "refused", net->refused);
+    base_json_close_object(&call->json);
+}
+
+int nodei_admin_tpstats(struct nodei_admin *call)
+{
+    struct drops drops = {.node = call->node};
+    struct nodei_stage_stats pool;
+    struct nodei_snapshot snapshot;
+    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    if (rc == BASE_OK && snapshot.clustered)
+        rc = nodei_run_on_loop(call->node, copy_internode_stats, &drops, call->err);
+    const struct repl_stats *s = &snapshot.stats;
+    base_json_open_object(&call->json);
+    base_json_key(&call->json, "pools");
+    base_json_open_array(&call->json);
+    if (rc == BASE_OK && snapshot.clustered) {
+        pool = (struct nodei_stage_stats){.name = "ClientRequest",
+                                          .active = s->requests_in_flight,
+                                          .completed = s->reads + s->range_reads + s->writes +
+                                                       s->batches + s->conditional_writes,
+                                          .threads = 1, /* the event loop */
+                                          .threads_max = 1};
+        put_pool(call, &pool, s->overloaded);
+        for (int i = 0; i < NODEI_STAGES && !call->node->coordinator_only; i++) {
+            nodei_cluster_get_stage_stats(call->node, i, &pool);
+            put_pool(call, &pool, 0);
+        }
+    }
+    for (int i = 0; i < BASE_LANE_COUNT && rc == BASE_OK && !call->node->coordinator_only; i++) {
+        nodei_get_lane_stats(call->node, i, &pool);
+        put_pool(call, &pool, 0);
+    }
+    base_json_close_array(&call->json);
+    if (rc == BASE_OK)
+        put_drops(call, &snapshot, &drops.net);
+    base_json_close_object(&call->json);
+    nodei_snapshot_close(&snapshot);
+    return rc;
+}
+
+/* The netstats command. */
+
+/* The internode statistics that copy_peer_stats() collects on the event loop's thread. */
+struct peers {
+    struct node *node;
+    struct net_internode_stats net;
+    struct base_json_writer json; /* writes the "peers" array to `text` */
+    struct base_buf text;
+    /* message counts of all peers, by connection type (lane) */
+    uint64_t queued[NET_INTERNODE_LANES], completed[NET_INTERNODE_LANES],
+        dropped[NET_INTERNODE_LANES];
+};
+
+static const char *const lane_names[NET_INTERNODE_LANES] = {"Gossip messages", "Small messages",
+                                                            "Large messages"};
+
+/* Writes one peer to peers->json and adds its counts to the totals. */
+static int put_peer(void *ctx, const struct net_internode_peer_stats *peer)
+{
+    struct peers *peers = ctx;
+    uint64_t queued = 0, completed = 0, dropped = 0;
+    for (int i = 0; i < NET_INTERNODE_LANES; i++) {
+        peers->queued[i] += peer->lane_queued[i];
+        peers->completed[i] += peer->lane_completed[i];
+        peers->dropped[i] += peer->lane_dropped[i];
+        queued += peer->lane_queued[i];
+        completed += peer->lane_completed[i];
+        dropped += peer->lane_dropped[i];
+    }
+    base_json_open_object(&peers->json);
+    base_json_key(&peers->json, "address");
+    base_json_str(&peers->json, peer->address);
+    base_json_key(&peers->json, "connected");
+    base_json_bool(&peers->json, peer->connected);
+    base_json_key(&peers->json, "version");
+    base_json_u64(&peers->json, peer->version);
+    base_json_key(&peers->json, "pending");
+    base_json_u64(&peers->json, queued);
+    base_json_key(&peers->json, "completed");
+    base_json_u64(&peers->json, completed);
+    base_json_key(&peers->json, "dropped");
+    base_json_u64(&peers->json, dropped);
+    base_json_close_object(&peers->json);
+    return 0;
+}
+
+static void copy_peer_stats(void *ctx, struct repl *repl)
+{
+    struct peers *peers = ctx;
+    const struct net_internode *internode = nodei_internode(peers->node);
+    (void)repl;
+    net_internode_get_stats(internode, &peers->net);
+    net_internode_each_peer(internode, put_peer, peers);
+}
+
+/* Returns the node's operation mode as netstats shows it. */
+static const char *get_operation_mode(const struct nodei_snapshot *snapshot, struct base_uuid self)
+{
+    int member = snapshot->ring ? ring_member_find(snapshot->ring, self) : -1;
+    if (snapshot->stage == REPL_MEMBER && member >= 0 &&
+        snapshot->ring->members[member].state == RING_MEMBER_LEAVING)
+        return "LEAVING";
+    switch (snapshot->stage) {
+    case REPL_STARTING:
+        return "STARTING";
+    case REPL_JOINING:
+        return "JOINING";
+    case REPL_MEMBER:
+        return "NORMAL";
+    case REPL_REFUSED:
+        return "REFUSED";
+    case REPL_DRAINED:
+        return "DRAINED";
+    case REPL_LEFT:
+        return "DECOMMISSIONED";
+    }
+    return "?";
+}
+
+static void put_traffic(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
+                        const struct peers *peers)
+{
+    base_json_key(&call->json, "read_repair");
+    base_json_open_object(&call->json);
+    nodei_admin_put_u64(call, "attempted", snapshot->stats.digest_mismatches);
+    nodei_admin_put_u64(call, "blocking", snapshot->stats.read_repairs);
+    base_json_close_object(&call->json);
+    base_json_key(&call->json, "pools");
+    base_json_open_array(&call->json);
+    for (int i = 0; i < NET_INTERNODE_LANES; i++) {
+        base_json_open_object(&call->json);
+        nodei_admin_put_str(call, "name", lane_names[i]);
+        nodei_admin_put_u64(call, "pending", peers->queued[i]);
+        nodei_admin_put_u64(call, "completed", peers->completed[i]);
+        nodei_admin_put_u64(call, "dropped", peers->dropped[i]);
+        base_json_close_object(&call->json);
+    }
+    base_json_close_array(&call->json);
+    nodei_admin_put_u64(call, "posts_sent", peers->net.posts_sent);
+    nodei_admin_put_u64(call, "frames_sent", peers->net.frames_sent);
+    nodei_admin_put_u64(call, "frames_received", peers->net.frames_received);
+    nodei_admin_put_u64(call, "bytes_sent", peers->net.bytes_sent);
+    nodei_admin_put_u64(call, "bytes_received", peers->net.bytes_received);
+    base_json_key(&call->json, "peers");
+    base_json_raw(&call->json, base_buf_view(&peers->text));
+}
+
+/* Writes the progress of one incoming or outgoing stream session, which transfers whole SSTable
+ * blocks of one table. */
+static void put_stream(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
+                       const struct repl_stream *stream)
+{
+    struct base_schema *schema = node_schema(call->node);
+    const struct base_table *table = base_schema_table_by_id(schema, stream->table_id);
+    int peer = snapshot->ring ? ring_member_find(snapshot->ring, stream->peer) : -1;
+    char name[2 * BASE_NAME_LEN_MAX + 2] = "?", address[RING_ADDRESS_LEN_MAX + 1] = "?";
+    if (table)
+        snprintf(name, sizeof name, "%.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
+                 BASE_SLICE_ARG(table->name));
+    if (peer >= 0)
+        snprintf(address, sizeof address, "%.*s",
+                 BASE_SLICE_ARG(snapshot->ring->members[peer].address));
+    base_json_open_object(&call->json);
+    nodei_admin_put_str(call, "direction", stream->sends ? "out" : "in");
+    nodei_admin_put_str(call, "peer", address);
+    nodei_admin_put_str(call, "table", name);
+    nodei_admin_put_u64(call, "files", stream->files);
+    nodei_admin_put_u64(call, "files_done", stream->files_done);
+    nodei_admin_put_u64(call, "bytes", stream->bytes);
+    nodei_admin_put_u64(call, "bytes_done", stream->bytes_done);
+    base_json_close_object(&call->json);
+    base_schema_release(schema);
+}
+
+/* Writes the pending ranges, both of this node and of the whole cluster, and the stream
+ * sessions. */
+static void put_streams(struct nodei_admin *call, const struct nodei_snapshot *snapshot)
+{
+    uint64_t moving = 0;
+    for (size_t g = 0; snapshot->ring && g < snapshot->ring->moves_count; g++)
+        moving += snapshot->ring->moves[g].count * snapshot->ring->moves[g].keyspace_count;
+    base_json_key(&call->json, "streams");
+    base_json_open_object(&call->json);
+    nodei_admin_put_u64(call, "ranges_moving", moving);
+    nodei_admin_put_u64(call, "ranges_left", snapshot->streaming.ranges_left);
+    nodei_admin_put_u64(call, "ranges_received", snapshot->streaming.ranges_copied);
+    nodei_admin_put_u64(call, "bytes_received", snapshot->streaming.bytes_received);
+    nodei_admin_put_u64(call, "bytes_sent", snapshot->streaming.bytes_sent);
+    base_json_key(&call->json, "files");
+    base_json_open_array(&call->json);
+    for (size_t i = 0; i < snapshot->stream_count; i++)
+        put_stream(call, snapshot, &snapshot->streams[i]);
+    base_json_close_array(&call->json);
+    base_json_close_object(&call->json);
+}
+
+int nodei_admin_netstats(struct nodei_admin *call)
+{
+    struct peers peers = {.node = call->node};
+    struct nodei_snapshot snapshot;
+    base_buf_init(&peers.text, 16 << 20);
+    base_json_writer_init(&peers.json, &peers.text);
+    base_json_open_array(&peers.json);
+    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    if (rc == BASE_OK && snapshot.clustered)
+        rc = nodei_run_on_loop(call->node, copy_peer_stats, &peers, call->err);
+    base_json_close_array(&peers.json);
+    if (rc == BASE_OK && (rc = base_json_finish(&peers.json)) != BASE_OK)
+        base_err_set(call->err, rc, "cannot encode the list of peers: %s", base_err_describe(rc));
+    if (rc == BASE_OK) {
+        base_json_open_object(&call->json);
+        nodei_admin_put_str(call, "mode",
+                            get_operation_mode(&snapshot, call->node->identity.host_id));
+        nodei_admin_put_str(call, "mode_reason", snapshot.stage_text);
+        put_streams(call, &snapshot);
+        put_traffic(call, &snapshot, &peers);
+        base_json_close_object(&call->json);
+    }
+    base_buf_fini(&peers.text);
+    nodei_snapshot_close(&snapshot);
+    return rc;
+}
+
+/* The proxyhistograms command. */
+
+/* Writes each non-empty bucket as [upper bound in µs, requests since startup]. The histogram's last
+ * bucket has a null bound. A client can subtract two readings to get the latencies of the interval
+ * between them. */
+static void put_buckets(struct nodei_admin *call, const struct base_histogram *h)
+{
+    base_json_key(&call->json, "buckets");
+    base_json_open_array(&call->json);
+    for (size_t i = 0; i < BASE_HISTOGRAM_BUCKETS; i++) {
+        if (h->counts[i] == 0)
+            continue;
+        base_json_open_array(&call->json);
+        if (i + 1 < BASE_HISTOGRAM_BUCKETS)
+            base_json_u64(&call->json, base_histogram_bound(i));
+        else
+            base_json_null(&call->json);
+        base_json_u64(&call->json, h->counts[i]);
+        base_json_close_array(&call->json);
+    }
+    base_json_close_array(&call->json);
+}
+
+static void put_histogram(struct nodei_admin *call, const char *name,
+                          const struct base_histogram *h)
+{
+    static const struct {
+        const char *name;
+        double p;
+    } points[] = {{"50%", 0.5},  {"75%", 0.75}, {"95%", 0.95},
+                  {"98%", 0.98}, {"99%", 0.99}, {"min", 0}};
+    base_json_key(&call->json, name);
+    base_json_open_object(&call->json);
+    for (size_t i = 0; i < BASE_COUNT(points); i++)
+        nodei_admin_put_u64(call, points[i].name,
+                            h->count ? base_histogram_percentile(h, points[i].p) : 0);
+    nodei_admin_put_u64(call, "max", h->max);
+    nodei_admin_put_u64(call, "count", h->count);
+    nodei_admin_put_ratio(call, "mean", h->sum, h->count);
+    put_buckets(call, h);
+    base_json_close_object(&call->json);
+}
+
+int nodei_admin_proxyhistograms(struct nodei_admin *call)
+{
+    struct nodei_snapshot snapshot;
+    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    if (rc != BASE_OK)
+        return rc;
+    base_json_open_object(&call->json);
+    put_histogram(call, "read", &snapshot.stats.read_latency);
+    put_histogram(call, "write", &snapshot.stats.write_latency);
+    put_histogram(call, "range", &snapshot.stats.range_latency);
+    put_histogram(call, "cas_write", &snapshot.stats.conditional_latency);
+    base_json_key(&call->json, "errors");
+    base_json_open_object(&call->json);
+    nodei_admin_put_u64(call, "timeouts",
+                        snapshot.stats.read_timeouts + snapshot.stats.write_timeouts);
+    nodei_admin_put_u64(call, "unavailables",
+                        snapshot.stats.read_unavailables + snapshot.stats.write_unavailables);
+    nodei_admin_put_u64(call, "failures",
+                        snapshot.stats.read_failures + snapshot.stats.write_failures);
+    nodei_admin_put_u64(call, "overloaded", snapshot.stats.overloaded);
+    base_json_close_object(&call->json);
+    base_json_close_object(&call->json);
+    nodei_snapshot_close(&snapshot);
+    return BASE_OK;
+}
+
+/* Hinted handoff status. */
+
+int nodei_admin_statushandoff(struct nodei_admin *call)
+{
+    struct nodei_snapshot snapshot;
+    uint64_t count = 0;
+    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    if (rc != BASE_OK)
+        return rc;
+    for (size_t i = 0; i < snapshot.member_count; i++)
+        count += snapshot.members[i].info.hint_count;
+    base_json_open_object(&call->json);
+    nodei_admin_put_bool(call, "running", snapshot.clustered && snapshot.hints_enabled);
+    nodei_admin_put_bool(call, "paused", snapshot.hints_paused);
+    nodei_admin_put_u64(call, "hints", count);
+    nodei_admin_put_u64(call, "hints_bytes", snapshot.stats.hints_bytes);
+    base_json_close_object(&call->json);
+    nodei_snapshot_close(&snapshot);
+    return BASE_OK;
+}
+
+int nodei_admin_listpendinghints(struct nodei_admin *call)
+{
+    struct nodei_snapshot snapshot;
+    char id[37];
+    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    if (rc != BASE_OK)
+        return rc;
+    base_json_open_array(&call->json);
+    for (size_t i = 0; i < snapshot.member_count; i++) {
+        const struct nodei_member *m = &snapshot.members[i];
+        if (m->info.hint_count == 0)
+            continue;
+        base_uuid_print(m->host_id, id);
+        base_json_open_object(&call->json);
+        nodei_admin_put_str(call, "host_id", id);
+        nodei_admin_put_slice(call, "address", m->address);
+        nodei_admin_put_slice(call, "rack", m->rack);
+        nodei_admin_put_slice(call, "datacenter", m->dc);
+        nodei_admin_put_str(call, "status", m->info.alive ? "UP" : "DOWN");
+        nodei_admin_put_u64(call, "hints", m->info.hint_count);
+        nodei_admin_put_u64(call, "hints_bytes", m->info.hints_bytes);
+        base_json_close_object(&call->json);
+    }
+    base_json_close_array(&call->json);
+    nodei_snapshot_close(&snapshot);
+    return BASE_OK;
+}
+
+/* Stream throughput. */
+
+static void get_stream_rate(void *ctx, struct repl *repl)
+{
+    *(uint64_t *)ctx = repl_stream_rate(repl);
+}
+
+static void set_stream_rate(void *ctx, struct repl *repl)
+{
+    repl_set_stream_rate(repl, *(const uint64_t *)ctx);
+}
+
+int nodei_admin_getstreamthroughput(struct nodei_admin *call)
+{
+    uint64_t rate = 0;
+    int rc = nodei_run_on_loop(call->node, get_stream_rate, &rate, call->err);
+    if (rc != BASE_OK)
+        return rc;
+    base_json_open_object(&call->json);
+    nodei_admin_put_u64(call, "stream_bytes_per_second", rate);
+    base_json_close_object(&call->json);
+    return BASE_OK;
+}
+
+int nodei_admin_parse_throughput(struct nodei_admin *call, const char *text, uint64_t *bytes_s)
+{
+    char *end;
+    unsigned long long mib = strtoull(text, &end, 10);
+    *bytes_s = (uint64_t)mib << 20;
+    if (*end || end == text || text[0] == '-' || mib > UINT32_MAX)
+        return base_err_set(call->err, BASE_E_SYNTAX,
+                            "invalid throughput \"%s\": expected a number of MiB/s (0 = unlimited)",
+                            text);
+    return BASE_OK;
+}
+
+int nodei_admin_setstreamthroughput(struct nodei_admin *call)
+{
+    uint64_t rate;
+    int rc = nodei_admin_parse_throughput(call, call->args[0], &rate);
+    if (rc == BASE_OK)
+        rc = nodei_run_on_loop(call->node, set_stream_rate, &rate, call->err);
+    return rc == BASE_OK ? nodei_admin_getstreamthroughput(call) : rc;
+}
+
+/* Hinted handoff control. */
+
+static void pause_hints(void *ctx, struct repl *repl)
+{
+    repl_hints_pause(repl, *(const bool *)ctx);
+}
+
+static int set_paused(struct nodei_admin *call, bool paused)
+{
+    /* fails on a standalone node */
+    int rc = nodei_run_on_loop(call->node, pause_hints, &paused, call->err);
+    return rc == BASE_OK ? nodei_admin_statushandoff(call) : rc;
+}
+
+int nodei_admin_pausehandoff(struct nodei_admin *call)
+{
+    return set_paused(call, true);
+}
+
+int nodei_admin_resumehandoff(struct nodei_admin *call)
+{
+    return set_paused(call, false);
+}
+
+/* The arguments and the result of truncate_hints(). */
+struct truncation {
+    const struct nodei_admin *call;
+    size_t hosts;        /* number of members whose hints are being deleted */
+    const char *unknown; /* the first argument that names no member, or NULL */
+};
+
+/* Deletes the hints for the named members, or all hints if none is named. Deletes nothing if a name
+ * is unknown. Runs on the event loop's thread. */
+static void truncate_hints(void *ctx, struct repl *repl)
+{
+    struct truncation *t = ctx;
+    const struct ring_state *ring = repl_ring(repl);
+    for (size_t i = 0; i < t->call->arg_count && !t->unknown; i++)
+        if (ring_member_find_by_name(ring, t->call->args[i]) < 0)
+            t->unknown = t->call->args[i];
+    if (t->unknown)
+        return;
+    for (size_t i = 0; i < t->call->arg_count; i++)
+        repl_hints_truncate(
+            repl, ring->members[ring_member_find_by_name(ring, t->call->args[i])].host_id);
+    if (t->call->arg_count == 0)
+        repl_hints_truncate(repl, (struct base_uuid){{0}});
+    t->hosts = t->call->arg_count ? t->call->arg_count : ring->member_count;
+}
+
+int nodei_admin_truncatehints(struct nodei_admin *call)
+{
+    struct truncation t = {.call = call};
+    int rc = nodei_run_on_loop(call->node, truncate_hints, &t, call->err);
+    if (rc == BASE_OK && t.unknown)
+        rc = base_err_set(call->err, BASE_E_NOTFOUND,
+                          "%s is not a member of the cluster; see `ringlet status`", t.unknown);
+    if (rc != BASE_OK)
+        return rc;
+    base_json_open_object(&call->json);
+    nodei_admin_put_u64(call, "hosts", t.hosts);
+    base_json_close_object(&call->json);
+    return BASE_OK;
+}
+
+/* The drain command. */
+
+enum { DRAIN_POLLS_MAX = 3000, DRAIN_POLL_NS = 10 * 1000 * 1000 };
+
+static void start_drain(void *ctx, struct repl *repl)
+{
+    (void)ctx;
+    repl_drain(repl);
+}
+
+static void check_idle(void *ctx, struct repl *repl)
+{
+    *(bool *)ctx = repl_is_idle(repl);
+}
+
+/* Rejects further client requests, waits about 30 seconds at most for those in flight, and flushes
+ * all memtables. The node continues to serve as a replica until the process exits. */
+int nodei_admin_drain(struct nodei_admin *call)
+{
+    bool idle = false;
+    int rc = nodei_run_on_loop(call->node, start_drain, NULL, call->err);
+    for (int i = 0; rc == BASE_OK && !idle && i < DRAIN_POLLS_MAX; i++) {
+        rc = nodei_run_on_loop(call->node, check_idle, &idle, call->err);
+        if (rc == BASE_OK && !idle)
+            nanosleep(&(struct timespec){.tv_nsec = DRAIN_POLL_NS}, NULL);
+    }
+    if (rc == BASE_OK) {
+        nodei_enter_store(call->session);
+        base_schema_release(call->schema);
+        /* the schema may have changed before nodei_enter_store() */
+        call->schema = node_schema(call->node);
+        rc = nodei_admin_flush_all(call);
+        lsm_save_caches(call->node->store);
+        nodei_leave_store(call->session);
+    }
+    if (rc != BASE_OK)
+        return rc;
+    base_json_open_object(&call->json);
+    nodei_admin_put_bool(call, "drained", true);
+    nodei_admin_put_bool(call, "idle", idle);
+    base_json_close_object(&call->json);
+    return BASE_OK;
+}

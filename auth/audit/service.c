@@ -1,0 +1,67 @@
+/* The service that gives each member of a cluster an audit log. The log outlives the event loop, so
+ * that it records the requests that end during the shutdown. */
+#include <stdio.h>
+
+#include "base/health/degraded.h"
+#include "auth/audit/audit.h"
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "node/os/os.h"
+
+struct nodei_audit *nodei_audit_get(const struct node *node)
+{
+    return node->cluster ? nodei_service_get_state(node->cluster, &nodei_audit_service) : NULL;
+}
+
+/* The operator's own path may lead through symbolic links, but the default one may not, because the
+ * contents of a data directory are untrusted. An unusable path is reported when the log is
+ * enabled. */
+static void choose_directory(const struct node *node, char out[NODEI_PATH_LEN_MAX])
+{
+    const char *configured = node->settings.audit.dir;
+    if (!configured[0])
+        snprintf(out, NODEI_PATH_LEN_MAX, "%.4000s/audit", node->dir);
+    else if (nodei_resolve_path(configured, true, out, NULL) != BASE_OK)
+        snprintf(out, NODEI_PATH_LEN_MAX, "%s", configured);
+}
+
+static int open_audit(struct nodei_cluster *cluster, struct base_err *err)
+{
+    struct node *node = cluster->node;
+    const struct nodei_audit_options *options = &node->settings.audit;
+    char dir[NODEI_PATH_LEN_MAX];
+    choose_directory(node, dir);
+    struct nodei_audit *audit =
+        nodei_audit_new(&(struct nodei_audit_config){.fs = node->fs,
+                                                     .clock = node_real_clock(),
+                                                     .random = node->random,
+                                                     .log = node->log,
+                                                     .dir = dir,
+                                                     .node = cluster->address,
+                                                     .host_id = node->identity.host_id,
+                                                     .options = options});
+    if (!audit)
+        return base_err_no_memory(err, "audit log");
+    nodei_service_set_state(cluster, &nodei_audit_service, audit);
+    return options->enabled ? nodei_audit_enable(audit, options, err) : BASE_OK;
+}
+
+static void report_degraded(struct nodei_cluster *cluster, struct base_degraded *report)
+{
+    struct nodei_audit *audit = nodei_service_get_state(cluster, &nodei_audit_service);
+    struct nodei_audit_stats stats;
+    if (!audit)
+        return;
+    nodei_audit_get_stats(audit, &stats);
+    if (stats.trouble[0])
+        base_degraded_add(report, BASE_DEGRADED_AUDIT_LOG_FAILING, "%s", stats.trouble);
+}
+
+static void free_audit(struct nodei_cluster *cluster)
+{
+    nodei_audit_free(nodei_service_get_state(cluster, &nodei_audit_service));
+    nodei_service_set_state(cluster, &nodei_audit_service, NULL);
+}
+
+const struct nodei_service nodei_audit_service = {
+    .open = open_audit, .report_degraded = report_degraded, .free = free_audit};

@@ -1,0 +1,368 @@
+/* Decisions about permissions (authorize.h), and the authorizer that applies them to statements.
+ * docs/decisions/0072 has the design. */
+#include "auth/authorize.h"
+
+#include <stdlib.h>
+
+#include "cql/auth/requirements.h"
+#include "auth/auth_private.h"
+#include "node/client.h"
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "node/query/administer.h"
+#include "replication/replication.h"
+
+/* The grants of one role. */
+
+/* Stands for the ID of a role that has not been read yet, and matches every ID. */
+static const struct base_uuid unread_id = {
+    {255, 255, 255, 255, 255, 255, 255, 255, 255, 255, 255, 255, 255, 255, 255, 255}};
+
+/* Grants are searched by an integer, which is much cheaper than comparing names. It holds the kind
+ * of the resource and the start of its ID. */
+static uint64_t make_key(enum cql_resource_kind kind, struct base_uuid id)
+{
+    return (uint64_t)kind << 56 | base_get_le64(id.b) >> 8;
+}
+
+static uint64_t get_key(const struct nodei_stored_grant *grant)
+{
+    return make_key(grant->resource.kind, grant->resource.id);
+}
+
+static int compare_grants(const void *a, const void *b)
+{
+    return (get_key(a) > get_key(b)) - (get_key(a) < get_key(b));
+}
+
+struct nodei_grants *nodei_grants_new(struct nodei_directory *from, const char *role)
+{
+    struct nodei_grants *grants =
+        calloc(1, sizeof *grants + from->grant_count * sizeof *grants->keys);
+    if (!grants)
+        return NULL;
+    struct nodei_directory *directory = &grants->directory;
+    size_t count = 0;
+    *directory = *from;
+    *from = (struct nodei_directory){0};
+    grants->is_superuser = nodei_directory_mark(directory, base_slice_str(role));
+    for (size_t i = 0; i < directory->grant_count; i++) {
+        const struct nodei_stored_role *holder =
+            nodei_grant_find_holder(directory, &directory->grants[i]);
+        if (holder && holder->level)
+            directory->grants[count++] = directory->grants[i];
+    }
+    directory->grant_count = count;
+    if (count)
+        qsort(directory->grants, count, sizeof *directory->grants, compare_grants);
+    for (size_t i = 0; i < count; i++) {
+        const struct cql_resource *resource = &directory->grants[i].resource;
+        grants->keys[i] = get_key(&directory->grants[i]);
+        *(nodei_resource_needs_id(resource) ? &grants->kinds_with_id : &grants->kinds_without_id) |=
+            1u << resource->kind;
+    }
+    return grants;
+}
+
+void nodei_grants_free(struct nodei_grants *grants)
+{
+    if (grants)
+        nodei_directory_fini(&grants->directory);
+    free(grants);
+}
+
+static bool gives(const struct nodei_stored_grant *grant, enum cql_permission permission,
+                  const struct cql_resource *resource)
+{
+    return grant->permissions & permission && grant->resource.kind == resource->kind &&
+           base_slice_equal(grant->resource.name, resource->name) &&
+           base_slice_equal(grant->resource.keyspace, resource->keyspace);
+}
+
+static bool is_granted_with_id(const struct nodei_grants *grants, enum cql_permission permission,
+                               const struct cql_resource *resource, struct base_uuid id)
+{
+    const struct nodei_stored_grant *all = grants->directory.grants;
+    const size_t count = grants->directory.grant_count;
+    const uint64_t key = make_key(resource->kind, id);
+    size_t low = 0;
+    for (size_t high = count; low < high;) {
+        const size_t middle = low + (high - low) / 2;
+        if (grants->keys[middle] < key)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    for (; low < count && grants->keys[low] == key; low++)
+        if (base_uuid_equal(all[low].resource.id, id) && gives(&all[low], permission, resource))
+            return true;
+    return false;
+}
+
+/* Returns true if one of the grants gives `permission` on exactly this resource. */
+static bool is_granted(const struct nodei_grants *grants, enum cql_permission permission,
+                       const struct cql_resource *resource)
+{
+    const unsigned kind = 1u << resource->kind;
+    if (resource->kind == CQL_RESOURCE_ROLE && base_uuid_equal(resource->id, unread_id)) {
+        for (size_t i = 0; i < grants->directory.grant_count; i++)
+            if (gives(&grants->directory.grants[i], permission, resource))
+                return true;
+        return false;
+    }
+    return (grants->kinds_with_id & kind &&
+            is_granted_with_id(grants, permission, resource, resource->id)) ||
+           (grants->kinds_without_id & kind &&
+            is_granted_with_id(grants, permission, resource, (struct base_uuid){{0}}));
+}
+
+/* Decisions. */
+
+/* Returns true if the resource is neither a role nor in system_auth. */
+static bool is_ordinary(const struct cql_resource *resource)
+{
+    return resource->kind < CQL_RESOURCE_ALL_ROLES && !cql_resource_is_in_auth_keyspace(resource);
+}
+
+static bool allows(const struct nodei_grants *grants, enum cql_permission permission,
+                   const struct cql_resource *resource)
+{
+    struct cql_resource at = *resource;
+    /* This is an unconfirmed superuser, who must not be able to make its rights permanent. */
+    if (grants->is_superuser && is_ordinary(resource))
+        return true;
+    /* Whoever can change system_auth can become a superuser. */
+    if (permission != CQL_PERMISSION_SELECT && cql_resource_is_in_auth_keyspace(resource))
+        return false;
+    while (!is_granted(grants, permission, &at))
+        if (!cql_resource_move_to_parent(&at))
+            return false;
+    return true;
+}
+
+enum verdict { VERDICT_ALLOWED, VERDICT_DENIED, VERDICT_UNKNOWN };
+
+static enum verdict consult_grants(const struct nodei_principal *principal,
+                                   enum cql_permission permission,
+                                   const struct cql_resource *resource)
+{
+    /* Only the loop replaces the grants, so its thread needs no lock to read them. */
+    pthread_mutex_t *lock = pthread_equal(pthread_self(), principal->loop_thread)
+                                ? NULL
+                                : (pthread_mutex_t *)(uintptr_t)&principal->grants_lock;
+    if (lock)
+        pthread_mutex_lock(lock);
+    const struct nodei_grants *grants = principal->grants;
+    const enum verdict verdict = !grants                                ? VERDICT_UNKNOWN
+                                 : allows(grants, permission, resource) ? VERDICT_ALLOWED
+                                                                        : VERDICT_DENIED;
+    if (lock)
+        pthread_mutex_unlock(lock);
+    return verdict;
+}
+
+/* Decides for a principal whose rights are ORDINARY or UNCONFIRMED. */
+static enum verdict decide(const struct nodei_principal *principal, enum cql_permission permission,
+                           const struct cql_resource *resource)
+{
+    if (!principal->needs_grants)
+        return is_ordinary(resource) ? VERDICT_ALLOWED : VERDICT_DENIED;
+    const enum verdict verdict = consult_grants(principal, permission, resource);
+    return verdict != VERDICT_ALLOWED && permission == CQL_PERMISSION_SELECT &&
+                   cql_resource_is_public(resource)
+               ? VERDICT_ALLOWED
+               : verdict;
+}
+
+/* Implements nodei_authorize(). `requirement` is NULL, or chooses the words of a denial. */
+static int authorize(const struct nodei_principal *principal, enum cql_permission permission,
+                     const struct cql_resource *resource, const struct cql_requirement *requirement,
+                     struct base_err *err)
+{
+    const enum nodei_rights rights = nodei_principal_get_rights(principal);
+    char text[CQL_RESOURCE_TEXT_SIZE];
+    if (rights == NODEI_RIGHTS_SUPERUSER)
+        return BASE_OK;
+    const enum verdict verdict =
+        rights == NODEI_RIGHTS_NONE ? VERDICT_DENIED : decide(principal, permission, resource);
+    if (verdict == VERDICT_ALLOWED)
+        return BASE_OK;
+    if (rights != NODEI_RIGHTS_ORDINARY)
+        return nodei_principal_check(principal, NODEI_RIGHTS_SUPERUSER, err);
+    if (verdict == VERDICT_UNKNOWN)
+        return base_err_set(err, BASE_E_UNAUTHORIZED,
+                            "Unable to perform authorization of permissions: the permissions of "
+                            "role %s cannot be read from system_auth; try again later, and see "
+                            "the node's log for the cause",
+                            principal->role);
+    if (requirement && requirement->denial)
+        return base_err_set(err, BASE_E_UNAUTHORIZED, "%s", requirement->denial);
+    if (requirement && requirement->is_about_roles)
+        return nodei_deny_role_statement(principal, err);
+    return base_err_set(err, BASE_E_UNAUTHORIZED,
+                        "User %s has no %s permission on %s or any of its parents", principal->role,
+                        cql_permission_get_name(permission), cql_resource_format(resource, text));
+}
+
+int nodei_authorize(const struct nodei_principal *principal, enum cql_permission permission,
+                    const struct cql_resource *resource, struct base_err *err)
+{
+    return authorize(principal, permission, resource, NULL, err);
+}
+
+int nodei_deny_role_statement(const struct nodei_principal *principal, struct base_err *err)
+{
+    return base_err_set(
+        err, BASE_E_UNAUTHORIZED,
+        "User %s does not have sufficient privileges to perform the requested operation",
+        principal->role);
+}
+
+int nodei_require_superuser(const struct nodei_principal *principal, const char *denial,
+                            struct base_err *err)
+{
+    return nodei_principal_get_rights(principal) == NODEI_RIGHTS_ORDINARY
+               ? base_err_set(err, BASE_E_UNAUTHORIZED, "%s", denial)
+               : nodei_principal_check(principal, NODEI_RIGHTS_SUPERUSER, err);
+}
+
+/* Statements. */
+
+struct checker {
+    const struct nodei_principal *principal;
+    const struct nodei_directory *roles; /* the IDs of roles, or NULL if they have not been read */
+};
+
+static int check_requirement(void *ctx, const struct cql_requirement *r, struct base_err *err)
+{
+    const struct checker *checker = ctx;
+    const struct nodei_principal *principal = checker->principal;
+    if (r->kind == CQL_REQUIRES_LOGIN ||
+        (r->exempts_own_role &&
+         base_slice_equal(r->resource.name, base_slice_str(principal->role))))
+        return nodei_principal_check(principal, NODEI_RIGHTS_ORDINARY, err);
+    if (r->kind == CQL_REQUIRES_SUPERUSER)
+        return nodei_require_superuser(principal, r->denial, err);
+    if (r->resource.kind != CQL_RESOURCE_ROLE)
+        return authorize(principal, r->permission, &r->resource, r, err);
+    struct cql_resource resource = r->resource;
+    const struct nodei_stored_role *role =
+        checker->roles ? nodei_directory_find(checker->roles, resource.name) : NULL;
+    if (role || !checker->roles)
+        resource.id = role ? role->id : unread_id;
+    return authorize(principal, r->permission, &resource, r, err);
+}
+
+/* Roles that a statement names are compared by name alone here. Its executor reads their IDs and
+ * calls nodei_authorize_again(). */
+static int authorize_execution(const struct nodei_client *client,
+                               const struct cql_prepared *prepared, struct base_slice keyspace,
+                               struct base_err *err)
+{
+    struct checker checker = {client->principal, NULL};
+    return cql_check_requirements(prepared, keyspace, check_requirement, &checker, err);
+}
+
+int nodei_authorize_again(const struct nodei_principal *principal,
+                          const struct cql_statement *statement, const struct cql_context *context,
+                          const struct nodei_directory *roles, struct base_err *err)
+{
+    struct checker checker = {principal, roles};
+    const struct cql_prepared prepared = {.kind = statement->kind,
+                                          .statement = statement,
+                                          .schema = context->schema,
+                                          .system = context->system};
+    return principal ? cql_check_requirements(&prepared, context->keyspace, check_requirement,
+                                              &checker, err)
+                     : BASE_OK;
+}
+
+struct refresh_wait {
+    struct nodei_role_wait wait;
+    struct cql_refresh *refresh;
+};
+
+static void on_refreshed(struct nodei_role_wait *wait)
+{
+    struct cql_refresh *refresh = BASE_CONTAINER(wait, struct refresh_wait, wait)->refresh;
+    refresh->ready(refresh);
+}
+
+static enum cql_progress refresh_permissions(struct nodei_client *client,
+                                             struct cql_refresh *refresh)
+{
+    struct refresh_wait *w = base_arena_alloc(refresh->arena, sizeof *w);
+    if (!w)
+        return CQL_DONE;
+    *w = (struct refresh_wait){.wait.done = on_refreshed, .refresh = refresh};
+    return nodei_principal_refresh_after_denial(client->principal, &w->wait);
+}
+
+static enum cql_progress administer(struct nodei_client *client, struct cql_admin *admin)
+{
+    if (!nodei_auth(client->node)) {
+        admin->rc = base_err_no_memory(&admin->err, NULL);
+        return CQL_DONE;
+    }
+    const enum cql_statement_kind kind = admin->statement->kind;
+    if (kind == CQL_CREATE_ROLE || kind == CQL_ALTER_ROLE || kind == CQL_DROP_ROLE)
+        return nodei_roles_change(client, admin);
+    if (kind != CQL_LIST_ROLES && nodei_auth_ignores_grants(client->node)) {
+        admin->rc = base_err_set(&admin->err, BASE_E_INVALID,
+                                 "permissions and role memberships have no effect on this node, "
+                                 "because its authorizer is AllowAllAuthorizer; set authorizer: "
+                                 "CassandraAuthorizer on all nodes");
+        return CQL_DONE;
+    }
+    return kind == CQL_LIST_ROLES || kind == CQL_LIST_PERMISSIONS
+               ? nodei_roles_list(client, admin)
+               : nodei_grants_change(client, admin);
+}
+
+/* Schema changes. */
+
+bool nodei_auth_grants_to_creator(const struct nodei_client *client)
+{
+    return client->principal && nodei_auth_has_permissions(client->node) &&
+           repl_has_feature(client->node->cluster->repl, REPL_FEATURE_PERMISSIONS);
+}
+
+static int begin_change(const struct nodei_client *client, const struct cql_statement *statement,
+                        struct cql_context *context, struct base_err *err)
+{
+    context->gives_keyspace_id = nodei_auth_grants_to_creator(client);
+    return nodei_authorize_again(client->principal, statement, context, NULL, err);
+}
+
+static enum cql_progress end_change(struct nodei_client *client, struct cql_admin *admin,
+                                    const struct base_change *change)
+{
+    struct cql_resource created;
+    if (change->kind == BASE_CHANGE_KEYSPACE_DROP || change->kind == BASE_CHANGE_TABLE_DROP)
+        return nodei_sweep_start(client->node, admin);
+    if (change->kind == BASE_CHANGE_KEYSPACE_CREATE)
+        created = cql_resource_of_keyspace(change->keyspace_new);
+    else if (change->kind == BASE_CHANGE_TABLE_CREATE && !change->table_new->view)
+        created = cql_resource_of_table(change->table_new);
+    else
+        return CQL_DONE;
+    return nodei_grant_to_creator(client, admin, &created);
+}
+
+static const char *get_role(const struct nodei_client *client, int64_t *lifetime)
+{
+    const struct nodei_principal *principal = client->principal;
+    if (!principal || nodei_principal_get_rights(principal) == NODEI_RIGHTS_NONE)
+        return NULL;
+    *lifetime = principal->login_since_us;
+    return principal->role;
+}
+
+static bool is_superuser(const struct nodei_client *client)
+{
+    return nodei_principal_get_rights(client->principal) == NODEI_RIGHTS_SUPERUSER;
+}
+
+const struct nodei_authorizer nodei_roles_authorizer = {
+    get_role,     authorize_execution, refresh_permissions, administer,
+    begin_change, end_change,          is_superuser};

@@ -1,0 +1,532 @@
+/* GRANT and REVOKE of permissions and of roles, and the grant that the creator of an object gets.
+ *
+ * A statement runs in rounds. Each round reads the roles and the grant concerned, authorizes the
+ * statement against them, and makes one change. That is either a prerequisite that is still
+ * missing (the columns for IDs, or the ID of a role or keyspace), or the write that ends the
+ * statement.
+ *
+ * Invariants:
+ *  1. Every write is a lightweight transaction on the IDs that the round has read. A statement that
+ *     succeeds has therefore taken effect whatever the clocks (docs/decisions/0055), and only on
+ *     the objects for which it was authorized. A write that is not applied starts another round.
+ *  2. A write adds or removes only the elements that the statement names, so it cannot undo a
+ *     concurrent statement. */
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "base/consistency.h"
+#include "base/log.h"
+#include "cql/auth/requirements.h"
+#include "auth/auth_private.h"
+#include "node/client.h"
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "node/query/administer.h"
+#include "node/session/session.h"
+#include "replication/replication.h"
+
+/* Five rounds may go to prerequisites, and the others to conflicts with concurrent statements. */
+enum { ROUNDS_MAX = 20 };
+
+struct grant_op {
+    struct nodei_client *client;
+    struct node *node;
+    struct cql_admin *admin;
+    enum cql_statement_kind kind;
+    bool is_automatic; /* a grant to the creator; admin->statement is the CREATE */
+    bool pending;      /* CQL_PENDING was returned */
+    struct base_slice grantee;
+    /* What is granted: `permissions` on the resource, or the role that it names. */
+    struct cql_resource resource;
+    unsigned permissions;
+    char resource_name[CQL_RESOURCE_TEXT_SIZE]; /* the stored form */
+    struct base_uuid created_id;                /* of the new object; zero if a new role got none */
+    struct base_err err;
+    struct cql_outcome outcome;
+    struct nodei_role_wait own_role_wait;
+    /* The current round. */
+    unsigned rounds;
+    struct base_schema *schema;
+    struct nodei_directory_read read;
+    struct nodei_query query;
+    bool is_last_write;
+    unsigned unchanged; /* permissions that were already granted, or are revoked but not held */
+    struct nodei_change change;
+    struct base_change change_spec;
+    struct base_keyspace keyspace;
+    bool is_starting_change, has_change_ended;
+};
+
+static bool is_about_membership(const struct grant_op *op)
+{
+    return op->kind == CQL_GRANT_ROLE || op->kind == CQL_REVOKE_ROLE;
+}
+
+/* Ending. */
+
+static void warn(struct cql_admin *admin, const char *fmt, ...) BASE_PRINTF(2, 3);
+static void warn(struct cql_admin *admin, const char *fmt, ...)
+{
+    char text[768];
+    va_list args;
+    va_start(args, fmt);
+    vsnprintf(text, sizeof text, fmt, args);
+    va_end(args);
+    const char *copy = base_arena_strdup(admin->arena, base_slice_str(text));
+    if (admin->warning_count == CQL_DDL_WARNINGS_MAX)
+        admin->warning_count--;
+    if (copy)
+        admin->warnings[admin->warning_count++] = copy;
+}
+
+static void warn_of_unchanged(const struct grant_op *op)
+{
+    char names[128] = "", text[CQL_RESOURCE_TEXT_SIZE];
+    size_t len = 0;
+    for (unsigned bit = 1; bit <= op->unchanged; bit <<= 1)
+        if (op->unchanged & bit)
+            len += (size_t)snprintf(names + len, sizeof names - len, "%s%s", len ? ", " : "",
+                                    cql_permission_get_name((enum cql_permission)bit));
+    warn(op->admin, "Role '%.*s' was %s granted %s on %s", BASE_SLICE_ARG(op->grantee),
+         op->kind == CQL_GRANT ? "already" : "not", names,
+         cql_resource_format(&op->resource, text));
+}
+
+/* The CREATE has taken effect, so the failure of its grant is only a warning. */
+static void warn_creator(struct node *node, struct cql_admin *admin,
+                         const struct cql_resource *resource, const char *cause)
+{
+    char text[CQL_RESOURCE_TEXT_SIZE];
+    warn(admin,
+         "%s was created, but its creator may have no permissions on it; ask a superuser to grant "
+         "them: %s",
+         cql_resource_format(resource, text), cause);
+    base_log_of(BASE_LOG_OF_node, node->log, BASE_LOG_WARN, "cannot grant %s to its creator: %s",
+                text, cause);
+}
+
+/* Ends the statement with `rc`, frees `op`, and calls `ready` if the statement was pending. */
+static enum cql_progress finish_op(struct grant_op *op, int rc)
+{
+    struct cql_admin *admin = op->admin;
+    const bool pending = op->pending;
+    if (!op->is_automatic) {
+        admin->rc = rc;
+        admin->err = op->err;
+        admin->outcome = op->outcome;
+        if (rc == BASE_OK && op->unchanged)
+            warn_of_unchanged(op);
+    } else if (rc != BASE_OK) {
+        warn_creator(op->node, admin, &op->resource, op->err.text);
+    }
+    if (op->schema)
+        base_schema_release(op->schema);
+    nodei_directory_fini(&op->read.directory);
+    nodei_auth_get_state(op->node->cluster)->users--;
+    free(op);
+    if (pending)
+        admin->ready(admin);
+    return CQL_DONE;
+}
+
+static enum cql_progress fail(struct grant_op *op, int rc, const char *fmt, ...) BASE_PRINTF(3, 4);
+static enum cql_progress fail(struct grant_op *op, int rc, const char *fmt, ...)
+{
+    char text[400];
+    va_list args;
+    va_start(args, fmt);
+    vsnprintf(text, sizeof text, fmt, args);
+    va_end(args);
+    return finish_op(op, base_err_set(&op->err, rc, "%s", text));
+}
+
+static enum cql_progress mark_pending(struct grant_op *op)
+{
+    op->pending = true;
+    return CQL_PENDING;
+}
+
+/* Writing. */
+
+static enum cql_progress start_round(struct grant_op *op);
+
+static enum cql_progress handle_write_result(struct grant_op *op)
+{
+    const int rc = op->query.rc;
+    const bool has_ended = op->is_last_write && nodei_query_was_applied(&op->query);
+    nodei_query_end(&op->query);
+    if (op->is_last_write) /* A write that failed may have taken effect too. */
+        nodei_role_invalidate(op->node, op->grantee);
+    if (rc == BASE_E_NOTFOUND)
+        return fail(op, BASE_E_OVERLOADED,
+                    "the tables of system_auth are still being created; try again");
+    if (rc != BASE_OK && rc != BASE_E_STALE) {
+        op->outcome = op->query.outcome;
+        return fail(op, rc, "%s", op->query.err.text);
+    }
+    return has_ended ? finish_op(op, BASE_OK) : start_round(op);
+}
+
+static void on_write_done(struct nodei_query *query)
+{
+    (void)handle_write_result(BASE_CONTAINER(query, struct grant_op, query));
+}
+
+static enum cql_progress await_write(struct grant_op *op, enum cql_progress progress)
+{
+    return progress == CQL_PENDING ? mark_pending(op) : handle_write_result(op);
+}
+
+static enum cql_progress start_write(struct grant_op *op, const char *text,
+                                     const struct cql_value *values, size_t count)
+{
+    return nodei_query_start(&op->query, op->node, text, values, count, BASE_CL_QUORUM);
+}
+
+static struct cql_value slice_value(struct base_slice bytes)
+{
+    return nodei_value(bytes.data, bytes.len);
+}
+
+static struct base_slice id_bytes(const struct base_uuid *id)
+{
+    return base_slice(id->b, sizeof id->b);
+}
+
+/* Prerequisites. */
+
+static enum cql_progress identify_role(struct grant_op *op, const struct nodei_stored_role *role)
+{
+    const struct base_uuid id = nodei_uuid_v4(nodei_random(op->node));
+    const struct cql_value values[] = {slice_value(id_bytes(&id)), slice_value(role->name)};
+    const char *text =
+        role->login_since_us == NODEI_LOGIN_SINCE_NO_ROW
+            ? "INSERT INTO system_auth.roles (id, role, can_login, is_superuser, salted_hash) "
+              "VALUES (?, ?, true, true, '" NODEI_DEFAULT_HASH "') IF NOT EXISTS"
+            : "UPDATE system_auth.roles SET id = ? WHERE role = ? IF id = null AND can_login != "
+              "null";
+    return await_write(op, start_write(op, text, values, BASE_COUNT(values)));
+}
+
+static enum cql_progress handle_change_result(struct grant_op *op)
+{
+    const struct repl_outcome *outcome = &op->change.repl.outcome;
+    if (outcome->rc == BASE_OK || outcome->rc == BASE_E_STALE)
+        return start_round(op);
+    return fail(op, outcome->rc, "cannot give keyspace %.*s an ID for its grants: %s",
+                BASE_SLICE_ARG(op->resource.keyspace), outcome->err.text);
+}
+
+static void on_change_done(struct nodei_change *change)
+{
+    struct grant_op *op = BASE_CONTAINER(change, struct grant_op, change);
+    op->has_change_ended = true;
+    if (!op->is_starting_change)
+        (void)handle_change_result(op);
+}
+
+static enum cql_progress identify_keyspace(struct grant_op *op)
+{
+    op->change_spec = nodei_make_keyspace_id_change(
+        op->node, op->schema, base_schema_keyspace(op->schema, op->resource.keyspace),
+        &op->keyspace);
+    op->change.done = on_change_done;
+    op->has_change_ended = false;
+    op->is_starting_change = true;
+    nodei_change_start(op->node, &op->change, &op->change_spec);
+    op->is_starting_change = false;
+    return op->has_change_ended ? handle_change_result(op) : mark_pending(op);
+}
+
+/* Memberships. */
+
+static enum cql_progress write_membership(struct grant_op *op,
+                                          const struct nodei_stored_role *grantee,
+                                          const struct nodei_stored_role *role)
+{
+    struct base_buf name, id;
+    base_buf_init_in_arena(&name, op->admin->arena, 1024);
+    base_buf_init_in_arena(&id, op->admin->arena, 1024);
+    if (nodei_set_add(&name, role->name) != BASE_OK ||
+        nodei_set_add(&id, id_bytes(&role->id)) != BASE_OK)
+        return finish_op(op, base_err_no_memory(&op->err, NULL));
+    const struct cql_value values[] = {slice_value(base_buf_view(&name)),
+                                       slice_value(base_buf_view(&id)), slice_value(grantee->name),
+                                       slice_value(id_bytes(&grantee->id))};
+    const char *text =
+        op->kind == CQL_GRANT_ROLE
+            ? "UPDATE system_auth.roles SET member_of = member_of + ?, member_of_ids "
+              "= member_of_ids + ? WHERE role = ? IF id = ?"
+            : "UPDATE system_auth.roles SET member_of = member_of - ?, member_of_ids "
+              "= member_of_ids - ? WHERE role = ? IF id = ?";
+    op->is_last_write = true;
+    return await_write(op, start_write(op, text, values, BASE_COUNT(values)));
+}
+
+static enum cql_progress revoke_role(struct grant_op *op, const struct nodei_stored_role *grantee,
+                                     const struct nodei_stored_role *role)
+{
+    if (!nodei_directory_find_granted(&op->read.directory, grantee, role->name))
+        return fail(op, BASE_E_INVALID, "%.*s is not a member of %.*s",
+                    BASE_SLICE_ARG(grantee->name), BASE_SLICE_ARG(role->name));
+    return write_membership(op, grantee, role);
+}
+
+static enum cql_progress grant_role(struct grant_op *op, const struct nodei_stored_role *grantee,
+                                    const struct nodei_stored_role *role)
+{
+    struct nodei_directory *directory = &op->read.directory;
+    (void)nodei_directory_mark(directory, grantee->name);
+    if (role->level)
+        return fail(op, BASE_E_INVALID, "%.*s is a member of %.*s", BASE_SLICE_ARG(grantee->name),
+                    BASE_SLICE_ARG(role->name));
+    if (nodei_directory_mark(directory, role->name)) {
+        const int rc = nodei_require_superuser(
+            op->client->principal, "Only superusers can grant a role with superuser status",
+            &op->err);
+        if (rc != BASE_OK)
+            return finish_op(op, rc);
+    }
+    if (grantee->level)
+        return fail(op, BASE_E_INVALID, "%.*s is a member of %.*s", BASE_SLICE_ARG(role->name),
+                    BASE_SLICE_ARG(grantee->name));
+    for (size_t i = 0; i < directory->role_count; i++)
+        if (directory->roles[i].level > NODEI_INHERITANCE_DEPTH_MAX)
+            return fail(op, BASE_E_INVALID, "role %.*s would inherit through more than %d levels",
+                        BASE_SLICE_ARG(grantee->name), NODEI_INHERITANCE_DEPTH_MAX);
+    if (base_uuid_is_zero(grantee->id) || base_uuid_is_zero(role->id))
+        return identify_role(op, base_uuid_is_zero(grantee->id) ? grantee : role);
+    return write_membership(op, grantee, role);
+}
+
+/* Permissions. */
+
+#define UPDATE_GRANT(permissions)                                                                  \
+    "UPDATE system_auth.role_permissions SET permissions = " permissions ", role_id = ?, "         \
+    "resource_id = ?, schema_epoch = ? WHERE role = ? AND resource = ? IF role_id = ? AND "        \
+    "resource_id = ?"
+
+/* Runs an UPDATE_GRANT on condition that the row still has the IDs of `old`. */
+static enum cql_progress update_grant(struct grant_op *op, const char *text,
+                                      const struct nodei_stored_role *grantee,
+                                      const struct nodei_stored_grant *old)
+{
+    const struct base_uuid none = {{0}};
+    struct base_buf set;
+    uint8_t epoch[8];
+    base_buf_init_in_arena(&set, op->admin->arena, 1024);
+    for (unsigned bit = 1; bit <= op->permissions; bit <<= 1)
+        if (op->permissions & bit && nodei_set_add(&set, base_slice_str(cql_permission_get_name(
+                                                             (enum cql_permission)bit))) != BASE_OK)
+            return finish_op(op, base_err_no_memory(&op->err, NULL));
+    base_put_be64(epoch, op->schema->epoch);
+    const struct cql_value values[] = {
+        slice_value(base_buf_view(&set)),
+        slice_value(id_bytes(&grantee->id)),
+        slice_value(id_bytes(nodei_resource_needs_id(&op->resource) ? &op->resource.id : &none)),
+        nodei_value(epoch, sizeof epoch),
+        slice_value(grantee->name),
+        nodei_value_text(op->resource_name),
+        nodei_value_or_null(old->role_id),
+        nodei_value_or_null(old->resource_id)};
+    return await_write(op, start_write(op, text, values, BASE_COUNT(values)));
+}
+
+/* Writes even if the row seems to need no change, because that settles the outcome of an earlier
+ * statement that timed out. */
+static enum cql_progress write_grant(struct grant_op *op, const struct nodei_stored_role *grantee)
+{
+    const struct nodei_directory *directory = &op->read.directory;
+    const struct nodei_stored_grant absent = {.role = grantee->name,
+                                              .resource_name = base_slice_str(op->resource_name)};
+    const struct nodei_stored_grant *old = directory->grant_count ? directory->grants : &absent;
+    const enum nodei_grant_state state = nodei_grant_get_state(directory, old, op->schema);
+    const unsigned held = state == NODEI_GRANT_LIVE ? old->permissions : 0;
+    if (state == NODEI_GRANT_AHEAD)
+        return fail(op, BASE_E_OVERLOADED, "the schema of this node is out of date; try again");
+    op->unchanged = op->permissions & (op->kind == CQL_GRANT ? held : ~held);
+    op->is_last_write = true;
+    if (op->kind == CQL_GRANT)
+        return update_grant(
+            op, state == NODEI_GRANT_LIVE ? UPDATE_GRANT("permissions + ?") : UPDATE_GRANT("?"),
+            grantee, old);
+    if (held & ~op->permissions)
+        return update_grant(op, UPDATE_GRANT("permissions - ?"), grantee, old);
+    return await_write(op, nodei_grant_start_delete(&op->query, op->node, old));
+}
+
+/* `role` is the role that the resource names, if any. */
+static enum cql_progress change_permissions(struct grant_op *op,
+                                            const struct nodei_stored_role *grantee,
+                                            const struct nodei_stored_role *role)
+{
+    if (op->kind == CQL_REVOKE)
+        return write_grant(op, grantee);
+    if (cql_keyspace_is_system(op->resource.keyspace) &&
+        !cql_keyspace_is_virtual(op->resource.keyspace) &&
+        op->permissions & ~(unsigned)(CQL_PERMISSION_SELECT | CQL_PERMISSION_ALTER))
+        return fail(op, BASE_E_UNAUTHORIZED,
+                    "Granting permissions on system keyspaces is strictly limited, this operation "
+                    "is not permitted");
+    if (cql_resource_is_in_auth_keyspace(&op->resource) && op->permissions != CQL_PERMISSION_SELECT)
+        return fail(op, BASE_E_UNAUTHORIZED,
+                    "only SELECT can be granted on system_auth, because a role that can change it "
+                    "can become a superuser; grant permissions ON ALL ROLES instead");
+    if (base_uuid_is_zero(grantee->id))
+        return identify_role(op, grantee);
+    if (nodei_resource_needs_id(&op->resource) && base_uuid_is_zero(op->resource.id))
+        return role ? identify_role(op, role) : identify_keyspace(op);
+    return write_grant(op, grantee);
+}
+
+/* Rounds. */
+
+/* Returns true if `grantee` is still the creator's role and the resource still what it created. */
+static bool is_same_creation(const struct grant_op *op, const struct nodei_stored_role *grantee)
+{
+    const int64_t login_since_us = op->client->principal->login_since_us;
+    return nodei_principal_get_rights(op->client->principal) != NODEI_RIGHTS_NONE &&
+           (login_since_us == grantee->login_since_us ||
+            login_since_us == NODEI_LOGIN_SINCE_NO_ROW) &&
+           (base_uuid_is_zero(op->created_id) || base_uuid_equal(op->created_id, op->resource.id));
+}
+
+static enum cql_progress handle_read_result(struct grant_op *op)
+{
+    const struct nodei_directory *directory = &op->read.directory;
+    char text[CQL_RESOURCE_TEXT_SIZE];
+    if (op->read.rc != BASE_OK) {
+        op->outcome = op->read.outcome;
+        return fail(op, op->read.rc, "%s", op->read.err.text);
+    }
+    base_schema_release(op->schema);
+    op->schema = node_schema(op->node);
+    struct cql_context context = nodei_cql_context(op->node, "", op->schema);
+    context.keyspace = op->admin->keyspace;
+    const int rc = op->is_automatic
+                       ? BASE_OK
+                       : nodei_authorize_again(op->client->principal, op->admin->statement,
+                                               &context, directory, &op->err);
+    if (rc != BASE_OK)
+        return finish_op(op, rc);
+    const struct nodei_stored_role *grantee = nodei_directory_find(directory, op->grantee);
+    const struct nodei_stored_role *role = NULL;
+    bool exists = cql_resource_identify(&op->resource, context.schema, context.system);
+    if (op->resource.kind == CQL_RESOURCE_ROLE) {
+        exists = (role = nodei_directory_find(directory, op->resource.name)) != NULL;
+        op->resource.id = role ? role->id : op->resource.id;
+    }
+    if (op->is_automatic && !(grantee && exists && is_same_creation(op, grantee)))
+        return finish_op(op, BASE_OK);
+    if (is_about_membership(op) && (!role || !grantee))
+        return fail(op, BASE_E_INVALID, "%.*s doesn't exist",
+                    BASE_SLICE_ARG(role ? op->grantee : op->resource.name));
+    if (!grantee)
+        return fail(op, BASE_E_INVALID, "Role %.*s doesn't exist", BASE_SLICE_ARG(op->grantee));
+    if (!exists)
+        return fail(op, BASE_E_INVALID, "Resource %s doesn't exist",
+                    cql_resource_format(&op->resource, text));
+    return op->kind == CQL_GRANT_ROLE    ? grant_role(op, grantee, role)
+           : op->kind == CQL_REVOKE_ROLE ? revoke_role(op, grantee, role)
+                                         : change_permissions(op, grantee, role);
+}
+
+static void on_read_done(struct nodei_directory_read *read)
+{
+    (void)handle_read_result(BASE_CONTAINER(read, struct grant_op, read));
+}
+
+static enum cql_progress start_round(struct grant_op *op)
+{
+    int rc = nodei_auth_check_running(op->node, &op->err);
+    if (rc == BASE_OK)
+        rc = repl_require_feature(op->node->cluster->repl, REPL_FEATURE_PERMISSIONS, &op->err);
+    if (rc != BASE_OK)
+        return finish_op(op, rc);
+    if (++op->rounds > ROUNDS_MAX)
+        return fail(op, BASE_E_INVALID,
+                    "cannot change the grants of role %.*s: other clients keep changing them, or a "
+                    "role has no LOGIN option; try again, or set that option with ALTER ROLE",
+                    BASE_SLICE_ARG(op->grantee));
+    if (op->schema)
+        base_schema_release(op->schema);
+    op->schema = node_schema(op->node);
+    op->is_last_write = false;
+    const char *upgrade = nodei_directory_get_upgrade(op->schema);
+    if (upgrade)
+        return await_write(op, start_write(op, upgrade, NULL, 0));
+    return nodei_directory_read_start(&op->read, op->node) == CQL_PENDING ? mark_pending(op)
+                                                                          : handle_read_result(op);
+}
+
+/* Starting. */
+
+/* Returns a new operation, which borrows from `grantee` and `resource`, or NULL. */
+static struct grant_op *new_op(struct nodei_client *client, struct cql_admin *admin,
+                               enum cql_statement_kind kind, struct base_slice grantee,
+                               const struct cql_resource *resource)
+{
+    struct grant_op *op = calloc(1, sizeof *op);
+    if (!op)
+        return NULL;
+    nodei_auth_get_state(client->node->cluster)->users++;
+    op->client = client;
+    op->node = client->node;
+    op->admin = admin;
+    op->kind = kind;
+    op->grantee = op->read.names[0] = grantee;
+    op->resource = *resource;
+    op->query.done = on_write_done;
+    op->read.done = on_read_done;
+    op->read.names[1] = resource->name;
+    op->read.name_count = resource->kind == CQL_RESOURCE_ROLE ? 2 : 1;
+    op->read.follows_memberships = kind == CQL_GRANT_ROLE;
+    op->read.reads_grants = !is_about_membership(op);
+    op->read.resource = cql_resource_encode(resource, op->resource_name);
+    return op;
+}
+
+static void on_own_role_read(struct nodei_role_wait *wait)
+{
+    (void)start_round(BASE_CONTAINER(wait, struct grant_op, own_role_wait));
+}
+
+enum cql_progress nodei_grants_change(struct nodei_client *client, struct cql_admin *admin)
+{
+    const struct cql_statement *statement = admin->statement;
+    struct cql_resource resource = {.kind = CQL_RESOURCE_ROLE, .name = statement->target.name};
+    if (statement->role.has_resource)
+        admin->rc = cql_get_statement_resource(statement, admin->keyspace, &resource, &admin->err);
+    if (admin->rc != BASE_OK)
+        return CQL_DONE;
+    struct grant_op *op = new_op(client, admin, statement->kind, statement->role.of, &resource);
+    if (!op) {
+        admin->rc = base_err_no_memory(&admin->err, NULL);
+        return CQL_DONE;
+    }
+    op->permissions = statement->role.permissions;
+    op->own_role_wait.done = on_own_role_read;
+    return nodei_principal_refresh(client->principal, &op->own_role_wait) == CQL_PENDING
+               ? mark_pending(op)
+               : start_round(op);
+}
+
+enum cql_progress nodei_grant_to_creator(struct nodei_client *client, struct cql_admin *admin,
+                                         const struct cql_resource *created)
+{
+    struct cql_resource resource = *created;
+    struct grant_op *op = NULL;
+    if (!nodei_auth_grants_to_creator(client))
+        return CQL_DONE;
+    if (base_arena_copy(admin->arena, created->keyspace, &resource.keyspace) == BASE_OK &&
+        base_arena_copy(admin->arena, created->name, &resource.name) == BASE_OK)
+        op = new_op(client, admin, CQL_GRANT, base_slice_str(client->principal->role), &resource);
+    if (!op) {
+        warn_creator(client->node, admin, created, base_err_describe(BASE_E_NOMEM));
+        return CQL_DONE;
+    }
+    op->is_automatic = true;
+    op->created_id = created->id;
+    op->permissions = cql_resource_get_applicable(created->kind);
+    return start_round(op);
+}

@@ -1,0 +1,223 @@
+/* Password authentication. Checks a role's password and creates its principal, which represents the
+ * login and its rights (rights.h).
+ *
+ * The default superuser, cassandra with the password cassandra, exists implicitly until a row
+ * overrides it, so that clients can log in to a new cluster. (Cassandra writes the row at the first
+ * start.) The default password is accepted from loopback only.
+ *
+ * Invariant: every login costs one bcrypt, so its duration does not reveal whether a role
+ * exists. */
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+
+#include "auth/audit/audit.h"
+#include "auth/auth_private.h"
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+
+/* Node state. */
+
+struct nodei_auth *nodei_auth_get_state(const struct nodei_cluster *cluster)
+{
+    return nodei_service_get_state(cluster, &nodei_auth_service);
+}
+
+struct nodei_auth *nodei_auth(struct node *node)
+{
+    struct nodei_auth *auth = nodei_auth_get_state(node->cluster);
+    if (!auth && (auth = calloc(1, sizeof *auth))) {
+        auth->node = node;
+        nodei_service_set_state(node->cluster, &nodei_auth_service, auth);
+    }
+    return auth;
+}
+
+bool nodei_auth_ignores_grants(const struct node *node)
+{
+    return !nodei_auth_has_permissions(node) &&
+           (node->cluster->serves_clients || nodei_auth_is_required(node));
+}
+
+int nodei_auth_check_running(const struct node *node, struct base_err *err)
+{
+    return nodei_auth_get_state(node->cluster)->closing
+               ? base_err_set(err, BASE_E_CLOSED, "%s", base_err_describe(BASE_E_CLOSED))
+               : BASE_OK;
+}
+
+/* Logging in. */
+
+/* The private state of a login in progress. `login` is the caller's request. */
+struct login {
+    struct nodei_login *login;
+    struct node *node;
+    struct nodei_role_wait wait;
+    struct nodei_role_state *state;
+    struct nodei_role role;
+    struct nodei_hash hash;
+    bool default_password; /* the client sent the default password, which has no stored hash */
+};
+
+/* Ends a login whose result is in `login->rc` and `login->err`. `cause` is for the log. */
+static void end_login(struct node *node, struct nodei_login *login, bool role_exists,
+                      const char *cause)
+{
+    nodei_login_audit(node, login->method, login->address, login->user, role_exists, cause);
+    if (login->rc != BASE_OK) {
+        nodei_login_log_failure(node, login->method, login->address, login->user, cause);
+        nodei_principal_release(login->principal);
+        login->principal = NULL;
+    }
+    login->done(login);
+}
+
+/* Wipes and frees `l`, and then ends the login with `rc`. */
+static void finish_login(struct login *l, int rc, const char *cause)
+{
+    struct nodei_login *login = l->login;
+    struct node *node = l->node;
+    const bool role_exists = l->role.exists;
+    nodei_auth_get_state(node->cluster)->users--;
+    explicit_bzero(l, sizeof *l);
+    free(l);
+    login->rc = rc;
+    end_login(node, login, role_exists, cause);
+}
+
+/* Ends a login whose credentials could not be checked. */
+static void abort_login(struct login *l, int rc, const char *why)
+{
+    finish_login(l,
+                 base_err_set(&l->login->err, rc, "Unable to perform authentication: %.300s", why),
+                 base_err_describe(rc));
+}
+
+/* Rejects the credentials. The client gets the same message whatever the cause is. */
+static void reject_login(struct login *l, const char *cause)
+{
+    finish_login(l,
+                 base_err_set(&l->login->err, BASE_E_UNAUTHORIZED,
+                              "Provided username %s and/or password are incorrect", l->login->user),
+                 cause);
+}
+
+/* Accepts or rejects the login once bcrypt has finished. Even a role that does not exist is
+ * rejected only here, so that every login takes the time of one hash. */
+static void on_password_hashed(struct nodei_hash *hash)
+{
+    struct login *l = BASE_CONTAINER(hash, struct login, hash);
+    struct nodei_login *login = l->login;
+    if (hash->rc != BASE_OK) {
+        abort_login(l, hash->rc,
+                    hash->rc == BASE_E_OVERLOADED ? "too many pending logins"
+                                                  : base_err_describe(hash->rc));
+    } else if (!l->role.exists) {
+        reject_login(l, "the role does not exist");
+    } else if (!l->role.hash[0]) {
+        reject_login(l, "the role has no password");
+    } else if (!(l->role.is_default ? l->default_password : hash->matches)) {
+        reject_login(l, "the password is wrong");
+    } else if (l->role.is_default && !net_address_is_loopback(login->address)) {
+        reject_login(l, "the default password is accepted from loopback only");
+    } else if (!l->role.can_login) {
+        finish_login(l,
+                     base_err_set(&login->err, BASE_E_UNAUTHORIZED, "%s is not permitted to log in",
+                                  login->user),
+                     "the role has LOGIN = false");
+    } else if (nodei_principal_get_rights(login->principal) == NODEI_RIGHTS_NONE) {
+        reject_login(l, "the role was changed during the login");
+    } else {
+        login->principal->ends_with_password = login->method == NODEI_LOGIN_DASHBOARD;
+        finish_login(l, BASE_OK, NULL);
+    }
+}
+
+/* Starts the password check. The principal is created first, so that it notices changes to the role
+ * while the hash is queued. */
+static void check_password(struct nodei_role_wait *wait)
+{
+    struct login *l = BASE_CONTAINER(wait, struct login, wait);
+    struct base_err err = {0};
+    int rc = nodei_principal_new(l->state, &l->role, &l->login->principal, &err);
+    if (rc != BASE_OK) {
+        abort_login(l, rc, err.text);
+        return;
+    }
+    memcpy(l->hash.stored, l->role.hash, sizeof l->hash.stored);
+    l->hash.client = l->login->address;
+    l->hash.done = on_password_hashed;
+    nodei_hash_start(l->node, &l->hash);
+}
+
+void nodei_login_start(struct node *node, struct nodei_login *login)
+{
+    struct nodei_auth *auth = nodei_auth(node);
+    login->err = (struct base_err){0};
+    login->principal = NULL;
+    login->rc = nodei_audit_admit(nodei_audit_get(node), &login->err);
+    if (login->rc != BASE_OK) {
+        explicit_bzero(login->password, sizeof login->password);
+        login->done(login);
+        return;
+    }
+    struct login *l = auth ? calloc(1, sizeof *l) : NULL;
+    if (!l) {
+        explicit_bzero(login->password, sizeof login->password);
+        login->rc = base_err_no_memory(&login->err, "Unable to perform authentication");
+        end_login(node, login, false, base_err_describe(login->rc));
+        return;
+    }
+    auth->users++;
+    l->login = login;
+    l->node = node;
+    l->default_password = strcmp(login->password, NODEI_DEFAULT_ROLE) == 0;
+    memcpy(l->hash.password, login->password, strnlen(login->password, NODEI_PASSWORD_LEN_MAX));
+    explicit_bzero(login->password, sizeof login->password);
+    l->wait.done = check_password;
+    int rc = nodei_role_state_open(node, login->user, &l->wait, &l->state);
+    if (rc != BASE_OK)
+        abort_login(l, rc, base_err_describe(rc));
+    else if (!l->wait.is_waiting)
+        check_password(&l->wait);
+}
+
+/* The service. */
+
+static int check_options(struct nodei_cluster *cluster, struct base_err *err)
+{
+    if (nodei_auth_has_permissions(cluster->node) && !nodei_auth_is_required(cluster->node))
+        return base_err_set(err, BASE_E_CONFIG,
+                            "authorizer: CassandraAuthorizer requires clients to log in; set "
+                            "authenticator: PasswordAuthenticator");
+    return BASE_OK;
+}
+
+/* Ends waiting logins with CLOSED and returns true once no work remains. If `late` is set, it does
+ * not wait for reads in progress, which repl_close() ends. */
+static bool stop_auth(struct nodei_cluster *cluster, bool late)
+{
+    struct nodei_auth *auth = nodei_auth_get_state(cluster);
+    if (!auth)
+        return true;
+    auth->closing = true;
+    net_loop_disarm(cluster->loop, &auth->watch.timer);
+    nodei_hash_cancel_queued(auth);
+    nodei_role_states_stop(auth);
+    nodei_login_failures_flush(auth);
+    return !auth->hashing && (auth->users == 0 || late);
+}
+
+static void free_auth(struct nodei_cluster *cluster)
+{
+    free(nodei_auth_get_state(cluster));
+    nodei_service_set_state(cluster, &nodei_auth_service, NULL);
+}
+
+const struct nodei_service nodei_auth_service = {.check = check_options,
+                                                 .on_state_change = nodei_grant_watch_start,
+                                                 .on_member = nodei_grant_watch_start,
+                                                 .report_degraded = nodei_grant_watch_report,
+                                                 .is_done = stop_auth,
+                                                 .free = free_auth,
+                                                 .authorizer = &nodei_roles_authorizer};

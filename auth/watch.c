@@ -1,0 +1,62 @@
+/* Notices that this node ignores permissions that other nodes enforce. Nodes do not exchange their
+ * options, so the evidence is that system_auth holds grants. */
+#include "base/consistency.h"
+#include "base/health/degraded.h"
+#include "base/log.h"
+#include "auth/auth_private.h"
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "replication/replication.h"
+
+/* The first check waits for the write of the grant that added the columns for IDs. */
+#define FIRST_CHECK_NS UINT64_C(1000000000)
+#define CHECK_INTERVAL_NS UINT64_C(10000000000)
+#define CAUSE "the authorizer is AllowAllAuthorizer, although system_auth holds grants"
+
+static void on_checked(struct nodei_query *query)
+{
+    struct nodei_auth *auth = BASE_CONTAINER(query, struct nodei_auth, watch.query);
+    struct nodei_grant_watch *watch = &auth->watch;
+    const bool had_grants = watch->has_grants;
+    struct base_slice role;
+    if (query->rc == BASE_OK)
+        watch->has_grants = nodei_query_next_row(query, &role, 1);
+    nodei_query_end(query);
+    auth->users--;
+    if (watch->has_grants && !had_grants)
+        base_log_of(BASE_LOG_OF_node, auth->node->log, BASE_LOG_WARN,
+                    "every role can use every table: " CAUSE);
+    if (!auth->closing)
+        net_loop_arm(auth->node->cluster->loop, &watch->timer, CHECK_INTERVAL_NS);
+}
+
+static void check(struct net_timer *timer)
+{
+    struct nodei_auth *auth = BASE_CONTAINER(timer, struct nodei_auth, watch.timer);
+    auth->users++;
+    auth->watch.query.done = on_checked;
+    if (nodei_query_start(&auth->watch.query, auth->node,
+                          "SELECT role FROM system_auth.role_permissions LIMIT 1", NULL, 0,
+                          BASE_CL_ONE) == CQL_DONE)
+        on_checked(&auth->watch.query);
+}
+
+void nodei_grant_watch_start(struct nodei_cluster *cluster)
+{
+    struct node *node = cluster->node;
+    if (!cluster->repl || !nodei_auth_ignores_grants(node) ||
+        !nodei_directory_has_ids(repl_schema(cluster->repl)))
+        return;
+    struct nodei_auth *auth = nodei_auth(node);
+    if (!auth || auth->closing || auth->watch.timer.fired)
+        return;
+    auth->watch.timer.fired = check;
+    net_loop_arm(cluster->loop, &auth->watch.timer, FIRST_CHECK_NS);
+}
+
+void nodei_grant_watch_report(struct nodei_cluster *cluster, struct base_degraded *report)
+{
+    const struct nodei_auth *auth = nodei_auth_get_state(cluster);
+    if (auth && auth->watch.has_grants)
+        base_degraded_add(report, BASE_DEGRADED_PERMISSIONS_IGNORED, CAUSE);
+}

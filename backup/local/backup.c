@@ -1,0 +1,77 @@
+/* The lifecycle of node->backups, and the job that removes what has expired (backup.h). */
+#include "backup/local/backup.h"
+
+#include "backup/local/checkpoint.h"
+#include "backup/local/snapshots.h"
+#include "node/core/core.h"
+
+/* Removes what has expired, and returns whether anything remains that will expire later. */
+static bool sweep(struct node *node)
+{
+    const bool has_checkpoints = nodei_checkpoints_sweep(node);
+    return nodei_snapshots_sweep(node) || has_checkpoints;
+}
+
+static enum base_step run_sweep(struct base_job *job)
+{
+    struct nodei_backups *b = BASE_CONTAINER(job, struct nodei_backups, sweep_job);
+    const bool has_more = sweep(b->node);
+    pthread_mutex_lock(&b->mutex);
+    const bool continues = b->is_sweep_posted = has_more || b->is_sweep_requested;
+    b->is_sweep_requested = false;
+    pthread_mutex_unlock(&b->mutex);
+    return continues ? BASE_STEP_WAIT : BASE_STEP_DONE;
+}
+
+static void cancel_sweep(struct base_job *job)
+{
+    (void)job; /* the next owner sweeps when it starts */
+}
+
+void nodei_backups_schedule_sweep(struct node *node)
+{
+    struct nodei_backups *b = node->backups;
+    pthread_mutex_lock(&b->mutex);
+    if (!b->is_sweep_posted)
+        base_executor_post(node->executor, &b->sweep_job);
+    b->is_sweep_posted = b->is_sweep_requested = true;
+    pthread_mutex_unlock(&b->mutex);
+}
+
+int nodei_backups_open(struct node *node, struct base_err *err)
+{
+    struct nodei_backups *b = node->backups = malloc(sizeof *b);
+    if (!b)
+        return base_err_no_memory(err, "open the node");
+    *b = (struct nodei_backups){.node = node,
+                                .save_tables = nodei_snapshots_save_tables,
+                                .sweep_job = {.step = run_sweep,
+                                              .cancelled = cancel_sweep,
+                                              .name = "snapshot expiry",
+                                              .delay_ns = NODEI_SWEEP_PERIOD_NS,
+                                              .lane = BASE_LANE_COMPACT,
+                                              .is_timer = true}};
+    pthread_mutex_init(&b->mutex, NULL);
+    pthread_mutex_init(&b->snapshots_mutex, NULL);
+    pthread_mutex_init(&b->list_mutex, NULL);
+    nodei_snapshots_recover(node);
+    int64_t last_backup_s;
+    if (cat_local_get_i64(node->catalog, NODEI_LAST_BACKUP_KEY, &last_backup_s, NULL) == BASE_OK)
+        atomic_store(&b->last_backup_s, last_backup_s);
+    if (sweep(node))
+        nodei_backups_schedule_sweep(node);
+    return BASE_OK;
+}
+
+void nodei_backups_close(struct node *node)
+{
+    if (!node->backups)
+        return;
+    BASE_ASSERT(!node->backups->pending);
+    pthread_mutex_destroy(&node->backups->mutex);
+    pthread_mutex_destroy(&node->backups->snapshots_mutex);
+    pthread_mutex_destroy(&node->backups->list_mutex);
+    free(node->backups->snapshots.items);
+    free(node->backups);
+    node->backups = NULL;
+}

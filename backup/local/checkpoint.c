@@ -1,0 +1,512 @@
+/* Checkpoints (checkpoint.h).
+ *
+ * A checkpoint is first pending: a snapshot of the store and a copy of the catalog, both in memory.
+ * Once written, it is only a directory, whose modification time is the start of its lease. It
+ * therefore survives a change of the directory's owner, and a crash leaves nothing that the sweep
+ * does not remove. */
+#include "backup/local/checkpoint.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+
+#include "base/fs.h"
+#include "base/json.h"
+#include "base/log.h"
+#include "lsm/core/snapshot.h"
+#include "backup/local/backup.h"
+#include "node/cluster/cluster.h"
+#include "node/core/core.h"
+#include "node/os/os.h"
+#include "ring/members.h"
+
+#define HOLD_NS UINT64_C(1000000000) /* half of the default write timeout */
+#define PENDING_NS UINT64_C(60000000000)
+
+struct nodei_checkpoint {
+    struct nodei_checkpoint *next;
+    char id[NODEI_CHECKPOINT_ID_LEN_MAX + 1];
+    struct lsm_snapshot *snapshot;
+    struct base_buf catalog; /* from cat_export() */
+    int64_t taken_us;        /* above all timestamps that the node had issued */
+    uint64_t expires_ns;     /* monotonic */
+    bool holds_writes;
+};
+
+/* Paths. */
+
+/* Validates the ID and writes the checkpoint's path, leaving space for the names inside it. */
+static int get_path(const struct node *node, const char *id, char path[NODEI_PATH_LEN_MAX],
+                    struct base_err *err)
+{
+    const size_t len =
+        strspn(id, "-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz");
+    if (len == 0 || len > NODEI_CHECKPOINT_ID_LEN_MAX || id[len])
+        return base_err_set(err, BASE_E_SYNTAX,
+                            "invalid checkpoint ID: use 1 to %d letters, digits and hyphens",
+                            NODEI_CHECKPOINT_ID_LEN_MAX);
+    if (snprintf(path, NODEI_PATH_LEN_MAX, "%s/" NODEI_CHECKPOINTS_DIR "/%s", node->dir, id) >=
+        NODEI_PATH_LEN_MAX - 128)
+        return base_err_set(err, BASE_E_LIMIT, "the path of the data directory is too long");
+    return BASE_OK;
+}
+
+static const char *join(char out[NODEI_PATH_LEN_MAX], const char *dir, const char *name)
+{
+    snprintf(out, NODEI_PATH_LEN_MAX, "%.*s/%.100s", NODEI_PATH_LEN_MAX - 128, dir, name);
+    return out;
+}
+
+static int report_missing(const char *id, struct base_err *err)
+{
+    return base_err_set(err, BASE_E_NOTFOUND,
+                        "checkpoint %s has expired or the node has restarted; repeat the backup",
+                        id);
+}
+
+/* Pending checkpoints. The caller holds node->backups->mutex. */
+
+static struct nodei_checkpoint **find_pending(struct node *node, const char *id)
+{
+    struct nodei_checkpoint **at = &node->backups->pending;
+    while (*at && strcmp((*at)->id, id) != 0)
+        at = &(*at)->next;
+    return at;
+}
+
+/* Ends the checkpoint's hold, and returns whether writes were held until now. */
+static bool resume_writes(struct node *node, struct nodei_checkpoint *c)
+{
+    const bool was_held = c->holds_writes && lsm_resume_writes(node->store);
+    c->holds_writes = false;
+    return was_held;
+}
+
+/* Removes *at from the list and returns it. *at may be NULL. */
+static struct nodei_checkpoint *take_pending(struct node *node, struct nodei_checkpoint **at)
+{
+    struct nodei_checkpoint *c = *at;
+    if (c) {
+        resume_writes(node, c);
+        *at = c->next;
+    }
+    return c;
+}
+
+static void free_checkpoint(struct nodei_checkpoint *c)
+{
+    if (!c)
+        return;
+    lsm_snapshot_close(c->snapshot);
+    base_buf_fini(&c->catalog);
+    free(c);
+}
+
+/* Abandons the pending checkpoints that expire by `now_ns`, and returns whether any remain. */
+static bool expire_pending(struct node *node, uint64_t now_ns)
+{
+    pthread_mutex_lock(&node->backups->mutex);
+    for (struct nodei_checkpoint **at = &node->backups->pending; *at;) {
+        if ((*at)->expires_ns <= now_ns)
+            free_checkpoint(take_pending(node, at));
+        else
+            at = &(*at)->next;
+    }
+    const bool has_more = node->backups->pending != NULL;
+    pthread_mutex_unlock(&node->backups->mutex);
+    return has_more;
+}
+
+void nodei_checkpoints_abandon(struct node *node)
+{
+    if (node->backups)
+        expire_pending(node, UINT64_MAX);
+}
+
+/* The sweep. */
+
+struct directory_sweep {
+    struct node *node;
+    char root[NODEI_PATH_LEN_MAX];
+    size_t remaining;
+};
+
+static int sweep_directory(void *ctx, const char *name)
+{
+    struct directory_sweep *s = ctx;
+    struct base_err err = {0};
+    char path[NODEI_PATH_LEN_MAX];
+    struct stat st;
+    if (lstat(join(path, s->root, name), &st) != 0)
+        return 0;
+    const int64_t age_s = base_clock_wall_s(node_real_clock()) - st.st_mtime;
+    if (llabs(age_s) <= NODEI_CHECKPOINT_LEASE_S)
+        s->remaining++;
+    else if (nodei_guarded_fs_remove_tree(&s->node->guard, path, &err) != BASE_OK)
+        base_logf(s->node->log, BASE_LOG_WARN, "remove an expired checkpoint: %s", err.text);
+    return 0;
+}
+
+/* Removes the directories whose leases have expired, and returns the number of the others. */
+static size_t sweep_directories(struct node *node)
+{
+    struct directory_sweep s = {.node = node};
+    (void)!base_fs_list(node->fs, join(s.root, node->dir, NODEI_CHECKPOINTS_DIR), sweep_directory,
+                        &s, NULL); /* the directory need not exist */
+    return s.remaining;
+}
+
+bool nodei_checkpoints_sweep(struct node *node)
+{
+    const bool has_pending = expire_pending(node, base_clock_mono(node->clock).ns);
+    return sweep_directories(node) > 0 || has_pending;
+}
+
+/* Beginning. */
+
+static void hold_writes(void *ctx, struct repl *repl)
+{
+    (void)repl;
+    lsm_hold_writes(((struct node *)ctx)->store, HOLD_NS);
+}
+
+/* Checks that the checkpoint may be added, given the number of those that are written. */
+static int admit(struct node *node, const struct nodei_checkpoint *c, bool holds_writes,
+                 size_t count, struct base_err *err)
+{
+    const uint64_t now_ns = base_clock_mono(node->clock).ns;
+    if (*find_pending(node, c->id))
+        return base_err_set(err, BASE_E_EXISTS, "checkpoint %s already exists", c->id);
+    for (struct nodei_checkpoint *other = node->backups->pending; other; other = other->next) {
+        count++;
+        if (now_ns > other->expires_ns - PENDING_NS + HOLD_NS)
+            resume_writes(node, other);
+        if (holds_writes && other->holds_writes)
+            return base_err_set(err, BASE_E_BUSY, "another backup is beginning; try again");
+    }
+    if (count >= NODEI_CHECKPOINTS_MAX)
+        return base_err_set(err, BASE_E_LIMIT,
+                            "%zu backups are running, or were killed in the last %d minutes; wait, "
+                            "or remove their directories from %s/" NODEI_CHECKPOINTS_DIR,
+                            count, NODEI_CHECKPOINT_LEASE_S / 60, node->dir);
+    return BASE_OK;
+}
+
+/* Pins the catalog and the store. The caller also holds ddl_mutex, so that they agree. */
+static int pin_state(struct node *node, struct nodei_checkpoint *c, bool holds_writes,
+                     struct base_err *err)
+{
+    int rc = cat_export(node->catalog, &c->catalog, err);
+    if (rc == BASE_OK && holds_writes && node->cluster)
+        rc = nodei_run_on_loop(node, hold_writes, node, err);
+    else if (rc == BASE_OK && holds_writes)
+        hold_writes(node, NULL);
+    c->holds_writes = rc == BASE_OK && holds_writes;
+    c->expires_ns = base_clock_mono(node->clock).ns + PENDING_NS;
+    if (rc == BASE_OK)
+        rc = lsm_snapshot_open(node->store, NULL, 0, &c->snapshot, err);
+    if (rc == BASE_OK)
+        rc = lsm_snapshot_check_complete(c->snapshot, err);
+    if (rc != BASE_OK)
+        resume_writes(node, c);
+    const int64_t last_us = atomic_load(&node->shared_state->last_us),
+                  now_us = base_clock_wall(node_real_clock()).us;
+    c->taken_us = now_us > last_us ? now_us : last_us + 1;
+    return rc;
+}
+
+int nodei_checkpoint_begin(struct node *node, const char *id, bool holds_writes, uint64_t *epoch,
+                           struct base_err *err)
+{
+    struct nodei_backups *b = node->backups;
+    char path[NODEI_PATH_LEN_MAX];
+    int rc = get_path(node, id, path, err);
+    if (rc == BASE_OK && node->cluster)
+        rc = nodei_cluster_check_ready(node, err);
+    if (rc != BASE_OK)
+        return rc;
+    if (access(path, F_OK) == 0)
+        return base_err_set(err, BASE_E_EXISTS, "checkpoint %s already exists", id);
+    const size_t written_count = sweep_directories(node);
+    /* Other nodes may already be holding their writes, so a hold does not wait. */
+    if ((holds_writes ? pthread_mutex_trylock : pthread_mutex_lock)(&node->ddl_mutex) != 0)
+        return base_err_set(err, BASE_E_BUSY, "a schema change is in progress; try again");
+    struct nodei_checkpoint *c = calloc(1, sizeof *c);
+    if (!c) {
+        pthread_mutex_unlock(&node->ddl_mutex);
+        return base_err_no_memory(err, "begin a checkpoint");
+    }
+    snprintf(c->id, sizeof c->id, "%s", id);
+    base_buf_init(&c->catalog, SIZE_MAX);
+    *epoch = atomic_load(&node->schema_epoch);
+    pthread_mutex_lock(&b->mutex);
+    rc = admit(node, c, holds_writes, written_count, err);
+    if (rc == BASE_OK)
+        rc = pin_state(node, c, holds_writes, err);
+    if (rc == BASE_OK) {
+        c->next = b->pending;
+        b->pending = c;
+    }
+    pthread_mutex_unlock(&b->mutex);
+    pthread_mutex_unlock(&node->ddl_mutex);
+    if (rc == BASE_OK)
+        nodei_backups_schedule_sweep(node);
+    else
+        free_checkpoint(c);
+    return rc;
+}
+
+int nodei_checkpoint_resume(struct node *node, const char *id, struct base_err *err)
+{
+    pthread_mutex_lock(&node->backups->mutex);
+    struct nodei_checkpoint *c = *find_pending(node, id);
+    const int rc = !c                       ? report_missing(id, err)
+                   : resume_writes(node, c) ? BASE_OK
+                                            : base_err_set(err, BASE_E_TIMEOUT,
+                                                           "writes were no longer held; repeat the "
+                                                           "checkpoint");
+    pthread_mutex_unlock(&node->backups->mutex);
+    return rc;
+}
+
+/* Writing. */
+
+/* The files of a checkpoint, as they are added to its description. */
+struct file_list {
+    const char *dir;
+    struct base_json_writer *json;
+    struct base_err *err;
+};
+
+/* A file that never changes gets its modification time as a tag. Its name alone does not identify
+ * its contents, because copies of a data directory assign the same SSTable IDs. */
+static int list_file(const struct file_list *list, const char *name)
+{
+    char path[NODEI_PATH_LEN_MAX], tag[40];
+    struct stat st;
+    if (lstat(join(path, list->dir, name), &st) != 0)
+        return base_err_set(list->err, base_err_from_errno(errno), "cannot examine %s", path);
+    base_json_open_object(list->json);
+    base_json_key(list->json, "path");
+    base_json_str(list->json, name);
+    base_json_key(list->json, "size");
+    base_json_u64(list->json, (uint64_t)st.st_size);
+    if (strncmp(name, "store/sst/", strlen("store/sst/")) == 0) {
+        snprintf(tag, sizeof tag, "%llx%08lx", (unsigned long long)st.st_mtim.tv_sec,
+                 (unsigned long)st.st_mtim.tv_nsec);
+        base_json_key(list->json, "tag");
+        base_json_str(list->json, tag);
+    }
+    base_json_close_object(list->json);
+    return BASE_OK;
+}
+
+static int list_store_file(void *list, const char *name)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    return list_file(list, join(path, "store", name));
+}
+
+/* Writes `key` with the bytes in hexadecimal, and empties `bytes`. */
+static int put_hex(struct base_json_writer *json, const char *key, struct base_buf *bytes)
+{
+    struct base_buf text;
+    base_buf_init(&text, SIZE_MAX);
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < bytes->len; i++)
+        rc = base_buf_printf(&text, "%02x", bytes->data[i]);
+    base_json_key(json, key);
+    base_json_string(json, base_buf_view(&text));
+    base_buf_fini(&text);
+    base_buf_reset(bytes);
+    return rc;
+}
+
+/* Writes the members of the description that come from the checkpoint's catalog. */
+static int describe_catalog(struct cat_catalog *catalog, struct base_json_writer *json,
+                            struct base_err *err)
+{
+    struct base_schema *schema;
+    struct ring_state *ring = NULL;
+    struct base_buf bytes;
+    int rc = cat_schema_load(catalog, &schema, err);
+    if (rc != BASE_OK)
+        return rc;
+    base_buf_init(&bytes, SIZE_MAX);
+    base_json_key(json, "epoch");
+    base_json_u64(json, schema->epoch);
+    if (base_schema_encode(schema, &bytes) != BASE_OK || put_hex(json, "schema", &bytes) != BASE_OK)
+        rc = base_err_no_memory(err, "describe the checkpoint");
+    if (rc == BASE_OK && (rc = cat_ring_load(catalog, &bytes, err)) == BASE_OK)
+        rc = ring_state_decode(base_buf_view(&bytes), &ring, err);
+    if (rc == BASE_E_NOTFOUND) { /* a standalone store */
+        base_err_clear(err);
+        rc = BASE_OK;
+    }
+    base_json_key(json, "members");
+    base_json_u64(json, ring ? ring->member_count : 1);
+    if (rc == BASE_OK && ring && put_hex(json, "ring", &bytes) != BASE_OK)
+        rc = base_err_no_memory(err, "describe the checkpoint");
+    ring_state_release(ring);
+    base_schema_release(schema);
+    base_buf_fini(&bytes);
+    return rc;
+}
+
+static int write_catalog(const struct nodei_checkpoint *c, const char *dir,
+                         struct base_json_writer *json, struct base_err *err)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    struct cat_catalog *catalog;
+    int rc = cat_open_lmdb(join(path, dir, "catalog"), &catalog, err);
+    if (rc != BASE_OK)
+        return rc;
+    rc = cat_import(catalog, base_buf_view(&c->catalog), err);
+    if (rc == BASE_OK)
+        rc = cat_local_put_i64(catalog, NODEI_TIMESTAMP_FLOOR_KEY, c->taken_us, err);
+    if (rc == BASE_OK)
+        rc = describe_catalog(catalog, json, err);
+    cat_close(catalog);
+    return rc;
+}
+
+/* Creates the empty LOCK file that marks a data directory. */
+static int create_lock_file(struct node *node, const char *dir, struct base_err *err)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    struct base_file *file;
+    const int rc = base_fs_open(node->fs, join(path, dir, "LOCK"),
+                                BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, err);
+    base_file_close(file);
+    return rc;
+}
+
+static void describe_node(const struct node *node, const struct nodei_checkpoint *c,
+                          const char *dir, struct base_json_writer *json)
+{
+    char host_id[37];
+    base_uuid_print(node->identity.host_id, host_id);
+    base_json_key(json, "directory");
+    base_json_str(json, dir);
+    base_json_key(json, "cluster_name");
+    base_json_str(json, node->identity.cluster_name);
+    base_json_key(json, "host_id");
+    base_json_str(json, host_id);
+    base_json_key(json, "taken_us");
+    base_json_i64(json, c->taken_us);
+}
+
+static int write_directory(struct node *node, const struct nodei_checkpoint *c, const char *dir,
+                           struct base_json_writer *json, struct base_err *err)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    int rc = base_fs_mkdir(node->fs, join(path, node->dir, NODEI_CHECKPOINTS_DIR), err);
+    if (rc == BASE_OK)
+        rc = base_fs_mkdir(node->fs, dir, err);
+    if (rc == BASE_OK)
+        rc = base_fs_mkdir(node->fs, join(path, dir, "store"), err);
+    base_json_open_object(json);
+    describe_node(node, c, dir, json);
+    if (rc == BASE_OK)
+        rc = write_catalog(c, dir, json, err);
+    base_json_key(json, "files");
+    base_json_open_array(json);
+    struct file_list list = {dir, json, err};
+    const struct lsm_snapshot_target target = {.dir = path, .visit = list_store_file, .ctx = &list};
+    if (rc == BASE_OK)
+        rc = lsm_snapshot_save_store(c->snapshot, &target, err);
+    if (rc == BASE_OK)
+        rc = list_file(&list, "catalog/data.mdb");
+    if (rc == BASE_OK && (rc = create_lock_file(node, dir, err)) == BASE_OK)
+        rc = list_file(&list, "LOCK");
+    base_json_close_array(json);
+    base_json_close_object(json);
+    return rc;
+}
+
+int nodei_checkpoint_write(struct node *node, const char *id, struct base_json_writer *json,
+                           struct base_err *err)
+{
+    char dir[NODEI_PATH_LEN_MAX];
+    int rc = get_path(node, id, dir, err);
+    if (rc != BASE_OK)
+        return rc;
+    pthread_mutex_lock(&node->backups->mutex);
+    struct nodei_checkpoint *c = take_pending(node, find_pending(node, id));
+    pthread_mutex_unlock(&node->backups->mutex);
+    if (!c)
+        return report_missing(id, err);
+    rc = write_directory(node, c, dir, json, err);
+    free_checkpoint(c);
+    if (rc != BASE_OK)
+        (void)!nodei_guarded_fs_remove_tree(&node->guard, dir,
+                                            NULL); /* otherwise its lease expires */
+    nodei_backups_schedule_sweep(node);
+    return rc;
+}
+
+/* Reading. */
+
+int nodei_checkpoint_read(struct node *node, const char *id, const char *name, uint64_t offset,
+                          size_t len, struct base_buf *out, struct base_err *err)
+{
+    char dir[NODEI_PATH_LEN_MAX], path[NODEI_PATH_LEN_MAX];
+    int fd, rc = get_path(node, id, dir, err);
+    if (rc != BASE_OK)
+        return rc;
+    if (!name[0] || name[0] == '/' || strlen(name) > 100 || strstr(name, ".."))
+        return base_err_set(err, BASE_E_SYNTAX, "invalid path of a file in a checkpoint");
+    if (base_buf_reserve(out, len) != BASE_OK)
+        return base_err_no_memory(err, "read a checkpoint");
+    if ((rc = nodei_open_file(join(path, dir, name), O_RDONLY, &fd, err)) != BASE_OK)
+        return rc == BASE_E_NOTFOUND && access(dir, F_OK) != 0 ? report_missing(id, err) : rc;
+    for (ssize_t n; len > 0 && (n = pread(fd, out->data + out->len, len, (off_t)offset)) != 0;) {
+        if (n < 0) {
+            rc = base_err_errno(err, "read", path);
+            break;
+        }
+        out->len += (size_t)n;
+        offset += (size_t)n;
+        len -= (size_t)n;
+    }
+    close(fd);
+    return rc;
+}
+
+/* Renewing and ending. */
+
+int nodei_checkpoint_renew(struct node *node, const char *id, struct base_err *err)
+{
+    char dir[NODEI_PATH_LEN_MAX];
+    const int rc = get_path(node, id, dir, err);
+    if (rc != BASE_OK || utimensat(AT_FDCWD, dir, NULL, AT_SYMLINK_NOFOLLOW) == 0)
+        return rc;
+    return errno == ENOENT ? report_missing(id, err)
+                           : base_err_set(err, base_err_from_errno(errno),
+                                          "cannot set the modification time of %s", dir);
+}
+
+int nodei_checkpoint_end(struct node *node, const char *id, struct base_err *err)
+{
+    char dir[NODEI_PATH_LEN_MAX];
+    int rc = get_path(node, id, dir, err);
+    if (rc != BASE_OK)
+        return rc;
+    pthread_mutex_lock(&node->backups->mutex);
+    free_checkpoint(take_pending(node, find_pending(node, id)));
+    pthread_mutex_unlock(&node->backups->mutex);
+    return nodei_guarded_fs_remove_tree(&node->guard, dir, err);
+}
+
+int nodei_set_last_backup_s(struct node *node, int64_t time_s, struct base_err *err)
+{
+    const int rc = cat_local_put_i64(node->catalog, NODEI_LAST_BACKUP_KEY, time_s, err);
+    if (rc == BASE_OK)
+        atomic_store(&node->backups->last_backup_s, time_s);
+    return rc;
+}
+
+int64_t nodei_get_last_backup_s(struct node *node)
+{
+    return node->backups ? atomic_load(&node->backups->last_backup_s) : 0;
+}

@@ -1,0 +1,120 @@
+/* Topologies and the default replication (replication.h). */
+#include "backup/local/replication.h"
+
+#include <stdlib.h>
+
+#include "cql/ddl/describe.h"
+#include "node/client.h"
+
+#define CLASS_KEY BASE_SLICE_LIT("class")
+#define FACTOR_KEY BASE_SLICE_LIT("replication_factor")
+enum { DEFAULT_FACTOR = 3 };
+
+/* Topologies. */
+
+struct cql_datacenter *node_topology_find(const struct node_topology *topology,
+                                          struct base_slice dc)
+{
+    for (size_t i = 0; i < topology->dc_count; i++)
+        if (base_slice_equal(topology->dcs[i].name, dc))
+            return &topology->dcs[i];
+    return NULL;
+}
+
+void node_topology_add(struct node_topology *topology, struct base_slice dc, bool is_down)
+{
+    struct cql_datacenter *found = node_topology_find(topology, dc);
+    if (!found) {
+        found = &topology->dcs[topology->dc_count++];
+        *found = (struct cql_datacenter){.name = dc};
+    }
+    found->members++;
+    found->down += is_down;
+}
+
+unsigned node_topology_count_members(const struct node_topology *topology)
+{
+    unsigned count = topology->dc_count == 0;
+    for (size_t i = 0; i < topology->dc_count; i++)
+        count += topology->dcs[i].members;
+    return count;
+}
+
+/* Replication. */
+
+static int compare_options(const void *a, const void *b)
+{
+    return base_slice_compare(((const struct base_option *)a)->key,
+                              ((const struct base_option *)b)->key);
+}
+
+int node_replication_get_default(const struct node_topology *topology, struct base_arena *arena,
+                                 struct base_options *out)
+{
+    static const char *const factors[DEFAULT_FACTOR] = {"1", "2", "3"};
+    struct base_option *items = base_arena_alloc(arena, (topology->dc_count + 2) * sizeof *items);
+    if (!items)
+        return BASE_E_NOMEM;
+    if (node_topology_count_members(topology) == 1) {
+        items[0] = (struct base_option){CLASS_KEY, BASE_SLICE_LIT("SimpleStrategy")};
+        items[1] = (struct base_option){FACTOR_KEY, BASE_SLICE_LIT("1")};
+        *out = (struct base_options){items, 2};
+        return BASE_OK;
+    }
+    items[0] = (struct base_option){CLASS_KEY, BASE_SLICE_LIT("NetworkTopologyStrategy")};
+    for (size_t i = 0; i < topology->dc_count; i++) {
+        const struct cql_datacenter *dc = &topology->dcs[i];
+        const unsigned factor = dc->members < DEFAULT_FACTOR ? dc->members : DEFAULT_FACTOR;
+        items[i + 1] = (struct base_option){dc->name, base_slice_str(factors[factor - 1])};
+    }
+    qsort(items, topology->dc_count + 1, sizeof *items, compare_options);
+    *out = (struct base_options){items, topology->dc_count + 1};
+    return BASE_OK;
+}
+
+/* Returns true if the options ask for one replica in all. */
+static bool has_one_replica(const struct base_options *replication, size_t dc_count)
+{
+    const bool is_simple =
+        base_slice_equal(base_options_get(replication, "class"), BASE_SLICE_LIT("SimpleStrategy"));
+    size_t count = 0;
+    for (size_t i = 0; i < replication->count; i++) {
+        const struct base_option *o = &replication->items[i];
+        if (base_slice_equal(o->key, CLASS_KEY) || base_slice_equal(o->value, BASE_SLICE_LIT("0")))
+            continue;
+        if (!base_slice_equal(o->value, BASE_SLICE_LIT("1")))
+            return false;
+        count += !is_simple && base_slice_equal(o->key, FACTOR_KEY) ? dc_count : 1;
+    }
+    return count == 1;
+}
+
+bool node_replication_is_default(const struct base_keyspace *keyspace, size_t member_count)
+{
+    return keyspace->grows ||
+           (member_count == 1 && has_one_replica(&keyspace->replication, 1) &&
+            base_slice_equal(keyspace->name, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)));
+}
+
+int node_replication_put_warning(const struct base_keyspace *keyspace,
+                                 const struct node_topology *topology, struct base_buf *out)
+{
+    if (base_slice_equal(keyspace->name, BASE_SLICE_LIT("system_auth")) ||
+        base_keyspace_is_diagnostic(keyspace->name) || node_topology_count_members(topology) == 1 ||
+        !has_one_replica(&keyspace->replication, topology->dc_count))
+        return BASE_OK;
+    struct base_arena arena;
+    struct base_options replication;
+    base_arena_init(&arena);
+    int rc = node_replication_get_default(topology, &arena, &replication);
+    if (rc == BASE_OK)
+        rc = base_buf_printf(out,
+                             "keyspace %.*s has one replica, so each node is the only holder of "
+                             "some rows; to add replicas, run: ALTER KEYSPACE \"%.*s\" WITH "
+                             "replication = ",
+                             BASE_SLICE_ARG(keyspace->name), BASE_SLICE_ARG(keyspace->name));
+    if (rc == BASE_OK)
+        rc = cql_describe_map(&replication, out);
+    base_arena_fini(&arena);
+    return rc;
+}

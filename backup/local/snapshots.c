@@ -1,0 +1,661 @@
+/* The directories of snapshots (snapshots.h).
+ *
+ * Invariants:
+ *  1. A directory under snapshots/ is complete. It is built in data/.scratch and renamed into
+ *     place, and it is renamed back there before its files are removed.
+ *  2. data/.scratch holds nothing of value while snapshots_mutex is free.
+ *  3. Renaming data/.scratch to data/.ready commits the snapshots of several tables together. The
+ *     entries of that directory are then moved into place, after a crash by the next owner.
+ *
+ * An entry of those two directories is named KEYSPACE.TABLE-ID.TAG. */
+#include "backup/local/snapshots.h"
+
+#include <stdio.h>
+
+#include "base/container/listing.h"
+#include "base/fs.h"
+#include "base/json.h"
+#include "base/log.h"
+#include "lsm/core/snapshot.h"
+#include "backup/local/backup.h"
+#include "backup/local/snapshot_files.h"
+#include "node/core/core.h"
+#include "ring/members.h"
+
+#define DATA_DIR "data"
+#define SCRATCH_DIR DATA_DIR "/.scratch"
+#define READY_DIR DATA_DIR "/.ready"
+#define SNAPSHOTS_DIR "snapshots"
+enum { ENTRY_NAME_SIZE = 256, PATH_LEVELS = 5 };
+
+/* Names. */
+
+static bool is_valid_tag(const char *tag)
+{
+    for (const char *at = tag; *at; at++)
+        if (*at == '/' || (unsigned char)*at < ' ' || *at == 0x7f)
+            return false;
+    return tag[0] && strcmp(tag, ".") != 0 && strcmp(tag, "..") != 0 &&
+           strlen(tag) <= NODEI_TAG_LEN_MAX && base_utf8_valid(base_slice_str(tag));
+}
+
+static struct nodei_table_snapshot name_snapshot(const struct base_table *table, const char *tag)
+{
+    struct nodei_table_snapshot s = {0};
+    snprintf(s.tag, sizeof s.tag, "%s", tag);
+    snprintf(s.keyspace, sizeof s.keyspace, "%.*s", BASE_SLICE_ARG(table->keyspace));
+    snprintf(s.table, sizeof s.table, "%.*s", BASE_SLICE_ARG(table->name));
+    for (size_t i = 0; i < sizeof table->id.b; i++)
+        snprintf(s.table_id + 2 * i, 3, "%02x", table->id.b[i]);
+    return s;
+}
+
+/* Sets the names of `s` from three components of its path. Returns false if one is malformed. */
+static bool parse_names(struct base_slice keyspace, struct base_slice table_dir, const char *tag,
+                        struct nodei_table_snapshot *s)
+{
+    if (table_dir.len <= NODEI_TABLE_ID_DIGITS + 1)
+        return false;
+    const struct base_slice table = {table_dir.data, table_dir.len - NODEI_TABLE_ID_DIGITS - 1};
+    if (!base_name_valid(keyspace) || !base_name_valid(table) || table.data[table.len] != '-' ||
+        !is_valid_tag(tag))
+        return false;
+    *s = (struct nodei_table_snapshot){0};
+    memcpy(s->tag, tag, strlen(tag));
+    memcpy(s->keyspace, keyspace.data, keyspace.len);
+    memcpy(s->table, table.data, table.len);
+    memcpy(s->table_id, table.data + table.len + 1, NODEI_TABLE_ID_DIGITS);
+    return strspn(s->table_id, "0123456789abcdef") == NODEI_TABLE_ID_DIGITS;
+}
+
+/* Writes the first `levels` components of data/KEYSPACE/TABLE-ID/snapshots/TAG, below the data
+ * directory. */
+static const char *get_path_prefix(const struct node *node, const struct nodei_table_snapshot *s,
+                                   size_t levels, char path[NODEI_PATH_LEN_MAX])
+{
+    char table_dir[ENTRY_NAME_SIZE];
+    snprintf(table_dir, sizeof table_dir, "%s-%s", s->table, s->table_id);
+    const char *const names[PATH_LEVELS] = {DATA_DIR, s->keyspace, table_dir, SNAPSHOTS_DIR,
+                                            s->tag};
+    const char *prefix = node->dir;
+    for (size_t i = 0; i < levels; i++)
+        prefix = nodei_join_path(path, prefix, names[i]);
+    return prefix;
+}
+
+const char *nodei_snapshot_get_path(const struct node *node, const struct nodei_table_snapshot *s,
+                                    char path[NODEI_PATH_LEN_MAX])
+{
+    return get_path_prefix(node, s, PATH_LEVELS, path);
+}
+
+const char *nodei_table_get_path(const struct node *node, const struct base_table *table,
+                                 char path[NODEI_PATH_LEN_MAX])
+{
+    const struct nodei_table_snapshot s = name_snapshot(table, "");
+    return get_path_prefix(node, &s, PATH_LEVELS - 2, path);
+}
+
+/* Writes the path of the snapshot's entry in SCRATCH_DIR or READY_DIR. */
+static const char *get_entry_path(const struct node *node, const char *dir,
+                                  const struct nodei_table_snapshot *s,
+                                  char path[NODEI_PATH_LEN_MAX])
+{
+    char name[ENTRY_NAME_SIZE];
+    snprintf(name, sizeof name, "%s.%s-%s.%s", s->keyspace, s->table, s->table_id, s->tag);
+    return nodei_join_path(path, nodei_join_path(path, node->dir, dir), name);
+}
+
+/* Directories. */
+
+/* Creates a directory, unless it exists, that the owner of the data directory can use. */
+static int make_directory(const struct node *node, const char *path, struct base_err *err)
+{
+    struct stat owner;
+    const int rc = nodei_guarded_fs_check(&node->guard, err);
+    if (rc != BASE_OK)
+        return rc;
+    if (stat(node->dir, &owner) != 0)
+        return base_err_errno(err, "examine", node->dir);
+    return nodei_create_directory(path, &owner, 0700 | (owner.st_mode & 0077), err);
+}
+
+static int remove_scratch(const struct node *node, struct base_err *err)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    return nodei_guarded_fs_remove_tree(&node->guard, nodei_join_path(path, node->dir, SCRATCH_DIR),
+                                        err);
+}
+
+static int make_scratch(const struct node *node, struct base_err *err)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    int rc = make_directory(node, nodei_join_path(path, node->dir, DATA_DIR), err);
+    if (rc == BASE_OK)
+        rc = remove_scratch(node, err);
+    return rc == BASE_OK ? make_directory(node, nodei_join_path(path, node->dir, SCRATCH_DIR), err)
+                         : rc;
+}
+
+/* Lists `path`. If that is no directory, it has no names. */
+static int list_directory(const struct node *node, const char *path, struct base_listing *out,
+                          struct base_err *err)
+{
+    struct stat st;
+    *out = (struct base_listing){0};
+    if (lstat(path, &st) != 0 || !S_ISDIR(st.st_mode))
+        return BASE_OK;
+    return base_listing_read(node->fs, path, out, err);
+}
+
+/* Listing. */
+
+/* A file that the store does not share. */
+struct own_file {
+    ino_t inode;
+    uint64_t size;
+};
+
+struct scan {
+    const struct node *node;
+    /* Called for each directory data/KEYSPACE/TABLE-ID. */
+    int (*visit_table)(struct scan *scan, const char *keyspace_path, const char *keyspace,
+                       const char *table_dir);
+    struct nodei_snapshot_list list;
+    struct own_file *files;
+    size_t file_count, file_capacity;
+    struct base_err *err;
+};
+
+static int measure_file(struct scan *scan, const char *dir, const char *name,
+                        struct nodei_table_snapshot *s)
+{
+    char path[NODEI_PATH_LEN_MAX], live_name[ENTRY_NAME_SIZE];
+    struct stat st, live;
+    if (lstat(nodei_join_path(path, dir, name), &st) != 0)
+        return BASE_OK;
+    s->size_bytes += (uint64_t)st.st_size;
+    snprintf(live_name, sizeof live_name, "store/sst/%.*s.sst", (int)strcspn(name, "-."), name);
+    nodei_join_path(path, scan->node->dir, live_name);
+    if (lstat(path, &live) == 0 && live.st_ino == st.st_ino)
+        return BASE_OK;
+    s->true_size_bytes += (uint64_t)st.st_size;
+    if (base_array_reserve((void **)&scan->files, &scan->file_capacity, scan->file_count + 1,
+                           sizeof *scan->files) != BASE_OK)
+        return base_err_no_memory(scan->err, "list the snapshots");
+    scan->files[scan->file_count++] = (struct own_file){st.st_ino, (uint64_t)st.st_size};
+    return BASE_OK;
+}
+
+static int append_snapshot(struct nodei_snapshot_list *list, const struct nodei_table_snapshot *s,
+                           struct base_err *err)
+{
+    if (base_array_reserve((void **)&list->items, &list->capacity, list->count + 1, sizeof *s) !=
+        BASE_OK)
+        return base_err_no_memory(err, "list the snapshots");
+    list->items[list->count++] = *s;
+    return BASE_OK;
+}
+
+/* Reads the times and sizes of `s`. A snapshot without a readable manifest has no times, but is
+ * still listed, so that it can be removed. */
+static int examine_snapshot(struct scan *scan, struct nodei_table_snapshot *s)
+{
+    char dir[NODEI_PATH_LEN_MAX];
+    struct nodei_snapshot_manifest manifest;
+    struct base_listing files;
+    nodei_snapshot_get_path(scan->node, s, dir);
+    if (nodei_snapshot_read_manifest(scan->node->fs, dir, &manifest, NULL) == BASE_OK) {
+        s->created_ms = manifest.created_ms;
+        s->expires_ms = manifest.expires_ms;
+    }
+    base_buf_fini(&manifest.text);
+    int rc = list_directory(scan->node, dir, &files, scan->err);
+    for (const char *name; rc == BASE_OK && (name = base_listing_next(&files));)
+        rc = measure_file(scan, dir, name, s);
+    base_listing_fini(&files);
+    return rc;
+}
+
+static int scan_table(struct scan *scan, const char *keyspace_path, const char *keyspace,
+                      const char *table_dir)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    struct nodei_table_snapshot s;
+    struct base_listing tags;
+    nodei_join_path(path, nodei_join_path(path, keyspace_path, table_dir), SNAPSHOTS_DIR);
+    int rc = list_directory(scan->node, path, &tags, scan->err);
+    for (const char *tag; rc == BASE_OK && (tag = base_listing_next(&tags));)
+        if (parse_names(base_slice_str(keyspace), base_slice_str(table_dir), tag, &s) &&
+            (rc = examine_snapshot(scan, &s)) == BASE_OK)
+            rc = append_snapshot(&scan->list, &s, scan->err);
+    base_listing_fini(&tags);
+    return rc;
+}
+
+static int scan_keyspace(struct scan *scan, const char *root, const char *keyspace)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    struct base_listing tables;
+    int rc = list_directory(scan->node, nodei_join_path(path, root, keyspace), &tables, scan->err);
+    for (const char *name; rc == BASE_OK && (name = base_listing_next(&tables));)
+        rc = scan->visit_table(scan, path, keyspace, name);
+    base_listing_fini(&tables);
+    return rc;
+}
+
+static int scan_keyspaces(struct scan *scan)
+{
+    char root[NODEI_PATH_LEN_MAX];
+    struct base_listing keyspaces;
+    nodei_join_path(root, scan->node->dir, DATA_DIR);
+    int rc = list_directory(scan->node, root, &keyspaces, scan->err);
+    for (const char *name; rc == BASE_OK && (name = base_listing_next(&keyspaces));)
+        rc = name[0] == '.' ? BASE_OK : scan_keyspace(scan, root, name);
+    base_listing_fini(&keyspaces);
+    return rc;
+}
+
+static int refuse_copied_files(struct scan *scan, const char *keyspace_path, const char *keyspace,
+                               const char *table_dir)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    struct base_listing files;
+    (void)keyspace;
+    nodei_join_path(path, keyspace_path, table_dir);
+    int rc = list_directory(scan->node, path, &files, scan->err);
+    for (const char *name; rc == BASE_OK && (name = base_listing_next(&files));)
+        if (nodei_is_snapshot_file_name(name))
+            rc = base_err_set(scan->err, BASE_E_CONFIG,
+                              "a node does not load the files of a snapshot when it starts; move "
+                              "them out of the data directory, start the node, and run `ringlet "
+                              "import`: %s/%s",
+                              path, name);
+    base_listing_fini(&files);
+    return rc;
+}
+
+int nodei_snapshots_check_none_copied(const struct node *node, struct base_err *err)
+{
+    struct scan scan = {.node = node, .visit_table = refuse_copied_files, .err = err};
+    /* A directory that cannot be listed is no reason to stay down. */
+    if (scan_keyspaces(&scan) == BASE_E_CONFIG)
+        return BASE_E_CONFIG;
+    base_err_clear(err);
+    return BASE_OK;
+}
+
+static int compare_snapshots(const void *a, const void *b)
+{
+    const struct nodei_table_snapshot *x = a, *y = b;
+    int order = strcmp(x->tag, y->tag);
+    order = order ? order : strcmp(x->keyspace, y->keyspace);
+    order = order ? order : strcmp(x->table, y->table);
+    return order ? order : strcmp(x->table_id, y->table_id);
+}
+
+static int compare_inodes(const void *a, const void *b)
+{
+    const struct own_file *x = a, *y = b;
+    return (x->inode > y->inode) - (x->inode < y->inode);
+}
+
+/* Implements nodei_snapshots_list() without locks. */
+static int scan_snapshots(const struct node *node, struct nodei_snapshot_list *out,
+                          uint64_t *true_size_bytes, struct base_err *err)
+{
+    struct scan scan = {.node = node, .visit_table = scan_table, .err = err};
+    const int rc = scan_keyspaces(&scan);
+    if (scan.list.count)
+        qsort(scan.list.items, scan.list.count, sizeof *scan.list.items, compare_snapshots);
+    if (scan.file_count)
+        qsort(scan.files, scan.file_count, sizeof *scan.files, compare_inodes);
+    *true_size_bytes = 0;
+    for (size_t i = 0; i < scan.file_count; i++)
+        if (i == 0 || scan.files[i].inode != scan.files[i - 1].inode)
+            *true_size_bytes += scan.files[i].size;
+    *out = scan.list;
+    free(scan.files);
+    return rc;
+}
+
+/* Replaces the list in memory with what is on disk. The caller holds snapshots_mutex. */
+static int reload_list(struct node *node, uint64_t *true_size_bytes, struct base_err *err)
+{
+    struct nodei_backups *b = node->backups;
+    struct nodei_snapshot_list list;
+    const int rc = scan_snapshots(node, &list, true_size_bytes, err);
+    if (rc != BASE_OK) {
+        free(list.items);
+        return rc;
+    }
+    pthread_mutex_lock(&b->list_mutex);
+    free(b->snapshots.items);
+    b->snapshots = list;
+    pthread_mutex_unlock(&b->list_mutex);
+    return BASE_OK;
+}
+
+int nodei_snapshots_list(struct node *node, struct nodei_snapshot_list *out,
+                         uint64_t *true_size_bytes, struct base_err *err)
+{
+    struct nodei_backups *b = node->backups;
+    bool has_ttl = false;
+    if (!b) /* the store is open read-only */
+        return scan_snapshots(node, out, true_size_bytes, err);
+    *out = (struct nodei_snapshot_list){0};
+    pthread_mutex_lock(&b->snapshots_mutex);
+    int rc = reload_list(node, true_size_bytes, err);
+    for (size_t i = 0; rc == BASE_OK && i < b->snapshots.count; i++) {
+        has_ttl |= b->snapshots.items[i].expires_ms != 0;
+        rc = append_snapshot(out, &b->snapshots.items[i], err);
+    }
+    pthread_mutex_unlock(&b->snapshots_mutex);
+    if (has_ttl) /* somebody may have copied the snapshot here */
+        nodei_backups_schedule_sweep(node);
+    return rc;
+}
+
+/* Creating. */
+
+/* Durably moves one entry of READY_DIR into place, and adds it to the list in memory. */
+static int publish_snapshot(struct node *node, struct nodei_table_snapshot *s, struct base_err *err)
+{
+    char from[NODEI_PATH_LEN_MAX], to[NODEI_PATH_LEN_MAX];
+    struct scan scan = {.node = node, .err = err};
+    int rc = BASE_OK;
+    for (size_t levels = 2; rc == BASE_OK && levels < PATH_LEVELS; levels++)
+        rc = make_directory(node, get_path_prefix(node, s, levels, to), err);
+    for (size_t levels = 0; rc == BASE_OK && levels < PATH_LEVELS - 1; levels++)
+        rc = base_fs_sync_dir(node->fs, get_path_prefix(node, s, levels, to), err);
+    if (rc == BASE_OK)
+        rc = base_fs_rename(node->fs, get_entry_path(node, READY_DIR, s, from),
+                            nodei_snapshot_get_path(node, s, to), err);
+    if (rc == BASE_OK)
+        rc = base_fs_sync_dir(node->fs, get_path_prefix(node, s, PATH_LEVELS - 1, to), err);
+    if (rc == BASE_OK)
+        rc = examine_snapshot(&scan, s);
+    free(scan.files);
+    pthread_mutex_lock(&node->backups->list_mutex);
+    if (rc == BASE_OK)
+        rc = append_snapshot(&node->backups->snapshots, s, err);
+    pthread_mutex_unlock(&node->backups->list_mutex);
+    return rc;
+}
+
+/* Empties and removes READY_DIR, if it exists. The caller holds snapshots_mutex. */
+static int publish_ready_snapshots(struct node *node, struct base_err *err)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    struct base_listing entries;
+    struct nodei_table_snapshot s;
+    int rc = list_directory(node, nodei_join_path(path, node->dir, READY_DIR), &entries, err);
+    for (const char *name; rc == BASE_OK && (name = base_listing_next(&entries));) {
+        const char *first = strchr(name, '.'), *second = first ? strchr(first + 1, '.') : NULL;
+        if (second &&
+            parse_names(base_slice(name, (size_t)(first - name)),
+                        base_slice(first + 1, (size_t)(second - first - 1)), second + 1, &s))
+            rc = publish_snapshot(node, &s, err);
+    }
+    base_listing_fini(&entries);
+    return rc == BASE_OK ? nodei_guarded_fs_remove_tree(&node->guard, path, err) : rc;
+}
+
+/* One table of a new snapshot. */
+struct new_snapshot {
+    const struct base_table *table;
+    struct nodei_table_snapshot names;
+};
+
+static int stage_snapshot(const struct nodei_snapshot_origin *origin, const struct new_snapshot *s,
+                          struct base_err *err)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    struct stat st;
+    if (lstat(nodei_snapshot_get_path(origin->node, &s->names, path), &st) == 0)
+        return base_err_set(err, BASE_E_EXISTS,
+                            "Snapshot %s already exists for table %s.%s; choose another tag, or "
+                            "remove it with clearsnapshot",
+                            s->names.tag, s->names.keyspace, s->names.table);
+    if (!path[0])
+        return base_err_set(err, BASE_E_LIMIT, "the path of the data directory is too long");
+    const int rc = make_directory(origin->node,
+                                  get_entry_path(origin->node, SCRATCH_DIR, &s->names, path), err);
+    return rc == BASE_OK ? nodei_snapshot_write_files(origin, s->table, path, err) : rc;
+}
+
+static int write_snapshots(const struct nodei_snapshot_origin *origin,
+                           const struct new_snapshot *snapshots, size_t count, struct base_err *err)
+{
+    struct node *node = origin->node;
+    char scratch[NODEI_PATH_LEN_MAX], ready[NODEI_PATH_LEN_MAX];
+    nodei_join_path(scratch, node->dir, SCRATCH_DIR);
+    pthread_mutex_lock(&node->backups->snapshots_mutex);
+    int rc = make_scratch(node, err);
+    if (rc == BASE_OK)
+        rc = publish_ready_snapshots(node, err); /* those that an earlier failure has left */
+    for (size_t i = 0; rc == BASE_OK && i < count; i++)
+        rc = stage_snapshot(origin, &snapshots[i], err);
+    if (rc == BASE_OK)
+        rc = base_fs_sync_dir(node->fs, scratch, err);
+    if (rc == BASE_OK)
+        rc = base_fs_rename(node->fs, scratch, nodei_join_path(ready, node->dir, READY_DIR), err);
+    if (rc == BASE_OK)
+        rc = publish_ready_snapshots(node, err);
+    else
+        (void)!remove_scratch(node, NULL); /* otherwise the next snapshot or start does */
+    pthread_mutex_unlock(&node->backups->snapshots_mutex);
+    if (origin->expires_ms)
+        nodei_backups_schedule_sweep(node);
+    return rc;
+}
+
+static struct nodei_snapshot_origin make_origin(struct node *node, uint64_t ttl_ns)
+{
+    const int64_t now_ms = base_clock_wall(node->clock).us / 1000;
+    return (struct nodei_snapshot_origin){.node = node,
+                                          .created_ms = now_ms,
+                                          .expires_ms =
+                                              ttl_ns ? now_ms + (int64_t)(ttl_ns / 1000000) : 0};
+}
+
+/* Fixes the rows and the owned ranges of the snapshots. The caller holds ddl_mutex, so that they
+ * agree with the schema, and calls unpin_tables() afterwards in any case. */
+static int pin_tables(struct nodei_snapshot_origin *origin, const struct new_snapshot *snapshots,
+                      size_t count, struct base_err *err)
+{
+    struct node *node = origin->node;
+    struct base_uuid *ids = calloc(count + 1, sizeof *ids);
+    if (!ids)
+        return base_err_no_memory(err, "take a snapshot");
+    for (size_t i = 0; i < count; i++)
+        ids[i] = snapshots[i].table->id;
+    int rc = node->settings.is_cluster_member ? nodei_ring_load(node, &origin->ring, err) : BASE_OK;
+    if (rc == BASE_OK)
+        rc = lsm_snapshot_open(node->store, ids, count, &origin->pinned, err);
+    free(ids);
+    return rc;
+}
+
+static void unpin_tables(struct nodei_snapshot_origin *origin)
+{
+    lsm_snapshot_close(origin->pinned);
+    ring_state_release(origin->ring);
+}
+
+static void warn_if_incomplete(const struct nodei_snapshot_origin *origin, struct base_err *warning)
+{
+    if (lsm_snapshot_check_complete(origin->pinned, warning) != BASE_OK)
+        base_logf(origin->node->log, BASE_LOG_WARN, "a new snapshot may lack rows: %s",
+                  base_err_text(warning));
+}
+
+int nodei_snapshots_create(struct node *node, const struct nodei_snapshot_request *request,
+                           struct base_err *warning, struct base_err *err)
+{
+    if (!is_valid_tag(request->tag))
+        return base_err_set(err, BASE_E_SYNTAX,
+                            "invalid snapshot name: use 1 to %d bytes of text without a slash, "
+                            "other than . and ..",
+                            NODEI_TAG_LEN_MAX);
+    struct new_snapshot *snapshots = calloc(request->table_count + 1, sizeof *snapshots);
+    if (!snapshots)
+        return base_err_no_memory(err, "take a snapshot");
+    int rc = BASE_OK;
+    pthread_mutex_lock(&node->ddl_mutex);
+    struct base_schema *schema = base_schema_acquire(node->schema);
+    struct nodei_snapshot_origin origin = make_origin(node, request->ttl_ns);
+    origin.schema = schema;
+    origin.skips_memtables = request->skips_memtables;
+    for (size_t i = 0; rc == BASE_OK && i < request->table_count; i++) {
+        const struct base_table *table = base_schema_table_by_id(schema, request->table_ids[i]);
+        if (table)
+            snapshots[i] = (struct new_snapshot){table, name_snapshot(table, request->tag)};
+        else
+            rc = base_err_set(err, BASE_E_NOTFOUND, "a table has just been dropped; try again");
+    }
+    if (rc == BASE_OK)
+        rc = pin_tables(&origin, snapshots, request->table_count, err);
+    pthread_mutex_unlock(&node->ddl_mutex);
+    if (rc == BASE_OK)
+        rc = write_snapshots(&origin, snapshots, request->table_count, err);
+    if (rc == BASE_OK)
+        warn_if_incomplete(&origin, warning);
+    unpin_tables(&origin);
+    base_schema_release(schema);
+    free(snapshots);
+    return rc;
+}
+
+/* Returns the names of a table's automatic snapshot. The number in the tag is the time, or the next
+ * higher number that the table has not used. */
+static struct nodei_table_snapshot name_auto_snapshot(const struct node *node,
+                                                      const struct base_table *table,
+                                                      bool is_dropped, int64_t ms)
+{
+    char tag[NODEI_TAG_LEN_MAX + 1], path[NODEI_PATH_LEN_MAX];
+    for (struct stat st;; ms++) {
+        snprintf(tag, sizeof tag, "%s-%lld-%.*s", is_dropped ? "dropped" : "truncated",
+                 (long long)ms, BASE_SLICE_ARG(table->name));
+        const struct nodei_table_snapshot s = name_snapshot(table, tag);
+        if (lstat(nodei_snapshot_get_path(node, &s, path), &st) != 0)
+            return s;
+    }
+}
+
+int nodei_snapshots_save_tables(struct node *node, const struct base_table *const *tables,
+                                size_t count, const struct base_schema *after, struct base_err *err)
+{
+    char path[NODEI_PATH_LEN_MAX];
+    struct base_err warning = {0};
+    struct nodei_snapshot_origin origin = make_origin(node, node->settings.auto_snapshot_ttl_ns);
+    struct new_snapshot *snapshots = calloc(count, sizeof *snapshots);
+    if (!snapshots)
+        return base_err_no_memory(err, NULL);
+    origin.schema = node->schema;
+    for (size_t i = 0; i < count; i++) {
+        const bool is_dropped = !base_schema_table_by_id(after, tables[i]->id);
+        snapshots[i] = (struct new_snapshot){
+            tables[i], name_auto_snapshot(node, tables[i], is_dropped, origin.created_ms)};
+    }
+    int rc = pin_tables(&origin, snapshots, count, err);
+    if (rc == BASE_OK)
+        rc = write_snapshots(&origin, snapshots, count, err);
+    if (rc == BASE_OK)
+        warn_if_incomplete(&origin, &warning);
+    for (size_t i = 0; rc == BASE_OK && i < count; i++)
+        base_logf(node->log, BASE_LOG_INFO, "saved table %s.%s in the snapshot %s",
+                  snapshots[i].names.keyspace, snapshots[i].names.table,
+                  nodei_snapshot_get_path(node, &snapshots[i].names, path));
+    unpin_tables(&origin);
+    free(snapshots);
+    return rc;
+}
+
+/* Removing. */
+
+/* Removes the snapshot, and the directories above it that become empty. It creates nothing, so that
+ * it works on a full disk. */
+static int remove_snapshot(const struct node *node, const struct nodei_table_snapshot *s,
+                           struct base_err *err)
+{
+    char path[NODEI_PATH_LEN_MAX], scratch[NODEI_PATH_LEN_MAX];
+    int rc = remove_scratch(node, err);
+    if (rc == BASE_OK)
+        rc = base_fs_rename(node->fs, nodei_snapshot_get_path(node, s, path),
+                            nodei_join_path(scratch, node->dir, SCRATCH_DIR), err);
+    if (rc == BASE_OK)
+        rc = base_fs_sync_dir(node->fs, get_path_prefix(node, s, PATH_LEVELS - 1, path), err);
+    if (rc == BASE_OK)
+        rc = remove_scratch(node, err);
+    for (size_t levels = PATH_LEVELS - 1; rc == BASE_OK && levels > 1; levels--)
+        if (base_fs_rmdir(node->fs, get_path_prefix(node, s, levels, path), NULL) != BASE_OK)
+            break;
+    return rc;
+}
+
+int nodei_snapshots_clear(struct node *node,
+                          bool (*selects)(void *ctx, const struct nodei_table_snapshot *),
+                          void *ctx, size_t *count, struct base_err *err)
+{
+    struct nodei_backups *b = node->backups;
+    struct nodei_snapshot_list *list = &b->snapshots;
+    uint64_t true_size_bytes;
+    *count = 0;
+    pthread_mutex_lock(&b->snapshots_mutex);
+    int rc = reload_list(node, &true_size_bytes, err);
+    for (size_t i = list->count; rc == BASE_OK && i-- > 0;) {
+        if (!selects(ctx, &list->items[i]) ||
+            (rc = remove_snapshot(node, &list->items[i], err)) != BASE_OK)
+            continue;
+        ++*count;
+        pthread_mutex_lock(&b->list_mutex);
+        list->items[i] = list->items[--list->count];
+        pthread_mutex_unlock(&b->list_mutex);
+    }
+    pthread_mutex_unlock(&b->snapshots_mutex);
+    return rc;
+}
+
+static bool has_expired(void *now_ms, const struct nodei_table_snapshot *s)
+{
+    return s->expires_ms > 0 && s->expires_ms <= *(const int64_t *)now_ms;
+}
+
+bool nodei_snapshots_sweep(struct node *node)
+{
+    struct nodei_backups *b = node->backups;
+    struct base_err err = {0};
+    /* The store's clock shows 0 until the peers have confirmed the time. */
+    int64_t now_ms = base_clock_wall(&node->store_clock).us / 1000;
+    size_t ttl_count = 0, expired_count = 0, removed_count = 0;
+    pthread_mutex_lock(&b->list_mutex);
+    for (size_t i = 0; i < b->snapshots.count; i++) {
+        ttl_count += b->snapshots.items[i].expires_ms != 0;
+        expired_count += has_expired(&now_ms, &b->snapshots.items[i]);
+    }
+    pthread_mutex_unlock(&b->list_mutex);
+    if (expired_count &&
+        nodei_snapshots_clear(node, has_expired, &now_ms, &removed_count, &err) != BASE_OK)
+        base_logf(node->log, BASE_LOG_WARN, "cannot remove an expired snapshot: %s", err.text);
+    if (removed_count)
+        base_logf(node->log, BASE_LOG_INFO, "removed expired snapshots: %zu", removed_count);
+    return ttl_count > 0;
+}
+
+void nodei_snapshots_recover(struct node *node)
+{
+    char root[NODEI_PATH_LEN_MAX];
+    struct base_err err = {0};
+    struct stat st;
+    uint64_t true_size_bytes;
+    if (lstat(nodei_join_path(root, node->dir, DATA_DIR), &st) != 0)
+        return;
+    pthread_mutex_lock(&node->backups->snapshots_mutex);
+    if (remove_scratch(node, &err) != BASE_OK || publish_ready_snapshots(node, &err) != BASE_OK)
+        base_logf(node->log, BASE_LOG_WARN, "cannot finish an interrupted snapshot: %s", err.text);
+    base_err_clear(&err);
+    if (reload_list(node, &true_size_bytes, &err) != BASE_OK)
+        base_logf(node->log, BASE_LOG_WARN, "cannot list the snapshots: %s", err.text);
+    pthread_mutex_unlock(&node->backups->snapshots_mutex);
+}

@@ -1,0 +1,312 @@
+/* The JSON of manifests and of the descriptions of checkpoints (docs/formats/backup.md). */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/checksum.h"
+#include "base/json.h"
+#include "model/schema/schema.h"
+#include "ring/members.h"
+#include "backup/repository/backup_private.h"
+
+#define FORMAT_VERSION 1
+/* With the limit on a manifest's size, this keeps the sum of all sizes from overflowing. */
+#define FILE_SIZE_MAX (UINT64_C(1) << 42)
+enum { PATH_LEN_MAX = 200, TEXT_LEN_MAX = 4096 };
+
+/* Decoding. After the first error, the functions return zero values and change nothing. */
+
+struct decoder {
+    struct tools_backup *backup;
+    int rc;
+    struct base_err *err;
+};
+
+static void check_member(struct decoder *d, bool is_valid, const char *key)
+{
+    if (d->rc == BASE_OK && !is_valid)
+        d->rc = base_err_set(d->err, BASE_E_CORRUPT, "\"%s\" is missing or invalid", key);
+}
+
+static void *allocate(struct decoder *d, size_t size)
+{
+    void *p = d->rc == BASE_OK ? base_arena_zalloc(&d->backup->arena, size + 1) : NULL;
+    if (!p && d->rc == BASE_OK)
+        d->rc = base_err_no_memory(d->err, NULL);
+    return p;
+}
+
+/* Returns a string member, which has no control characters. */
+static const char *get_text(struct decoder *d, struct base_slice object, const char *key)
+{
+    struct base_buf text;
+    base_buf_init(&text, TEXT_LEN_MAX);
+    check_member(d, base_json_get_string(object, key, &text) == BASE_OK, key);
+    char *copy = allocate(d, text.len);
+    for (size_t i = 0; copy && i < text.len; i++)
+        copy[i] = text.data[i] < ' ' || text.data[i] == 0x7f ? '?' : (char)text.data[i];
+    base_buf_fini(&text);
+    return copy ? copy : "";
+}
+
+static uint64_t get_number(struct decoder *d, struct base_slice object, const char *key,
+                           uint64_t max)
+{
+    const struct base_slice digits = base_json_member(object, key);
+    uint64_t value = 0;
+    check_member(d, digits.len > 0 && digits.len <= 19, key);
+    for (size_t i = 0; d->rc == BASE_OK && i < digits.len; i++) {
+        check_member(d, digits.data[i] >= '0' && digits.data[i] <= '9', key);
+        value = value * 10 + (digits.data[i] & 0xfu);
+    }
+    check_member(d, value <= max, key);
+    return d->rc == BASE_OK ? value : 0;
+}
+
+static int parse_hex_digit(uint8_t c)
+{
+    return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
+}
+
+static struct base_slice get_bytes(struct decoder *d, struct base_slice object, const char *key)
+{
+    const struct base_slice quoted = base_json_member(object, key);
+    check_member(d, quoted.len >= 2 && quoted.len % 2 == 0 && quoted.data[0] == '"', key);
+    const size_t len = d->rc == BASE_OK ? quoted.len / 2 - 1 : 0;
+    uint8_t *bytes = allocate(d, len);
+    for (size_t i = 0; d->rc == BASE_OK && i < len; i++) {
+        const int high = parse_hex_digit(quoted.data[2 * i + 1]),
+                  low = parse_hex_digit(quoted.data[2 * i + 2]);
+        check_member(d, high >= 0 && low >= 0, key);
+        bytes[i] = (uint8_t)(high * 16 + low);
+    }
+    return base_slice(bytes, d->rc == BASE_OK ? len : 0);
+}
+
+static uint64_t get_hash(struct decoder *d, struct base_slice object, const char *key)
+{
+    const struct base_slice bytes = get_bytes(d, object, key);
+    check_member(d, bytes.len == 8, key);
+    return d->rc == BASE_OK ? base_get_be64(bytes.data) : 0;
+}
+
+/* Advances to the next element of the array member `key`, which must be an object. */
+static bool get_next_object(struct decoder *d, struct base_json_walk *walk, const char *key)
+{
+    bool has_more = false;
+    check_member(d,
+                 base_json_walk_next(walk, &has_more, NULL) == BASE_OK &&
+                     (!has_more || walk->first.kind == BASE_JSON_OBJECT),
+                 key);
+    return d->rc == BASE_OK && has_more;
+}
+
+/* Begins a walk over the array member `key`, and returns its length, which is 1 to `max`. */
+static size_t begin_array(struct decoder *d, struct base_slice object, const char *key, size_t max,
+                          struct base_json_walk *walk)
+{
+    const struct base_slice array = base_json_member(object, key);
+    size_t count = 0;
+    check_member(d, array.len > 0, key);
+    if (d->rc != BASE_OK)
+        return 0;
+    for (base_json_walk_begin(walk, array); get_next_object(d, walk, key);)
+        count++;
+    check_member(d, count > 0 && count <= max, key);
+    base_json_walk_begin(walk, array);
+    return d->rc == BASE_OK ? count : 0;
+}
+
+/* A manifest must not be able to put options or a token into a restored data directory. */
+static bool is_valid_path(const char *path)
+{
+    return strlen(path) <= PATH_LEN_MAX && tools_objects_is_valid_key(path) &&
+           (strncmp(path, "store/", strlen("store/")) == 0 ||
+            strcmp(path, "catalog/data.mdb") == 0 || strcmp(path, "LOCK") == 0);
+}
+
+static void decode_node(struct decoder *d, struct base_slice object, bool has_checksums,
+                        struct tools_backup_node *node)
+{
+    struct base_json_walk walk;
+    check_member(d, base_uuid_parse(base_slice_str(get_text(d, object, "host_id")), &node->host_id),
+                 "host_id");
+    node->file_count = begin_array(d, object, "files", TOOLSI_MANIFEST_SIZE_MAX / 64, &walk);
+    node->files = allocate(d, node->file_count * sizeof *node->files);
+    for (size_t i = 0; i < node->file_count && get_next_object(d, &walk, "files"); i++) {
+        struct tools_backup_file *file = &node->files[i];
+        file->path = get_text(d, walk.value, "path");
+        check_member(d, is_valid_path(file->path), "path");
+        file->size_bytes = get_number(d, walk.value, "size", FILE_SIZE_MAX);
+        if (base_json_member(walk.value, "tag").len > 0) {
+            file->tag = get_text(d, walk.value, "tag");
+            check_member(d, toolsi_backup_is_valid_id(file->tag), "tag");
+        }
+        if (has_checksums)
+            file->checksum = get_hash(d, walk.value, "checksum");
+    }
+}
+
+/* Decodes the members that a manifest takes from its first checkpoint. */
+static void decode_metadata(struct decoder *d, struct base_slice object)
+{
+    struct tools_backup *b = d->backup;
+    b->cluster_name = get_text(d, object, "cluster_name");
+    const struct base_slice schema = get_bytes(d, object, "schema");
+    if (d->rc == BASE_OK)
+        d->rc = base_schema_decode(schema, &b->schema, d->err);
+    if (base_json_member(object, "ring").len > 0) {
+        const struct base_slice ring = get_bytes(d, object, "ring");
+        if (d->rc == BASE_OK)
+            d->rc = ring_state_decode(ring, &b->ring, d->err);
+    }
+    b->member_count = b->ring && b->ring->member_count > 0 ? b->ring->member_count : 1;
+}
+
+int toolsi_checkpoint_decode(struct base_slice text, struct tools_backup *backup,
+                             struct tools_backup_node *node, struct base_err *err)
+{
+    struct decoder d = {backup, BASE_OK, err};
+    const uint64_t epoch = get_number(&d, text, "epoch", INT64_MAX);
+    node->taken_us = (int64_t)get_number(&d, text, "taken_us", INT64_MAX);
+    decode_node(&d, text, false, node);
+    if (!backup->schema)
+        decode_metadata(&d, text);
+    if (d.rc == BASE_OK && epoch != backup->schema->epoch)
+        return base_err_set(err, BASE_E_STALE, "the nodes have different metadata epochs");
+    return d.rc;
+}
+
+static void decode_backup(struct decoder *d, struct base_slice object)
+{
+    struct tools_backup *b = d->backup;
+    struct base_json_walk walk;
+    const char *id = get_text(d, object, "id");
+    check_member(d, toolsi_backup_is_valid_id(id), "id");
+    snprintf(b->id, sizeof b->id, "%s", id);
+    b->source = get_text(d, object, "source");
+    b->source_id = get_hash(d, object, "source_id");
+    b->taken_us = (int64_t)get_number(d, object, "taken_us", INT64_MAX);
+    decode_metadata(d, object);
+    b->node_count = begin_array(d, object, "nodes", b->member_count, &walk);
+    b->nodes = allocate(d, b->node_count * sizeof *b->nodes);
+    for (size_t i = 0; i < b->node_count && get_next_object(d, &walk, "nodes"); i++) {
+        b->nodes[i].name = get_text(d, walk.value, "name");
+        decode_node(d, walk.value, true, &b->nodes[i]);
+        for (size_t k = 0; k < i; k++)
+            check_member(d, !base_uuid_equal(b->nodes[k].host_id, b->nodes[i].host_id), "host_id");
+    }
+}
+
+int toolsi_manifest_decode(struct base_slice text, struct tools_backup *backup,
+                           struct base_err *err)
+{
+    struct decoder d = {backup, BASE_OK, err};
+    const uint64_t version = get_number(&d, text, "format", UINT32_MAX);
+    if (version > FORMAT_VERSION)
+        return base_err_set(err, BASE_E_VERSION,
+                            "it has format %" PRIu64 ", which requires a newer release", version);
+    check_member(&d, version == FORMAT_VERSION, "format");
+    const uint64_t checksum = get_hash(&d, text, "checksum");
+    const struct base_slice body = base_json_member(text, "backup");
+    check_member(&d, body.len > 0, "backup");
+    if (d.rc == BASE_OK && base_checksum(body.data, body.len) != checksum)
+        return base_err_set(err, BASE_E_CORRUPT, "checksum mismatch");
+    if (d.rc == BASE_OK)
+        decode_backup(&d, body);
+    return d.rc;
+}
+
+/* Encoding. */
+
+static void put_text(struct base_json_writer *w, const char *key, const char *text)
+{
+    base_json_key(w, key);
+    base_json_str(w, text);
+}
+
+static void put_hash(struct base_json_writer *w, const char *key, uint64_t hash)
+{
+    char text[17];
+    snprintf(text, sizeof text, "%016" PRIx64, hash);
+    put_text(w, key, text);
+}
+
+/* Writes the bytes in hexadecimal, and empties `bytes`. */
+static int put_bytes(struct base_json_writer *w, const char *key, struct base_buf *bytes)
+{
+    const size_t len = bytes->len;
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < len; i++)
+        rc = base_buf_printf(bytes, "%02x", bytes->data[i]);
+    base_json_key(w, key);
+    base_json_string(w, base_slice(bytes->data + len, bytes->len - len));
+    base_buf_reset(bytes);
+    return rc;
+}
+
+static void put_node(struct base_json_writer *w, const struct tools_backup_node *node)
+{
+    char host_id[37];
+    base_uuid_print(node->host_id, host_id);
+    base_json_open_object(w);
+    put_text(w, "host_id", host_id);
+    put_text(w, "name", node->name);
+    base_json_key(w, "files");
+    base_json_open_array(w);
+    for (size_t i = 0; i < node->file_count; i++) {
+        const struct tools_backup_file *file = &node->files[i];
+        base_json_open_object(w);
+        put_text(w, "path", file->path);
+        base_json_key(w, "size");
+        base_json_u64(w, file->size_bytes);
+        if (file->tag)
+            put_text(w, "tag", file->tag);
+        put_hash(w, "checksum", file->checksum);
+        base_json_close_object(w);
+    }
+    base_json_close_array(w);
+    base_json_close_object(w);
+}
+
+static int encode_backup(const struct tools_backup *b, struct base_buf *out)
+{
+    struct base_json_writer w;
+    struct base_buf bytes;
+    base_buf_init(&bytes, TOOLSI_MANIFEST_SIZE_MAX);
+    base_json_writer_init(&w, out);
+    base_json_open_object(&w);
+    put_text(&w, "id", b->id);
+    put_text(&w, "source", b->source);
+    put_hash(&w, "source_id", b->source_id);
+    put_text(&w, "cluster_name", b->cluster_name);
+    base_json_key(&w, "taken_us");
+    base_json_i64(&w, b->taken_us);
+    int rc = base_schema_encode(b->schema, &bytes);
+    if (rc == BASE_OK)
+        rc = put_bytes(&w, "schema", &bytes);
+    if (rc == BASE_OK && b->ring && (rc = ring_state_encode(b->ring, &bytes)) == BASE_OK)
+        rc = put_bytes(&w, "ring", &bytes);
+    base_buf_fini(&bytes);
+    base_json_key(&w, "nodes");
+    base_json_open_array(&w);
+    for (size_t i = 0; i < b->node_count; i++)
+        put_node(&w, &b->nodes[i]);
+    base_json_close_array(&w);
+    base_json_close_object(&w);
+    return rc == BASE_OK ? base_json_finish(&w) : rc;
+}
+
+int toolsi_manifest_encode(const struct tools_backup *backup, struct base_buf *out,
+                           struct base_err *err)
+{
+    struct base_buf body;
+    base_buf_init(&body, TOOLSI_MANIFEST_SIZE_MAX);
+    int rc = encode_backup(backup, &body);
+    if (rc == BASE_OK)
+        rc = base_buf_printf(
+            out, "{\"format\":%d,\"checksum\":\"%016" PRIx64 "\",\"backup\":%.*s}\n",
+            FORMAT_VERSION, base_checksum(body.data, body.len), BASE_SLICE_ARG(body));
+    base_buf_fini(&body);
+    return rc == BASE_OK ? rc
+                         : base_err_set(err, rc, "encode the manifest: %s", base_err_describe(rc));
+}

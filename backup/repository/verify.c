@@ -1,0 +1,117 @@
+/* Verifying backups (write.h). */
+#include "backup/repository/backup_private.h"
+#include "backup/repository/write.h"
+
+struct verifier {
+    struct tools_objects *store;
+    struct tools_backup_verify *verify;
+    struct toolsi_listing files;
+    struct {
+        bool is_known;
+        uint64_t checksum;
+    } * read; /* for each entry of `files`, what reading it has shown */
+};
+
+static int verify_file(struct verifier *v, const struct tools_backup *backup,
+                       const struct tools_backup_node *node, const struct tools_backup_file *file,
+                       struct base_err *err)
+{
+    char key[TOOLSI_KEY_SIZE];
+    toolsi_backup_get_file_key(backup, node, file, key);
+    const struct tools_object_info *object = toolsi_listing_find(&v->files, key);
+    const size_t index = object ? (size_t)(object - v->files.objects) : 0;
+    if (object && v->read[index].is_known && v->read[index].checksum == file->checksum)
+        return BASE_OK;
+    const int rc = tools_backup_fetch(v->store, backup, node, file, NULL, v->verify->meter, err);
+    if (rc == BASE_OK && object) {
+        v->read[index].is_known = true;
+        v->read[index].checksum = file->checksum;
+    }
+    v->verify->read_bytes += rc == BASE_OK ? file->size_bytes : 0;
+    return rc;
+}
+
+/* Returns whether an error concerns one object, so that the others are worth reading. */
+static bool is_problem(int rc)
+{
+    return rc == BASE_E_CORRUPT || rc == BASE_E_VERSION || rc == BASE_E_IO;
+}
+
+static bool has_been_pruned(struct tools_objects *store, const char *id)
+{
+    struct tools_backup *backup;
+    const int rc = tools_backup_load(store, id, &backup, NULL);
+    tools_backup_free(backup);
+    return rc == BASE_E_NOTFOUND;
+}
+
+/* Returns NOTFOUND if the backup does not exist, or is pruned meanwhile. */
+static int verify_backup(struct verifier *v, const char *id, struct base_err *err)
+{
+    struct tools_backup_verify *verify = v->verify;
+    struct tools_backup *backup;
+    struct base_err cause = {0};
+    int rc = tools_backup_load(v->store, id, &backup, &cause);
+    bool is_bad = is_problem(rc);
+    if (is_bad) {
+        verify->report(verify->ctx, id, cause.text);
+        rc = BASE_OK;
+    }
+    for (size_t i = 0; backup && i < backup->node_count; i++) {
+        const struct tools_backup_node *node = &backup->nodes[i];
+        for (size_t k = 0; rc == BASE_OK && k < node->file_count; k++) {
+            if (!is_problem(rc = verify_file(v, backup, node, &node->files[k], &cause)))
+                continue;
+            if (!is_bad && has_been_pruned(v->store, id)) {
+                rc = base_err_set(&cause, BASE_E_NOTFOUND, "backup %s has been pruned", id);
+            } else {
+                verify->report(verify->ctx, id, cause.text);
+                is_bad = true;
+                rc = BASE_OK;
+            }
+        }
+    }
+    tools_backup_free(backup);
+    if (rc != BASE_OK)
+        base_err_copy(err, &cause);
+    verify->backup_count += rc == BASE_OK;
+    verify->bad_count += rc == BASE_OK && is_bad;
+    return rc;
+}
+
+/* Returns an estimate of the bytes to read. */
+static uint64_t estimate_size(const struct verifier *v, const struct tools_backup_summary *all,
+                              size_t count, const char *id)
+{
+    uint64_t listed = 0, stored = 0;
+    for (size_t i = 0; i < count; i++)
+        listed += !id || strcmp(id, all[i].id) == 0 ? all[i].size_bytes : 0;
+    for (size_t i = 0; i < v->files.count; i++)
+        stored += v->files.objects[i].size_bytes;
+    return listed < stored ? listed : stored;
+}
+
+int tools_backup_verify(struct tools_objects *store, const char *id,
+                        struct tools_backup_verify *verify, struct base_err *err)
+{
+    struct verifier v = {.store = store, .verify = verify};
+    struct tools_backup_summary *all = NULL;
+    size_t count = 0;
+    int rc = toolsi_listing_read(&v.files, store, TOOLSI_FILES_PREFIX, err);
+    if (rc == BASE_OK)
+        rc = tools_backup_list(store, &v.files.arena, &all, &count, err);
+    if (rc == BASE_OK && !(v.read = calloc(v.files.count + 1, sizeof *v.read)))
+        rc = base_err_no_memory(err, "verify the backups");
+    if (rc == BASE_OK)
+        verify->meter->expect(verify->meter, estimate_size(&v, all, count, id));
+    if (rc == BASE_OK && id)
+        rc = verify_backup(&v, id, err);
+    for (size_t i = 0; rc == BASE_OK && !id && i < count; i++)
+        if ((rc = verify_backup(&v, all[i].id, err)) == BASE_E_NOTFOUND)
+            rc = BASE_OK;
+    if (rc == BASE_OK && verify->backup_count == 0)
+        rc = base_err_set(err, BASE_E_NOTFOUND, "the destination has no complete backup");
+    free(v.read);
+    toolsi_listing_fini(&v.files);
+    return rc;
+}

@@ -1,0 +1,61 @@
+/* The state of a restore (restore.h).
+ *
+ * The staging directory has a data directory for each node of the backup, named by its index, and
+ * the store `recovered`. */
+#ifndef BACKUP_RESTORE_RESTORE_PRIVATE_H
+#define BACKUP_RESTORE_RESTORE_PRIVATE_H
+
+#include "node/os/os.h"
+#include "backup/restore/restore.h"
+
+struct lsm_store;
+
+/* Token ranges, as tools_backup_get_ranges() returns them. */
+struct toolsi_ranges {
+    int64_t *bounds;
+    size_t count;
+};
+
+struct toolsi_staged_node {
+    char *dir;
+    struct lsm_store *store;     /* read-only; NULL until the recovery */
+    struct toolsi_ranges *owned; /* for each keyspace of the backup's schema */
+};
+
+struct tools_restore {
+    struct tools_restore_input input;
+    bool *is_selected; /* for each entry of tables_by_id in the backup's schema */
+    char staging[NODEI_PATH_LEN_MAX];
+    int staging_fd;                   /* holds a lock on `staging`, or is -1 */
+    struct toolsi_staged_node *nodes; /* of input.backup->nodes */
+
+    /* For a copy only; otherwise `target` is empty. */
+    char target[NODEI_PATH_LEN_MAX];
+    struct stat target_stat;
+    bool has_created_target, is_published;
+
+    struct base_executor *executor;
+    struct lsm_store *recovered; /* the recovered mutations; NULL if there are none */
+    uint64_t recovered_count;
+};
+
+/* Writes DIR/NAME to `out` and returns it. The length of `staging` leaves space for all names. */
+const char *toolsi_restore_join(char out[NODEI_PATH_LEN_MAX], const char *dir, const char *name);
+/* Returns whether the table with this ID is one of input.tables. */
+bool toolsi_restore_is_selected(const struct tools_restore *restore, struct base_uuid table_id);
+/* Syncs a file or directory of a copy. If the caller is root, it first gives it to the owner of the
+ * target. */
+BASE_MUST int toolsi_restore_sync(const struct tools_restore *restore, const char *path,
+                                  struct base_err *err);
+
+/* The tables that the recovery reads (read.c). */
+struct toolsi_internal_table {
+    const struct base_uuid *id;
+    const char *name;
+};
+enum { TOOLSI_INTERNAL_TABLE_COUNT = 4 };
+extern const struct toolsi_internal_table toolsi_internal_tables[TOOLSI_INTERNAL_TABLE_COUNT];
+/* Closes the stores that the recovery has opened. It may be called again. */
+void toolsi_restore_close_stores(struct tools_restore *restore);
+
+#endif

@@ -1,0 +1,344 @@
+/* Connection pool for a foreign cluster, built on node/core/pool.h.
+ *
+ * A thread has exclusive use of a connection from a request until its response, so concurrent
+ * requests use separate connections. Connections are then kept for reuse; an idle one never has a
+ * request in flight. cassandra/driver/cluster.h chooses the node. */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/log.h"
+#include "net/tls.h"
+#include "node/client.h"
+#include "cassandra/cassandra_private.h"
+
+enum {
+    CONNECT_MS = 5000,
+    CONNECT_WITH_FALLBACK_MS = 2000, /* connect timeout if other nodes are up */
+    CONNECTIONS_MAX = 256,           /* per node */
+    IDLE_MAX = 128                   /* for all nodes together */
+};
+
+static bool is_interrupted(void *session)
+{
+    return session && nodei_interrupted(session);
+}
+
+/* Appends a remedy to a TLS or authentication error. */
+static int add_remedy(const struct nodei_foreign *f, enum driver_denial denial, int rc,
+                      struct base_err *err)
+{
+    const char *text = base_err_message(err, rc);
+    const char *advice =
+        denial == DRIVER_DENIAL_CLIENT_CERTIFICATE
+            ? "specify a client certificate with 'cert=PATH' and 'key=PATH'"
+        : denial == DRIVER_DENIAL_SERVER_CERTIFICATE
+            ? "specify the CA that signed the nodes' certificates with 'cacert=PATH'"
+        : f->location->user[0] ? "the password is read from the first line of 'secret_file=PATH', "
+                                 "or else from RINGLET_PASSWORD"
+                               : "use cassandra://USER@HOST, and supply the password with "
+                                 "'secret_file=PATH' or in RINGLET_PASSWORD";
+    size_t len = strlen(text);
+    while (len && strchr(". ", text[len - 1]))
+        len--;
+    return base_err_set(err, rc, "%.*s; %s", (int)len, text, advice);
+}
+
+/* Connects and authenticates to conn->name. A timeout in the location overrides `connect_ms`. */
+static int connect_host(struct nodei_foreign *f, struct nodei_connection *conn, uint16_t port,
+                        int connect_ms, const struct node_session *session, struct base_err *err)
+{
+    const struct nodei_settings *s = &f->node->settings;
+    const int given_ms = (int)f->location->timeout_ms;
+    const struct driver_config config = {
+        .host = conn->name,
+        .port = port,
+        .version = (int)f->location->version,
+        .lz4 = !net_address_is_loopback(conn->name),
+        .user = f->location->user[0] ? f->location->user : NULL,
+        .password = f->password,
+        .connect_timeout_ms = given_ms ? given_ms : connect_ms,
+        .request_timeout_ms = given_ms ? given_ms : (int)(s->range_request_timeout_ns / 1000000u),
+        .ssl = f->location->tls,
+        .tls = {.certificate = s->internode_certificate[0] ? s->internode_certificate : NULL,
+                .key = s->internode_key[0] ? s->internode_key : NULL,
+                .ca = s->internode_ca[0] ? s->internode_ca : NULL},
+        .interrupted = is_interrupted,
+        .interrupted_ctx = (void *)(uintptr_t)session,
+    };
+    int rc = driver_open(&conn->c, &config, err);
+    return rc == BASE_E_UNAUTHORIZED ? add_remedy(f, conn->c.denial, rc, err) : rc;
+}
+
+static struct nodei_connection *connection_of(struct nodei_pool_entry *one)
+{
+    return one ? BASE_CONTAINER(one, struct nodei_connection, pooled) : NULL;
+}
+
+void nodei_connection_free(struct nodei_foreign *f, struct nodei_connection *conn)
+{
+    nodei_pool_remove(&f->pool, &conn->pooled);
+    pthread_mutex_lock(&f->pool.mutex);
+    f->cluster.hosts[conn->host].connections--;
+    pthread_mutex_unlock(&f->pool.mutex);
+    driver_close(&conn->c);
+    free(conn);
+}
+
+/* Returns false if the server has closed the connection while it was idle. */
+static bool is_still_open(const struct nodei_connection *conn)
+{
+    char byte;
+    ssize_t n = recv(conn->c.fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT);
+    return n > 0 || (n < 0 && (errno == EAGAIN || errno == EINTR));
+}
+
+/* Selects idle connections. */
+struct idle_filter {
+    size_t host;           /* DRIVER_NO_HOST matches any node. */
+    bool without_keyspace; /* Matches only connections that have not executed USE. */
+};
+
+static bool matches_idle_filter(const struct nodei_pool_entry *one, const void *ctx)
+{
+    const struct nodei_connection *conn =
+        BASE_CONTAINER(one, const struct nodei_connection, pooled);
+    const struct idle_filter *idle_filter = ctx;
+    return (idle_filter->host == DRIVER_NO_HOST || idle_filter->host == conn->host) &&
+           !(idle_filter->without_keyspace && conn->keyspace[0]);
+}
+
+struct nodei_connection *nodei_connection_take_idle(struct nodei_foreign *f, size_t host,
+                                                    bool without_keyspace)
+{
+    const struct idle_filter idle_filter = {host, without_keyspace};
+    struct nodei_connection *conn;
+    while ((conn = connection_of(nodei_pool_take(&f->pool, matches_idle_filter, &idle_filter))) !=
+               NULL &&
+           !is_still_open(conn))
+        nodei_connection_free(f, conn);
+    return conn;
+}
+
+void nodei_connection_suspect_host(struct nodei_foreign *f, size_t host)
+{
+    const struct idle_filter idle_filter = {host, false};
+    struct nodei_connection *conn;
+    pthread_mutex_lock(&f->pool.mutex);
+    driver_host_mark_down(&f->cluster.hosts[host], nodei_foreign_now_ms(f));
+    pthread_mutex_unlock(&f->pool.mutex);
+    while ((conn = connection_of(nodei_pool_take(&f->pool, matches_idle_filter, &idle_filter))) !=
+           NULL)
+        nodei_connection_free(f, conn);
+}
+
+/* Returns true if trying another node would not change the result. */
+static bool is_final(int rc)
+{
+    return rc == BASE_OK || rc == BASE_E_UNAUTHORIZED || rc == BASE_E_INTERRUPTED ||
+           rc == BASE_E_NOMEM;
+}
+
+/* Opens a new connection to `host` and records whether the node was reachable. */
+static int open_connection(struct nodei_foreign *f, size_t host, const struct node_session *session,
+                           struct nodei_connection **out, struct base_err *err)
+{
+    struct nodei_connection *conn = calloc(1, sizeof *conn);
+    if (!conn)
+        return base_err_no_memory(err, "connection");
+    pthread_mutex_lock(&f->pool.mutex);
+    struct driver_host *host_state = &f->cluster.hosts[host];
+    const uint16_t port = host_state->port;
+    const bool is_full = host_state->connections == CONNECTIONS_MAX;
+    host_state->connections += !is_full;
+    memcpy(conn->name, host_state->name, sizeof conn->name);
+    bool has_other_live_host = false;
+    for (size_t i = 0; i < f->cluster.host_count; i++)
+        has_other_live_host |= i != host && f->cluster.hosts[i].is_up;
+    pthread_mutex_unlock(&f->pool.mutex);
+    conn->host = host;
+    int rc =
+        is_full ? base_err_set(
+                      err, BASE_E_OVERLOADED,
+                      "%d requests to %s:%u are in flight: reduce the number of concurrent threads",
+                      CONNECTIONS_MAX, conn->name, port)
+                : connect_host(f, conn, port,
+                               has_other_live_host ? CONNECT_WITH_FALLBACK_MS : CONNECT_MS, session,
+                               err);
+    pthread_mutex_lock(&f->pool.mutex);
+    if (rc == BASE_OK)
+        driver_host_on_connected(&f->cluster.hosts[host]);
+    else if (!is_full)
+        f->cluster.hosts[host].connections--;
+    if (!is_final(rc) && !is_full)
+        driver_host_on_failure(&f->cluster.hosts[host], nodei_foreign_now_ms(f));
+    pthread_mutex_unlock(&f->pool.mutex);
+    if (rc != BASE_OK) {
+        free(conn);
+        return rc;
+    }
+    nodei_pool_add(&f->pool, &conn->pooled);
+    *out = conn;
+    return rc;
+}
+
+int nodei_connection_take(struct nodei_foreign *f, struct nodei_connection_spec *wanted,
+                          struct nodei_connection **out, struct base_err *err)
+{
+    struct base_err local_err = {0};
+    err = err ? err
+              /* nodei_foreign_find_live_host() returns the last node's error from here */
+              : &local_err;
+    struct nodei_connection *conn = NULL;
+    int rc = BASE_E_UNAVAILABLE;
+    while (!is_final(rc)) {
+        pthread_mutex_lock(&f->pool.mutex);
+        size_t host = driver_cluster_next_host(&f->cluster, &wanted->route);
+        pthread_mutex_unlock(&f->pool.mutex);
+        if (host == DRIVER_NO_HOST) {
+            int search_rc =
+                wanted->only_up ? rc : nodei_foreign_find_live_host(f, wanted, &host, err);
+            if (host == DRIVER_NO_HOST)
+                return search_rc == BASE_E_TIMEOUT || search_rc == BASE_E_CLOSED ||
+                               search_rc == BASE_E_IO
+                           ? base_err_wrap(err, BASE_E_UNAVAILABLE, "connect")
+                           : search_rc;
+        }
+        conn = nodei_connection_take_idle(f, host, wanted->without_keyspace);
+        rc = conn ? BASE_OK : open_connection(f, host, wanted->session, &conn, err);
+    }
+    if (rc == BASE_OK)
+        conn->c.config.interrupted_ctx = (void *)(uintptr_t)wanted->session;
+    *out = conn;
+    return rc;
+}
+
+void nodei_connection_release(struct nodei_foreign *f, struct nodei_connection *conn)
+{
+    conn->c.config.interrupted_ctx = NULL;
+    if (conn->c.fd < 0 || conn->has_request_in_flight || !nodei_pool_put(&f->pool, &conn->pooled))
+        nodei_connection_free(f, conn);
+}
+
+/* Initializes the zeroed members that belong to one process. */
+static void init_process_state(struct nodei_foreign *f)
+{
+    f->pool.idle_max = IDLE_MAX;
+    f->events_reliable_ms = UINT64_MAX;
+    pthread_mutex_init(&f->pool.mutex, NULL);
+    pthread_mutex_init(&f->events_mutex, NULL);
+}
+
+void nodei_foreign_fork(struct node *node, enum nodei_fork_phase phase)
+{
+    struct nodei_foreign *f = node->foreign;
+    if (!f)
+        return;
+    if (phase == NODEI_FORK_BEFORE) {
+        pthread_mutex_lock(&f->pool.mutex);
+        return;
+    }
+    pthread_mutex_unlock(&f->pool.mutex);
+    if (phase == NODEI_FORK_PARENT)
+        return;
+    NODEI_ZERO_FROM(f, struct nodei_foreign, pool);
+    init_process_state(f);
+    for (size_t i = 0; i < f->cluster.host_count; i++)
+        f->cluster.hosts[i].connections = 0;
+}
+
+/* Reads the first line of the secret file, or else $RINGLET_PASSWORD if it is meant for this
+ * cluster. */
+static int read_password(struct nodei_foreign *f, struct base_err *err)
+{
+    const char *path = f->node->settings.cluster_secret_file, *given = getenv("RINGLET_PASSWORD");
+    if (!f->location->user[0])
+        return BASE_OK;
+    if (!path[0] && !f->node->uses_environment)
+        return base_err_set(err, BASE_E_UNAUTHORIZED,
+                            "no password was given for this destination, and RINGLET_PASSWORD is "
+                            "not used for a stored table definition; call ringlet_connect('%s') "
+                            "first, or add the URL to ~/.config/ringlet/allowed_hosts",
+                            f->location->url);
+    FILE *in = NULL;
+    const int rc = path[0] ? net_open_credential_file(path, &in, err) : BASE_OK;
+    if (rc != BASE_OK)
+        return rc;
+    bool read = in && fgets(f->password, sizeof f->password, in);
+    if (in)
+        fclose(in);
+    if (path[0] && !read)
+        return base_err_set(err, BASE_E_CONFIG, "cannot read a password from %s", path);
+    if (!path[0] && given &&
+        snprintf(f->password, sizeof f->password, "%s", given) >= (int)sizeof f->password)
+        return base_err_set(err, BASE_E_CONFIG, "RINGLET_PASSWORD is too long");
+    f->password[strcspn(f->password, "\r\n")] = 0;
+    return BASE_OK;
+}
+
+/* Adds the contact points and the data center settings of the location to f->cluster. */
+static int add_contact_points(struct nodei_foreign *f, struct base_err *err)
+{
+    const struct node_location *a = f->location;
+    int rc = BASE_OK;
+    memcpy(f->cluster.dc, a->dc, sizeof f->cluster.dc);
+    f->cluster.remote_max = a->dc_failover;
+    f->probes.is_tls = a->tls;
+    for (size_t i = 0; rc == BASE_OK && i < a->endpoint_count; i++)
+        rc = driver_cluster_add_host(&f->cluster, a->endpoints[i].host, a->endpoints[i].port, err);
+    return rc;
+}
+
+/* Discovers the other nodes, for failover. The contact point is usable without them, so a failure
+ * is only logged. The control connection reads them again later. */
+static void try_discovery(struct nodei_foreign *f)
+{
+    struct base_err err = {0};
+    if (nodei_foreign_discover(f, &err) != BASE_OK)
+        base_logf(f->node->log, BASE_LOG_WARN, "%s: %s", f->node->dir, base_err_text(&err));
+}
+
+int nodei_foreign_open(struct node *node, struct base_err *err)
+{
+    struct nodei_foreign *f = calloc(1, sizeof *f);
+    if (!f)
+        return base_err_no_memory(err, "connect");
+    node->foreign = f;
+    f->node = node;
+    f->location = node->location;
+    f->schema_host = DRIVER_NO_HOST;
+    driver_cluster_init(&f->cluster);
+    init_process_state(f);
+    int rc = read_password(f, err);
+    if (rc == BASE_OK)
+        rc = add_contact_points(f, err);
+    if (rc == BASE_OK && f->location->dc[0]) /* a contact point may be in another data center */
+        rc = nodei_foreign_discover(f, err);
+    if (rc == BASE_OK)
+        rc = nodei_foreign_refresh_schema(node, NULL, true, err);
+    if (rc == BASE_OK && !f->location->dc[0])
+        try_discovery(f);
+    if (rc == BASE_OK)
+        node->backend = &nodei_backend_foreign;
+    return rc;
+}
+
+void nodei_foreign_close(struct node *node)
+{
+    struct nodei_foreign *f = node->foreign;
+    struct nodei_connection *conn;
+    if (!f)
+        return;
+    nodei_foreign_stop_events(f);
+    while ((conn = connection_of(nodei_pool_take(&f->pool, NULL, NULL))) != NULL)
+        nodei_connection_free(f, conn); /* all are idle by now */
+    nodei_clear_prepared_cache(f);
+    driver_cluster_fini(&f->cluster);
+    pthread_mutex_destroy(&f->pool.mutex);
+    pthread_mutex_destroy(&f->events_mutex);
+    explicit_bzero(f->password, sizeof f->password);
+    free(f);
+    node->foreign = NULL;
+}

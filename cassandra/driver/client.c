@@ -1,0 +1,676 @@
+/* CQL native protocol client (client.h).
+ *
+ * 1. The socket is non-blocking. Blocking calls wait in poll() for at most 100 ms at a time, so
+ *    that Ctrl-C is noticed.
+ * 2. Each call has its own stream id, so a late response to an abandoned call is harmless.
+ * 3. Until the protocol version is negotiated, responses of any version are accepted, because an
+ *    older node responds in its own version. */
+#include "cassandra/driver/client.h"
+#include "base/arena.h"
+#include "config.h"
+#include "net/fork.h"
+#include "net/tls_client.h"
+
+#include <errno.h>
+#include <netdb.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/socket.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { RECEIVE_SIZE = 64 * 1024, BUFFER_SIZE_MAX = 512 << 20, POLL_SLICE_MS = 100 };
+
+static int64_t now_ms(void)
+{
+    struct timespec t;
+    clock_gettime(CLOCK_MONOTONIC, &t);
+    return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
+}
+
+bool driver_is_flagged(void *flag)
+{
+    return *(volatile sig_atomic_t *)flag != 0;
+}
+
+/* Socket I/O. */
+
+enum { WAIT_MAX = 4 };
+
+/* Waits until one of `fds` is ready. Fails with TIMEOUT at `until_ms`, or with INTERRUPTED. */
+static int wait_any(const struct driver_connection *c, struct pollfd *fds, size_t count,
+                    int64_t until_ms, struct base_err *err)
+{
+    for (;;) {
+        int64_t left = until_ms - now_ms();
+        if (c->config.interrupted && c->config.interrupted(c->config.interrupted_ctx))
+            return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
+        if (left <= 0)
+            return base_err_set(err, BASE_E_TIMEOUT, "timed out waiting for a response from %s:%u",
+                                c->config.host, c->config.port);
+        int n = poll(fds, count, left < POLL_SLICE_MS ? (int)left : POLL_SLICE_MS);
+        if (n > 0)
+            return BASE_OK;
+        if (n < 0 && errno != EINTR)
+            return base_err_set(err, BASE_E_IO, "poll: %s", strerror(errno));
+    }
+}
+
+static int wait_for(struct driver_connection *c, int fd, short events, int64_t until_ms,
+                    struct base_err *err)
+{
+    struct pollfd p = {.fd = fd, .events = events};
+    return wait_any(c, &p, 1, until_ms, err);
+}
+
+int driver_wait(struct driver_connection *const *cql, size_t count, int timeout_ms, size_t *first,
+                struct base_err *err)
+{
+    struct pollfd fds[WAIT_MAX];
+    BASE_ASSERT(count > 0 && count <= WAIT_MAX);
+    for (*first = 0; *first < count; ++*first) {
+        if (cql[*first]->received.len > cql[*first]->read_at)
+            return BASE_OK; /* input is already buffered */
+        fds[*first] = (struct pollfd){.fd = cql[*first]->fd, .events = POLLIN};
+    }
+    int rc = wait_any(cql[0], fds, count, now_ms() + timeout_ms, err);
+    for (*first = 0; rc == BASE_OK && !fds[*first].revents;)
+        ++*first;
+    *first = rc == BASE_OK ? *first : 0;
+    return rc;
+}
+
+static int connect_one(struct driver_connection *c, const struct addrinfo *address,
+                       int64_t until_ms, struct base_err *err)
+{
+    int error_code = 0, one = 1;
+    socklen_t len = sizeof error_code;
+    int fd = net_socket(address->ai_family, SOCK_STREAM | SOCK_NONBLOCK);
+    if (fd < 0)
+        return base_err_set(err, BASE_E_IO, "socket: %s", strerror(errno));
+    int rc = BASE_OK;
+    if (connect(fd, address->ai_addr, address->ai_addrlen) != 0) {
+        error_code = errno;
+        if (error_code == EINPROGRESS) {
+            rc = wait_for(c, fd, POLLOUT, until_ms, err);
+            if (rc == BASE_OK && getsockopt(fd, SOL_SOCKET, SO_ERROR, &error_code, &len) != 0)
+                error_code = errno;
+        }
+        if (rc == BASE_OK && error_code)
+            rc = base_err_set(err, BASE_E_UNAVAILABLE, "connect to %s:%u: %s", c->config.host,
+                              c->config.port, strerror(error_code));
+    }
+    if (rc != BASE_OK) {
+        close(fd);
+        return rc;
+    }
+    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
+    c->fd = fd;
+    return BASE_OK;
+}
+
+/* Tries each address of the host in turn until one accepts the connection. */
+static int connect_any(struct driver_connection *c, int64_t until_ms, struct base_err *err)
+{
+    char port[8];
+    struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list;
+    snprintf(port, sizeof port, "%u", c->config.port);
+    int error_code = getaddrinfo(c->config.host, port, &hints, &list);
+    if (error_code)
+        return base_err_set(err, BASE_E_UNAVAILABLE, "%s: %s", c->config.host,
+                            gai_strerror(error_code));
+    int rc = BASE_E_UNAVAILABLE;
+    for (const struct addrinfo *a = list; a && rc != BASE_OK && rc != BASE_E_INTERRUPTED;
+         a = a->ai_next)
+        rc = connect_one(c, a, until_ms, err);
+    freeaddrinfo(list);
+    return rc;
+}
+
+int driver_write(struct driver_connection *c, struct base_err *err)
+{
+    int rc = cql_wire_flush(&c->out);
+    if (rc != BASE_OK)
+        return base_err_set(err, rc, "the request is too large");
+    while (c->sent_at < c->out.bytes.len) {
+        const uint8_t *data = c->out.bytes.data + c->sent_at;
+        size_t size = c->out.bytes.len - c->sent_at;
+        ssize_t n = c->tls ? net_tls_client_write(c->tls, data, size)
+                           : send(c->fd, data, size, MSG_NOSIGNAL);
+        if (n >= 0) {
+            c->sent_at += (size_t)n;
+            continue;
+        }
+        if (errno == EINTR)
+            continue;
+        if (errno == EAGAIN || errno == EWOULDBLOCK) { /* keep only the unsent bytes */
+            memmove(c->out.bytes.data, c->out.bytes.data + c->sent_at,
+                    c->out.bytes.len - c->sent_at);
+            c->out.bytes.len -= c->sent_at;
+            c->sent_at = 0;
+            return BASE_E_BUSY;
+        }
+        return base_err_set(err, BASE_E_CLOSED, "send to %s:%u: %s", c->config.host, c->config.port,
+                            strerror(errno));
+    }
+    base_buf_reset(&c->out.bytes);
+    c->sent_at = 0;
+    return BASE_OK;
+}
+
+/* Makes space in c->received and performs one read. Returns BUSY if no data is available. */
+static int read_once(struct driver_connection *c, struct base_err *err)
+{
+    size_t left = c->received.len - c->read_at;
+    size_t required_size =
+        c->wanted > left && c->wanted - left > RECEIVE_SIZE ? c->wanted - left : RECEIVE_SIZE;
+    if (left == 0) {
+        c->received.len = c->read_at = 0;
+    } else if (c->received.cap - c->received.len < required_size && c->read_at >= left) {
+        memmove(c->received.data, c->received.data + c->read_at, left);
+        c->received.len = left;
+        c->read_at = 0;
+    }
+    int rc = base_buf_reserve(&c->received, required_size);
+    if (rc != BASE_OK)
+        return base_err_set(err, rc, "cannot allocate %zu bytes for a response", required_size);
+    uint8_t *dest = c->received.data + c->received.len;
+    size_t size = c->received.cap - c->received.len;
+    ssize_t n;
+    do
+        n = c->tls ? net_tls_client_read(c->tls, dest, size) : recv(c->fd, dest, size, 0);
+    while (n < 0 && errno == EINTR);
+    if (n > 0) {
+        c->received.len += (size_t)n;
+        return BASE_OK;
+    }
+    if (n == 0)
+        return base_err_set(err, BASE_E_CLOSED, "%s:%u closed the connection", c->config.host,
+                            c->config.port);
+    if (errno == EAGAIN || errno == EWOULDBLOCK)
+        return BASE_E_BUSY;
+    if (c->tls && errno == EACCES) {
+        c->denial = DRIVER_DENIAL_CLIENT_CERTIFICATE;
+        return base_err_set(err, BASE_E_UNAUTHORIZED,
+                            "%s:%u: TLS: the server requires a trusted client certificate",
+                            c->config.host, c->config.port);
+    }
+    return base_err_set(err, BASE_E_CLOSED, "receive from %s:%u: %s", c->config.host,
+                        c->config.port, strerror(errno));
+}
+
+int driver_read(struct driver_connection *c, struct base_err *err)
+{
+    int rc = read_once(c, err), more = rc;
+    while (c->tls && more == BASE_OK) /* buffered TLS data does not make the socket readable */
+        more = read_once(c, err);
+    return rc;
+}
+
+enum cql_wire_step driver_next_message(struct driver_connection *c, struct cql_message *message,
+                                       struct base_err *err)
+{
+    size_t used = 0;
+    struct base_slice rest =
+        base_slice(c->received.data + c->read_at, c->received.len - c->read_at);
+    if (rest.len == 0 && c->in.assembly.len == c->in.assembly_at) {
+        c->wanted = 0;
+        return CQL_WIRE_MORE;
+    }
+    enum cql_wire_step step = cql_wire_next(&c->in, rest, &used, &c->wanted, message, err);
+    BASE_ASSERT(used <= rest.len);
+    c->read_at += used;
+    return step;
+}
+
+/* Blocking calls. */
+
+static int send_all(struct driver_connection *c, int64_t until_ms, struct base_err *err)
+{
+    int rc;
+    while ((rc = driver_write(c, err)) == BASE_E_BUSY) {
+        rc = wait_for(c, c->fd, POLLOUT, until_ms, err);
+        if (rc != BASE_OK)
+            return rc;
+    }
+    return rc;
+}
+
+/* Waits for the response on the last call's stream. Skips events and responses to abandoned
+ * calls. */
+static int receive(struct driver_connection *c, int64_t until_ms, struct cql_message *message,
+                   struct base_err *err)
+{
+    for (;;) {
+        enum cql_wire_step step = driver_next_message(c, message, err);
+        if (step == CQL_WIRE_BAD)
+            return base_err_wrap(err, BASE_E_INVALID, "%s:%u", c->config.host, c->config.port);
+        if (step == CQL_WIRE_MESSAGE) {
+            if (message->is_response && message->stream == c->stream)
+                return BASE_OK;
+            if (now_ms() <= until_ms)
+                continue;
+            return base_err_set(err, BASE_E_TIMEOUT,
+                                "timed out: %s:%u sent only unsolicited messages", c->config.host,
+                                c->config.port);
+        }
+        int rc = driver_read(c, err);
+        if (rc == BASE_E_BUSY)
+            rc = wait_for(c, c->fd, POLLIN, until_ms, err);
+        if (rc != BASE_OK)
+            return rc;
+    }
+}
+
+static int begin_request(struct driver_connection *c, enum cql_opcode opcode, uint8_t flags)
+{
+    c->stream = (int16_t)(c->stream >= DRIVER_CALL_STREAM_MAX ? 1 : c->stream + 1);
+    return cql_wire_begin(&c->out, opcode, c->stream, flags);
+}
+
+/* Finishes and sends the request being built. `rc` is the result of encoding its body; on an error
+ * the request is discarded. */
+static int send_request(struct driver_connection *c, int rc, int64_t until_ms, struct base_err *err)
+{
+    if (rc == BASE_OK)
+        rc = cql_wire_end(&c->out);
+    else
+        cql_wire_abandon(&c->out);
+    if (rc != BASE_OK)
+        return base_err_set(err, rc, "the request is too large");
+    return send_all(c, until_ms, err);
+}
+
+static int send_and_receive(struct driver_connection *c, int rc, int timeout_ms,
+                            struct cql_message *message, struct base_err *err)
+{
+    int64_t until_ms = now_ms() + timeout_ms;
+    rc = send_request(c, rc, until_ms, err);
+    return rc == BASE_OK ? receive(c, until_ms, message, err) : rc;
+}
+
+/* Rejects a result that decodes but that no correct server sends (README.md, invariant 4). */
+static int check_result(const struct driver_connection *c, const struct cql_result_info *result,
+                        bool may_skip_metadata, struct base_err *err)
+{
+    const char *problem = NULL;
+    if (result->kind == CQL_RESULT_ROWS && result->row_count && !result->column_count)
+        problem = "rows without columns";
+    else if (result->kind == CQL_RESULT_ROWS && result->no_metadata && !may_skip_metadata)
+        problem = "rows without their metadata";
+    else if (result->prepared.bind_count && !result->prepared.binds)
+        problem = "bind markers without their metadata";
+    return problem ? base_err_set(err, BASE_E_INVALID, "%s:%u sent a malformed result: %s",
+                                  c->config.host, c->config.port, problem)
+                   : BASE_OK;
+}
+
+static int decode_reply(struct driver_connection *c, struct base_arena *arena,
+                        struct cql_message *message, bool may_skip_metadata,
+                        struct driver_reply *reply, struct base_err *err)
+{
+    int rc = base_arena_copy(arena, message->body, &message->body);
+    if (rc != BASE_OK)
+        return base_err_set(err, rc, "cannot allocate memory for a response");
+    rc = cql_get_prefix(message, arena, &reply->prefix, err);
+    if (rc != BASE_OK)
+        return rc;
+    switch (message->opcode) {
+    case CQL_OPCODE_ERROR:
+        reply->is_error = true;
+        return cql_get_error(arena, c->version, message->body, &reply->error, err);
+    case CQL_OPCODE_RESULT:
+        rc = cql_get_result(arena, c->version, message->body, &reply->result, err);
+        return rc == BASE_OK ? check_result(c, &reply->result, may_skip_metadata, err) : rc;
+    default:
+        return base_err_set(err, BASE_E_INVALID, "%s:%u sent an unexpected response (opcode %u)",
+                            c->config.host, c->config.port, message->opcode);
+    }
+}
+
+int driver_decode_reply(struct driver_connection *c, struct base_arena *arena,
+                        struct cql_message *message, struct driver_reply *reply,
+                        struct base_err *err)
+{
+    return decode_reply(c, arena, message, false, reply, err);
+}
+
+/* Sends the request being built and decodes its response. `rc` is the result of encoding its
+ * body. */
+static int complete_call(struct driver_connection *c, struct base_arena *arena, int rc,
+                         struct driver_reply *reply, struct base_err *err)
+{
+    struct cql_message message;
+    memset(reply, 0, sizeof *reply);
+    rc = send_and_receive(c, rc, c->config.request_timeout_ms, &message, err);
+    return rc == BASE_OK ? driver_decode_reply(c, arena, &message, reply, err) : rc;
+}
+
+int driver_query(struct driver_connection *c, struct base_arena *arena,
+                 const struct cql_query *query, bool tracing, struct driver_reply *reply,
+                 struct base_err *err)
+{
+    int rc = begin_request(c, CQL_OPCODE_QUERY, tracing ? CQL_FLAG_TRACING : 0);
+    if (rc != BASE_OK)
+        return base_err_set(err, rc, "cannot allocate memory for a request");
+    return complete_call(c, arena, cql_put_query(&c->out.bytes, c->version, query), reply, err);
+}
+
+int driver_prepare(struct driver_connection *c, struct base_arena *arena, struct base_slice text,
+                   struct driver_reply *reply, struct base_err *err)
+{
+    struct cql_prepare_request request = {.text = text};
+    int rc = begin_request(c, CQL_OPCODE_PREPARE, 0);
+    if (rc != BASE_OK)
+        return base_err_set(err, rc, "cannot allocate memory for a request");
+    rc = complete_call(c, arena, cql_put_prepare(&c->out.bytes, c->version, &request), reply, err);
+    if (rc == BASE_OK && !reply->is_error && reply->result.kind != CQL_RESULT_PREPARED)
+        return base_err_set(err, BASE_E_INVALID,
+                            "%s:%u responded to PREPARE with an unexpected result of kind %d",
+                            c->config.host, c->config.port, (int)reply->result.kind);
+    return rc;
+}
+
+int driver_execute_begin(struct driver_connection *c, const struct cql_execute *execute,
+                         struct base_err *err)
+{
+    int rc = begin_request(c, CQL_OPCODE_EXECUTE, 0);
+    if (rc != BASE_OK)
+        return base_err_set(err, rc, "cannot allocate memory for a request");
+    return send_request(c, cql_put_execute(&c->out.bytes, c->version, execute),
+                        now_ms() + c->config.request_timeout_ms, err);
+}
+
+int driver_execute_end(struct driver_connection *c, struct base_arena *arena,
+                       struct driver_reply *reply, struct base_err *err)
+{
+    struct cql_message message;
+    memset(reply, 0, sizeof *reply);
+    int rc = receive(c, now_ms() + c->config.request_timeout_ms, &message, err);
+    return rc == BASE_OK ? decode_reply(c, arena, &message, true, reply, err) : rc;
+}
+
+int driver_batch(struct driver_connection *c, struct base_arena *arena,
+                 const struct cql_batch_request *batch, struct driver_reply *reply,
+                 struct base_err *err)
+{
+    int rc = begin_request(c, CQL_OPCODE_BATCH, 0);
+    if (rc != BASE_OK)
+        return base_err_set(err, rc, "cannot allocate memory for a request");
+    return complete_call(c, arena, cql_put_batch(&c->out.bytes, c->version, batch), reply, err);
+}
+
+int driver_simple_query(struct driver_connection *c, struct base_arena *arena, const char *text,
+                        struct driver_reply *reply, struct base_err *err)
+{
+    struct cql_query query = {
+        .text = base_slice_str(text),
+        .options = {.consistency = 1, .serial_consistency = CQL_SERIAL_DEFAULT}};
+    int rc = driver_query(c, arena, &query, false, reply, err);
+    if (rc == BASE_OK && reply->is_error)
+        rc = base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(reply->error.message));
+    return rc;
+}
+
+const char *driver_error_description(int32_t code)
+{
+    switch ((enum cql_error_number)code) {
+    case CQL_ERROR_SERVER:
+        return "Server error";
+    case CQL_ERROR_PROTOCOL:
+        return "Protocol error";
+    case CQL_ERROR_CREDENTIALS:
+        return "Bad credentials";
+    case CQL_ERROR_UNAVAILABLE:
+        return "Unavailable exception";
+    case CQL_ERROR_OVERLOADED:
+        return "Coordinator node overloaded";
+    case CQL_ERROR_BOOTSTRAPPING:
+        return "Coordinator node is bootstrapping";
+    case CQL_ERROR_TRUNCATE:
+        return "Error during truncate";
+    case CQL_ERROR_WRITE_TIMEOUT:
+        return "Coordinator node timed out waiting for replica nodes' responses";
+    case CQL_ERROR_READ_TIMEOUT:
+        return "Coordinator node timed out waiting for replica nodes' responses";
+    case CQL_ERROR_READ_FAILURE:
+        return "Replica(s) failed to execute read";
+    case CQL_ERROR_FUNCTION_FAILURE:
+        return "User Defined Function failure";
+    case CQL_ERROR_WRITE_FAILURE:
+        return "Replica(s) failed to execute write";
+    case CQL_ERROR_CDC_WRITE_FAILURE:
+        return "CDC write failure";
+    case CQL_ERROR_CAS_WRITE_UNKNOWN:
+        return "CAS write unknown";
+    case CQL_ERROR_SYNTAX:
+        return "Syntax error in CQL query";
+    case CQL_ERROR_UNAUTHORIZED:
+        return "Unauthorized";
+    case CQL_ERROR_INVALID:
+        return "Invalid query";
+    case CQL_ERROR_CONFIG:
+        return "Query invalid because of configuration issue";
+    case CQL_ERROR_ALREADY_EXISTS:
+        return "Item already exists";
+    case CQL_ERROR_UNPREPARED:
+        return "Prepared statement not found";
+    }
+    return "Unknown error";
+}
+
+/* Connection setup. */
+
+/* Resets the codec and the buffers for a new connection attempt with `version`. */
+static void wire_init(struct driver_connection *c, uint8_t version)
+{
+    cql_wire_in_init(&c->in, true, CQL_WIRE_FRAME_SIZE_MAX_DEFAULT * 16);
+    cql_wire_out_init(&c->out, true, BUFFER_SIZE_MAX);
+    base_buf_init(&c->received, BUFFER_SIZE_MAX);
+    c->out.version = version;
+    c->read_at = c->wanted = c->sent_at = 0;
+    c->version = version;
+    c->compressed = false;
+    c->stream = 0;
+}
+
+void driver_close(struct driver_connection *c)
+{
+    if (c->fd < 0)
+        return;
+    net_tls_client_close(c->tls);
+    c->tls = NULL;
+    close(c->fd);
+    c->fd = -1;
+    cql_wire_in_fini(&c->in);
+    cql_wire_out_fini(&c->out);
+    base_buf_fini(&c->received);
+}
+
+static int decode_setup_error(struct driver_connection *c, struct base_arena *arena,
+                              const struct cql_message *message, struct base_err *err)
+{
+    struct cql_error error;
+    int rc = cql_get_error(arena, message->version, message->body, &error, err);
+    if (rc != BASE_OK)
+        return rc;
+    rc = error.code == CQL_ERROR_CREDENTIALS ? BASE_E_UNAUTHORIZED
+         : error.code == CQL_ERROR_PROTOCOL  ? BASE_E_VERSION
+                                             : BASE_E_INVALID;
+    return base_err_set(err, rc, "%s:%u: %.*s", c->config.host, c->config.port,
+                        BASE_SLICE_ARG(error.message));
+}
+
+static int unexpected_response_error(const struct driver_connection *c,
+                                     const struct cql_message *message, struct base_err *err)
+{
+    return base_err_set(err, BASE_E_INVALID,
+                        "%s:%u sent an unexpected response during the handshake (opcode %u)",
+                        c->config.host, c->config.port, message->opcode);
+}
+
+/* Sends OPTIONS to find out whether the node supports our protocol version and LZ4. A node that
+ * does not support the version responds with an error in its own version. */
+static int request_options(struct driver_connection *c, struct base_arena *arena, bool *lz4,
+                           struct base_err *err)
+{
+    struct cql_message message = {0};
+    int rc = begin_request(c, CQL_OPCODE_OPTIONS, 0);
+    if (rc != BASE_OK)
+        return base_err_set(err, rc, "cannot allocate memory for a request");
+    rc = send_and_receive(c, BASE_OK, c->config.connect_timeout_ms, &message, err);
+    if (rc == BASE_E_INVALID && message.version && message.version < CQL_WIRE_VERSION_MIN)
+        return base_err_set(err, BASE_E_VERSION,
+                            "%s:%u is too old: it supports native protocol versions up to %u, but "
+                            "version %d is required (Apache Cassandra 2.1 or later)",
+                            c->config.host, c->config.port, message.version, CQL_WIRE_VERSION_MIN);
+    if (rc == BASE_E_TIMEOUT || rc == BASE_E_CLOSED || rc == BASE_E_INVALID)
+        return base_err_set(
+            err, rc, "%s (check whether %u is the server's CQL port; the server might %s TLS)",
+            base_err_text(err), c->config.port, c->config.ssl ? "not use" : "require");
+    if (rc != BASE_OK)
+        return rc;
+    if (message.opcode == CQL_OPCODE_ERROR)
+        return decode_setup_error(c, arena, &message, err);
+    if (message.opcode != CQL_OPCODE_SUPPORTED)
+        return unexpected_response_error(c, &message, err);
+    struct cql_wire_entry *entries;
+    size_t count;
+    struct base_reader r = base_reader(message.body);
+    if (!cql_wire_get_multimap(&r, arena, &entries, &count))
+        return base_err_set(err, BASE_E_INVALID, "%s:%u sent a malformed SUPPORTED message",
+                            c->config.host, c->config.port);
+    *lz4 = false;
+    for (size_t i = 0; i < count; i++)
+        for (size_t v = 0; base_slice_equal(entries[i].key, BASE_SLICE_LIT("COMPRESSION")) &&
+                           v < entries[i].value_count;
+             v++)
+            *lz4 = *lz4 || base_slice_equal_nocase(entries[i].values[v], BASE_SLICE_LIT("lz4"));
+    return BASE_OK;
+}
+
+/* Authenticates with SASL PLAIN. */
+static int authenticate(struct driver_connection *c, struct base_arena *arena, struct base_err *err)
+{
+    struct cql_message message;
+    struct base_buf token;
+    if (!c->config.user)
+        return base_err_set(err, BASE_E_UNAUTHORIZED, "%s:%u requires a user name and password",
+                            c->config.host, c->config.port);
+    base_buf_init(&token, 4096);
+    int rc = base_buf_put_u8(&token, 0);
+    if (rc == BASE_OK)
+        rc = base_buf_put_slice(&token, base_slice_str(c->config.user));
+    if (rc == BASE_OK)
+        rc = base_buf_put_u8(&token, 0);
+    if (rc == BASE_OK)
+        rc = base_buf_put_slice(&token,
+                                base_slice_str(c->config.password ? c->config.password : ""));
+    if (rc == BASE_OK)
+        rc = begin_request(c, CQL_OPCODE_AUTH_RESPONSE, 0);
+    if (rc == BASE_OK) {
+        struct base_slice view = base_buf_view(&token);
+        rc = send_and_receive(c, cql_wire_put_bytes(&c->out.bytes, &view),
+                              c->config.connect_timeout_ms, &message, err);
+    } else {
+        base_err_set(err, rc, "the user name or the password is too long");
+    }
+    base_buf_fini(&token);
+    if (rc != BASE_OK)
+        return rc;
+    if (message.opcode == CQL_OPCODE_ERROR)
+        return decode_setup_error(c, arena, &message, err);
+    return message.opcode == CQL_OPCODE_AUTH_SUCCESS ? BASE_OK
+                                                     : unexpected_response_error(c, &message, err);
+}
+
+/* Sends STARTUP, switches to the negotiated framing and compression, and authenticates if the node
+ * requires it. */
+static int send_startup(struct driver_connection *c, struct base_arena *arena, bool lz4,
+                        struct base_err *err)
+{
+    struct cql_message message;
+    struct cql_wire_pair pairs[4] = {
+        {BASE_SLICE_LIT("CQL_VERSION"),
+         base_slice_str(c->config.cql_version ? c->config.cql_version : "3.0.0")},
+        {BASE_SLICE_LIT("DRIVER_NAME"), BASE_SLICE_LIT("ringlet")},
+        {BASE_SLICE_LIT("DRIVER_VERSION"), BASE_SLICE_LIT(PACKAGE_VERSION)},
+        {BASE_SLICE_LIT("COMPRESSION"), BASE_SLICE_LIT("lz4")}};
+    int rc = begin_request(c, CQL_OPCODE_STARTUP, 0);
+    if (rc != BASE_OK)
+        return base_err_set(err, rc, "cannot allocate memory for a request");
+    c->in.version = c->version;
+    if (lz4 && c->version < 5) /* the response to STARTUP may already be compressed */
+        c->in.compression = CQL_WIRE_LZ4;
+    rc = send_and_receive(c, cql_wire_put_string_map(&c->out.bytes, pairs, lz4 ? 4 : 3),
+                          c->config.connect_timeout_ms, &message, err);
+    if (rc != BASE_OK)
+        return rc;
+    if (message.opcode == CQL_OPCODE_ERROR)
+        return decode_setup_error(c, arena, &message, err);
+    if (message.opcode != CQL_OPCODE_READY && message.opcode != CQL_OPCODE_AUTHENTICATE)
+        return unexpected_response_error(c, &message, err);
+    c->in.segments = c->out.segments = c->version >= 5;
+    c->in.compression = c->out.compression = lz4 ? CQL_WIRE_LZ4 : CQL_WIRE_PLAIN;
+    c->compressed = lz4;
+    return message.opcode == CQL_OPCODE_READY ? BASE_OK : authenticate(c, arena, err);
+}
+
+static int start_tls(struct driver_connection *c, int64_t until_ms, struct base_err *err)
+{
+    int rc = net_tls_client_open(c->fd, c->config.host, &c->config.tls, &c->tls, err);
+    const bool is_configured = rc == BASE_OK;
+    while (rc == BASE_OK && (rc = net_tls_client_handshake(c->tls, err)) == BASE_E_BUSY)
+        rc = wait_for(c, c->fd, net_tls_client_wants_write(c->tls) ? POLLOUT : POLLIN, until_ms,
+                      err);
+    if (rc == BASE_E_UNAUTHORIZED) {
+        c->denial = DRIVER_DENIAL_CLIENT_CERTIFICATE;
+    } else if (rc == BASE_E_CONFIG && is_configured) {
+        c->denial = DRIVER_DENIAL_SERVER_CERTIFICATE;
+        rc = BASE_E_UNAUTHORIZED;
+    }
+    return rc == BASE_OK     ? rc
+           : rc == BASE_E_IO ? base_err_wrap(err, rc, "%s:%u (check that the server uses TLS)",
+                                             c->config.host, c->config.port)
+                             : base_err_wrap(err, rc, "%s:%u", c->config.host, c->config.port);
+}
+
+/* Connects and performs the handshake with one protocol version. Returns VERSION if the node
+ * rejects it. */
+static int try_version(struct driver_connection *c, uint8_t version, struct base_err *err)
+{
+    struct base_arena arena;
+    bool lz4 = false;
+    int64_t until_ms = now_ms() + c->config.connect_timeout_ms;
+    int rc = connect_any(c, until_ms, err);
+    if (rc != BASE_OK)
+        return rc;
+    wire_init(c, version);
+    base_arena_init(&arena);
+    if (c->config.ssl)
+        rc = start_tls(c, until_ms, err);
+    if (rc == BASE_OK)
+        rc = request_options(c, &arena, &lz4, err);
+    if (rc == BASE_OK)
+        rc = send_startup(c, &arena, lz4 && c->config.lz4, err);
+    base_arena_fini(&arena);
+    if (rc != BASE_OK)
+        driver_close(c);
+    return rc;
+}
+
+int driver_open(struct driver_connection *c, const struct driver_config *config,
+                struct base_err *err)
+{
+    memset(c, 0, sizeof *c);
+    c->config = *config;
+    c->fd = -1;
+    int version = config->version ? config->version : CQL_WIRE_VERSION_MAX, rc;
+    do
+        rc = try_version(c, (uint8_t)version, err);
+    while (rc == BASE_E_VERSION && !config->version && --version >= CQL_WIRE_VERSION_MIN);
+    return rc;
+}

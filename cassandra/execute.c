@@ -1,0 +1,568 @@
+/* Executes statements and batches on pooled connections, with retries and speculative execution.
+ *
+ * Invariants:
+ *  1. Every generated statement is prepared, and its id is cached for all connections. A server
+ *     that replies UNPREPARED has executed nothing, so the statement is prepared and sent again.
+ *  2. A connection is closed after a transport error, and no further response is expected on it.
+ *  3. Server errors are retried as cassandra/driver/retry.h specifies, on a node that is up. Retrying after a
+ *     broken connection is up to the sender of the statement. */
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/checksum.h"
+#include "base/consistency.h"
+#include "cassandra/driver/retry.h"
+#include "node/client.h"
+#include "cassandra/cassandra_private.h"
+
+#define PREPARED_MAX 2000
+#define CLOCK_WAITS_MAX 50 /* 10 ms; timestamps further ahead of the clock are not waited for */
+
+/* An entry in the cache of prepared statements. */
+struct nodei_prepared {
+    struct base_hash_entry by_text;
+    uint8_t id[64], metadata_id[64];
+    size_t id_len, metadata_len;
+    size_t text_len;
+    char text[];
+};
+
+int nodei_foreign_translate_error(const struct cql_error *error, struct base_err *err)
+{
+    int rc = BASE_E_INVALID;
+    switch ((enum cql_error_number)error->code) {
+    case CQL_ERROR_UNAVAILABLE:
+    case CQL_ERROR_BOOTSTRAPPING:
+        rc = BASE_E_UNAVAILABLE;
+        break;
+    case CQL_ERROR_OVERLOADED:
+        rc = BASE_E_OVERLOADED;
+        break;
+    case CQL_ERROR_READ_TIMEOUT:
+    case CQL_ERROR_READ_FAILURE:
+    case CQL_ERROR_TRUNCATE:
+        rc = BASE_E_TIMEOUT;
+        break;
+    case CQL_ERROR_WRITE_TIMEOUT:
+    case CQL_ERROR_WRITE_FAILURE:
+    case CQL_ERROR_CDC_WRITE_FAILURE:
+    case CQL_ERROR_CAS_WRITE_UNKNOWN:
+        rc = BASE_E_UNKNOWN;
+        break;
+    case CQL_ERROR_CREDENTIALS:
+    case CQL_ERROR_UNAUTHORIZED:
+        rc = BASE_E_UNAUTHORIZED;
+        break;
+    case CQL_ERROR_SYNTAX:
+        rc = BASE_E_SYNTAX;
+        break;
+    case CQL_ERROR_CONFIG:
+        rc = BASE_E_CONFIG;
+        break;
+    case CQL_ERROR_ALREADY_EXISTS:
+        rc = BASE_E_EXISTS;
+        break;
+    case CQL_ERROR_SERVER:
+    case CQL_ERROR_PROTOCOL:
+    case CQL_ERROR_FUNCTION_FAILURE:
+    case CQL_ERROR_INVALID:
+    case CQL_ERROR_UNPREPARED:
+        break;
+    }
+    return base_err_set(err, rc, "%.*s", BASE_SLICE_ARG(error->message));
+}
+
+int nodei_foreign_write_outcome(int rc, bool lost, struct base_err *err)
+{
+    bool no_response = rc == BASE_E_CLOSED || rc == BASE_E_INTERRUPTED || rc == BASE_E_TIMEOUT;
+    return no_response || (lost && rc == BASE_E_UNAVAILABLE)
+               ? base_err_wrap(err, BASE_E_UNKNOWN, "the write may or may not have taken effect")
+               : rc;
+}
+
+/* Marks the connection as broken if a driver call on it failed. Returns `rc`. */
+static int mark_broken_on_error(struct nodei_connection *conn, int rc)
+{
+    conn->is_broken |= rc != BASE_OK;
+    return rc;
+}
+
+/* Ends a request: releases the connection, marks the node as suspected down after a transport
+ * error, and returns the result for the caller. */
+static int end_request(struct nodei_foreign *f, struct nodei_connection *conn, int rc,
+                       const struct driver_reply *reply, struct base_err *err)
+{
+    bool is_host_lost =
+        conn->is_broken && (rc == BASE_E_CLOSED || rc == BASE_E_IO || rc == BASE_E_TIMEOUT);
+    size_t host = conn->host;
+    conn->has_request_in_flight = false;
+    if (conn->is_broken)
+        driver_close(&conn->c);
+    nodei_connection_release(f, conn);
+    if (is_host_lost)
+        nodei_connection_suspect_host(f, host);
+    if (rc == BASE_E_IO)
+        return base_err_wrap(err, BASE_E_CLOSED, "connection lost");
+    return rc == BASE_OK && reply->is_error ? nodei_foreign_translate_error(&reply->error, err)
+                                            : rc;
+}
+
+/* Prepared statements. */
+
+/* Looks up a prepared statement. Copies it to *out, because another thread may clear the cache. */
+static bool find_prepared(struct nodei_foreign *f, struct base_slice text,
+                          struct nodei_prepared *out)
+{
+    const uint64_t hash = base_checksum(text.data, text.len);
+    bool found = false;
+    pthread_mutex_lock(&f->pool.mutex);
+    BASE_HASH_FOREACH_MATCH (const struct nodei_prepared, p, &f->prepared, hash, by_text) {
+        if ((found = base_slice_equal(base_slice(p->text, p->text_len), text))) {
+            *out = *p;
+            break;
+        }
+    }
+    pthread_mutex_unlock(&f->pool.mutex);
+    return found;
+}
+
+/* Empties the cache. The caller must hold the mutex of the pool. */
+static void free_prepared_entries(struct nodei_foreign *f)
+{
+    BASE_HASH_FOREACH (struct nodei_prepared, p, &f->prepared, by_text) {
+        base_hash_remove(&f->prepared, &p->by_text);
+        free(p);
+    }
+    base_hash_fini(&f->prepared);
+}
+
+void nodei_clear_prepared_cache(struct nodei_foreign *f)
+{
+    pthread_mutex_lock(&f->pool.mutex);
+    free_prepared_entries(f);
+    pthread_mutex_unlock(&f->pool.mutex);
+}
+
+/* Caches the ids that the server returned for `text`, and copies the entry to *out. A full cache is
+ * emptied first. */
+static int cache_prepared(struct nodei_foreign *f, struct base_slice text,
+                          const struct cql_prepared_info *info, struct nodei_prepared *out,
+                          struct base_err *err)
+{
+    struct base_slice metadata = info->result_metadata_id;
+    if (info->id.len > sizeof out->id || metadata.len > sizeof out->metadata_id)
+        return base_err_set(err, BASE_E_INVALID,
+                            "the server returned a prepared statement id that is too long");
+    struct nodei_prepared *p = calloc(1, sizeof *p + text.len);
+    if (!p)
+        return base_err_no_memory(err, "prepared statement");
+    memcpy(p->id, info->id.data, p->id_len = info->id.len);
+    if (metadata.len)
+        memcpy(p->metadata_id, metadata.data, p->metadata_len = metadata.len);
+    memcpy(p->text, text.data, p->text_len = text.len);
+    *out = *p;
+    pthread_mutex_lock(&f->pool.mutex);
+    if (f->prepared.count >= PREPARED_MAX)
+        free_prepared_entries(f);
+    base_hash_insert(&f->prepared, &p->by_text, base_checksum(text.data, text.len));
+    pthread_mutex_unlock(&f->pool.mutex);
+    return BASE_OK;
+}
+
+static int prepare(struct nodei_foreign *f, struct nodei_connection *conn, struct base_slice text,
+                   struct nodei_prepared *out, struct base_err *err)
+{
+    struct base_arena arena;
+    struct driver_reply reply;
+    base_arena_init(&arena);
+    int rc = mark_broken_on_error(conn, driver_prepare(&conn->c, &arena, text, &reply, err));
+    if (rc == BASE_OK)
+        rc = reply.is_error ? nodei_foreign_translate_error(&reply.error, err)
+                            : cache_prepared(f, text, &reply.result.prepared, out, err);
+    base_arena_fini(&arena);
+    return rc;
+}
+
+/* Returns the statement's values in the codec's format, or NULL if out of memory. The result is
+ * `inline_values` if they fit there; otherwise the caller frees it. */
+static struct cql_value *convert_values(const struct nodei_statement *s,
+                                        struct cql_value *inline_values, size_t inline_capacity)
+{
+    struct cql_value *values =
+        s->count <= inline_capacity ? inline_values : malloc(s->count * sizeof *values);
+    for (size_t i = 0; values && i < s->count; i++)
+        values[i] = (struct cql_value){s->value_refs[i].is_null ? CQL_VALUE_NULL : CQL_VALUE_SET,
+                                       {s->bytes.data + s->value_refs[i].at, s->value_refs[i].len}};
+    return values;
+}
+
+/* Single statements. */
+
+/* Sends EXECUTE on `conn` without waiting for the response. Prepares the statement first if it is
+ * not cached or `reprepare` is set. */
+static int send_on_connection(struct nodei_foreign *f, struct nodei_connection *conn,
+                              const struct nodei_statement *s,
+                              const struct nodei_request_options *options, bool reprepare,
+                              struct base_err *err)
+{
+    struct nodei_prepared prepared;
+    struct cql_value inline_values[32];
+    struct base_slice text = base_buf_view(&s->text);
+    int rc = reprepare || !find_prepared(f, text, &prepared)
+                 ? prepare(f, conn, text, &prepared, err)
+                 : BASE_OK;
+    if (rc != BASE_OK)
+        return rc;
+    struct cql_value *values = convert_values(s, inline_values, BASE_COUNT(inline_values));
+    if (!values)
+        return base_err_no_memory(err, "statement");
+    const struct cql_execute execute = {
+        .id = base_slice(prepared.id, prepared.id_len),
+        .result_metadata_id = base_slice(prepared.metadata_id, prepared.metadata_len),
+        .options = {.consistency = (uint16_t)options->consistency,
+                    .skip_metadata = true,
+                    .values = values,
+                    .value_count = s->count,
+                    .has_page_size = options->page_size > 0,
+                    .page_size = options->page_size,
+                    .paging_state = options->paging_state,
+                    .has_serial_consistency = options->local_serial,
+                    .serial_consistency =
+                        options->local_serial ? BASE_CL_LOCAL_SERIAL : CQL_SERIAL_DEFAULT},
+    };
+    rc = mark_broken_on_error(conn, driver_execute_begin(&conn->c, &execute, err));
+    conn->has_request_in_flight = rc == BASE_OK;
+    if (values != inline_values)
+        free(values);
+    return rc;
+}
+
+/* Returns connection requirements that route the statement by its token, and keep it in the local
+ * data center if the consistency level is a local one. */
+static struct nodei_connection_spec make_connection_spec(const struct nodei_statement *s,
+                                                         int consistency,
+                                                         const struct node_session *session)
+{
+    return (struct nodei_connection_spec){
+        .route = {.keyspace = s->keyspace,
+                  .token = s->token,
+                  .has_token = s->has_token,
+                  .is_local = consistency == BASE_CL_LOCAL_QUORUM ||
+                              consistency == BASE_CL_LOCAL_ONE ||
+                              consistency == BASE_CL_LOCAL_SERIAL},
+        .session = session};
+}
+
+int nodei_foreign_send(struct nodei_foreign *f, const struct nodei_statement *s,
+                       const struct nodei_request_options *options, struct nodei_connection **out,
+                       struct base_err *err)
+{
+    static const struct driver_reply none;
+    int rc = BASE_E_CLOSED;
+    *out = NULL;
+    /* A request that was not sent completely was not executed, so it is safe to retry. */
+    for (size_t tries = 0; rc == BASE_E_CLOSED && tries < DRIVER_TRIES_MAX; tries++) {
+        struct nodei_connection_spec wanted =
+            make_connection_spec(s, options->consistency, options->session);
+        struct nodei_connection *conn;
+        rc = nodei_connection_take(f, &wanted, &conn, err);
+        if (rc != BASE_OK)
+            return rc;
+        rc = send_on_connection(f, conn, s, options, false, err);
+        if (rc == BASE_OK)
+            *out = conn;
+        else
+            rc = end_request(f, conn, rc, &none, err);
+    }
+    return rc == BASE_E_CLOSED ? base_err_wrap(err, BASE_E_UNAVAILABLE, "connection lost") : rc;
+}
+
+/* Sends the statement to another node that is up and has not been tried. Returns the connection, or
+ * NULL if that fails. */
+static struct nodei_connection *send_to_next_host(struct nodei_foreign *f,
+                                                  const struct nodei_statement *s,
+                                                  const struct nodei_request_options *options,
+                                                  struct nodei_connection_spec *wanted)
+{
+    static const struct driver_reply none;
+    struct base_err err = {0};
+    struct nodei_connection *conn;
+    wanted->only_up = true;
+    if (nodei_connection_take(f, wanted, &conn, &err) != BASE_OK)
+        return NULL;
+    int rc = send_on_connection(f, conn, s, options, false, &err);
+    if (rc == BASE_OK)
+        return conn;
+    (void)end_request(f, conn, rc, &none, &err);
+    return NULL;
+}
+
+/* Waits for the response. A read that takes longer than speculative_ms is also sent to a second
+ * node (speculative execution). The first response is used, and *conn is set to its connection. */
+static int await_response(struct nodei_foreign *f, struct nodei_connection **conn,
+                          const struct nodei_statement *s,
+                          const struct nodei_request_options *options,
+                          struct nodei_connection_spec *wanted, struct base_arena *arena,
+                          struct driver_reply *reply, struct base_err *err)
+{
+    struct nodei_connection *both[2] = {*conn, NULL};
+    const bool is_read = options->page_size > 0;
+    struct base_err wait_err = {0};
+    size_t first = 0;
+    if (is_read && f->location->speculative_ms &&
+        driver_wait((struct driver_connection *[]){&both[0]->c}, 1,
+                    (int)f->location->speculative_ms, &first, &wait_err) == BASE_E_TIMEOUT &&
+        (both[1] = send_to_next_host(f, s, options, wanted)) != NULL) {
+        struct driver_connection *cql[2] = {&both[0]->c, &both[1]->c};
+        int rc = driver_wait(cql, 2, both[0]->c.config.request_timeout_ms, &first, err);
+        size_t host = both[0]->host;
+        *conn = both[first];
+        nodei_connection_release(f, both[!first]); /* closes it: its request is in flight */
+        if (first == 1)
+            nodei_connection_suspect_host(f, host);
+        if (rc != BASE_OK)
+            return mark_broken_on_error(*conn, rc);
+    }
+    return mark_broken_on_error(*conn, driver_execute_end(&(*conn)->c, arena, reply, err));
+}
+
+int nodei_foreign_receive(struct nodei_foreign *f, struct nodei_connection *conn,
+                          const struct nodei_statement *s,
+                          const struct nodei_request_options *options, struct base_arena *arena,
+                          struct driver_reply *reply, struct base_err *err)
+{
+    struct nodei_connection_spec wanted =
+        make_connection_spec(s, options->consistency, options->session);
+    wanted.route.tried[wanted.route.tried_count++] = (uint16_t)conn->host;
+    for (unsigned retries = 0, unprepared = 0;; retries++) {
+        int rc = await_response(f, &conn, s, options, &wanted, arena, reply, err);
+        if (BASE_LIKELY(rc != BASE_OK || !reply->is_error)) {
+            nodei_foreign_note_response(f);
+            return end_request(f, conn, rc, reply, err);
+        }
+        bool reprepare =
+            reply->error.code == CQL_ERROR_UNPREPARED && unprepared++ < DRIVER_TRIES_MAX;
+        enum driver_retry next =
+            reprepare
+                ? DRIVER_RETRY_SAME
+                : driver_retry(&reply->error, !options->once && !s->is_non_idempotent, retries);
+        struct nodei_connection *other =
+            next == DRIVER_RETRY_NEXT ? send_to_next_host(f, s, options, &wanted) : NULL;
+        if (next == DRIVER_RETRY_NONE || (next == DRIVER_RETRY_NEXT && !other))
+            return end_request(f, conn, rc, reply, err);
+        if (other) {
+            struct base_err before = {0};
+            (void)end_request(f, conn, rc, reply, &before);
+            conn = other;
+        } else if ((rc = send_on_connection(f, conn, s, options, reprepare, err)) != BASE_OK) {
+            return end_request(f, conn, rc, reply, err);
+        }
+        retries -= reprepare;
+    }
+}
+
+/* Batches. */
+
+/* Builds the entries of a BATCH request in `arena`, preparing statements on `conn` as needed. */
+static int build_batch_entries(struct nodei_foreign *f, struct nodei_connection *conn,
+                               struct base_arena *arena, const struct nodei_statement *statements,
+                               size_t count, struct cql_batch_statement **out, struct base_err *err)
+{
+    struct cql_batch_statement *items = base_arena_zalloc(arena, count * sizeof *items);
+    *out = items;
+    if (!items)
+        return base_err_no_memory(err, "batch");
+    for (size_t i = 0; i < count; i++) {
+        const struct nodei_statement *s = &statements[i];
+        struct base_slice text = base_buf_view(&s->text);
+        struct nodei_prepared prepared;
+        int rc =
+            find_prepared(f, text, &prepared) ? BASE_OK : prepare(f, conn, text, &prepared, err);
+        if (rc != BASE_OK)
+            return rc;
+        struct cql_value *values = base_arena_alloc(arena, (s->count + 1) * sizeof *values);
+        if (!values ||
+            base_arena_copy(arena, base_slice(prepared.id, prepared.id_len), &items[i].id))
+            return base_err_no_memory(err, "batch");
+        items[i].values = convert_values(s, values, s->count);
+        items[i].value_count = s->count;
+    }
+    return BASE_OK;
+}
+
+bool nodei_has_non_idempotent(const struct nodei_statement *statements, size_t count)
+{
+    bool once = false;
+    for (size_t i = 0; i < count; i++)
+        once |= statements[i].is_non_idempotent;
+    return once;
+}
+
+int nodei_check_applied(const struct driver_reply *reply, struct base_arena *arena,
+                        struct base_err *err)
+{
+    const size_t count = reply->result.column_count;
+    struct base_reader rows = base_reader(reply->result.rows);
+    struct cql_value *cells = base_arena_alloc(arena, (count + 1) * sizeof *cells);
+    if (!cells || !count || !cql_next_row(&rows, cells, count) || cells[0].bytes.len != 1)
+        return base_err_set(err, BASE_E_UNKNOWN,
+                            "cannot read the result of a conditional write; it may or may not "
+                            "have taken effect");
+    return cells[0].bytes.data[0] ? BASE_OK
+                                  : base_err_set(err, BASE_E_CONDITION,
+                                                 "the condition was not met; nothing was written");
+}
+
+/* The outcome of one attempt to send a batch. */
+struct batch_attempt {
+    enum driver_retry next; /* Whether and where to retry after a server error. */
+    bool was_sent, is_unprepared;
+};
+
+static int send_batch(struct nodei_foreign *f, struct nodei_connection_spec *wanted,
+                      const struct nodei_statement *statements, size_t count, bool logged,
+                      const struct nodei_request_options *options, unsigned retries,
+                      struct batch_attempt *end, struct base_err *err)
+{
+    struct base_arena arena;
+    struct nodei_connection *conn;
+    struct driver_reply reply = {0};
+    struct cql_batch_statement *items;
+    *end = (struct batch_attempt){0};
+    int rc = nodei_connection_take(f, wanted, &conn, err);
+    if (rc != BASE_OK)
+        return rc;
+    base_arena_init(&arena);
+    rc = build_batch_entries(f, conn, &arena, statements, count, &items, err);
+    if (rc == BASE_OK) {
+        const struct cql_batch_request batch = {
+            .kind = statements->counts ? CQL_BATCH_COUNTER
+                    : logged           ? CQL_BATCH_LOGGED
+                                       : CQL_BATCH_UNLOGGED,
+            .statements = items,
+            .statement_count = count,
+            .options = {.consistency = (uint16_t)options->consistency,
+                        .has_serial_consistency = options->local_serial,
+                        .serial_consistency =
+                            options->local_serial ? BASE_CL_LOCAL_SERIAL : CQL_SERIAL_DEFAULT},
+        };
+        end->was_sent = true;
+        rc = mark_broken_on_error(conn, driver_batch(&conn->c, &arena, &batch, &reply, err));
+    }
+    if (rc == BASE_OK && reply.is_error) {
+        end->is_unprepared = reply.error.code == CQL_ERROR_UNPREPARED;
+        end->next = driver_retry(
+            &reply.error, !options->once && !nodei_has_non_idempotent(statements, count), retries);
+    }
+    rc = end_request(f, conn, rc, &reply, err);
+    if (rc == BASE_OK && options->once)
+        rc = nodei_check_applied(&reply, &arena, err);
+    base_arena_fini(&arena);
+    return rc;
+}
+
+int nodei_foreign_execute_batch(struct nodei_foreign *f, const struct nodei_statement *statements,
+                                size_t count, bool logged,
+                                const struct nodei_request_options *options, struct base_err *err)
+{
+    struct nodei_connection_spec wanted =
+        make_connection_spec(statements, options->consistency, options->session);
+    const bool once = options->once || nodei_has_non_idempotent(statements, count);
+    int rc = BASE_E_CLOSED;
+    bool again = true, lost = false;
+    for (unsigned tries = 0; again && tries < DRIVER_TRIES_MAX; tries++) {
+        struct base_err last = {0};
+        struct batch_attempt end;
+        int attempt_rc =
+            send_batch(f, &wanted, statements, count, logged, options, tries, &end, &last);
+        if (!end.was_sent && wanted.only_up)
+            break; /* no other node is available; keep the previous error */
+        rc = attempt_rc;
+        base_err_copy(err, &last);
+        lost |= end.was_sent && rc == BASE_E_CLOSED;
+        again = (rc == BASE_E_CLOSED && !(lost && once)) || end.is_unprepared ||
+                end.next != DRIVER_RETRY_NONE;
+        if (end.is_unprepared)
+            nodei_clear_prepared_cache(f);
+        wanted.only_up = end.next == DRIVER_RETRY_NEXT;
+        if (!wanted.only_up) /* a node whose connection broke is no longer marked up */
+            wanted.route.tried_count = 0;
+    }
+    return lost || rc != BASE_E_UNAVAILABLE ? nodei_foreign_write_outcome(rc, lost, err) : rc;
+}
+
+/* Lightweight transactions. */
+
+void nodei_foreign_await_clock(const struct node *node)
+{
+    int64_t last_ms = atomic_load(&node->shared_state->last_us) / 1000;
+    for (int i = 0; i < CLOCK_WAITS_MAX && node_wall_us() / 1000 <= last_ms; i++)
+        usleep(200);
+}
+
+/* Executes USE unless `keyspace` is empty or is already the connection's keyspace. */
+
+static int use_keyspace(struct nodei_connection *conn, const char *keyspace, struct base_err *err)
+{
+    struct nodei_statement s;
+    struct driver_reply reply;
+    struct base_arena arena;
+    if (!keyspace[0] || strcmp(conn->keyspace, keyspace) == 0)
+        return BASE_OK;
+    nodei_statement_init(&s);
+    base_arena_init(&arena);
+    nodei_put_text(&s, "USE ");
+    nodei_put_name(&s, base_slice_str(keyspace));
+    const struct cql_query query = {.text = base_buf_view(&s.text)};
+    int rc =
+        s.rc == BASE_OK
+            ? mark_broken_on_error(conn, driver_query(&conn->c, &arena, &query, false, &reply, err))
+            : base_err_no_memory(err, "statement");
+    if (rc == BASE_OK && reply.is_error)
+        rc = nodei_foreign_translate_error(&reply.error, err);
+    if (rc == BASE_OK)
+        memcpy(conn->keyspace, keyspace, strlen(keyspace) + 1);
+    base_arena_fini(&arena);
+    nodei_statement_fini(&s);
+    return rc;
+}
+
+int nodei_foreign_run_unprepared(struct nodei_foreign *f, struct nodei_connection_spec *wanted,
+                                 const struct cql_query *query, const char *keyspace,
+                                 struct base_arena *arena, struct driver_reply *reply,
+                                 struct base_err *err)
+{
+    struct nodei_connection *conn;
+    wanted->without_keyspace = !keyspace[0];
+    *reply = (struct driver_reply){0};
+    int rc = nodei_connection_take(f, wanted, &conn, err);
+    if (rc != BASE_OK)
+        return rc;
+    const int usual_timeout_ms = conn->c.config.request_timeout_ms;
+    if (wanted->timeout_ms)
+        conn->c.config.request_timeout_ms = wanted->timeout_ms;
+    rc = use_keyspace(conn, keyspace, err);
+    if (rc == BASE_OK)
+        rc = mark_broken_on_error(conn, driver_query(&conn->c, arena, query, false, reply, err));
+    conn->c.config.request_timeout_ms = usual_timeout_ms;
+    if (rc == BASE_OK && !reply->is_error && reply->result.kind == CQL_RESULT_SCHEMA_CHANGE)
+        atomic_store(&f->schema_host, conn->host); /* other nodes learn of the change later */
+    return end_request(f, conn, rc, reply, err);
+}
+
+int nodei_foreign_describe(struct nodei_foreign *f, struct base_slice text,
+                           struct node_session *session, struct base_arena *arena,
+                           struct driver_reply *reply, struct base_err *err)
+{
+    struct nodei_connection_spec wanted = {.session = session,
+                                           .without_keyspace = !session->keyspace[0]};
+    struct nodei_connection *conn;
+    *reply = (struct driver_reply){0};
+    int rc = nodei_connection_take(f, &wanted, &conn, err);
+    if (rc != BASE_OK)
+        return rc;
+    rc = use_keyspace(conn, session->keyspace, err);
+    if (rc == BASE_OK)
+        rc = mark_broken_on_error(conn, driver_prepare(&conn->c, arena, text, reply, err));
+    return end_request(f, conn, rc, reply, err);
+}

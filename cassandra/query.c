@@ -1,0 +1,132 @@
+/* CQL passthrough. Sends a statement's text and values to the cluster unchanged, so that it has the
+ * same meaning as for any other client and aggregates are computed near the data. */
+#include "base/redact/redact.h"
+#include "cql/exec.h"
+#include "node/client.h"
+#include "cassandra/cassandra_private.h"
+
+/* Copies the server's result to exec->result. */
+static int copy_result(const struct driver_reply *reply, struct cql_exec *exec)
+{
+    const struct cql_result_info *info = &reply->result;
+    struct cql_result *result = &exec->result;
+    result->kind = info->kind;
+    result->columns = info->columns;
+    result->column_count = info->column_count;
+    result->row_count = info->row_count;
+    result->has_more = info->has_more;
+    result->keyspace = info->keyspace;
+    result->name = info->name;
+    result->change = base_arena_strdup(exec->arena, info->change);
+    result->target = base_arena_strdup(exec->arena, info->target);
+    if (exec->prepared->kind == CQL_TRUNCATE) { /* the protocol's result does not name the table */
+        const struct cql_name *target = &exec->prepared->statement->target;
+        result->keyspace = target->keyspace.len ? target->keyspace : exec->keyspace;
+        result->name = target->name;
+    }
+    int rc = result->change && result->target ? BASE_OK : BASE_E_NOMEM;
+    if (rc == BASE_OK)
+        rc = base_buf_put_slice(&result->rows, info->rows);
+    if (rc == BASE_OK && info->has_more)
+        rc = base_buf_put_slice(&result->paging_state, info->paging_state);
+    return rc == BASE_OK
+               ? rc
+               : base_err_set(&exec->err, rc, "cannot copy the result: %s", base_err_describe(rc));
+}
+
+/* Passes on the server's warnings, as far as the list and memory allow. */
+static void copy_warnings(const struct cql_prefix *prefix, struct cql_exec *exec)
+{
+    for (size_t i = 0; i < prefix->warning_count && exec->warning_count < CQL_WARNINGS_MAX; i++) {
+        const char *text = base_arena_strdup(exec->arena, prefix->warnings[i]);
+        if (text)
+            exec->warnings[exec->warning_count++] = text;
+    }
+}
+
+static bool is_conditional(const struct cql_statement *statement)
+{
+    const struct cql_modify *modify = &statement->modify;
+    return modify->if_exists || modify->if_not_exists || modify->conditions;
+}
+
+/* Runs the statement, with smaller pages than exec->page_size if a guardrail requires that. Repeats
+ * a SELECT whose connection has broken. */
+static int run_statement(struct node_session *session, struct base_slice text,
+                         struct cql_exec *exec, struct driver_reply *reply)
+{
+    struct node *node = session->node;
+    struct nodei_select_limits limits = nodei_foreign_get_select_limits(node->foreign);
+    struct cql_query query = {
+        .text = text,
+        .options = {.consistency = (uint16_t)exec->consistency,
+                    .values = exec->values,
+                    .value_count = exec->value_count,
+                    .has_page_size = exec->page_size > 0,
+                    .page_size = exec->page_size,
+                    .paging_state = exec->paging_state,
+                    .has_serial_consistency = exec->serial_consistency != 0,
+                    .serial_consistency = (uint16_t)exec->serial_consistency,
+                    .has_timestamp = true,
+                    .timestamp_us = node_timestamp(node)},
+    };
+    for (int tries = 1;; tries++) {
+        if (query.options.page_size > (int32_t)limits.page_rows)
+            query.options.page_size = (int32_t)limits.page_rows;
+        struct nodei_connection_spec wanted = {.session = session};
+        const int rc = nodei_foreign_run_unprepared(
+            node->foreign, &wanted, &query, session->keyspace, exec->arena, reply, &exec->err);
+        if (rc == BASE_E_CLOSED && exec->prepared->kind == CQL_SELECT && tries < DRIVER_TRIES_MAX) {
+            base_err_clear(&exec->err);
+            continue;
+        }
+        if (rc != BASE_E_INVALID ||
+            !nodei_foreign_learn_guardrail(node->foreign, exec->err.text, &limits) ||
+            query.options.page_size <= (int32_t)limits.page_rows)
+            return rc;
+        base_err_clear(&exec->err);
+    }
+}
+
+int nodei_foreign_query(struct node_session *session, struct base_slice text, struct cql_exec *exec)
+{
+    struct node *node = session->node;
+    struct driver_reply reply;
+    if (is_conditional(exec->prepared->statement))
+        nodei_foreign_await_clock(node);
+    int rc = run_statement(session, text, exec, &reply);
+    nodei_foreign_note_response(node->foreign);
+    if (exec->prepared->kind != CQL_SELECT)
+        rc = nodei_foreign_write_outcome(rc, false, &exec->err);
+    if (rc == BASE_OK)
+        rc = copy_result(&reply, exec);
+    if (rc == BASE_OK)
+        copy_warnings(&reply.prefix, exec);
+    if (rc == BASE_OK && reply.result.kind == CQL_RESULT_SCHEMA_CHANGE)
+        rc = nodei_foreign_refresh_after_ddl(node, session, &exec->err);
+    return exec->rc = rc;
+}
+
+int nodei_foreign_prepare(struct node_session *session, struct base_slice text,
+                          struct base_arena *arena, struct cql_prepared **out, struct base_err *err)
+{
+    static const struct cql_statement unknown;
+    struct nodei_foreign *f = session->node->foreign;
+    struct driver_reply reply;
+    int rc = nodei_foreign_describe(f, text, session, arena, &reply, err);
+    if (rc == BASE_E_SYNTAX)
+        base_redact_error(err, text);
+    if (rc != BASE_OK)
+        return rc;
+    const struct cql_prepared_info *info = &reply.result.prepared;
+    *out = base_arena_zalloc(arena, sizeof **out);
+    if (!*out)
+        return base_err_no_memory(err, "statement");
+    **out = (struct cql_prepared){.kind = info->column_count ? CQL_SELECT : CQL_UPDATE,
+                                  .statement = &unknown,
+                                  .binds = info->binds,
+                                  .columns = info->columns,
+                                  .bind_count = info->bind_count,
+                                  .column_count = info->column_count};
+    return BASE_OK;
+}

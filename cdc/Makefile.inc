@@ -1,0 +1,20 @@
+# cdc/: change feeds
+noinst_LTLIBRARIES += libcdc.la
+libcdc_la_SOURCES = \
+	cdc/changes.c \
+	cdc/changes.h \
+	cdc/cursor.c \
+	cdc/cursor.h \
+	cdc/events.c \
+	cdc/events.h \
+	cdc/gaps.c \
+	cdc/gaps.h \
+	cdc/id_window.c \
+	cdc/id_window.h \
+	cdc/merge.c \
+	cdc/merge.h \
+	cdc/survey.c \
+	cdc/survey.h \
+	cdc/trim.c
+EXTRA_DIST += \
+	cdc/README.md

@@ -1,0 +1,621 @@
+/* Formats events as JSON and as text (model/change/event.h, docs/cdc.md).
+ *
+ * The first error is kept in the formatter, and later steps go on to close what they have opened,
+ * so the code that writes JSON needs no error paths. */
+#include "model/change/event.h"
+
+#include <inttypes.h>
+
+#include "base/json.h"
+#include "model/row/cell_path.h"
+#include "model/row/counter_add.h"
+#include "model/row/multicell.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
+#include "model/type/kind.h"
+
+struct formatter {
+    const struct base_event_view *view;
+    const struct base_event *event;
+    const struct base_table *table;
+    struct base_json_writer json;
+    enum basei_json_style style;
+    struct base_buf value; /* a decoded key component, element or collection */
+    struct base_buf text;  /* the text of one JSON value */
+    int rc;
+    struct base_err *err;
+};
+
+/* Records a failure unless an earlier one is recorded, and returns whether there has been none. */
+static bool check(struct formatter *f, int rc)
+{
+    if (f->rc == BASE_OK && rc != BASE_OK)
+        f->rc = base_err_set(f->err, rc, "format a change of %.*s.%.*s: %s",
+                             BASE_SLICE_ARG(f->table->keyspace), BASE_SLICE_ARG(f->table->name),
+                             base_err_describe(rc));
+    return f->rc == BASE_OK;
+}
+
+static bool check_decoded(struct formatter *f, bool is_decoded)
+{
+    return check(f, is_decoded ? BASE_OK : BASE_E_CORRUPT);
+}
+
+/* Values. */
+
+static void put_value(struct formatter *f, const struct base_type *type, struct base_slice value)
+{
+    base_buf_reset(&f->text);
+    if (f->rc == BASE_OK && check(f, basei_value_put_json(type, value, f->style, &f->text, NULL)))
+        base_json_raw(&f->json, base_buf_view(&f->text));
+    else
+        base_json_null(&f->json);
+}
+
+static void put_integer_member(struct formatter *f, const char *name, int64_t value)
+{
+    base_json_key(&f->json, name);
+    base_json_i64(&f->json, value);
+}
+
+static void put_string_member(struct formatter *f, const char *name, struct base_slice text)
+{
+    base_json_key(&f->json, name);
+    base_json_string(&f->json, text);
+}
+
+static int put_hex(struct base_slice bytes, struct base_buf *out)
+{
+    const int rc = base_buf_reserve(out, 2 * bytes.len);
+    for (size_t i = 0; rc == BASE_OK && i < bytes.len; i++) {
+        out->data[out->len++] = (uint8_t) "0123456789abcdef"[bytes.data[i] >> 4];
+        out->data[out->len++] = (uint8_t) "0123456789abcdef"[bytes.data[i] & 15];
+    }
+    return rc;
+}
+
+static void put_hex_member(struct formatter *f, const char *name, struct base_slice first,
+                           struct base_slice second)
+{
+    base_buf_reset(&f->text);
+    check(f, put_hex(first, &f->text));
+    check(f, put_hex(second, &f->text));
+    put_string_member(f, name, base_buf_view(&f->text));
+}
+
+static int put_id(const struct base_event_view *view, struct base_buf *out)
+{
+    char id[37];
+    base_uuid_print(view->origin->id, id);
+    return base_buf_printf(out, "%s:%" PRIu64, id, view->event->number);
+}
+
+/* Keys. */
+
+typedef void put_component_fn(struct formatter *f, const struct base_column *column,
+                              struct base_slice value);
+
+static void put_partition_key(struct formatter *f, put_component_fn *put)
+{
+    const size_t count = f->table->partition_key_count;
+    struct base_slice *values = calloc(count, sizeof *values);
+    base_buf_reset(&f->value);
+    if (check(f, values ? BASE_OK : BASE_E_NOMEM) &&
+        check(f, base_pkey_decode(f->event->pkey, &f->value, NULL)) &&
+        check(f, base_pk_split(base_buf_view(&f->value), values, count, NULL)))
+        for (size_t i = 0; i < count; i++)
+            put(f, &f->table->columns[i], values[i]);
+    free(values);
+}
+
+/* Calls `put` for each component of a clustering key or bound. `originals` holds the values as they
+ * were written, or is empty. */
+static void put_clustering(struct formatter *f, struct base_slice ckey, struct base_slice originals,
+                           put_component_fn *put)
+{
+    struct base_reader in = base_reader(ckey), written = base_reader(originals);
+    const struct base_column *column = f->table->columns + f->table->partition_key_count;
+    for (size_t i = 0; i < f->table->clustering_count && base_reader_left(&in) > 1; i++, column++) {
+        uint8_t position;
+        bool is_empty;
+        base_buf_reset(&f->value);
+        if (!check(f, base_ckey_get(column->type, column->descending, &in, &f->value, &is_empty,
+                                    &position, NULL)) ||
+            !check_decoded(f, position == 0))
+            return;
+        struct base_slice value = base_buf_view(&f->value);
+        if (check_decoded(f, !originals.len || base_get_bytes(&written, &value)))
+            put(f, column, value);
+    }
+    check_decoded(f, base_reader_left(&in) == 1);
+}
+
+/* Calls `put` for the key columns that the event specifies. */
+static void put_key_columns(struct formatter *f, put_component_fn *put)
+{
+    put_partition_key(f, put);
+    if (f->event->op != BASE_EVENT_DELETE_RANGE)
+        put_clustering(f, f->event->ckey, f->event->row.originals, put);
+}
+
+static void put_plain_component(struct formatter *f, const struct base_column *column,
+                                struct base_slice value)
+{
+    base_json_key_slice(&f->json, column->name);
+    put_value(f, column->type, value);
+}
+
+static void put_key(struct formatter *f)
+{
+    base_json_open_object(&f->json);
+    put_key_columns(f, put_plain_component);
+    base_json_close_object(&f->json);
+}
+
+static void put_bound_component(struct formatter *f, const struct base_column *column,
+                                struct base_slice value)
+{
+    base_json_open_object(&f->json);
+    put_string_member(f, "name", column->name);
+    base_json_key(&f->json, "value");
+    put_value(f, column->type, value);
+    base_buf_reset(&f->text);
+    check(f, base_type_print(column->type, &f->text));
+    put_string_member(f, "type", base_buf_view(&f->text));
+    base_json_key(&f->json, "descending");
+    base_json_bool(&f->json, column->descending);
+    base_json_close_object(&f->json);
+}
+
+static bool is_inclusive(struct base_slice bound, bool is_start)
+{
+    return bound.len && bound.data[bound.len - 1] == (is_start ? BASE_KEY_BEFORE : BASE_KEY_AFTER);
+}
+
+static void put_bound(struct formatter *f, struct base_slice bound, bool is_start)
+{
+    static const char *const methods[2][2] = {{"EXCL_END_BOUND", "INCL_END_BOUND"},
+                                              {"EXCL_START_BOUND", "INCL_START_BOUND"}};
+    base_json_key(&f->json, is_start ? "_range_start" : "_range_end");
+    base_json_open_object(&f->json);
+    put_string_member(f, "method",
+                      base_slice_str(methods[is_start][is_inclusive(bound, is_start)]));
+    base_json_key(&f->json, "values");
+    base_json_open_array(&f->json);
+    put_clustering(f, bound, (struct base_slice){0}, put_bound_component);
+    base_json_close_array(&f->json);
+    base_json_close_object(&f->json);
+}
+
+/* Cells. */
+
+/* The cells that an event has for one column, without those that a DROP of the column or a
+ * deletion in the same change hides. */
+struct column_cells {
+    const struct base_column *column;
+    struct base_cells rest; /* the iterator's position in the row */
+    int64_t hidden_ts;      /* cells up to this timestamp are hidden */
+};
+
+/* Advances to the column's next cell, and returns false if there is none. */
+static bool next_cell(struct column_cells *cells, struct base_cell *cell)
+{
+    while (base_cells_next(&cells->rest, cell) > 0 && cell->column == cells->column->id)
+        if (cell->ts > cells->hidden_ts) {
+            if (cell->flags & BASE_CELL_COMPLEX_DELETION)
+                cells->hidden_ts = cell->ts;
+            return true;
+        }
+    return false;
+}
+
+static bool is_live(const struct base_cell *cell)
+{
+    return !(cell->flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION));
+}
+
+/* Writes the members that say when a live cell or a row marker was written and when it expires. */
+static void put_lifetime(struct formatter *f, const struct base_cell *cell)
+{
+    put_integer_member(f, "writetime", cell->ts);
+    if (cell->flags & BASE_CELL_EXPIRING) {
+        put_integer_member(f, "ttl", cell->ttl);
+        put_integer_member(f, "expires", cell->local_s);
+    }
+}
+
+/* Writes the serialization of a live value, by which a tie is decided, unless the JSON shows it. */
+static void put_bytes(struct formatter *f, const struct base_type *type, struct base_slice value)
+{
+    static const bool is_evident[BASE_TYPE_KINDS] = {
+        [BASE_TYPE_ASCII] = true,   [BASE_TYPE_TEXT] = true,     [BASE_TYPE_BLOB] = true,
+        [BASE_TYPE_TINYINT] = true, [BASE_TYPE_SMALLINT] = true, [BASE_TYPE_INT] = true,
+        [BASE_TYPE_BIGINT] = true,  [BASE_TYPE_COUNTER] = true};
+    if (!is_evident[type->kind])
+        put_hex_member(f, "bytes", value, (struct base_slice){0});
+}
+
+static void put_deletion_ts(struct formatter *f, int64_t ts)
+{
+    base_json_key(&f->json, "deletion_ts");
+    if (ts == BASE_TS_NONE)
+        base_json_null(&f->json);
+    else
+        base_json_i64(&f->json, ts);
+}
+
+/* Writes the members that follow the value in Debezium's representation of a column. */
+static void put_column_state(struct formatter *f, int64_t deletion_ts)
+{
+    put_deletion_ts(f, deletion_ts);
+    base_json_key(&f->json, "set");
+    base_json_bool(&f->json, true);
+}
+
+static void put_shards(struct formatter *f, struct base_slice context)
+{
+    struct base_reader in = base_reader(context);
+    struct base_counter_shard shard = {0};
+    int more;
+    base_json_key(&f->json, "shards");
+    base_json_open_array(&f->json);
+    while ((more = base_counter_next_shard(&in, &shard)) > 0) {
+        base_json_open_object(&f->json);
+        base_json_key(&f->json, "id");
+        put_value(f, base_type_scalar(BASE_TYPE_UUID), shard.host);
+        put_integer_member(f, "clock", shard.clock);
+        put_integer_member(f, "total", shard.count);
+        base_json_close_object(&f->json);
+    }
+    check_decoded(f, more == 0);
+    base_json_close_array(&f->json);
+}
+
+/* Writes one element of a collection or one field of a user-defined type. */
+static void put_element(struct formatter *f, const struct base_type *type,
+                        const struct base_cell *cell)
+{
+    const struct base_type *key_type, *value_type;
+    struct base_slice key;
+    if (type->kind == BASE_TYPE_UDT) {
+        uint16_t field;
+        if (!check_decoded(f, base_path_get_field(cell->path, &field)) ||
+            field >= type->param_count)
+            return;
+        key = type->field_names[field];
+        key_type = base_type_scalar(BASE_TYPE_TEXT);
+        value_type = type->params[field];
+    } else {
+        base_buf_reset(&f->value);
+        if (!check(f, base_path_get(type, cell, &f->value, &key, NULL)))
+            return;
+        key_type =
+            type->kind == BASE_TYPE_LIST ? base_type_scalar(BASE_TYPE_TIMEUUID) : type->params[0];
+        value_type = type->params[type->param_count - 1];
+    }
+    base_json_open_object(&f->json);
+    base_json_key(&f->json, "key");
+    put_value(f, key_type, key);
+    base_json_key(&f->json, "value");
+    if (is_live(cell))
+        put_value(f, value_type, type->kind == BASE_TYPE_SET ? key : cell->value);
+    else
+        base_json_null(&f->json);
+    put_deletion_ts(f, is_live(cell) ? BASE_TS_NONE : cell->ts);
+    if (is_live(cell))
+        put_lifetime(f, cell);
+    if (is_live(cell) && type->kind != BASE_TYPE_SET)
+        put_bytes(f, value_type, cell->value);
+    put_hex_member(f, "position", cell->path, (struct base_slice){0});
+    base_json_close_object(&f->json);
+}
+
+static void put_elements(struct formatter *f, struct column_cells cells)
+{
+    struct base_cell cell;
+    base_json_key(&f->json, "elements");
+    base_json_open_array(&f->json);
+    while (next_cell(&cells, &cell))
+        if (!(cell.flags & BASE_CELL_COMPLEX_DELETION))
+            put_element(f, cells.column->type, &cell);
+    base_json_close_array(&f->json);
+}
+
+/* Writes the value that consists of the live elements, or null. */
+static void put_collection(struct formatter *f, struct column_cells cells)
+{
+    struct base_cell_assembler assembler;
+    struct base_cell cell;
+    bool is_null = true;
+    base_buf_reset(&f->value);
+    check(f, base_cell_assembler_begin(&assembler, cells.column->type, &f->value, NULL));
+    while (f->rc == BASE_OK && next_cell(&cells, &cell))
+        if (!(cell.flags & BASE_CELL_COMPLEX_DELETION))
+            check(f, base_cell_assembler_add(&assembler, &cell, NULL));
+    if (f->rc == BASE_OK && check(f, base_cell_assembler_end(&assembler, &is_null, NULL)) &&
+        !is_null)
+        put_value(f, cells.column->type, base_buf_view(&f->value));
+    else
+        base_json_null(&f->json);
+}
+
+/* Returns the timestamp at which the whole column is deleted, given its first cell. */
+static int64_t get_column_deletion_ts(const struct base_cell *first)
+{
+    return is_live(first) || first->path.len ? BASE_TS_NONE : first->ts;
+}
+
+/* Writes the value that the event's own cells give the column. */
+static void put_written_value(struct formatter *f, struct column_cells cells,
+                              const struct base_cell *first)
+{
+    int64_t total;
+    if (base_type_is_multicell(cells.column->type)) {
+        put_collection(f, cells);
+    } else if (!is_live(first)) {
+        base_json_null(&f->json);
+    } else if (first->flags & BASE_CELL_COUNTER) {
+        check_decoded(f, base_counter_total(first->value, &total));
+        base_json_i64(&f->json, total);
+    } else {
+        put_value(f, cells.column->type, first->value);
+    }
+}
+
+/* Writes the member that lists the parts of a collection or a counter. */
+static void put_parts(struct formatter *f, struct column_cells cells, const struct base_cell *first)
+{
+    if (base_type_is_multicell(cells.column->type))
+        put_elements(f, cells);
+    else if (first->flags & BASE_CELL_COUNTER)
+        put_shards(f, first->value);
+}
+
+typedef void put_column_fn(struct formatter *f, struct column_cells cells,
+                           const struct base_cell *first);
+
+/* Writes a column of `cells`: its new value, or its parts if it is changed only in part. */
+static void put_plain_column(struct formatter *f, struct column_cells cells,
+                             const struct base_cell *first)
+{
+    if (first->path.len || (first->flags & BASE_CELL_COUNTER)) {
+        base_json_open_object(&f->json);
+        put_parts(f, cells, first);
+        base_json_close_object(&f->json);
+    } else {
+        put_written_value(f, cells, first);
+    }
+}
+
+/* Writes a column of `after`. */
+static void put_detailed_column(struct formatter *f, struct column_cells cells,
+                                const struct base_cell *first)
+{
+    base_json_open_object(&f->json);
+    base_json_key(&f->json, "value");
+    put_written_value(f, cells, first);
+    put_column_state(f, get_column_deletion_ts(first));
+    if (is_live(first) && !first->path.len) {
+        put_lifetime(f, first);
+        put_bytes(f, cells.column->type, first->value);
+    }
+    put_parts(f, cells, first);
+    base_json_close_object(&f->json);
+}
+
+static int64_t get_dropped_ts(const struct base_table *table, uint32_t column)
+{
+    for (size_t i = 0; i < table->dropped_count; i++)
+        if (table->dropped[i].id == column)
+            return table->dropped[i].dropped_us;
+    return BASE_TS_NONE;
+}
+
+/* Writes a member for each column of which the event has a visible cell. */
+static void put_columns(struct formatter *f, put_column_fn *put)
+{
+    struct base_cells all = base_cells_begin(&f->event->row), before = all;
+    struct base_cell cell, first;
+    uint32_t previous = BASE_COLUMN_VIEW_LIVENESS;
+    for (; f->rc == BASE_OK && base_cells_next(&all, &cell) > 0; before = all) {
+        if (cell.column == previous)
+            continue;
+        previous = cell.column;
+        const int64_t dropped_ts = get_dropped_ts(f->table, cell.column),
+                      deleted_ts = f->event->deleted_ts;
+        const struct column_cells cells = {base_table_column_by_id(f->table, cell.column), before,
+                                           dropped_ts > deleted_ts ? dropped_ts : deleted_ts};
+        struct column_cells probe = cells;
+        if (cells.column && next_cell(&probe, &first)) {
+            base_json_key_slice(&f->json, cells.column->name);
+            put(f, cells, &first);
+        }
+    }
+}
+
+static void put_cells(struct formatter *f)
+{
+    base_json_open_object(&f->json);
+    put_columns(f, put_plain_column);
+    base_json_close_object(&f->json);
+}
+
+/* The envelope. */
+
+static void put_detailed_component(struct formatter *f, const struct base_column *column,
+                                   struct base_slice value)
+{
+    base_json_key_slice(&f->json, column->name);
+    base_json_open_object(&f->json);
+    base_json_key(&f->json, "value");
+    put_value(f, column->type, value);
+    put_column_state(f, base_event_has_cells(f->event) ? BASE_TS_NONE : f->event->writetime_us);
+    base_json_close_object(&f->json);
+}
+
+static void put_mutation_members(struct formatter *f)
+{
+    const struct base_event *event = f->event;
+    base_json_key(&f->json, "key");
+    put_key(f);
+    put_integer_member(f, "writetime", event->writetime_us);
+    if (event->op == BASE_EVENT_INSERT) {
+        base_json_key(&f->json, "marker");
+        base_json_open_object(&f->json);
+        put_lifetime(f, &event->marker);
+        base_json_close_object(&f->json);
+    }
+    base_json_key(&f->json, "after");
+    base_json_open_object(&f->json);
+    put_key_columns(f, put_detailed_component);
+    if (base_event_has_cells(event))
+        put_columns(f, put_detailed_column);
+    if (event->op == BASE_EVENT_DELETE_RANGE) {
+        put_bound(f, event->ckey, true);
+        put_bound(f, event->end_ckey, false);
+    }
+    base_json_close_object(&f->json);
+    put_hex_member(f, "position", event->pkey, event->ckey);
+    put_hex_member(f, "end_position", event->pkey, event->end_ckey);
+}
+
+static void put_schema_members(struct formatter *f)
+{
+    base_json_key(&f->json, "epoch");
+    base_json_u64(&f->json, f->view->origin->epoch);
+    put_string_member(f, "ddl", f->view->origin->definition);
+    base_json_key(&f->json, "dropped");
+    base_json_open_object(&f->json);
+    for (size_t i = 0; i < f->table->dropped_count; i++) {
+        base_json_key_slice(&f->json, f->table->dropped[i].name);
+        base_json_i64(&f->json, f->table->dropped[i].dropped_us);
+    }
+    base_json_close_object(&f->json);
+}
+
+/* Returns the write time or, for an event without one, the time of its capture. */
+static int64_t get_time_ms(const struct formatter *f)
+{
+    const int64_t us =
+        base_event_has_key(f->event) ? f->event->writetime_us : f->view->origin->captured_us;
+    return us / 1000 - (us % 1000 < 0);
+}
+
+static void put_envelope(struct formatter *f)
+{
+    static const char debezium_ops[] = {
+        [BASE_EVENT_INSERT] = 'i',           [BASE_EVENT_UPDATE] = 'u',
+        [BASE_EVENT_DELETE] = 'd',           [BASE_EVENT_DELETE_RANGE] = 'r',
+        [BASE_EVENT_DELETE_PARTITION] = 'd', [BASE_EVENT_TRUNCATE] = 't',
+        [BASE_EVENT_SCHEMA] = 's',
+    };
+    base_json_open_object(&f->json);
+    put_string_member(f, "op", base_slice(&debezium_ops[f->event->op], 1));
+    put_string_member(f, "kind", base_slice_str(base_event_get_op_name(f->event->op)));
+    base_buf_reset(&f->text);
+    check(f, put_id(f->view, &f->text));
+    put_string_member(f, "id", base_buf_view(&f->text));
+    put_integer_member(f, "ts_ms", f->view->origin->captured_us / 1000);
+    base_json_key(&f->json, "source");
+    base_json_open_object(&f->json);
+    put_string_member(f, "connector", BASE_SLICE_LIT("ringlet"));
+    put_string_member(f, "keyspace", f->table->keyspace);
+    put_string_member(f, "table", f->table->name);
+    put_integer_member(f, "ts_ms", get_time_ms(f));
+    base_json_close_object(&f->json);
+    base_json_key(&f->json, "generation");
+    base_json_u64(&f->json, f->view->origin->truncated_epoch);
+    if (base_event_has_key(f->event))
+        put_mutation_members(f);
+    else if (f->event->op == BASE_EVENT_SCHEMA)
+        put_schema_members(f);
+    put_string_member(f, "cursor", f->view->cursor);
+    base_json_close_object(&f->json);
+}
+
+/* The summary. */
+
+/* Appends text between two JSON values of the summary. */
+static void put_text(struct formatter *f, const char *text)
+{
+    check(f, base_json_finish(&f->json));
+    check(f, base_buf_put_str(f->json.out, text));
+    base_json_writer_init(&f->json, f->json.out);
+}
+
+static void put_summary_bound(struct formatter *f, struct base_slice bound, bool is_start)
+{
+    static const char *const words[2][2] = {{" before ", " through "}, {" after ", " from "}};
+    if (bound.len == 1) /* the edge of the partition */
+        return;
+    put_text(f, words[is_start][is_inclusive(bound, is_start)]);
+    base_json_open_object(&f->json);
+    put_clustering(f, bound, (struct base_slice){0}, put_plain_component);
+    base_json_close_object(&f->json);
+}
+
+static void put_summary(struct formatter *f)
+{
+    const struct base_event *event = f->event;
+    uint8_t time_ms[8];
+    base_put_be64(time_ms, (uint64_t)get_time_ms(f));
+    check(f, base_value_to_text(base_type_scalar(BASE_TYPE_TIMESTAMP), base_slice(time_ms, 8),
+                                f->json.out, NULL));
+    check(f, base_buf_printf(f->json.out, " %s", base_event_get_op_name(event->op)));
+    if (base_event_has_key(event)) {
+        put_text(f, " ");
+        put_key(f);
+    }
+    if (base_event_has_cells(event)) {
+        put_text(f, " ");
+        put_cells(f);
+    } else if (event->op == BASE_EVENT_DELETE_RANGE) {
+        put_summary_bound(f, event->ckey, true);
+        put_summary_bound(f, event->end_ckey, false);
+    } else if (event->op == BASE_EVENT_SCHEMA) {
+        put_text(f, " ");
+        base_json_string(&f->json, f->view->origin->definition);
+    }
+    if (event->ttl_s)
+        check(f, base_buf_printf(f->json.out, " ttl %" PRId32, event->ttl_s));
+}
+
+int base_event_format(const struct base_event_view *view, enum base_event_form form,
+                      struct base_buf *out, struct base_err *err)
+{
+    struct formatter f = {.view = view, .event = view->event, .table = view->table, .err = err};
+    const size_t start = out->len;
+    f.style = form == BASE_EVENT_KEY || form == BASE_EVENT_CELLS
+                  ? BASEI_JSON_SQL /* SQL's columns */
+                  : BASEI_JSON_LOSSLESS;
+    base_json_writer_init(&f.json, out);
+    base_buf_init(&f.value, out->len_max);
+    base_buf_init(&f.text, out->len_max);
+    switch (form) {
+    case BASE_EVENT_ID:
+        check(&f, put_id(view, out));
+        break;
+    case BASE_EVENT_KEY:
+        put_key(&f);
+        break;
+    case BASE_EVENT_CELLS:
+        put_cells(&f);
+        break;
+    case BASE_EVENT_POSITION:
+    case BASE_EVENT_END_POSITION:
+        check(&f, put_hex(f.event->pkey, out));
+        check(&f, put_hex(form == BASE_EVENT_POSITION ? f.event->ckey : f.event->end_ckey, out));
+        break;
+    case BASE_EVENT_ENVELOPE:
+        put_envelope(&f);
+        break;
+    case BASE_EVENT_SUMMARY:
+        put_summary(&f);
+        break;
+    }
+    if (!check(&f, base_json_finish(&f.json)))
+        out->len = start;
+    base_buf_fini(&f.value);
+    base_buf_fini(&f.text);
+    return f.rc;
+}

@@ -1,0 +1,57 @@
+/* A packed vector of 64-bit numbers with constant-time access (docs/formats/columnar.md).
+ *
+ * Number i is base + slope * i + factor * residual[i], modulo 2^64, and the residuals are
+ * bit-packed. With a slope this stores regular timestamps as compactly as delta encoding does, and
+ * without one it is frame-of-reference encoding. Nothing here allocates, except in the output
+ * buffer, and a parsed vector may be read by any number of threads. */
+#ifndef MODEL_COLUMNAR_NUMBERS_H
+#define MODEL_COLUMNAR_NUMBERS_H
+
+#include "base/bytes.h"
+
+enum {
+    BASE_COLUMNAR_ROWS_MAX = 512, /* elements in a vector, and rows in a block */
+    /* Vectors are read in whole words, so this many bytes after their end must be readable. */
+    BASE_COLUMNAR_PADDING = 8,
+};
+
+struct base_numbers {
+    const uint8_t *residuals; /* borrowed from the encoded vector */
+    uint64_t base, slope, factor;
+    uint64_t greatest; /* the greatest residual, according to the writer */
+    uint64_t mask;     /* 2^width - 1 */
+    uint32_t width;    /* bits per residual: 0 to 56, or 64 */
+    bool is_constant;  /* every number is `base` */
+};
+
+/* Appends a vector of 1 to BASE_COLUMNAR_ROWS_MAX numbers. Fails with NOMEM or LIMIT. */
+BASE_MUST int base_numbers_put(struct base_buf *out, const uint64_t *numbers, size_t count);
+/* Reads a vector of `count` numbers from untrusted bytes. Returns false if it is truncated. */
+BASE_MUST bool base_numbers_parse(struct base_reader *in, size_t count, struct base_numbers *out);
+
+/* Returns number i, which must be below the count that the vector was parsed with. */
+static inline uint64_t base_numbers_get(const struct base_numbers *v, size_t i)
+{
+    if (v->is_constant)
+        return v->base;
+    const size_t bit = i * v->width;
+    const uint64_t residual = base_get_le64(v->residuals + bit / 8) >> bit % 8 & v->mask;
+    return v->base + v->slope * i + v->factor * residual;
+}
+
+static inline bool base_numbers_is_constant(const struct base_numbers *v)
+{
+    return v->is_constant;
+}
+
+/* Sets *span so that every number is v->base plus at most *span, modulo 2^64. Returns false if the
+ * vector has a slope or the span does not fit into 64 bits. */
+static inline bool base_numbers_get_span(const struct base_numbers *v, uint64_t *span)
+{
+    return v->slope == 0 && !__builtin_mul_overflow(v->factor, v->greatest, span);
+}
+
+/* Replaces each number that is not `is_present` by a neighbour, which packs best. */
+void base_numbers_fill_gaps(uint64_t *numbers, const bool *is_present, size_t count);
+
+#endif

@@ -1,0 +1,545 @@
+/* Page decoding (page.h): validation, digests, iteration, and the commands that resume after a
+ * page.
+ *
+ * Invariants:
+ *  1. Pages come from peers, so every access is bounds-checked. base_page_validate() validates the
+ *     whole page once, after which a source over it can fail only for lack of memory, or at a
+ *     malformed row of a columnar block. Such rows are validated only if they are rebuilt.
+ *  2. A source that stops at `upto` closes the range tombstone that is open there, at the same key
+ *     as a page that ended there would (invariant 3 of page_write.c). */
+#include "model/page/page.h"
+#include "base/arena.h"
+#include "base/checksum.h"
+#include "model/page/block.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
+
+/* One decoded record of a page. */
+
+struct record {
+    enum base_page_tag tag;
+    /* For PARTITION, `row` is the static row. For BLOCK, it is the payload, and `ckey` is the key
+     * of the last row. */
+    struct base_slice pkey, ckey, row;
+    struct base_deletion before, after; /* for PARTITION, `before` is its deletion */
+    uint64_t rows, partition_rows;
+};
+
+static bool get_deletion(struct base_reader *in, bool is_present, struct base_deletion *deletion)
+{
+    *deletion = BASE_DELETION_NONE;
+    return !is_present || base_deletion_get(in, deletion);
+}
+
+/* Decodes the next record. Returns false if it is malformed or the input is exhausted. */
+static bool get_record(struct base_reader *in, struct record *out)
+{
+    uint8_t tag;
+    *out = (struct record){.before = BASE_DELETION_NONE, .after = BASE_DELETION_NONE};
+    if (!base_get_u8(in, &tag))
+        return false;
+    out->tag = (enum base_page_tag)(tag & 0x0F);
+    unsigned known = out->tag == BASE_PAGE_PARTITION || out->tag == BASE_PAGE_MARKER ? 0x3F : 0x0F;
+    if (tag & ~known)
+        return false;
+    bool first = tag & BASE_PAGE_DELETION, second = tag & BASE_PAGE_STATIC;
+    switch (out->tag) {
+    case BASE_PAGE_PARTITION:
+        return base_get_bytes(in, &out->pkey) && get_deletion(in, first, &out->before) &&
+               (!second || (base_get_bytes(in, &out->row) && out->row.len > 0));
+    case BASE_PAGE_ROW:
+    case BASE_PAGE_BLOCK:
+        return base_get_bytes(in, &out->ckey) && base_get_bytes(in, &out->row);
+    case BASE_PAGE_MARKER:
+        return base_get_bytes(in, &out->ckey) && get_deletion(in, first, &out->before) &&
+               get_deletion(in, second, &out->after);
+    case BASE_PAGE_END:
+        return base_get_varint(in, &out->rows);
+    case BASE_PAGE_MORE:
+        return base_get_varint(in, &out->rows) && base_get_bytes(in, &out->pkey) &&
+               base_get_bytes(in, &out->ckey) &&
+               (!out->ckey.len || base_get_varint(in, &out->partition_rows));
+    case BASE_PAGE_AFTER:
+    case BASE_PAGE_BEFORE:
+        break; /* these are flags, not record types */
+    }
+    return false;
+}
+
+/* Returns whether `ckey` has a valid length and is the position of a row (if `at` is set) or of a
+ * range bound (otherwise). */
+static bool is_valid_ckey(struct base_slice ckey, bool at)
+{
+    if (ckey.len == 0 || ckey.len > BASE_CKEY_LEN_MAX)
+        return false;
+    uint8_t position = ckey.data[ckey.len - 1];
+    return at ? position == BASE_KEY_AT : position == BASE_KEY_BEFORE || position == BASE_KEY_AFTER;
+}
+
+/* Compares two clustering keys in the direction of the read. */
+static int compare_in_read_order(struct base_slice a, struct base_slice b, bool reversed)
+{
+    int c = base_slice_compare(a, b);
+    return reversed ? -c : c;
+}
+
+/* Returns the bound at which a page that ends at `ckey` closes an open range tombstone. The result
+ * is stored in `out`, which must hold ckey.len bytes. */
+static struct base_slice make_closing_key(struct base_slice ckey, bool reversed, uint8_t *out)
+{
+    memcpy(out, ckey.data, ckey.len);
+    if (out[ckey.len - 1] == BASE_KEY_AT)
+        out[ckey.len - 1] = reversed ? BASE_KEY_BEFORE : BASE_KEY_AFTER;
+    return base_slice(out, ckey.len);
+}
+
+/* Validation. */
+
+struct validator {
+    bool reversed, in_partition, has_content;
+    /* the last partition key, and the last clustering key in that partition */
+    struct base_slice pkey, ckey;
+    struct base_deletion open; /* the range tombstone that is open at the last position */
+    uint64_t block_rows;
+};
+
+/* Returns whether the current partition, if any, may end here: it is not empty and has no open
+ * range tombstone. */
+static bool can_end_partition(const struct validator *c)
+{
+    return !c->in_partition || (c->has_content && base_deletion_is_none(c->open));
+}
+
+/* Validates a partition record and makes it the current partition. */
+static bool check_partition(struct validator *c, const struct record *record)
+{
+    if (!can_end_partition(c) || base_pkey_len(record->pkey) != record->pkey.len ||
+        record->pkey.len == 0 || record->pkey.len > BASE_PKEY_LEN_MAX ||
+        (c->in_partition && base_slice_compare(c->pkey, record->pkey) >= 0))
+        return false;
+    if (record->row.len &&
+        (!base_row_check(record->row) ||
+         (record->row.data[0] & (BASE_ROW_LIVENESS | BASE_ROW_DELETION | BASE_ROW_ORIGINALS))))
+        return false;
+    c->in_partition = true;
+    c->has_content = record->row.len || !base_deletion_is_none(record->before);
+    c->pkey = record->pkey;
+    c->ckey = (struct base_slice){0};
+    c->open = BASE_DELETION_NONE;
+    return true;
+}
+
+/* Validates a row or a range tombstone marker, including its order in the partition. */
+static bool check_item(struct validator *c, const struct record *record)
+{
+    if (!c->in_partition || !is_valid_ckey(record->ckey, record->tag == BASE_PAGE_ROW) ||
+        (c->ckey.len && compare_in_read_order(c->ckey, record->ckey, c->reversed) >= 0))
+        return false;
+    c->ckey = record->ckey;
+    c->has_content = true;
+    if (record->tag == BASE_PAGE_ROW)
+        return base_row_check(record->row);
+    struct base_deletion closed = c->reversed ? record->after : record->before;
+    if (base_deletion_equal(record->before, record->after) || !base_deletion_equal(closed, c->open))
+        return false;
+    c->open = c->reversed ? record->before : record->after;
+    return true;
+}
+
+/* Validates the structure and the keys of a columnar block. Fails with CORRUPT or NOMEM. */
+static int check_block(struct validator *c, const struct record *record)
+{
+    struct base_page_block block = {0};
+    int rc =
+        c->in_partition ? base_page_block_open(&block, record->row, c->reversed) : BASE_E_CORRUPT;
+    if (rc == BASE_OK)
+        rc = base_page_block_check_keys(&block, c->ckey, record->ckey);
+    c->block_rows += block.end - block.begin;
+    c->ckey = record->ckey;
+    c->has_content = true;
+    base_page_block_close(&block);
+    return rc;
+}
+
+/* Checks that the end position does not precede the page's contents. Only a closing marker directly
+ * after the last row may follow it. */
+static bool check_end(const struct validator *c, const struct record *record)
+{
+    if (!can_end_partition(c))
+        return false;
+    if (record->tag == BASE_PAGE_END)
+        return true;
+    int order = c->in_partition ? base_slice_compare(record->pkey, c->pkey) : 1;
+    if (base_pkey_len(record->pkey) != record->pkey.len || record->pkey.len == 0 ||
+        record->pkey.len > BASE_PKEY_LEN_MAX || order < 0)
+        return false;
+    if (!record->ckey.len)
+        return true;
+    if (!is_valid_ckey(record->ckey, true) && !is_valid_ckey(record->ckey, false))
+        return false;
+    if (order > 0 || !c->ckey.len || compare_in_read_order(c->ckey, record->ckey, c->reversed) <= 0)
+        return true;
+    size_t len = record->ckey.len; /* allow the closing marker directly after the row */
+    return c->ckey.len == len && memcmp(c->ckey.data, record->ckey.data, len - 1) == 0 &&
+           record->ckey.data[len - 1] == BASE_KEY_AT &&
+           c->ckey.data[len - 1] == (c->reversed ? BASE_KEY_BEFORE : BASE_KEY_AFTER);
+}
+
+int base_page_validate(struct base_slice page, bool reversed, bool allows_blocks,
+                       struct base_page_end *end)
+{
+    struct base_reader in = base_reader(page);
+    struct validator c = {.reversed = reversed, .open = BASE_DELETION_NONE};
+    struct record record;
+    *end = (struct base_page_end){0};
+    for (;;) {
+        size_t at = page.len - base_reader_left(&in);
+        if (!get_record(&in, &record))
+            return BASE_E_CORRUPT;
+        switch (record.tag) {
+        case BASE_PAGE_PARTITION:
+            if (!check_partition(&c, &record))
+                return BASE_E_CORRUPT;
+            break;
+        case BASE_PAGE_ROW:
+        case BASE_PAGE_MARKER:
+            if (!check_item(&c, &record))
+                return BASE_E_CORRUPT;
+            break;
+        case BASE_PAGE_BLOCK: {
+            const int rc = allows_blocks ? check_block(&c, &record) : BASE_E_CORRUPT;
+            if (rc != BASE_OK)
+                return rc;
+            break;
+        }
+        case BASE_PAGE_END:
+        case BASE_PAGE_MORE:
+        case BASE_PAGE_BEFORE:
+        case BASE_PAGE_AFTER:
+            if (!check_end(&c, &record) || base_reader_left(&in))
+                return BASE_E_CORRUPT;
+            *end = (struct base_page_end){
+                record.tag == BASE_PAGE_MORE, record.pkey, record.ckey, record.rows,
+                record.partition_rows,        c.pkey,      at,          c.block_rows};
+            return BASE_OK;
+        }
+    }
+}
+
+bool base_page_check(struct base_slice page, bool reversed, struct base_page_end *end)
+{
+    return base_page_validate(page, reversed, false, end) == BASE_OK;
+}
+
+static uint64_t subrange_width(uint64_t span)
+{
+    return span / BASE_PAGE_SUBRANGES + 1;
+}
+
+uint64_t base_page_subrange_offset(uint64_t span, uint64_t i)
+{
+    uint64_t at = i < BASE_PAGE_SUBRANGES ? i * subrange_width(span) : span;
+    return at < span ? at : span;
+}
+
+void base_page_subrange_digests(struct base_slice page, int64_t after, int64_t upto,
+                                uint64_t digests[BASE_PAGE_SUBRANGES])
+{
+    struct base_reader in = base_reader(page);
+    struct record record;
+    uint64_t width = subrange_width((uint64_t)upto - (uint64_t)after), subrange = 0;
+    memset(digests, 0, BASE_PAGE_SUBRANGES * sizeof *digests);
+    for (const uint8_t *at = in.p; get_record(&in, &record); at = in.p) {
+        if (record.tag == BASE_PAGE_END || record.tag == BASE_PAGE_MORE)
+            return;
+        if (record.tag == BASE_PAGE_PARTITION)
+            subrange = ((uint64_t)base_token_get(record.pkey.data) - (uint64_t)after - 1) / width;
+        if (subrange < BASE_PAGE_SUBRANGES) /* the digest depends on record order */
+            digests[subrange] = digests[subrange] * 31 + base_checksum(at, (size_t)(in.p - at));
+    }
+}
+
+void base_page_digest(struct base_slice page, uint8_t digest[BASE_PAGE_DIGEST_LEN])
+{
+    _Static_assert(BASE_PAGE_DIGEST_LEN == BASE_DIGEST_LEN, "one kind of digest");
+    base_digest(page.data, page.len, digest);
+}
+
+int base_page_end_compare(const struct base_page_end *a, const struct base_page_end *b,
+                          bool reversed)
+{
+    if (!a->more || !b->more)
+        return (int)b->more - (int)a->more;
+    int c = base_slice_compare(a->pkey, b->pkey);
+    if (c)
+        return c;
+    if (!a->ckey.len || !b->ckey.len)
+        return (a->ckey.len == 0) - (b->ckey.len == 0);
+    return compare_in_read_order(a->ckey, b->ckey, reversed);
+}
+
+/* A page as a source. */
+
+struct page_source {
+    struct base_source source;
+    struct base_reader in;
+    bool reversed, bounded, items_ended, at_end;
+    /* If `bounded`, where to stop. An empty `closing_ckey` includes the whole partition. */
+    struct base_slice upto_pkey, closing_ckey;
+    bool in_last_partition; /* the current partition is `upto_pkey` */
+    struct base_deletion open;
+    struct base_page_block block; /* the BLOCK record before `in`, if it still has rows */
+    uint8_t key[];                /* storage for `upto_pkey` and `closing_ckey` */
+};
+
+static int fail_corrupt(struct page_source *s, struct base_err *err)
+{
+    s->at_end = s->items_ended = true;
+    return base_err_set(err, BASE_E_CORRUPT, "malformed internode page");
+}
+
+static bool is_item(const struct record *record)
+{
+    return record->tag == BASE_PAGE_ROW || record->tag == BASE_PAGE_MARKER ||
+           record->tag == BASE_PAGE_BLOCK;
+}
+
+static int open_block(struct page_source *s, const struct record *record, struct base_err *err)
+{
+    const int rc = base_page_block_open(&s->block, record->row, s->reversed);
+    if (rc != BASE_E_NOMEM)
+        return rc == BASE_OK ? rc : fail_corrupt(s, err);
+    s->at_end = s->items_ended = true;
+    return base_err_no_memory(err, "page");
+}
+
+static int page_next_partition(struct base_source *source, struct base_partition *out,
+                               struct base_err *err)
+{
+    struct page_source *s = BASE_CONTAINER(source, struct page_source, source);
+    struct record record;
+    *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+    s->items_ended = true;
+    s->block.begin = s->block.end;
+    while (!s->at_end) {
+        if (!get_record(&s->in, &record))
+            return fail_corrupt(s, err);
+        if (is_item(&record))
+            continue;
+        int order = s->bounded ? base_slice_compare(record.pkey, s->upto_pkey) : -1;
+        if (record.tag != BASE_PAGE_PARTITION || order > 0) {
+            s->at_end = true;
+            break;
+        }
+        s->items_ended = false;
+        s->in_last_partition = order == 0;
+        s->open = BASE_DELETION_NONE;
+        *out = (struct base_partition){
+            .pkey = record.pkey, .deletion = record.before, .static_row = record.row};
+        break;
+    }
+    return BASE_OK;
+}
+
+/* Ends the partition at `upto`, and emits a closing marker if a range tombstone is open. */
+static int close_at_upto(struct page_source *s, struct base_item *out)
+{
+    s->items_ended = true;
+    if (base_deletion_is_none(s->open))
+        return BASE_OK;
+    *out = (struct base_item){.kind = BASE_ITEM_MARKER,
+                              .ckey = s->closing_ckey,
+                              .before = s->reversed ? BASE_DELETION_NONE : s->open,
+                              .after = s->reversed ? s->open : BASE_DELETION_NONE};
+    return BASE_OK;
+}
+
+/* Returns whether `upto` may end the current partition. */
+static bool is_partition_cut(const struct page_source *s)
+{
+    return s->in_last_partition && s->closing_ckey.len;
+}
+
+static bool is_past_upto(const struct page_source *s, struct base_slice ckey)
+{
+    return is_partition_cut(s) && compare_in_read_order(ckey, s->closing_ckey, s->reversed) >= 0;
+}
+
+/* Rebuilds the next row of the open block. */
+static int next_block_row(struct page_source *s, struct base_item *out, struct base_err *err)
+{
+    struct base_slice ckey, row;
+    if (!base_page_block_take_row(&s->block, &ckey, &row))
+        return fail_corrupt(s, err);
+    if (is_past_upto(s, ckey))
+        return close_at_upto(s, out);
+    out->kind = BASE_ITEM_ROW;
+    out->ckey = ckey;
+    out->row = row;
+    return BASE_OK;
+}
+
+static int page_next(struct base_source *source, struct base_item *out, struct base_err *err)
+{
+    struct page_source *s = BASE_CONTAINER(source, struct page_source, source);
+    struct record record;
+    *out = (struct base_item){
+        .kind = BASE_ITEM_END, .before = BASE_DELETION_NONE, .after = BASE_DELETION_NONE};
+    if (s->items_ended)
+        return BASE_OK;
+    if (base_page_block_has_rows(&s->block))
+        return next_block_row(s, out, err);
+    struct base_reader before = s->in;
+    if (!get_record(&s->in, &record))
+        return fail_corrupt(s, err);
+    if (!is_item(&record)) {
+        s->in = before; /* leave the record for page_next_partition() */
+        s->items_ended = true;
+        return BASE_OK;
+    }
+    if (record.tag == BASE_PAGE_BLOCK) {
+        const int rc = open_block(s, &record, err);
+        return rc == BASE_OK ? next_block_row(s, out, err) : rc;
+    }
+    if (is_past_upto(s, record.ckey))
+        return close_at_upto(s, out);
+    bool marker = record.tag == BASE_PAGE_MARKER;
+    if (marker)
+        s->open = s->reversed ? record.before : record.after;
+    *out = (struct base_item){.kind = marker ? BASE_ITEM_MARKER : BASE_ITEM_ROW,
+                              .ckey = record.ckey,
+                              .row = record.row,
+                              .before = record.before,
+                              .after = record.after};
+    return BASE_OK;
+}
+
+static int page_batch(struct base_source *source, const struct base_batch_limits *limits,
+                      struct base_batch *out, struct base_err *err)
+{
+    struct page_source *s = BASE_CONTAINER(source, struct page_source, source);
+    struct record record;
+    *out = (struct base_batch){0};
+    if (s->items_ended || is_partition_cut(s))
+        return BASE_OK;
+    if (!base_page_block_has_rows(&s->block)) {
+        if (!base_reader_left(&s->in) || *s->in.p != BASE_PAGE_BLOCK)
+            return BASE_OK;
+        const int rc =
+            get_record(&s->in, &record) ? open_block(s, &record, err) : fail_corrupt(s, err);
+        if (rc != BASE_OK)
+            return rc;
+    }
+    *out = base_page_block_take_batch(&s->block, limits);
+    return BASE_OK;
+}
+
+static void page_close(struct base_source *source)
+{
+    struct page_source *s = BASE_CONTAINER(source, struct page_source, source);
+    base_page_block_close(&s->block);
+    free(s);
+}
+
+static const struct base_source_ops page_source_ops = {
+    .partition = page_next_partition, .next = page_next, .close = page_close, .batch = page_batch};
+
+int base_page_open_source(struct base_slice page, bool reversed, const struct base_page_end *upto,
+                          struct base_source **out, struct base_err *err)
+{
+    bool bounded = upto && upto->more;
+    size_t key_size = bounded ? upto->pkey.len + upto->ckey.len : 0;
+    *out = NULL;
+    struct page_source *s = malloc(sizeof *s + key_size);
+    if (!s)
+        return base_err_no_memory(err, "page");
+    *s = (struct page_source){.source = {&page_source_ops},
+                              .in = base_reader(page),
+                              .reversed = reversed,
+                              .bounded = bounded,
+                              .items_ended = true,
+                              .open = BASE_DELETION_NONE};
+    if (bounded) {
+        memcpy(s->key, upto->pkey.data, upto->pkey.len);
+        s->upto_pkey = base_slice(s->key, upto->pkey.len);
+        if (upto->ckey.len)
+            s->closing_ckey = make_closing_key(upto->ckey, reversed, s->key + upto->pkey.len);
+    }
+    *out = &s->source;
+    return BASE_OK;
+}
+
+/* Resuming after a page. */
+
+/* Returns whether the range contains no position for a row or a bound. */
+static bool range_is_empty(struct base_slice lo, struct base_slice hi)
+{
+    return lo.len && hi.len && base_slice_compare(lo, hi) > 0;
+}
+
+/* Stores in `out` the parts of the command's slices that follow the bound `at` in read order. */
+static int narrow_slices(const struct base_read *cmd, struct base_slice at,
+                         struct base_arena *arena, struct base_slices *out)
+{
+    struct base_range *ranges = base_arena_alloc(arena, (cmd->slices.count + 1) * sizeof *ranges);
+    size_t count = 0;
+    if (!ranges)
+        return BASE_E_NOMEM;
+    for (size_t i = 0; i < cmd->slices.count; i++) {
+        struct base_slice lo = cmd->slices.ranges[i].lo, hi = cmd->slices.ranges[i].hi;
+        if (!cmd->reversed && (!lo.len || base_slice_compare(lo, at) < 0))
+            lo = at;
+        if (cmd->reversed && (!hi.len || base_slice_compare(at, hi) < 0))
+            hi = at;
+        /* A slice that consists of this one bound has no rows. */
+        bool is_single_bound = base_slice_equal(lo, hi) && base_slice_equal(lo, at);
+        if (!is_single_bound && !range_is_empty(lo, hi))
+            ranges[count++] = (struct base_range){lo, hi};
+    }
+    *out = (struct base_slices){ranges, count};
+    return BASE_OK;
+}
+
+/* Sets `*range` to the part of the range read `cmd` that follows the partition `pkey`. */
+static int narrow_token_range(const struct base_read *cmd, struct base_slice pkey,
+                              struct base_arena *arena, struct base_read *range)
+{
+    struct base_buf next;
+    base_buf_init_in_arena(&next, arena, BASE_PKEY_LEN_MAX);
+    if (base_pkey_put_after(pkey, &next) != BASE_OK)
+        return BASE_E_NOMEM;
+    *range = *cmd;
+    range->start_pkey = base_buf_view(&next);
+    if (base_slice_compare(cmd->start_pkey, range->start_pkey) > 0)
+        range->start_pkey = cmd->start_pkey;
+    int64_t token = base_token_get(pkey.data);
+    if (token > INT64_MIN && token - 1 > range->token_after)
+        range->token_after = token - 1; /* other keys may have this token */
+    return BASE_OK;
+}
+
+int base_page_continue(const struct base_read *cmd, struct base_slice pkey, struct base_slice ckey,
+                       struct base_arena *arena, struct base_read *partition, bool *has_partition,
+                       struct base_read *range, bool *has_range)
+{
+    BASE_ASSERT(pkey.len >= 8);
+    *has_partition = *has_range = false;
+    if (ckey.len) {
+        uint8_t *key = base_arena_alloc_aligned(arena, ckey.len, 1);
+        if (!key)
+            return BASE_E_NOMEM;
+        *partition = *cmd;
+        partition->start_pkey = (struct base_slice){0};
+        partition->pkey = pkey;
+        int rc = narrow_slices(cmd, make_closing_key(ckey, cmd->reversed, key), arena,
+                               &partition->slices);
+        if (rc != BASE_OK)
+            return rc;
+        *has_partition = partition->slices.count > 0;
+    }
+    if (cmd->pkey.len)
+        return BASE_OK;
+    int rc = narrow_token_range(cmd, pkey, arena, range);
+    *has_range = rc == BASE_OK && range->token_after < range->token_upto;
+    return rc;
+}

@@ -1,0 +1,107 @@
+/* Secondary index terms: the byte strings under which indexes find a row (docs/formats/index.md).
+ *
+ * A term is an indexed value, element or key encoded as one ascending clustering component
+ * (model/type/key.h); a map entry is two components. Terms therefore compare with memcmp() as their
+ * values do, and no term is a prefix of another. An index with an analysis (model/text/analyzer.h)
+ * encodes the analyzed text instead. Terms are truncated to BASE_INDEX_TERM_LEN_MAX
+ * bytes, so a lookup may return extra rows but never misses one. The reader must filter the rows
+ * again, as base_rows does with the command's filters.
+ *
+ * An indexer describes a table's indexes to the store, which does not know the column types. It is
+ * immutable. The functions are thread-safe and do no I/O. */
+#ifndef MODEL_ROW_INDEX_TERMS_H
+#define MODEL_ROW_INDEX_TERMS_H
+
+#include "model/row/read.h"
+#include "model/schema/schema.h"
+
+#define BASE_INDEX_TERM_LEN_MAX 1024
+
+/* Checks the size of the indexed values of a row before it is written. Returns INVALID for a value
+ * longer than 65,534 bytes, as Cassandra does. Storage-attached indexes have no limit. */
+BASE_MUST int base_index_check_row(const struct base_table *table, struct base_slice row,
+                                   struct base_err *err);
+/* Checks the size of a query operand for an indexed column in the same way. Returns INVALID if it
+ * is longer than 65,535 bytes. */
+BASE_MUST int base_index_check_operand(const struct base_table *table, uint32_t column,
+                                       struct base_slice operand, struct base_err *err);
+
+struct base_indexer;
+/* Creates an indexer with one reference from a deep copy of the table's index definitions. Succeeds
+ * with `*out` set to NULL if the table has no indexes. Fails with NOMEM. */
+BASE_MUST int base_indexer_new(const struct base_table *table, struct base_indexer **out,
+                               struct base_err *err);
+struct base_indexer *base_indexer_acquire(struct base_indexer *ix); /* accepts NULL */
+void base_indexer_release(struct base_indexer *ix);
+
+/* Returns the number of indexes. They are numbered from 0 in order of ascending id. */
+size_t base_indexer_count(const struct base_indexer *ix);
+uint32_t base_indexer_id(const struct base_indexer *ix, size_t index);
+/* Returns whether the index finds whole partitions rather than rows, that is, whether it is on a
+ * partition key component or a static column. */
+bool base_indexer_is_partition_level(const struct base_indexer *ix, size_t index);
+
+/* Callback that receives each term at least once. `term` is valid only during the call. A result
+ * other than BASE_OK ends the iteration. */
+typedef int base_index_emit_fn(void *ctx, size_t index, struct base_slice term);
+struct base_index_emit {
+    base_index_emit_fn *fn;
+    void *ctx;
+    struct base_buf *scratch; /* working space; its contents are overwritten */
+};
+/* These three functions emit the terms of a partition key, a static row and a row. Dead cells and
+ * values that are invalid for their type have no terms. Expiry is ignored. They fail with NOMEM,
+ * CORRUPT (the row does not decode) or the result of `fn`. */
+BASE_MUST int base_indexer_emit_key_terms(const struct base_indexer *ix, struct base_slice pkey,
+                                          const struct base_index_emit *emit);
+BASE_MUST int base_indexer_emit_static_terms(const struct base_indexer *ix, struct base_slice row,
+                                             const struct base_index_emit *emit);
+BASE_MUST int base_indexer_emit_row_terms(const struct base_indexer *ix, struct base_slice ckey,
+                                          struct base_slice row,
+                                          const struct base_index_emit *emit);
+/* Returns whether any index is on a partition key component. */
+bool base_indexer_has_key_terms(const struct base_indexer *ix);
+
+/* Returns whether `index` finds the rows for `op`, which is EQ, CONTAINS, CONTAINS KEY or ENTRY. */
+bool base_index_supports_match(const struct base_index *index, enum base_filter_op op);
+bool base_index_is_lower_bound(enum base_filter_op op); /* GT or GE */
+/* Returns an index of the table that finds all rows that match `filter`, or NULL. The operand is
+ * not examined. Bounds and IN are served on scalar columns; bounds only if the index has no
+ * analysis. An analyzed index also serves an exact comparison, because equal texts have equal
+ * analyzed forms. */
+const struct base_index *base_index_find(const struct base_table *table,
+                                         const struct base_filter *filter);
+/* Returns whether both filters are bounds on the same column, which one lookup serves together. */
+bool base_index_bounds_same_column(const struct base_filter *a, const struct base_filter *b);
+/* Returns whether the table has an index that serves `filter` and would narrow the command. An
+ * index of whole partitions does not narrow a single-partition read. */
+bool base_index_can_narrow(const struct base_table *table, const struct base_read *cmd,
+                           const struct base_filter *filter);
+/* Chooses the filter for an index read when no match counts are available. Returns the first filter
+ * that an index serves, preferring indexes of rows to those of partitions. Returns NULL if there is
+ * none or `no_index` is set. */
+const struct base_filter *base_index_choose_filter(const struct base_table *table,
+                                                   const struct base_read *cmd);
+
+/* A range of terms. An empty bound means that there is none. */
+struct base_term_range {
+    struct base_slice lo, hi;
+    bool excludes_lo, excludes_hi;
+};
+/* A search in one index. Every matching row has a term in one of the ranges. */
+struct base_index_lookup {
+    size_t index;                   /* position of the index in the indexer */
+    struct base_term_range *ranges; /* ascending, disjoint and not empty */
+    size_t range_count;             /* 0 if no row can match */
+};
+/* Sets *out to the lookup that serves the command's filter number `at`, together with all other
+ * bounds on its column if it is a bound. The result is allocated in the arena. out->ranges is NULL
+ * if no index would narrow the command. Fails with NOMEM. */
+BASE_MUST int base_indexer_find_lookup(const struct base_indexer *ix, const struct base_read *cmd,
+                                       size_t at, struct base_arena *arena,
+                                       struct base_index_lookup *out);
+/* Returns whether the lookup is for exactly one term, ranges[0].lo. */
+bool base_index_lookup_is_single(const struct base_index_lookup *lookup);
+bool base_index_lookup_has_term(const struct base_index_lookup *lookup, struct base_slice term);
+
+#endif

@@ -1,0 +1,677 @@
+/* K-way merge of partition iterators (model/row/merge.h).
+ *
+ * Sources must follow the contract in merge.h. Detectable violations are reported as CORRUPT:
+ * inconsistent markers, a deletion left open at the end of a partition, or a row that does not
+ * decode.
+ *
+ * There are two priority queues. One orders the inputs by their current pkey. Within a partition,
+ * the other orders the active inputs by their current ckey. Each is a sorted array with the next
+ * key at the end. Ties found on insertion are recorded, so no two keys are compared twice. A
+ * partition that only one input has needs no queue or comparisons, and its rows are passed through.
+ *
+ * Invariants:
+ *  1. `covering` is the deletion in effect at the current position: the greatest of the partition
+ *     deletion and the inputs' open range deletions.
+ *  2. A returned item borrows from the inputs in `group` or from `rows_scratch`. These are advanced
+ *     or overwritten only when the next item is requested. The same holds for partitions and
+ *     `static_scratch`.
+ *  3. Expiry and purging are applied only to merged content.
+ *  4. Nothing is allocated in the steady state, because arrays and scratch buffers only grow. */
+#include "model/row/merge.h"
+#include "model/type/key.h"
+
+#define ROW_LEN_MAX ((size_t)1 << 30)
+#define ROW_NEEDS_PURGE (BASE_ROW_MORTAL | BASE_ROW_DELETION | BASE_ROW_LIVENESS_TTL)
+
+const struct base_slices base_slices_all = {.ranges = &(const struct base_range){{0}, {0}},
+                                            .count = 1};
+
+struct input {
+    struct base_source *src;
+    struct base_partition partition; /* current partition; pkey is empty at the end */
+    struct base_item item;
+    struct base_deletion open; /* range deletion open at the input's position */
+};
+
+/* A queue entry. `prefix` is the first eight bytes of the key as an integer, which decides most
+ * comparisons. */
+struct entry {
+    uint64_t prefix;
+    struct base_slice key;
+    struct input *input;
+    bool ties; /* the key equals that of the following array element */
+};
+struct queue {
+    struct entry *entries; /* the last element has the next key */
+    size_t count;
+};
+
+struct scratch {
+    struct base_buf merged, purged;
+};
+
+struct merge {
+    struct base_source source;
+    struct base_merge_options options;
+    struct input *inputs;
+    size_t input_count, input_cap; /* input_cap also applies to the arrays below */
+    struct queue partitions, rows;
+    struct input **active; /* the inputs that have the current partition */
+    size_t active_count;
+    struct input **group; /* inputs of the last returned item, not yet advanced */
+    size_t group_count;
+    struct base_slice *versions; /* the versions of the row being reconciled */
+    struct scratch rows_scratch, static_scratch;
+    struct base_slice pkey;
+    struct base_deletion partition_deletion;
+    struct base_deletion open;     /* greatest open range deletion of the inputs */
+    struct base_deletion covering; /* greater of partition_deletion and open */
+    struct base_item first;        /* read ahead by merge_partition() */
+    bool has_first;
+    bool at_end;          /* the partition has no more items */
+    bool purgeable_known; /* `purgeable_ts` has been fetched for the current partition */
+    int64_t purgeable_ts;
+    int failed; /* the error that ended the merge, or BASE_OK */
+};
+
+/* Priority queue. */
+
+static inline uint64_t key_prefix(struct base_slice key)
+{
+    if (BASE_LIKELY(key.len >= 8))
+        return base_get_be64(key.data);
+    uint8_t bytes[8] = {0};
+    if (key.len)
+        memcpy(bytes, key.data, key.len);
+    return base_get_be64(bytes);
+}
+
+static inline int entry_compare(const struct entry *a, const struct entry *b)
+{
+    if (BASE_LIKELY(a->prefix != b->prefix))
+        return a->prefix < b->prefix ? -1 : 1;
+    return base_slice_compare(a->key, b->key);
+}
+
+/* Inserts an input. The top is probed first, because keys tend to come in runs from one input. */
+static void queue_put(struct queue *q, struct input *input, struct base_slice key, bool descending)
+{
+    struct entry entry = {.prefix = key_prefix(key), .key = key, .input = input};
+    size_t lo = 0, hi = q->count; /* insertion point is in lo..hi; keys below lo come later */
+    size_t probe = hi - 1;
+    while (lo < hi) {
+        int c = entry_compare(&q->entries[probe], &entry);
+        if (descending)
+            c = -c;
+        if (c == 0) {
+            entry.ties = q->entries[probe].ties;
+            q->entries[probe].ties = true;
+            lo = hi = probe + 1;
+        } else if (c > 0) {
+            lo = probe + 1;
+        } else {
+            hi = probe;
+        }
+        probe = lo + (hi - lo) / 2;
+    }
+    if (lo < q->count)
+        memmove(q->entries + lo + 1, q->entries + lo, (q->count - lo) * sizeof *q->entries);
+    q->entries[lo] = entry;
+    q->count++;
+}
+
+/* Removes all inputs with the next key and stores them in `inputs`. Returns their number, which is
+ * 0 if the queue is empty. */
+static size_t queue_take(struct queue *q, struct input **inputs)
+{
+    size_t n = 0;
+    if (q->count == 0)
+        return 0;
+    do
+        inputs[n++] = q->entries[--q->count].input;
+    while (q->count > 0 && q->entries[q->count - 1].ties);
+    return n;
+}
+
+/* Row resolution. */
+
+/* Returns the partition's purgeable timestamp. The callback runs at most once per partition, and
+ * only when something might be purged. */
+static int64_t merge_purgeable_ts(struct merge *m)
+{
+    if (!m->options.purgeable_ts)
+        return m->options.purge.purgeable_ts;
+    if (!m->purgeable_known) {
+        m->purgeable_ts = m->options.purgeable_ts(m->options.ctx, m->pkey);
+        m->purgeable_known = true;
+    }
+    return m->purgeable_ts;
+}
+
+/* Returns whether `deletion` exists and may be omitted from the output. */
+static bool merge_can_purge(struct merge *m, struct base_deletion deletion)
+{
+    return !base_deletion_is_none(deletion) &&
+           (!m->options.keep_tombstones || (deletion.local_s < m->options.purge.gc_before_s &&
+                                            deletion.ts < merge_purgeable_ts(m)));
+}
+
+static bool has_too_many_tombstones(const struct merge *m)
+{
+    const struct base_tombstone_counter *counter = m->options.tombstones;
+    return counter && counter->count > counter->max;
+}
+
+/* Reconciles `n` versions of a row, applies `covering` and purges the result. `*out` is empty if
+ * nothing remains. */
+static int resolve_row_slow(struct merge *m, const struct base_slice *versions, size_t n,
+                            struct base_deletion covering, struct scratch *scratch,
+                            struct base_slice *out)
+{
+    struct base_slice row = versions[0];
+    *out = (struct base_slice){0};
+    if (n > 1 || !base_deletion_is_none(covering)) {
+        base_buf_reset(&scratch->merged);
+        int rc = base_row_merge(versions, n, covering, &scratch->merged);
+        if (rc != BASE_OK || scratch->merged.len == 0)
+            return rc;
+        row = base_buf_view(&scratch->merged);
+    }
+    if ((row.data[0] & ROW_NEEDS_PURGE) || m->options.purge.drop_filter_count) {
+        struct base_purge purge = m->options.purge;
+        purge.live_only = !m->options.keep_tombstones;
+        if (purge.live_only && m->options.tombstones)
+            purge.tombstone_count = &m->options.tombstones->count;
+        if (!purge.live_only && m->options.purgeable_ts && purge.gc_before_s > 0)
+            purge.purgeable_ts = merge_purgeable_ts(m);
+        if (m->options.dropped && (row.data[0] & (BASE_ROW_MORTAL | BASE_ROW_LIVENESS_TTL)))
+            m->options.dropped->depends_on_time = true;
+        bool changed, live;
+        base_buf_reset(&scratch->purged);
+        int rc = base_row_purge(row, &purge, &scratch->purged, &changed, &live);
+        if (rc == BASE_OK && has_too_many_tombstones(m))
+            rc = BASE_E_LIMIT;
+        if (rc != BASE_OK || (purge.live_only && !live))
+            return rc;
+        if (changed)
+            row = base_buf_view(&scratch->purged);
+    }
+    *out = row;
+    return BASE_OK;
+}
+
+/* Returns whether a single version of a row is unaffected by deletions, expiry and dropped columns,
+ * so that it can be passed through. */
+static inline bool can_pass_through(const struct merge *m, struct base_slice row,
+                                    struct base_deletion covering)
+{
+    if (row.len < BASE_ROW_HEAD_LEN || (row.data[0] & ROW_NEEDS_PURGE) ||
+        m->options.purge.drop_filter_count)
+        return false;
+    return base_deletion_is_none(covering) ||
+           (!(row.data[0] & BASE_ROW_OWN_TS) && (int64_t)base_get_le64(row.data + 1) > covering.ts);
+}
+
+/* Like resolve_row_slow(), but passes a single unaffected version through without copying it. */
+static int resolve_row(struct merge *m, const struct base_slice *versions, size_t n,
+                       struct base_deletion covering, struct scratch *scratch,
+                       struct base_slice *out)
+{
+    if (BASE_LIKELY(n == 1 && can_pass_through(m, versions[0], covering))) {
+        *out = versions[0];
+        return BASE_OK;
+    }
+    for (size_t i = 0; i < n; i++) {
+        if (versions[i].len < BASE_ROW_HEAD_LEN) {
+            *out = (struct base_slice){0};
+            return BASE_E_CORRUPT;
+        }
+    }
+    const int rc = resolve_row_slow(m, versions, n, covering, scratch, out);
+    if (m->options.dropped)
+        m->options.dropped->count += out->len == 0;
+    return rc;
+}
+
+/* Sets `err` for a failure of resolve_row(), and returns `rc`. */
+static int report_row_error(const struct merge *m, int rc, struct base_err *err)
+{
+    if (rc != BASE_E_LIMIT || has_too_many_tombstones(m))
+        return base_err_set(err, rc, "merge of %zu sources: cannot read row", m->active_count);
+    return base_err_set(err, rc,
+                        "a row of the partition with token %lld exceeds the limit of %zu MiB; "
+                        "delete the row or its largest collection",
+                        (long long)base_token_get(m->pkey.data), ROW_LEN_MAX >> 20);
+}
+
+/* Items of a partition. */
+
+/* Ends the merge permanently with `rc`, which it returns. */
+static int merge_fail(struct merge *m, int rc, struct base_item *out)
+{
+    m->failed = rc;
+    *out = (struct base_item){.kind = BASE_ITEM_END};
+    return rc;
+}
+
+/* Like merge_fail(), but also sets `err`. */
+static int merge_error(struct merge *m, struct base_item *out, struct base_err *err, int rc,
+                       const char *what)
+{
+    merge_fail(m, rc, out);
+    return base_err_set(err, rc, "merge of %zu sources: %s", m->active_count, what);
+}
+
+/* Updates the open deletions for a group of markers. Returns false if a marker is inconsistent with
+ * its input's open deletion. */
+static bool apply_markers(struct merge *m, struct input *const *group, size_t n)
+{
+    bool reversed = m->options.reversed;
+    for (size_t i = 0; i < n; i++) {
+        const struct base_item *item = &group[i]->item;
+        if (item->kind != BASE_ITEM_MARKER ||
+            !base_deletion_equal(group[i]->open, reversed ? item->after : item->before))
+            return false;
+        if (m->options.dropped)
+            m->options.dropped->count += !base_deletion_equal(item->before, item->after);
+        group[i]->open = reversed ? item->before : item->after;
+    }
+    m->open = BASE_DELETION_NONE;
+    for (size_t i = 0; i < m->active_count; i++)
+        m->open = base_deletion_max(m->open, m->active[i]->open);
+    m->covering = base_deletion_max(m->partition_deletion, m->open);
+    return true;
+}
+
+/* Returns the range deletion, or none if the partition deletion covers it or it can be purged. */
+static struct base_deletion get_visible_deletion(struct merge *m, struct base_deletion open)
+{
+    struct base_deletion partition_tombstone = m->partition_deletion;
+    bool supersedes =
+        open.ts > partition_tombstone.ts ||
+        (open.ts == partition_tombstone.ts && open.local_s > partition_tombstone.local_s);
+    return !supersedes || merge_can_purge(m, open) ? BASE_DELETION_NONE : open;
+}
+
+/* Counts a marker that a read of live rows drops, where the open deletion changes from
+ * `previous_open` to m->open. Returns false if the read has then passed too many tombstones. */
+static bool count_marker(struct merge *m, struct base_deletion previous_open)
+{
+    const int64_t gc_before_s = m->options.purge.gc_before_s;
+    if (!m->options.tombstones || m->options.keep_tombstones ||
+        base_deletion_equal(previous_open, m->open))
+        return true;
+    m->options.tombstones->count +=
+        (!base_deletion_is_none(previous_open) && previous_open.local_s >= gc_before_s) ||
+        (!base_deletion_is_none(m->open) && m->open.local_s >= gc_before_s);
+    return !has_too_many_tombstones(m);
+}
+
+/* Builds the output for an input's `marker`, at which the open deletion changes from
+ * `previous_open` to m->open. Returns false if no marker is needed there. */
+static bool build_marker(struct merge *m, struct base_deletion previous_open,
+                         const struct base_item *marker, struct base_item *out)
+{
+    if (!m->options.keep_tombstones) {
+        *out = (struct base_item){.kind = BASE_ITEM_MARKER,
+                                  .ckey = marker->ckey,
+                                  .before = BASE_DELETION_NONE,
+                                  .after = BASE_DELETION_NONE};
+        /* A placeholder is not returned, because its key may lie outside the slices. */
+        return m->options.keep_empty && !base_deletion_equal(marker->before, marker->after);
+    }
+    struct base_deletion old_deletion = get_visible_deletion(m, previous_open),
+                         new_deletion = get_visible_deletion(m, m->open);
+    if (base_deletion_equal(old_deletion, new_deletion))
+        return false;
+    bool reversed = m->options.reversed;
+    *out = (struct base_item){.kind = BASE_ITEM_MARKER,
+                              .ckey = marker->ckey,
+                              .before = reversed ? new_deletion : old_deletion,
+                              .after = reversed ? old_deletion : new_deletion};
+    return true;
+}
+
+/* Returns the next item of a partition that only one input has. Rows are decoded only if needed. */
+static int next_single(struct merge *m, struct base_item *out, struct base_err *err)
+{
+    struct input *input = m->active[0];
+    for (;;) {
+        int rc = input->src->ops->next(input->src, out, err);
+        if (BASE_UNLIKELY(rc != BASE_OK))
+            return merge_fail(m, rc, out);
+        if (BASE_LIKELY(out->kind == BASE_ITEM_ROW)) {
+            if (BASE_LIKELY(can_pass_through(m, out->row, m->covering)))
+                return BASE_OK;
+            struct base_slice row = out->row;
+            rc = resolve_row(m, &row, 1, m->covering, &m->rows_scratch, &out->row);
+            if (rc != BASE_OK)
+                return merge_fail(m, report_row_error(m, rc, err), out);
+            if (out->row.len || m->options.keep_empty)
+                return BASE_OK;
+        } else if (out->kind == BASE_ITEM_MARKER) {
+            struct base_deletion previous_open = m->open;
+            input->item = *out;
+            if (!apply_markers(m, &input, 1))
+                return merge_error(m, out, err, BASE_E_CORRUPT,
+                                   "mismatched range tombstone markers");
+            if (build_marker(m, previous_open, &input->item, out))
+                return BASE_OK;
+            if (!count_marker(m, previous_open))
+                return merge_error(m, out, err, BASE_E_LIMIT, "too many tombstones");
+        } else {
+            if (!base_deletion_is_none(input->open))
+                return merge_error(m, out, err, BASE_E_CORRUPT, "unterminated range tombstone");
+            m->at_end = true;
+            return BASE_OK;
+        }
+    }
+}
+
+/* Returns whether `key` comes before all keys in the queue of rows. */
+static bool precedes_queue(const struct merge *m, struct base_slice key)
+{
+    if (m->rows.count == 0)
+        return true;
+    const int c = base_slice_compare(key, m->rows.entries[m->rows.count - 1].key);
+    return m->options.reversed ? c > 0 : c < 0;
+}
+
+/* Advances the inputs of the last returned item, and makes `group` the inputs that have the next
+ * key. An input that leads again is not queued, because keys tend to come in runs. */
+static int advance_group(struct merge *m, struct base_item *out, struct base_err *err)
+{
+    for (size_t i = 0; i < m->group_count; i++) {
+        struct input *input = m->group[i];
+        int rc = input->src->ops->next(input->src, &input->item, err);
+        if (BASE_UNLIKELY(rc != BASE_OK))
+            return merge_fail(m, rc, out);
+        if (m->group_count == 1 && input->item.kind == BASE_ITEM_ROW &&
+            precedes_queue(m, input->item.ckey))
+            return BASE_OK;
+        if (input->item.kind != BASE_ITEM_END)
+            queue_put(&m->rows, input, input->item.ckey, m->options.reversed);
+        else if (!base_deletion_is_none(input->open))
+            return merge_error(m, out, err, BASE_E_CORRUPT, "unterminated range tombstone");
+    }
+    m->group_count = queue_take(&m->rows, m->group);
+    return BASE_OK;
+}
+
+/* Returns the next item of a partition that several inputs have. */
+static int next_merged(struct merge *m, struct base_item *out, struct base_err *err)
+{
+    for (;;) {
+        int rc = advance_group(m, out, err);
+        if (BASE_UNLIKELY(rc != BASE_OK))
+            return rc;
+        size_t n = m->group_count;
+        if (n == 0) {
+            m->at_end = true;
+            *out = (struct base_item){.kind = BASE_ITEM_END};
+            return BASE_OK;
+        }
+        const struct base_item *item = &m->group[0]->item;
+        if (BASE_UNLIKELY(item->kind == BASE_ITEM_MARKER)) {
+            struct base_deletion previous_open = m->open;
+            if (!apply_markers(m, m->group, n))
+                return merge_error(m, out, err, BASE_E_CORRUPT,
+                                   "mismatched range tombstone markers");
+            if (build_marker(m, previous_open, item, out))
+                return BASE_OK;
+            if (!count_marker(m, previous_open))
+                return merge_error(m, out, err, BASE_E_LIMIT, "too many tombstones");
+            continue;
+        }
+        for (size_t i = 0; i < n; i++) {
+            if (m->group[i]->item.kind != BASE_ITEM_ROW)
+                return merge_error(m, out, err, BASE_E_CORRUPT,
+                                   "range tombstone marker has the same key as a row");
+            m->versions[i] = m->group[i]->item.row;
+        }
+        *out = (struct base_item){.kind = BASE_ITEM_ROW, .ckey = item->ckey};
+        rc = resolve_row(m, m->versions, n, m->covering, &m->rows_scratch, &out->row);
+        if (BASE_UNLIKELY(rc != BASE_OK))
+            return merge_fail(m, report_row_error(m, rc, err), out);
+        if (out->row.len || m->options.keep_empty)
+            return BASE_OK;
+    }
+}
+
+static int merge_next(struct base_source *src, struct base_item *out, struct base_err *err)
+{
+    struct merge *m = BASE_CONTAINER(src, struct merge, source);
+    if (BASE_UNLIKELY(m->failed)) {
+        *out = (struct base_item){.kind = BASE_ITEM_END};
+        return base_err_set(err, m->failed, "cannot continue reading after an earlier error");
+    }
+    if (BASE_UNLIKELY(m->has_first)) {
+        m->has_first = false;
+        *out = m->first;
+        return BASE_OK;
+    }
+    if (BASE_UNLIKELY(m->at_end)) {
+        *out = (struct base_item){.kind = BASE_ITEM_END};
+        return BASE_OK;
+    }
+    return m->active_count == 1 ? next_single(m, out, err) : next_merged(m, out, err);
+}
+
+/* Passes the request to the input that produced the last item. Its rows need no merging as long as
+ * they precede the next key of every other input, because no other version of them exists and
+ * `covering` cannot change. */
+static int merge_batch(struct base_source *src, const struct base_batch_limits *limits,
+                       struct base_batch *out, struct base_err *err)
+{
+    struct merge *m = BASE_CONTAINER(src, struct merge, source);
+    *out = (struct base_batch){0};
+    if (m->failed || m->at_end || m->has_first || m->group_count != 1 || limits->purge)
+        return BASE_OK;
+    struct base_source *input = m->group[0]->src;
+    if (!input->ops->batch)
+        return BASE_OK;
+    struct base_batch_limits tighter = *limits;
+    tighter.purge = &m->options.purge;
+    tighter.excludes_tombstones |= m->options.tombstones != NULL;
+    if (m->covering.ts > tighter.deleted_ts)
+        tighter.deleted_ts = m->covering.ts;
+    if (m->rows.count && !(limits->ckey.len && precedes_queue(m, limits->ckey)))
+        tighter.ckey = m->rows.entries[m->rows.count - 1].key;
+    return m->failed = input->ops->batch(input, &tighter, out, err);
+}
+
+/* Partitions. */
+
+/* Advances the active inputs to their next partitions, then activates the inputs that have the
+ * smallest pkey. */
+static int activate_next_partition(struct merge *m, struct base_err *err)
+{
+    for (size_t i = 0; i < m->active_count; i++) {
+        struct input *input = m->active[i];
+        int rc = input->src->ops->partition(input->src, &input->partition, err);
+        if (BASE_UNLIKELY(rc != BASE_OK))
+            return rc;
+        if (input->partition.pkey.len && m->input_count > 1)
+            queue_put(&m->partitions, input, input->partition.pkey, false);
+    }
+    if (m->input_count == 1)
+        m->active_count = m->inputs[0].partition.pkey.len ? 1 : 0;
+    else
+        m->active_count = queue_take(&m->partitions, m->active);
+    return BASE_OK;
+}
+
+static int merge_static_rows(struct merge *m, struct base_partition *out, struct base_err *err)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < m->active_count; i++) {
+        if (m->active[i]->partition.static_row.len)
+            m->versions[n++] = m->active[i]->partition.static_row;
+    }
+    if (BASE_LIKELY(n == 0))
+        return BASE_OK;
+    int rc =
+        resolve_row(m, m->versions, n, m->partition_deletion, &m->static_scratch, &out->static_row);
+    return rc == BASE_OK ? rc : report_row_error(m, rc, err);
+}
+
+/* Starts the active inputs' partition and merges its deletion and static row into `*out`. */
+static int enter_partition(struct merge *m, struct base_partition *out, struct base_err *err)
+{
+    *out = (struct base_partition){.pkey = m->active[0]->partition.pkey,
+                                   .deletion = BASE_DELETION_NONE};
+    m->pkey = out->pkey;
+    m->partition_deletion = BASE_DELETION_NONE;
+    m->purgeable_known = m->has_first = m->at_end = false;
+    m->rows.count = 0;
+    m->group_count = 0;
+    for (size_t i = 0; i < m->active_count; i++) {
+        struct input *input = m->active[i];
+        m->partition_deletion = base_deletion_max(m->partition_deletion, input->partition.deletion);
+        input->open = BASE_DELETION_NONE;
+        m->group[m->group_count++] = input; /* every input must fetch its first item */
+    }
+    m->open = BASE_DELETION_NONE;
+    m->covering = m->partition_deletion;
+    if (m->options.keep_tombstones && !merge_can_purge(m, m->partition_deletion))
+        out->deletion = m->partition_deletion;
+    return merge_static_rows(m, out, err);
+}
+
+static int merge_partition(struct base_source *src, struct base_partition *out,
+                           struct base_err *err)
+{
+    struct merge *m = BASE_CONTAINER(src, struct merge, source);
+    *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+    if (m->failed)
+        return base_err_set(err, m->failed, "cannot continue reading after an earlier error");
+    for (;;) {
+        int rc = activate_next_partition(m, err);
+        if (rc == BASE_OK && m->active_count == 0) {
+            m->at_end = true;
+            m->has_first = false;
+            return BASE_OK;
+        }
+        if (rc == BASE_OK)
+            rc = enter_partition(m, out, err);
+        bool empty = m->options.keep_tombstones && !m->options.keep_empty &&
+                     base_deletion_is_none(out->deletion) && out->static_row.len == 0;
+        if (rc == BASE_OK && empty) { /* skip the partition unless it has an item */
+            rc = merge_next(src, &m->first, err);
+            m->has_first = rc == BASE_OK && m->first.kind != BASE_ITEM_END;
+            empty = !m->has_first;
+        }
+        if (rc != BASE_OK) {
+            m->failed = rc;
+            *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+            return rc;
+        }
+        if (!empty)
+            return BASE_OK;
+        *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+    }
+}
+
+/* Opening and closing. */
+
+static void close_sources(struct base_source *const *sources, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        sources[i]->ops->close(sources[i]);
+}
+
+static void close_inputs(struct merge *m)
+{
+    for (size_t i = 0; i < m->input_count; i++)
+        m->inputs[i].src->ops->close(m->inputs[i].src);
+    m->input_count = m->active_count = m->group_count = 0;
+    m->partitions.count = m->rows.count = 0;
+}
+
+static void merge_close(struct base_source *src)
+{
+    struct merge *m = BASE_CONTAINER(src, struct merge, source);
+    close_inputs(m);
+    free(m->inputs);
+    free(m->partitions.entries);
+    free(m->rows.entries);
+    free(m->active);
+    free(m->group);
+    free(m->versions);
+    base_buf_fini(&m->rows_scratch.merged);
+    base_buf_fini(&m->rows_scratch.purged);
+    base_buf_fini(&m->static_scratch.merged);
+    base_buf_fini(&m->static_scratch.purged);
+    free(m);
+}
+
+static const struct base_source_ops merge_ops = {
+    .partition = merge_partition, .next = merge_next, .close = merge_close, .batch = merge_batch};
+
+/* Ensures that every array has capacity for `n` inputs. The arrays must be empty. */
+static bool merge_reserve(struct merge *m, size_t n)
+{
+    if (n <= m->input_cap)
+        return true;
+    size_t cap = n < 8 ? 8 : n + n / 2;
+    void **arrays[] = {(void **)&m->inputs,       (void **)&m->partitions.entries,
+                       (void **)&m->rows.entries, (void **)&m->active,
+                       (void **)&m->group,        (void **)&m->versions};
+    const size_t sizes[] = {sizeof *m->inputs,       sizeof *m->partitions.entries,
+                            sizeof *m->rows.entries, sizeof *m->active,
+                            sizeof *m->group,        sizeof *m->versions};
+    m->input_cap = 0; /* until all allocations have succeeded */
+    for (size_t i = 0; i < BASE_COUNT(arrays); i++) {
+        free(*arrays[i]);
+        *arrays[i] = calloc(cap, sizes[i]);
+        if (!*arrays[i])
+            return false;
+    }
+    m->input_cap = cap;
+    return true;
+}
+
+int base_merge_reopen(struct base_source *merge, struct base_source *const *sources, size_t n,
+                      const struct base_merge_options *options, struct base_err *err)
+{
+    BASE_ASSERT(merge->ops == &merge_ops);
+    struct merge *m = BASE_CONTAINER(merge, struct merge, source);
+    close_inputs(m);
+    m->failed = BASE_OK;
+    m->at_end = true;
+    m->has_first = false;
+    if (!merge_reserve(m, n)) {
+        close_sources(sources, n);
+        return base_err_set(err, BASE_E_NOMEM, "merge of %zu sources: out of memory", n);
+    }
+    m->options = *options;
+    m->input_count = m->active_count = n;
+    for (size_t i = 0; i < n; i++) {
+        m->inputs[i].src = sources[i];
+        m->active[i] = &m->inputs[i]; /* every input must fetch its first partition */
+    }
+    return BASE_OK;
+}
+
+int base_merge_open(struct base_source *const *sources, size_t n,
+                    const struct base_merge_options *options, struct base_source **out,
+                    struct base_err *err)
+{
+    *out = NULL;
+    struct merge *m = calloc(1, sizeof *m);
+    if (!m) {
+        close_sources(sources, n);
+        return base_err_set(err, BASE_E_NOMEM, "merge of %zu sources: out of memory", n);
+    }
+    m->source.ops = &merge_ops;
+    base_buf_init(&m->rows_scratch.merged, ROW_LEN_MAX);
+    base_buf_init(&m->rows_scratch.purged, ROW_LEN_MAX);
+    base_buf_init(&m->static_scratch.merged, ROW_LEN_MAX);
+    base_buf_init(&m->static_scratch.purged, ROW_LEN_MAX);
+    int rc = base_merge_reopen(&m->source, sources, n, options, err);
+    if (rc != BASE_OK)
+        merge_close(&m->source);
+    else
+        *out = &m->source;
+    return rc;
+}

@@ -1,0 +1,360 @@
+/* Builds summaries (overwrite.h). A summary reports the timestamps of the stored data that a
+ * mutation overwrites. It is encoded as a mutation without values. */
+#include "base/arena.h"
+#include "model/row/overwrite/lists.h"
+#include "model/row/overwrite/overwrite.h"
+
+#define SUMMARY_LEN_MAX ((size_t)16 << 20)
+
+static int compare_lower_bounds(const void *a, const void *b)
+{
+    return base_slice_compare(((const struct base_range *)a)->lo,
+                              ((const struct base_range *)b)->lo);
+}
+
+/* Sorts the ranges and joins those that overlap. Returns how many are left. */
+static size_t join_ranges(struct base_range *ranges, size_t count)
+{
+    size_t n = 0;
+    if (count > 1)
+        qsort(ranges, count, sizeof *ranges, compare_lower_bounds);
+    for (size_t i = 0; i < count; i++) {
+        if (n == 0 || base_slice_compare(ranges[i].lo, ranges[n - 1].hi) > 0)
+            ranges[n++] = ranges[i];
+        else if (base_slice_compare(ranges[i].hi, ranges[n - 1].hi) > 0)
+            ranges[n - 1].hi = ranges[i].hi;
+    }
+    return n;
+}
+
+int base_overwrite_find_slices(const struct base_mutation *all, size_t count,
+                               struct base_arena *arena, struct base_slices *out)
+{
+    size_t n = 0;
+    *out = base_slices_all;
+    for (size_t i = 0; i < count; i++) {
+        if (!base_deletion_is_none(all[i].deletion))
+            return BASE_OK;
+        n += all[i].row_count + all[i].range_count;
+    }
+    struct base_range *ranges = base_arena_alloc(arena, (n + 1) * sizeof *ranges), *next = ranges;
+    if (!ranges)
+        return BASE_E_NOMEM;
+    for (size_t i = 0; i < count; i++) {
+        struct base_mutation m = all[i];
+        struct base_range_deletion range;
+        struct base_slice ckey, row;
+        while (m.row_count-- > 0) {
+            if (!base_mutation_next_row(&m.rows, &ckey, &row))
+                return BASE_E_CORRUPT;
+            *next++ = (struct base_range){ckey, ckey};
+        }
+        while (m.range_count-- > 0) {
+            if (!base_mutation_next_range(&m.ranges, &range))
+                return BASE_E_CORRUPT;
+            *next++ = (struct base_range){range.lo, range.hi};
+        }
+    }
+    *out = (struct base_slices){ranges, join_ranges(ranges, n)};
+    return BASE_OK;
+}
+
+int base_overwrite_make_footprint(const struct base_table *table, const struct base_mutation *m,
+                                  bool lacks_cells, struct base_arena *arena,
+                                  struct base_slice *out)
+{
+    struct base_slice static_row = {0};
+    struct base_mutation in = *m;
+    struct base_buf bytes;
+    struct base_range_deletion *ranges =
+        base_arena_alloc(arena, (m->range_count + 1) * sizeof *ranges);
+    struct base_mutation_row_part *rows =
+        base_arena_alloc(arena, (m->row_count + 1) * sizeof *rows);
+    if (!ranges || !rows)
+        return BASE_E_NOMEM;
+    for (size_t i = 0; i < m->range_count; i++)
+        if (!base_mutation_next_range(&in.ranges, &ranges[i]))
+            return BASE_E_CORRUPT;
+    for (size_t i = 0; i < m->row_count; i++) {
+        if (!base_mutation_next_row(&in.rows, &rows[i].ckey, &rows[i].row))
+            return BASE_E_CORRUPT;
+        const int rc =
+            basei_make_footprint_row(table, rows[i].row, lacks_cells, false, arena, &rows[i].row);
+        if (rc != BASE_OK)
+            return rc;
+    }
+    int rc = BASE_OK;
+    if (lacks_cells || m->static_row.len)
+        rc = basei_make_footprint_row(table, m->static_row, lacks_cells, true, arena, &static_row);
+    base_buf_init_in_arena(&bytes, arena, SIZE_MAX / 2);
+    if (rc == BASE_OK)
+        rc = base_mutation_put(&bytes, m->table_id, m->pkey, m->deletion, static_row, ranges,
+                               m->range_count, rows, m->row_count);
+    *out = base_buf_view(&bytes);
+    return rc;
+}
+
+/* Adds the timestamps of a row or a range tombstone to *stats. Returns false if it is corrupt. */
+static bool add_timestamps(const struct base_item *item, struct base_row_stats *stats)
+{
+    if (item->kind == BASE_ITEM_ROW)
+        return base_row_stats(item->row, stats);
+    if (item->kind != BASE_ITEM_MARKER || base_deletion_is_none(item->before))
+        return true;
+    stats->ts_min = item->before.ts < stats->ts_min ? item->before.ts : stats->ts_min;
+    stats->ts_max = item->before.ts > stats->ts_max ? item->before.ts : stats->ts_max;
+    return true;
+}
+
+int base_overwrite_find_timestamp_range(struct base_source *source, int64_t *oldest,
+                                        int64_t *newest, struct base_err *err)
+{
+    struct base_row_stats stats = BASE_ROW_STATS_INIT;
+    struct base_partition partition;
+    bool is_valid = true;
+    int rc;
+    while ((rc = source->ops->partition(source, &partition, err)) == BASE_OK &&
+           partition.pkey.len) {
+        struct base_item item = {.kind = BASE_ITEM_MARKER, .before = partition.deletion};
+        is_valid &= !partition.static_row.len || base_row_stats(partition.static_row, &stats);
+        while (rc == BASE_OK && item.kind != BASE_ITEM_END) {
+            is_valid &= add_timestamps(&item, &stats);
+            rc = source->ops->next(source, &item, err);
+        }
+        if (rc != BASE_OK)
+            break;
+    }
+    *oldest = stats.ts_min;
+    *newest = stats.ts_max;
+    return rc != BASE_OK || is_valid
+               ? rc
+               : base_err_set(err, BASE_E_CORRUPT, "read timestamps: a row is corrupt");
+}
+
+/* Building the summary. */
+
+struct summary {
+    const struct base_table *table;
+    bool extends_list; /* the write appends or prepends to a list */
+    int64_t since_us;  /* older stored data is omitted */
+    struct base_arena *arena;
+    bool deletes_partition;
+    /* the write's range deletions, with the newest stored timestamp in each */
+    struct base_range_deletion *deleted_ranges;
+    size_t deleted_count;
+    /* the write that is summarized; its rows are consumed as the source advances */
+    struct base_mutation written;
+    struct base_slice written_ckey, written_row; /* the row of `written` that was read last */
+    struct base_buf last_marker;                 /* where the current range tombstone began */
+    size_t len;                                  /* bytes of keys and rows copied so far */
+    /* The result: */
+    struct base_deletion deletion;
+    struct base_slice static_row;
+    struct base_buf ranges; /* struct base_range_deletion */
+    struct base_buf rows;   /* struct base_mutation_row_part */
+};
+
+/* Raises `*newest` to `ts`, unless `ts` is too old for the summary. */
+static void record_newest(const struct summary *s, int64_t ts, struct base_deletion *newest)
+{
+    if (ts >= s->since_us && ts > newest->ts)
+        *newest = (struct base_deletion){ts, 0};
+}
+
+/* Copies the recent timestamps of a row without its values, and the positions of the lists that
+ * the row `written` extends. *out is empty if there are none. */
+static int strip_row_values(struct summary *s, struct base_slice encoded, struct base_slice written,
+                            struct base_slice *out)
+{
+    struct base_row_builder builder;
+    struct base_row row;
+    struct base_cell cell;
+    struct base_buf bytes;
+    uint32_t column = BASE_COLUMN_VIEW_LIVENESS;
+    bool is_extended = false;
+    int more = 0;
+    if (!base_row_decode(encoded, &row))
+        return BASE_E_CORRUPT;
+    base_buf_init_in_arena(&bytes, s->arena, SUMMARY_LEN_MAX);
+    int rc = base_row_begin(&builder, &bytes, row.row_ts);
+    if (rc == BASE_OK && base_row_liveness_ts(&row) >= s->since_us)
+        rc = base_row_put_liveness(&builder, 0, 0);
+    if (rc == BASE_OK && row.deletion.ts >= s->since_us)
+        rc = base_row_put_deletion(&builder, row.deletion);
+    struct base_cells it = base_cells_begin(&row);
+    while (rc == BASE_OK && (more = base_cells_next(&it, &cell)) > 0) {
+        const bool is_recent = cell.ts >= s->since_us;
+        const struct base_cell stripped = {.column = cell.column,
+                                           .flags = cell.flags & BASE_CELL_COMPLEX_DELETION,
+                                           .ts = is_recent ? cell.ts : BASE_TS_UNKNOWN,
+                                           .path = cell.path};
+        if (cell.column != column)
+            is_extended = s->extends_list && basei_extends_list(s->table, written, cell.column);
+        column = cell.column;
+        if (is_recent || (is_extended && cell.path.len))
+            rc = base_row_put_cell(&builder, &stripped);
+    }
+    if (rc == BASE_OK)
+        base_row_end(&builder);
+    *out = base_buf_view(&bytes);
+    s->len += out->len;
+    return more < 0 ? BASE_E_CORRUPT : rc;
+}
+
+/* Copies `key` into the arena. Returns LIMIT if the summary would exceed SUMMARY_LEN_MAX. */
+static int copy_key(struct summary *s, struct base_slice key, struct base_slice *out)
+{
+    s->len += key.len;
+    return s->len > SUMMARY_LEN_MAX ? BASE_E_LIMIT : base_arena_copy(s->arena, key, out);
+}
+
+/* Returns true if the mutation writes the row. Calls must have ascending keys. */
+static bool is_written(struct summary *s, struct base_slice ckey)
+{
+    while (base_slice_compare(s->written_ckey, ckey) < 0 && s->written.row_count > 0 &&
+           base_mutation_next_row(&s->written.rows, &s->written_ckey, &s->written_row))
+        s->written.row_count--;
+    return base_slice_equal(s->written_ckey, ckey);
+}
+
+/* Records a stored row, whose greatest timestamp is `newest_us`, in the write's range deletions
+ * that cover it. If the mutation also writes the row, adds its timestamps to the summary. */
+static int add_row(struct summary *s, const struct base_item *item, int64_t newest_us)
+{
+    struct base_mutation_row_part part;
+    for (size_t i = 0; i < s->deleted_count; i++)
+        if (base_slice_compare(s->deleted_ranges[i].lo, item->ckey) < 0 &&
+            base_slice_compare(item->ckey, s->deleted_ranges[i].hi) < 0)
+            record_newest(s, newest_us, &s->deleted_ranges[i].deletion);
+    if (!is_written(s, item->ckey))
+        return BASE_OK;
+    int rc = strip_row_values(s, item->row, s->written_row, &part.row);
+    if (rc == BASE_OK)
+        rc = copy_key(s, item->ckey, &part.ckey);
+    return rc == BASE_OK && part.row.len ? base_buf_put(&s->rows, &part, sizeof part) : rc;
+}
+
+/* Adds the range tombstone that ends at the marker. */
+static int add_range(struct summary *s, const struct base_item *marker)
+{
+    struct base_range_deletion range = {.deletion = marker->before};
+    if (s->last_marker.len == 0)
+        return BASE_E_CORRUPT;
+    int rc = copy_key(s, base_buf_view(&s->last_marker), &range.lo);
+    if (rc == BASE_OK)
+        rc = copy_key(s, marker->ckey, &range.hi);
+    return rc == BASE_OK && base_slice_compare(range.lo, range.hi) < 0
+               ? base_buf_put(&s->ranges, &range, sizeof range)
+               : rc;
+}
+
+/* Adds a stored row or range tombstone marker to the summary. The static row is passed as a row
+ * with an empty key. */
+static int add_item(struct summary *s, const struct base_item *item)
+{
+    struct base_row_stats stats = BASE_ROW_STATS_INIT;
+    int rc = add_timestamps(item, &stats) ? BASE_OK : BASE_E_CORRUPT;
+    const bool has_positions = s->extends_list && item->kind == BASE_ITEM_ROW;
+    if (rc == BASE_OK && (stats.ts_max >= s->since_us || has_positions)) {
+        if (s->deletes_partition)
+            record_newest(s, stats.ts_max, &s->deletion);
+        else if (item->kind == BASE_ITEM_MARKER)
+            rc = add_range(s, item);
+        else if (item->ckey.len)
+            rc = add_row(s, item, stats.ts_max);
+        else
+            rc = strip_row_values(s, item->row, s->written.static_row, &s->static_row);
+    }
+    if (rc != BASE_OK || item->kind != BASE_ITEM_MARKER)
+        return rc;
+    base_buf_reset(&s->last_marker);
+    return base_buf_put_slice(&s->last_marker, item->ckey);
+}
+
+/* Returns `rc`, after setting a message in `err` if it is an error. */
+static int describe_failure(int rc, struct base_err *err)
+{
+    return rc == BASE_OK ? rc
+                         : base_err_set(err, rc, "read the timestamps that a write overwrites: %s",
+                                        base_err_describe(rc));
+}
+
+/* Adds the stored partition's tombstone, static row, rows and range tombstones to the summary. */
+static int scan_partition(struct summary *s, struct base_source *stored, struct base_err *err)
+{
+    struct base_partition partition;
+    int rc = stored->ops->partition(stored, &partition, err);
+    if (rc != BASE_OK || partition.pkey.len == 0)
+        return rc;
+    record_newest(s, partition.deletion.ts, &s->deletion);
+    struct base_item item = {.kind = BASE_ITEM_ROW, .row = partition.static_row};
+    if (item.row.len)
+        rc = describe_failure(add_item(s, &item), err);
+    while (rc == BASE_OK && (rc = stored->ops->next(stored, &item, err)) == BASE_OK &&
+           item.kind != BASE_ITEM_END)
+        rc = describe_failure(add_item(s, &item), err);
+    return rc;
+}
+
+/* Fills s->deleted_ranges with the write's range deletions, initially without a timestamp. */
+static int list_deleted_ranges(struct summary *s)
+{
+    s->deleted_ranges =
+        base_arena_alloc(s->arena, (s->deleted_count + 1) * sizeof *s->deleted_ranges);
+    if (!s->deleted_ranges)
+        return BASE_E_NOMEM;
+    for (size_t i = 0; i < s->deleted_count; i++) {
+        if (!base_mutation_next_range(&s->written.ranges, &s->deleted_ranges[i]))
+            return BASE_E_CORRUPT;
+        s->deleted_ranges[i].deletion = BASE_DELETION_NONE;
+    }
+    return BASE_OK;
+}
+
+/* Encodes the collected timestamps as a mutation. Leaves *out unchanged if there are none. */
+static int encode_summary(struct summary *s, struct base_slice *out)
+{
+    struct base_buf bytes;
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < s->deleted_count; i++)
+        if (!base_deletion_is_none(s->deleted_ranges[i].deletion))
+            rc = base_buf_put(&s->ranges, &s->deleted_ranges[i], sizeof s->deleted_ranges[i]);
+    if (rc != BASE_OK || (base_deletion_is_none(s->deletion) && !s->static_row.len &&
+                          !s->ranges.len && !s->rows.len))
+        return rc;
+    const struct base_range_deletion *ranges = (const void *)s->ranges.data;
+    const struct base_mutation_row_part *rows = (const void *)s->rows.data;
+    base_buf_init_in_arena(&bytes, s->arena, SIZE_MAX / 2);
+    rc =
+        base_mutation_put(&bytes, s->written.table_id, s->written.pkey, s->deletion, s->static_row,
+                          ranges, s->ranges.len / sizeof *ranges, rows, s->rows.len / sizeof *rows);
+    *out = base_buf_view(&bytes);
+    return rc;
+}
+
+int base_overwrite_summarize(const struct base_table *table, const struct base_mutation *m,
+                             struct base_source *stored, int64_t since_us, struct base_arena *arena,
+                             struct base_slice *out, struct base_err *err)
+{
+    struct summary s = {.table = table,
+                        .extends_list = base_overwrite_extends_list(table, m),
+                        .since_us = since_us > BASE_TS_NONE ? since_us : BASE_TS_NONE + 1,
+                        .arena = arena,
+                        .deletes_partition = !base_deletion_is_none(m->deletion),
+                        .deleted_count = m->range_count,
+                        .written = *m,
+                        .deletion = BASE_DELETION_NONE};
+    *out = (struct base_slice){0};
+    base_buf_init(&s.last_marker, SUMMARY_LEN_MAX);
+    base_buf_init(&s.ranges, SIZE_MAX / 2);
+    base_buf_init(&s.rows, SIZE_MAX / 2);
+    int rc = describe_failure(list_deleted_ranges(&s), err);
+    if (rc == BASE_OK)
+        rc = scan_partition(&s, stored, err);
+    if (rc == BASE_OK)
+        rc = describe_failure(encode_summary(&s, out), err);
+    base_buf_fini(&s.last_marker);
+    base_buf_fini(&s.ranges);
+    base_buf_fini(&s.rows);
+    return rc;
+}

@@ -1,0 +1,839 @@
+/* Row filtering and limits on a merged source, including partitions that have only a static row
+ * (model/row/read.h).
+ *
+ * The source must contain only live cells (a merge without `keep_tombstones`), so every cell has a
+ * value. A column without a cell is null, and null matches no filter.
+ *
+ * Filters on partition key and static columns are evaluated once per partition, and the others for
+ * each row. */
+#include "model/row/read.h"
+
+#include "model/row/cell_path.h"
+#include "model/schema/schema.h"
+#include "model/text/analyzer.h"
+#include "model/type/key.h"
+
+#define SCRATCH_LEN_MAX ((size_t)1 << 30)
+
+/* A reader may stop at any row without notice, so batches begin after a few rows and start small. A
+ * source that refuses them is asked ever less often, and rarely if it has never returned one. */
+enum {
+    BATCH_FIRST_WAIT = 2,
+    BATCH_LIMITED_WAIT = 1, /* for a reader that has announced how many rows it needs */
+    BATCH_FIRST_BACKOFF = 16,
+    BATCH_BACKOFF_MAX = 32,
+    BATCH_ROWS_MIN = 2, /* a single row does not repay the cost of setting up a batch */
+    BATCH_FIRST_ROWS = 16,
+    BATCH_GROWTH = 8,
+    BATCH_ROWS_MAX = 1024,
+};
+
+struct base_rows_filter {
+    const struct base_filter *filter;
+    const struct base_column *column;
+    /* The operand encoded as a cell path, for CONTAINS on a set and CONTAINS KEY on a map. For
+     * ENTRY, the key. */
+    struct base_slice path;
+    struct base_buf path_buf;
+    struct base_arena arena;
+    struct base_slice *values; /* for IN: the sorted values, in the arena */
+    size_t value_count;
+    /* With an analysis: the analyzed operand, and working space for a value and its analysis. */
+    struct base_buf analyzed_operand, element, analyzed;
+};
+
+/* Filter preparation. */
+
+/* Returns whether the operator looks for a set element or a map key, which a cell stores as its
+ * path. */
+static bool needs_path(enum base_filter_op op, const struct base_type *type)
+{
+    return (op == BASE_FILTER_CONTAINS && type->kind == BASE_TYPE_SET) ||
+           ((op == BASE_FILTER_CONTAINS_KEY || op == BASE_FILTER_ENTRY) &&
+            type->kind == BASE_TYPE_MAP);
+}
+
+static bool is_op_valid_for_type(enum base_filter_op op, const struct base_type *type)
+{
+    switch (op) {
+    case BASE_FILTER_CONTAINS:
+        return base_type_is_collection(type);
+    case BASE_FILTER_CONTAINS_KEY:
+        return type->kind == BASE_TYPE_MAP;
+    case BASE_FILTER_ENTRY:
+        return type->kind == BASE_TYPE_MAP && base_type_is_multicell(type);
+    case BASE_FILTER_IN:
+    case BASE_FILTER_EQ:
+    case BASE_FILTER_NE:
+    case BASE_FILTER_LT:
+    case BASE_FILTER_LE:
+    case BASE_FILTER_GT:
+    case BASE_FILTER_GE:
+        return !base_type_is_multicell(type);
+    }
+    return false;
+}
+
+/* Returns the type of the filter's operand, or of each of its values for IN. */
+static const struct base_type *get_operand_type(enum base_filter_op op,
+                                                const struct base_type *type)
+{
+    if (op == BASE_FILTER_CONTAINS_KEY)
+        return type->params[0];
+    if (op == BASE_FILTER_CONTAINS || op == BASE_FILTER_ENTRY)
+        return type->params[type->kind == BASE_TYPE_MAP ? 1 : 0];
+    return type;
+}
+
+/* Returns INVALID unless the filter's operator and analysis suit the column. */
+static int check_operator(const struct base_filter *filter, const struct base_column *column,
+                          struct base_err *err)
+{
+    const enum base_filter_op op = filter->op;
+    if (is_op_valid_for_type(op, column->type) &&
+        (!filter->analysis ||
+         ((op == BASE_FILTER_EQ || op == BASE_FILTER_CONTAINS || op == BASE_FILTER_CONTAINS_KEY) &&
+          base_type_is_textual(get_operand_type(op, column->type)))))
+        return BASE_OK;
+    return base_err_set(err, BASE_E_INVALID,
+                        "filter operator %d is not valid for the type of column %.*s", (int)op,
+                        BASE_SLICE_ARG(column->name));
+}
+
+int base_filter_get_values(const struct base_filter *filter, const struct base_type *type,
+                           struct base_arena *arena, struct base_slice **values, size_t *count)
+{
+    struct base_slice value;
+    size_t n = 0;
+    for (struct base_reader in = base_reader(filter->operand); base_reader_left(&in); n++)
+        if (!base_get_bytes(&in, &value))
+            return BASE_E_INVALID;
+    if (!(*values = base_arena_alloc(arena, (n + 1) * sizeof **values)))
+        return BASE_E_NOMEM;
+    n = 0;
+    for (struct base_reader in = base_reader(filter->operand); base_get_bytes(&in, &value);)
+        (*values)[n++] = value;
+    *count = base_values_sort(type, *values, n);
+    return BASE_OK;
+}
+
+static int prepare_filter(const struct base_rows *rows, const struct base_filter *filter,
+                          struct base_rows_filter *out, struct base_err *err)
+{
+    const struct base_table *table = rows->table;
+    out->filter = filter;
+    out->column = base_table_column_by_id(table, filter->column);
+    base_buf_init(&out->path_buf, BASE_PATH_LEN_MAX);
+    base_buf_init(&out->analyzed_operand, SCRATCH_LEN_MAX);
+    base_buf_init(&out->element, SCRATCH_LEN_MAX);
+    base_buf_init(&out->analyzed, SCRATCH_LEN_MAX);
+    base_arena_init(&out->arena);
+    if (!out->column)
+        return base_err_set(err, BASE_E_INVALID,
+                            "filter refers to column %u, which does not exist in table %.*s",
+                            filter->column, BASE_SLICE_ARG(table->name));
+    const struct base_type *type = out->column->type;
+    int rc = check_operator(filter, out->column, err);
+    if (rc != BASE_OK)
+        return rc;
+    base_err_clear(err);
+    if (filter->analysis) {
+        rc = base_analyze_text(filter->analysis, filter->operand, &out->analyzed_operand);
+    } else if (filter->op == BASE_FILTER_IN) {
+        rc = base_filter_get_values(filter, type, &out->arena, &out->values, &out->value_count);
+    } else if (base_type_is_multicell(type) && needs_path(filter->op, type)) {
+        rc =
+            base_path_put(type, filter->op == BASE_FILTER_ENTRY ? filter->element : filter->operand,
+                          &out->path_buf, NULL, err);
+        out->path = base_buf_view(&out->path_buf);
+    }
+    return rc == BASE_OK
+               ? rc
+               : base_err_wrap(err, rc, "filter on column %.*s", BASE_SLICE_ARG(out->column->name));
+}
+
+static void free_filters(struct base_rows *rows)
+{
+    if (!rows->filters)
+        return;
+    for (size_t i = 0; i < rows->cmd->filter_count && rows->filters[i].filter; i++) {
+        struct base_rows_filter *f = &rows->filters[i];
+        base_buf_fini(&f->path_buf);
+        base_buf_fini(&f->analyzed_operand);
+        base_buf_fini(&f->element);
+        base_buf_fini(&f->analyzed);
+        base_arena_fini(&f->arena);
+    }
+    free(rows->filters);
+    rows->filters = NULL;
+}
+
+static int prepare_filters(struct base_rows *rows, struct base_err *err)
+{
+    rows->filters = calloc(rows->cmd->filter_count, sizeof *rows->filters);
+    if (!rows->filters)
+        return base_err_set(err, BASE_E_NOMEM, "prepare %zu filters: out of memory",
+                            rows->cmd->filter_count);
+    for (size_t i = 0; i < rows->cmd->filter_count; i++) {
+        int rc = prepare_filter(rows, &rows->cmd->filters[i], &rows->filters[i], err);
+        if (rc != BASE_OK) {
+            free_filters(rows);
+            return rc;
+        }
+    }
+    return BASE_OK;
+}
+
+/* Filter evaluation. */
+
+static bool order_satisfies(enum base_filter_op op, int c)
+{
+    switch (op) {
+    case BASE_FILTER_EQ:
+        return c == 0;
+    case BASE_FILTER_NE:
+        return c != 0;
+    case BASE_FILTER_LT:
+        return c < 0;
+    case BASE_FILTER_LE:
+        return c <= 0;
+    case BASE_FILTER_GT:
+        return c > 0;
+    case BASE_FILTER_GE:
+        return c >= 0;
+    case BASE_FILTER_CONTAINS:
+    case BASE_FILTER_CONTAINS_KEY:
+    case BASE_FILTER_ENTRY:
+    case BASE_FILTER_IN:
+        break;
+    }
+    return false;
+}
+
+static bool is_containment(const struct base_rows_filter *f)
+{
+    return f->filter->op == BASE_FILTER_CONTAINS || f->filter->op == BASE_FILTER_CONTAINS_KEY;
+}
+
+/* Sets *holds to whether a value or element equals the operand, under the filter's analysis. */
+static int equals_operand(struct base_rows_filter *f, struct base_slice value, bool *holds)
+{
+    if (!f->filter->analysis) {
+        const struct base_type *type = get_operand_type(f->filter->op, f->column->type);
+        *holds = base_value_compare(type, value, f->filter->operand) == 0;
+        return BASE_OK;
+    }
+    base_buf_reset(&f->analyzed);
+    const int rc = base_analyze_text(f->filter->analysis, value, &f->analyzed);
+    *holds = base_slice_equal(base_buf_view(&f->analyzed), base_buf_view(&f->analyzed_operand));
+    return rc;
+}
+
+/* Evaluates CONTAINS or CONTAINS KEY on a frozen collection. In a map, the even elements are
+ * keys. */
+static int evaluate_frozen_contains(struct base_rows_filter *f, struct base_slice value,
+                                    bool *holds)
+{
+    const struct base_type *type = f->column->type;
+    bool map = type->kind == BASE_TYPE_MAP, keys = f->filter->op == BASE_FILTER_CONTAINS_KEY;
+    struct base_elements it;
+    int rc = base_elements_begin(&it, type, value) ? BASE_OK : BASE_E_CORRUPT;
+    *holds = false;
+    for (size_t i = 0; rc == BASE_OK && it.left > 0 && !*holds; i++) {
+        struct base_slice element;
+        bool is_null;
+        if (!base_elements_next(&it, &element, &is_null))
+            return BASE_E_CORRUPT;
+        if ((!map || (i % 2 == 0) == keys) && !is_null)
+            rc = equals_operand(f, element, holds);
+    }
+    return rc;
+}
+
+/* Evaluates the filter on a whole serialized value. */
+static int evaluate_value(struct base_rows_filter *f, struct base_slice value, bool *holds)
+{
+    const struct base_type *type = f->column->type;
+    if (is_containment(f))
+        return evaluate_frozen_contains(f, value, holds);
+    if (f->filter->analysis)
+        return equals_operand(f, value, holds);
+    *holds =
+        f->filter->op == BASE_FILTER_IN
+            ? base_values_contain(type, f->values, f->value_count, value)
+            : order_satisfies(f->filter->op, base_value_compare(type, value, f->filter->operand));
+    return BASE_OK;
+}
+
+/* Evaluates the filter on a counter's total, as CQL does. */
+static int evaluate_counter(struct base_rows_filter *f, struct base_slice context, bool *holds)
+{
+    uint8_t value[8];
+    int64_t total;
+    if (!base_counter_total(context, &total))
+        return BASE_E_CORRUPT;
+    base_put_be64(value, (uint64_t)total);
+    return evaluate_value(f, base_slice(value, sizeof value), holds);
+}
+
+/* Evaluates the filter on one cell of a non-frozen collection. */
+static int evaluate_element(struct base_rows_filter *f, const struct base_cell *cell, bool *holds)
+{
+    struct base_slice element = cell->value;
+    *holds = f->path.len && base_slice_equal(cell->path, f->path);
+    if (f->path.len && (f->filter->op != BASE_FILTER_ENTRY || !*holds))
+        return BASE_OK;
+    if (f->filter->analysis && needs_path(f->filter->op, f->column->type)) {
+        base_buf_reset(&f->element);
+        const int rc = base_path_get(f->column->type, cell, &f->element, &element, NULL);
+        if (rc != BASE_OK)
+            return rc;
+    }
+    return equals_operand(f, element, holds);
+}
+
+/* Evaluates a filter on a regular or static column of the encoded row, which may be empty. */
+static int evaluate_cells(struct base_rows_filter *f, struct base_slice encoded, bool *holds)
+{
+    struct base_row row;
+    struct base_cell cell;
+    int more;
+    *holds = false;
+    if (encoded.len == 0)
+        return BASE_OK;
+    if (!base_row_decode(encoded, &row))
+        return BASE_E_CORRUPT;
+    bool multicell = base_type_is_multicell(f->column->type);
+    struct base_cells it = base_cells_begin(&row);
+    while ((more = base_cells_next(&it, &cell)) > 0 && cell.column <= f->column->id) {
+        if (cell.column != f->column->id ||
+            (cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION)))
+            continue;
+        if (cell.flags & BASE_CELL_COUNTER)
+            return evaluate_counter(f, cell.value, holds);
+        if (!multicell)
+            return evaluate_value(f, cell.value, holds);
+        const int rc = evaluate_element(f, &cell, holds);
+        if (rc != BASE_OK || *holds)
+            return rc;
+    }
+    return more < 0 ? BASE_E_CORRUPT : BASE_OK;
+}
+
+static int evaluate_clustering(struct base_rows *rows, struct base_rows_filter *f,
+                               struct base_slice ckey, bool *holds, struct base_err *err)
+{
+    const struct base_table *table = rows->table;
+    struct base_reader in = base_reader(ckey);
+    *holds = false;
+    for (size_t i = 0; i <= f->column->position; i++) {
+        const struct base_column *column = &table->columns[table->partition_key_count + i];
+        bool empty;
+        uint8_t position;
+        base_buf_reset(&rows->scratch);
+        int rc = base_ckey_get(column->type, column->descending, &in, &rows->scratch, &empty,
+                               &position, err);
+        if (rc != BASE_OK)
+            return rc;
+        if (position != 0)
+            return base_err_set(
+                err, BASE_E_CORRUPT,
+                "corrupt clustering key in table %.*s: found %zu components, expected %zu",
+                BASE_SLICE_ARG(table->name), i, table->clustering_count);
+    }
+    return evaluate_value(f, base_buf_view(&rows->scratch), holds);
+}
+
+static int evaluate_partition_key(struct base_rows *rows, struct base_rows_filter *f, bool *holds,
+                                  struct base_err *err)
+{
+    const struct base_table *table = rows->table;
+    struct base_slice inline_values[8], *values = inline_values;
+    *holds = false;
+    size_t count = table->partition_key_count;
+    if (count > BASE_COUNT(inline_values) && !(values = calloc(count, sizeof *values)))
+        return base_err_set(err, BASE_E_NOMEM, "split partition key: out of memory");
+    base_buf_reset(&rows->scratch);
+    int rc = base_pkey_decode(rows->partition.pkey, &rows->scratch, err);
+    if (rc == BASE_OK)
+        rc = base_pk_split(base_buf_view(&rows->scratch), values, count, err);
+    if (rc == BASE_OK)
+        rc = evaluate_value(f, values[f->column->position], holds);
+    if (values != inline_values)
+        free(values);
+    return rc;
+}
+
+static bool is_partition_level(const struct base_column *column)
+{
+    return column->kind == BASE_COLUMN_PARTITION_KEY || column->kind == BASE_COLUMN_STATIC;
+}
+
+/* Evaluates the partition-level filters if `row` is NULL, and otherwise the row-level filters. */
+static int evaluate_filters(struct base_rows *rows, const struct base_item *row, bool *all_match,
+                            struct base_err *err)
+{
+    *all_match = true;
+    for (size_t i = 0; i < rows->cmd->filter_count && *all_match; i++) {
+        struct base_rows_filter *f = &rows->filters[i];
+        int rc = BASE_OK;
+        base_err_clear(err);
+        if (is_partition_level(f->column) != !row)
+            continue;
+        if (f->column->kind == BASE_COLUMN_PARTITION_KEY)
+            rc = evaluate_partition_key(rows, f, all_match, err);
+        else if (f->column->kind == BASE_COLUMN_CLUSTERING)
+            rc = evaluate_clustering(rows, f, row->ckey, all_match, err);
+        else
+            rc = evaluate_cells(f, row ? row->row : rows->partition.static_row, all_match);
+        if (rc != BASE_OK)
+            return base_err_wrap(err, rc, "filter on column %.*s", BASE_SLICE_ARG(f->column->name));
+    }
+    return BASE_OK;
+}
+
+/* Returns whether a static row may be returned on its own. This requires that the slices select all
+ * rows or none, and that no filter needs a row. */
+static bool allows_static_only_row(const struct base_rows *rows)
+{
+    const struct base_slices *slices = &rows->cmd->slices;
+    if (slices->count > 1 ||
+        (slices->count == 1 && (slices->ranges[0].lo.len || slices->ranges[0].hi.len)))
+        return false;
+    for (size_t i = 0; i < rows->cmd->filter_count; i++) {
+        if (!is_partition_level(rows->filters[i].column))
+            return false;
+    }
+    return true;
+}
+
+/* Iteration. */
+
+size_t base_read_list_needed_columns(const struct base_read *cmd, uint32_t *ids)
+{
+    size_t count = cmd->column_count;
+    memcpy(ids, cmd->columns, count * sizeof *ids);
+    for (size_t i = 0; i < cmd->filter_count; i++) {
+        const uint32_t id = cmd->filters[i].column;
+        size_t at = 0;
+        while (at < count && ids[at] < id)
+            at++;
+        if (at < count && ids[at] == id)
+            continue;
+        memmove(ids + at + 1, ids + at, (count++ - at) * sizeof *ids);
+        ids[at] = id;
+    }
+    return count;
+}
+
+bool base_read_project(struct base_read *cmd, const struct base_table *table, uint32_t *ids)
+{
+    const size_t key_count = table->partition_key_count + table->clustering_count;
+    const size_t count = base_read_list_needed_columns(cmd, ids);
+    size_t needed_count = key_count;
+    for (size_t i = 0; i < count; i++) {
+        const struct base_column *column = base_table_column_by_id(table, ids[i]);
+        needed_count += column && column >= table->columns + key_count;
+    }
+    if (needed_count == table->column_count)
+        return false;
+    cmd->columns = ids;
+    cmd->column_count = count;
+    return true;
+}
+
+void base_rows_open(struct base_rows *rows, const struct base_read *cmd,
+                    const struct base_table *table, struct base_source *merged)
+{
+    *rows = (struct base_rows){.cmd = cmd,
+                               .table = table,
+                               .source = merged,
+                               .rows_left = cmd->row_limit,
+                               .batch_wait = cmd->row_limit == UINT64_MAX ? BATCH_FIRST_WAIT
+                                                                          : BATCH_LIMITED_WAIT,
+                               .batch_backoff = BATCH_FIRST_BACKOFF,
+                               .batch_rows_max = BATCH_FIRST_ROWS};
+    base_buf_init(&rows->scratch, SCRATCH_LEN_MAX);
+    base_buf_init(&rows->last, SCRATCH_LEN_MAX);
+    base_buf_init(&rows->last_static, SCRATCH_LEN_MAX);
+}
+
+void base_rows_feed_page(struct base_rows *rows, struct base_source *merged, bool more)
+{
+    BASE_ASSERT(!rows->in_partition && !rows->stopped);
+    rows->source = merged;
+    rows->more = more;
+}
+
+/* Saves the current partition's key, because the next page may continue it. If `holds` is set, also
+ * holds back its static row. */
+static int save_last_partition(struct base_rows *rows, bool holds, struct base_err *err)
+{
+    base_buf_reset(&rows->last);
+    base_buf_reset(&rows->last_static);
+    int rc = base_buf_put_slice(&rows->last, rows->partition.pkey);
+    if (rc == BASE_OK && holds)
+        rc = base_buf_put_slice(&rows->last_static, rows->partition.static_row);
+    rows->holds = holds && rc == BASE_OK;
+    return rc == BASE_OK ? BASE_OK
+                         : base_err_set(err, rc, "copy partition key: %s", base_err_describe(rc));
+}
+
+/* Returns the held-back static row, after the next page turned out not to continue its
+ * partition. */
+static int emit_held_row(struct base_rows *rows, struct base_live_row *out)
+{
+    *out = (struct base_live_row){.pkey = base_buf_view(&rows->last),
+                                  .static_row = base_buf_view(&rows->last_static)};
+    rows->holds = false;
+    rows->rows_left--;
+    rows->size_bytes += out->pkey.len + out->static_row.len;
+    return BASE_OK;
+}
+
+/* Returns a row of the current partition in `*out` and counts it against the limits. */
+static inline int emit_row(struct base_rows *rows, struct base_slice ckey, struct base_slice row,
+                           struct base_live_row *out)
+{
+    *out =
+        (struct base_live_row){rows->partition.pkey, rows->partition.static_row, ckey, row, NULL};
+    rows->rows_left--;
+    rows->partition_rows_left--;
+    rows->partition_rows_seen++;
+    rows->size_bytes += rows->partition.pkey.len + ckey.len + row.len;
+    if (rows->partition_rows_seen == 1)
+        rows->size_bytes += rows->partition.static_row.len;
+    return BASE_OK;
+}
+
+/* Advances to the next partition that matches the partition-level filters. Clears `in_partition` at
+ * the end. */
+static int next_partition(struct base_rows *rows, struct base_err *err)
+{
+    bool all_match = true;
+    rows->in_partition = false;
+    do {
+        int rc = BASE_OK;
+        if (BASE_UNLIKELY(rows->more && !rows->holds && rows->partition.pkey.len &&
+                          !base_slice_equal(rows->partition.pkey, base_buf_view(&rows->last))))
+            rc = save_last_partition(rows, false, err);
+        if (rc == BASE_OK)
+            rc = rows->source->ops->partition(rows->source, &rows->partition, err);
+        if (rc != BASE_OK || rows->partition.pkey.len == 0)
+            return rc;
+        if (rows->filters && (rc = evaluate_filters(rows, NULL, &all_match, err)) != BASE_OK)
+            return rc;
+    } while (!all_match);
+    rows->in_partition = true;
+    if (BASE_UNLIKELY(rows->last.len &&
+                      base_slice_equal(rows->partition.pkey, base_buf_view(&rows->last)))) {
+        rows->holds = false; /* the partition continues; keep its counts, decide at its end */
+        return BASE_OK;
+    }
+    rows->partition_rows_seen = 0;
+    rows->partition_rows_left = rows->cmd->partition_row_limit;
+    return BASE_OK;
+}
+
+/* Asks the source for a batch within the command's limits, and decides when to ask again. */
+static int request_batch(struct base_rows *rows, struct base_batch *batch, struct base_err *err)
+{
+    struct base_batch_limits limits = {.deleted_ts = BASE_TS_NONE,
+                                       .rows_max = rows->batch_rows_max};
+    int rc = BASE_OK;
+    if (rows->rows_left < limits.rows_max)
+        limits.rows_max = rows->rows_left;
+    if (rows->partition_rows_left < limits.rows_max)
+        limits.rows_max = rows->partition_rows_left;
+    /* The rows of a batch have no size to count against a page's limit. */
+    if (rows->source->ops->batch && rows->cmd->size_bytes_max == UINT64_MAX &&
+        limits.rows_max >= BATCH_ROWS_MIN)
+        rc = rows->source->ops->batch(rows->source, &limits, batch, err);
+    if (batch->begin == batch->end) {
+        rows->batch_wait = rows->batch_backoff - 1;
+        rows->batch_backoff *= rows->batch_backoff < BATCH_BACKOFF_MAX ? 2 : 1;
+    } else {
+        rows->batch_backoff = 1;
+        rows->batch_rows_max *= rows->batch_rows_max < BATCH_ROWS_MAX ? BATCH_GROWTH : 1;
+    }
+    return rc;
+}
+
+/* Implements base_rows_next() if `batch` is NULL, and otherwise base_rows_next_or_batch(). */
+__attribute__((always_inline)) static inline int read_next(struct base_rows *rows,
+                                                           struct base_live_row *out,
+                                                           struct base_batch *batch,
+                                                           struct base_err *err)
+{
+    const struct base_read *cmd = rows->cmd;
+    int rc = BASE_OK;
+    *out = (struct base_live_row){0};
+    if (BASE_UNLIKELY(cmd->filter_count && !rows->filters) &&
+        (rc = prepare_filters(rows, err)) != BASE_OK)
+        return rc;
+    for (;;) {
+        if (BASE_UNLIKELY(rows->rows_left == 0 || rows->size_bytes >= cmd->size_bytes_max)) {
+            rows->stopped = true;
+            return BASE_OK;
+        }
+        if (!rows->in_partition || rows->partition_rows_left == 0) {
+            if ((rc = next_partition(rows, err)) != BASE_OK)
+                return rc;
+            if (BASE_UNLIKELY(rows->holds && (rows->in_partition || !rows->more)))
+                return emit_held_row(rows, out);
+            if (!rows->in_partition)
+                return BASE_OK;
+            if (BASE_UNLIKELY(rows->partition_rows_left == 0))
+                continue;
+        }
+        if (batch && rows->batch_wait > 0) {
+            rows->batch_wait--;
+        } else if (batch && ((rc = request_batch(rows, batch, err)) != BASE_OK ||
+                             batch->begin < batch->end)) {
+            out->pkey = rows->partition.pkey;
+            out->static_row = rows->partition.static_row;
+            return rc;
+        }
+        struct base_item item;
+        if ((rc = rows->source->ops->next(rows->source, &item, err)) != BASE_OK)
+            return rc;
+        if (BASE_LIKELY(item.kind == BASE_ITEM_ROW)) {
+            bool all_match = true;
+            if (rows->filters && (rc = evaluate_filters(rows, &item, &all_match, err)) != BASE_OK)
+                return rc;
+            if (all_match)
+                return emit_row(rows, item.ckey, item.row, out);
+        } else if (item.kind == BASE_ITEM_END) {
+            bool is_static_only = rows->partition_rows_seen == 0 &&
+                                  rows->partition.static_row.len && allows_static_only_row(rows);
+            rows->in_partition = false;
+            if (is_static_only && !rows->more)
+                return emit_row(rows, (struct base_slice){0}, (struct base_slice){0}, out);
+            if (is_static_only && (rc = save_last_partition(rows, true, err)) != BASE_OK)
+                return rc;
+        }
+    }
+}
+
+int base_rows_next(struct base_rows *rows, struct base_live_row *out, struct base_err *err)
+{
+    return read_next(rows, out, NULL, err);
+}
+
+int base_rows_next_or_batch(struct base_rows *rows, struct base_live_row *out,
+                            struct base_batch *batch, struct base_err *err)
+{
+    *batch = (struct base_batch){0};
+    return read_next(rows, out, batch, err);
+}
+
+void base_rows_count_batch(struct base_rows *rows, uint32_t count)
+{
+    BASE_ASSERT(count <= rows->rows_left && count <= rows->partition_rows_left);
+    rows->rows_left -= count;
+    rows->partition_rows_left -= count;
+    rows->partition_rows_seen += count;
+}
+
+int base_rows_test_value(struct base_rows *rows, size_t index, struct base_slice value, bool *holds)
+{
+    return evaluate_value(&rows->filters[index], value, holds);
+}
+
+void base_rows_close(struct base_rows *rows)
+{
+    free_filters(rows);
+    if (rows->source)
+        rows->source->ops->close(rows->source);
+    base_buf_fini(&rows->scratch);
+    base_buf_fini(&rows->last);
+    base_buf_fini(&rows->last_static);
+    *rows = (struct base_rows){0};
+}
+
+/* Filtering source. */
+
+/* Charges one rejected row or partition to the budget. If that exhausts it, records the position,
+ * sets `stopped` and returns true. */
+static bool charge_budget(struct base_filtered *f, struct base_slice pkey, struct base_slice ckey,
+                          int *rc)
+{
+    if (--f->left > 0)
+        return false;
+    base_buf_reset(&f->pkey);
+    base_buf_reset(&f->ckey);
+    *rc = base_buf_put_slice(&f->pkey, pkey);
+    if (*rc == BASE_OK)
+        *rc = base_buf_put_slice(&f->ckey, ckey);
+    f->stopped = true;
+    return true;
+}
+
+/* Sets `err` if charge_budget() could not record the position. Returns `rc`. */
+static int report_position_error(int rc, struct base_err *err)
+{
+    return rc == BASE_OK ? rc
+                         : base_err_set(err, rc, "evaluate filters: %s", base_err_describe(rc));
+}
+
+/* Finds the partition's next matching row. Yields END at the partition's end or when the budget is
+ * exhausted. */
+static int find_row(struct base_filtered *f, struct base_item *out, struct base_err *err)
+{
+    int rc = BASE_OK;
+    while (rc == BASE_OK && !f->stopped) {
+        bool all_match;
+        rc = f->rows.source->ops->next(f->rows.source, out, err);
+        if (rc != BASE_OK || out->kind == BASE_ITEM_END)
+            return rc;
+        if (out->row.len == 0) { /* the store has ended a `live_only` read at this position */
+            f->left = 1;
+            charge_budget(f, f->rows.partition.pkey, out->ckey, &rc);
+            rc = report_position_error(rc, err);
+            break;
+        }
+        rc = evaluate_filters(&f->rows, out, &all_match, err);
+        if (rc == BASE_OK && all_match) {
+            f->left = f->budget;
+            return BASE_OK;
+        }
+        if (rc == BASE_OK && charge_budget(f, f->rows.partition.pkey, out->ckey, &rc))
+            rc = report_position_error(rc, err);
+    }
+    *out = (struct base_item){.kind = BASE_ITEM_END};
+    return rc;
+}
+
+static int filtered_partition(struct base_source *source, struct base_partition *out,
+                              struct base_err *err)
+{
+    struct base_filtered *f = BASE_CONTAINER(source, struct base_filtered, source);
+    int rc = BASE_OK;
+    *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+    f->ahead = (struct base_item){.kind = BASE_ITEM_END};
+    while (rc == BASE_OK && !f->stopped) {
+        bool all_match;
+        rc = f->rows.source->ops->partition(f->rows.source, &f->rows.partition, err);
+        if (rc != BASE_OK || f->rows.partition.pkey.len == 0)
+            return rc;
+        rc = evaluate_filters(&f->rows, NULL, &all_match, err);
+        if (rc == BASE_OK && all_match && f->has_row_filter) {
+            rc = find_row(f, &f->ahead, err);
+            all_match = f->ahead.kind == BASE_ITEM_ROW;
+        }
+        if (rc == BASE_OK && all_match) {
+            *out = f->rows.partition;
+            return BASE_OK;
+        }
+        if (rc == BASE_OK && !f->stopped &&
+            charge_budget(f, f->rows.partition.pkey, (struct base_slice){0}, &rc))
+            rc = report_position_error(rc, err);
+    }
+    return rc;
+}
+
+static int filtered_next(struct base_source *source, struct base_item *out, struct base_err *err)
+{
+    struct base_filtered *f = BASE_CONTAINER(source, struct base_filtered, source);
+    if (f->ahead.kind != BASE_ITEM_ROW)
+        return find_row(f, out, err);
+    *out = f->ahead;
+    f->ahead.kind = BASE_ITEM_END;
+    return BASE_OK;
+}
+
+/* Passes batches on if there are no filters, as in a `live_only` read. */
+static int filtered_batch(struct base_source *source, const struct base_batch_limits *limits,
+                          struct base_batch *out, struct base_err *err)
+{
+    struct base_filtered *f = BASE_CONTAINER(source, struct base_filtered, source);
+    struct base_source *live = f->rows.source;
+    *out = (struct base_batch){0};
+    return f->rows.cmd->filter_count == 0 && !f->stopped && live->ops->batch
+               ? live->ops->batch(live, limits, out, err)
+               : BASE_OK;
+}
+
+static void filtered_close(struct base_source *source)
+{
+    (void)source; /* the caller owns the struct and the underlying source */
+}
+
+static const struct base_source_ops filtered_ops = {.partition = filtered_partition,
+                                                    .next = filtered_next,
+                                                    .close = filtered_close,
+                                                    .batch = filtered_batch};
+
+int base_filtered_init(struct base_filtered *f, const struct base_read *cmd,
+                       const struct base_table *table, struct base_source *live, uint64_t budget,
+                       struct base_err *err)
+{
+    BASE_ASSERT(budget > 0);
+    *f = (struct base_filtered){.source = {&filtered_ops}, .budget = budget, .left = budget};
+    base_buf_init(&f->pkey, SCRATCH_LEN_MAX);
+    base_buf_init(&f->ckey, SCRATCH_LEN_MAX);
+    base_rows_open(&f->rows, cmd, table, live);
+    int rc = cmd->filter_count ? prepare_filters(&f->rows, err) : BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < cmd->filter_count; i++)
+        f->has_row_filter |= !is_partition_level(f->rows.filters[i].column);
+    return rc;
+}
+
+void base_filtered_fini(struct base_filtered *f)
+{
+    f->rows.source = NULL;
+    base_rows_close(&f->rows);
+    base_buf_fini(&f->pkey);
+    base_buf_fini(&f->ckey);
+}
+
+static int check_operand(const struct base_filter *filter, const struct base_column *column,
+                         struct base_err *err)
+{
+    const struct base_type *type = column->type;
+    bool map = type->kind == BASE_TYPE_MAP;
+    switch (filter->op) {
+    case BASE_FILTER_CONTAINS:
+        return base_value_validate(type->params[map ? 1 : 0], filter->operand, err);
+    case BASE_FILTER_CONTAINS_KEY:
+        return base_value_validate(type->params[0], filter->operand, err);
+    case BASE_FILTER_ENTRY: {
+        int rc = base_value_validate(type->params[0], filter->element, err);
+        return rc == BASE_OK ? base_value_validate(type->params[1], filter->operand, err) : rc;
+    }
+    case BASE_FILTER_IN: {
+        struct base_reader in = base_reader(filter->operand);
+        struct base_slice one;
+        int rc = BASE_OK;
+        while (rc == BASE_OK && base_reader_left(&in))
+            rc = base_get_bytes(&in, &one) ? base_value_validate(type, one, err)
+                                           : base_err_set(err, BASE_E_INVALID, "truncated list");
+        return rc;
+    }
+    case BASE_FILTER_EQ:
+    case BASE_FILTER_NE:
+    case BASE_FILTER_LT:
+    case BASE_FILTER_LE:
+    case BASE_FILTER_GT:
+    case BASE_FILTER_GE:
+        return base_value_validate(type, filter->operand, err);
+    }
+    return base_err_set(err, BASE_E_INVALID, "unknown filter operator %d", (int)filter->op);
+}
+
+int base_filter_check(const struct base_filter *filter, const struct base_table *table,
+                      struct base_err *err)
+{
+    const struct base_column *column = base_table_column_by_id(table, filter->column);
+    if (!column)
+        return base_err_set(err, BASE_E_NOTFOUND,
+                            "filter refers to column %u, which does not exist in table %.*s",
+                            filter->column, BASE_SLICE_ARG(table->name));
+    int rc = check_operator(filter, column, err);
+    if (rc != BASE_OK)
+        return rc;
+    rc = check_operand(filter, column, err);
+    return rc == BASE_OK
+               ? rc
+               : base_err_wrap(err, rc, "filter on column %.*s", BASE_SLICE_ARG(column->name));
+}

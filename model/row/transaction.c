@@ -1,0 +1,39 @@
+/* Helpers shared by the users of transactions (model/row/transaction.h). */
+#include "model/row/transaction.h"
+
+#include <stdlib.h>
+
+#include "model/row/merge.h"
+
+void base_transaction_close_rows(struct base_transaction *t)
+{
+    for (size_t i = 0; i < t->read_count; i++) {
+        if (t->reads[i].rows)
+            t->reads[i].rows->ops->close(t->reads[i].rows);
+        t->reads[i].rows = NULL;
+    }
+}
+
+static int compare_partitions(const void *a, const void *b)
+{
+    const struct base_transaction_partition *x = a, *y = b;
+    int c = memcmp(x->table_id.b, y->table_id.b, sizeof x->table_id.b);
+    return c ? c : base_slice_compare(x->pkey, y->pkey);
+}
+
+size_t base_transaction_sort_partitions(struct base_transaction_partition *all, size_t count)
+{
+    size_t kept = 0;
+    if (count)
+        qsort(all, count, sizeof *all, compare_partitions);
+    for (size_t i = 0; i < count; i++)
+        if (kept == 0 || compare_partitions(&all[i], &all[kept - 1]) != 0)
+            all[kept++] = all[i];
+    return kept;
+}
+
+bool base_transaction_contains(const struct base_transaction_partition *all, size_t count,
+                               struct base_transaction_partition partition)
+{
+    return count && bsearch(&partition, all, count, sizeof *all, compare_partitions);
+}

@@ -1,0 +1,868 @@
+/* Serialization of schema changes and snapshots. docs/formats/catalog.md specifies the format.
+ *
+ * The input comes from disk or a peer and is untrusted. Every count is checked against the
+ * remaining bytes before allocating, types nest no deeper than BASE_TYPE_DEPTH_MAX, and a snapshot
+ * must pass basei_schema_build(). Outside its definition a user type is encoded by name only, so
+ * the encoding cannot grow beyond what was declared. */
+#include "model/schema/index_options.h"
+#include "model/schema/schema_private.h"
+#include "model/type/type.h"
+
+/* Table formats. The encoder uses the oldest format that can represent the data, so that older
+ * versions can read it; for example, FORMAT_INDEXED is used only if a table has or had an index. A
+ * snapshot's version byte is its format. A change's is twice the format, minus one if it has no
+ * proposal id. */
+enum format {
+    FORMAT_PLAIN = 1,
+    FORMAT_INDEXED = 2,
+    FORMAT_VIEWS = 3,
+    FORMAT_VIEW_CONDITIONS = 4, /* base_view_has_extended_conditions */
+    FORMAT_TRUNCATED_EPOCH = 5,
+    FORMAT_INDEX_OPTIONS = 6,
+    FORMAT_LATEST = FORMAT_INDEX_OPTIONS,
+};
+enum { TYPE_FROZEN = 0x01 };
+enum { KEYSPACE_DURABLE = 0x01, KEYSPACE_GROWS = 0x02, KEYSPACE_HAS_ID = 0x04 };
+enum { COLUMN_DESCENDING = 0x01 };
+/* The flags byte of the table options follows the option at position OPTION_FLAGS_AFTER. COMPACT
+ * STORAGE has a flag but is not a named option. */
+enum { OPTION_FLAGS_AFTER = 8, OPTION_COMPACT = 0x08 };
+
+/* Returns the option at 1-based position `slot` of the encoding, or NULL past the last one. */
+static const struct base_table_option *find_option_at(unsigned slot)
+{
+    for (size_t i = 0; i < base_table_option_count; i++)
+        if (base_table_option_list[i].kind != BASE_OPTION_BOOL &&
+            base_table_option_list[i].stored == slot)
+            return &base_table_option_list[i];
+    return NULL;
+}
+
+/* Encoder state. `rc` keeps the first error, after which nothing more is written. */
+
+struct writer {
+    struct base_buf *out;
+    int rc;
+};
+
+static void put_u8(struct writer *w, unsigned v)
+{
+    if (w->rc == BASE_OK)
+        w->rc = base_buf_put_u8(w->out, (uint8_t)v);
+}
+
+static void put_varint(struct writer *w, uint64_t v)
+{
+    if (w->rc == BASE_OK)
+        w->rc = base_buf_put_varint(w->out, v);
+}
+
+static void put_bytes(struct writer *w, struct base_slice s)
+{
+    if (w->rc == BASE_OK)
+        w->rc = base_buf_put_bytes(w->out, s);
+}
+
+static void put_uuid(struct writer *w, struct base_uuid id)
+{
+    if (w->rc == BASE_OK)
+        w->rc = base_buf_put(w->out, id.b, sizeof id.b);
+}
+
+static void put_double(struct writer *w, double v)
+{
+    uint64_t bits;
+    memcpy(&bits, &v, sizeof bits);
+    if (w->rc == BASE_OK)
+        w->rc = base_buf_put_le64(w->out, bits);
+}
+
+static void put_options(struct writer *w, const struct base_options *options)
+{
+    put_varint(w, options->count);
+    for (size_t i = 0; i < options->count; i++) {
+        put_bytes(w, options->items[i].key);
+        put_bytes(w, options->items[i].value);
+    }
+}
+
+static void put_type(struct writer *w, const struct base_type *type)
+{
+    put_u8(w, type->kind);
+    if (base_type_scalar(type->kind))
+        return;
+    put_u8(w, type->frozen ? TYPE_FROZEN : 0);
+    if (type->kind == BASE_TYPE_UDT) {
+        put_bytes(w, type->keyspace);
+        put_bytes(w, type->name);
+        return;
+    }
+    if (type->kind == BASE_TYPE_VECTOR)
+        put_varint(w, type->dimension);
+    if (type->kind == BASE_TYPE_TUPLE)
+        put_varint(w, type->param_count);
+    for (uint32_t i = 0; i < type->param_count; i++)
+        put_type(w, type->params[i]);
+}
+
+/* Encodes the definition of a user type, which is its list of fields. */
+static void put_fields(struct writer *w, const struct base_type *type)
+{
+    put_varint(w, type->param_count);
+    for (uint32_t i = 0; i < type->param_count; i++) {
+        put_bytes(w, type->field_names[i]);
+        put_type(w, type->params[i]);
+    }
+}
+
+static void put_option_flags(struct writer *w, const struct base_table_options *o)
+{
+    unsigned flags = o->compact ? OPTION_COMPACT : 0;
+    for (size_t i = 0; i < base_table_option_count; i++) {
+        const struct base_table_option *option = &base_table_option_list[i];
+        if (option->kind == BASE_OPTION_BOOL && *base_table_option_get_ref(o, option).flag)
+            flags |= option->stored;
+    }
+    put_u8(w, flags);
+}
+
+static void put_table_options(struct writer *w, const struct base_table_options *o)
+{
+    const struct base_table_option *option;
+    for (unsigned slot = 1; (option = find_option_at(slot)); slot++) {
+        union base_table_option_ref at = base_table_option_get_ref(o, option);
+        if (option->kind == BASE_OPTION_I32)
+            put_varint(w, base_zigzag(*at.i32));
+        else if (option->kind == BASE_OPTION_DOUBLE)
+            put_double(w, *at.number);
+        else if (option->kind == BASE_OPTION_TEXT)
+            put_bytes(w, *at.text);
+        else
+            put_options(w, at.map);
+        if (slot == OPTION_FLAGS_AFTER)
+            put_option_flags(w, o);
+    }
+}
+
+static bool had_index(const struct base_table *table)
+{
+    return table->next_index_id > 1;
+}
+
+static void put_indexes(struct writer *w, const struct base_table *table, enum format format)
+{
+    put_varint(w, table->next_index_id ? table->next_index_id : 1);
+    put_varint(w, table->index_count);
+    for (size_t i = 0; i < table->index_count; i++) {
+        put_varint(w, table->indexes[i].id);
+        put_bytes(w, table->indexes[i].name);
+        put_varint(w, table->indexes[i].column);
+        put_u8(w, (unsigned)table->indexes[i].target);
+        put_bytes(w, table->indexes[i].index_class);
+        if (format >= FORMAT_INDEX_OPTIONS) {
+            put_u8(w, table->indexes[i].named_options);
+            put_u8(w, table->indexes[i].analysis);
+        }
+    }
+}
+
+/* Returns the oldest format that can represent the table. */
+static enum format format_of_table(const struct base_table *table)
+{
+    if (base_table_has_index_options(table))
+        return FORMAT_INDEX_OPTIONS;
+    if (table->truncated_epoch)
+        return FORMAT_TRUNCATED_EPOCH;
+    if (table->view)
+        return base_view_has_extended_conditions(table->view) ? FORMAT_VIEW_CONDITIONS
+                                                              : FORMAT_VIEWS;
+    return had_index(table) ? FORMAT_INDEXED : FORMAT_PLAIN;
+}
+
+/* Encodes a view definition, or a single 0 byte if `view` is NULL. */
+static void put_view(struct writer *w, const struct base_view *view, enum format format)
+{
+    put_u8(w, view != NULL);
+    if (!view)
+        return;
+    put_uuid(w, view->table_id);
+    put_u8(w, view->all_columns);
+    put_varint(w, view->condition_count);
+    for (size_t i = 0; i < view->condition_count; i++) {
+        put_varint(w, view->conditions[i].column);
+        if (format >= FORMAT_VIEW_CONDITIONS)
+            put_varint(w, view->conditions[i].extra_column_count);
+        put_u8(w, view->conditions[i].test);
+        put_bytes(w, view->conditions[i].value);
+    }
+}
+
+static void put_table(struct writer *w, const struct base_table *table, enum format format)
+{
+    put_uuid(w, table->id);
+    put_bytes(w, table->keyspace);
+    put_bytes(w, table->name);
+    put_varint(w, table->next_column_id);
+    put_varint(w, base_zigzag(table->truncated_us));
+    put_varint(w, table->partition_key_count);
+    put_varint(w, table->clustering_count);
+    put_varint(w, table->static_count);
+    put_varint(w, table->column_count);
+    for (size_t i = 0; i < table->column_count; i++) {
+        put_varint(w, table->columns[i].id);
+        put_u8(w, table->columns[i].descending ? COLUMN_DESCENDING : 0u);
+        put_bytes(w, table->columns[i].name);
+        put_type(w, table->columns[i].type);
+    }
+    put_varint(w, table->dropped_count);
+    for (size_t i = 0; i < table->dropped_count; i++) {
+        put_varint(w, table->dropped[i].id);
+        put_u8(w, table->dropped[i].is_static);
+        put_varint(w, base_zigzag(table->dropped[i].dropped_us));
+        put_bytes(w, table->dropped[i].name);
+        put_type(w, table->dropped[i].type);
+    }
+    put_table_options(w, &table->options);
+    if (format >= FORMAT_INDEXED)
+        put_indexes(w, table, format);
+    if (format >= FORMAT_VIEWS)
+        put_view(w, table->view, format);
+    if (format >= FORMAT_TRUNCATED_EPOCH)
+        put_varint(w, table->truncated_epoch);
+}
+
+static void put_keyspace_options(struct writer *w, const struct base_keyspace *ks)
+{
+    const bool has_id = !base_uuid_is_zero(ks->id);
+    put_u8(w, (ks->durable_writes ? KEYSPACE_DURABLE : 0u) | (ks->grows ? KEYSPACE_GROWS : 0u) |
+                  (has_id ? KEYSPACE_HAS_ID : 0u));
+    if (has_id)
+        put_uuid(w, ks->id);
+    put_options(w, &ks->replication);
+}
+
+static void put_parts(struct writer *w, const struct base_change *change)
+{
+    struct base_buf part;
+    base_buf_init(&part, SIZE_MAX / 2);
+    if (w->rc == BASE_OK && change->part_count > BASE_CHANGE_PARTS_MAX)
+        w->rc = BASE_E_LIMIT;
+    put_varint(w, change->part_count);
+    for (size_t i = 0; w->rc == BASE_OK && i < change->part_count; i++) {
+        base_buf_reset(&part);
+        w->rc = base_change_encode(&change->parts[i], &part);
+        put_bytes(w, base_buf_view(&part));
+    }
+    base_buf_fini(&part);
+}
+
+int base_change_encode(const struct base_change *change, struct base_buf *out)
+{
+    size_t start = out->len;
+    struct writer w = {out, BASE_OK};
+    static const struct base_uuid zero_id;
+    bool has_proposal_id = !base_uuid_equal(change->proposal, zero_id);
+    enum format format =
+        change->kind == BASE_CHANGE_TABLE_CREATE || change->kind == BASE_CHANGE_TABLE_ALTER
+            ? format_of_table(change->table_new)
+            : FORMAT_PLAIN;
+    put_u8(&w, 2 * (unsigned)format - !has_proposal_id);
+    if (has_proposal_id)
+        put_uuid(&w, change->proposal);
+    put_u8(&w, change->kind);
+    put_varint(&w, change->expected_epoch);
+    put_bytes(&w, change->keyspace);
+    put_bytes(&w, change->name);
+    switch (change->kind) {
+    case BASE_CHANGE_KEYSPACE_CREATE:
+    case BASE_CHANGE_KEYSPACE_ALTER:
+        put_keyspace_options(&w, change->keyspace_new);
+        break;
+    case BASE_CHANGE_TYPE_CREATE:
+    case BASE_CHANGE_TYPE_ALTER:
+        put_fields(&w, change->type_new);
+        break;
+    case BASE_CHANGE_TABLE_CREATE:
+    case BASE_CHANGE_TABLE_ALTER:
+        put_table(&w, change->table_new, format);
+        break;
+    case BASE_CHANGE_TABLE_TRUNCATE:
+        put_uuid(&w, change->table_id);
+        put_varint(&w, base_zigzag(change->time_us));
+        break;
+    case BASE_CHANGE_TABLE_DROP:
+        put_uuid(&w, change->table_id);
+        break;
+    case BASE_CHANGE_TOPOLOGY:
+        put_bytes(&w, change->topology);
+        break;
+    case BASE_CHANGE_TABLES_REPLACE:
+        put_parts(&w, change);
+        break;
+    case BASE_CHANGE_KEYSPACE_DROP:
+    case BASE_CHANGE_TYPE_DROP:
+        break;
+    }
+    if (w.rc != BASE_OK)
+        out->len = start;
+    return w.rc;
+}
+
+int base_schema_encode(const struct base_schema *schema, struct base_buf *out)
+{
+    size_t start = out->len;
+    struct writer w = {out, BASE_OK};
+    enum format format = FORMAT_PLAIN;
+    for (size_t i = 0; i < schema->table_count; i++)
+        if (format_of_table(schema->tables_by_id[i]) > format)
+            format = format_of_table(schema->tables_by_id[i]);
+    put_u8(&w, format);
+    put_varint(&w, schema->epoch);
+    put_varint(&w, schema->keyspace_count);
+    for (size_t i = 0; i < schema->keyspace_count; i++) {
+        const struct base_keyspace *ks = &schema->keyspaces[i];
+        put_bytes(&w, ks->name);
+        put_keyspace_options(&w, ks);
+        put_varint(&w, ks->type_count);
+        for (size_t k = 0; k < ks->type_count; k++) {
+            put_bytes(&w, ks->types[k].name);
+            put_fields(&w, ks->types[k].type);
+        }
+        put_varint(&w, ks->table_count);
+        for (size_t k = 0; k < ks->table_count; k++)
+            put_table(&w, ks->tables[k], format);
+    }
+    if (w.rc != BASE_OK)
+        out->len = start;
+    return w.rc;
+}
+
+/* Decoder state. A failed read yields zero, and `rc` keeps the first error. */
+
+struct decoder {
+    struct base_reader in;
+    struct base_arena *arena;
+    enum format format;
+    int rc;
+};
+
+/* Records `rc` unless there is an earlier error, exhausts the input and returns false. */
+static bool fail(struct decoder *d, int rc)
+{
+    if (d->rc == BASE_OK)
+        d->rc = rc;
+    return base_reader_fail(&d->in);
+}
+
+static uint8_t get_u8(struct decoder *d)
+{
+    uint8_t v;
+    if (!base_get_u8(&d->in, &v))
+        fail(d, BASE_E_CORRUPT);
+    return v;
+}
+
+static uint64_t get_varint(struct decoder *d)
+{
+    uint64_t v;
+    if (!base_get_varint(&d->in, &v))
+        fail(d, BASE_E_CORRUPT);
+    return v;
+}
+
+static uint32_t get_u32(struct decoder *d)
+{
+    uint64_t v = get_varint(d);
+    if (v > UINT32_MAX)
+        fail(d, BASE_E_CORRUPT);
+    return (uint32_t)v;
+}
+
+static int32_t get_i32(struct decoder *d)
+{
+    int64_t v = base_unzigzag(get_varint(d));
+    if (v < INT32_MIN || v > INT32_MAX)
+        fail(d, BASE_E_CORRUPT);
+    return (int32_t)v;
+}
+
+static double get_double(struct decoder *d)
+{
+    uint64_t bits;
+    double v;
+    if (!base_get_u64le(&d->in, &bits))
+        fail(d, BASE_E_CORRUPT);
+    memcpy(&v, &bits, sizeof v);
+    return v;
+}
+
+static struct base_uuid get_uuid(struct decoder *d)
+{
+    struct base_uuid id = {{0}};
+    struct base_slice s;
+    if (base_get_raw(&d->in, sizeof id.b, &s))
+        memcpy(id.b, s.data, sizeof id.b);
+    else
+        fail(d, BASE_E_CORRUPT);
+    return id;
+}
+
+/* Reads a byte string and copies it into the arena. */
+static struct base_slice get_bytes(struct decoder *d)
+{
+    struct base_slice s, out = {0};
+    if (!base_get_bytes(&d->in, &s))
+        fail(d, BASE_E_CORRUPT);
+    else if (base_arena_copy(d->arena, s, &out) != BASE_OK)
+        fail(d, BASE_E_NOMEM);
+    return out;
+}
+
+/* Reads an element count and allocates a zeroed array for it. Each element takes at least
+ * `size_min` encoded bytes, which bounds the count. Returns NULL on failure. */
+static void *get_array(struct decoder *d, size_t size_min, size_t item_size, size_t *count)
+{
+    uint64_t n = get_varint(d);
+    *count = 0;
+    if (n > base_reader_left(&d->in) / size_min) {
+        fail(d, BASE_E_CORRUPT);
+        return NULL;
+    }
+    void *items = base_arena_zalloc(d->arena, n ? (size_t)n * item_size : item_size);
+    if (!items)
+        fail(d, BASE_E_NOMEM);
+    else
+        *count = (size_t)n;
+    return items;
+}
+
+static struct base_options get_options(struct decoder *d)
+{
+    size_t count;
+    struct base_option *items = get_array(d, 2, sizeof *items, &count);
+    for (size_t i = 0; i < count && d->rc == BASE_OK; i++) {
+        items[i].key = get_bytes(d);
+        items[i].value = get_bytes(d);
+    }
+    return (struct base_options){items, count};
+}
+
+/* Decodes a type. Never returns NULL: on failure it sets d->rc and returns a placeholder. */
+static const struct base_type *get_type(struct decoder *d, int depth)
+{
+    const struct base_type *placeholder = base_type_scalar(BASE_TYPE_BLOB);
+    uint8_t kind = get_u8(d);
+    const struct base_type *scalar = base_type_scalar((enum base_type_kind)kind);
+    if (d->rc == BASE_OK && scalar)
+        return scalar;
+    uint8_t flags = get_u8(d);
+    if (d->rc != BASE_OK)
+        return placeholder;
+    struct base_type *type = base_arena_zalloc(d->arena, sizeof *type);
+    if (!type || depth == 0 || flags > TYPE_FROZEN) {
+        fail(d, type ? BASE_E_CORRUPT : BASE_E_NOMEM);
+        return placeholder;
+    }
+    *type = (struct base_type){.kind = (enum base_type_kind)kind, .frozen = flags & TYPE_FROZEN};
+    size_t count = 0;
+    switch (kind) {
+    case BASE_TYPE_UDT:
+        type->keyspace = get_bytes(d);
+        type->name = get_bytes(d);
+        return type;
+    case BASE_TYPE_LIST:
+    case BASE_TYPE_SET:
+        count = 1;
+        break;
+    case BASE_TYPE_MAP:
+        count = 2;
+        break;
+    case BASE_TYPE_VECTOR:
+        type->dimension = get_u32(d);
+        count = 1;
+        break;
+    case BASE_TYPE_TUPLE:
+        count = get_u32(d);
+        break;
+    default:
+        fail(d, BASE_E_CORRUPT);
+    }
+    if (d->rc != BASE_OK || count > base_reader_left(&d->in)) {
+        fail(d, BASE_E_CORRUPT);
+        return placeholder;
+    }
+    const struct base_type **params =
+        base_arena_zalloc(d->arena, (count ? count : 1) * sizeof *params);
+    if (!params) {
+        fail(d, BASE_E_NOMEM);
+        return placeholder;
+    }
+    for (size_t i = 0; i < count; i++)
+        params[i] = get_type(d, depth - 1);
+    type->params = params;
+    type->param_count = (uint32_t)count;
+    return type;
+}
+
+/* Decodes the definition of the user type `keyspace`.`name`. */
+static const struct base_type *get_fields(struct decoder *d, struct base_slice keyspace,
+                                          struct base_slice name)
+{
+    size_t count;
+    struct base_slice *names = get_array(d, 2, sizeof *names, &count);
+    const struct base_type **params =
+        base_arena_zalloc(d->arena, (count ? count : 1) * sizeof *params);
+    struct base_type *type = base_arena_zalloc(d->arena, sizeof *type);
+    if (!params || !type) {
+        fail(d, BASE_E_NOMEM);
+        return base_type_scalar(BASE_TYPE_BLOB);
+    }
+    for (size_t i = 0; i < count && d->rc == BASE_OK; i++) {
+        names[i] = get_bytes(d);
+        params[i] = get_type(d, BASE_TYPE_DEPTH_MAX);
+    }
+    if (count > UINT32_MAX)
+        fail(d, BASE_E_CORRUPT);
+    *type = (struct base_type){.kind = BASE_TYPE_UDT,
+                               .param_count = (uint32_t)count,
+                               .params = params,
+                               .keyspace = keyspace,
+                               .name = name,
+                               .field_names = names};
+    return type;
+}
+
+static void get_option_flags(struct decoder *d, struct base_table_options *o)
+{
+    uint8_t flags = get_u8(d);
+    o->compact = flags & OPTION_COMPACT;
+    for (size_t i = 0; i < base_table_option_count; i++) {
+        const struct base_table_option *option = &base_table_option_list[i];
+        if (option->kind == BASE_OPTION_BOOL)
+            *base_table_option_get_ref(o, option).flag = flags & option->stored;
+    }
+}
+
+static void get_table_options(struct decoder *d, struct base_table_options *o)
+{
+    const struct base_table_option *option;
+    for (unsigned slot = 1; (option = find_option_at(slot)); slot++) {
+        union base_table_option_ref at = base_table_option_get_ref(o, option);
+        if (option->kind == BASE_OPTION_I32)
+            *at.i32 = get_i32(d);
+        else if (option->kind == BASE_OPTION_DOUBLE)
+            *at.number = get_double(d);
+        else if (option->kind == BASE_OPTION_TEXT)
+            *at.text = get_bytes(d);
+        else
+            *at.map = get_options(d);
+        if (slot == OPTION_FLAGS_AFTER)
+            get_option_flags(d, o);
+    }
+}
+
+/* Derives the kind and position of a column from its index `i`. basei_schema_build() validates the
+ * counts. */
+static void set_column_kind(const struct base_table *table, struct base_column *column, size_t i)
+{
+    size_t pk = table->partition_key_count, ck = table->clustering_count;
+    if (i < pk) {
+        column->kind = BASE_COLUMN_PARTITION_KEY;
+        column->position = (uint32_t)i;
+    } else if (i - pk < ck) {
+        column->kind = BASE_COLUMN_CLUSTERING;
+        column->position = (uint32_t)(i - pk);
+    } else {
+        column->kind = i - pk - ck < table->static_count ? BASE_COLUMN_STATIC : BASE_COLUMN_REGULAR;
+    }
+}
+
+static void get_indexes(struct decoder *d, struct base_table *table)
+{
+    table->next_index_id = get_u32(d);
+    struct base_index *indexes = get_array(d, 5, sizeof *indexes, &table->index_count);
+    for (size_t i = 0; i < table->index_count && d->rc == BASE_OK; i++) {
+        indexes[i].id = get_u32(d);
+        indexes[i].name = get_bytes(d);
+        indexes[i].column = get_u32(d);
+        indexes[i].target = (enum base_index_target)get_u8(d);
+        indexes[i].index_class = get_bytes(d);
+        if (d->format >= FORMAT_INDEX_OPTIONS) {
+            indexes[i].named_options = get_u8(d);
+            indexes[i].analysis = get_u8(d);
+        }
+        if (indexes[i].target > BASE_INDEX_FULL)
+            fail(d, BASE_E_CORRUPT);
+    }
+    table->indexes = indexes;
+}
+
+static const struct base_view *get_view(struct decoder *d)
+{
+    uint8_t is_view = get_u8(d);
+    if (is_view > 1)
+        fail(d, BASE_E_CORRUPT);
+    if (d->rc != BASE_OK || !is_view)
+        return NULL;
+    struct base_view *view = base_arena_zalloc(d->arena, sizeof *view);
+    if (!view) {
+        fail(d, BASE_E_NOMEM);
+        return NULL;
+    }
+    view->table_id = get_uuid(d);
+    view->all_columns = get_u8(d) != 0;
+    struct base_view_condition *conditions =
+        get_array(d, 3, sizeof *conditions, &view->condition_count);
+    for (size_t i = 0; i < view->condition_count && d->rc == BASE_OK; i++) {
+        bool extended = d->format >= FORMAT_VIEW_CONDITIONS;
+        conditions[i].column = get_u32(d);
+        conditions[i].extra_column_count = extended ? get_u32(d) : 0;
+        conditions[i].test = (enum base_view_operator)get_u8(d);
+        conditions[i].value = get_bytes(d);
+        if (conditions[i].test > (extended ? BASE_VIEW_CONTAINS_KEY : BASE_VIEW_IN))
+            fail(d, BASE_E_CORRUPT);
+    }
+    view->conditions = conditions;
+    return view;
+}
+
+static const struct base_table *get_table(struct decoder *d)
+{
+    static const struct base_table placeholder;
+    struct base_table *table = base_arena_zalloc(d->arena, sizeof *table);
+    if (!table) {
+        fail(d, BASE_E_NOMEM);
+        return &placeholder;
+    }
+    table->id = get_uuid(d);
+    table->keyspace = get_bytes(d);
+    table->name = get_bytes(d);
+    table->next_column_id = get_u32(d);
+    table->truncated_us = base_unzigzag(get_varint(d));
+    table->partition_key_count = get_u32(d);
+    table->clustering_count = get_u32(d);
+    table->static_count = get_u32(d);
+    struct base_column *columns = get_array(d, 4, sizeof *columns, &table->column_count);
+    for (size_t i = 0; i < table->column_count && d->rc == BASE_OK; i++) {
+        columns[i].id = get_u32(d);
+        columns[i].descending = get_u8(d) & COLUMN_DESCENDING;
+        columns[i].name = get_bytes(d);
+        columns[i].type = get_type(d, BASE_TYPE_DEPTH_MAX);
+        set_column_kind(table, &columns[i], i);
+    }
+    table->columns = columns;
+    struct base_dropped_column *dropped = get_array(d, 5, sizeof *dropped, &table->dropped_count);
+    for (size_t i = 0; i < table->dropped_count; i++) {
+        dropped[i].id = get_u32(d);
+        dropped[i].is_static = get_u8(d) != 0;
+        dropped[i].dropped_us = base_unzigzag(get_varint(d));
+        dropped[i].name = get_bytes(d);
+        dropped[i].type = get_type(d, BASE_TYPE_DEPTH_MAX);
+    }
+    table->dropped = dropped;
+    get_table_options(d, &table->options);
+    table->next_index_id = 1;
+    if (d->format >= FORMAT_INDEXED)
+        get_indexes(d, table);
+    if (d->format >= FORMAT_VIEWS)
+        table->view = get_view(d);
+    if (d->format >= FORMAT_TRUNCATED_EPOCH)
+        table->truncated_epoch = get_varint(d);
+    return table;
+}
+
+/* Checks that all input was consumed, and reports the decoder's error in `err`. `what` names the
+ * decoded object. */
+static int end_decoding(struct decoder *d, const char *what, struct base_slice bytes,
+                        struct base_err *err)
+{
+    if (d->rc == BASE_OK && base_reader_left(&d->in))
+        d->rc = BASE_E_CORRUPT;
+    if (d->rc == BASE_E_CORRUPT)
+        return base_err_set(err, d->rc, "cannot decode %s of %zu bytes", what, bytes.len);
+    if (d->rc != BASE_OK)
+        return base_err_set(err, d->rc, "%s: %s", what, base_err_describe(d->rc));
+    return BASE_OK;
+}
+
+static void get_keyspace_options(struct decoder *d, struct base_keyspace *ks)
+{
+    const uint8_t flags = get_u8(d);
+    ks->durable_writes = flags & KEYSPACE_DURABLE;
+    ks->grows = flags & KEYSPACE_GROWS;
+    if (flags & KEYSPACE_HAS_ID)
+        ks->id = get_uuid(d);
+    ks->replication = get_options(d);
+}
+
+static int decode_change(struct base_arena *arena, struct base_slice bytes, bool is_part,
+                         struct base_change *out, struct base_err *err);
+
+static void get_parts(struct decoder *d, struct base_change *c)
+{
+    const uint64_t count = get_varint(d);
+    if (count > BASE_CHANGE_PARTS_MAX || count > base_reader_left(&d->in)) {
+        fail(d, BASE_E_CORRUPT);
+        return;
+    }
+    struct base_change *parts = base_arena_alloc(d->arena, ((size_t)count + 1) * sizeof *parts);
+    if (!parts)
+        fail(d, BASE_E_NOMEM);
+    for (size_t i = 0; d->rc == BASE_OK && i < count; i++) {
+        const struct base_slice bytes = get_bytes(d);
+        if (d->rc == BASE_OK)
+            d->rc = decode_change(d->arena, bytes, true, &parts[i], NULL);
+    }
+    c->parts = parts;
+    c->part_count = (size_t)count;
+}
+
+static void get_change_body(struct decoder *d, struct base_change *c)
+{
+    switch (c->kind) {
+    case BASE_CHANGE_KEYSPACE_CREATE:
+    case BASE_CHANGE_KEYSPACE_ALTER: {
+        struct base_keyspace *ks = base_arena_zalloc(d->arena, sizeof *ks);
+        if (!ks) {
+            fail(d, BASE_E_NOMEM);
+            return;
+        }
+        ks->name = c->keyspace;
+        get_keyspace_options(d, ks);
+        c->keyspace_new = ks;
+        return;
+    }
+    case BASE_CHANGE_TYPE_CREATE:
+    case BASE_CHANGE_TYPE_ALTER:
+        c->type_new = get_fields(d, c->keyspace, c->name);
+        return;
+    case BASE_CHANGE_TABLE_CREATE:
+    case BASE_CHANGE_TABLE_ALTER:
+        c->table_new = get_table(d);
+        return;
+    case BASE_CHANGE_TABLE_TRUNCATE:
+        c->table_id = get_uuid(d);
+        c->time_us = base_unzigzag(get_varint(d));
+        return;
+    case BASE_CHANGE_TABLE_DROP:
+        c->table_id = get_uuid(d);
+        return;
+    case BASE_CHANGE_TOPOLOGY:
+        c->topology = get_bytes(d);
+        return;
+    case BASE_CHANGE_TABLES_REPLACE:
+        get_parts(d, c);
+        return;
+    case BASE_CHANGE_KEYSPACE_DROP:
+    case BASE_CHANGE_TYPE_DROP:
+        return;
+    }
+    fail(d, c->kind > BASE_CHANGE_TABLES_REPLACE ? BASE_E_VERSION : BASE_E_CORRUPT);
+}
+
+static int decode_change(struct base_arena *arena, struct base_slice bytes, bool is_part,
+                         struct base_change *out, struct base_err *err)
+{
+    struct decoder d = {.in = base_reader(bytes), .arena = arena};
+    *out = (struct base_change){0};
+    uint8_t version = get_u8(&d);
+    if (d.rc == BASE_OK && (version == 0 || version > 2 * FORMAT_LATEST))
+        return base_err_set(err, BASE_E_VERSION,
+                            "schema change: unsupported format version %u (supported: 1 to %d)",
+                            (unsigned)version, 2 * FORMAT_LATEST);
+    d.format = (enum format)((version + 1) / 2);
+    struct base_change c = {0};
+    if (version && version % 2 == 0) {
+        static const struct base_uuid zero_id;
+        c.proposal = get_uuid(&d);
+        if (d.rc == BASE_OK && base_uuid_equal(c.proposal, zero_id))
+            d.rc = BASE_E_CORRUPT; /* a zero proposal id must be omitted */
+    }
+    c.kind = (enum base_change_kind)get_u8(&d);
+    c.expected_epoch = get_varint(&d);
+    c.keyspace = get_bytes(&d);
+    c.name = get_bytes(&d);
+    if (is_part && c.kind != BASE_CHANGE_TABLE_ALTER && c.kind != BASE_CHANGE_TABLE_DROP)
+        fail(&d, BASE_E_CORRUPT);
+    if (d.rc == BASE_OK)
+        get_change_body(&d, &c);
+    if (d.rc == BASE_OK && d.format != (c.table_new ? format_of_table(c.table_new) : FORMAT_PLAIN))
+        d.rc = BASE_E_CORRUPT; /* the format must be the oldest that fits */
+    if (d.rc == BASE_E_VERSION)
+        return base_err_set(
+            err, d.rc,
+            "change of kind %d was written by a later version of Ringlet; upgrade this node",
+            (int)c.kind);
+    int rc = end_decoding(&d, "schema change", bytes, err);
+    if (rc == BASE_OK)
+        *out = c;
+    return rc;
+}
+
+int base_change_decode(struct base_arena *arena, struct base_slice bytes, struct base_change *out,
+                       struct base_err *err)
+{
+    return decode_change(arena, bytes, false, out, err);
+}
+
+static void get_keyspace(struct decoder *d, struct base_keyspace *ks)
+{
+    ks->name = get_bytes(d);
+    get_keyspace_options(d, ks);
+    struct base_user_type *types = get_array(d, 2, sizeof *types, &ks->type_count);
+    for (size_t i = 0; i < ks->type_count; i++) {
+        types[i].keyspace = ks->name;
+        types[i].name = get_bytes(d);
+        types[i].type = get_fields(d, ks->name, types[i].name);
+    }
+    ks->types = types;
+    const struct base_table **tables = get_array(d, 64, sizeof *tables, &ks->table_count);
+    for (size_t i = 0; i < ks->table_count; i++)
+        tables[i] = get_table(d);
+    ks->tables = tables;
+}
+
+/* Returns the oldest format that can represent all tables of the draft. */
+static enum format format_of_draft(const struct basei_draft *draft)
+{
+    enum format format = FORMAT_PLAIN;
+    for (size_t i = 0; i < draft->keyspace_count; i++)
+        for (size_t k = 0; k < draft->keyspaces[i].table_count; k++)
+            if (format_of_table(draft->keyspaces[i].tables[k]) > format)
+                format = format_of_table(draft->keyspaces[i].tables[k]);
+    return format;
+}
+
+int base_schema_decode(struct base_slice bytes, struct base_schema **out, struct base_err *err)
+{
+    struct base_arena scratch;
+    base_arena_init(&scratch);
+    struct decoder d = {.in = base_reader(bytes), .arena = &scratch};
+    struct basei_draft draft = {0};
+    *out = NULL;
+    int rc;
+    uint8_t version = get_u8(&d);
+    if (d.rc == BASE_OK && (version < FORMAT_PLAIN || version > FORMAT_LATEST)) {
+        rc = base_err_set(err, BASE_E_VERSION,
+                          "schema: unsupported format version %u (supported: %d to %d)",
+                          (unsigned)version, FORMAT_PLAIN, FORMAT_LATEST);
+        goto out;
+    }
+    d.format = (enum format)version;
+    draft.epoch = get_varint(&d);
+    struct base_keyspace *keyspaces = get_array(&d, 5, sizeof *keyspaces, &draft.keyspace_count);
+    for (size_t i = 0; i < draft.keyspace_count; i++)
+        get_keyspace(&d, &keyspaces[i]);
+    draft.keyspaces = keyspaces;
+    if (d.rc == BASE_OK && d.format != format_of_draft(&draft))
+        d.rc = BASE_E_CORRUPT; /* the format must be the oldest that fits */
+    rc = end_decoding(&d, "schema", bytes, err);
+    if (rc == BASE_OK) {
+        rc = basei_schema_build(&draft, out, err);
+        if (rc == BASE_E_INVALID || rc == BASE_E_LIMIT)
+            rc = base_err_wrap(err, BASE_E_CORRUPT, "stored schema");
+    }
+out:
+    base_arena_fini(&scratch);
+    return rc;
+}

@@ -1,0 +1,76 @@
+/* The `compaction` table option: the strategies, option names and values of Cassandra 5. The same
+ * parser validates a statement's map and reads a stored one. docs/operations.md describes the
+ * effect of each option. */
+#ifndef MODEL_SCHEMA_COMPACTION_H
+#define MODEL_SCHEMA_COMPACTION_H
+
+#include "base/bytes.h"
+
+struct base_options;
+
+enum base_strategy {
+    BASE_STRATEGY_SIZE_TIERED,
+    BASE_STRATEGY_LEVELED,
+    BASE_STRATEGY_TIME_WINDOW,
+    BASE_STRATEGY_UNIFIED,
+    BASE_STRATEGY_COUNT
+};
+/* Values of provide_overlapping_tombstones. With ROW, a compaction removes the data that partition,
+ * range and row tombstones outside its inputs delete. CELL adds deleted and overwritten cells. */
+enum base_overlapping { BASE_OVERLAPPING_NONE, BASE_OVERLAPPING_ROW, BASE_OVERLAPPING_CELL };
+/* Values of overlap_inclusion_method. */
+enum { BASE_INCLUSION_NONE, BASE_INCLUSION_SINGLE, BASE_INCLUSION_TRANSITIVE };
+
+enum { BASE_SCALING_LEVELS_MAX = 32 };
+/* The scaling parameter W of each level of unified compaction: f - 2 for 'Tf', 2 - f for 'Lf' and 0
+ * for 'N'. The last value also applies to all higher levels. */
+struct base_scaling {
+    int32_t values[BASE_SCALING_LEVELS_MAX];
+    size_t count; /* at least 1 */
+};
+
+/* A table's compaction options. Members are named after their options, and sizes are in bytes. An
+ * option that the strategy does not have is at its default. */
+struct base_compaction {
+    enum base_strategy strategy;
+    /* All strategies: */
+    bool enabled, log_all;
+    double tombstone_threshold;
+    int64_t tombstone_compaction_interval_s;
+    bool unchecked_tombstone_compaction, only_purge_repaired_tombstones;
+    int64_t provide_overlapping_tombstones; /* BASE_OVERLAPPING_* */
+    /* Time-window and unified: */
+    int64_t expired_sstable_check_frequency_s;
+    bool unsafe_aggressive_sstable_expiration;
+    /* Size-tiered; also for level 0 of leveled and the current window of time-window: */
+    int64_t min_threshold, max_threshold;
+    double bucket_low, bucket_high;
+    int64_t min_sstable_size; /* unified has this option too, with another meaning and default */
+    /* Leveled: */
+    int64_t sstable_size, fanout_size;
+    bool single_sstable_uplevel;
+    /* Time-window: */
+    int64_t window_unit_s, window_size;
+    int64_t timestamps_per_s; /* from timestamp_resolution */
+    /* Unified: */
+    struct base_scaling scaling;
+    int64_t target_sstable_size, base_shard_count;
+    int64_t flush_size_override;     /* 0 if it is not set */
+    int64_t max_sstables_to_compact; /* 0 or less if it is not set */
+    double sstable_growth;
+    int64_t overlap_inclusion_method; /* BASE_INCLUSION_* */
+};
+
+/* Returns the default options of a strategy. */
+struct base_compaction base_compaction_get_defaults(enum base_strategy strategy);
+/* Returns the strategy's class name without the Java package. */
+const char *base_strategy_get_name(enum base_strategy strategy);
+/* Parses the map of a statement, whose `class` has no Java package. Returns CONFIG if Cassandra
+ * refuses a name or a value; *out is then unspecified. */
+BASE_MUST int base_compaction_parse(const struct base_options *map, struct base_compaction *out,
+                                    struct base_err *err);
+/* Parses the map of a stored schema. Earlier releases accepted other spellings, such as 'hours' and
+ * 'yes'. Those keep their meaning, and any other invalid value is replaced by the default. */
+struct base_compaction base_compaction_parse_stored(const struct base_options *map);
+
+#endif

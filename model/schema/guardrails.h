@@ -1,0 +1,17 @@
+/* Guardrails that forbid destructive schema changes (Cassandra: Guardrails.dropKeyspaceEnabled and
+ * dropTruncateTableEnabled). A node applies them to the changes that it is requested to make, never
+ * to entries of the metadata log that are already committed. */
+#ifndef MODEL_SCHEMA_GUARDRAILS_H
+#define MODEL_SCHEMA_GUARDRAILS_H
+
+#include "model/schema/schema.h"
+
+enum { BASE_FORBID_DROP_KEYSPACE = 1, BASE_FORBID_DROP_TRUNCATE_TABLE = 2 };
+
+/* Returns INVALID, with Cassandra's text, if the mask `forbidden` excludes the change. Dropping a
+ * materialized view of `schema` is always allowed, because it can be rebuilt. */
+BASE_MUST int base_change_check_guardrails(const struct base_schema *schema,
+                                           const struct base_change *change, unsigned forbidden,
+                                           struct base_err *err);
+
+#endif

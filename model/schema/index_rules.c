@@ -1,0 +1,193 @@
+/* Validation of secondary index definitions (model/schema/schema.h).
+ *
+ * 1. Like a column id, an index id is never reused within its table, so the files of a dropped
+ *    index cannot be mistaken for those of a later one. An index's column, target and analysis
+ *    never change, because they determine its stored terms.
+ * 2. Index names are unique within a keyspace. */
+#include "model/schema/index_options.h"
+#include "model/schema/schema_private.h"
+#include "model/text/analyzer.h"
+#include "model/type/key.h"
+
+bool base_index_name_valid(struct base_slice name)
+{
+    bool valid = name.len > 0 && name.len <= BASE_INDEX_NAME_LEN_MAX;
+    for (size_t i = 0; valid && i < name.len; i++) {
+        uint8_t c = name.data[i];
+        valid =
+            (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_';
+    }
+    return valid;
+}
+
+bool base_type_has_duration(const struct base_type *type)
+{
+    if (type->kind == BASE_TYPE_DURATION)
+        return true;
+    for (uint32_t i = 0; i < type->param_count; i++)
+        if (base_type_has_duration(type->params[i]))
+            return true;
+    return false;
+}
+
+bool base_index_is_valid_target(const struct base_table *table, const struct base_column *column,
+                                enum base_index_target target)
+{
+    const struct base_type *type = column->type;
+    if (type->kind == BASE_TYPE_COUNTER || base_type_has_duration(type))
+        return false;
+    if (column->kind == BASE_COLUMN_PARTITION_KEY && table->partition_key_count == 1)
+        return false; /* a single-column partition key needs no index */
+    switch (target) {
+    case BASE_INDEX_VALUE:
+        return !base_type_is_collection(type) && !base_type_is_multicell(type);
+    case BASE_INDEX_VALUES:
+        return base_type_is_collection(type) && base_type_is_multicell(type);
+    case BASE_INDEX_KEYS:
+    case BASE_INDEX_ENTRIES:
+        return type->kind == BASE_TYPE_MAP && base_type_is_multicell(type);
+    case BASE_INDEX_FULL:
+        return base_type_is_collection(type) && !base_type_is_multicell(type);
+    }
+    return false;
+}
+
+const struct base_index *base_keyspace_find_index(const struct base_keyspace *keyspace,
+                                                  struct base_slice name,
+                                                  const struct base_table **table)
+{
+    for (size_t i = 0; i < keyspace->table_count; i++) {
+        const struct base_table *t = keyspace->tables[i];
+        for (size_t k = 0; k < t->index_count; k++) {
+            if (!base_slice_equal(t->indexes[k].name, name))
+                continue;
+            if (table)
+                *table = t;
+            return &t->indexes[k];
+        }
+    }
+    if (table)
+        *table = NULL;
+    return NULL;
+}
+
+/* Options. */
+
+const struct base_index_option base_index_options[BASE_INDEX_OPTION_COUNT] = {
+    {"ascii", BASE_ANALYSIS_ASCII, false},
+    {"case_sensitive", BASE_ANALYSIS_LOWER_CASE, true},
+    {"normalize", BASE_ANALYSIS_NORMALIZE, false},
+};
+
+const char *base_index_get_option(const struct base_index *index,
+                                  const struct base_index_option *option)
+{
+    if (!(index->named_options & option->step))
+        return NULL;
+    const bool is_enabled = index->analysis & option->step;
+    return is_enabled != option->default_value ? "true" : "false";
+}
+
+bool base_table_has_index_options(const struct base_table *table)
+{
+    for (size_t i = 0; i < table->index_count; i++)
+        if (table->indexes[i].named_options)
+            return true;
+    return false;
+}
+
+const struct base_type *base_index_get_term_type(const struct base_type *type,
+                                                 enum base_index_target target)
+{
+    if (target == BASE_INDEX_VALUES)
+        return type->params[type->kind == BASE_TYPE_MAP ? 1 : 0];
+    return target == BASE_INDEX_KEYS ? type->params[0] : type;
+}
+
+/* Validation. */
+
+/* Validates the table's index number `at`. Returns an error message, or NULL if it is valid. */
+static const char *validate_index(const struct base_table *table, size_t at)
+{
+    const struct base_index *index = &table->indexes[at];
+    const struct base_column *column = base_table_column_by_id(table, index->column);
+    if (!base_index_name_valid(index->name) ||
+        (at && base_slice_compare(table->indexes[at - 1].name, index->name) >= 0))
+        return "invalid name, duplicate or out of order";
+    if (index->id == 0 || index->id >= table->next_index_id)
+        return "id is out of range";
+    for (size_t i = 0; i < at; i++)
+        if (table->indexes[i].id == index->id)
+            return "duplicate id";
+    if (!column)
+        return "the indexed column does not exist";
+    if (!base_index_is_valid_target(table, column, index->target))
+        return "the column does not support this kind of index";
+    if (index->named_options > BASE_ANALYSIS_ALL || index->analysis & ~index->named_options)
+        return "invalid options";
+    if (index->named_options &&
+        (!index->index_class.len || column->kind < BASE_COLUMN_STATIC ||
+         !base_type_is_textual(base_index_get_term_type(column->type, index->target))))
+        return "options require a storage-attached index on text outside the primary key";
+    return NULL;
+}
+
+int basei_indexes_check(const struct base_table *table, struct base_err *err)
+{
+    if (table->index_count > BASE_COLUMNS_MAX)
+        return base_err_set(err, BASE_E_LIMIT, "too many indexes on table: %zu (limit %d)",
+                            table->index_count, BASE_COLUMNS_MAX);
+    for (size_t i = 0; i < table->index_count; i++) {
+        const char *message = validate_index(table, i);
+        if (message)
+            return base_err_set(err, BASE_E_INVALID, "index %.*s: %s",
+                                BASE_SLICE_ARG(table->indexes[i].name), message);
+    }
+    return BASE_OK;
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    return base_slice_compare(*(const struct base_slice *)a, *(const struct base_slice *)b);
+}
+
+int basei_index_names_check(const struct base_keyspace *keyspace, struct base_arena *scratch,
+                            struct base_err *err)
+{
+    size_t count = 0, n = 0;
+    for (size_t i = 0; i < keyspace->table_count; i++)
+        count += keyspace->tables[i]->index_count;
+    if (count < 2)
+        return BASE_OK;
+    struct base_slice *names = base_arena_alloc(scratch, count * sizeof *names);
+    if (!names)
+        return base_err_no_memory(err, "schema");
+    for (size_t i = 0; i < keyspace->table_count; i++)
+        for (size_t k = 0; k < keyspace->tables[i]->index_count; k++)
+            names[n++] = keyspace->tables[i]->indexes[k].name;
+    qsort(names, n, sizeof *names, compare_names);
+    for (size_t i = 1; i < n; i++)
+        if (base_slice_equal(names[i - 1], names[i]))
+            return base_err_set(err, BASE_E_INVALID, "Index '%.*s' already exists",
+                                BASE_SLICE_ARG(names[i]));
+    return BASE_OK;
+}
+
+const char *basei_indexes_validate_alter(const struct base_table *from, const struct base_table *to)
+{
+    if (to->next_index_id < from->next_index_id)
+        return "cannot reuse index ids";
+    for (size_t i = 0; i < to->index_count; i++) {
+        const struct base_index *after = &to->indexes[i], *before = NULL;
+        for (size_t k = 0; k < from->index_count; k++)
+            if (from->indexes[k].id == after->id)
+                before = &from->indexes[k];
+        if (!before && after->id < from->next_index_id)
+            return "a new index requires a new id";
+        if (before && (before->column != after->column || before->target != after->target))
+            return "cannot change the column of an index";
+        if (before && before->analysis != after->analysis)
+            return "cannot change the options of an index";
+    }
+    return NULL;
+}

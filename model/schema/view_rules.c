@@ -1,0 +1,214 @@
+/* Materialized view definitions: validation, and propagation of changes to the base table.
+ *
+ * A view is a table with `view` set. Its columns are columns of the base table with the same ids,
+ * and each table in a snapshot lists its views. A view's primary key contains every primary key
+ * column of the base table and at most one other, so a base row maps to one view row
+ * (docs/decisions/0035). */
+#include "model/schema/schema.h"
+#include "model/schema/schema_private.h"
+#include "model/type/type.h"
+
+const struct base_column *base_view_extra_key_column(const struct base_table *view,
+                                                     const struct base_table *table)
+{
+    for (size_t i = 0; i < view->partition_key_count + view->clustering_count; i++) {
+        const struct base_column *column = base_table_column_by_id(table, view->columns[i].id);
+        if (column && !base_column_is_key(column))
+            return column;
+    }
+    return NULL;
+}
+
+int basei_view_copy(struct base_arena *arena, const struct base_view *from,
+                    const struct base_view **out)
+{
+    size_t count = from->condition_count;
+    struct base_view *to = base_arena_alloc(arena, sizeof *to);
+    struct base_view_condition *conditions =
+        base_arena_alloc(arena, (count ? count : 1) * sizeof *conditions);
+    int rc = to && conditions ? BASE_OK : BASE_E_NOMEM;
+    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
+        conditions[i] = from->conditions[i];
+        rc = base_arena_copy(arena, from->conditions[i].value, &conditions[i].value);
+    }
+    if (rc != BASE_OK)
+        return rc;
+    *to = *from;
+    to->conditions = conditions;
+    *out = to;
+    return BASE_OK;
+}
+
+static bool is_containment(const struct base_view_condition *condition)
+{
+    return condition->test == BASE_VIEW_CONTAINS || condition->test == BASE_VIEW_CONTAINS_KEY;
+}
+
+bool base_view_has_extended_conditions(const struct base_view *view)
+{
+    for (size_t i = 0; i < view->condition_count; i++)
+        if (view->conditions[i].extra_column_count || is_containment(&view->conditions[i]))
+            return true;
+    return false;
+}
+
+/* Returns whether a CONTAINS or CONTAINS KEY relation is on a key column of a suitable collection
+ * type and has a valid operand. */
+static bool is_valid_containment(const struct base_view_condition *condition,
+                                 const struct base_column *column)
+{
+    const struct base_type *type = column->type;
+    bool is_map = type->kind == BASE_TYPE_MAP,
+         is_contains_key = condition->test == BASE_VIEW_CONTAINS_KEY;
+    return base_column_is_key(column) && !condition->extra_column_count &&
+           (is_contains_key ? is_map : base_type_is_collection(type)) &&
+           base_value_validate(type->params[is_map && !is_contains_key ? 1 : 0], condition->value,
+                               NULL) == BASE_OK;
+}
+
+/* Returns whether a multi-column relation that starts at `first` covers only clustering columns and
+ * has a valid operator and values. */
+static bool is_valid_multi_column(const struct base_view_condition *condition,
+                                  const struct base_table *table, const struct base_column *first)
+{
+    size_t width = 1 + (size_t)condition->extra_column_count, count = 0;
+    if (first->kind != BASE_COLUMN_CLUSTERING ||
+        condition->extra_column_count >= table->clustering_count - first->position ||
+        condition->test == BASE_VIEW_NOT_NULL || condition->test == BASE_VIEW_EQ)
+        return false;
+    for (struct base_reader in = base_reader(condition->value); base_reader_left(&in); count++) {
+        struct base_slice value;
+        if (!base_get_bytes(&in, &value) ||
+            base_value_validate(first[count % width].type, value, NULL) != BASE_OK)
+            return false;
+    }
+    return condition->test == BASE_VIEW_IN ? count % width == 0 : count == width;
+}
+
+/* Validates a view against its base table. Returns an error message, or NULL if it is valid. */
+static const char *validate_view(const struct base_table *view, const struct base_table *table)
+{
+    size_t keys = view->partition_key_count + view->clustering_count, base_key_count = 0;
+    if (!table || table->view)
+        return "the base table does not exist";
+    if (base_table_has_counters(table) || view->static_count || view->index_count)
+        return "counters, static columns and indexes are not supported";
+    for (size_t i = 0; i < view->column_count; i++) {
+        const struct base_column *column = base_table_column_by_id(table, view->columns[i].id);
+        if (!column || column->kind == BASE_COLUMN_STATIC ||
+            !base_type_equal(column->type, view->columns[i].type))
+            return "a column does not match the base table";
+        if (i >= keys && base_column_is_key(column))
+            return "the primary key must include all primary key columns of the base table";
+        base_key_count += i < keys && base_column_is_key(column);
+    }
+    if (base_key_count != table->partition_key_count + table->clustering_count ||
+        keys > base_key_count + 1)
+        return "the primary key must consist of the base table's primary key columns and at most "
+               "one other column";
+    for (size_t i = 0; i < view->view->condition_count; i++) {
+        const struct base_view_condition *condition = &view->view->conditions[i];
+        const struct base_column *column = base_table_column_by_id(table, condition->column);
+        if (!column)
+            return "a condition refers to an unknown column";
+        if ((is_containment(condition) && !is_valid_containment(condition, column)) ||
+            (condition->extra_column_count && !is_valid_multi_column(condition, table, column)))
+            return "a condition does not match the columns that it restricts";
+    }
+    return NULL;
+}
+
+static const struct base_table *find_table(const struct base_keyspace *keyspace,
+                                           struct base_uuid id)
+{
+    for (size_t i = 0; i < keyspace->table_count; i++)
+        if (base_uuid_equal(keyspace->tables[i]->id, id))
+            return keyspace->tables[i];
+    return NULL;
+}
+
+/* Sets table->views to the keyspace's views of `table`. Returns NOMEM on failure. */
+static int attach_views(struct base_arena *arena, const struct base_keyspace *keyspace,
+                        struct base_table *table)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < keyspace->table_count; i++)
+        count += keyspace->tables[i]->view &&
+                 base_uuid_equal(keyspace->tables[i]->view->table_id, table->id);
+    if (count == 0)
+        return BASE_OK;
+    const struct base_table **views = base_arena_alloc(arena, count * sizeof *views);
+    if (!views)
+        return BASE_E_NOMEM;
+    for (size_t i = 0; i < keyspace->table_count; i++)
+        if (keyspace->tables[i]->view &&
+            base_uuid_equal(keyspace->tables[i]->view->table_id, table->id))
+            views[table->view_count++] = keyspace->tables[i];
+    table->views = views;
+    return BASE_OK;
+}
+
+int basei_views_attach(struct base_arena *arena, const struct base_keyspace *keyspace,
+                       size_t *view_count, struct base_err *err)
+{
+    size_t count = 0;
+    int rc = BASE_OK;
+    for (size_t i = 0; i < keyspace->table_count; i++) {
+        const struct base_table *view = keyspace->tables[i];
+        if (!view->view)
+            continue;
+        const char *message = validate_view(view, find_table(keyspace, view->view->table_id));
+        if (message)
+            return base_err_set(err, BASE_E_INVALID, "materialized view %.*s.%.*s: %s",
+                                BASE_SLICE_ARG(view->keyspace), BASE_SLICE_ARG(view->name),
+                                message);
+        count++;
+    }
+    for (size_t i = 0; count && rc == BASE_OK && i < keyspace->table_count; i++)
+        rc = attach_views(arena, keyspace, (struct base_table *)(uintptr_t)keyspace->tables[i]);
+    *view_count += count;
+    return rc == BASE_OK ? rc : base_err_no_memory(err, "schema");
+}
+
+/* Inserts `column` into columns[from, count), which is sorted by name. */
+static void insert_by_name(struct base_column *columns, size_t from, size_t count,
+                           struct base_column column)
+{
+    size_t at = count;
+    for (; at > from && base_slice_compare(columns[at - 1].name, column.name) > 0; at--)
+        columns[at] = columns[at - 1];
+    columns[at] = column;
+}
+
+int basei_view_update_from_base(struct base_arena *arena, const struct base_table *old,
+                                const struct base_table *table, struct base_table **out)
+{
+    struct base_table *view = base_arena_alloc(arena, sizeof *view);
+    struct base_column *columns =
+        base_arena_alloc(arena, (old->column_count + table->column_count) * sizeof *columns);
+    size_t keys = old->partition_key_count + old->clustering_count, count = 0;
+    if (!view || !columns)
+        return BASE_E_NOMEM;
+    for (size_t i = 0; i < old->column_count; i++) {
+        struct base_column column = old->columns[i];
+        const struct base_column *updated = base_table_column_by_id(table, column.id);
+        if (updated)
+            column.name = updated->name;
+        if (i < keys)
+            columns[i] = column;
+        else
+            insert_by_name(columns, keys, count, column);
+        count++;
+    }
+    for (size_t i = 0; old->view->all_columns && i < table->column_count; i++)
+        if (table->columns[i].kind == BASE_COLUMN_REGULAR &&
+            !base_table_column_by_id(old, table->columns[i].id))
+            insert_by_name(columns, keys, count++, table->columns[i]);
+    *view = *old;
+    view->columns = columns;
+    view->columns_by_id = NULL;
+    view->column_count = count;
+    view->next_column_id = table->next_column_id;
+    *out = view;
+    return BASE_OK;
+}

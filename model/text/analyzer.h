@@ -1,0 +1,21 @@
+/* Text analysis for storage-attached indexes, like Cassandra's NonTokenizingAnalyzer. Two texts
+ * match if their analyzed forms are equal. The functions are thread-safe. */
+#ifndef MODEL_TEXT_ANALYZER_H
+#define MODEL_TEXT_ANALYZER_H
+
+#include "base/bytes.h"
+
+/* The steps of an analysis, as bits. They are applied in this order, and their values are stored
+ * and transmitted. */
+enum base_analysis {
+    BASE_ANALYSIS_LOWER_CASE = 1, /* case_sensitive = false */
+    BASE_ANALYSIS_NORMALIZE = 2,  /* normalize = true: Unicode normalization form C */
+    BASE_ANALYSIS_ASCII = 4,      /* ascii = true: characters become their ASCII equivalents */
+    BASE_ANALYSIS_ALL = 7,
+};
+
+/* Appends the analyzed form of `text` to `out`. Text that is not valid UTF-8 is appended unchanged.
+ * Fails with NOMEM, or with LIMIT if `out` is full. */
+BASE_MUST int base_analyze_text(unsigned analysis, struct base_slice text, struct base_buf *out);
+
+#endif

@@ -1,0 +1,693 @@
+/* Materialized view update generation: derives the view mutations for one changed base row.
+ *
+ * A "moving column" is a key column of the view that is not in the base table's primary key, so a
+ * write to it moves the row within the view. In such a view, a hidden view liveness cell with that
+ * column's timestamp keeps each row alive; the variables called `place` are such cells. A
+ * clustering key does not distinguish equal values with different bytes ("spellings", such as 1.5
+ * and 1.50), so a row stores the bytes as written, in `originals`.
+ *
+ * Invariants:
+ *  1. The output depends only on versions of the base row. Replicas that have seen the same writes,
+ *     in any order, eventually write the same data to the views.
+ *  2. A view row is written in full whenever its liveness cell is new, because the merge may
+ *     discard the earlier contents. While the liveness cell is unchanged, the changed columns
+ *     suffice, and of a collection the changed elements.
+ *  3. Liveness cells are ordered like the moving column's cells (base_cell_compare()). The path
+ *     encodes the tie-breakers for equal timestamps, so a row is never removed by a version that
+ *     its own value has superseded.
+ *  4. Any replica that finds a value of the moving column superseded removes the view row for that
+ *     value, whether the value is from the old row or from a write that arrived late.
+ *  5. Versions of one row can spell a clustering value differently, and each spelling is a
+ *     different partition of a view. The row belongs under the spelling of the merged row, and is
+ *     removed under the spellings of the other versions. */
+#include "model/row/mutation.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
+#include "model/view/view_private.h"
+
+#include <stdlib.h>
+
+/* The local deletion time of a removal is rounded up to a multiple of this, so that replicas that
+ * remove the same row at about the same time write identical bytes. */
+#define REMOVAL_GRANULARITY_S 64
+
+/* The primary key of a row in a view. `originals` holds the clustering values as they were written,
+ * and is empty if `ckey` preserves them. */
+struct place {
+    bool exists; /* the row satisfies the view's WHERE clause and its key is within the limits */
+    struct base_slice pkey, ckey, originals;
+};
+/* The state of translating one change of a base row into mutations of the current view. */
+struct change {
+    struct base_view_writer *w;
+    const struct basei_view_change *input; /* the base row before and after the write */
+    struct base_arena *arena;
+    const struct base_column *moving; /* NULL if the view has no moving column */
+    const struct base_table *view;
+    struct base_slice *keys;     /* the base row's primary key values, by column */
+    struct base_slice originals; /* of the version whose clustering values are in `keys` */
+    uint8_t *written;            /* bitmap of the columns that the mutations wrote */
+    bool is_over_limit;          /* the mutations for earlier base rows exceed w->size_max */
+    struct base_err *err;
+};
+
+static int report_no_memory(struct change *c)
+{
+    return base_err_no_memory(c->err, "update a materialized view");
+}
+
+static int report_corrupt(struct change *c)
+{
+    return base_err_set(c->err, BASE_E_CORRUPT, "table %.*s.%.*s: corrupt row",
+                        BASE_SLICE_ARG(c->w->table->keyspace), BASE_SLICE_ARG(c->w->table->name));
+}
+
+/* Keys. */
+
+/* Decodes the clustering values. Uses the original bytes stored in the row if the key does not
+ * preserve them. */
+static int read_clustering(struct change *c, struct base_slice row, struct base_slice *values)
+{
+    const struct base_table *table = c->w->table;
+    const struct base_column *columns = table->columns + table->partition_key_count;
+    struct base_row head;
+    struct base_reader in = base_reader(c->input->ckey);
+    if (row.len && !base_row_decode(row, &head))
+        return report_corrupt(c);
+    c->originals = row.len ? head.originals : (struct base_slice){0};
+    if (row.len && head.originals.len) {
+        in = base_reader(head.originals);
+        for (size_t i = 0; i < table->clustering_count; i++)
+            if (!base_get_bytes(&in, &values[i]))
+                return report_corrupt(c);
+        return BASE_OK;
+    }
+    for (size_t i = 0; i < table->clustering_count; i++) {
+        struct base_buf value;
+        uint8_t position = 0;
+        bool empty;
+        base_buf_init_in_arena(&value, c->arena, BASE_CKEY_LEN_MAX);
+        int rc = base_ckey_get(columns[i].type, columns[i].descending, &in, &value, &empty,
+                               &position, c->err);
+        if (rc == BASE_OK && position)
+            rc = report_corrupt(c);
+        if (rc != BASE_OK)
+            return rc;
+        values[i] = base_buf_view(&value);
+    }
+    return BASE_OK;
+}
+
+/* Decodes the base row's primary key values into c->keys. */
+static int read_keys(struct change *c)
+{
+    const struct base_table *table = c->w->table;
+    struct base_buf pk;
+    const struct basei_view_change *input = c->input;
+    c->keys = base_arena_zalloc(c->arena, (table->partition_key_count + table->clustering_count) *
+                                              sizeof *c->keys);
+    if (!c->keys)
+        return report_no_memory(c);
+    base_buf_init_in_arena(&pk, c->arena, BASE_PKEY_LEN_MAX);
+    int rc = base_pkey_decode(input->pkey, &pk, c->err);
+    if (rc == BASE_OK)
+        rc = base_pk_split(base_buf_view(&pk), c->keys, table->partition_key_count, c->err);
+    struct base_slice row = input->after.len       ? input->after
+                            : input->before.len    ? input->before
+                            : input->written_count ? input->written[0]
+                                                   : (struct base_slice){0};
+    return rc == BASE_OK ? read_clustering(c, row, c->keys + table->partition_key_count) : rc;
+}
+
+/* Returns the value of the view's key column `column`. `moving` is the value of the moving
+ * column. */
+static struct base_slice get_key_value(const struct change *c, const struct base_column *column,
+                                       struct base_slice moving)
+{
+    const struct base_column *table_column = base_table_column_by_id(c->w->table, column->id);
+    return table_column == c->moving ? moving : c->keys[table_column - c->w->table->columns];
+}
+
+/* Sets out->ckey to the view row's clustering key, and out->originals to the values as written if
+ * the key does not preserve them. */
+static int put_clustering(struct change *c, struct base_slice moving, struct place *out)
+{
+    const struct base_table *view = c->view;
+    const struct base_column *columns = view->columns + view->partition_key_count;
+    struct base_buf ckey, originals;
+    bool exact = true;
+    int rc = BASE_OK;
+    base_buf_init_in_arena(&ckey, c->arena, BASE_CKEY_LEN_MAX);
+    base_buf_init_in_arena(&originals, c->arena, BASE_CKEY_LEN_MAX);
+    for (size_t i = 0; rc == BASE_OK && i < view->clustering_count; i++)
+        rc = base_ckey_put(columns[i].type, columns[i].descending,
+                           get_key_value(c, &columns[i], moving), &ckey, &exact, c->err);
+    for (size_t i = 0; rc == BASE_OK && !exact && i < view->clustering_count; i++)
+        rc = base_buf_put_bytes(&originals, get_key_value(c, &columns[i], moving));
+    if (rc == BASE_OK)
+        rc = base_ckey_end(BASE_KEY_AT, &ckey);
+    out->ckey = base_buf_view(&ckey);
+    out->originals = base_buf_view(&originals);
+    return rc;
+}
+
+/* Returns whether the view key satisfies Cassandra's limits on keys. A row whose key does not is
+ * omitted from the view. */
+static bool is_key_within_limits(const struct change *c, struct base_slice moving)
+{
+    const struct base_table *view = c->view;
+    size_t partition = 0, clustering = 0;
+    for (size_t i = 0; i < view->partition_key_count; i++)
+        partition += get_key_value(c, &view->columns[i], moving).len +
+                     (view->partition_key_count > 1 ? 3 : 0);
+    for (size_t i = 0; i < view->clustering_count; i++)
+        clustering += get_key_value(c, &view->columns[view->partition_key_count + i], moving).len;
+    return partition > 0 && partition <= BASE_KEY_LEN_MAX && clustering <= BASE_KEY_LEN_MAX;
+}
+
+/* Computes the row's key in the view. `moving` is the value of the moving column, if there is
+ * one. */
+static int find_view_key(struct change *c, struct base_slice moving, struct place *out)
+{
+    const struct base_table *view = c->view;
+    struct base_buf pk, pkey;
+    *out = (struct place){.exists = basei_view_selects_row(view->view, c->w->table, c->keys) &&
+                                    is_key_within_limits(c, moving)};
+    if (!out->exists)
+        return BASE_OK;
+    struct base_slice *values =
+        base_arena_alloc(c->arena, view->partition_key_count * sizeof *values);
+    if (!values)
+        return report_no_memory(c);
+    for (size_t i = 0; i < view->partition_key_count; i++)
+        values[i] = get_key_value(c, &view->columns[i], moving);
+    base_buf_init_in_arena(&pk, c->arena, BASE_KEY_LEN_MAX);
+    base_buf_init_in_arena(&pkey, c->arena, BASE_PKEY_LEN_MAX);
+    int rc = base_pk_compose(values, view->partition_key_count, &pk, c->err);
+    if (rc == BASE_OK && base_pkey_put(base_buf_view(&pk), &pkey) != BASE_OK)
+        rc = report_no_memory(c);
+    out->pkey = base_buf_view(&pkey);
+    return rc == BASE_OK ? put_clustering(c, moving, out) : rc;
+}
+
+/* Like find_view_key, but spells the clustering values as `version` of the row does. */
+static int find_version_view_key(struct change *c, struct base_slice version,
+                                 struct base_slice moving, struct place *out)
+{
+    const struct base_table *table = c->w->table;
+    const size_t count = table->partition_key_count + table->clustering_count;
+    struct base_row head;
+    *out = (struct place){0};
+    if (!base_row_decode(version, &head))
+        return report_corrupt(c);
+    if (base_slice_equal(head.originals, c->originals))
+        return find_view_key(c, moving, out);
+    struct change other = *c;
+    other.keys = base_arena_alloc(c->arena, count * sizeof *other.keys);
+    if (!other.keys)
+        return report_no_memory(c);
+    memcpy(other.keys, c->keys, count * sizeof *other.keys);
+    int rc = read_clustering(&other, version, other.keys + table->partition_key_count);
+    return rc == BASE_OK ? find_view_key(&other, moving, out) : rc;
+}
+
+/* Returns whether the view's partition key includes a clustering column of the base table whose
+ * values have several spellings, which is true of decimals. 1.5 and 1.50 are the same base row, but
+ * different partitions of the view. Any write to the row can change its spelling, and so move it to
+ * another partition. */
+static bool is_partitioned_by_spelling(const struct change *c)
+{
+    for (size_t i = 0; i < c->view->partition_key_count; i++) {
+        const struct base_column *table_column =
+            base_table_column_by_id(c->w->table, c->view->columns[i].id);
+        if (table_column->kind == BASE_COLUMN_CLUSTERING &&
+            base_key_contains_decimal(table_column->type))
+            return true;
+    }
+    return false;
+}
+
+/* Cells. */
+
+/* Sets *ts to the greatest timestamp in `version`, which may be empty, and in the deletions that
+ * cover the row. */
+static int find_latest_timestamp(struct change *c, struct base_slice version, int64_t *ts)
+{
+    struct base_row head;
+    struct base_cell cell;
+    int more;
+    *ts = c->input->deletion.ts;
+    if (version.len == 0)
+        return BASE_OK;
+    if (!base_row_decode(version, &head))
+        return report_corrupt(c);
+    if (base_row_liveness_ts(&head) > *ts)
+        *ts = base_row_liveness_ts(&head);
+    struct base_cells it = base_cells_begin(&head);
+    while ((more = base_cells_next(&it, &cell)) > 0)
+        if (cell.ts > *ts)
+            *ts = cell.ts;
+    return more == 0 ? BASE_OK : report_corrupt(c);
+}
+
+/* Returns the local deletion time for the removal of a view row. */
+static int64_t get_removal_time(const struct change *c)
+{
+    return (c->w->now_s | (REMOVAL_GRANULARITY_S - 1)) + 1;
+}
+
+/* Returns whether the cell was written before its column was dropped and added again. */
+static bool is_dropped_cell(const struct change *c, const struct base_cell *cell)
+{
+    const struct base_table *table = c->w->table;
+    for (size_t i = 0; i < table->dropped_count; i++)
+        if (table->drop_filters[i].id == cell->column)
+            return cell->ts <= table->drop_filters[i].ts_max;
+    return false;
+}
+
+/* Finds the moving column's cell in an encoded row. Returns false if there is none. */
+static bool find_moving_cell(const struct change *c, struct base_slice row, struct base_cell *out)
+{
+    struct base_row head;
+    if (!row.len || !base_row_decode(row, &head))
+        return false;
+    struct base_cells it = base_cells_begin(&head);
+    while (base_cells_next(&it, out) > 0)
+        if (out->column == c->moving->id)
+            return !is_dropped_cell(c, out);
+    return false;
+}
+
+static bool has_value(const struct base_cell *cell)
+{
+    return !(cell->flags & BASE_CELL_DEAD);
+}
+
+static bool was_written(const struct change *c, const struct base_column *column)
+{
+    size_t at = (size_t)(column - c->w->table->columns);
+    return c->written[at / 8] >> at % 8 & 1;
+}
+
+/* Returns whether the cell belongs in the view row. Unless `full_row` is set, only the columns that
+ * the mutations wrote do. Clears the value of a cell that the view keeps only for liveness. */
+static bool select_cell(const struct change *c, bool full_row, struct base_cell *cell)
+{
+    const struct base_column *column = base_table_column_by_id(c->w->table, cell->column);
+    if (!column || column == c->moving || (!full_row && !was_written(c, column)) ||
+        is_dropped_cell(c, cell))
+        return false;
+    if (base_table_column_by_id(c->view, cell->column))
+        return true;
+    if (c->moving)
+        return false;
+    cell->value = (struct base_slice){0}; /* only the cell's existence matters */
+    return true;
+}
+
+/* A position among the cells of a written version of the row. */
+struct written_cursor {
+    struct base_cells cells;
+    struct base_cell cell;
+    bool has_cell;
+};
+
+/* Returns a cursor for each written version, or NULL if memory is exhausted. */
+static struct written_cursor *open_written_cursors(struct change *c)
+{
+    const size_t count = c->input->written_count;
+    struct written_cursor *cursors = base_arena_zalloc(c->arena, (count + 1) * sizeof *cursors);
+    struct base_row head;
+    for (size_t i = 0; cursors && i < count; i++) {
+        if (!base_row_decode(c->input->written[i], &head))
+            continue; /* mark_written_columns() has reported it */
+        cursors[i].cells = base_cells_begin(&head);
+        cursors[i].has_cell = base_cells_next(&cursors[i].cells, &cursors[i].cell) > 0;
+    }
+    return cursors;
+}
+
+/* Returns whether the mutations wrote this element. Successive calls must pass ascending cells. */
+static bool was_element_written(const struct change *c, struct written_cursor *cursors,
+                                const struct base_cell *element)
+{
+    for (struct written_cursor *at = cursors; at < cursors + c->input->written_count; at++) {
+        for (; at->has_cell && at->cell.column <= element->column;
+             at->has_cell = base_cells_next(&at->cells, &at->cell) > 0) {
+            const int order = at->cell.column < element->column
+                                  ? -1
+                                  : base_slice_compare(at->cell.path, element->path);
+            if (order == 0)
+                return true;
+            if (order > 0)
+                break;
+        }
+    }
+    return false;
+}
+
+/* Encodes the view row from the base row after the change, with the liveness cell `place` if there
+ * is a moving column. The output is empty if the row has no content. */
+static int put_view_row(struct change *c, const struct place *to, const struct base_cell *place,
+                        bool full_row, struct base_buf *out)
+{
+    struct base_row head = {.deletion = BASE_DELETION_NONE};
+    struct base_row_builder row;
+    if (c->input->after.len && !base_row_decode(c->input->after, &head))
+        return report_corrupt(c);
+    struct written_cursor *written = open_written_cursors(c);
+    if (!written)
+        return report_no_memory(c);
+    bool live = !place && (head.flags & BASE_ROW_LIVENESS);
+    int64_t row_ts = place ? place->ts : c->input->after.len ? head.row_ts : c->input->deletion.ts;
+    int rc = base_row_begin(&row, out, row_ts);
+    if (rc == BASE_OK && live)
+        rc = base_row_put_liveness(&row, head.ttl, head.expires_s);
+    if (rc == BASE_OK)
+        rc = base_row_put_deletion(&row, c->input->deletion);
+    if (rc == BASE_OK)
+        rc = base_row_put_originals(&row, to->originals);
+    if (rc == BASE_OK && place)
+        rc = base_row_put_cell(&row, place);
+    struct base_cells it = base_cells_begin(&head);
+    struct base_cell cell;
+    int more = 0;
+    while (rc == BASE_OK && c->input->after.len && (more = base_cells_next(&it, &cell)) > 0)
+        if (select_cell(c, full_row, &cell) &&
+            (full_row || !cell.path.len || was_element_written(c, written, &cell)))
+            rc = base_row_put_cell(&row, &cell);
+    if (rc == BASE_OK && more < 0)
+        return report_corrupt(c);
+    if (rc == BASE_OK)
+        base_row_end(&row);
+    return rc == BASE_OK ? rc
+                         : base_err_set(c->err, rc, "build a materialized view row: %s",
+                                        base_err_describe(rc));
+}
+
+/* Appends a mutation that writes the encoded `row` under the view key `at`. Does nothing if `row`
+ * is empty. */
+static int put_mutation(struct change *c, const struct place *at, struct base_slice row)
+{
+    if (row.len == 0)
+        return BASE_OK;
+    int rc = c->is_over_limit
+                 ? BASE_E_LIMIT
+                 : base_mutation_put_row(c->w->out, c->view->id, at->pkey, at->ckey, row);
+    c->w->count += rc == BASE_OK;
+    return rc == BASE_OK
+               ? rc
+               : base_err_set(
+                     c->err, rc,
+                     "materialized view %.*s.%.*s: a single write changes too many view rows",
+                     BASE_SLICE_ARG(c->view->keyspace), BASE_SLICE_ARG(c->view->name));
+}
+
+/* Builds the view row and appends it to the output as a mutation. */
+static int put_row(struct change *c, const struct place *at, const struct base_cell *place,
+                   bool full_row)
+{
+    struct base_buf row;
+    base_buf_init(&row, c->w->out->len_max);
+    int rc = put_view_row(c, at, place, full_row, &row);
+    if (rc == BASE_OK)
+        rc = put_mutation(c, at, base_buf_view(&row));
+    base_buf_fini(&row);
+    return rc;
+}
+
+/* Views with a moving column. */
+
+/* Tie-breakers for cells with equal timestamps. A tombstone wins over an expiring cell, and that
+ * over a non-expiring one. After that the later expiry wins, and finally the greater value. */
+enum { ORDER_LIVE = 1, ORDER_EXPIRING = 2, ORDER_DEAD = 3, ORDER_TIMESTAMP = 4 };
+/* Sets *out to the path of a liveness cell: bytes that sort as the moving column's `cell` does
+ * among cells with the same timestamp. A NULL `cell` counts as a tombstone. */
+static int encode_tie_breakers(struct change *c, const struct base_cell *cell,
+                               struct base_slice *out)
+{
+    uint8_t *p = base_arena_alloc(c->arena, 13 + (cell ? cell->value.len : 0)), *end = p;
+    if (!p)
+        return report_no_memory(c);
+    if (!cell || !has_value(cell)) {
+        *end++ = ORDER_DEAD;
+    } else {
+        bool expires = cell->flags & BASE_CELL_EXPIRING;
+        *end++ = expires ? ORDER_EXPIRING : ORDER_LIVE;
+        if (expires) {
+            base_put_be64(end, (uint64_t)cell->local_s);
+            base_put_be32(end + 8, ~(uint32_t)cell->ttl);
+            end += 12;
+        }
+        if (cell->value.len)
+            memcpy(end, cell->value.data, cell->value.len);
+        end += cell->value.len;
+    }
+    *out = base_slice(p, (size_t)(end - p));
+    return BASE_OK;
+}
+
+/* Adjusts the timestamp and path of the liveness cell for a view that is partitioned by spelling.
+ *
+ * In such a view the latest write to any column decides the spelling, and thus the row's partition.
+ * The liveness cell must win against those written for earlier spellings, even if the moving column
+ * is unchanged. It therefore gets the timestamp of the latest write. On entry, *ts and *order are
+ * the timestamp and tie-breakers of the moving column. Both are encoded into the new path, where
+ * they break ties. */
+static int rank_by_latest_write(struct change *c, int64_t *ts, struct base_slice *order)
+{
+    const size_t prefix = 1 + sizeof(uint64_t);
+    uint8_t *path = base_arena_alloc(c->arena, prefix + order->len);
+    if (!path)
+        return report_no_memory(c);
+    path[0] = ORDER_TIMESTAMP;
+    base_put_be64(path + 1, (uint64_t)*ts ^ (uint64_t)1 << 63);
+    memcpy(path + prefix, order->data, order->len);
+    *order = base_slice(path, prefix + order->len);
+    return find_latest_timestamp(c, c->input->after, ts);
+}
+
+/* Removes the view row that belongs to `version`, a version of the base row whose moving column is
+ * `cell`, unless that view row has the current key `now`. The removal is a tombstone for the
+ * liveness cell, with the timestamp `ts` and the path `order`. */
+static int remove_stale_row(struct change *c, struct base_slice version,
+                            const struct base_cell *cell, const struct place *now, int64_t ts,
+                            struct base_slice order)
+{
+    struct place old;
+    struct base_row_builder row;
+    struct base_buf out;
+    int rc = find_version_view_key(c, version, cell->value, &old);
+    if (rc != BASE_OK || !old.exists ||
+        (now->exists && base_slice_equal(old.pkey, now->pkey) &&
+         base_slice_equal(old.ckey, now->ckey)))
+        return rc;
+    const struct base_cell place = {.column = BASE_COLUMN_VIEW_LIVENESS,
+                                    .flags = BASE_CELL_DEAD,
+                                    .ts = ts,
+                                    .path = order,
+                                    .local_s = get_removal_time(c)};
+    base_buf_init(&out, 256 + BASE_CKEY_LEN_MAX);
+    rc = base_row_begin(&row, &out, ts);
+    if (rc == BASE_OK)
+        rc = base_row_put_cell(&row, &place);
+    if (rc == BASE_OK) {
+        base_row_end(&row);
+        rc = put_mutation(c, &old, base_buf_view(&out));
+    } else {
+        rc = report_no_memory(c);
+    }
+    base_buf_fini(&out);
+    return rc;
+}
+
+/* Returns whether the view selects a column that the mutations wrote. */
+static bool selects_written_column(const struct change *c)
+{
+    for (size_t i = c->view->partition_key_count + c->view->clustering_count;
+         i < c->view->column_count; i++)
+        if (was_written(c, base_table_column_by_id(c->w->table, c->view->columns[i].id)))
+            return true;
+    return false;
+}
+
+/* Finds where the base row belongs in the view after the change. Sets *at to that key, and *ts and
+ * *order to the timestamp and path of the liveness cell. *now is the moving column's cell, and is
+ * valid if at->exists. */
+static int find_current_view_key(struct change *c, struct base_cell *now, struct place *at,
+                                 int64_t *ts, struct base_slice *order)
+{
+    const bool has_cell = find_moving_cell(c, c->input->after, now);
+    int rc = BASE_OK;
+    *at = (struct place){0};
+    *order = (struct base_slice){0};
+    if (has_cell && has_value(now))
+        rc = find_view_key(c, now->value, at);
+    /* without a cell, the row's deletion has superseded any earlier value */
+    *ts = has_cell ? now->ts : c->input->deletion.ts;
+    if (rc == BASE_OK)
+        rc = encode_tie_breakers(c, has_cell ? now : NULL, order);
+    if (rc == BASE_OK && is_partitioned_by_spelling(c))
+        rc = rank_by_latest_write(c, ts, order);
+    return rc;
+}
+
+/* Updates a view with a moving column. Removes the rows for superseded values of that column, then
+ * writes the row for its current value. */
+static int update_with_moving_column(struct change *c)
+{
+    static const uint8_t exists = 1;
+    const struct basei_view_change *input = c->input;
+    struct base_cell now, before, cell;
+    const bool had_value = find_moving_cell(c, input->before, &before) && has_value(&before);
+    const bool by_spelling = is_partitioned_by_spelling(c);
+    struct place at;
+    struct base_slice order;
+    int64_t ts;
+    int rc = find_current_view_key(c, &now, &at, &ts, &order);
+    if (rc == BASE_OK && had_value && !input->full_row)
+        rc = remove_stale_row(c, input->before, &before, &at, ts, order);
+    for (size_t i = 0; rc == BASE_OK && i < input->written_count; i++)
+        if (find_moving_cell(c, input->written[i], &cell) && has_value(&cell))
+            rc = remove_stale_row(c, input->written[i], &cell, &at, ts, order);
+    if (rc != BASE_OK || !at.exists)
+        return rc;
+    bool full_row =
+        input->full_row || by_spelling || !had_value || base_cell_compare(&before, &now) != 0;
+    if (!full_row && !input->deletes && !selects_written_column(c))
+        return BASE_OK;
+    const struct base_cell place = {.column = BASE_COLUMN_VIEW_LIVENESS,
+                                    .flags = now.flags & BASE_CELL_EXPIRING,
+                                    .ts = ts,
+                                    .path = order,
+                                    .ttl = now.ttl,
+                                    .local_s = now.local_s,
+                                    .value = {&exists, 1}};
+    return put_row(c, &at, &place, full_row);
+}
+
+/* Views without a moving column. */
+
+/* Deletes what `version` put into the view if its spelling selects another partition than `now`.
+ * Sets *moved to true in that case. */
+static int delete_other_spelling(struct change *c, struct base_slice version,
+                                 const struct place *now, bool *moved)
+{
+    struct place old;
+    struct base_row_builder row;
+    struct base_buf out;
+    int64_t ts;
+    int rc = find_version_view_key(c, version, (struct base_slice){0}, &old);
+    if (rc != BASE_OK || !old.exists || base_slice_equal(old.pkey, now->pkey))
+        return rc;
+    *moved = true;
+    rc = find_latest_timestamp(c, version, &ts);
+    if (rc != BASE_OK)
+        return rc;
+    base_buf_init_in_arena(&out, c->arena, 256);
+    if (base_row_begin(&row, &out, ts) != BASE_OK ||
+        base_row_put_deletion(&row, (struct base_deletion){ts, get_removal_time(c)}) != BASE_OK)
+        return report_no_memory(c);
+    base_row_end(&row);
+    return put_mutation(c, &old, base_buf_view(&out));
+}
+
+/* Updates a view without a moving column. Writes the row, after deleting it under any other
+ * spellings of its key. */
+static int update_without_moving_column(struct change *c)
+{
+    const struct basei_view_change *input = c->input;
+    struct place at;
+    bool moved = false;
+    int rc = find_view_key(c, (struct base_slice){0}, &at);
+    if (rc == BASE_OK && is_partitioned_by_spelling(c)) {
+        if (input->before.len)
+            rc = delete_other_spelling(c, input->before, &at, &moved);
+        for (size_t i = 0; rc == BASE_OK && i < input->written_count; i++)
+            rc = delete_other_spelling(c, input->written[i], &at, &moved);
+    }
+    return rc == BASE_OK && at.exists ? put_row(c, &at, NULL, input->full_row || moved) : rc;
+}
+
+/* Entry points. */
+
+/* Fills in the bitmap c->written. */
+static int mark_written_columns(struct change *c)
+{
+    c->written = base_arena_zalloc(c->arena, c->w->table->column_count / 8 + 1);
+    if (!c->written)
+        return report_no_memory(c);
+    for (size_t i = 0; i < c->input->written_count; i++) {
+        struct base_row head;
+        struct base_cell cell;
+        if (!base_row_decode(c->input->written[i], &head))
+            return report_corrupt(c);
+        struct base_cells it = base_cells_begin(&head);
+        while (base_cells_next(&it, &cell) > 0) {
+            const struct base_column *column = base_table_column_by_id(c->w->table, cell.column);
+            size_t at = column ? (size_t)(column - c->w->table->columns) : 0;
+            if (column)
+                c->written[at / 8] |= (uint8_t)(1u << at % 8);
+        }
+    }
+    return BASE_OK;
+}
+
+int basei_view_change(struct base_view_writer *w, const struct basei_view_change *input,
+                      struct base_err *err)
+{
+    struct base_arena arena;
+    base_arena_init(&arena);
+    struct change c = {.w = w, .input = input, .arena = &arena, .err = err};
+    c.is_over_limit = w->size_max && w->out->len > w->size_max;
+    int rc = read_keys(&c);
+    if (rc == BASE_OK)
+        rc = mark_written_columns(&c);
+    for (size_t i = 0; rc == BASE_OK && i < w->table->view_count; i++) {
+        c.view = w->table->views[i];
+        c.moving = base_view_extra_key_column(c.view, w->table);
+        if (!w->only || w->only == c.view)
+            rc = c.moving ? update_with_moving_column(&c) : update_without_moving_column(&c);
+    }
+    base_arena_fini(&arena);
+    return rc;
+}
+
+int basei_view_decode_key(const struct base_table *table, const struct base_view_row *row,
+                          struct base_arena *arena, struct base_slice **values,
+                          struct base_err *err)
+{
+    struct base_view_writer w = {.table = table};
+    const struct basei_view_change input = {
+        .pkey = row->pkey, .ckey = row->ckey, .after = row->row};
+    struct change c = {.w = &w, .input = &input, .arena = arena, .err = err};
+    int rc = read_keys(&c);
+    *values = c.keys;
+    return rc;
+}
+
+int basei_view_locate_row(struct base_view_writer *w, const struct basei_view_change *input,
+                          struct base_arena *arena, struct basei_view_location *out,
+                          struct base_err *err)
+{
+    struct change c = {.w = w,
+                       .input = input,
+                       .arena = arena,
+                       .err = err,
+                       .view = w->only,
+                       .moving = base_view_extra_key_column(w->only, w->table)};
+    struct base_cell now;
+    struct place at = {0};
+    *out = (struct basei_view_location){0};
+    int rc = read_keys(&c);
+    if (rc == BASE_OK && c.moving)
+        rc = find_current_view_key(&c, &now, &at, &out->ts, &out->order);
+    if (rc == BASE_OK && !c.moving)
+        rc = find_latest_timestamp(&c, input->after, &out->ts);
+    if (rc == BASE_OK && !c.moving && input->after.len)
+        rc = find_view_key(&c, (struct base_slice){0}, &at);
+    out->pkey = at.pkey;
+    out->ckey = at.ckey;
+    return rc;
+}

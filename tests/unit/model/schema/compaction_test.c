@@ -1,0 +1,119 @@
+/* Tests the parser of the `compaction` option against what Cassandra 5.0 accepts and refuses.
+ * Without this test, a schema from Cassandra could be refused, or a stored one could change its
+ * meaning. */
+#include "model/schema/compaction.h"
+#include "model/schema/schema.h"
+#include "tests/lib/ck.h"
+
+#define STCS BASE_STRATEGY_SIZE_TIERED
+#define LCS BASE_STRATEGY_LEVELED
+#define TWCS BASE_STRATEGY_TIME_WINDOW
+#define UCS BASE_STRATEGY_UNIFIED
+
+static struct base_options make_map(enum base_strategy strategy, const char *name,
+                                    const char *value)
+{
+    static struct base_option items[2];
+    items[0] = (struct base_option){BASE_SLICE_LIT("class"),
+                                    base_slice_str(base_strategy_get_name(strategy))};
+    items[1] = (struct base_option){base_slice_str(name), base_slice_str(value)};
+    return (struct base_options){items, 2};
+}
+
+static struct base_compaction parse(enum base_strategy strategy, const char *name,
+                                    const char *value)
+{
+    struct base_options map = make_map(strategy, name, value);
+    struct base_compaction c;
+    struct base_err err = {0};
+    ck_ok(base_compaction_parse(&map, &c, &err), err);
+    return c;
+}
+
+static struct base_compaction parse_stored(enum base_strategy strategy, const char *name,
+                                           const char *value)
+{
+    struct base_options map = make_map(strategy, name, value);
+    return base_compaction_parse_stored(&map);
+}
+
+START_TEST(accepted_values)
+{
+    ck_assert(!parse(UCS, "enabled", "FALSE").enabled);
+    ck_assert_double_eq(parse(STCS, "tombstone_threshold", "1.5").tombstone_threshold, 1.5);
+    ck_assert_double_eq(parse(LCS, "bucket_low", "0.25").bucket_low, 0.25);
+    ck_assert_int_eq(parse(LCS, "sstable_size_in_mb", "5").sstable_size, 5 << 20);
+    ck_assert_int_eq(parse(TWCS, "compaction_window_unit", "HOURS").window_unit_s, 3600);
+    ck_assert_int_eq(parse(TWCS, "timestamp_resolution", "SECONDS").timestamps_per_s, 1);
+    ck_assert_int_eq(parse(UCS, "target_sstable_size", "1GB").target_sstable_size, 1000000000);
+    ck_assert_int_eq(parse(UCS, "target_sstable_size", "1.5 GiB").target_sstable_size, 3 << 29);
+    ck_assert_int_eq(parse(UCS, "target_sstable_size", "1MiB").target_sstable_size, 1 << 20);
+    ck_assert_int_eq(parse(UCS, "min_sstable_size", "0B").min_sstable_size, 0);
+    ck_assert_int_eq(parse(UCS, "base_shard_count", "3").base_shard_count, 3);
+    ck_assert_double_eq(parse(UCS, "sstable_growth", "50%").sstable_growth, 0.5);
+    ck_assert_int_eq(parse(UCS, "overlap_inclusion_method", "single").overlap_inclusion_method,
+                     BASE_INCLUSION_SINGLE);
+    const struct base_scaling s = parse(UCS, "scaling_parameters", "T4, L10,N, -3").scaling;
+    ck_assert(s.count == 4 && s.values[0] == 2 && s.values[1] == -8 && s.values[2] == 0 &&
+              s.values[3] == -3);
+}
+END_TEST
+
+static const struct {
+    enum base_strategy strategy;
+    const char *name, *value;
+} refused[] = {
+    {STCS, "enabled", "yes"},
+    {STCS, "min_threshold", "4.0"},
+    {STCS, "min_sstable_size", "50MB"},
+    {STCS, "bucket_high", "0.5"},
+    {STCS, "tombstone_threshold", "NaN"},
+    {LCS, "fanout_size", "0"},
+    {LCS, "sstable_size_in_mb", "3000000000"},
+    {TWCS, "compaction_window_unit", "hours"},
+    {TWCS, "compaction_window_unit", "SECONDS"},
+    {TWCS, "compaction_window_size", ""},
+    {UCS, "min_threshold", "4"},
+    {UCS, "scaling_parameters", "t4"},
+    {UCS, "scaling_parameters", "L1"},
+    {UCS, "scaling_parameters", ""},
+    {UCS, "target_sstable_size", "1G"},
+    {UCS, "target_sstable_size", "1073741824"},
+    {UCS, "target_sstable_size", "1MB"},
+    {UCS, "min_sstable_size", "1GiB"},
+    {UCS, "min_sstable_size", "1iB"},
+    {UCS, "sstable_growth", "150%"},
+    {UCS, "expired_sstable_check_frequency_seconds", "0"},
+};
+
+START_TEST(a_refused_value_does_not_break_a_stored_schema)
+{
+    struct base_options map = make_map(refused[_i].strategy, refused[_i].name, refused[_i].value);
+    struct base_compaction c;
+    ck_assert_int_eq(base_compaction_parse(&map, &c, NULL), BASE_E_CONFIG);
+    c = base_compaction_parse_stored(&map);
+    ck_assert(c.strategy == refused[_i].strategy && c.min_threshold == 4 && c.fanout_size == 10 &&
+              c.window_size == 1 && c.scaling.count == 1 && c.target_sstable_size == 1 << 30);
+}
+END_TEST
+
+START_TEST(earlier_spellings_keep_their_meaning)
+{
+    ck_assert(!parse_stored(STCS, "enabled", "no").enabled);
+    ck_assert(!parse_stored(STCS, "enabled", "0").enabled);
+    ck_assert_int_eq(parse_stored(TWCS, "compaction_window_unit", "hours").window_unit_s, 3600);
+    ck_assert_int_eq(base_compaction_parse_stored(&(struct base_options){0}).strategy, STCS);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("compaction options");
+    TCase *tc = tcase_create("all");
+    tcase_add_test(tc, accepted_values);
+    tcase_add_loop_test(tc, a_refused_value_does_not_break_a_stored_schema, 0,
+                        (int)BASE_COUNT(refused));
+    tcase_add_test(tc, earlier_spellings_keep_their_meaning);
+    suite_add_tcase(suite, tc);
+    return ck_main(suite);
+}
