@@ -23,6 +23,7 @@ libadmin_la_SOURCES = \
 	admin/snapshots.c \
 	admin/table_activity.c \
 	admin/tables.c \
+	admin/topology.c \
 	admin/views.c \
 	admin/work.c \
 	admin/render/render.c \

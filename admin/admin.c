@@ -19,45 +19,44 @@
 
 /* Shared helpers. */
 
-void nodei_admin_put_u64(struct nodei_admin *call, const char *key, uint64_t value)
+void admini_put_u64(struct admini_call *call, const char *key, uint64_t value)
 {
     base_json_key(&call->json, key);
     base_json_u64(&call->json, value);
 }
 
-void nodei_admin_put_str(struct nodei_admin *call, const char *key, const char *value)
+void admini_put_str(struct admini_call *call, const char *key, const char *value)
 {
     base_json_key(&call->json, key);
     base_json_str(&call->json, value);
 }
 
-void nodei_admin_put_slice(struct nodei_admin *call, const char *key, struct base_slice value)
+void admini_put_slice(struct admini_call *call, const char *key, struct base_slice value)
 {
     base_json_key(&call->json, key);
     base_json_string(&call->json, value);
 }
 
-void nodei_admin_put_bool(struct nodei_admin *call, const char *key, bool value)
+void admini_put_bool(struct admini_call *call, const char *key, bool value)
 {
     base_json_key(&call->json, key);
     base_json_bool(&call->json, value);
 }
 
-void nodei_admin_put_double(struct nodei_admin *call, const char *key, double value)
+void admini_put_double(struct admini_call *call, const char *key, double value)
 {
     base_json_key(&call->json, key);
     base_json_double(&call->json, value);
 }
 
-void nodei_admin_put_ratio(struct nodei_admin *call, const char *key, uint64_t part, uint64_t whole)
+void admini_put_ratio(struct admini_call *call, const char *key, uint64_t part, uint64_t whole)
 {
-    nodei_admin_put_double(call, key, whole ? (double)part / (double)whole : 0.0);
+    admini_put_double(call, key, whole ? (double)part / (double)whole : 0.0);
 }
 
-const struct base_keyspace *nodei_admin_find_keyspace(struct nodei_admin *call,
-                                                      struct base_slice name)
+const struct model_keyspace *admini_find_keyspace(struct admini_call *call, struct base_slice name)
 {
-    const struct base_keyspace *keyspace = base_schema_keyspace(call->schema, name);
+    const struct model_keyspace *keyspace = model_schema_keyspace(call->schema, name);
     if (!keyspace)
         base_err_set(call->err, BASE_E_NOTFOUND, "keyspace %.*s does not exist",
                      BASE_SLICE_ARG(name));
@@ -66,22 +65,22 @@ const struct base_keyspace *nodei_admin_find_keyspace(struct nodei_admin *call,
 
 /* Dispatch. */
 
-const struct node_command_help *node_admin_command(size_t i)
+const struct node_command_help *admin_command(size_t i)
 {
-    return i < nodei_command_count ? &nodei_commands[i].about : NULL;
+    return i < admini_command_count ? &admini_commands[i].about : NULL;
 }
 
-static const struct nodei_command *find_command(const char *name)
+static const struct admini_command *find_command(const char *name)
 {
-    for (size_t i = 0; i < nodei_command_count; i++)
-        if (strcmp(name, nodei_commands[i].about.name) == 0)
-            return &nodei_commands[i];
+    for (size_t i = 0; i < admini_command_count; i++)
+        if (strcmp(name, admini_commands[i].about.name) == 0)
+            return &admini_commands[i];
     return NULL;
 }
 
-bool node_admin_changes_state(const char *command, const char *const *args, size_t arg_count)
+bool admin_changes_state(const char *command, const char *const *args, size_t arg_count)
 {
-    const struct nodei_command *entry = find_command(command);
+    const struct admini_command *entry = find_command(command);
     if (!entry || ((entry->flags & READ_ONLY_WITHOUT_ARGS) && arg_count == 0))
         return false;
     if ((entry->flags & READ_ONLY_WITH_STATUS) && arg_count == 1 && strcmp(args[0], "status") == 0)
@@ -89,29 +88,28 @@ bool node_admin_changes_state(const char *command, const char *const *args, size
     return entry->flags & CHANGES_STATE;
 }
 
-bool nodei_admin_has_command(const char *command)
+bool admin_has_command(const char *command)
 {
     return find_command(command) != NULL;
 }
 
-enum nodei_access nodei_admin_get_access(const char *command, const char *const *args,
-                                         size_t arg_count)
+enum admin_access admin_get_access(const char *command, const char *const *args, size_t arg_count)
 {
-    const struct nodei_command *entry = find_command(command);
+    const struct admini_command *entry = find_command(command);
     switch (entry ? entry->flags & (FOR_ANYONE | FOR_SUPERUSER | CHANGES_STATE) : 0) {
     case FOR_ANYONE:
-        return NODEI_ACCESS_PUBLIC;
+        return ADMIN_ACCESS_PUBLIC;
     case FOR_SUPERUSER | CHANGES_STATE:
-        return node_admin_changes_state(command, args, arg_count) ? NODEI_ACCESS_SUPERUSER
-                                                                  : NODEI_ACCESS_PUBLIC;
+        return admin_changes_state(command, args, arg_count) ? ADMIN_ACCESS_SUPERUSER
+                                                             : ADMIN_ACCESS_PUBLIC;
     default:
-        return NODEI_ACCESS_UNDECLARED;
+        return ADMIN_ACCESS_UNDECLARED;
     }
 }
 
-bool nodei_admin_is_long_running(const char *command)
+bool admin_is_long_running(const char *command)
 {
-    const struct nodei_command *entry = find_command(command);
+    const struct admini_command *entry = find_command(command);
     return entry && (entry->flags & LONG_RUNNING);
 }
 
@@ -129,14 +127,14 @@ static int put_help(struct base_json_writer *w, const struct node_command_help *
 }
 
 /* The JSON key "final" stands for IRREVERSIBLE. */
-int nodei_admin_list_commands(struct base_buf *json, struct base_err *err)
+int admin_list_commands(struct base_buf *json, struct base_err *err)
 {
     struct base_json_writer w;
     base_json_writer_init(&w, json);
     base_json_open_array(&w);
     int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < nodei_command_count; i++) {
-        const struct nodei_command *command = &nodei_commands[i];
+    for (size_t i = 0; rc == BASE_OK && i < admini_command_count; i++) {
+        const struct admini_command *command = &admini_commands[i];
         const struct {
             const char *key, *text;
         } texts[] = {{"name", command->about.name},
@@ -171,17 +169,17 @@ int nodei_admin_list_commands(struct base_buf *json, struct base_err *err)
 static int report_unknown_command(const char *command, struct base_err *err)
 {
     char all[1000] = "";
-    for (size_t i = 0; i < nodei_command_count; i++) {
+    for (size_t i = 0; i < admini_command_count; i++) {
         size_t at = strlen(all);
-        snprintf(all + at, sizeof all - at, "%s%s", i ? ", " : "", nodei_commands[i].about.name);
+        snprintf(all + at, sizeof all - at, "%s%s", i ? ", " : "", admini_commands[i].about.name);
     }
     return base_err_set(err, BASE_E_NOTFOUND, "unknown command \"%s\"; available commands: %s",
                         command, all);
 }
 
-int node_admin_check_usage(const char *command, size_t arg_count, struct base_err *err)
+int admin_check_usage(const char *command, size_t arg_count, struct base_err *err)
 {
-    const struct nodei_command *entry = find_command(command);
+    const struct admini_command *entry = find_command(command);
     if (!entry)
         return report_unknown_command(command, err);
     if (arg_count > 0 && entry->arg_count_max == 0)
@@ -192,7 +190,7 @@ int node_admin_check_usage(const char *command, size_t arg_count, struct base_er
 }
 
 /* Runs the command and appends its result to `json`, which is left unchanged on failure. */
-static int run_command(struct nodei_admin *call, const struct nodei_command *command,
+static int run_command(struct admini_call *call, const struct admini_command *command,
                        struct base_buf *json)
 {
     size_t start = json->len;
@@ -203,7 +201,7 @@ static int run_command(struct nodei_admin *call, const struct nodei_command *com
     int rc = command->run(call);
     if (command->flags & USES_TABLES)
         nodei_leave_store(call->session);
-    base_schema_release(call->schema);
+    model_schema_release(call->schema);
     if (rc == BASE_OK) {
         rc = base_json_finish(&call->json);
         if (rc != BASE_OK)
@@ -234,10 +232,10 @@ static int run_locally(struct node *node, const struct node_session *caller, con
                        const char *const *args, size_t arg_count, struct base_buf *json,
                        struct base_err *err)
 {
-    int rc = node_admin_check_usage(command, arg_count, err);
+    int rc = admin_check_usage(command, arg_count, err);
     if (rc != BASE_OK)
         return rc;
-    const struct nodei_command *entry = find_command(command);
+    const struct admini_command *entry = find_command(command);
     if (node->is_secondary && (entry->flags & (CHANGES_STATE | RUNS_READ_ONLY)) == CHANGES_STATE)
         return base_err_set(err, BASE_E_READONLY, "cannot run %s: the store is open read-only",
                             command);
@@ -246,7 +244,7 @@ static int run_locally(struct node *node, const struct node_session *caller, con
             err, BASE_E_INVALID,
             "cannot run %s: this connection stores no data; run it on a node: %s %s", command,
             node->foreign ? "nodetool" : "ringlet --host HOST", command);
-    struct nodei_admin call = {
+    struct admini_call call = {
         .node = node, .caller = caller, .args = args, .arg_count = arg_count, .err = err};
     /* The session holds no reference to the node. The HTTP API also runs commands while the node is
      * starting or closing, and it stops before the node does. */
@@ -264,9 +262,9 @@ static int run_locally(struct node *node, const struct node_session *caller, con
 
 /* If another process owns the data directory, `remote_owner` is set and the command is forwarded to
  * that process. */
-static int run_or_forward(struct node *node, struct node_session *caller, const char *command,
-                          const char *const *args, size_t arg_count, struct base_buf *json,
-                          struct base_err *err)
+int admin_run(struct node *node, struct node_session *caller, const char *command,
+              const char *const *args, size_t arg_count, struct base_buf *json,
+              struct base_err *err)
 {
     pthread_rwlock_rdlock(&node->owner_lock); /* keeps the store open during the command */
     const struct nodei_remote_owner_ops *remote_owner = atomic_load(&node->remote_owner);
@@ -277,23 +275,11 @@ static int run_or_forward(struct node *node, struct node_session *caller, const 
                         : rc;
 }
 
-int node_admin(struct node *node, const char *command, const char *const *args, size_t arg_count,
-               struct base_buf *json, struct base_err *err)
+int admin_render(const char *command, struct base_slice json, bool uses_units,
+                 struct base_buf *text, struct base_err *err)
 {
-    return run_or_forward(node, NULL, command, args, arg_count, json, err);
-}
-
-int node_session_admin(struct node_session *caller, const char *command, const char *const *args,
-                       size_t arg_count, struct base_buf *json, struct base_err *err)
-{
-    return run_or_forward(caller->node, caller, command, args, arg_count, json, err);
-}
-
-int node_admin_render(const char *command, struct base_slice json, bool uses_units,
-                      struct base_buf *text, struct base_err *err)
-{
-    struct nodei_renderer l = {.out = text, .err = err, .uses_units = uses_units};
-    const struct nodei_command *entry = find_command(command);
+    struct admini_renderer l = {.out = text, .err = err, .uses_units = uses_units};
+    const struct admini_command *entry = find_command(command);
     size_t start = text->len;
     base_err_clear(err);
     if (entry && entry->show)

@@ -3,23 +3,23 @@
 #include "admin/admin_private.h"
 #include "node/client.h"
 
-static int end_checkpoint(struct nodei_admin *call, const char *id, bool is_backed_up)
+static int end_checkpoint(struct admini_call *call, const char *id, bool is_backed_up)
 {
-    const int rc = nodei_checkpoint_end(call->node, id, call->err);
+    const int rc = backup_checkpoint_end(call->node, id, call->err);
     return rc == BASE_OK && is_backed_up
-               ? nodei_set_last_backup_s(call->node, node_now_s(call->node), call->err)
+               ? backup_set_last_backup_s(call->node, node_now_s(call->node), call->err)
                : rc;
 }
 
-static int record_backup(struct nodei_admin *call, const char *seconds)
+static int record_backup(struct admini_call *call, const char *seconds)
 {
     const size_t len = strspn(seconds, "0123456789");
     if (len == 0 || len > 18 || seconds[len])
         return base_err_set(call->err, BASE_E_SYNTAX, "record requires seconds since 1970");
-    return nodei_set_last_backup_s(call->node, strtoll(seconds, NULL, 10), call->err);
+    return backup_set_last_backup_s(call->node, strtoll(seconds, NULL, 10), call->err);
 }
 
-int nodei_admin_checkpoint(struct nodei_admin *call)
+int admini_checkpoint(struct admini_call *call)
 {
     /* The command line sends options before operands. */
     const size_t first = call->arg_count > 2 && call->args[0][0] == '-';
@@ -28,14 +28,14 @@ int nodei_admin_checkpoint(struct nodei_admin *call)
     uint64_t epoch = 0;
     int rc;
     if (strcmp(step, "write") == 0 && !flag)
-        return nodei_checkpoint_write(call->node, id, &call->json, call->err);
+        return backup_checkpoint_write(call->node, id, &call->json, call->err);
     const bool begins = strcmp(step, "begin") == 0;
     if (begins && (!flag || strcmp(flag, "--hold") == 0))
-        rc = nodei_checkpoint_begin(call->node, id, flag != NULL, &epoch, call->err);
+        rc = backup_checkpoint_begin(call->node, id, flag != NULL, &epoch, call->err);
     else if (strcmp(step, "resume") == 0 && !flag)
-        rc = nodei_checkpoint_resume(call->node, id, call->err);
+        rc = backup_checkpoint_resume(call->node, id, call->err);
     else if (strcmp(step, "renew") == 0 && !flag)
-        rc = nodei_checkpoint_renew(call->node, id, call->err);
+        rc = backup_checkpoint_renew(call->node, id, call->err);
     else if (strcmp(step, "end") == 0 && (!flag || strcmp(flag, "--backed-up") == 0))
         rc = end_checkpoint(call, id, flag != NULL);
     else if (strcmp(step, "record") == 0 && !flag)
@@ -46,9 +46,9 @@ int nodei_admin_checkpoint(struct nodei_admin *call)
     if (rc != BASE_OK)
         return rc;
     base_json_open_object(&call->json);
-    nodei_admin_put_str(call, "checkpoint", id);
+    admini_put_str(call, "checkpoint", id);
     if (begins)
-        nodei_admin_put_u64(call, "epoch", epoch);
+        admini_put_u64(call, "epoch", epoch);
     base_json_close_object(&call->json);
     return BASE_OK;
 }

@@ -1,18 +1,19 @@
 /* The nodetool commands that describe the cluster: status, ring, describecluster, gossipinfo and
  * getendpoints.
  *
- * nodei_snapshot_open() copies the cluster state in a single call on the event loop's thread, and
+ * admini_snapshot_open() copies the cluster state in a single call on the event loop's thread, and
  * the result is built on the caller's thread. A result is therefore a consistent snapshot, and
  * building it does not block the loop. */
 #include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
 
-#include "model/type/key.h"
-#include "config.h"
-#include "lsm/lsm.h"
+#include "admin/admin.h"
 #include "admin/admin_private.h"
 #include "backup/local/replication.h"
+#include "config.h"
+#include "lsm/lsm.h"
+#include "model/type/key.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/config/snitch.h"
@@ -26,17 +27,17 @@
 
 /* The arguments and the result of copy_cluster_state(). */
 struct snapshot_task {
-    struct nodei_snapshot *snapshot;
+    struct admini_snapshot *snapshot;
     struct base_uuid self;
     int rc;
 };
 
-static void copy_members(struct nodei_snapshot *snapshot, const struct ring_state *ring,
+static void copy_members(struct admini_snapshot *snapshot, const struct ring_state *ring,
                          struct base_uuid self)
 {
     for (size_t i = 0; i < ring->member_count; i++) {
         const struct ring_member *from = &ring->members[i];
-        snapshot->members[i] = (struct nodei_member){
+        snapshot->members[i] = (struct admini_member){
             .host_id = from->host_id,
             .address = from->address,
             .dc = from->dc,
@@ -59,7 +60,7 @@ static void copy_members(struct nodei_snapshot *snapshot, const struct ring_stat
 static void copy_cluster_state(void *ctx, struct repl *repl)
 {
     struct snapshot_task *snapshot_task = ctx;
-    struct nodei_snapshot *snapshot = snapshot_task->snapshot;
+    struct admini_snapshot *snapshot = snapshot_task->snapshot;
     struct ring_state *ring = repl_ring(repl);
     snapshot->members = calloc(ring->member_count + 1, sizeof *snapshot->members);
     if (!snapshot->members) {
@@ -84,7 +85,7 @@ static void copy_cluster_state(void *ctx, struct repl *repl)
 }
 
 /* Fills the snapshot for a standalone node, which is its only member. */
-static int fill_standalone_snapshot(struct node *node, struct nodei_snapshot *snapshot)
+static int fill_standalone_snapshot(struct node *node, struct admini_snapshot *snapshot)
 {
     snapshot->members = calloc(1, sizeof *snapshot->members);
     if (!snapshot->members)
@@ -96,7 +97,7 @@ static int fill_standalone_snapshot(struct node *node, struct nodei_snapshot *sn
     snapshot->version = nodei_versions().greatest;
     nodei_listen_address(node, snapshot->own_address, sizeof snapshot->own_address);
     snapshot->member_count = 1;
-    snapshot->members[0] = (struct nodei_member){
+    snapshot->members[0] = (struct admini_member){
         .host_id = node->identity.host_id,
         .address = base_slice_str(snapshot->own_address),
         .dc = base_slice_str(nodei_snitch_dc(&node->settings)),
@@ -137,7 +138,7 @@ static int compare_naturally(struct base_slice a, struct base_slice b)
 
 static int compare_members(const void *a, const void *b)
 {
-    const struct nodei_member *x = a, *y = b;
+    const struct admini_member *x = a, *y = b;
     int order = base_slice_compare(x->dc, y->dc);
     if (order == 0)
         order = compare_naturally(x->address, y->address);
@@ -145,7 +146,7 @@ static int compare_members(const void *a, const void *b)
 }
 
 /* Sorts the members for display, and builds the map from ring indexes to sorted positions. */
-static int sort_members(struct nodei_snapshot *snapshot)
+static int sort_members(struct admini_snapshot *snapshot)
 {
     snapshot->ring_to_sorted = calloc(snapshot->member_count + 1, sizeof *snapshot->ring_to_sorted);
     if (!snapshot->ring_to_sorted)
@@ -156,9 +157,9 @@ static int sort_members(struct nodei_snapshot *snapshot)
     return BASE_OK;
 }
 
-int nodei_snapshot_open(struct node *node, struct nodei_snapshot *snapshot, struct base_err *err)
+int admini_snapshot_open(struct node *node, struct admini_snapshot *snapshot, struct base_err *err)
 {
-    *snapshot = (struct nodei_snapshot){.clustered = nodei_is_clustered(node)};
+    *snapshot = (struct admini_snapshot){.clustered = nodei_is_clustered(node)};
     snapshot->now_ns = base_clock_mono(node_real_clock()).ns;
     struct snapshot_task snapshot_task = {.snapshot = snapshot};
     int rc = BASE_OK;
@@ -187,11 +188,11 @@ int nodei_snapshot_open(struct node *node, struct nodei_snapshot *snapshot, stru
         snapshot->members[i].info.load_bytes = stats.disk_bytes + stats.memtable_bytes;
     }
     if (rc != BASE_OK)
-        nodei_snapshot_close(snapshot);
+        admini_snapshot_close(snapshot);
     return rc;
 }
 
-void nodei_snapshot_close(struct nodei_snapshot *snapshot)
+void admini_snapshot_close(struct admini_snapshot *snapshot)
 {
     if (snapshot->ring)
         ring_state_release(snapshot->ring);
@@ -207,40 +208,40 @@ void nodei_snapshot_close(struct nodei_snapshot *snapshot)
 
 /* Returns the replication options that the "Owns" column refers to: those of `keyspace`, or else
  * those that all user keyspaces share. Returns NULL if there are none; `kind` gives the reason. */
-static const struct base_options *common_replication(const struct base_schema *schema,
-                                                     const struct base_keyspace *keyspace,
-                                                     enum nodei_ownership *kind)
+static const struct model_options *common_replication(const struct model_schema *schema,
+                                                      const struct model_keyspace *keyspace,
+                                                      enum admini_ownership *kind)
 {
-    *kind = NODEI_OWNS_EFFECTIVE;
+    *kind = ADMINI_OWNS_EFFECTIVE;
     if (keyspace)
         return &keyspace->replication;
-    const struct base_options *common = NULL;
+    const struct model_options *common = NULL;
     for (size_t i = 0; i < schema->keyspace_count; i++) {
-        const struct base_options *own = &schema->keyspaces[i].replication;
+        const struct model_options *own = &schema->keyspaces[i].replication;
         if (schema->keyspaces[i].name.len > 7 &&
             memcmp(schema->keyspaces[i].name.data, "system_", 7) == 0)
             continue; /* like nodetool, consider only user keyspaces */
-        if (common && !base_options_equal(common, own)) {
-            *kind = NODEI_OWNS_UNKNOWN;
+        if (common && !model_options_equal(common, own)) {
+            *kind = ADMINI_OWNS_UNKNOWN;
             return NULL;
         }
         common = own;
     }
     if (!common)
-        *kind = NODEI_OWNS_TOKENS;
+        *kind = ADMINI_OWNS_TOKENS;
     return common;
 }
 
-int nodei_snapshot_get_ownership(const struct nodei_snapshot *snapshot,
-                                 const struct base_schema *schema,
-                                 const struct base_keyspace *keyspace, double *owns,
-                                 enum nodei_ownership *kind, struct base_err *err)
+int admini_snapshot_get_ownership(const struct admini_snapshot *snapshot,
+                                  const struct model_schema *schema,
+                                  const struct model_keyspace *keyspace, double *owns,
+                                  enum admini_ownership *kind, struct base_err *err)
 {
-    const struct base_options *replication = common_replication(schema, keyspace, kind);
+    const struct model_options *replication = common_replication(schema, keyspace, kind);
     struct ring_placement *placement = NULL;
     for (size_t i = 0; i < snapshot->member_count; i++)
-        owns[i] = *kind == NODEI_OWNS_UNKNOWN ? (double)NAN : snapshot->ring ? 0 : 1;
-    if (!snapshot->ring || snapshot->ring->ring_count == 0 || *kind == NODEI_OWNS_UNKNOWN)
+        owns[i] = *kind == ADMINI_OWNS_UNKNOWN ? (double)NAN : snapshot->ring ? 0 : 1;
+    if (!snapshot->ring || snapshot->ring->ring_count == 0 || *kind == ADMINI_OWNS_UNKNOWN)
         return BASE_OK;
     if (replication) {
         int rc =
@@ -262,24 +263,23 @@ int nodei_snapshot_get_ownership(const struct nodei_snapshot *snapshot,
 
 /* Writes the member's clock offset from the cluster, and whether it reaches the warning
  * threshold. */
-static void put_clock_offset(struct nodei_admin *call, const struct nodei_member *member)
+static void put_clock_offset(struct admini_call *call, const struct admini_member *member)
 {
     int64_t us = member->info.clock_ahead_us;
     uint64_t off_us = us < 0 ? -(uint64_t)us : (uint64_t)us,
              warn_us = call->node->settings.clock_warn_ns / 1000;
-    nodei_admin_put_double(call, "clock_offset_seconds",
-                           member->info.clock_known ? (double)us / 1e6 : (double)NAN);
-    nodei_admin_put_bool(call, "clock_wrong",
-                         member->info.clock_known && warn_us && off_us >= warn_us);
+    admini_put_double(call, "clock_offset_seconds",
+                      member->info.clock_known ? (double)us / 1e6 : (double)NAN);
+    admini_put_bool(call, "clock_wrong", member->info.clock_known && warn_us && off_us >= warn_us);
 }
 
 /* Writes the messaging version of each member, and the features of this release that remain
  * disabled until all members support them. */
-static void put_messaging_versions(struct nodei_admin *call, const struct nodei_snapshot *snapshot)
+static void put_messaging_versions(struct admini_call *call, const struct admini_snapshot *snapshot)
 {
     const unsigned greatest = nodei_versions().greatest;
     char text[512];
-    nodei_admin_put_u64(call, "messages_version", snapshot->version);
+    admini_put_u64(call, "messages_version", snapshot->version);
     base_json_key(&call->json, "messages_versions");
     base_json_open_object(&call->json);
     for (unsigned version = snapshot->version; version <= UINT8_MAX; version++) {
@@ -307,9 +307,9 @@ static void put_messaging_versions(struct nodei_admin *call, const struct nodei_
             continue;
         repl_list_members_below_version(snapshot->ring, feature->version, text, sizeof text);
         base_json_open_object(&call->json);
-        nodei_admin_put_str(call, "name", feature->name);
-        nodei_admin_put_u64(call, "messages_version", feature->version);
-        nodei_admin_put_str(call, "lacking", text);
+        admini_put_str(call, "name", feature->name);
+        admini_put_u64(call, "messages_version", feature->version);
+        admini_put_str(call, "lacking", text);
         base_json_close_object(&call->json);
     }
     base_json_close_array(&call->json);
@@ -320,8 +320,8 @@ static void put_messaging_versions(struct nodei_admin *call, const struct nodei_
 /* Writes a member's degraded states, which are the health problems listed in
  * base/health/degraded.h. Detailed causes are known only for this node. The states of a member that
  * is down are omitted, because they are out of date. */
-static void put_degraded(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
-                         const struct nodei_member *member)
+static void put_degraded(struct admini_call *call, const struct admini_snapshot *snapshot,
+                         const struct admini_member *member)
 {
     const uint32_t states = member->self         ? snapshot->degraded.states
                             : member->info.alive ? member->info.degraded
@@ -335,19 +335,19 @@ static void put_degraded(struct nodei_admin *call, const struct nodei_snapshot *
         if (!base_degraded_has(states, state))
             continue;
         base_json_open_object(&call->json);
-        nodei_admin_put_str(call, "state", info->name);
-        nodei_admin_put_str(call, "cause",
-                            member->self ? snapshot->degraded.causes[state] : info->cause);
-        nodei_admin_put_str(call, "remedy", info->remedy);
-        nodei_admin_put_bool(call, "ready", info->ready_code == BASE_OK);
+        admini_put_str(call, "state", info->name);
+        admini_put_str(call, "cause",
+                       member->self ? snapshot->degraded.causes[state] : info->cause);
+        admini_put_str(call, "remedy", info->remedy);
+        admini_put_bool(call, "ready", info->ready_code == BASE_OK);
         base_json_close_object(&call->json);
     }
     base_json_close_array(&call->json);
 }
 
 /* Writes one row of the status output. The key "left_out" means excluded from repair. */
-static void put_member(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
-                       const struct nodei_member *member, double owns)
+static void put_member(struct admini_call *call, const struct admini_snapshot *snapshot,
+                       const struct admini_member *member, double owns)
 {
     char id[37], code[3] = {member->info.alive ? 'U' : 'D',
                             member->joining   ? 'J'
@@ -356,33 +356,33 @@ static void put_member(struct nodei_admin *call, const struct nodei_snapshot *sn
                             0};
     base_uuid_print(member->host_id, id);
     base_json_open_object(&call->json);
-    nodei_admin_put_slice(call, "datacenter", member->dc);
-    nodei_admin_put_slice(call, "rack", member->rack);
-    nodei_admin_put_slice(call, "address", member->address);
-    nodei_admin_put_str(call, "code", code);
-    nodei_admin_put_str(call, "status", member->info.alive ? "Up" : "Down");
-    nodei_admin_put_str(call, "state",
-                        member->joining   ? "Joining"
-                        : member->leaving ? "Leaving"
-                                          : "Normal");
-    nodei_admin_put_u64(call, "load_bytes", member->info.load_bytes);
-    nodei_admin_put_u64(call, "tokens", member->token_count);
-    nodei_admin_put_double(call, "owns", owns); /* NaN is written as null */
-    nodei_admin_put_str(call, "host_id", id);
-    nodei_admin_put_u64(call, "epoch", member->info.epoch);
-    nodei_admin_put_bool(call, "voter", member->voter);
-    nodei_admin_put_u64(call, "messages_version", member->version);
+    admini_put_slice(call, "datacenter", member->dc);
+    admini_put_slice(call, "rack", member->rack);
+    admini_put_slice(call, "address", member->address);
+    admini_put_str(call, "code", code);
+    admini_put_str(call, "status", member->info.alive ? "Up" : "Down");
+    admini_put_str(call, "state",
+                   member->joining   ? "Joining"
+                   : member->leaving ? "Leaving"
+                                     : "Normal");
+    admini_put_u64(call, "load_bytes", member->info.load_bytes);
+    admini_put_u64(call, "tokens", member->token_count);
+    admini_put_double(call, "owns", owns); /* NaN is written as null */
+    admini_put_str(call, "host_id", id);
+    admini_put_u64(call, "epoch", member->info.epoch);
+    admini_put_bool(call, "voter", member->voter);
+    admini_put_u64(call, "messages_version", member->version);
     put_clock_offset(call, member);
     put_degraded(call, snapshot, member);
-    nodei_admin_put_bool(call, "left_out", member->excluded);
-    nodei_admin_put_bool(call, "self", member->self);
+    admini_put_bool(call, "left_out", member->excluded);
+    admini_put_bool(call, "self", member->self);
     base_json_close_object(&call->json);
 }
 
 /* Returns the cluster name, preferably from the cluster metadata, because the settings of a
  * coordinator-only node do not have it. */
-static struct base_slice cluster_name(const struct nodei_admin *call,
-                                      const struct nodei_snapshot *snapshot)
+static struct base_slice cluster_name(const struct admini_call *call,
+                                      const struct admini_snapshot *snapshot)
 {
     return snapshot->ring && snapshot->ring->cluster_name.len
                ? snapshot->ring->cluster_name
@@ -391,8 +391,8 @@ static struct base_slice cluster_name(const struct nodei_admin *call,
 
 /* Formats the schema version of a metadata log epoch as the UUID that system.local and drivers
  * show. */
-static void format_schema_version(const struct nodei_admin *call,
-                                  const struct nodei_snapshot *snapshot, uint64_t epoch,
+static void format_schema_version(const struct admini_call *call,
+                                  const struct admini_snapshot *snapshot, uint64_t epoch,
                                   char text[37])
 {
     char name[RING_CLUSTER_NAME_LEN_MAX + 1];
@@ -401,26 +401,26 @@ static void format_schema_version(const struct nodei_admin *call,
 }
 
 /* Opens the result object and writes the cluster's members to it. Leaves the object open. */
-static int put_members(struct nodei_admin *call, const struct nodei_snapshot *snapshot)
+static int put_members(struct admini_call *call, const struct admini_snapshot *snapshot)
 {
-    static const char *const kinds[] = {[NODEI_OWNS_TOKENS] = "tokens",
-                                        [NODEI_OWNS_EFFECTIVE] = "effective",
-                                        [NODEI_OWNS_UNKNOWN] = "unknown"};
-    const struct base_keyspace *keyspace = NULL;
-    enum nodei_ownership kind;
-    if (call->arg_count &&
-        !(keyspace = nodei_admin_find_keyspace(call, base_slice_str(call->args[0]))))
+    static const char *const kinds[] = {[ADMINI_OWNS_TOKENS] = "tokens",
+                                        [ADMINI_OWNS_EFFECTIVE] = "effective",
+                                        [ADMINI_OWNS_UNKNOWN] = "unknown"};
+    const struct model_keyspace *keyspace = NULL;
+    enum admini_ownership kind;
+    if (call->arg_count && !(keyspace = admini_find_keyspace(call, base_slice_str(call->args[0]))))
         return BASE_E_NOTFOUND;
     double *owns = calloc(snapshot->member_count + 1, sizeof *owns);
     if (!owns)
         return base_err_no_memory(call->err, NULL);
-    int rc = nodei_snapshot_get_ownership(snapshot, call->schema, keyspace, owns, &kind, call->err);
+    int rc =
+        admini_snapshot_get_ownership(snapshot, call->schema, keyspace, owns, &kind, call->err);
     base_json_open_object(&call->json);
-    nodei_admin_put_slice(call, "cluster_name", cluster_name(call, snapshot));
-    nodei_admin_put_u64(call, "epoch", snapshot->epoch);
+    admini_put_slice(call, "cluster_name", cluster_name(call, snapshot));
+    admini_put_u64(call, "epoch", snapshot->epoch);
     if (keyspace)
-        nodei_admin_put_slice(call, "keyspace", keyspace->name);
-    nodei_admin_put_str(call, "ownership", kinds[kind]);
+        admini_put_slice(call, "keyspace", keyspace->name);
+    admini_put_str(call, "ownership", kinds[kind]);
     base_json_key(&call->json, "nodes");
     base_json_open_array(&call->json);
     for (size_t i = 0; rc == BASE_OK && i < snapshot->member_count; i++)
@@ -432,56 +432,56 @@ static int put_members(struct nodei_admin *call, const struct nodei_snapshot *sn
 
 /* Writes the time of the last repair and, if a repair is overdue, the members that are down. These
  * block repair and therefore the purging of tombstones. */
-static void put_repair_blockers(struct nodei_admin *call, const struct nodei_snapshot *snapshot)
+static void put_repair_blockers(struct admini_call *call, const struct admini_snapshot *snapshot)
 {
     int64_t repaired_s = snapshot->ring ? ring_repaired_s(snapshot->ring) : 0;
     uint64_t interval_s = call->node->settings.repair_interval_ns / 1000000000;
     int64_t age_s = base_clock_wall_s(call->node->clock) - repaired_s;
-    nodei_admin_put_u64(call, "repaired_at", repaired_s > 0 ? (uint64_t)repaired_s : 0);
+    admini_put_u64(call, "repaired_at", repaired_s > 0 ? (uint64_t)repaired_s : 0);
     base_json_key(&call->json, "repair_waits_for");
     base_json_open_array(&call->json);
     for (size_t i = 0; i < snapshot->member_count; i++) {
-        const struct nodei_member *m = &snapshot->members[i];
+        const struct admini_member *m = &snapshot->members[i];
         if (!interval_s || m->info.alive || !m->token_count || m->excluded ||
             age_s < (int64_t)interval_s)
             continue;
         base_json_open_object(&call->json);
-        nodei_admin_put_slice(call, "address", m->address);
-        nodei_admin_put_u64(call, "down_seconds",
-                            m->info.down_since_ns && snapshot->now_ns > m->info.down_since_ns
-                                ? (snapshot->now_ns - m->info.down_since_ns) / 1000000000
-                                : 0);
+        admini_put_slice(call, "address", m->address);
+        admini_put_u64(call, "down_seconds",
+                       m->info.down_since_ns && snapshot->now_ns > m->info.down_since_ns
+                           ? (snapshot->now_ns - m->info.down_since_ns) / 1000000000
+                           : 0);
         base_json_close_object(&call->json);
     }
     base_json_close_array(&call->json);
 }
 
 /* Writes a warning for each keyspace with one replica, or only for the named one. */
-static int put_warnings(struct nodei_admin *call, const struct nodei_snapshot *snapshot)
+static int put_warnings(struct admini_call *call, const struct admini_snapshot *snapshot)
 {
-    struct node_topology topology = {.dcs =
-                                         calloc(snapshot->member_count + 1, sizeof *topology.dcs)};
+    struct backup_topology topology = {
+        .dcs = calloc(snapshot->member_count + 1, sizeof *topology.dcs)};
     struct base_buf text;
     if (!topology.dcs)
         return base_err_no_memory(call->err, NULL);
     for (size_t i = 0; i < snapshot->member_count; i++)
         if (!snapshot->members[i].leaving)
-            node_topology_add(&topology, snapshot->members[i].dc, false);
+            backup_topology_add(&topology, snapshot->members[i].dc, false);
     base_buf_init(&text, SIZE_MAX / 2);
     base_json_key(&call->json, "warnings");
     base_json_open_array(&call->json);
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < call->schema->keyspace_count; i++) {
-        const struct base_keyspace *keyspace = &call->schema->keyspaces[i];
+        const struct model_keyspace *keyspace = &call->schema->keyspaces[i];
         if (call->arg_count && !base_slice_equal(keyspace->name, base_slice_str(call->args[0])))
             continue;
         base_buf_reset(&text);
-        rc = node_replication_put_warning(keyspace, &topology, &text);
+        rc = backup_replication_put_warning(keyspace, &topology, &text);
         if (rc != BASE_OK || !text.len)
             continue;
         base_json_open_object(&call->json);
-        nodei_admin_put_slice(call, "keyspace", keyspace->name);
-        nodei_admin_put_slice(call, "message", base_buf_view(&text));
+        admini_put_slice(call, "keyspace", keyspace->name);
+        admini_put_slice(call, "message", base_buf_view(&text));
         base_json_close_object(&call->json);
     }
     base_json_close_array(&call->json);
@@ -490,10 +490,10 @@ static int put_warnings(struct nodei_admin *call, const struct nodei_snapshot *s
     return rc == BASE_OK ? rc : base_err_no_memory(call->err, NULL);
 }
 
-int nodei_admin_status(struct nodei_admin *call)
+int admini_status(struct admini_call *call)
 {
-    struct nodei_snapshot snapshot;
-    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    struct admini_snapshot snapshot;
+    int rc = admini_snapshot_open(call->node, &snapshot, call->err);
     if (rc == BASE_OK)
         rc = put_members(call, &snapshot);
     if (rc == BASE_OK) {
@@ -501,14 +501,14 @@ int nodei_admin_status(struct nodei_admin *call)
         rc = put_warnings(call, &snapshot);
         base_json_close_object(&call->json);
     }
-    nodei_snapshot_close(&snapshot);
+    admini_snapshot_close(&snapshot);
     return rc;
 }
 
-int nodei_admin_ring(struct nodei_admin *call)
+int admini_ring(struct admini_call *call)
 {
-    struct nodei_snapshot snapshot;
-    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    struct admini_snapshot snapshot;
+    int rc = admini_snapshot_open(call->node, &snapshot, call->err);
     if (rc == BASE_OK)
         rc = put_members(call, &snapshot);
     if (rc == BASE_OK) {
@@ -516,19 +516,19 @@ int nodei_admin_ring(struct nodei_admin *call)
         base_json_open_array(&call->json);
         for (size_t i = 0; snapshot.ring && i < snapshot.ring->ring_count; i++) {
             size_t position = snapshot.ring_to_sorted[snapshot.ring->ring_members[i]];
-            const struct nodei_member *owner = &snapshot.members[position];
+            const struct admini_member *owner = &snapshot.members[position];
             base_json_open_object(&call->json);
             base_json_key(&call->json, "token");
             base_json_i64(&call->json, snapshot.ring->ring[i].token);
-            nodei_admin_put_u64(call, "node", position); /* index in the "nodes" array */
-            nodei_admin_put_slice(call, "address", owner->address);
-            nodei_admin_put_slice(call, "datacenter", owner->dc);
+            admini_put_u64(call, "node", position); /* index in the "nodes" array */
+            admini_put_slice(call, "address", owner->address);
+            admini_put_slice(call, "datacenter", owner->dc);
             base_json_close_object(&call->json);
         }
         base_json_close_array(&call->json);
         base_json_close_object(&call->json);
     }
-    nodei_snapshot_close(&snapshot);
+    admini_snapshot_close(&snapshot);
     return rc;
 }
 
@@ -536,12 +536,12 @@ int nodei_admin_ring(struct nodei_admin *call)
 
 /* Writes the addresses of the live members that are at `epoch`. If `alive` is false, writes those
  * of all members that are down, whatever their last reported epoch. */
-static void put_addresses_at_epoch(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
+static void put_addresses_at_epoch(struct admini_call *call, const struct admini_snapshot *snapshot,
                                    uint64_t epoch, bool alive)
 {
     base_json_open_array(&call->json);
     for (size_t i = 0; i < snapshot->member_count; i++) {
-        const struct nodei_member *m = &snapshot->members[i];
+        const struct admini_member *m = &snapshot->members[i];
         if (m->info.alive == alive && (!alive || m->info.epoch == epoch))
             base_json_string(&call->json, m->address);
     }
@@ -549,14 +549,14 @@ static void put_addresses_at_epoch(struct nodei_admin *call, const struct nodei_
 }
 
 /* Writes an object that maps each schema version to the addresses of the members that have it. */
-static void put_schema_versions(struct nodei_admin *call, const struct nodei_snapshot *snapshot)
+static void put_schema_versions(struct admini_call *call, const struct admini_snapshot *snapshot)
 {
     size_t down = 0;
     char text[37];
     base_json_key(&call->json, "schema_versions");
     base_json_open_object(&call->json);
     for (size_t i = 0; i < snapshot->member_count; i++) {
-        const struct nodei_member *m = &snapshot->members[i];
+        const struct admini_member *m = &snapshot->members[i];
         bool first = m->info.alive;
         for (size_t k = 0; k < i; k++)
             first = first && !(snapshot->members[k].info.alive &&
@@ -578,7 +578,7 @@ static void put_schema_versions(struct nodei_admin *call, const struct nodei_sna
 }
 
 /* Writes the number of members in each data centre, and how many of them are down. */
-static void put_datacenters(struct nodei_admin *call, const struct nodei_snapshot *snapshot)
+static void put_datacenters(struct admini_call *call, const struct admini_snapshot *snapshot)
 {
     base_json_key(&call->json, "datacenters");
     base_json_open_object(&call->json);
@@ -595,19 +595,19 @@ static void put_datacenters(struct nodei_admin *call, const struct nodei_snapsho
             continue;
         base_json_key_slice(&call->json, snapshot->members[i].dc);
         base_json_open_object(&call->json);
-        nodei_admin_put_u64(call, "nodes", nodes);
-        nodei_admin_put_u64(call, "down", down);
+        admini_put_u64(call, "nodes", nodes);
+        admini_put_u64(call, "down", down);
         base_json_close_object(&call->json);
     }
     base_json_close_object(&call->json);
 }
 
-static void put_keyspaces(struct nodei_admin *call)
+static void put_keyspaces(struct admini_call *call)
 {
     base_json_key(&call->json, "keyspaces");
     base_json_open_object(&call->json);
     for (size_t i = 0; i < call->schema->keyspace_count; i++) {
-        const struct base_keyspace *keyspace = &call->schema->keyspaces[i];
+        const struct model_keyspace *keyspace = &call->schema->keyspaces[i];
         base_json_key_slice(&call->json, keyspace->name);
         base_json_open_object(&call->json);
         for (size_t k = 0; k < keyspace->replication.count; k++) {
@@ -619,11 +619,11 @@ static void put_keyspaces(struct nodei_admin *call)
     base_json_close_object(&call->json);
 }
 
-int nodei_admin_describecluster(struct nodei_admin *call)
+int admini_describecluster(struct admini_call *call)
 {
-    struct nodei_snapshot snapshot;
+    struct admini_snapshot snapshot;
     uint64_t live = 0, joining = 0, leaving = 0;
-    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    int rc = admini_snapshot_open(call->node, &snapshot, call->err);
     if (rc != BASE_OK)
         return rc;
     for (size_t i = 0; i < snapshot.member_count; i++) {
@@ -632,70 +632,67 @@ int nodei_admin_describecluster(struct nodei_admin *call)
         leaving += snapshot.members[i].leaving;
     }
     base_json_open_object(&call->json);
-    nodei_admin_put_slice(call, "name", cluster_name(call, &snapshot));
-    nodei_admin_put_str(call, "snitch",
-                        nodei_snitch_class(&call->node->settings) + strlen(NODEI_SNITCH_PACKAGE));
-    nodei_admin_put_bool(call, "dynamic_snitch", snapshot.clustered);
-    nodei_admin_put_str(call, "partitioner", "org.apache.cassandra.dht.Murmur3Partitioner");
-    nodei_admin_put_u64(call, "epoch", snapshot.epoch);
+    admini_put_slice(call, "name", cluster_name(call, &snapshot));
+    admini_put_str(call, "snitch",
+                   nodei_snitch_class(&call->node->settings) + strlen(NODEI_SNITCH_PACKAGE));
+    admini_put_bool(call, "dynamic_snitch", snapshot.clustered);
+    admini_put_str(call, "partitioner", "org.apache.cassandra.dht.Murmur3Partitioner");
+    admini_put_u64(call, "epoch", snapshot.epoch);
     put_messaging_versions(call, &snapshot);
     put_schema_versions(call, &snapshot);
-    nodei_admin_put_u64(call, "live", live);
-    nodei_admin_put_u64(call, "joining", joining);
-    nodei_admin_put_u64(call, "leaving", leaving);
-    nodei_admin_put_u64(call, "unreachable", snapshot.member_count - live);
+    admini_put_u64(call, "live", live);
+    admini_put_u64(call, "joining", joining);
+    admini_put_u64(call, "leaving", leaving);
+    admini_put_u64(call, "unreachable", snapshot.member_count - live);
     put_datacenters(call, &snapshot);
-    nodei_admin_put_str(call, "release_version", PACKAGE_VERSION);
+    admini_put_str(call, "release_version", PACKAGE_VERSION);
     put_keyspaces(call);
     base_json_close_object(&call->json);
-    nodei_snapshot_close(&snapshot);
+    admini_snapshot_close(&snapshot);
     return rc;
 }
 
 /* The gossipinfo command. */
 
-int nodei_admin_gossipinfo(struct nodei_admin *call)
+int admini_gossipinfo(struct admini_call *call)
 {
-    struct nodei_snapshot snapshot;
+    struct admini_snapshot snapshot;
     char text[37];
-    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    int rc = admini_snapshot_open(call->node, &snapshot, call->err);
     if (rc != BASE_OK)
         return rc;
     base_json_open_array(&call->json);
     for (size_t i = 0; i < snapshot.member_count; i++) {
-        const struct nodei_member *m = &snapshot.members[i];
+        const struct admini_member *m = &snapshot.members[i];
         uint64_t down_ns = m->info.down_since_ns && snapshot.now_ns > m->info.down_since_ns
                                ? snapshot.now_ns - m->info.down_since_ns
                                : 0;
         base_json_open_object(&call->json);
-        nodei_admin_put_slice(call, "address", m->address);
-        nodei_admin_put_u64(call, "generation", m->info.generation);
-        nodei_admin_put_u64(call, "heartbeat", m->info.version);
-        nodei_admin_put_str(call, "status",
-                            m->joining   ? "JOINING"
-                            : m->leaving ? "LEAVING"
-                                         : "NORMAL");
-        nodei_admin_put_bool(call, "alive", m->info.alive);
-        nodei_admin_put_double(call, "phi", m->info.phi);
-        nodei_admin_put_u64(call, "down_seconds", down_ns / 1000000000u);
-        nodei_admin_put_u64(call, "load_bytes", m->info.load_bytes);
-        nodei_admin_put_u64(call, "epoch", m->info.epoch);
+        admini_put_slice(call, "address", m->address);
+        admini_put_u64(call, "generation", m->info.generation);
+        admini_put_u64(call, "heartbeat", m->info.version);
+        admini_put_str(call, "status", m->joining ? "JOINING" : m->leaving ? "LEAVING" : "NORMAL");
+        admini_put_bool(call, "alive", m->info.alive);
+        admini_put_double(call, "phi", m->info.phi);
+        admini_put_u64(call, "down_seconds", down_ns / 1000000000u);
+        admini_put_u64(call, "load_bytes", m->info.load_bytes);
+        admini_put_u64(call, "epoch", m->info.epoch);
         format_schema_version(call, &snapshot, m->info.epoch, text);
-        nodei_admin_put_str(call, "schema", text);
-        nodei_admin_put_slice(call, "datacenter", m->dc);
-        nodei_admin_put_slice(call, "rack", m->rack);
+        admini_put_str(call, "schema", text);
+        admini_put_slice(call, "datacenter", m->dc);
+        admini_put_slice(call, "rack", m->rack);
         base_uuid_print(m->host_id, text);
-        nodei_admin_put_str(call, "host_id", text);
-        nodei_admin_put_u64(call, "tokens", m->token_count);
-        nodei_admin_put_double(call, "latency_ms", m->info.latency_ms);
-        nodei_admin_put_u64(call, "messages_version", m->version);
+        admini_put_str(call, "host_id", text);
+        admini_put_u64(call, "tokens", m->token_count);
+        admini_put_double(call, "latency_ms", m->info.latency_ms);
+        admini_put_u64(call, "messages_version", m->version);
         put_clock_offset(call, m);
-        nodei_admin_put_u64(call, "hint_count", m->info.hint_count);
-        nodei_admin_put_u64(call, "hints_bytes", m->info.hints_bytes);
+        admini_put_u64(call, "hint_count", m->info.hint_count);
+        admini_put_u64(call, "hints_bytes", m->info.hints_bytes);
         base_json_close_object(&call->json);
     }
     base_json_close_array(&call->json);
-    nodei_snapshot_close(&snapshot);
+    admini_snapshot_close(&snapshot);
     return BASE_OK;
 }
 
@@ -726,7 +723,7 @@ static size_t split_key(char *text, const char *parts[KEY_PARTS_MAX])
 
 /* Converts one text per partition key column to the column's type, and appends the serialized
  * partition key to `pk`. */
-static int serialize_key(struct nodei_admin *call, const struct base_table *table,
+static int serialize_key(struct admini_call *call, const struct model_table *table,
                          const char *const *parts, struct base_buf *pk)
 {
     struct base_slice values[KEY_PARTS_MAX];
@@ -735,8 +732,8 @@ static int serialize_key(struct nodei_admin *call, const struct base_table *tabl
     int rc = BASE_OK;
     base_buf_init(&bytes, 1 << 20);
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
-        struct base_sql_value value = {.kind = BASE_SQL_TEXT, .bytes = base_slice_str(parts[i])};
-        rc = base_value_from_sql(table->columns[i].type, &value, &bytes, call->err);
+        struct model_sql_value value = {.kind = MODEL_SQL_TEXT, .bytes = base_slice_str(parts[i])};
+        rc = model_value_from_sql(table->columns[i].type, &value, &bytes, call->err);
         if (rc != BASE_OK)
             base_err_wrap(call->err, rc, "column %.*s", BASE_SLICE_ARG(table->columns[i].name));
         ends[i] = bytes.len;
@@ -744,13 +741,13 @@ static int serialize_key(struct nodei_admin *call, const struct base_table *tabl
     for (size_t i = 0, at = 0; rc == BASE_OK && i < count; at = ends[i++])
         values[i] = base_slice(bytes.data + at, ends[i] - at);
     if (rc == BASE_OK)
-        rc = base_pk_compose(values, count, pk, call->err);
+        rc = model_pk_compose(values, count, pk, call->err);
     base_buf_fini(&bytes);
     return rc;
 }
 
 /* Computes the token of the partition key that follows the KEYSPACE and TABLE arguments. */
-static int compute_token_of_args(struct nodei_admin *call, const struct base_table *table,
+static int compute_token_of_args(struct admini_call *call, const struct model_table *table,
                                  int64_t *token)
 {
     const char *parts[KEY_PARTS_MAX];
@@ -778,15 +775,15 @@ static int compute_token_of_args(struct nodei_admin *call, const struct base_tab
     if (rc == BASE_OK)
         rc = serialize_key(call, table, parts, &pk);
     if (rc == BASE_OK)
-        *token = base_token(base_buf_view(&pk));
+        *token = model_token(base_buf_view(&pk));
     base_buf_fini(&pk);
     free(text);
     return rc;
 }
 
 /* Writes the addresses of the token's replicas in ring order, starting with the nearest. */
-static int put_endpoints(const struct nodei_snapshot *snapshot,
-                         const struct base_keyspace *keyspace, int64_t token,
+static int put_endpoints(const struct admini_snapshot *snapshot,
+                         const struct model_keyspace *keyspace, int64_t token,
                          struct base_json_writer *json, struct base_err *err)
 {
     struct ring_placement *placement = NULL;
@@ -810,13 +807,13 @@ static int put_endpoints(const struct nodei_snapshot *snapshot,
     return BASE_OK;
 }
 
-int nodei_admin_getendpoints(struct nodei_admin *call)
+int admini_getendpoints(struct admini_call *call)
 {
     struct base_slice names[2] = {base_slice_str(call->args[0]), base_slice_str(call->args[1])};
-    const struct base_keyspace *keyspace = nodei_admin_find_keyspace(call, names[0]);
-    const struct base_table *table =
-        keyspace ? base_schema_table(call->schema, names[0], names[1]) : NULL;
-    struct nodei_snapshot snapshot;
+    const struct model_keyspace *keyspace = admini_find_keyspace(call, names[0]);
+    const struct model_table *table =
+        keyspace ? model_schema_table(call->schema, names[0], names[1]) : NULL;
+    struct admini_snapshot snapshot;
     int64_t token = 0;
     if (!table)
         return keyspace ? base_err_set(call->err, BASE_E_NOTFOUND, "table %s.%s does not exist",
@@ -824,7 +821,7 @@ int nodei_admin_getendpoints(struct nodei_admin *call)
                         : BASE_E_NOTFOUND;
     int rc = compute_token_of_args(call, table, &token);
     if (rc == BASE_OK)
-        rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+        rc = admini_snapshot_open(call->node, &snapshot, call->err);
     if (rc != BASE_OK)
         return rc;
     base_json_open_object(&call->json);
@@ -834,17 +831,17 @@ int nodei_admin_getendpoints(struct nodei_admin *call)
     rc = put_endpoints(&snapshot, keyspace, token, &call->json, call->err);
     if (rc == BASE_OK)
         base_json_close_object(&call->json);
-    nodei_snapshot_close(&snapshot);
+    admini_snapshot_close(&snapshot);
     return rc;
 }
 
-int node_endpoints(struct node *node, const struct base_schema *schema,
-                   struct base_slice keyspace_name, int64_t token, struct base_buf *json,
-                   struct base_err *err)
+int admin_endpoints(struct node *node, const struct model_schema *schema,
+                    struct base_slice keyspace_name, int64_t token, struct base_buf *json,
+                    struct base_err *err)
 {
-    const struct base_keyspace *keyspace = base_schema_keyspace(schema, keyspace_name);
+    const struct model_keyspace *keyspace = model_schema_keyspace(schema, keyspace_name);
     struct base_json_writer writer;
-    struct nodei_snapshot snapshot;
+    struct admini_snapshot snapshot;
     if (!keyspace)
         return base_err_set(err, BASE_E_NOTFOUND, "keyspace %.*s does not exist",
                             BASE_SLICE_ARG(keyspace_name));
@@ -852,13 +849,13 @@ int node_endpoints(struct node *node, const struct base_schema *schema,
         return base_err_set(
             err, BASE_E_INVALID,
             "%s: cannot list replicas over this connection; use the cluster's nodetool", node->dir);
-    int rc = nodei_snapshot_open(node, &snapshot, err);
+    int rc = admini_snapshot_open(node, &snapshot, err);
     if (rc != BASE_OK)
         return rc;
     base_json_writer_init(&writer, json);
     rc = put_endpoints(&snapshot, keyspace, token, &writer, err);
     if (rc == BASE_OK)
         rc = base_json_finish(&writer);
-    nodei_snapshot_close(&snapshot);
+    admini_snapshot_close(&snapshot);
     return rc;
 }

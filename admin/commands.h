@@ -6,7 +6,7 @@
 #include "admin/render/render.h"
 #include "node/core/types.h"
 
-/* The bits of nodei_command.flags. */
+/* The bits of admini_command.flags. */
 #define CHANGES_STATE 1u /* changes state; over HTTP, requires POST and authentication */
 #define USES_TABLES 2u   /* uses the store's tables, so DROP must wait for it */
 #define NEEDS_STORE 4u   /* needs local files, which a coordinator-only node does not have */
@@ -22,15 +22,15 @@
 #define FOR_ANYONE 256u
 #define FOR_SUPERUSER 512u
 
-struct nodei_command {
+struct admini_command {
     struct node_command_help about; /* texts for `ringlet help` and the man page */
     unsigned flags;
     size_t arg_count_min, arg_count_max;
-    int (*run)(struct nodei_admin *call);
-    void (*show)(struct nodei_renderer *l, struct base_slice json); /* NULL: print the JSON */
+    int (*run)(struct admini_call *call);
+    void (*show)(struct admini_renderer *l, struct base_slice json); /* NULL: print the JSON */
 };
 
-extern const struct nodei_command nodei_commands[]; /* sorted by name */
-extern const size_t nodei_command_count;
+extern const struct admini_command admini_commands[]; /* sorted by name */
+extern const size_t admini_command_count;
 
 #endif

@@ -1,10 +1,10 @@
 /* Estimates the data loss when members are lost permanently: the rows that have no other replica,
  * and the writes that only those members had acknowledged. */
-#include "model/schema/schema.h"
 #include "admin/admin_private.h"
+#include "model/schema/schema.h"
 #include "ring/members.h"
 
-bool nodei_hosts_contain(const struct base_uuid *hosts, size_t count, struct base_uuid host_id)
+bool admini_hosts_contain(const struct base_uuid *hosts, size_t count, struct base_uuid host_id)
 {
     for (size_t i = 0; i < count; i++)
         if (base_uuid_equal(hosts[i], host_id))
@@ -14,14 +14,15 @@ bool nodei_hosts_contain(const struct base_uuid *hosts, size_t count, struct bas
 
 /* Each range covers the tokens in (after, upto]. Dividing its width by 2^64 gives its share of the
  * ring. */
-struct nodei_loss nodei_estimate_loss(struct ring_state *ring, const struct base_keyspace *keyspace,
-                                      const struct base_uuid *lost, size_t lost_count)
+struct admini_loss admini_estimate_loss(struct ring_state *ring,
+                                        const struct model_keyspace *keyspace,
+                                        const struct base_uuid *lost, size_t lost_count)
 {
     static const struct base_uuid no_host;
-    struct nodei_loss loss = {0};
+    struct admini_loss loss = {0};
     struct ring_placement *placement;
     int64_t after = INT64_MIN;
-    if (base_slice_equal(base_options_get(&keyspace->replication, "class"),
+    if (base_slice_equal(model_options_get(&keyspace->replication, "class"),
                          BASE_SLICE_LIT("LocalStrategy")) ||
         ring_placement_new(ring, keyspace->name, &keyspace->replication, no_host, &placement,
                            NULL) != BASE_OK)
@@ -30,8 +31,8 @@ struct nodei_loss nodei_estimate_loss(struct ring_state *ring, const struct base
         const struct ring_range *range = &placement->ranges[i];
         unsigned lost_replicas = 0, replica_count = range->read.count;
         for (unsigned k = 0; k < replica_count; k++)
-            lost_replicas += nodei_hosts_contain(lost, lost_count,
-                                                 ring->members[range->read.members[k]].host_id);
+            lost_replicas += admini_hosts_contain(lost, lost_count,
+                                                  ring->members[range->read.members[k]].host_id);
         if (replica_count && lost_replicas == replica_count)
             loss.share += ((double)range->upto - (double)after) / 18446744073709551616.0;
         after = range->upto;

@@ -3,11 +3,11 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "config.h"
-#include "lsm/lsm.h"
 #include "admin/admin_private.h"
 #include "admin/render/render.h"
 #include "backup/local/checkpoint.h"
+#include "config.h"
+#include "lsm/lsm.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/config/snitch.h"
@@ -32,7 +32,7 @@ static uint64_t resident_bytes(void)
 
 static int put_option(void *ctx, const char *name, const char *value)
 {
-    nodei_admin_put_str(ctx, name, value);
+    admini_put_str(ctx, name, value);
     return BASE_OK;
 }
 
@@ -44,57 +44,57 @@ static const struct {
     [LSM_CACHE_COUNTER] = {"counter_cache", "Counter Cache"},
 };
 
-static void put_cache(struct nodei_admin *call, enum lsm_cache which)
+static void put_cache(struct admini_call *call, enum lsm_cache which)
 {
     struct lsm_cache_stats s;
     lsm_cache_get_stats(call->node->store, which, &s);
     base_json_key(&call->json, cache_names[which].key);
     base_json_open_object(&call->json);
-    nodei_admin_put_u64(call, "entries", s.entries);
-    nodei_admin_put_u64(call, "size_bytes", s.size_bytes);
-    nodei_admin_put_u64(call, "capacity_bytes", s.capacity_bytes);
-    nodei_admin_put_u64(call, "hits", s.hits);
-    nodei_admin_put_u64(call, "requests", s.requests);
-    nodei_admin_put_ratio(call, "hit_rate", s.hits, s.requests);
-    nodei_admin_put_u64(call, "save_period_seconds",
-                        call->node->settings.caches[which].save_period_ns / 1000000000u);
+    admini_put_u64(call, "entries", s.entries);
+    admini_put_u64(call, "size_bytes", s.size_bytes);
+    admini_put_u64(call, "capacity_bytes", s.capacity_bytes);
+    admini_put_u64(call, "hits", s.hits);
+    admini_put_u64(call, "requests", s.requests);
+    admini_put_ratio(call, "hit_rate", s.hits, s.requests);
+    admini_put_u64(call, "save_period_seconds",
+                   call->node->settings.caches[which].save_period_ns / 1000000000u);
     base_json_close_object(&call->json);
 }
 
 /* A node of an older release reports none of these caches. */
-static void show_caches(struct nodei_renderer *l, struct base_slice json)
+static void show_caches(struct admini_renderer *l, struct base_slice json)
 {
     for (size_t i = 0; i < LSM_CACHE_COUNT; i++) {
         const struct base_slice cache = base_json_member(json, cache_names[i].key);
         char size[32], capacity[32], rate[32] = "NaN";
         if (!cache.len)
             continue;
-        if (nodei_get_number(cache, "requests") > 0)
-            snprintf(rate, sizeof rate, "%.3f", nodei_get_number(cache, "hit_rate"));
-        nodei_put(
-            l,
-            "%-23s: entries %.0f, size %s, capacity %s, %.0f hits, %.0f requests, %s recent "
-            "hit rate, %.0f save period in seconds\n",
-            cache_names[i].title, nodei_get_number(cache, "entries"),
-            nodei_format_size(nodei_get_number(cache, "size_bytes"), size, sizeof size),
-            nodei_format_size(nodei_get_number(cache, "capacity_bytes"), capacity, sizeof capacity),
-            nodei_get_number(cache, "hits"), nodei_get_number(cache, "requests"), rate,
-            nodei_get_number(cache, "save_period_seconds"));
+        if (admini_get_number(cache, "requests") > 0)
+            snprintf(rate, sizeof rate, "%.3f", admini_get_number(cache, "hit_rate"));
+        admini_put(l,
+                   "%-23s: entries %.0f, size %s, capacity %s, %.0f hits, %.0f requests, %s recent "
+                   "hit rate, %.0f save period in seconds\n",
+                   cache_names[i].title, admini_get_number(cache, "entries"),
+                   admini_format_size(admini_get_number(cache, "size_bytes"), size, sizeof size),
+                   admini_format_size(admini_get_number(cache, "capacity_bytes"), capacity,
+                                      sizeof capacity),
+                   admini_get_number(cache, "hits"), admini_get_number(cache, "requests"), rate,
+                   admini_get_number(cache, "save_period_seconds"));
     }
 }
 
 /* A node of an older release does not report its last backup. */
-static void show_last_backup(struct nodei_renderer *l, struct base_slice json)
+static void show_last_backup(struct admini_renderer *l, struct base_slice json)
 {
     const struct base_slice age = base_json_member(json, "last_backup_age_seconds");
     if (base_slice_equal(age, BASE_SLICE_LIT("null")))
-        nodei_put(l, "%-23s: never\n", "Last backup");
+        admini_put(l, "%-23s: never\n", "Last backup");
     else if (age.len)
-        nodei_put(l, "%-23s: %.1f hours ago\n", "Last backup",
-                  nodei_get_number(json, "last_backup_age_seconds") / 3600);
+        admini_put(l, "%-23s: %.1f hours ago\n", "Last backup",
+                   admini_get_number(json, "last_backup_age_seconds") / 3600);
 }
 
-void nodei_show_info(struct nodei_renderer *l, struct base_slice json)
+void admini_show_info(struct admini_renderer *l, struct base_slice json)
 {
     char a[32], b[32];
     struct base_slice cache = base_json_member(json, "block_cache"),
@@ -105,47 +105,48 @@ void nodei_show_info(struct nodei_renderer *l, struct base_slice json)
                                  "invalid response: block_cache or commitlog is missing");
         return;
     }
-    nodei_put_line(l, "ID", base_json_member(json, "id"));
-    nodei_put(l, "%-23s: %s\n", "Gossip active",
-              nodei_is_true(json, "gossip_active") ? "true" : "false");
-    nodei_put_line(l, "Cluster", base_json_member(json, "cluster_name"));
-    nodei_put_line(l, "Data directory", base_json_member(json, "data_directory"));
-    nodei_put_line(l, "Process", base_json_member(json, "process_id"));
-    nodei_put(l, "%-23s: %s\n", "Load",
-              nodei_format_size(nodei_get_number(json, "load_bytes"), a, sizeof a));
-    nodei_put_line(l, "Generation No", base_json_member(json, "generation"));
-    nodei_put_line(l, "Uptime (seconds)", base_json_member(json, "uptime_seconds"));
-    nodei_put(l, "%-23s: %s\n", "Memory (resident)",
-              nodei_format_size(nodei_get_number(json, "resident_bytes"), a, sizeof a));
-    nodei_put(l, "%-23s: %s\n", "Memtables",
-              nodei_format_size(nodei_get_number(json, "memtable_bytes"), a, sizeof a));
-    nodei_put_line(l, "Data Center", base_json_member(json, "data_center"));
-    nodei_put_line(l, "Rack", base_json_member(json, "rack"));
-    nodei_put_line(l, "Schema epoch", base_json_member(json, "schema_epoch"));
-    nodei_put(l, "%-23s: %.0f (%.0f SSTable%s)\n", "Tables", nodei_get_number(json, "tables"),
-              NODEI_COUNT_ARG(json, "sstables"));
+    admini_put_line(l, "ID", base_json_member(json, "id"));
+    admini_put(l, "%-23s: %s\n", "Gossip active",
+               admini_is_true(json, "gossip_active") ? "true" : "false");
+    admini_put_line(l, "Cluster", base_json_member(json, "cluster_name"));
+    admini_put_line(l, "Data directory", base_json_member(json, "data_directory"));
+    admini_put_line(l, "Process", base_json_member(json, "process_id"));
+    admini_put(l, "%-23s: %s\n", "Load",
+               admini_format_size(admini_get_number(json, "load_bytes"), a, sizeof a));
+    admini_put_line(l, "Generation No", base_json_member(json, "generation"));
+    admini_put_line(l, "Uptime (seconds)", base_json_member(json, "uptime_seconds"));
+    admini_put(l, "%-23s: %s\n", "Memory (resident)",
+               admini_format_size(admini_get_number(json, "resident_bytes"), a, sizeof a));
+    admini_put(l, "%-23s: %s\n", "Memtables",
+               admini_format_size(admini_get_number(json, "memtable_bytes"), a, sizeof a));
+    admini_put_line(l, "Data Center", base_json_member(json, "data_center"));
+    admini_put_line(l, "Rack", base_json_member(json, "rack"));
+    admini_put_line(l, "Schema epoch", base_json_member(json, "schema_epoch"));
+    admini_put(l, "%-23s: %.0f (%.0f SSTable%s)\n", "Tables", admini_get_number(json, "tables"),
+               ADMINI_COUNT_ARG(json, "sstables"));
     show_caches(l, json);
-    nodei_put(
+    admini_put(
         l, "%-23s: entries %.0f, size %s, capacity %s, %.0f hits, %.0f requests, %.3f hit rate\n",
-        "Block Cache", nodei_get_number(cache, "entries"),
-        nodei_format_size(nodei_get_number(cache, "size_bytes"), a, sizeof a),
-        nodei_format_size(nodei_get_number(cache, "capacity_bytes"), b, sizeof b),
-        nodei_get_number(cache, "hits"), nodei_get_number(cache, "requests"),
-        nodei_get_number(cache, "hit_rate"));
-    nodei_put(l, "%-23s: %s in %.0f segment%s, %.0f record%s, %.0f sync%s\n", "Commit Log",
-              nodei_format_size(nodei_get_number(log, "size_bytes"), a, sizeof a),
-              NODEI_COUNT_ARG(log, "segments"), NODEI_COUNT_ARG(log, "records"),
-              NODEI_COUNT_ARG(log, "syncs"));
+        "Block Cache", admini_get_number(cache, "entries"),
+        admini_format_size(admini_get_number(cache, "size_bytes"), a, sizeof a),
+        admini_format_size(admini_get_number(cache, "capacity_bytes"), b, sizeof b),
+        admini_get_number(cache, "hits"), admini_get_number(cache, "requests"),
+        admini_get_number(cache, "hit_rate"));
+    admini_put(l, "%-23s: %s in %.0f segment%s, %.0f record%s, %.0f sync%s\n", "Commit Log",
+               admini_format_size(admini_get_number(log, "size_bytes"), a, sizeof a),
+               ADMINI_COUNT_ARG(log, "segments"), ADMINI_COUNT_ARG(log, "records"),
+               ADMINI_COUNT_ARG(log, "syncs"));
     show_last_backup(l, json);
-    if (nodei_is_true(json, "disk_full"))
-        nodei_put(l, "%-23s: FULL; operations that need space are retried until it is available\n",
-                  "Disk");
-    if (nodei_is_true(json, "writes_stopped"))
-        nodei_put(l, "%-23s: STOPPED after a failed write; see the log, fix the disk and restart\n",
-                  "Writes");
+    if (admini_is_true(json, "disk_full"))
+        admini_put(l, "%-23s: FULL; operations that need space are retried until it is available\n",
+                   "Disk");
+    if (admini_is_true(json, "writes_stopped"))
+        admini_put(l,
+                   "%-23s: STOPPED after a failed write; see the log, fix the disk and restart\n",
+                   "Writes");
 }
 
-static int invalidate_cache(struct nodei_admin *call, enum lsm_cache which)
+static int invalidate_cache(struct admini_call *call, enum lsm_cache which)
 {
     lsm_cache_invalidate(call->node->store, which);
     base_json_open_object(&call->json);
@@ -154,23 +155,23 @@ static int invalidate_cache(struct nodei_admin *call, enum lsm_cache which)
     return BASE_OK;
 }
 
-int nodei_admin_invalidatecountercache(struct nodei_admin *call)
+int admini_invalidatecountercache(struct admini_call *call)
 {
     return invalidate_cache(call, LSM_CACHE_COUNTER);
 }
 
-int nodei_admin_invalidatekeycache(struct nodei_admin *call)
+int admini_invalidatekeycache(struct admini_call *call)
 {
     return invalidate_cache(call, LSM_CACHE_KEY);
 }
 
-int nodei_admin_invalidaterowcache(struct nodei_admin *call)
+int admini_invalidaterowcache(struct admini_call *call)
 {
     return invalidate_cache(call, LSM_CACHE_ROW);
 }
 
 /* The arguments are in the order of enum lsm_cache. Nothing changes unless all are valid. */
-int nodei_admin_setcachecapacity(struct nodei_admin *call)
+int admini_setcachecapacity(struct admini_call *call)
 {
     unsigned long long mib[LSM_CACHE_COUNT];
     for (size_t i = 0; i < LSM_CACHE_COUNT; i++) {
@@ -191,29 +192,29 @@ int nodei_admin_setcachecapacity(struct nodei_admin *call)
     return BASE_OK;
 }
 
-static void put_store_stats(struct nodei_admin *call, const struct lsm_stats *s)
+static void put_store_stats(struct admini_call *call, const struct lsm_stats *s)
 {
     base_json_key(&call->json, "block_cache");
     base_json_open_object(&call->json);
-    nodei_admin_put_u64(call, "entries", s->cache_entries);
-    nodei_admin_put_u64(call, "size_bytes", s->cache_bytes);
-    nodei_admin_put_u64(call, "capacity_bytes", call->node->settings.file_cache_size);
-    nodei_admin_put_u64(call, "hits", s->cache_hits);
-    nodei_admin_put_u64(call, "requests", s->cache_hits + s->cache_misses);
-    nodei_admin_put_ratio(call, "hit_rate", s->cache_hits, s->cache_hits + s->cache_misses);
+    admini_put_u64(call, "entries", s->cache_entries);
+    admini_put_u64(call, "size_bytes", s->cache_bytes);
+    admini_put_u64(call, "capacity_bytes", call->node->settings.file_cache_size);
+    admini_put_u64(call, "hits", s->cache_hits);
+    admini_put_u64(call, "requests", s->cache_hits + s->cache_misses);
+    admini_put_ratio(call, "hit_rate", s->cache_hits, s->cache_hits + s->cache_misses);
     base_json_close_object(&call->json);
     base_json_key(&call->json, "commitlog");
     base_json_open_object(&call->json);
-    nodei_admin_put_u64(call, "size_bytes", s->commitlog_bytes);
-    nodei_admin_put_u64(call, "segments", s->commitlog_segments);
-    nodei_admin_put_u64(call, "records", s->commitlog_records);
-    nodei_admin_put_u64(call, "syncs", s->commitlog_syncs);
+    admini_put_u64(call, "size_bytes", s->commitlog_bytes);
+    admini_put_u64(call, "segments", s->commitlog_segments);
+    admini_put_u64(call, "records", s->commitlog_records);
+    admini_put_u64(call, "syncs", s->commitlog_syncs);
     base_json_close_object(&call->json);
 }
 
-static void put_last_backup(struct nodei_admin *call)
+static void put_last_backup(struct admini_call *call)
 {
-    const int64_t backup_s = nodei_get_last_backup_s(call->node);
+    const int64_t backup_s = backup_get_last_backup_s(call->node);
     const int64_t now_s = node_now_s(call->node), skew_s = 600;
     base_json_key(&call->json, "last_backup_age_seconds");
     if (backup_s > 0 && backup_s <= now_s + skew_s) /* a wrong clock must not make it look fresh */
@@ -222,7 +223,7 @@ static void put_last_backup(struct nodei_admin *call)
         base_json_null(&call->json);
 }
 
-int nodei_admin_info(struct nodei_admin *call)
+int admini_info(struct admini_call *call)
 {
     struct node *node = call->node;
     struct lsm_stats s;
@@ -230,25 +231,25 @@ int nodei_admin_info(struct nodei_admin *call)
     lsm_get_stats(node->store, &s);
     base_uuid_print(node->identity.host_id, id);
     base_json_open_object(&call->json);
-    nodei_admin_put_str(call, "id", id);
-    nodei_admin_put_str(call, "cluster_name", node->identity.cluster_name);
-    nodei_admin_put_str(call, "release_version", PACKAGE_VERSION);
-    nodei_admin_put_str(call, "data_directory", node->dir);
-    nodei_admin_put_u64(call, "process_id", (uint64_t)getpid());
-    nodei_admin_put_u64(call, "load_bytes", s.disk_bytes);
-    nodei_admin_put_u64(call, "generation", node->identity.generation);
-    nodei_admin_put_u64(call, "uptime_seconds",
-                        (base_clock_mono(node->clock).ns - node->started.ns) / 1000000000u);
-    nodei_admin_put_u64(call, "resident_bytes", resident_bytes());
-    nodei_admin_put_u64(call, "memtable_bytes", s.memtable_bytes);
-    nodei_admin_put_bool(call, "gossip_active", nodei_is_clustered(node));
-    nodei_admin_put_str(call, "data_center", nodei_snitch_dc(&node->settings));
-    nodei_admin_put_str(call, "rack", nodei_snitch_rack(&node->settings));
-    nodei_admin_put_u64(call, "schema_epoch", call->schema->epoch);
-    nodei_admin_put_u64(call, "tables", call->schema->table_count);
-    nodei_admin_put_u64(call, "sstables", s.sstable_count);
-    nodei_admin_put_u64(call, "flushes", s.flushes);
-    nodei_admin_put_u64(call, "compactions", s.compactions);
+    admini_put_str(call, "id", id);
+    admini_put_str(call, "cluster_name", node->identity.cluster_name);
+    admini_put_str(call, "release_version", PACKAGE_VERSION);
+    admini_put_str(call, "data_directory", node->dir);
+    admini_put_u64(call, "process_id", (uint64_t)getpid());
+    admini_put_u64(call, "load_bytes", s.disk_bytes);
+    admini_put_u64(call, "generation", node->identity.generation);
+    admini_put_u64(call, "uptime_seconds",
+                   (base_clock_mono(node->clock).ns - node->started.ns) / 1000000000u);
+    admini_put_u64(call, "resident_bytes", resident_bytes());
+    admini_put_u64(call, "memtable_bytes", s.memtable_bytes);
+    admini_put_bool(call, "gossip_active", nodei_is_clustered(node));
+    admini_put_str(call, "data_center", nodei_snitch_dc(&node->settings));
+    admini_put_str(call, "rack", nodei_snitch_rack(&node->settings));
+    admini_put_u64(call, "schema_epoch", call->schema->epoch);
+    admini_put_u64(call, "tables", call->schema->table_count);
+    admini_put_u64(call, "sstables", s.sstable_count);
+    admini_put_u64(call, "flushes", s.flushes);
+    admini_put_u64(call, "compactions", s.compactions);
     put_last_backup(call);
     base_json_key(&call->json, "writes_stopped");
     base_json_bool(&call->json, s.stopped);
@@ -267,13 +268,13 @@ int nodei_admin_info(struct nodei_admin *call)
 
 /* "messages_least" and "messages_greatest" are the lowest and highest internode messaging versions
  * that this node supports. */
-int nodei_admin_version(struct nodei_admin *call)
+int admini_version(struct admini_call *call)
 {
     base_json_open_object(&call->json);
-    nodei_admin_put_str(call, "release_version", PACKAGE_VERSION);
-    nodei_admin_put_u64(call, "format_version", call->node->identity.format_version);
-    nodei_admin_put_u64(call, "messages_least", nodei_versions().least);
-    nodei_admin_put_u64(call, "messages_greatest", nodei_versions().greatest);
+    admini_put_str(call, "release_version", PACKAGE_VERSION);
+    admini_put_u64(call, "format_version", call->node->identity.format_version);
+    admini_put_u64(call, "messages_least", nodei_versions().least);
+    admini_put_u64(call, "messages_greatest", nodei_versions().greatest);
     base_json_close_object(&call->json);
     return BASE_OK;
 }

@@ -3,9 +3,10 @@
  * then moves the data. */
 #include <time.h>
 
-#include "model/schema/schema.h"
+#include "admin/admin.h"
 #include "admin/admin_private.h"
 #include "admin/render/render.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
@@ -20,9 +21,9 @@ static void sleep_poll_interval(void)
 
 /* Takes a snapshot of the cluster, and fails on a standalone node. The caller closes the snapshot
  * in either case. */
-static int open_snapshot(struct nodei_admin *call, struct nodei_snapshot *snapshot)
+static int open_snapshot(struct admini_call *call, struct admini_snapshot *snapshot)
 {
-    int rc = nodei_snapshot_open(call->node, snapshot, call->err);
+    int rc = admini_snapshot_open(call->node, snapshot, call->err);
     if (rc == BASE_OK && (!snapshot->clustered || !snapshot->ring))
         rc = base_err_set(call->err, BASE_E_INVALID,
                           "this node is standalone and does not belong to a cluster");
@@ -31,17 +32,17 @@ static int open_snapshot(struct nodei_admin *call, struct nodei_snapshot *snapsh
 
 /* Returns the keyspace's replication factor in `dc`, or in the whole cluster for SimpleStrategy.
  * Returns 0 for LocalStrategy and EverywhereStrategy, and on failure. */
-static unsigned get_replication_factor(const struct nodei_snapshot *snapshot,
-                                       const struct base_keyspace *keyspace, struct base_slice dc)
+static unsigned get_replication_factor(const struct admini_snapshot *snapshot,
+                                       const struct model_keyspace *keyspace, struct base_slice dc)
 {
     struct ring_placement *placement;
     unsigned rf = 0;
     if (ring_placement_new(snapshot->ring, keyspace->name, &keyspace->replication,
                            snapshot->members[0].host_id, &placement, NULL) != BASE_OK)
         return 0;
-    if (!base_slice_equal(base_options_get(&keyspace->replication, "class"),
+    if (!base_slice_equal(model_options_get(&keyspace->replication, "class"),
                           BASE_SLICE_LIT("LocalStrategy")) &&
-        !base_slice_equal(base_options_get(&keyspace->replication, "class"),
+        !base_slice_equal(model_options_get(&keyspace->replication, "class"),
                           BASE_SLICE_LIT("EverywhereStrategy")))
         rf = ring_placement_rf(placement, dc);
     ring_placement_release(placement);
@@ -49,23 +50,23 @@ static unsigned get_replication_factor(const struct nodei_snapshot *snapshot,
 }
 
 /* Returns true if the keyspace holds no rows of a user, so that their loss prevents no removal. */
-static bool is_loss_tolerated(const struct base_keyspace *keyspace)
+static bool is_loss_tolerated(const struct model_keyspace *keyspace)
 {
-    return base_keyspace_is_diagnostic(keyspace->name) ||
+    return model_keyspace_is_diagnostic(keyspace->name) ||
            (keyspace->grows && base_slice_equal(keyspace->name, BASE_SLICE_LIT("system_auth")));
 }
 
 /* Returns BASE_E_INVALID if removing `leaving` would leave a keyspace with fewer members than its
  * replication factor. A keyspace whose replication follows the size of the cluster (`grows`) needs
  * only one. */
-static int check_enough_replicas(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
+static int check_enough_replicas(struct admini_call *call, const struct admini_snapshot *snapshot,
                                  const struct ring_member *leaving)
 {
     for (size_t k = 0; k < call->schema->keyspace_count; k++) {
-        const struct base_keyspace *keyspace = &call->schema->keyspaces[k];
+        const struct model_keyspace *keyspace = &call->schema->keyspaces[k];
         if (is_loss_tolerated(keyspace))
             continue;
-        bool simple = base_slice_equal(base_options_get(&keyspace->replication, "class"),
+        bool simple = base_slice_equal(model_options_get(&keyspace->replication, "class"),
                                        BASE_SLICE_LIT("SimpleStrategy"));
         unsigned remaining = 0, rf = get_replication_factor(snapshot, keyspace, leaving->dc);
         for (size_t i = 0; i < snapshot->ring->member_count; i++) {
@@ -85,7 +86,7 @@ static int check_enough_replicas(struct nodei_admin *call, const struct nodei_sn
 
 /* Proposes a topology change at the current epoch. Retries if another change is committed first,
  * for at most TRIES_MAX attempts. */
-static int propose_topology_change(struct nodei_admin *call, enum ring_change_kind kind,
+static int propose_topology_change(struct admini_call *call, enum ring_change_kind kind,
                                    struct base_uuid host_id)
 {
     const struct ring_change what = {.kind = kind, .host_id = host_id};
@@ -95,12 +96,12 @@ static int propose_topology_change(struct nodei_admin *call, enum ring_change_ki
     if (rc != BASE_OK)
         return base_err_no_memory(call->err, "membership change");
     for (int tries = 0; tries < TRIES_MAX; tries++) {
-        struct nodei_snapshot snapshot;
+        struct admini_snapshot snapshot;
         rc = open_snapshot(call, &snapshot);
-        struct base_change change = {.kind = BASE_CHANGE_TOPOLOGY,
-                                     .expected_epoch = snapshot.epoch,
-                                     .topology = base_buf_view(&bytes)};
-        nodei_snapshot_close(&snapshot);
+        struct model_change change = {.kind = MODEL_CHANGE_TOPOLOGY,
+                                      .expected_epoch = snapshot.epoch,
+                                      .topology = base_buf_view(&bytes)};
+        admini_snapshot_close(&snapshot);
         if (rc == BASE_OK)
             rc = call->node->backend->change(call->node, &change, call->err);
         if (rc != BASE_E_STALE)
@@ -114,17 +115,17 @@ static int propose_topology_change(struct nodei_admin *call, enum ring_change_ki
 /* Blocks until the member has left the ring, which happens once its data has reached the new
  * owners. Returns BASE_E_CLOSED if this node is drained first, because a shutdown waits for running
  * commands. */
-static int wait_until_removed(struct nodei_admin *call, struct base_uuid host_id)
+static int wait_until_removed(struct admini_call *call, struct base_uuid host_id)
 {
     for (;;) {
-        struct nodei_snapshot snapshot;
+        struct admini_snapshot snapshot;
         int rc = open_snapshot(call, &snapshot);
         bool gone = rc == BASE_OK && ring_member_find(snapshot.ring, host_id) < 0;
         if (rc == BASE_OK && !gone && snapshot.stage == REPL_DRAINED)
             rc = base_err_set(call->err, BASE_E_CLOSED,
                               "this node was drained or stopped before it had left the cluster; "
                               "it continues to leave when it is started again");
-        nodei_snapshot_close(&snapshot);
+        admini_snapshot_close(&snapshot);
         if (rc != BASE_OK || gone)
             return rc;
         sleep_poll_interval();
@@ -133,7 +134,7 @@ static int wait_until_removed(struct nodei_admin *call, struct base_uuid host_id
 
 /* Parses [--force], and also ADDRESS if `name` is not NULL. Rejects any other argument, because
  * removing a member is irreversible. */
-static int parse_arguments(struct nodei_admin *call, const char **name, bool *force)
+static int parse_arguments(struct admini_call *call, const char **name, bool *force)
 {
     *force = false;
     for (size_t i = 0; i < call->arg_count; i++) {
@@ -158,19 +159,19 @@ static int parse_arguments(struct nodei_admin *call, const char **name, bool *fo
 }
 
 /* Writes `what` as the command's result if `rc` is BASE_OK. Returns `rc`. */
-static int put_result(struct nodei_admin *call, const char *what, int rc)
+static int put_result(struct admini_call *call, const char *what, int rc)
 {
     if (rc != BASE_OK)
         return rc;
     base_json_open_object(&call->json);
-    nodei_admin_put_str(call, "result", what);
+    admini_put_str(call, "result", what);
     base_json_close_object(&call->json);
     return BASE_OK;
 }
 
-int nodei_admin_decommission(struct nodei_admin *call)
+int admini_decommission(struct admini_call *call)
 {
-    struct nodei_snapshot snapshot;
+    struct admini_snapshot snapshot;
     struct base_uuid self = call->node->identity.host_id;
     bool force;
     int rc = parse_arguments(call, NULL, &force);
@@ -183,7 +184,7 @@ int nodei_admin_decommission(struct nodei_admin *call)
     bool is_leaving = rc == BASE_OK && snapshot.ring->members[member].state == RING_MEMBER_LEAVING;
     if (rc == BASE_OK && !is_leaving && !force)
         rc = check_enough_replicas(call, &snapshot, &snapshot.ring->members[member]);
-    nodei_snapshot_close(&snapshot);
+    admini_snapshot_close(&snapshot);
     if (rc == BASE_OK && !is_leaving)
         rc = propose_topology_change(call, RING_CHANGE_LEAVE, self);
     if (rc == BASE_OK)
@@ -193,12 +194,12 @@ int nodei_admin_decommission(struct nodei_admin *call)
 
 /* Returns BASE_E_INVALID if the member is the only replica of some rows, so that the operator has
  * to accept their loss explicitly. */
-static int check_no_data_loss(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
+static int check_no_data_loss(struct admini_call *call, const struct admini_snapshot *snapshot,
                               struct base_uuid host_id, const char *name)
 {
     for (size_t k = 0; k < call->schema->keyspace_count; k++) {
-        const struct base_keyspace *keyspace = &call->schema->keyspaces[k];
-        double share = nodei_estimate_loss(snapshot->ring, keyspace, &host_id, 1).share;
+        const struct model_keyspace *keyspace = &call->schema->keyspaces[k];
+        double share = admini_estimate_loss(snapshot->ring, keyspace, &host_id, 1).share;
         if (share > 0 && !is_loss_tolerated(keyspace))
             return base_err_set(call->err, BASE_E_INVALID,
                                 "%.1f%% of the rows of keyspace %.*s have no replica other than %s "
@@ -209,16 +210,16 @@ static int check_no_data_loss(struct nodei_admin *call, const struct nodei_snaps
 }
 
 /* Builds the success message of a removal, which lists the keyspaces that may have lost data. */
-static void format_removal_message(const struct nodei_admin *call,
-                                   const struct nodei_snapshot *snapshot, struct base_uuid host_id,
+static void format_removal_message(const struct admini_call *call,
+                                   const struct admini_snapshot *snapshot, struct base_uuid host_id,
                                    struct base_buf *text)
 {
     int rc = base_buf_printf(text, "the node has been removed from the cluster; other members take "
                                    "over its ranges (see netstats)");
     bool any = false;
     for (size_t k = 0; rc == BASE_OK && k < call->schema->keyspace_count; k++) {
-        const struct base_keyspace *keyspace = &call->schema->keyspaces[k];
-        struct nodei_loss loss = nodei_estimate_loss(snapshot->ring, keyspace, &host_id, 1);
+        const struct model_keyspace *keyspace = &call->schema->keyspaces[k];
+        struct admini_loss loss = admini_estimate_loss(snapshot->ring, keyspace, &host_id, 1);
         if ((!loss.one && loss.share <= 0) || is_loss_tolerated(keyspace))
             continue;
         rc = base_buf_printf(text, "%s%.*s%s",
@@ -234,25 +235,25 @@ static void format_removal_message(const struct nodei_admin *call,
         base_buf_reset(text); /* out of memory; the removal proceeds anyway */
 }
 
-int nodei_admin_exclude_from_repair(struct nodei_admin *call, const char *name)
+int admini_exclude_from_repair(struct admini_call *call, const char *name)
 {
-    struct nodei_snapshot snapshot;
+    struct admini_snapshot snapshot;
     int rc = open_snapshot(call, &snapshot),
         member = rc == BASE_OK ? ring_member_find_by_name(snapshot.ring, name) : -1;
     if (rc == BASE_OK && member < 0)
         rc = base_err_set(call->err, BASE_E_NOTFOUND,
                           "--without: %s is not a member of the cluster", name);
     if (rc != BASE_OK) {
-        nodei_snapshot_close(&snapshot);
+        admini_snapshot_close(&snapshot);
         return rc;
     }
-    const struct nodei_member *m = &snapshot.members[snapshot.ring_to_sorted[member]];
+    const struct admini_member *m = &snapshot.members[snapshot.ring_to_sorted[member]];
     struct base_uuid host_id = m->host_id;
     bool is_excluded = m->excluded;
     if (m->info.alive)
         rc = base_err_set(call->err, BASE_E_INVALID,
                           "--without: %s is up and cannot be excluded from repair", name);
-    nodei_snapshot_close(&snapshot);
+    admini_snapshot_close(&snapshot);
     return rc == BASE_OK && !is_excluded
                ? propose_topology_change(call, RING_CHANGE_EXCLUDE, host_id)
                : rc;
@@ -260,12 +261,12 @@ int nodei_admin_exclude_from_repair(struct nodei_admin *call, const char *name)
 
 /* Removes the member that the arguments name. `is_assassinate` selects assassinate, which skips the
  * checks for liveness, remaining replicas and data loss. */
-static int remove_member(struct nodei_admin *call, bool is_assassinate)
+static int remove_member(struct admini_call *call, bool is_assassinate)
 {
     struct base_buf text;
     const char *name = NULL;
     bool force;
-    struct nodei_snapshot snapshot;
+    struct admini_snapshot snapshot;
     struct base_uuid host_id = {{0}};
     int rc = parse_arguments(call, &name, &force);
     if (rc == BASE_OK && !is_assassinate && strcmp(name, "status") == 0)
@@ -292,7 +293,7 @@ static int remove_member(struct nodei_admin *call, bool is_assassinate)
     base_buf_init(&text, 1 << 20);
     if (rc == BASE_OK)
         format_removal_message(call, &snapshot, host_id, &text);
-    nodei_snapshot_close(&snapshot);
+    admini_snapshot_close(&snapshot);
     if (rc == BASE_OK)
         rc = propose_topology_change(call, RING_CHANGE_REMOVE, host_id);
     rc = put_result(
@@ -317,9 +318,9 @@ static bool is_restoring_replicas(const struct ring_state *ring, size_t member)
 
 /* Writes the members that have yet to take over ranges. The ring drops a removed member at once, so
  * the missing replicas are the only trace of a removal. */
-static int put_removal_status(struct nodei_admin *call)
+static int put_removal_status(struct admini_call *call)
 {
-    struct nodei_snapshot snapshot;
+    struct admini_snapshot snapshot;
     int rc = open_snapshot(call, &snapshot);
     base_json_open_object(&call->json);
     base_json_key(&call->json, "waiting_for");
@@ -329,43 +330,43 @@ static int put_removal_status(struct nodei_admin *call)
             base_json_string(&call->json, snapshot.ring->members[i].address);
     base_json_close_array(&call->json);
     base_json_close_object(&call->json);
-    nodei_snapshot_close(&snapshot);
+    admini_snapshot_close(&snapshot);
     return rc;
 }
 
-int nodei_admin_removenode(struct nodei_admin *call)
+int admini_removenode(struct admini_call *call)
 {
-    return node_admin_changes_state("removenode", call->args, call->arg_count)
+    return admin_changes_state("removenode", call->args, call->arg_count)
                ? remove_member(call, false)
                : put_removal_status(call);
 }
 
-static void put_addresses(struct nodei_renderer *l, struct base_slice array)
+static void put_addresses(struct admini_renderer *l, struct base_slice array)
 {
     struct base_json_walk address;
     base_json_walk_begin(&address, array);
-    for (bool first = true; nodei_next_member(l, &address); first = false) {
-        nodei_put(l, "%s/", first ? "" : ",");
-        nodei_put_scalar(l, address.value);
+    for (bool first = true; admini_next_member(l, &address); first = false) {
+        admini_put(l, "%s/", first ? "" : ",");
+        admini_put_scalar(l, address.value);
     }
 }
 
-void nodei_show_removenode(struct nodei_renderer *l, struct base_slice json)
+void admini_show_removenode(struct admini_renderer *l, struct base_slice json)
 {
     const struct base_slice members = base_json_member(json, "waiting_for");
     if (!members.len) {
-        nodei_show_result(l, json);
+        admini_show_result(l, json);
     } else if (base_slice_equal(members, BASE_SLICE_LIT("[]"))) {
-        nodei_put(l, "RemovalStatus: No token removals in process.\n");
+        admini_put(l, "RemovalStatus: No token removals in process.\n");
     } else {
-        nodei_put(l,
-                  "RemovalStatus: Restoring replicas. Waiting for replication confirmation from [");
+        admini_put(
+            l, "RemovalStatus: Restoring replicas. Waiting for replication confirmation from [");
         put_addresses(l, members);
-        nodei_put(l, "].\n");
+        admini_put(l, "].\n");
     }
 }
 
-int nodei_admin_assassinate(struct nodei_admin *call)
+int admini_assassinate(struct admini_call *call)
 {
     return remove_member(call, true);
 }

@@ -194,7 +194,7 @@ static int compare_help_name(const void *name, const void *help)
     return strcmp(name, ((const struct help *)help)->name);
 }
 
-const char *nodei_metric_help(const char *name)
+const char *admin_metric_help(const char *name)
 {
     static const char prefix[] = "ringlet_";
     BASE_ASSERT(strncmp(name, prefix, sizeof prefix - 1) == 0);

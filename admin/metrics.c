@@ -5,31 +5,34 @@
  * different moments. */
 #include <stdio.h>
 
+#include "admin/admin.h"
+#include "admin/metrics.h"
+#include "backup/local/checkpoint.h"
 #include "config.h"
 #include "lsm/cdc/changes.h"
 #include "lsm/fence.h"
-#include "admin/metrics.h"
-#include "backup/local/checkpoint.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/os/os.h"
 
 #define LABELS_MAX 512
 
-void nodei_metric_emit(struct nodei_metrics *m, const char *name, const char *labels, double value)
+void admini_metric_emit(struct admini_metrics *m, const char *name, const char *labels,
+                        double value)
 {
     if (m->rc == 0)
         m->rc = m->each(m->ctx, name, labels, value);
 }
 
-static void put_u64(struct nodei_metrics *sink, const char *name, const char *labels,
+static void put_u64(struct admini_metrics *sink, const char *name, const char *labels,
                     uint64_t value)
 {
-    nodei_metric_emit(sink, name, labels, (double)value);
+    admini_metric_emit(sink, name, labels, (double)value);
 }
 
 /* Backslashes, double quotes and newlines are the characters that need escaping. */
-size_t nodei_metric_format_label(char *out, size_t size, const char *label, struct base_slice value)
+size_t admini_metric_format_label(char *out, size_t size, const char *label,
+                                  struct base_slice value)
 {
     size_t at = (size_t)snprintf(out, size, "%s=\"", label);
     for (size_t i = 0; i < value.len && at + 4 < size; i++) {
@@ -43,13 +46,13 @@ size_t nodei_metric_format_label(char *out, size_t size, const char *label, stru
     return at;
 }
 
-static void put_guardrails(struct nodei_metrics *sink, const char *name,
-                           const struct nodei_violation_counter counters[BASE_GUARD_COUNT])
+static void put_guardrails(struct admini_metrics *sink, const char *name,
+                           const struct nodei_violation_counter counters[MODEL_GUARD_COUNT])
 {
-    for (enum base_guardrail id = 0; id < BASE_GUARD_COUNT; id++) {
+    for (enum model_guardrail id = 0; id < MODEL_GUARD_COUNT; id++) {
         char label[LABELS_MAX];
-        nodei_metric_format_label(label, sizeof label, "guardrail",
-                                  base_slice_str(base_guardrail_get_name(id)));
+        admini_metric_format_label(label, sizeof label, "guardrail",
+                                   base_slice_str(model_guardrail_get_name(id)));
         put_u64(sink, name, label, atomic_load_explicit(&counters[id].count, memory_order_relaxed));
     }
 }
@@ -60,19 +63,19 @@ struct table_sample {
 };
 
 /* Fills `sample` with the table's labels and current statistics. */
-static void sample_table(struct table_sample *sample, const struct base_table *table,
+static void sample_table(struct table_sample *sample, const struct model_table *table,
                          struct lsm_table *stored)
 {
-    size_t at = nodei_metric_format_label(sample->labels, sizeof sample->labels / 2, "keyspace",
-                                          table->keyspace);
+    size_t at = admini_metric_format_label(sample->labels, sizeof sample->labels / 2, "keyspace",
+                                           table->keyspace);
     sample->labels[at++] = ',';
-    nodei_metric_format_label(sample->labels + at, sizeof sample->labels - at, "table",
-                              table->name);
+    admini_metric_format_label(sample->labels + at, sizeof sample->labels - at, "table",
+                               table->name);
     lsm_table_get_stats(stored, &sample->stats);
 }
 
 /* Reports the per-table samples grouped by metric, as the exposition format requires. */
-static void put_samples(struct nodei_metrics *sink, const struct table_sample *samples,
+static void put_samples(struct admini_metrics *sink, const struct table_sample *samples,
                         size_t count)
 {
     static const struct {
@@ -103,22 +106,22 @@ static void put_samples(struct nodei_metrics *sink, const struct table_sample *s
     }
 }
 
-static void put_tables(struct nodei_metrics *sink, struct node *node, struct node_session *session)
+static void put_tables(struct admini_metrics *sink, struct node *node, struct node_session *session)
 {
     size_t count = 0, sampled = 0;
     nodei_enter_store(session);
-    struct base_schema *schema = node_schema(node);
+    struct model_schema *schema = node_schema(node);
     for (size_t k = 0; k < schema->keyspace_count; k++)
         count += schema->keyspaces[k].table_count;
     struct table_sample *samples = calloc(count + 1, sizeof *samples);
     for (size_t k = 0; samples && k < schema->keyspace_count; k++)
         for (size_t t = 0; t < schema->keyspaces[k].table_count; t++) {
-            const struct base_table *table = schema->keyspaces[k].tables[t];
+            const struct model_table *table = schema->keyspaces[k].tables[t];
             struct lsm_table *stored = lsm_table_find(node->store, table->id);
             if (stored)
                 sample_table(&samples[sampled++], table, stored);
         }
-    base_schema_release(schema);
+    model_schema_release(schema);
     nodei_leave_store(session);
     if (samples)
         put_samples(sink, samples, sampled);
@@ -129,7 +132,7 @@ static void put_tables(struct nodei_metrics *sink, struct node *node, struct nod
 
 /* Each metric of the block cache precedes the same one of the other caches, because the two form
  * one family under Cassandra's names. */
-static void put_caches(struct nodei_metrics *sink, struct node *node, const struct lsm_stats *s)
+static void put_caches(struct admini_metrics *sink, struct node *node, const struct lsm_stats *s)
 {
     static const char *const labels[LSM_CACHE_COUNT] = {[LSM_CACHE_KEY] = "cache=\"key\"",
                                                         [LSM_CACHE_ROW] = "cache=\"row\"",
@@ -154,7 +157,7 @@ static void put_caches(struct nodei_metrics *sink, struct node *node, const stru
         put_u64(sink, "ringlet_cache_misses_total", labels[i], c[i].requests - c[i].hits);
 }
 
-static void put_store(struct nodei_metrics *sink, struct node *node)
+static void put_store(struct admini_metrics *sink, struct node *node)
 {
     struct lsm_stats s;
     lsm_get_stats(node->store, &s);
@@ -194,7 +197,7 @@ static void put_store(struct nodei_metrics *sink, struct node *node)
 }
 
 /* Reports the statistics of the background thread pools, which the executor calls lanes. */
-static void put_thread_pools(struct nodei_metrics *sink, struct node *node)
+static void put_thread_pools(struct admini_metrics *sink, struct node *node)
 {
     static const char *const labels[BASE_LANE_COUNT] = {"pool=\"sync\"", "pool=\"flush\"",
                                                         "pool=\"compact\"", "pool=\"auth\""};
@@ -209,12 +212,12 @@ static void put_thread_pools(struct nodei_metrics *sink, struct node *node)
         put_u64(sink, "ringlet_thread_pool_wakeups_total", labels[i], s[i].wakeups);
 }
 
-int node_metrics(struct node *node, int (*each)(void *, const char *, const char *, double),
-                 void *ctx)
+int admin_metrics(struct node *node, int (*each)(void *, const char *, const char *, double),
+                  void *ctx)
 {
-    struct nodei_metrics sink = {each, ctx, 0};
+    struct admini_metrics sink = {each, ctx, 0};
     struct node_session *session;
-    /* The session holds no reference to the node; see node_admin(). */
+    /* The session holds no reference to the node; see admin_run(). */
     int rc = nodei_check_usable(node, NULL);
     if (rc == BASE_OK)
         rc = nodei_session_internal_new(node, &session, NULL);
@@ -236,14 +239,14 @@ int node_metrics(struct node *node, int (*each)(void *, const char *, const char
     pthread_rwlock_rdlock(&node->owner_lock);
     if (!node->coordinator_only && !atomic_load(&node->remote_owner)) {
         put_store(&sink, node);
-        nodei_metric_emit(&sink, "ringlet_last_backup_timestamp_seconds", "",
-                          (double)nodei_get_last_backup_s(node));
+        admini_metric_emit(&sink, "ringlet_last_backup_timestamp_seconds", "",
+                           (double)backup_get_last_backup_s(node));
         put_thread_pools(&sink, node);
         put_tables(&sink, node, session);
     }
     pthread_rwlock_unlock(&node->owner_lock);
     nodei_session_internal_free(session);
     if (sink.rc == 0)
-        rc = nodei_metrics_emit_cluster(&sink, node);
+        rc = admini_metrics_emit_cluster(&sink, node);
     return sink.rc ? sink.rc : rc;
 }

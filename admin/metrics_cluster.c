@@ -38,7 +38,7 @@ static const struct base_histogram *get_latency_histogram(const struct repl_stat
     return (const struct base_histogram *)(const void *)((const char *)stats + kind->latency);
 }
 
-static void put_latencies(struct nodei_metrics *m, const struct repl_stats *stats)
+static void put_latencies(struct admini_metrics *m, const struct repl_stats *stats)
 {
     char labels[LABEL_LEN_MAX];
     for (size_t k = 0; k < BASE_COUNT(kinds); k++) {
@@ -50,33 +50,33 @@ static void put_latencies(struct nodei_metrics *m, const struct repl_stats *stat
                 continue;
             snprintf(labels, sizeof labels, "type=\"%s\",le=\"%.9g\"", kinds[k].name,
                      (double)base_histogram_bound(i) / 1e6);
-            nodei_metric_emit(m, "ringlet_request_latency_seconds_bucket", labels, (double)sum);
+            admini_metric_emit(m, "ringlet_request_latency_seconds_bucket", labels, (double)sum);
         }
         snprintf(labels, sizeof labels, "type=\"%s\",le=\"+Inf\"", kinds[k].name);
-        nodei_metric_emit(m, "ringlet_request_latency_seconds_bucket", labels, (double)h->count);
+        admini_metric_emit(m, "ringlet_request_latency_seconds_bucket", labels, (double)h->count);
     }
     for (size_t k = 0; k < BASE_COUNT(kinds); k++) {
         snprintf(labels, sizeof labels, "type=\"%s\"", kinds[k].name);
-        nodei_metric_emit(m, "ringlet_request_latency_seconds_sum", labels,
-                          (double)get_latency_histogram(stats, &kinds[k])->sum / 1e6);
+        admini_metric_emit(m, "ringlet_request_latency_seconds_sum", labels,
+                           (double)get_latency_histogram(stats, &kinds[k])->sum / 1e6);
     }
     for (size_t k = 0; k < BASE_COUNT(kinds); k++) {
         snprintf(labels, sizeof labels, "type=\"%s\"", kinds[k].name);
-        nodei_metric_emit(m, "ringlet_request_latency_seconds_count", labels,
-                          (double)get_latency_histogram(stats, &kinds[k])->count);
+        admini_metric_emit(m, "ringlet_request_latency_seconds_count", labels,
+                           (double)get_latency_histogram(stats, &kinds[k])->count);
     }
 }
 
 /* Reports the counters of the replication layer. Request counters have a `type` label; the others
  * are distinguished by name only. */
-static void put_counters(struct nodei_metrics *m, const struct repl_stats *s)
+static void put_counters(struct admini_metrics *m, const struct repl_stats *s)
 {
     static const char requests[] = "ringlet_requests_total";
-    nodei_metric_emit(m, requests, "type=\"read\"", (double)s->reads);
-    nodei_metric_emit(m, requests, "type=\"range\"", (double)s->range_reads);
-    nodei_metric_emit(m, requests, "type=\"write\"", (double)s->writes);
-    nodei_metric_emit(m, requests, "type=\"batch\"", (double)s->batches);
-    nodei_metric_emit(m, requests, "type=\"conditional\"", (double)s->conditional_writes);
+    admini_metric_emit(m, requests, "type=\"read\"", (double)s->reads);
+    admini_metric_emit(m, requests, "type=\"range\"", (double)s->range_reads);
+    admini_metric_emit(m, requests, "type=\"write\"", (double)s->writes);
+    admini_metric_emit(m, requests, "type=\"batch\"", (double)s->batches);
+    admini_metric_emit(m, requests, "type=\"conditional\"", (double)s->conditional_writes);
     const struct {
         const char *name;
         uint64_t read, write;
@@ -86,8 +86,8 @@ static void put_counters(struct nodei_metrics *m, const struct repl_stats *s)
         {"ringlet_request_failures_total", s->read_failures, s->write_failures},
     };
     for (size_t i = 0; i < BASE_COUNT(errors); i++) {
-        nodei_metric_emit(m, errors[i].name, "type=\"read\"", (double)errors[i].read);
-        nodei_metric_emit(m, errors[i].name, "type=\"write\"", (double)errors[i].write);
+        admini_metric_emit(m, errors[i].name, "type=\"read\"", (double)errors[i].read);
+        admini_metric_emit(m, errors[i].name, "type=\"write\"", (double)errors[i].write);
     }
     const struct {
         const char *name;
@@ -126,10 +126,10 @@ static void put_counters(struct nodei_metrics *m, const struct repl_stats *s)
         {"ringlet_metadata_checkpoints_total", s->metadata_checkpoints},
     };
     for (size_t i = 0; i < BASE_COUNT(others); i++)
-        nodei_metric_emit(m, others[i].name, "", (double)others[i].value);
+        admini_metric_emit(m, others[i].name, "", (double)others[i].value);
 }
 
-static void put_internode(struct nodei_metrics *m, const struct net_internode_stats *s)
+static void put_internode(struct admini_metrics *m, const struct net_internode_stats *s)
 {
     const struct {
         const char *name;
@@ -149,10 +149,10 @@ static void put_internode(struct nodei_metrics *m, const struct net_internode_st
         {"ringlet_internode_inbound_bytes", s->inbound_bytes},
     };
     for (size_t i = 0; i < BASE_COUNT(values); i++)
-        nodei_metric_emit(m, values[i].name, "", (double)values[i].value);
+        admini_metric_emit(m, values[i].name, "", (double)values[i].value);
 }
 
-static void put_native(struct nodei_metrics *m, const struct nodei_native_stats *s)
+static void put_native(struct admini_metrics *m, const struct nodei_native_stats *s)
 {
     const struct {
         const char *name;
@@ -175,21 +175,21 @@ static void put_native(struct nodei_metrics *m, const struct nodei_native_stats 
         {"ringlet_prepared_statements_evicted_total", s->prepared_evicted},
     };
     for (size_t i = 0; i < BASE_COUNT(values); i++)
-        nodei_metric_emit(m, values[i].name, "", (double)values[i].value);
+        admini_metric_emit(m, values[i].name, "", (double)values[i].value);
 }
 
-static void put_failed_logins(struct nodei_metrics *m, const uint64_t counts[NODEI_LOGIN_METHODS])
+static void put_failed_logins(struct admini_metrics *m, const uint64_t counts[AUTH_LOGIN_METHODS])
 {
     char labels[LABEL_LEN_MAX];
-    for (enum nodei_login_method i = 0; i < NODEI_LOGIN_METHODS; i++) {
-        snprintf(labels, sizeof labels, "method=\"%s\"", nodei_login_method_get_name(i));
-        nodei_metric_emit(m, "ringlet_logins_failed_total", labels, (double)counts[i]);
+    for (enum auth_login_method i = 0; i < AUTH_LOGIN_METHODS; i++) {
+        snprintf(labels, sizeof labels, "method=\"%s\"", auth_login_method_get_name(i));
+        admini_metric_emit(m, "ringlet_logins_failed_total", labels, (double)counts[i]);
     }
 }
 
 /* Reports the task counts of each stage, that is, of each worker queue that executes requests on
  * the local store. */
-static void put_stages(struct nodei_metrics *m, struct node *node)
+static void put_stages(struct admini_metrics *m, struct node *node)
 {
     struct nodei_stage_stats stages[NODEI_STAGES];
     char labels[LABEL_LEN_MAX];
@@ -197,45 +197,45 @@ static void put_stages(struct nodei_metrics *m, struct node *node)
         nodei_cluster_get_stage_stats(node, i, &stages[i]);
     for (int i = 0; i < NODEI_STAGES; i++) {
         snprintf(labels, sizeof labels, "stage=\"%s\"", stages[i].name);
-        nodei_metric_emit(m, "ringlet_stage_pending", labels,
-                          (double)(stages[i].active + stages[i].pending));
+        admini_metric_emit(m, "ringlet_stage_pending", labels,
+                           (double)(stages[i].active + stages[i].pending));
     }
     for (int i = 0; i < NODEI_STAGES; i++) {
         snprintf(labels, sizeof labels, "stage=\"%s\"", stages[i].name);
-        nodei_metric_emit(m, "ringlet_stage_completed_total", labels, (double)stages[i].completed);
+        admini_metric_emit(m, "ringlet_stage_completed_total", labels, (double)stages[i].completed);
     }
 }
 
-static double peer_up(const struct nodei_member *member)
+static double peer_up(const struct admini_member *member)
 {
     return member->info.alive;
 }
 
-static double peer_phi(const struct nodei_member *member)
+static double peer_phi(const struct admini_member *member)
 {
     return member->info.phi;
 }
 
-static double peer_latency(const struct nodei_member *member)
+static double peer_latency(const struct admini_member *member)
 {
     return member->info.latency_ms / 1000;
 }
 
-static double peer_hints_bytes(const struct nodei_member *member)
+static double peer_hints_bytes(const struct admini_member *member)
 {
     return (double)member->info.hints_bytes;
 }
 
-static double peer_clock_offset(const struct nodei_member *member)
+static double peer_clock_offset(const struct admini_member *member)
 {
     return (double)member->info.clock_ahead_us / 1e6;
 }
 
-static void put_peers(struct nodei_metrics *m, const struct nodei_snapshot *view)
+static void put_peers(struct admini_metrics *m, const struct admini_snapshot *view)
 {
     static const struct {
         const char *name;
-        double (*value)(const struct nodei_member *member);
+        double (*value)(const struct admini_member *member);
     } values[] = {{"ringlet_peer_up", peer_up},
                   {"ringlet_peer_phi", peer_phi},
                   {"ringlet_peer_latency_seconds", peer_latency},
@@ -244,32 +244,32 @@ static void put_peers(struct nodei_metrics *m, const struct nodei_snapshot *view
     char labels[LABEL_LEN_MAX];
     for (size_t k = 0; k < BASE_COUNT(values); k++) {
         for (size_t i = 0; i < view->member_count; i++) {
-            const struct nodei_member *member = &view->members[i];
+            const struct admini_member *member = &view->members[i];
             if (member->self)
                 continue;
             size_t at =
-                nodei_metric_format_label(labels, sizeof labels / 2, "peer", member->address);
+                admini_metric_format_label(labels, sizeof labels / 2, "peer", member->address);
             labels[at++] = ',';
-            nodei_metric_format_label(labels + at, sizeof labels - at, "dc", member->dc);
-            nodei_metric_emit(m, values[k].name, labels, values[k].value(member));
+            admini_metric_format_label(labels + at, sizeof labels - at, "dc", member->dc);
+            admini_metric_emit(m, values[k].name, labels, values[k].value(member));
         }
     }
 }
 
-static void put_degraded(struct nodei_metrics *m, const struct nodei_snapshot *view)
+static void put_degraded(struct admini_metrics *m, const struct admini_snapshot *view)
 {
     char labels[LABEL_LEN_MAX];
     for (enum base_degraded_state state = 0; state < BASE_DEGRADED_COUNT; state++) {
         snprintf(labels, sizeof labels, "state=\"%s\"", base_degraded_states[state].name);
-        nodei_metric_emit(m, "ringlet_degraded", labels,
-                          base_degraded_has(view->degraded.states, state));
+        admini_metric_emit(m, "ringlet_degraded", labels,
+                           base_degraded_has(view->degraded.states, state));
     }
-    nodei_metric_emit(m, "ringlet_ready", "",
-                      view->stage == REPL_MEMBER &&
-                          base_degraded_check_ready(&view->degraded, NULL) == BASE_OK);
+    admini_metric_emit(m, "ringlet_ready", "",
+                       view->stage == REPL_MEMBER &&
+                           base_degraded_check_ready(&view->degraded, NULL) == BASE_OK);
 }
 
-static void put_certificates(struct nodei_metrics *m,
+static void put_certificates(struct admini_metrics *m,
                              const struct net_tls_status listeners[NODEI_LISTENER_COUNT])
 {
     static const char *const file_names[NET_TLS_FILE_COUNT] = {"certificate", "ca"};
@@ -280,34 +280,34 @@ static void put_certificates(struct nodei_metrics *m,
                 continue;
             snprintf(labels, sizeof labels, "listener=\"%s\",file=\"%s\"", nodei_listener_names[i],
                      file_names[file]);
-            nodei_metric_emit(m, "ringlet_certificate_expiry_timestamp_seconds", labels,
-                              (double)listeners[i].files[file].not_after_s);
+            admini_metric_emit(m, "ringlet_certificate_expiry_timestamp_seconds", labels,
+                               (double)listeners[i].files[file].not_after_s);
         }
     }
     for (enum nodei_listener i = 0; i < NODEI_LISTENER_COUNT; i++) {
         if (!listeners[i].files[NET_TLS_CERTIFICATE].path)
             continue;
         snprintf(labels, sizeof labels, "listener=\"%s\"", nodei_listener_names[i]);
-        nodei_metric_emit(m, "ringlet_certificate_reload_failing", labels,
-                          listeners[i].reload_error.code != BASE_OK);
+        admini_metric_emit(m, "ringlet_certificate_reload_failing", labels,
+                           listeners[i].reload_error.code != BASE_OK);
     }
 }
 
-static void put_audit_log(struct nodei_metrics *m, struct nodei_audit *audit)
+static void put_audit_log(struct admini_metrics *m, struct auth_audit *audit)
 {
-    struct nodei_audit_stats stats;
+    struct auth_audit_stats stats;
     if (!audit)
         return;
-    nodei_audit_get_stats(audit, &stats);
-    nodei_metric_emit(m, "ringlet_audit_enabled", "", nodei_audit_is_enabled(audit));
-    nodei_metric_emit(m, "ringlet_audit_queued_bytes", "", (double)stats.queued_bytes);
-    nodei_metric_emit(m, "ringlet_audit_records_dropped_total", "", (double)stats.dropped);
-    nodei_metric_emit(m, "ringlet_audit_records_written_total", "", (double)stats.written);
-    nodei_metric_emit(m, "ringlet_audit_requests_refused_total", "", (double)stats.refused);
+    auth_audit_get_stats(audit, &stats);
+    admini_metric_emit(m, "ringlet_audit_enabled", "", auth_audit_is_enabled(audit));
+    admini_metric_emit(m, "ringlet_audit_queued_bytes", "", (double)stats.queued_bytes);
+    admini_metric_emit(m, "ringlet_audit_records_dropped_total", "", (double)stats.dropped);
+    admini_metric_emit(m, "ringlet_audit_records_written_total", "", (double)stats.written);
+    admini_metric_emit(m, "ringlet_audit_requests_refused_total", "", (double)stats.refused);
 }
 
 /* Reports the membership, epoch, clock and hinted handoff gauges. */
-static void put_cluster_gauges(struct nodei_metrics *m, const struct nodei_snapshot *view)
+static void put_cluster_gauges(struct admini_metrics *m, const struct admini_snapshot *view)
 {
     uint64_t alive = 0, joining = 0, down_ns = 0;
     double clock = 0;
@@ -320,19 +320,19 @@ static void put_cluster_gauges(struct nodei_metrics *m, const struct nodei_snaps
         alive += view->members[i].info.alive;
         joining += view->members[i].joining;
     }
-    nodei_metric_emit(m, "ringlet_serving", "", view->stage == REPL_MEMBER);
-    nodei_metric_emit(m, "ringlet_metadata_epoch", "", (double)view->epoch);
-    nodei_metric_emit(m, "ringlet_messages_version", "", view->version);
-    nodei_metric_emit(m, "ringlet_clock_offset_seconds", "", clock);
-    nodei_metric_emit(m, "ringlet_members", "", (double)view->member_count);
-    nodei_metric_emit(m, "ringlet_members_alive", "", (double)alive);
-    nodei_metric_emit(m, "ringlet_members_joining", "", (double)joining);
-    nodei_metric_emit(m, "ringlet_repaired_timestamp_seconds", "",
-                      view->ring ? (double)ring_repaired_s(view->ring) : 0);
+    admini_metric_emit(m, "ringlet_serving", "", view->stage == REPL_MEMBER);
+    admini_metric_emit(m, "ringlet_metadata_epoch", "", (double)view->epoch);
+    admini_metric_emit(m, "ringlet_messages_version", "", view->version);
+    admini_metric_emit(m, "ringlet_clock_offset_seconds", "", clock);
+    admini_metric_emit(m, "ringlet_members", "", (double)view->member_count);
+    admini_metric_emit(m, "ringlet_members_alive", "", (double)alive);
+    admini_metric_emit(m, "ringlet_members_joining", "", (double)joining);
+    admini_metric_emit(m, "ringlet_repaired_timestamp_seconds", "",
+                       view->ring ? (double)ring_repaired_s(view->ring) : 0);
     /* The member that has been down the longest holds up repair. */
-    nodei_metric_emit(m, "ringlet_members_down_seconds_max", "", (double)down_ns / 1e9);
-    nodei_metric_emit(m, "ringlet_hints_enabled", "", view->hints_enabled);
-    nodei_metric_emit(m, "ringlet_hints_paused", "", view->hints_paused);
+    admini_metric_emit(m, "ringlet_members_down_seconds_max", "", (double)down_ns / 1e9);
+    admini_metric_emit(m, "ringlet_hints_enabled", "", view->hints_enabled);
+    admini_metric_emit(m, "ringlet_hints_paused", "", view->hints_paused);
 }
 
 /* The statistics that copy_loop_stats() copies on the event loop's thread. */
@@ -340,7 +340,7 @@ struct loop_stats {
     struct node *node;
     struct net_internode_stats net;
     struct nodei_native_stats native;
-    uint64_t failed_logins[NODEI_LOGIN_METHODS];
+    uint64_t failed_logins[AUTH_LOGIN_METHODS];
     struct net_tls_status certificates[NODEI_LISTENER_COUNT];
 };
 
@@ -351,19 +351,19 @@ static void copy_loop_stats(void *ctx, struct repl *repl)
     net_internode_get_stats(nodei_internode(loop_stats->node), &loop_stats->net);
     if (loop_stats->node->cluster->view)
         loop_stats->node->cluster->view->get_stats(loop_stats->node->cluster, &loop_stats->native);
-    for (enum nodei_login_method i = 0; i < NODEI_LOGIN_METHODS; i++)
-        loop_stats->failed_logins[i] = nodei_login_count_failures(loop_stats->node, i);
+    for (enum auth_login_method i = 0; i < AUTH_LOGIN_METHODS; i++)
+        loop_stats->failed_logins[i] = auth_login_count_failures(loop_stats->node, i);
     for (enum nodei_listener i = 0; i < NODEI_LISTENER_COUNT; i++)
         nodei_certificates_get_status(loop_stats->node->cluster, i, &loop_stats->certificates[i]);
 }
 
-int nodei_metrics_emit_cluster(struct nodei_metrics *m, struct node *node)
+int admini_metrics_emit_cluster(struct admini_metrics *m, struct node *node)
 {
     struct loop_stats loop_stats = {.node = node};
-    struct nodei_snapshot view;
+    struct admini_snapshot view;
     if (!nodei_is_clustered(node))
         return BASE_OK;
-    int rc = nodei_snapshot_open(node, &view, NULL);
+    int rc = admini_snapshot_open(node, &view, NULL);
     if (rc == BASE_OK)
         rc = nodei_run_on_loop(node, copy_loop_stats, &loop_stats, NULL);
     if (rc == BASE_OK) {
@@ -376,11 +376,11 @@ int nodei_metrics_emit_cluster(struct nodei_metrics *m, struct node *node)
         if (!node->coordinator_only) {
             put_native(m, &loop_stats.native);
             put_failed_logins(m, loop_stats.failed_logins);
-            put_audit_log(m, nodei_audit_get(node));
+            put_audit_log(m, auth_audit_get(node));
             put_stages(m, node);
         }
         put_peers(m, &view);
     }
-    nodei_snapshot_close(&view);
+    admini_snapshot_close(&view);
     return rc;
 }

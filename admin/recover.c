@@ -7,9 +7,9 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "model/schema/schema.h"
 #include "admin/admin_private.h"
 #include "admin/render/render.h"
+#include "model/schema/schema.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "replication/replication.h"
@@ -28,44 +28,44 @@ struct recover_call {
 
 /* Writes the share of the keyspace's rows that are lost, and the consistency levels at which
  * acknowledged writes may be lost. */
-static void put_keyspace_loss(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
-                              const struct base_keyspace *keyspace,
+static void put_keyspace_loss(struct admini_call *call, const struct admini_snapshot *snapshot,
+                              const struct model_keyspace *keyspace,
                               const struct repl_quorum_recovery *quorum_recovery)
 {
     char levels[64];
-    struct nodei_loss loss = nodei_estimate_loss(snapshot->ring, keyspace, quorum_recovery->lost,
-                                                 quorum_recovery->lost_count);
+    struct admini_loss loss = admini_estimate_loss(snapshot->ring, keyspace, quorum_recovery->lost,
+                                                   quorum_recovery->lost_count);
     snprintf(levels, sizeof levels, "%s%s%s%s", loss.one ? "ONE" : "", loss.two ? ", TWO" : "",
              loss.three ? ", THREE" : "", loss.quorum ? ", QUORUM" : "");
     base_json_open_object(&call->json);
-    nodei_admin_put_slice(call, "name", keyspace->name);
-    nodei_admin_put_double(call, "rows_lost", loss.share);
-    nodei_admin_put_str(call, "writes_at_risk", levels);
+    admini_put_slice(call, "name", keyspace->name);
+    admini_put_double(call, "rows_lost", loss.share);
+    admini_put_str(call, "writes_at_risk", levels);
     base_json_close_object(&call->json);
 }
 
 /* Writes the result. `snapshot` is the membership before the recovery. "done" is false after a dry
  * run. */
-static void put_result(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
+static void put_result(struct admini_call *call, const struct admini_snapshot *snapshot,
                        const struct repl_quorum_recovery *quorum_recovery)
 {
     base_json_open_object(&call->json);
-    nodei_admin_put_bool(call, "done", !quorum_recovery->dry);
-    nodei_admin_put_u64(call, "epoch", snapshot->epoch);
+    admini_put_bool(call, "done", !quorum_recovery->dry);
+    admini_put_u64(call, "epoch", snapshot->epoch);
     for (int lost = 0; lost < 2; lost++) {
         base_json_key(&call->json, lost ? "lost" : "living");
         base_json_open_array(&call->json);
         for (size_t i = 0; i < snapshot->member_count; i++) {
-            const struct nodei_member *m = &snapshot->members[i];
+            const struct admini_member *m = &snapshot->members[i];
             char id[37];
-            if (nodei_hosts_contain(quorum_recovery->lost, quorum_recovery->lost_count,
-                                    m->host_id) != lost)
+            if (admini_hosts_contain(quorum_recovery->lost, quorum_recovery->lost_count,
+                                     m->host_id) != lost)
                 continue;
             base_uuid_print(m->host_id, id);
             base_json_open_object(&call->json);
-            nodei_admin_put_slice(call, "address", m->address);
-            nodei_admin_put_slice(call, "dc", m->dc);
-            nodei_admin_put_str(call, "host_id", id);
+            admini_put_slice(call, "address", m->address);
+            admini_put_slice(call, "dc", m->dc);
+            admini_put_str(call, "host_id", id);
             base_json_close_object(&call->json);
         }
         base_json_close_array(&call->json);
@@ -80,7 +80,7 @@ static void put_result(struct nodei_admin *call, const struct nodei_snapshot *sn
 
 /* The command. */
 
-static int parse_arguments(struct nodei_admin *call, struct recover_call *r)
+static int parse_arguments(struct admini_call *call, struct recover_call *r)
 {
     r->quorum_recovery.dry = true;
     r->quorum_recovery.expected = r->named_hosts;
@@ -108,12 +108,12 @@ static void start_recovery(void *ctx, struct repl *repl)
     repl_quorum_recovery_start(repl, &((struct recover_call *)ctx)->quorum_recovery);
 }
 
-int nodei_admin_recover(struct nodei_admin *call)
+int admini_recover(struct admini_call *call)
 {
     struct recover_call r = {.quorum_recovery = {.done = on_recovery_done, .ctx = &r}};
-    struct nodei_snapshot snapshot;
+    struct admini_snapshot snapshot;
     atomic_init(&r.is_done, false);
-    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    int rc = admini_snapshot_open(call->node, &snapshot, call->err);
     if (rc == BASE_OK && (!snapshot.clustered || !snapshot.ring))
         rc = base_err_set(call->err, BASE_E_INVALID,
                           "this node is standalone and does not belong to a cluster");
@@ -130,57 +130,58 @@ int nodei_admin_recover(struct nodei_admin *call)
     if (rc == BASE_OK)
         put_result(call, &snapshot, &r.quorum_recovery);
     free(r.quorum_recovery.lost);
-    nodei_snapshot_close(&snapshot);
+    admini_snapshot_close(&snapshot);
     return rc;
 }
 
 /* Text output. */
 
-static void show_members(struct nodei_renderer *l, struct base_slice members)
+static void show_members(struct admini_renderer *l, struct base_slice members)
 {
     struct base_json_walk m;
     base_json_walk_begin(&m, members);
-    while (nodei_next_member(l, &m)) {
+    while (admini_next_member(l, &m)) {
         char address[96];
-        nodei_format_address(base_json_member(m.value, "address"), address, sizeof address);
-        nodei_put(l, "  %-22s ", address);
-        nodei_put_column(l, 16, base_json_member(m.value, "dc"));
-        nodei_put_scalar(l, base_json_member(m.value, "host_id"));
-        nodei_put(l, "\n");
+        admini_format_address(base_json_member(m.value, "address"), address, sizeof address);
+        admini_put(l, "  %-22s ", address);
+        admini_put_column(l, 16, base_json_member(m.value, "dc"));
+        admini_put_scalar(l, base_json_member(m.value, "host_id"));
+        admini_put(l, "\n");
     }
 }
 
-void nodei_show_recover(struct nodei_renderer *l, struct base_slice json)
+void admini_show_recover(struct admini_renderer *l, struct base_slice json)
 {
     struct base_json_walk k;
-    bool done = nodei_is_true(json, "done");
-    nodei_put(l, "These members are up and %s the new metadata group:\n",
-              done ? "are" : "would be");
+    bool done = admini_is_true(json, "done");
+    admini_put(l, "These members are up and %s the new metadata group:\n",
+               done ? "are" : "would be");
     show_members(l, base_json_member(json, "living"));
-    nodei_put(l,
-              "These nodes do not respond. They %s removed permanently; one that returns exits and "
-              "can only join as a new node:\n",
-              done ? "are" : "would be");
+    admini_put(
+        l,
+        "These nodes do not respond. They %s removed permanently; one that returns exits and "
+        "can only join as a new node:\n",
+        done ? "are" : "would be");
     show_members(l, base_json_member(json, "lost"));
-    nodei_put(l,
-              "Data lost with these nodes:\n"
-              "  schema and membership changes after epoch %.0f that only they had received\n",
-              nodei_get_number(json, "epoch"));
+    admini_put(l,
+               "Data lost with these nodes:\n"
+               "  schema and membership changes after epoch %.0f that only they had received\n",
+               admini_get_number(json, "epoch"));
     base_json_walk_begin(&k, base_json_member(json, "keyspaces"));
-    while (nodei_next_member(l, &k)) {
-        double share = nodei_get_number(k.value, "rows_lost");
+    while (admini_next_member(l, &k)) {
+        double share = admini_get_number(k.value, "rows_lost");
         struct base_slice levels = base_json_member(k.value, "writes_at_risk");
         if (share <= 0 && levels.len <= 2)
             continue;
-        nodei_put(l, "  keyspace ");
-        nodei_put_scalar(l, base_json_member(k.value, "name"));
+        admini_put(l, "  keyspace ");
+        admini_put_scalar(l, base_json_member(k.value, "name"));
         if (share > 0)
-            nodei_put(l, ": %.1f%% of its rows have no live replica", 100 * share);
+            admini_put(l, ": %.1f%% of its rows have no live replica", 100 * share);
         if (levels.len > 2) {
-            nodei_put(l, "%s writes that only these nodes had acknowledged, at ",
-                      share > 0 ? ";" : ":");
-            nodei_put_scalar(l, levels);
+            admini_put(l, "%s writes that only these nodes had acknowledged, at ",
+                       share > 0 ? ";" : ":");
+            admini_put_scalar(l, levels);
         }
-        nodei_put(l, "\n");
+        admini_put(l, "\n");
     }
 }

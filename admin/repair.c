@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "model/schema/schema.h"
 #include "admin/admin_private.h"
 #include "admin/render/render.h"
+#include "model/schema/schema.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "replication/repair/rebuild.h"
@@ -41,7 +41,7 @@ static bool is_option(const char *arg, const char *short_name, const char *long_
 }
 
 /* Parses argument `i`, which is the value of the option before it, as a decimal integer. */
-static int parse_number(struct nodei_admin *call, size_t i, int64_t *out)
+static int parse_number(struct admini_call *call, size_t i, int64_t *out)
 {
     char *end = "";
     errno = 0;
@@ -53,10 +53,10 @@ static int parse_number(struct nodei_admin *call, size_t i, int64_t *out)
                               call->args[i - 1], text);
 }
 
-static int add_table(struct nodei_admin *call, struct repair_call *r, const char *name)
+static int add_table(struct admini_call *call, struct repair_call *r, const char *name)
 {
-    const struct base_table *table =
-        base_schema_table(call->schema, r->repair.keyspace, base_slice_str(name));
+    const struct model_table *table =
+        model_schema_table(call->schema, r->repair.keyspace, base_slice_str(name));
     if (!table)
         return base_err_set(call->err, BASE_E_NOTFOUND, "table %.*s.%s does not exist",
                             BASE_SLICE_ARG(r->repair.keyspace), name);
@@ -69,7 +69,7 @@ static int add_table(struct nodei_admin *call, struct repair_call *r, const char
 }
 
 /* Adds the data centre that argument `at` names. Each -dc option names one. */
-static int add_dc(struct nodei_admin *call, struct repair_call *r, size_t at)
+static int add_dc(struct admini_call *call, struct repair_call *r, size_t at)
 {
     if (at >= call->arg_count)
         return base_err_set(call->err, BASE_E_SYNTAX, "option -dc requires a data centre name");
@@ -80,7 +80,7 @@ static int add_dc(struct nodei_admin *call, struct repair_call *r, size_t at)
     return BASE_OK;
 }
 
-static int parse_arguments(struct nodei_admin *call, struct repair_call *r)
+static int parse_arguments(struct admini_call *call, struct repair_call *r)
 {
     int rc = BASE_OK;
     for (size_t i = 0; i < call->arg_count && rc == BASE_OK; i++) {
@@ -108,7 +108,7 @@ static int parse_arguments(struct nodei_admin *call, struct repair_call *r)
                               arg);
         else if (r->repair.keyspace.len)
             rc = add_table(call, r, arg);
-        else if (nodei_admin_find_keyspace(call, base_slice_str(arg)))
+        else if (admini_find_keyspace(call, base_slice_str(arg)))
             r->repair.keyspace = base_slice_str(arg);
         else
             rc = BASE_E_NOTFOUND;
@@ -142,7 +142,7 @@ static void start_repair(void *ctx, struct repl *repl)
 
 /* Runs `start` on the event loop and blocks until the job that it starts has ended. `kind` names
  * the job in errors. */
-static int run_job(struct nodei_admin *call, struct repair_call *r, const char *kind,
+static int run_job(struct admini_call *call, struct repair_call *r, const char *kind,
                    void (*start)(void *ctx, struct repl *repl))
 {
     const struct repl_repair *repair = &r->repair;
@@ -164,44 +164,44 @@ static int run_job(struct nodei_admin *call, struct repair_call *r, const char *
     return BASE_OK;
 }
 
-int nodei_admin_repair(struct nodei_admin *call)
+int admini_repair(struct admini_call *call)
 {
     struct repair_call r = {.repair = {.after = INT64_MIN, .upto = INT64_MAX},
                             .self = call->node->identity.host_id};
     int rc = parse_arguments(call, &r);
     if (rc == BASE_OK && r.excluded_host)
-        rc = nodei_admin_exclude_from_repair(call, r.excluded_host);
+        rc = admini_exclude_from_repair(call, r.excluded_host);
     if (rc == BASE_OK)
         rc = run_job(call, &r, "repair", start_repair);
     if (rc != BASE_OK)
         return rc;
     const struct repl_repair *repair = &r.repair;
     base_json_open_object(&call->json);
-    nodei_admin_put_u64(call, "ranges", repair->ranges);
-    nodei_admin_put_u64(call, "compared_bytes", repair->bytes_compared);
-    nodei_admin_put_u64(call, "differences", repair->repaired);
+    admini_put_u64(call, "ranges", repair->ranges);
+    admini_put_u64(call, "compared_bytes", repair->bytes_compared);
+    admini_put_u64(call, "differences", repair->repaired);
     base_json_close_object(&call->json);
     return BASE_OK;
 }
 
-void nodei_show_repair(struct nodei_renderer *l, struct base_slice json)
+void admini_show_repair(struct admini_renderer *l, struct base_slice json)
 {
     char size[32];
-    nodei_put(l, "repaired %.0f range%s: %s compared, %.0f difference%s repaired\n",
-              NODEI_COUNT_ARG(json, "ranges"),
-              nodei_format_size(nodei_get_number(json, "compared_bytes"), size, sizeof size),
-              NODEI_COUNT_ARG(json, "differences"));
+    admini_put(l, "repaired %.0f range%s: %s compared, %.0f difference%s repaired\n",
+               ADMINI_COUNT_ARG(json, "ranges"),
+               admini_format_size(admini_get_number(json, "compared_bytes"), size, sizeof size),
+               ADMINI_COUNT_ARG(json, "differences"));
 }
 
 /* The rebuild command. */
 
-static int parse_rebuild_arguments(struct nodei_admin *call, struct repair_call *r)
+static int parse_rebuild_arguments(struct admini_call *call, struct repair_call *r)
 {
     for (size_t i = 0; i < call->arg_count; i++) {
         const char *arg = call->args[i];
         if (is_option(arg, "-ks", "--keyspace") && i + 1 < call->arg_count) {
             r->repair.keyspace = base_slice_str(call->args[++i]);
-            if (!nodei_admin_find_keyspace(call, r->repair.keyspace))
+            if (!admini_find_keyspace(call, r->repair.keyspace))
                 return BASE_E_NOTFOUND;
         } else if (arg[0] == '-' || r->repair.dc_count) {
             return base_err_set(
@@ -219,7 +219,7 @@ static void start_rebuild(void *ctx, struct repl *repl)
     repl_rebuild_start(repl, &((struct repair_call *)ctx)->repair);
 }
 
-int nodei_admin_rebuild(struct nodei_admin *call)
+int admini_rebuild(struct admini_call *call)
 {
     struct repair_call r = {.repair = {.after = INT64_MIN, .upto = INT64_MAX, .dcs = r.dcs}};
     int rc = parse_rebuild_arguments(call, &r);
@@ -228,34 +228,34 @@ int nodei_admin_rebuild(struct nodei_admin *call)
     if (rc != BASE_OK)
         return rc;
     base_json_open_object(&call->json);
-    nodei_admin_put_u64(call, "ranges", r.repair.ranges);
-    nodei_admin_put_u64(call, "received_bytes", r.repair.bytes_compared);
+    admini_put_u64(call, "ranges", r.repair.ranges);
+    admini_put_u64(call, "received_bytes", r.repair.bytes_compared);
     base_json_close_object(&call->json);
     return BASE_OK;
 }
 
-void nodei_show_rebuild(struct nodei_renderer *l, struct base_slice json)
+void admini_show_rebuild(struct admini_renderer *l, struct base_slice json)
 {
     char size[32];
-    nodei_put(l, "rebuilt %.0f range%s: %s received\n", NODEI_COUNT_ARG(json, "ranges"),
-              nodei_format_size(nodei_get_number(json, "received_bytes"), size, sizeof size));
+    admini_put(l, "rebuilt %.0f range%s: %s received\n", ADMINI_COUNT_ARG(json, "ranges"),
+               admini_format_size(admini_get_number(json, "received_bytes"), size, sizeof size));
 }
 
 /* The repair_admin command. */
 
 static void put_repairs(void *ctx, struct repl *repl)
 {
-    struct nodei_admin *call = ctx;
+    struct admini_call *call = ctx;
     base_json_open_array(&call->json);
     for (const struct repl_repair *r = NULL; (r = repl_repair_next(repl, r)) != NULL;) {
         base_json_open_object(&call->json);
-        nodei_admin_put_u64(call, "id", r->number);
-        nodei_admin_put_slice(call, "keyspace", r->keyspace);
-        nodei_admin_put_u64(call, "ranges", r->ranges);
-        nodei_admin_put_u64(call, "ranges_done", r->ranges_done);
-        nodei_admin_put_u64(call, "ranges_failed", r->ranges_failed);
-        nodei_admin_put_u64(call, "compared_bytes", r->bytes_compared);
-        nodei_admin_put_u64(call, "differences", r->repaired);
+        admini_put_u64(call, "id", r->number);
+        admini_put_slice(call, "keyspace", r->keyspace);
+        admini_put_u64(call, "ranges", r->ranges);
+        admini_put_u64(call, "ranges_done", r->ranges_done);
+        admini_put_u64(call, "ranges_failed", r->ranges_failed);
+        admini_put_u64(call, "compared_bytes", r->bytes_compared);
+        admini_put_u64(call, "differences", r->repaired);
         base_json_close_object(&call->json);
     }
     base_json_close_array(&call->json);
@@ -272,7 +272,7 @@ static void cancel(void *ctx, struct repl *repl)
     c->found = repl_repair_stop(repl, c->number);
 }
 
-int nodei_admin_repair_admin(struct nodei_admin *call)
+int admini_repair_admin(struct admini_call *call)
 {
     const char *what = call->arg_count ? call->args[0] : "list";
     int64_t number = 0;
@@ -291,23 +291,24 @@ int nodei_admin_repair_admin(struct nodei_admin *call)
     return rc == BASE_OK ? nodei_run_on_loop(call->node, put_repairs, call, call->err) : rc;
 }
 
-void nodei_show_repair_admin(struct nodei_renderer *l, struct base_slice json)
+void admini_show_repair_admin(struct admini_renderer *l, struct base_slice json)
 {
     struct base_json_walk r;
     char size[32];
     base_json_walk_begin(&r, json);
-    for (bool first = true; nodei_next_member(l, &r); first = false) {
-        double ranges = nodei_get_number(r.value, "ranges");
+    for (bool first = true; admini_next_member(l, &r); first = false) {
+        double ranges = admini_get_number(r.value, "ranges");
         if (first)
-            nodei_put(l, "%-6s %-20s %10s %10s %14s %12s %s\n", "id", "keyspace", "ranges",
-                      "failed", "compared", "differences", "progress");
+            admini_put(l, "%-6s %-20s %10s %10s %14s %12s %s\n", "id", "keyspace", "ranges",
+                       "failed", "compared", "differences", "progress");
         struct base_slice keyspace = base_json_member(r.value, "keyspace");
-        nodei_put(l, "%-6.0f ", nodei_get_number(r.value, "id"));
-        nodei_put_column(l, 20, keyspace.len > 2 ? keyspace : BASE_SLICE_LIT("\"(all)\""));
-        nodei_put(l, " %10.0f %10.0f %14s %12.0f %.1f%%\n", ranges,
-                  nodei_get_number(r.value, "ranges_failed"),
-                  nodei_format_size(nodei_get_number(r.value, "compared_bytes"), size, sizeof size),
-                  nodei_get_number(r.value, "differences"),
-                  ranges > 0 ? 100 * nodei_get_number(r.value, "ranges_done") / ranges : 100);
+        admini_put(l, "%-6.0f ", admini_get_number(r.value, "id"));
+        admini_put_column(l, 20, keyspace.len > 2 ? keyspace : BASE_SLICE_LIT("\"(all)\""));
+        admini_put(
+            l, " %10.0f %10.0f %14s %12.0f %.1f%%\n", ranges,
+            admini_get_number(r.value, "ranges_failed"),
+            admini_format_size(admini_get_number(r.value, "compared_bytes"), size, sizeof size),
+            admini_get_number(r.value, "differences"),
+            ranges > 0 ? 100 * admini_get_number(r.value, "ranges_done") / ranges : 100);
     }
 }

@@ -3,6 +3,7 @@
  * loop's thread. */
 #include <stdlib.h>
 
+#include "admin/admin.h"
 #include "base/consistency.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
@@ -10,8 +11,8 @@
 #include "replication/replication.h"
 #include "ring/ring.h"
 
-struct node_replicas {
-    const struct base_keyspace *keyspace; /* valid only during the call on the event loop */
+struct admin_replicas {
+    const struct model_keyspace *keyspace; /* valid only during the call on the event loop */
     struct ring_placement *placement;
     struct repl_read_requirement needs[BASE_CL_LOCAL_ONE + 1]; /* indexed by consistency level */
 };
@@ -30,7 +31,7 @@ static struct base_slice find_placement_dc(const struct ring_placement *placemen
  * event loop's thread. */
 static void load_placement(void *ctx, struct repl *repl)
 {
-    struct node_replicas *replicas = ctx;
+    struct admin_replicas *replicas = ctx;
     const struct ring_placement *placement = repl_placement(repl, replicas->keyspace);
     if (!placement)
         return;
@@ -41,13 +42,13 @@ static void load_placement(void *ctx, struct repl *repl)
     }
 }
 
-int node_replicas_open(struct node *node, const struct base_keyspace *keyspace,
-                       struct node_replicas **out, struct base_err *err)
+int admin_replicas_open(struct node *node, const struct model_keyspace *keyspace,
+                        struct admin_replicas **out, struct base_err *err)
 {
     *out = NULL;
     if (!nodei_is_clustered(node))
         return BASE_OK;
-    struct node_replicas *replicas = calloc(1, sizeof *replicas);
+    struct admin_replicas *replicas = calloc(1, sizeof *replicas);
     if (!replicas)
         return base_err_no_memory(err, NULL);
     replicas->keyspace = keyspace;
@@ -60,7 +61,7 @@ int node_replicas_open(struct node *node, const struct base_keyspace *keyspace,
     return rc;
 }
 
-void node_replicas_close(struct node_replicas *replicas)
+void admin_replicas_close(struct admin_replicas *replicas)
 {
     if (replicas)
         ring_placement_release(replicas->placement);
@@ -85,8 +86,8 @@ static unsigned put_members(const struct ring_placement *placement, const struct
     return count;
 }
 
-int node_replicas_describe(const struct node_replicas *replicas, int consistency,
-                           const int64_t *token, struct base_buf *out)
+int admin_replicas_describe(const struct admin_replicas *replicas, int consistency,
+                            const int64_t *token, struct base_buf *out)
 {
     const struct ring_placement *placement = replicas->placement;
     const struct repl_read_requirement *need = &replicas->needs[consistency];

@@ -6,9 +6,9 @@
  *
  * Both name tables by their ids, so they run outside a session and DROP TABLE does not wait for
  * them. */
-#include "lsm/fence.h"
 #include "admin/admin_private.h"
 #include "admin/render/render.h"
+#include "lsm/fence.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/fence_port.h"
 #include "node/core/core.h"
@@ -19,7 +19,7 @@
     "If other replicas have this data, run `ringlet repair -full` on this node."
 
 struct progress {
-    struct nodei_admin *call;
+    struct admini_call *call;
     struct base_slice keyspace, table; /* the names of the current table */
     struct lsm_verify_report report;
     uint64_t tables, ranges; /* numbers of tables processed and of fenced or lost ranges written */
@@ -27,11 +27,11 @@ struct progress {
 
 static void put_range(struct progress *progress, int64_t first, int64_t last)
 {
-    struct nodei_admin *call = progress->call;
+    struct admini_call *call = progress->call;
     progress->ranges++;
     base_json_open_object(&call->json);
-    nodei_admin_put_slice(call, "keyspace", progress->keyspace);
-    nodei_admin_put_slice(call, "table", progress->table);
+    admini_put_slice(call, "keyspace", progress->keyspace);
+    admini_put_slice(call, "table", progress->table);
     base_json_key(&call->json, "first_token");
     base_json_i64(&call->json, first);
     base_json_key(&call->json, "last_token");
@@ -46,13 +46,13 @@ static void put_lost_range(void *ctx, const struct lsm_fence *fence)
 
 static bool is_caller_waiting(void *ctx, double fraction)
 {
-    const struct nodei_admin *call = ctx;
+    const struct admini_call *call = ctx;
     (void)fraction;
     return !call->caller || !nodei_interrupted(call->caller);
 }
 
 /* Verifies one table and writes all of its fenced ranges. */
-static int verify_table(struct nodei_admin *call, const struct base_table *table,
+static int verify_table(struct admini_call *call, const struct model_table *table,
                         struct lsm_table *stored, void *ctx)
 {
     struct progress *progress = ctx;
@@ -73,7 +73,7 @@ static int verify_table(struct nodei_admin *call, const struct base_table *table
     return rc == BASE_E_NOTFOUND ? BASE_OK : rc; /* the table was dropped concurrently */
 }
 
-static int scrub_table(struct nodei_admin *call, const struct base_table *table,
+static int scrub_table(struct admini_call *call, const struct model_table *table,
                        struct lsm_table *stored, void *ctx)
 {
     struct progress *progress = ctx;
@@ -88,7 +88,7 @@ static int scrub_table(struct nodei_admin *call, const struct base_table *table,
 
 /* Scrubs the node-local tables of a standalone store. A running member must recover them by itself
  * (decision 47): lifting a fence on its Paxos state would let it vote too early. */
-static int scrub_local_tables(struct nodei_admin *call, struct progress *progress)
+static int scrub_local_tables(struct admini_call *call, struct progress *progress)
 {
     static const struct {
         const struct base_uuid *id;
@@ -109,7 +109,7 @@ static int scrub_local_tables(struct nodei_admin *call, struct progress *progres
 }
 
 /* Does nothing. Iterating with this callback only checks that the named tables exist. */
-static int skip_table(struct nodei_admin *call, const struct base_table *table,
+static int skip_table(struct admini_call *call, const struct model_table *table,
                       struct lsm_table *stored, void *ctx)
 {
     (void)call, (void)table, (void)stored, (void)ctx;
@@ -118,7 +118,7 @@ static int skip_table(struct nodei_admin *call, const struct base_table *table,
 
 /* Removes the leading options from the arguments. `accepted` lists those of nodetool's options that
  * ask for what the command always does. */
-static int skip_options(struct nodei_admin *call, const char *const *accepted)
+static int skip_options(struct admini_call *call, const char *const *accepted)
 {
     for (; call->arg_count && call->args[0][0] == '-'; call->args++, call->arg_count--) {
         size_t i = 0;
@@ -134,46 +134,46 @@ static int skip_options(struct nodei_admin *call, const char *const *accepted)
 
 /* Runs `fn` on the named tables, and writes the ranges that it reports, under `ranges_key`, and the
  * totals. `options` lists the accepted options. Leaves the JSON object open. */
-static int process_tables(struct nodei_admin *call, const char *const *options, nodei_table_fn fn,
+static int process_tables(struct admini_call *call, const char *const *options, admini_table_fn fn,
                           const char *ranges_key, struct progress *progress)
 {
     int rc = skip_options(call, options);
     if (rc == BASE_OK) /* a misspelt name must fail before any loss is accepted */
-        rc = nodei_admin_each_table(call, skip_table, NULL);
+        rc = admini_each_table(call, skip_table, NULL);
     if (rc != BASE_OK)
         return rc;
     base_json_open_object(&call->json);
     base_json_key(&call->json, ranges_key);
     base_json_open_array(&call->json);
-    rc = nodei_admin_each_table(call, fn, progress);
+    rc = admini_each_table(call, fn, progress);
     if (rc == BASE_OK && fn == scrub_table && call->arg_count == 0 &&
         !nodei_is_clustered(call->node))
         rc = scrub_local_tables(call, progress);
     base_json_close_array(&call->json);
-    nodei_admin_put_u64(call, "tables", progress->tables);
-    nodei_admin_put_u64(call, "sstables", progress->report.sstables);
-    nodei_admin_put_u64(call, "index_files", progress->report.index_files);
-    nodei_admin_put_u64(call, "bytes", progress->report.bytes);
-    nodei_admin_put_u64(call, "corrupt_sstables", progress->report.corrupt_sstables);
-    nodei_admin_put_u64(call, "corrupt_index_files", progress->report.corrupt_index_files);
+    admini_put_u64(call, "tables", progress->tables);
+    admini_put_u64(call, "sstables", progress->report.sstables);
+    admini_put_u64(call, "index_files", progress->report.index_files);
+    admini_put_u64(call, "bytes", progress->report.bytes);
+    admini_put_u64(call, "corrupt_sstables", progress->report.corrupt_sstables);
+    admini_put_u64(call, "corrupt_index_files", progress->report.corrupt_index_files);
     return rc;
 }
 
-int nodei_admin_verify(struct nodei_admin *call)
+int admini_verify(struct admini_call *call)
 {
     static const char *const options[] = {"-e", "--extended-verify", "-f", "--force", NULL};
     struct progress progress = {.call = call};
     int rc = process_tables(call, options, verify_table, "fenced_ranges", &progress);
     if (rc != BASE_OK)
         return rc;
-    nodei_admin_put_bool(call, "ok",
-                         !progress.ranges && !progress.report.corrupt_sstables &&
-                             !progress.report.corrupt_index_files);
+    admini_put_bool(call, "ok",
+                    !progress.ranges && !progress.report.corrupt_sstables &&
+                        !progress.report.corrupt_index_files);
     base_json_close_object(&call->json);
     return BASE_OK;
 }
 
-int nodei_admin_scrub(struct nodei_admin *call)
+int admini_scrub(struct admini_call *call)
 {
     static const char *const options[] = {"-s", "--skip-corrupted", "-ns", "--no-snapshot", NULL};
     struct progress progress = {.call = call};
@@ -183,7 +183,7 @@ int nodei_admin_scrub(struct nodei_admin *call)
     if (rc != BASE_OK)
         return rc;
     if (progress.ranges)
-        nodei_admin_put_str(call, "warning", LOSS_WARNING);
+        admini_put_str(call, "warning", LOSS_WARNING);
     base_json_close_object(&call->json);
     return BASE_OK;
 }
@@ -192,45 +192,45 @@ int nodei_admin_scrub(struct nodei_admin *call)
 
 /* Prints the totals after `verb`, and then one line, starting with `label`, for each range under
  * `ranges_key`. */
-static void show_findings(struct nodei_renderer *l, struct base_slice json, const char *verb,
+static void show_findings(struct admini_renderer *l, struct base_slice json, const char *verb,
                           const char *ranges_key, const char *label)
 {
     struct base_json_walk range;
     char size[32];
-    nodei_put(l, "%s %.0f table%s: %.0f SSTable%s, %.0f index file%s, %s\n", verb,
-              NODEI_COUNT_ARG(json, "tables"), NODEI_COUNT_ARG(json, "sstables"),
-              NODEI_COUNT_ARG(json, "index_files"),
-              nodei_format_size(nodei_get_number(json, "bytes"), size, sizeof size));
-    double sstables = nodei_get_number(json, "corrupt_sstables");
-    double index_files = nodei_get_number(json, "corrupt_index_files");
+    admini_put(l, "%s %.0f table%s: %.0f SSTable%s, %.0f index file%s, %s\n", verb,
+               ADMINI_COUNT_ARG(json, "tables"), ADMINI_COUNT_ARG(json, "sstables"),
+               ADMINI_COUNT_ARG(json, "index_files"),
+               admini_format_size(admini_get_number(json, "bytes"), size, sizeof size));
+    double sstables = admini_get_number(json, "corrupt_sstables");
+    double index_files = admini_get_number(json, "corrupt_index_files");
     if (sstables > 0)
-        nodei_put(l, "Corrupt or missing SSTables: %.0f\n", sstables);
+        admini_put(l, "Corrupt or missing SSTables: %.0f\n", sstables);
     if (index_files > 0)
-        nodei_put(l, "Corrupt or missing index files: %.0f (they are being rebuilt)\n",
-                  index_files);
+        admini_put(l, "Corrupt or missing index files: %.0f (they are being rebuilt)\n",
+                   index_files);
     base_json_walk_begin(&range, base_json_member(json, ranges_key));
-    while (nodei_next_member(l, &range)) {
-        nodei_put(l, "%s: ", label);
-        nodei_put_scalar(l, base_json_member(range.value, "keyspace"));
-        nodei_put(l, ".");
-        nodei_put_scalar(l, base_json_member(range.value, "table"));
-        nodei_put(l, ", tokens %.*s to %.*s\n",
-                  BASE_SLICE_ARG(base_json_member(range.value, "first_token")),
-                  BASE_SLICE_ARG(base_json_member(range.value, "last_token")));
+    while (admini_next_member(l, &range)) {
+        admini_put(l, "%s: ", label);
+        admini_put_scalar(l, base_json_member(range.value, "keyspace"));
+        admini_put(l, ".");
+        admini_put_scalar(l, base_json_member(range.value, "table"));
+        admini_put(l, ", tokens %.*s to %.*s\n",
+                   BASE_SLICE_ARG(base_json_member(range.value, "first_token")),
+                   BASE_SLICE_ARG(base_json_member(range.value, "last_token")));
     }
 }
 
-void nodei_show_verify(struct nodei_renderer *l, struct base_slice json)
+void admini_show_verify(struct admini_renderer *l, struct base_slice json)
 {
     show_findings(l, json, "Verified", "fenced_ranges", "Fenced");
     if (base_json_member(json, "fenced_ranges").len > strlen("[]"))
-        nodei_put(l, "Fenced ranges are fetched from other replicas. If there are none, restore a "
-                     "backup, or run `ringlet scrub` to accept the loss.\n");
+        admini_put(l, "Fenced ranges are fetched from other replicas. If there are none, restore a "
+                      "backup, or run `ringlet scrub` to accept the loss.\n");
 }
 
-void nodei_show_scrub(struct nodei_renderer *l, struct base_slice json)
+void admini_show_scrub(struct admini_renderer *l, struct base_slice json)
 {
     show_findings(l, json, "Scrubbed", "lost_ranges", "Lost");
     if (base_json_member(json, "warning").len)
-        nodei_put(l, "Warning: %s\n", LOSS_WARNING);
+        admini_put(l, "Warning: %s\n", LOSS_WARNING);
 }

@@ -5,28 +5,28 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "base/log.h"
 #include "admin/admin_private.h"
 #include "admin/render/render.h"
 #include "auth/audit/audit.h"
+#include "base/log.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "replication/replication.h"
 
-static int put_running(struct nodei_admin *call, bool is_running)
+static int put_running(struct admini_call *call, bool is_running)
 {
     base_json_open_object(&call->json);
-    nodei_admin_put_bool(call, "running", is_running);
+    admini_put_bool(call, "running", is_running);
     base_json_close_object(&call->json);
     return BASE_OK;
 }
 
-void nodei_show_running(struct nodei_renderer *l, struct base_slice json)
+void admini_show_running(struct admini_renderer *l, struct base_slice json)
 {
-    nodei_put(l, "%s\n", nodei_is_true(json, "running") ? "running" : "not running");
+    admini_put(l, "%s\n", admini_is_true(json, "running") ? "running" : "not running");
 }
 
-int nodei_admin_statusgossip(struct nodei_admin *call)
+int admini_statusgossip(struct admini_call *call)
 {
     return put_running(call, nodei_is_clustered(call->node));
 }
@@ -35,7 +35,7 @@ int nodei_admin_statusgossip(struct nodei_admin *call)
 
 /* The argument and the result of get_listening() and set_listening(). */
 struct listener_task {
-    struct nodei_admin *call;
+    struct admini_call *call;
     bool listens;
     int rc;
 };
@@ -67,7 +67,7 @@ static void set_listening(void *ctx, struct repl *repl)
                                 "cluster; try again then");
 }
 
-int nodei_admin_statusbinary(struct nodei_admin *call)
+int admini_statusbinary(struct admini_call *call)
 {
     struct listener_task task = {.call = call};
     int rc = nodei_is_clustered(call->node)
@@ -76,7 +76,7 @@ int nodei_admin_statusbinary(struct nodei_admin *call)
     return rc == BASE_OK ? put_running(call, task.listens) : rc;
 }
 
-static int switch_listener(struct nodei_admin *call, bool listens)
+static int switch_listener(struct admini_call *call, bool listens)
 {
     struct listener_task task = {.call = call, .listens = listens};
     int rc = nodei_run_on_loop(call->node, set_listening, &task, call->err);
@@ -85,12 +85,12 @@ static int switch_listener(struct nodei_admin *call, bool listens)
     return rc == BASE_OK ? put_running(call, listens) : rc;
 }
 
-int nodei_admin_disablebinary(struct nodei_admin *call)
+int admini_disablebinary(struct admini_call *call)
 {
     return switch_listener(call, false);
 }
 
-int nodei_admin_enablebinary(struct nodei_admin *call)
+int admini_enablebinary(struct admini_call *call)
 {
     return switch_listener(call, true);
 }
@@ -116,19 +116,19 @@ static void set_probability(void *ctx, struct repl *repl)
     task->node->cluster->trace_probability = task->probability;
 }
 
-int nodei_admin_gettraceprobability(struct nodei_admin *call)
+int admini_gettraceprobability(struct admini_call *call)
 {
     struct probability_task task = {.node = call->node};
     int rc = nodei_run_on_loop(call->node, get_probability, &task, call->err);
     if (rc != BASE_OK)
         return rc;
     base_json_open_object(&call->json);
-    nodei_admin_put_double(call, "trace_probability", task.probability);
+    admini_put_double(call, "trace_probability", task.probability);
     base_json_close_object(&call->json);
     return BASE_OK;
 }
 
-int nodei_admin_settraceprobability(struct nodei_admin *call)
+int admini_settraceprobability(struct admini_call *call)
 {
     char *end;
     struct probability_task task = {call->node, strtod(call->args[0], &end)};
@@ -137,23 +137,23 @@ int nodei_admin_settraceprobability(struct nodei_admin *call)
                             "invalid probability \"%s\": expected a number from 0 to 1",
                             call->args[0]);
     int rc = nodei_run_on_loop(call->node, set_probability, &task, call->err);
-    return rc == BASE_OK ? nodei_admin_gettraceprobability(call) : rc;
+    return rc == BASE_OK ? admini_gettraceprobability(call) : rc;
 }
 
-void nodei_show_traceprobability(struct nodei_renderer *l, struct base_slice json)
+void admini_show_traceprobability(struct admini_renderer *l, struct base_slice json)
 {
-    const double probability = nodei_get_number(json, "trace_probability");
-    nodei_put(l,
-              probability > 0 && probability < 1 ? "Current trace probability: %g\n"
-                                                 : "Current trace probability: %.1f\n",
-              probability);
+    const double probability = admini_get_number(json, "trace_probability");
+    admini_put(l,
+               probability > 0 && probability < 1 ? "Current trace probability: %g\n"
+                                                  : "Current trace probability: %.1f\n",
+               probability);
 }
 
 /* The daemon. */
 
 /* The daemon's main thread receives the signal and drains the node. The HTTP API sends the
  * responses of running commands, including this one, before its listener closes. */
-int nodei_admin_stopdaemon(struct nodei_admin *call)
+int admini_stopdaemon(struct admini_call *call)
 {
     if (!nodei_is_clustered(call->node) || !call->node->cluster->is_daemon)
         return base_err_set(call->err, BASE_E_INVALID,
@@ -161,21 +161,21 @@ int nodei_admin_stopdaemon(struct nodei_admin *call)
                             "stop the application instead");
     kill(getpid(), SIGTERM);
     base_json_open_object(&call->json);
-    nodei_admin_put_str(call, "result", "the node is shutting down");
+    admini_put_str(call, "result", "the node is shutting down");
     base_json_close_object(&call->json);
     return BASE_OK;
 }
 
 /* The getlogginglevels and setlogginglevel commands. */
 
-static int report_missing_log(struct nodei_admin *call)
+static int report_missing_log(struct admini_call *call)
 {
     return base_err_set(
         call->err, BASE_E_INVALID,
         "this node has no log: it is embedded in an application, not run by `ringlet node`");
 }
 
-int nodei_admin_getlogginglevels(struct nodei_admin *call)
+int admini_getlogginglevels(struct admini_call *call)
 {
     if (!call->node->log)
         return report_missing_log(call);
@@ -184,14 +184,14 @@ int nodei_admin_getlogginglevels(struct nodei_admin *call)
         char name[32];
         const char *level = base_log_explicit_level(call->node->log, i, name);
         if (level)
-            nodei_admin_put_str(call, name, level);
+            admini_put_str(call, name, level);
     }
     base_json_close_object(&call->json);
     return BASE_OK;
 }
 
 /* Sets the level of one logger. Without arguments, restores the levels configured at startup. */
-int nodei_admin_setlogginglevel(struct nodei_admin *call)
+int admini_setlogginglevel(struct admini_call *call)
 {
     struct base_log *log = call->node->log;
     int rc = BASE_OK;
@@ -206,46 +206,46 @@ int nodei_admin_setlogginglevel(struct nodei_admin *call)
         if (rc == BASE_E_INVALID) /* the level is malformed */
             rc = base_err_wrap(call->err, BASE_E_SYNTAX, "logger %s", call->args[0]);
     }
-    return rc == BASE_OK ? nodei_admin_getlogginglevels(call) : rc;
+    return rc == BASE_OK ? admini_getlogginglevels(call) : rc;
 }
 
 /* Prints the levels with the same columns as nodetool. */
-void nodei_show_logginglevels(struct nodei_renderer *l, struct base_slice json)
+void admini_show_logginglevels(struct admini_renderer *l, struct base_slice json)
 {
     struct base_json_walk logger;
-    nodei_put(l, "\n%-50s%10s\n", "Logger Name", "Log Level");
+    admini_put(l, "\n%-50s%10s\n", "Logger Name", "Log Level");
     base_json_walk_begin(&logger, json);
-    while (nodei_next_member(l, &logger))
-        nodei_put(l, "%-50.*s%10.*s\n", BASE_SLICE_ARG(logger.key.text), (int)logger.value.len - 2,
-                  (const char *)logger.value.data + 1);
+    while (admini_next_member(l, &logger))
+        admini_put(l, "%-50.*s%10.*s\n", BASE_SLICE_ARG(logger.key.text), (int)logger.value.len - 2,
+                   (const char *)logger.value.data + 1);
 }
 
 /* The audit log. */
 
-static int get_audit_log(struct nodei_admin *call, struct nodei_audit **out)
+static int get_audit_log(struct admini_call *call, struct auth_audit **out)
 {
-    *out = nodei_audit_get(call->node);
+    *out = auth_audit_get(call->node);
     return *out ? BASE_OK
                 : base_err_set(call->err, BASE_E_INVALID,
                                "only a member of a cluster has an audit log; run the command on "
                                "a node that `ringlet node` has started");
 }
 
-int nodei_admin_getauditlog(struct nodei_admin *call)
+int admini_getauditlog(struct admini_call *call)
 {
-    struct nodei_audit *audit;
+    struct auth_audit *audit;
     struct nodei_audit_options options;
     const int rc = get_audit_log(call, &audit);
     if (rc != BASE_OK)
         return rc;
-    nodei_audit_get_options(audit, &options);
-    nodei_audit_put_options(&call->json, &options);
+    auth_audit_get_options(audit, &options);
+    auth_audit_put_options(&call->json, &options);
     return BASE_OK;
 }
 
 /* Applies the flag call->args[*at] of enableauditlog, and advances *at if its value is the next
  * argument. */
-static int apply_audit_flag(struct nodei_admin *call, size_t *at, struct nodei_settings *settings)
+static int apply_audit_flag(struct admini_call *call, size_t *at, struct nodei_settings *settings)
 {
     static const char *const flags[][2] = {{"--blocking", "block"},
                                            {"--excluded-categories", "excluded_categories"},
@@ -274,40 +274,40 @@ static int apply_audit_flag(struct nodei_admin *call, size_t *at, struct nodei_s
                : base_err_wrap(call->err, BASE_E_SYNTAX, "%s", flags[i][0]);
 }
 
-int nodei_admin_enableauditlog(struct nodei_admin *call)
+int admini_enableauditlog(struct admini_call *call)
 {
-    struct nodei_audit *audit;
+    struct auth_audit *audit;
     struct nodei_settings settings = call->node->settings;
     int rc = get_audit_log(call, &audit);
     for (size_t i = 0; rc == BASE_OK && i < call->arg_count; i++)
         rc = apply_audit_flag(call, &i, &settings);
     if (rc == BASE_OK)
-        rc = nodei_audit_enable(audit, &settings.audit, call->err);
-    return rc == BASE_OK ? nodei_admin_getauditlog(call) : rc;
+        rc = auth_audit_enable(audit, &settings.audit, call->err);
+    return rc == BASE_OK ? admini_getauditlog(call) : rc;
 }
 
-int nodei_admin_disableauditlog(struct nodei_admin *call)
+int admini_disableauditlog(struct admini_call *call)
 {
-    struct nodei_audit *audit;
+    struct auth_audit *audit;
     const int rc = get_audit_log(call, &audit);
     if (rc != BASE_OK)
         return rc;
-    nodei_audit_disable(audit);
-    return nodei_admin_getauditlog(call);
+    auth_audit_disable(audit);
+    return admini_getauditlog(call);
 }
 
-void nodei_show_auditlog(struct nodei_renderer *l, struct base_slice json)
+void admini_show_auditlog(struct admini_renderer *l, struct base_slice json)
 {
     struct base_json_walk option;
     base_json_walk_begin(&option, json);
-    while (nodei_next_member(l, &option)) {
-        nodei_put(l, "%-21.*s", BASE_SLICE_ARG(option.key.text));
-        nodei_put_scalar(l, option.value);
-        nodei_put(l, "\n");
+    while (admini_next_member(l, &option)) {
+        admini_put(l, "%-21.*s", BASE_SLICE_ARG(option.key.text));
+        admini_put_scalar(l, option.value);
+        admini_put(l, "\n");
     }
 }
 
-void nodei_show_nothing(struct nodei_renderer *l, struct base_slice json)
+void admini_show_nothing(struct admini_renderer *l, struct base_slice json)
 {
     (void)l, (void)json;
 }

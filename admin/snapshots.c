@@ -4,9 +4,9 @@
 
 #include <stdio.h>
 
-#include "lsm/lsm.h"
 #include "admin/admin_private.h"
 #include "admin/render/render.h"
+#include "lsm/lsm.h"
 #include "node/cluster/cluster.h"
 #include "node/config/option.h"
 #include "node/core/core.h"
@@ -30,7 +30,7 @@ static bool has_name(const struct option *option, struct base_slice name)
 }
 
 /* Applies the option call->args[*at], and advances *at if its value is the next argument. */
-static int parse_option(struct nodei_admin *call, const struct option *options, size_t *at)
+static int parse_option(struct admini_call *call, const struct option *options, size_t *at)
 {
     const char *word = call->args[*at], *value = word;
     const struct base_slice name = base_slice(word, strcspn(word, "="));
@@ -56,7 +56,7 @@ struct operands {
 };
 
 /* Parses the arguments. `options` ends with one without names. The caller frees out->words. */
-static int parse_arguments(struct nodei_admin *call, const struct option *options,
+static int parse_arguments(struct admini_call *call, const struct option *options,
                            struct operands *out)
 {
     bool has_separator = false;
@@ -75,7 +75,7 @@ static int parse_arguments(struct nodei_admin *call, const struct option *option
     return rc;
 }
 
-static int parse_duration(struct nodei_admin *call, const char *option, const char *text,
+static int parse_duration(struct admini_call *call, const char *option, const char *text,
                           uint64_t *ns)
 {
     if (nodei_parse_duration(text, ns))
@@ -85,7 +85,7 @@ static int parse_duration(struct nodei_admin *call, const char *option, const ch
                         text);
 }
 
-static void put_words(struct nodei_admin *call, const char *key, const struct operands *operands)
+static void put_words(struct admini_call *call, const char *key, const struct operands *operands)
 {
     base_json_key(&call->json, key);
     base_json_open_array(&call->json);
@@ -95,16 +95,16 @@ static void put_words(struct nodei_admin *call, const char *key, const struct op
 }
 
 /* Writes the member unless `value` is NULL. */
-static void put_optional(struct nodei_admin *call, const char *key, const char *value)
+static void put_optional(struct admini_call *call, const char *key, const char *value)
 {
     if (value)
-        nodei_admin_put_str(call, key, value);
+        admini_put_str(call, key, value);
 }
 
-static const struct base_table *find_table(struct nodei_admin *call, struct base_slice keyspace,
-                                           struct base_slice name)
+static const struct model_table *find_table(struct admini_call *call, struct base_slice keyspace,
+                                            struct base_slice name)
 {
-    const struct base_table *table = base_schema_table(call->schema, keyspace, name);
+    const struct model_table *table = model_schema_table(call->schema, keyspace, name);
     if (!table)
         base_err_set(call->err, BASE_E_NOTFOUND, "table %.*s.%.*s does not exist",
                      BASE_SLICE_ARG(keyspace), BASE_SLICE_ARG(name));
@@ -112,7 +112,7 @@ static const struct base_table *find_table(struct nodei_admin *call, struct base
 }
 
 /* Returns an error while a cluster member is starting or stopping. */
-static int check_ready(struct nodei_admin *call)
+static int check_ready(struct admini_call *call)
 {
     return call->node->cluster ? nodei_cluster_check_ready(call->node, call->err) : BASE_OK;
 }
@@ -125,7 +125,7 @@ struct selection {
     size_t count;
 };
 
-static void select_table(struct selection *selection, const struct base_table *table)
+static void select_table(struct selection *selection, const struct model_table *table)
 {
     for (size_t i = 0; i < selection->count; i++)
         if (base_uuid_equal(selection->ids[i], table->id))
@@ -134,7 +134,7 @@ static void select_table(struct selection *selection, const struct base_table *t
 }
 
 /* Selects the tables of a list such as ks.a,ks.b. */
-static int select_listed_tables(struct nodei_admin *call, const char *list,
+static int select_listed_tables(struct admini_call *call, const char *list,
                                 struct selection *selection)
 {
     for (const char *at = list, *end = NULL; !end || *end; at = end + 1) {
@@ -144,7 +144,7 @@ static int select_listed_tables(struct nodei_admin *call, const char *list,
             return base_err_set(call->err, BASE_E_SYNTAX,
                                 "\"%s\" is not a list of the form KEYSPACE.TABLE,…", list);
         const char *name = at + keyspace_len + 1;
-        const struct base_table *table =
+        const struct model_table *table =
             find_table(call, base_slice(at, keyspace_len), base_slice(name, (size_t)(end - name)));
         if (!table)
             return BASE_E_NOTFOUND;
@@ -153,7 +153,7 @@ static int select_listed_tables(struct nodei_admin *call, const char *list,
     return BASE_OK;
 }
 
-static int select_tables(struct nodei_admin *call, const struct operands *keyspaces,
+static int select_tables(struct admini_call *call, const struct operands *keyspaces,
                          const char *table_name, const char *list, struct selection *selection)
 {
     if (list && (table_name || keyspaces->count))
@@ -164,7 +164,7 @@ static int select_tables(struct nodei_admin *call, const struct operands *keyspa
     if (list)
         return select_listed_tables(call, list, selection);
     if (table_name) {
-        const struct base_table *table =
+        const struct model_table *table =
             find_table(call, base_slice_str(keyspaces->words[0]), base_slice_str(table_name));
         if (table)
             select_table(selection, table);
@@ -173,8 +173,8 @@ static int select_tables(struct nodei_admin *call, const struct operands *keyspa
     for (size_t i = 0; keyspaces->count == 0 && i < call->schema->table_count; i++)
         selection->ids[selection->count++] = call->schema->tables_by_id[i]->id;
     for (size_t i = 0; i < keyspaces->count; i++) {
-        const struct base_keyspace *keyspace =
-            nodei_admin_find_keyspace(call, base_slice_str(keyspaces->words[i]));
+        const struct model_keyspace *keyspace =
+            admini_find_keyspace(call, base_slice_str(keyspaces->words[i]));
         if (!keyspace)
             return BASE_E_NOTFOUND;
         for (size_t k = 0; k < keyspace->table_count; k++)
@@ -184,14 +184,14 @@ static int select_tables(struct nodei_admin *call, const struct operands *keyspa
 }
 
 /* Flushes the tables, so that the snapshot shares their recent rows with the store. */
-static int flush_tables(struct nodei_admin *call, const struct selection *selection)
+static int flush_tables(struct admini_call *call, const struct selection *selection)
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < selection->count; i++) {
         struct nodei_table_ref ref;
         nodei_enter_store(call->session);
         rc = nodei_table_find(call->session,
-                              base_schema_table_by_id(call->schema, selection->ids[i]), &ref,
+                              model_schema_table_by_id(call->schema, selection->ids[i]), &ref,
                               call->err);
         if (rc == BASE_OK)
             rc = lsm_flush(call->node->store, ref.table, NULL, call->err);
@@ -200,7 +200,7 @@ static int flush_tables(struct nodei_admin *call, const struct selection *select
     return rc;
 }
 
-static int parse_ttl(struct nodei_admin *call, const char *text, uint64_t *ns)
+static int parse_ttl(struct admini_call *call, const char *text, uint64_t *ns)
 {
     const int rc = parse_duration(call, "--ttl", text, ns);
     if (rc == BASE_OK && *ns < TTL_MIN_NS)
@@ -209,11 +209,11 @@ static int parse_ttl(struct nodei_admin *call, const char *text, uint64_t *ns)
     return rc;
 }
 
-int nodei_admin_snapshot(struct nodei_admin *call)
+int admini_snapshot(struct admini_call *call)
 {
     char default_tag[24];
     const char *table = NULL, *list = NULL, *skip_flush = NULL, *ttl = NULL;
-    struct nodei_snapshot_request request = {.tag = default_tag};
+    struct backup_snapshot_request request = {.tag = default_tag};
     const struct option options[] = {{{"-t", "--tag"}, true, &request.tag},
                                      {{"-cf", "--column-family", "--table"}, true, &table},
                                      {{"-kt", "--kt-list", "-kc", "--kc.list"}, true, &list},
@@ -238,13 +238,13 @@ int nodei_admin_snapshot(struct nodei_admin *call)
     request.table_count = selection.count;
     request.skips_memtables = skip_flush != NULL;
     if (rc == BASE_OK)
-        rc = nodei_snapshots_create(call->node, &request, &warning, call->err);
+        rc = backup_snapshots_create(call->node, &request, &warning, call->err);
     if (rc == BASE_OK) {
         base_json_open_object(&call->json);
-        nodei_admin_put_str(call, "tag", request.tag);
+        admini_put_str(call, "tag", request.tag);
         put_words(call, "requested", list ? &(struct operands){&list, 1} : &keyspaces);
-        nodei_admin_put_u64(call, "tables", selection.count);
-        nodei_admin_put_bool(call, "skip_flush", request.skips_memtables);
+        admini_put_u64(call, "tables", selection.count);
+        admini_put_bool(call, "skip_flush", request.skips_memtables);
         put_optional(call, "ttl", ttl);
         put_optional(call, "warning", warning.code ? warning.text : NULL);
         base_json_close_object(&call->json);
@@ -255,32 +255,32 @@ int nodei_admin_snapshot(struct nodei_admin *call)
 }
 
 /* Appends `before`, the member `key` and `after`, if the member exists. */
-static void show_member(struct nodei_renderer *l, struct base_slice json, const char *before,
+static void show_member(struct admini_renderer *l, struct base_slice json, const char *before,
                         const char *key, const char *after)
 {
     const struct base_slice value = base_json_member(json, key);
     if (!value.len)
         return;
-    nodei_put(l, "%s", before);
-    nodei_put_scalar(l, value);
-    nodei_put(l, "%s", after);
+    admini_put(l, "%s", before);
+    admini_put_scalar(l, value);
+    admini_put(l, "%s", after);
 }
 
-static void show_request(struct nodei_renderer *l, struct base_slice json, const char *verb)
+static void show_request(struct admini_renderer *l, struct base_slice json, const char *verb)
 {
     struct base_json_walk walk;
     size_t count = 0;
-    nodei_put(l, "Requested %s snapshot(s) for [", verb);
+    admini_put(l, "Requested %s snapshot(s) for [", verb);
     base_json_walk_begin(&walk, base_json_member(json, "requested"));
-    while (nodei_next_member(l, &walk)) {
-        nodei_put(l, "%s", count++ ? ", " : "");
-        nodei_put_scalar(l, walk.value);
+    while (admini_next_member(l, &walk)) {
+        admini_put(l, "%s", count++ ? ", " : "");
+        admini_put_scalar(l, walk.value);
     }
-    nodei_put(l, "%s]", count ? "" : "all keyspaces");
+    admini_put(l, "%s]", count ? "" : "all keyspaces");
     show_member(l, json, " with snapshot name [", "tag", "]");
 }
 
-void nodei_show_snapshot(struct nodei_renderer *l, struct base_slice json)
+void admini_show_snapshot(struct admini_renderer *l, struct base_slice json)
 {
     show_request(l, json, "creating");
     show_member(l, json, " and options {skipFlush=", "skip_flush", "");
@@ -291,22 +291,22 @@ void nodei_show_snapshot(struct nodei_renderer *l, struct base_slice json)
 
 /* The listsnapshots command. */
 
-static void put_snapshot(struct nodei_admin *call, const struct nodei_table_snapshot *s)
+static void put_snapshot(struct admini_call *call, const struct nodei_table_snapshot *s)
 {
     char path[NODEI_PATH_LEN_MAX];
     base_json_open_object(&call->json);
-    nodei_admin_put_str(call, "tag", s->tag);
-    nodei_admin_put_str(call, "keyspace", s->keyspace);
-    nodei_admin_put_str(call, "table", s->table);
-    nodei_admin_put_u64(call, "true_size", s->true_size_bytes);
-    nodei_admin_put_u64(call, "size_on_disk", s->size_bytes);
-    nodei_put_json_time(&call->json, "created_at", s->created_ms);
-    nodei_put_json_time(&call->json, "expires_at", s->expires_ms);
-    nodei_admin_put_str(call, "directory", nodei_snapshot_get_path(call->node, s, path));
+    admini_put_str(call, "tag", s->tag);
+    admini_put_str(call, "keyspace", s->keyspace);
+    admini_put_str(call, "table", s->table);
+    admini_put_u64(call, "true_size", s->true_size_bytes);
+    admini_put_u64(call, "size_on_disk", s->size_bytes);
+    backup_put_json_time(&call->json, "created_at", s->created_ms);
+    backup_put_json_time(&call->json, "expires_at", s->expires_ms);
+    admini_put_str(call, "directory", backup_snapshot_get_path(call->node, s, path));
     base_json_close_object(&call->json);
 }
 
-int nodei_admin_listsnapshots(struct nodei_admin *call)
+int admini_listsnapshots(struct admini_call *call)
 {
     const char *no_ttl = NULL;
     const struct option options[] = {{{"-nt", "--no-ttl"}, false, &no_ttl},
@@ -319,7 +319,7 @@ int nodei_admin_listsnapshots(struct nodei_admin *call)
     if (rc == BASE_OK && operands.count)
         rc = base_err_set(call->err, BASE_E_SYNTAX, "unexpected argument %s", operands.words[0]);
     if (rc == BASE_OK)
-        rc = nodei_snapshots_list(call->node, &list, &true_size_bytes, call->err);
+        rc = backup_snapshots_list(call->node, &list, &true_size_bytes, call->err);
     base_json_open_object(&call->json);
     base_json_key(&call->json, "snapshots");
     base_json_open_array(&call->json);
@@ -327,7 +327,7 @@ int nodei_admin_listsnapshots(struct nodei_admin *call)
         if (!no_ttl || !list.items[i].expires_ms)
             put_snapshot(call, &list.items[i]);
     base_json_close_array(&call->json);
-    nodei_admin_put_u64(call, "true_size", true_size_bytes);
+    admini_put_u64(call, "true_size", true_size_bytes);
     base_json_close_object(&call->json);
     free(list.items);
     free(operands.words);
@@ -344,56 +344,56 @@ static const struct {
 
 /* Appends one cell of a snapshot's line, or the heading if `snapshot` is empty. Returns its length
  * in bytes. */
-static size_t show_cell(struct nodei_renderer *l, struct base_slice snapshot, size_t column)
+static size_t show_cell(struct admini_renderer *l, struct base_slice snapshot, size_t column)
 {
     const size_t start = l->out->len;
     const struct base_slice value = base_json_member(snapshot, columns[column].key);
     char size[32];
     if (!snapshot.len)
-        nodei_put(l, "%s", columns[column].heading);
+        admini_put(l, "%s", columns[column].heading);
     else if (columns[column].is_size)
-        nodei_put(
-            l, "%s",
-            nodei_format_size(nodei_get_number(snapshot, columns[column].key), size, sizeof size));
+        admini_put(l, "%s",
+                   admini_format_size(admini_get_number(snapshot, columns[column].key), size,
+                                      sizeof size));
     else if (!base_slice_equal(value, BASE_SLICE_LIT("null")))
-        nodei_put_scalar(l, value);
+        admini_put_scalar(l, value);
     return l->out->len - start;
 }
 
 /* Appends a line, and raises `widths` to the lengths of its cells. */
-static void show_line(struct nodei_renderer *l, struct base_slice snapshot, size_t *widths)
+static void show_line(struct admini_renderer *l, struct base_slice snapshot, size_t *widths)
 {
     for (size_t i = 0; i < BASE_COUNT(columns); i++) {
         const size_t len = show_cell(l, snapshot, i);
         widths[i] = len > widths[i] ? len : widths[i];
-        nodei_put(l, "%*s", (int)(widths[i] - len + 1), "");
+        admini_put(l, "%*s", (int)(widths[i] - len + 1), "");
     }
     while (l->rc == BASE_OK && l->out->data[l->out->len - 1] == ' ')
         l->out->len--;
-    nodei_put(l, "\n");
+    admini_put(l, "\n");
 }
 
-void nodei_show_listsnapshots(struct nodei_renderer *l, struct base_slice json)
+void admini_show_listsnapshots(struct admini_renderer *l, struct base_slice json)
 {
     size_t widths[BASE_COUNT(columns)] = {0}, count = 0;
     char size[32];
-    nodei_put(l, "Snapshot Details: \n");
+    admini_put(l, "Snapshot Details: \n");
     const size_t start = l->out->len;
     for (int pass = 0; pass < 2; pass++) { /* the first only finds the widths */
         struct base_json_walk walk;
         l->out->len = start;
         show_line(l, (struct base_slice){0}, widths);
         base_json_walk_begin(&walk, base_json_member(json, "snapshots"));
-        for (count = 0; nodei_next_member(l, &walk); count++)
+        for (count = 0; admini_next_member(l, &walk); count++)
             show_line(l, walk.value, widths);
     }
     if (count == 0) {
         l->out->len = start;
-        nodei_put(l, "There are no snapshots\n");
+        admini_put(l, "There are no snapshots\n");
         return;
     }
-    nodei_put(l, "\nTotal TrueDiskSpaceUsed: %s\n",
-              nodei_format_size(nodei_get_number(json, "true_size"), size, sizeof size));
+    admini_put(l, "\nTotal TrueDiskSpaceUsed: %s\n",
+               admini_format_size(admini_get_number(json, "true_size"), size, sizeof size));
 }
 
 /* The clearsnapshot command. */
@@ -416,7 +416,7 @@ static bool is_to_be_cleared(void *ctx, const struct nodei_table_snapshot *s)
 }
 
 /* Checks the combination of the options, and sets c->before_ms. */
-static int check_clearing(struct nodei_admin *call, struct clearing *c)
+static int check_clearing(struct admini_call *call, struct clearing *c)
 {
     uint64_t age_ns = 0;
     const char *problem =
@@ -424,7 +424,7 @@ static int check_clearing(struct nodei_admin *call, struct clearing *c)
         : c->tag && c->all                        ? "Specify only one of snapshot name or --all"
         : c->age && c->time ? "Specify only one of --older-than or --older-than-timestamp"
         : c->tag && (c->age || c->time) ? "Specify only one of snapshot name or an age"
-        : c->time && !nodei_parse_time(base_slice_str(c->time), &c->before_ms)
+        : c->time && !backup_parse_time(base_slice_str(c->time), &c->before_ms)
             ? "--older-than-timestamp requires a time like 2026-12-03T10:15:30Z"
             : NULL;
     if (problem)
@@ -436,7 +436,7 @@ static int check_clearing(struct nodei_admin *call, struct clearing *c)
     return rc;
 }
 
-int nodei_admin_clearsnapshot(struct nodei_admin *call)
+int admini_clearsnapshot(struct admini_call *call)
 {
     struct clearing c = {0};
     const struct option options[] = {{{"-t", "--tag"}, true, &c.tag},
@@ -449,43 +449,43 @@ int nodei_admin_clearsnapshot(struct nodei_admin *call)
     if (rc == BASE_OK)
         rc = check_clearing(call, &c);
     if (rc == BASE_OK)
-        rc = nodei_snapshots_clear(call->node, is_to_be_cleared, &c, &count, call->err);
+        rc = backup_snapshots_clear(call->node, is_to_be_cleared, &c, &count, call->err);
     base_json_open_object(&call->json);
     put_words(call, "requested", &c.keyspaces);
     put_optional(call, "tag", c.tag);
     put_optional(call, "older_than", c.age);
     put_optional(call, "older_than_timestamp", c.time);
-    nodei_admin_put_u64(call, "removed", count);
+    admini_put_u64(call, "removed", count);
     base_json_close_object(&call->json);
     free(c.keyspaces.words);
     return rc;
 }
 
-void nodei_show_clearsnapshot(struct nodei_renderer *l, struct base_slice json)
+void admini_show_clearsnapshot(struct admini_renderer *l, struct base_slice json)
 {
     show_request(l, json, "clearing");
-    nodei_put(l, "%s", base_json_member(json, "tag").len ? "" : " with [all snapshots]");
+    admini_put(l, "%s", base_json_member(json, "tag").len ? "" : " with [all snapshots]");
     show_member(l, json, " older than ", "older_than", "");
     show_member(l, json, " older than timestamp ", "older_than_timestamp", "");
-    nodei_put(l, "\n");
+    admini_put(l, "\n");
 }
 
 /* The import and refresh commands. */
 
 static bool is_import_wanted(void *ctx)
 {
-    const struct nodei_admin *call = ctx;
+    const struct admini_call *call = ctx;
     return !atomic_load(&call->node->is_stopping) &&
            !(call->caller && nodei_interrupted(call->caller));
 }
 
-static int begin_import(struct nodei_admin *call, const char *const *names,
-                        struct nodei_import *import)
+static int begin_import(struct admini_call *call, const char *const *names,
+                        struct backup_import *import)
 {
     const int rc = check_ready(call);
     if (rc != BASE_OK)
         return rc;
-    *import = (struct nodei_import){
+    *import = (struct backup_import){
         .table = find_table(call, base_slice_str(names[0]), base_slice_str(names[1])),
         .keep_going = is_import_wanted,
         .ctx = call};
@@ -493,20 +493,21 @@ static int begin_import(struct nodei_admin *call, const char *const *names,
 }
 
 /* `dir` is the directory in which refresh has looked, or NULL. */
-static void put_import(struct nodei_admin *call, const struct nodei_import *import, const char *dir)
+static void put_import(struct admini_call *call, const struct backup_import *import,
+                       const char *dir)
 {
     base_json_open_object(&call->json);
-    nodei_admin_put_slice(call, "keyspace", import->table->keyspace);
-    nodei_admin_put_slice(call, "table", import->table->name);
-    nodei_admin_put_u64(call, "sstables", import->sstable_count);
-    nodei_admin_put_u64(call, "rows", import->row_count);
+    admini_put_slice(call, "keyspace", import->table->keyspace);
+    admini_put_slice(call, "table", import->table->name);
+    admini_put_u64(call, "sstables", import->sstable_count);
+    admini_put_u64(call, "rows", import->row_count);
     put_optional(call, "directory", dir);
     put_optional(call, "warning",
-                 import->notes.has_missed_replica ? NODE_LOAD_MISSED_REPLICA_TEXT : NULL);
+                 import->notes.has_missed_replica ? BACKUP_LOAD_MISSED_REPLICA_TEXT : NULL);
     base_json_close_object(&call->json);
 }
 
-int nodei_admin_import(struct nodei_admin *call)
+int admini_import(struct admini_call *call)
 {
     const char *no_verify = NULL, *keep_timestamps = NULL;
     const struct option options[] = {{{"-v", "--no-verify", "-q", "--quick"}, false, &no_verify},
@@ -520,7 +521,7 @@ int nodei_admin_import(struct nodei_admin *call)
                                      {{"-ri", "--require-index-components"}, false, NULL},
                                      {{"-t", "--no-tokens"}, false, NULL},
                                      {.value = NULL}};
-    struct nodei_import import = {0};
+    struct backup_import import = {0};
     struct operands operands;
     int rc = parse_arguments(call, options, &operands);
     if (rc == BASE_OK && operands.count < 3)
@@ -535,34 +536,34 @@ int nodei_admin_import(struct nodei_admin *call)
     import.skips_verification = no_verify != NULL;
     import.accepts_future = keep_timestamps != NULL;
     if (rc == BASE_OK)
-        rc = nodei_import_snapshots(call->session, &import, operands.words + 2, operands.count - 2,
-                                    call->err);
+        rc = backup_import_snapshots(call->session, &import, operands.words + 2, operands.count - 2,
+                                     call->err);
     if (rc == BASE_OK)
         put_import(call, &import, NULL);
     free(operands.words);
     return rc;
 }
 
-int nodei_admin_refresh(struct nodei_admin *call)
+int admini_refresh(struct admini_call *call)
 {
     char path[NODEI_PATH_LEN_MAX];
-    struct nodei_import import;
+    struct backup_import import;
     int rc = begin_import(call, call->args, &import);
     if (rc == BASE_OK)
-        rc = nodei_refresh_table(call->session, &import, call->err);
+        rc = backup_refresh_table(call->session, &import, call->err);
     if (rc == BASE_OK)
-        put_import(call, &import, nodei_table_get_path(call->node, import.table, path));
+        put_import(call, &import, backup_table_get_path(call->node, import.table, path));
     return rc;
 }
 
-void nodei_show_import(struct nodei_renderer *l, struct base_slice json)
+void admini_show_import(struct admini_renderer *l, struct base_slice json)
 {
-    if (nodei_get_number(json, "sstables") == 0 && base_json_member(json, "directory").len) {
+    if (admini_get_number(json, "sstables") == 0 && base_json_member(json, "directory").len) {
         show_member(l, json, "No new SSTables were found in ", "directory", "\n");
         return;
     }
-    nodei_put(l, "Imported %.0f row%s from %.0f SSTable%s", NODEI_COUNT_ARG(json, "rows"),
-              NODEI_COUNT_ARG(json, "sstables"));
+    admini_put(l, "Imported %.0f row%s from %.0f SSTable%s", ADMINI_COUNT_ARG(json, "rows"),
+               ADMINI_COUNT_ARG(json, "sstables"));
     show_member(l, json, " into ", "keyspace", "");
     show_member(l, json, ".", "table", "\n");
     show_member(l, json, "Warning: ", "warning", "\n");

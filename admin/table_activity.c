@@ -3,14 +3,14 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "admin/admin_private.h"
+#include "admin/render/render.h"
 #include "base/clock.h"
+#include "lsm/activity/activity.h"
+#include "lsm/lsm.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "model/type/type.h"
-#include "lsm/activity/activity.h"
-#include "lsm/lsm.h"
-#include "admin/admin_private.h"
-#include "admin/render/render.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
@@ -26,21 +26,21 @@ static const struct {
               {"Max", "max", 1}};
 
 /* Writes the percentiles of `h`, each as (value - offset) / divisor. */
-static void put_histogram(struct nodei_admin *call, const char *name,
+static void put_histogram(struct admini_call *call, const char *name,
                           const struct base_histogram *h, uint64_t offset, double divisor)
 {
     base_json_key(&call->json, name);
     base_json_open_object(&call->json);
     for (size_t i = 0; i < BASE_COUNT(points); i++) {
         const uint64_t value = base_histogram_percentile(h, points[i].quantile);
-        nodei_admin_put_double(call, points[i].key,
-                               value > offset ? (double)(value - offset) / divisor : 0);
+        admini_put_double(call, points[i].key,
+                          value > offset ? (double)(value - offset) / divisor : 0);
     }
-    nodei_admin_put_u64(call, "count", h->count);
+    admini_put_u64(call, "count", h->count);
     base_json_close_object(&call->json);
 }
 
-static int put_table_histograms(struct nodei_admin *call, const struct base_table *table,
+static int put_table_histograms(struct admini_call *call, const struct model_table *table,
                                 struct lsm_table *stored, void *ctx)
 {
     struct lsm_latencies latencies;
@@ -48,8 +48,8 @@ static int put_table_histograms(struct nodei_admin *call, const struct base_tabl
     (void)ctx;
     lsm_table_get_histograms(stored, &latencies, &partition_sizes, &cell_counts);
     base_json_open_object(&call->json);
-    nodei_admin_put_slice(call, "keyspace", table->keyspace);
-    nodei_admin_put_slice(call, "table", table->name);
+    admini_put_slice(call, "keyspace", table->keyspace);
+    admini_put_slice(call, "table", table->name);
     put_histogram(call, "read_latency_micros", &latencies.read_ns, 0, 1000);
     put_histogram(call, "write_latency_micros", &latencies.write_ns, 0, 1000);
     put_histogram(call, "sstables_per_read", &latencies.sstables_per_read, 1, 1);
@@ -59,18 +59,18 @@ static int put_table_histograms(struct nodei_admin *call, const struct base_tabl
     return BASE_OK;
 }
 
-int nodei_admin_tablehistograms(struct nodei_admin *call)
+int admini_tablehistograms(struct admini_call *call)
 {
     base_json_open_object(&call->json);
     base_json_key(&call->json, "tables");
     base_json_open_array(&call->json);
-    const int rc = nodei_admin_each_table(call, put_table_histograms, NULL);
+    const int rc = admini_each_table(call, put_table_histograms, NULL);
     base_json_close_array(&call->json);
     base_json_close_object(&call->json);
     return rc;
 }
 
-static void show_table_histograms(struct nodei_renderer *l, struct base_slice table)
+static void show_table_histograms(struct admini_renderer *l, struct base_slice table)
 {
     static const struct {
         const char *key;
@@ -80,27 +80,27 @@ static void show_table_histograms(struct nodei_renderer *l, struct base_slice ta
                    {"sstables_per_read", 2},
                    {"partition_size_bytes", 0},
                    {"cell_count", 0}};
-    nodei_put_scalar(l, base_json_member(table, "keyspace"));
-    nodei_put(l, "/");
-    nodei_put_scalar(l, base_json_member(table, "table"));
-    nodei_put(l, " histograms\n%-10s%18s%18s%18s%18s%18s\n", "Percentile", "Read Latency",
-              "Write Latency", "SSTables", "Partition Size", "Cell Count");
-    nodei_put(l, "%-10s%18s%18s%18s%18s\n", "", "(micros)", "(micros)", "", "(bytes)");
+    admini_put_scalar(l, base_json_member(table, "keyspace"));
+    admini_put(l, "/");
+    admini_put_scalar(l, base_json_member(table, "table"));
+    admini_put(l, " histograms\n%-10s%18s%18s%18s%18s%18s\n", "Percentile", "Read Latency",
+               "Write Latency", "SSTables", "Partition Size", "Cell Count");
+    admini_put(l, "%-10s%18s%18s%18s%18s\n", "", "(micros)", "(micros)", "", "(bytes)");
     for (size_t row = 0; row < BASE_COUNT(points); row++) {
-        nodei_put(l, "%-10s", points[row].label);
+        admini_put(l, "%-10s", points[row].label);
         for (size_t i = 0; i < BASE_COUNT(columns); i++)
-            nodei_put(l, "%18.*f", columns[i].decimals,
-                      nodei_get_number(base_json_member(table, columns[i].key), points[row].key));
-        nodei_put(l, "\n");
+            admini_put(l, "%18.*f", columns[i].decimals,
+                       admini_get_number(base_json_member(table, columns[i].key), points[row].key));
+        admini_put(l, "\n");
     }
-    nodei_put(l, "\n");
+    admini_put(l, "\n");
 }
 
-void nodei_show_tablehistograms(struct nodei_renderer *l, struct base_slice json)
+void admini_show_tablehistograms(struct admini_renderer *l, struct base_slice json)
 {
     struct base_json_walk walk;
     base_json_walk_begin(&walk, base_json_member(json, "tables"));
-    while (nodei_next_member(l, &walk))
+    while (admini_next_member(l, &walk))
         show_table_histograms(l, walk.value);
 }
 
@@ -159,7 +159,7 @@ static bool is_option(const char *arg, const char *short_name, const char *long_
     return strcmp(arg, short_name) == 0 || strcmp(arg, long_name) == 0;
 }
 
-static int parse_top_request(const struct nodei_admin *call, struct top_request *r)
+static int parse_top_request(const struct admini_call *call, struct top_request *r)
 {
     const char *operands[3];
     size_t count = 0;
@@ -195,7 +195,7 @@ static int parse_top_request(const struct nodei_admin *call, struct top_request 
 }
 
 /* Appends the table's id to the struct base_buf at `ids`. */
-static int append_table_id(struct nodei_admin *call, const struct base_table *table,
+static int append_table_id(struct admini_call *call, const struct model_table *table,
                            struct lsm_table *stored, void *ids)
 {
     (void)stored;
@@ -205,13 +205,13 @@ static int append_table_id(struct nodei_admin *call, const struct base_table *ta
 }
 
 /* Appends the ids of the requested tables to `ids`, or none if all are requested. */
-static int find_tables(struct nodei_admin *call, const struct top_request *r, struct base_buf *ids)
+static int find_tables(struct admini_call *call, const struct top_request *r, struct base_buf *ids)
 {
     const char *names[] = {r->keyspace, r->table};
-    struct nodei_admin named = *call;
+    struct admini_call named = *call;
     named.args = names;
     named.arg_count = r->table ? 2 : 1;
-    int rc = r->keyspace ? nodei_admin_each_table(&named, append_table_id, ids) : BASE_OK;
+    int rc = r->keyspace ? admini_each_table(&named, append_table_id, ids) : BASE_OK;
     if (rc == BASE_OK && r->keyspace && ids->len == 0)
         rc = base_err_set(call->err, BASE_E_NOTFOUND, "keyspace %s has no tables", r->keyspace);
     return rc;
@@ -222,7 +222,7 @@ static int find_tables(struct nodei_admin *call, const struct top_request *r, st
  *
  * An owner that stops or gives up the directory also interrupts the commands of other processes.
  * The interrupt is therefore read before its possible causes, and reported if there is none. */
-static int check_sampling_may_continue(struct nodei_admin *call)
+static int check_sampling_may_continue(struct admini_call *call)
 {
     struct node *node = call->node;
     const bool is_interrupted = call->caller && nodei_interrupted(call->caller);
@@ -240,7 +240,7 @@ static int check_sampling_may_continue(struct nodei_admin *call)
 
 /* Samples until the duration has passed, another command has stopped the sampling, or
  * check_sampling_may_continue() fails. Holds no table, so that DROP does not wait. */
-static int run_sampling(struct nodei_admin *call, struct lsm_sample *sample, uint64_t duration_ms)
+static int run_sampling(struct admini_call *call, struct lsm_sample *sample, uint64_t duration_ms)
 {
     struct node *node = call->node;
     struct lsm_sampler *sampler = lsm_get_sampler(node->store);
@@ -262,19 +262,19 @@ static int run_sampling(struct nodei_admin *call, struct lsm_sample *sample, uin
 }
 
 /* Appends the partition key as getendpoints takes it, with colons between its columns. */
-static int put_key_text(const struct base_table *table, struct base_slice pkey,
+static int put_key_text(const struct model_table *table, struct base_slice pkey,
                         struct base_buf *out)
 {
     struct base_buf key;
     struct base_slice *values = calloc(table->partition_key_count, sizeof *values);
     base_buf_init(&key, pkey.len);
-    int rc = values ? base_pkey_decode(pkey, &key, NULL) : BASE_E_NOMEM;
+    int rc = values ? model_pkey_decode(pkey, &key, NULL) : BASE_E_NOMEM;
     if (rc == BASE_OK)
-        rc = base_pk_split(base_buf_view(&key), values, table->partition_key_count, NULL);
+        rc = model_pk_split(base_buf_view(&key), values, table->partition_key_count, NULL);
     for (size_t i = 0; rc == BASE_OK && i < table->partition_key_count; i++) {
         rc = i ? base_buf_put_u8(out, ':') : BASE_OK;
         if (rc == BASE_OK)
-            rc = base_value_to_text(table->columns[i].type, values[i], out, NULL);
+            rc = model_value_to_text(table->columns[i].type, values[i], out, NULL);
     }
     base_buf_fini(&key);
     free(values);
@@ -283,35 +283,35 @@ static int put_key_text(const struct base_table *table, struct base_slice pkey,
 
 /* Writes one result. A key that cannot be shown, because it is too long, is replaced by its
  * token. */
-static void put_partition(struct nodei_admin *call, const struct base_table *table,
+static void put_partition(struct admini_call *call, const struct model_table *table,
                           const struct lsm_sampled_partition *p)
 {
     struct base_buf text;
     base_buf_init(&text, KEY_TEXT_SIZE_MAX);
     base_json_open_object(&call->json);
-    nodei_admin_put_slice(call, "keyspace", table->keyspace);
-    nodei_admin_put_slice(call, "table", table->name);
+    admini_put_slice(call, "keyspace", table->keyspace);
+    admini_put_slice(call, "table", table->name);
     if (p->pkey_len <= sizeof p->pkey &&
         put_key_text(table, base_slice(p->pkey, p->pkey_len), &text) == BASE_OK) {
-        nodei_admin_put_slice(call, "partition", base_buf_view(&text));
+        admini_put_slice(call, "partition", base_buf_view(&text));
     } else {
         char token[40];
         snprintf(token, sizeof token, "(token %lld)", (long long)p->token);
-        nodei_admin_put_str(call, "partition", token);
+        admini_put_str(call, "partition", token);
     }
     base_json_key(&call->json, "token");
     base_json_i64(&call->json, p->token);
-    nodei_admin_put_u64(call, "count", p->count);
-    nodei_admin_put_u64(call, "error", p->error);
+    admini_put_u64(call, "count", p->count);
+    admini_put_u64(call, "error", p->error);
     base_json_close_object(&call->json);
     base_buf_fini(&text);
 }
 
 /* Writes the most active partitions, except those of tables that have been dropped meanwhile. */
-static void put_sample(struct nodei_admin *call, const struct lsm_sample *sample,
+static void put_sample(struct admini_call *call, const struct lsm_sample *sample,
                        uint64_t top_count)
 {
-    struct base_schema *schema = node_schema(call->node);
+    struct model_schema *schema = node_schema(call->node);
     base_json_open_object(&call->json);
     for (int kind = 0; kind < LSM_ACCESS_KINDS; kind++) {
         if (!sample->partitions[kind])
@@ -320,7 +320,7 @@ static void put_sample(struct nodei_admin *call, const struct lsm_sample *sample
         base_json_open_array(&call->json);
         for (size_t i = 0, shown = 0; i < sample->counts[kind] && shown < top_count; i++) {
             const struct lsm_sampled_partition *p = &sample->partitions[kind][i];
-            const struct base_table *table = base_schema_table_by_id(schema, p->table_id);
+            const struct model_table *table = model_schema_table_by_id(schema, p->table_id);
             if (table)
                 put_partition(call, table, p);
             shown += table != NULL;
@@ -328,10 +328,10 @@ static void put_sample(struct nodei_admin *call, const struct lsm_sample *sample
         base_json_close_array(&call->json);
     }
     base_json_close_object(&call->json);
-    base_schema_release(schema);
+    model_schema_release(schema);
 }
 
-int nodei_admin_toppartitions(struct nodei_admin *call)
+int admini_toppartitions(struct admini_call *call)
 {
     struct top_request r;
     int rc = parse_top_request(call, &r);
@@ -339,8 +339,7 @@ int nodei_admin_toppartitions(struct nodei_admin *call)
         return rc;
     if (r.stops) {
         base_json_open_object(&call->json);
-        nodei_admin_put_bool(call, "stopped",
-                             lsm_sampler_cancel(lsm_get_sampler(call->node->store)));
+        admini_put_bool(call, "stopped", lsm_sampler_cancel(lsm_get_sampler(call->node->store)));
         base_json_close_object(&call->json);
         return BASE_OK;
     }
@@ -377,12 +376,12 @@ static int get_text_len(struct base_slice object, const char *key)
     get_text_len(object, key),                                                                     \
         (get_text_len(object, key) ? (const char *)base_json_member(object, key).data + 1 : "")
 
-static void show_partitions(struct nodei_renderer *l, struct base_slice list)
+static void show_partitions(struct admini_renderer *l, struct base_slice list)
 {
     struct base_json_walk walk;
     int name_width = 0, key_width = (int)strlen("Partition");
     base_json_walk_begin(&walk, list);
-    while (nodei_next_member(l, &walk)) {
+    while (admini_next_member(l, &walk)) {
         const int name_len =
                       get_text_len(walk.value, "keyspace") + 1 + get_text_len(walk.value, "table"),
                   key_len = get_text_len(walk.value, "partition");
@@ -390,34 +389,34 @@ static void show_partitions(struct nodei_renderer *l, struct base_slice list)
         key_width = key_len > key_width ? key_len : key_width;
     }
     if (name_width == 0) {
-        nodei_put(l, "\tNothing recorded during sampling period...\n");
+        admini_put(l, "\tNothing recorded during sampling period...\n");
         return;
     }
     name_width = name_width < 5 ? 5 : name_width;
-    nodei_put(l, "\t%-*s %-*s %10s %10s\n", name_width, "Table", key_width, "Partition", "Count",
-              "+/-");
+    admini_put(l, "\t%-*s %-*s %10s %10s\n", name_width, "Table", key_width, "Partition", "Count",
+               "+/-");
     base_json_walk_begin(&walk, list);
-    while (nodei_next_member(l, &walk)) {
-        nodei_put(l, "\t%.*s.%-*.*s ", TEXT_ARG(walk.value, "keyspace"),
-                  name_width - get_text_len(walk.value, "keyspace") - 1,
-                  TEXT_ARG(walk.value, "table"));
-        nodei_put(l, "%-*.*s", key_width, TEXT_ARG(walk.value, "partition"));
-        nodei_put(l, " %10.0f %10.0f\n", nodei_get_number(walk.value, "count"),
-                  nodei_get_number(walk.value, "error"));
+    while (admini_next_member(l, &walk)) {
+        admini_put(l, "\t%.*s.%-*.*s ", TEXT_ARG(walk.value, "keyspace"),
+                   name_width - get_text_len(walk.value, "keyspace") - 1,
+                   TEXT_ARG(walk.value, "table"));
+        admini_put(l, "%-*.*s", key_width, TEXT_ARG(walk.value, "partition"));
+        admini_put(l, " %10.0f %10.0f\n", admini_get_number(walk.value, "count"),
+                   admini_get_number(walk.value, "error"));
     }
 }
 
-void nodei_show_toppartitions(struct nodei_renderer *l, struct base_slice json)
+void admini_show_toppartitions(struct admini_renderer *l, struct base_slice json)
 {
     if (base_json_member(json, "stopped").len)
-        nodei_put(l, nodei_is_true(json, "stopped") ? "The sampling has been stopped.\n"
-                                                    : "No sampling is running.\n");
+        admini_put(l, admini_is_true(json, "stopped") ? "The sampling has been stopped.\n"
+                                                      : "No sampling is running.\n");
     for (int kind = 0; kind < LSM_ACCESS_KINDS; kind++) {
         const struct base_slice list = base_json_member(json, samplers[kind].key);
         if (!list.len)
             continue;
-        nodei_put(l, "Frequency of %s by partition:\n", samplers[kind].key);
+        admini_put(l, "Frequency of %s by partition:\n", samplers[kind].key);
         show_partitions(l, list);
-        nodei_put(l, "\n");
+        admini_put(l, "\n");
     }
 }

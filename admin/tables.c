@@ -5,18 +5,18 @@
  * measure are omitted. */
 #include <strings.h>
 
+#include "admin/admin_private.h"
 #include "lsm/fence.h"
 #include "lsm/index/admin.h"
 #include "lsm/lsm.h"
-#include "admin/admin_private.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "replication/replication.h"
 
 /* Iteration over the tables that the arguments name. */
 
-static int for_each_table_in(struct nodei_admin *call, const struct base_keyspace *keyspace,
-                             nodei_table_fn fn, void *ctx)
+static int for_each_table_in(struct admini_call *call, const struct model_keyspace *keyspace,
+                             admini_table_fn fn, void *ctx)
 {
     int rc = BASE_OK;
     for (size_t i = 0; i < keyspace->table_count && rc == BASE_OK; i++) {
@@ -27,10 +27,10 @@ static int for_each_table_in(struct nodei_admin *call, const struct base_keyspac
     return rc;
 }
 
-static int with_table(struct nodei_admin *call, struct base_slice keyspace, struct base_slice name,
-                      nodei_table_fn fn, void *ctx)
+static int with_table(struct admini_call *call, struct base_slice keyspace, struct base_slice name,
+                      admini_table_fn fn, void *ctx)
 {
-    const struct base_table *table = base_schema_table(call->schema, keyspace, name);
+    const struct model_table *table = model_schema_table(call->schema, keyspace, name);
     struct lsm_table *stored = table ? lsm_table_find(call->node->store, table->id) : NULL;
     if (!stored)
         return base_err_set(call->err, BASE_E_NOTFOUND, "table %.*s.%.*s does not exist",
@@ -38,7 +38,7 @@ static int with_table(struct nodei_admin *call, struct base_slice keyspace, stru
     return fn(call, table, stored, ctx);
 }
 
-int nodei_admin_each_table(struct nodei_admin *call, nodei_table_fn fn, void *ctx)
+int admini_each_table(struct admini_call *call, admini_table_fn fn, void *ctx)
 {
     int rc = BASE_OK;
     if (call->arg_count == 0) {
@@ -50,8 +50,8 @@ int nodei_admin_each_table(struct nodei_admin *call, nodei_table_fn fn, void *ct
     if (dot && call->arg_count == 1)
         return with_table(call, base_slice(call->args[0], (size_t)(dot - call->args[0])),
                           base_slice_str(dot + 1), fn, ctx);
-    const struct base_keyspace *keyspace =
-        nodei_admin_find_keyspace(call, base_slice_str(call->args[0]));
+    const struct model_keyspace *keyspace =
+        admini_find_keyspace(call, base_slice_str(call->args[0]));
     if (!keyspace)
         return BASE_E_NOTFOUND;
     if (call->arg_count == 1)
@@ -66,8 +66,8 @@ int nodei_admin_each_table(struct nodei_admin *call, nodei_table_fn fn, void *ct
 /* The options of one such command. */
 struct maintenance {
     struct lsm_wait wait;
-    enum base_overlapping granularity; /* for garbagecollect */
-    bool all;                          /* for upgradesstables */
+    enum model_overlapping granularity; /* for garbagecollect */
+    bool all;                           /* for upgradesstables */
 };
 
 struct totals {
@@ -75,28 +75,28 @@ struct totals {
     uint64_t batched_major_compactions;
 };
 
-static int flush_table(struct nodei_admin *call, const struct base_table *table,
+static int flush_table(struct admini_call *call, const struct model_table *table,
                        struct lsm_table *stored, void *ctx)
 {
     (void)table, (void)ctx;
     return lsm_flush(call->node->store, stored, NULL, call->err);
 }
 
-static int compact_table(struct nodei_admin *call, const struct base_table *table,
+static int compact_table(struct admini_call *call, const struct model_table *table,
                          struct lsm_table *stored, void *ctx)
 {
     (void)table;
     return lsm_compact(call->node->store, stored, &((struct maintenance *)ctx)->wait, call->err);
 }
 
-static int cleanup_table(struct nodei_admin *call, const struct base_table *table,
+static int cleanup_table(struct admini_call *call, const struct model_table *table,
                          struct lsm_table *stored, void *ctx)
 {
     (void)table;
     return lsm_cleanup(call->node->store, stored, &((struct maintenance *)ctx)->wait, call->err);
 }
 
-static int collect_garbage(struct nodei_admin *call, const struct base_table *table,
+static int collect_garbage(struct admini_call *call, const struct model_table *table,
                            struct lsm_table *stored, void *ctx)
 {
     (void)table;
@@ -104,7 +104,7 @@ static int collect_garbage(struct nodei_admin *call, const struct base_table *ta
     return lsm_collect_garbage(stored, m->granularity, &m->wait, call->err);
 }
 
-static int upgrade_table(struct nodei_admin *call, const struct base_table *table,
+static int upgrade_table(struct admini_call *call, const struct model_table *table,
                          struct lsm_table *stored, void *ctx)
 {
     (void)table;
@@ -112,7 +112,7 @@ static int upgrade_table(struct nodei_admin *call, const struct base_table *tabl
     return lsm_upgrade_sstables(stored, m->all, &m->wait, call->err);
 }
 
-static int add_to_totals(struct nodei_admin *call, const struct base_table *table,
+static int add_to_totals(struct admini_call *call, const struct model_table *table,
                          struct lsm_table *stored, void *ctx)
 {
     (void)call, (void)table;
@@ -132,7 +132,7 @@ static bool is_node_running(void *ctx, double fraction)
     return !atomic_load(&((struct node *)ctx)->is_stopping);
 }
 
-static int report_shutdown(struct nodei_admin *call)
+static int report_shutdown(struct admini_call *call)
 {
     return base_err_set(call->err, BASE_E_CLOSED,
                         "stopped because the node is shutting down; run it again to finish");
@@ -140,70 +140,70 @@ static int report_shutdown(struct nodei_admin *call)
 
 /* Runs `fn` on the named tables, and writes the number of tables, and the number and size of their
  * SSTables before and after. */
-static int run_maintenance(struct nodei_admin *call, nodei_table_fn fn, struct maintenance m)
+static int run_maintenance(struct admini_call *call, admini_table_fn fn, struct maintenance m)
 {
     struct totals before = {0}, after = {0};
     m.wait = (struct lsm_wait){is_node_running, call->node};
-    int rc = nodei_admin_each_table(call, add_to_totals, &before);
+    int rc = admini_each_table(call, add_to_totals, &before);
     if (rc == BASE_OK)
-        rc = nodei_admin_each_table(call, fn, &m);
+        rc = admini_each_table(call, fn, &m);
     if (rc == BASE_E_INTERRUPTED && !is_node_running(call->node, 0))
         return report_shutdown(call);
     if (rc == BASE_OK)
-        rc = nodei_admin_each_table(call, add_to_totals, &after);
+        rc = admini_each_table(call, add_to_totals, &after);
     if (rc != BASE_OK)
         return rc;
     base_json_open_object(&call->json);
-    nodei_admin_put_u64(call, "tables", before.tables);
-    nodei_admin_put_u64(call, "sstables_before", before.sstables);
-    nodei_admin_put_u64(call, "sstables_after", after.sstables);
+    admini_put_u64(call, "tables", before.tables);
+    admini_put_u64(call, "sstables_before", before.sstables);
+    admini_put_u64(call, "sstables_after", after.sstables);
     if (fn == collect_garbage || fn == upgrade_table) {
-        nodei_admin_put_u64(call, "bytes_before", before.bytes);
-        nodei_admin_put_u64(call, "bytes_after", after.bytes);
+        admini_put_u64(call, "bytes_before", before.bytes);
+        admini_put_u64(call, "bytes_after", after.bytes);
     }
     if (fn == compact_table && after.batched_major_compactions > before.batched_major_compactions)
-        nodei_admin_put_bool(call, "lacked_space", true);
+        admini_put_bool(call, "lacked_space", true);
     base_json_close_object(&call->json);
     return BASE_OK;
 }
 
-int nodei_admin_flush(struct nodei_admin *call)
+int admini_flush(struct admini_call *call)
 {
     return run_maintenance(call, flush_table, (struct maintenance){0});
 }
 
-int nodei_admin_compact(struct nodei_admin *call)
+int admini_compact(struct admini_call *call)
 {
     return run_maintenance(call, compact_table, (struct maintenance){0});
 }
 
-int nodei_admin_cleanup(struct nodei_admin *call)
+int admini_cleanup(struct admini_call *call)
 {
     return run_maintenance(call, cleanup_table, (struct maintenance){0});
 }
 
 /* Consumes the next argument and returns it. */
-static const char *take_argument(struct nodei_admin *call)
+static const char *take_argument(struct admini_call *call)
 {
     call->arg_count--;
     return *call->args++;
 }
 
 /* Consumes the next argument if it is this option, and returns whether it was. */
-static bool take_option(struct nodei_admin *call, const char *short_name, const char *long_name)
+static bool take_option(struct admini_call *call, const char *short_name, const char *long_name)
 {
     return call->arg_count &&
            (strcmp(call->args[0], short_name) == 0 || strcmp(call->args[0], long_name) == 0) &&
            take_argument(call);
 }
 
-int nodei_admin_garbagecollect(struct nodei_admin *call)
+int admini_garbagecollect(struct admini_call *call)
 {
-    struct maintenance m = {.granularity = BASE_OVERLAPPING_ROW};
+    struct maintenance m = {.granularity = MODEL_OVERLAPPING_ROW};
     if (take_option(call, "-g", "--granularity")) {
         const char *value = call->arg_count ? take_argument(call) : "";
         if (strcasecmp(value, "CELL") == 0)
-            m.granularity = BASE_OVERLAPPING_CELL;
+            m.granularity = MODEL_OVERLAPPING_CELL;
         else if (strcasecmp(value, "ROW") != 0)
             return base_err_set(call->err, BASE_E_SYNTAX,
                                 "invalid granularity \"%s\": expected ROW or CELL", value);
@@ -211,7 +211,7 @@ int nodei_admin_garbagecollect(struct nodei_admin *call)
     return run_maintenance(call, collect_garbage, m);
 }
 
-int nodei_admin_upgradesstables(struct nodei_admin *call)
+int admini_upgradesstables(struct admini_call *call)
 {
     const bool all = take_option(call, "-a", "--include-all-sstables");
     return run_maintenance(call, upgrade_table, (struct maintenance){.all = all});
@@ -221,13 +221,13 @@ int nodei_admin_upgradesstables(struct nodei_admin *call)
 
 static bool should_continue_rebuild(void *ctx, double fraction)
 {
-    const struct nodei_admin *call = ctx;
+    const struct admini_call *call = ctx;
     return is_node_running(call->node, fraction) &&
            !(call->caller && nodei_interrupted(call->caller));
 }
 
 /* Stores the distinct ids of the indexes that the arguments name in `ids`, and sets *count. */
-static int find_index_ids(struct nodei_admin *call, const struct base_table *table, uint32_t *ids,
+static int find_index_ids(struct admini_call *call, const struct model_table *table, uint32_t *ids,
                           size_t *count)
 {
     *count = 0;
@@ -255,7 +255,7 @@ static void add_file_size(void *ctx, const struct lsm_index_file *file)
 }
 
 /* Writes the number of indexes and SSTables, and the size of the indexes after the rebuild. */
-static int rebuild_indexes(struct nodei_admin *call, const struct base_table *table,
+static int rebuild_indexes(struct admini_call *call, const struct model_table *table,
                            struct lsm_table *stored, void *ctx)
 {
     uint32_t *ids = ctx;
@@ -274,14 +274,14 @@ static int rebuild_indexes(struct nodei_admin *call, const struct base_table *ta
     for (size_t i = 0; i < count; i++)
         lsm_index_list_files(stored, ids[i], add_file_size, &bytes);
     base_json_open_object(&call->json);
-    nodei_admin_put_u64(call, "indexes", count);
-    nodei_admin_put_u64(call, "sstables", stats.sstable_count);
-    nodei_admin_put_u64(call, "bytes", bytes);
+    admini_put_u64(call, "indexes", count);
+    admini_put_u64(call, "sstables", stats.sstable_count);
+    admini_put_u64(call, "bytes", bytes);
     base_json_close_object(&call->json);
     return BASE_OK;
 }
 
-int nodei_admin_rebuild_index(struct nodei_admin *call)
+int admini_rebuild_index(struct admini_call *call)
 {
     const struct base_slice keyspace = base_slice_str(take_argument(call));
     const struct base_slice table = base_slice_str(take_argument(call));
@@ -306,7 +306,7 @@ static void stop_repairs(void *ctx, struct repl *repl)
     }
 }
 
-int nodei_admin_stop(struct nodei_admin *call)
+int admini_stop(struct admini_call *call)
 {
     static const struct {
         const char *name;
@@ -355,7 +355,7 @@ int nodei_admin_stop(struct nodei_admin *call)
         return rc;
     base_json_open_object(&call->json);
     if (!is_verify)
-        nodei_admin_put_u64(call, "stopped", count);
+        admini_put_u64(call, "stopped", count);
     base_json_close_object(&call->json);
     return BASE_OK;
 }
@@ -367,7 +367,7 @@ struct auto_compaction {
     bool lists_tables;
 };
 
-static int put_auto_compaction(struct nodei_admin *call, const struct base_table *table,
+static int put_auto_compaction(struct admini_call *call, const struct model_table *table,
                                struct lsm_table *stored, void *ctx)
 {
     struct auto_compaction *status = ctx;
@@ -376,15 +376,15 @@ static int put_auto_compaction(struct nodei_admin *call, const struct base_table
     status->enabled += is_enabled;
     if (status->lists_tables) {
         base_json_open_object(&call->json);
-        nodei_admin_put_slice(call, "keyspace", table->keyspace);
-        nodei_admin_put_slice(call, "table", table->name);
-        nodei_admin_put_bool(call, "running", is_enabled);
+        admini_put_slice(call, "keyspace", table->keyspace);
+        admini_put_slice(call, "table", table->name);
+        admini_put_bool(call, "running", is_enabled);
         base_json_close_object(&call->json);
     }
     return BASE_OK;
 }
 
-static int report_auto_compaction(struct nodei_admin *call, bool lists_tables)
+static int report_auto_compaction(struct admini_call *call, bool lists_tables)
 {
     struct auto_compaction status = {.lists_tables = lists_tables};
     base_json_open_object(&call->json);
@@ -392,23 +392,23 @@ static int report_auto_compaction(struct nodei_admin *call, bool lists_tables)
         base_json_key(&call->json, "tables");
         base_json_open_array(&call->json);
     }
-    int rc = nodei_admin_each_table(call, put_auto_compaction, &status);
+    int rc = admini_each_table(call, put_auto_compaction, &status);
     if (status.lists_tables)
         base_json_close_array(&call->json);
-    nodei_admin_put_str(call, "status",
-                        status.enabled == status.tables ? "running"
-                        : status.enabled                ? "partially running"
-                                                        : "not running");
+    admini_put_str(call, "status",
+                   status.enabled == status.tables ? "running"
+                   : status.enabled                ? "partially running"
+                                                   : "not running");
     base_json_close_object(&call->json);
     return rc;
 }
 
-int nodei_admin_statusautocompaction(struct nodei_admin *call)
+int admini_statusautocompaction(struct admini_call *call)
 {
     return report_auto_compaction(call, take_option(call, "-a", "--all"));
 }
 
-static int set_table_auto_compaction(struct nodei_admin *call, const struct base_table *table,
+static int set_table_auto_compaction(struct admini_call *call, const struct model_table *table,
                                      struct lsm_table *stored, void *ctx)
 {
     (void)call, (void)table;
@@ -416,36 +416,35 @@ static int set_table_auto_compaction(struct nodei_admin *call, const struct base
     return BASE_OK;
 }
 
-static int set_auto_compaction(struct nodei_admin *call, bool is_enabled)
+static int set_auto_compaction(struct admini_call *call, bool is_enabled)
 {
     struct totals totals = {0};
     /* A misspelt name must fail before anything changes. */
-    int rc = nodei_admin_each_table(call, add_to_totals, &totals);
+    int rc = admini_each_table(call, add_to_totals, &totals);
     if (rc == BASE_OK)
-        rc = nodei_admin_each_table(call, set_table_auto_compaction, &is_enabled);
+        rc = admini_each_table(call, set_table_auto_compaction, &is_enabled);
     return rc == BASE_OK ? report_auto_compaction(call, false) : rc;
 }
 
-int nodei_admin_enableautocompaction(struct nodei_admin *call)
+int admini_enableautocompaction(struct admini_call *call)
 {
     return set_auto_compaction(call, true);
 }
 
-int nodei_admin_disableautocompaction(struct nodei_admin *call)
+int admini_disableautocompaction(struct admini_call *call)
 {
     return set_auto_compaction(call, false);
 }
 
-static int report_throughput(struct nodei_admin *call)
+static int report_throughput(struct admini_call *call)
 {
     base_json_open_object(&call->json);
-    nodei_admin_put_u64(call, "compaction_bytes_per_second",
-                        lsm_get_compaction_rate(call->node->store));
+    admini_put_u64(call, "compaction_bytes_per_second", lsm_get_compaction_rate(call->node->store));
     base_json_close_object(&call->json);
     return BASE_OK;
 }
 
-int nodei_admin_getcompactionthroughput(struct nodei_admin *call)
+int admini_getcompactionthroughput(struct admini_call *call)
 {
     take_option(call, "-d", "--precise-mib");
     if (call->arg_count)
@@ -453,10 +452,10 @@ int nodei_admin_getcompactionthroughput(struct nodei_admin *call)
     return report_throughput(call);
 }
 
-int nodei_admin_setcompactionthroughput(struct nodei_admin *call)
+int admini_setcompactionthroughput(struct admini_call *call)
 {
     uint64_t rate;
-    int rc = nodei_admin_parse_throughput(call, take_argument(call), &rate);
+    int rc = admini_parse_throughput(call, take_argument(call), &rate);
     if (rc != BASE_OK)
         return rc;
     lsm_set_compaction_rate(call->node->store, rate);
@@ -466,7 +465,7 @@ int nodei_admin_setcompactionthroughput(struct nodei_admin *call)
 /* The tablestats command. */
 
 /* Writes the statistics of the table's secondary indexes, if it has any. */
-static void put_indexes(struct nodei_admin *call, const struct base_table *table,
+static void put_indexes(struct admini_call *call, const struct model_table *table,
                         struct lsm_table *stored)
 {
     struct lsm_index_stats index_stats[16];
@@ -486,20 +485,20 @@ static void put_indexes(struct nodei_admin *call, const struct base_table *table
                 name = table->indexes[k].name;
         base_json_key_slice(&call->json, name);
         base_json_open_object(&call->json);
-        nodei_admin_put_bool(call, "built", s->is_built);
-        nodei_admin_put_u64(call, "space_used", s->disk_bytes);
-        nodei_admin_put_u64(call, "entries", s->entry_count);
-        nodei_admin_put_u64(call, "sstables_built", s->sstables_built);
+        admini_put_bool(call, "built", s->is_built);
+        admini_put_u64(call, "space_used", s->disk_bytes);
+        admini_put_u64(call, "entries", s->entry_count);
+        admini_put_u64(call, "sstables_built", s->sstables_built);
         base_json_close_object(&call->json);
         space += s->disk_bytes;
         built += s->is_built;
     }
     base_json_close_object(&call->json);
-    nodei_admin_put_u64(call, "secondary_indexes_built", built);
-    nodei_admin_put_u64(call, "space_used_by_secondary_indexes", space);
+    admini_put_u64(call, "secondary_indexes_built", built);
+    admini_put_u64(call, "space_used_by_secondary_indexes", space);
 }
 
-static int put_table(struct nodei_admin *call, const struct base_table *table,
+static int put_table(struct admini_call *call, const struct model_table *table,
                      struct lsm_table *stored, void *ctx)
 {
     (void)ctx;
@@ -507,7 +506,7 @@ static int put_table(struct nodei_admin *call, const struct base_table *table,
     lsm_table_get_stats(stored, &s);
     base_json_key_slice(&call->json, table->name);
     base_json_open_object(&call->json);
-    nodei_admin_put_u64(call, "sstable_count", s.sstable_count);
+    admini_put_u64(call, "sstable_count", s.sstable_count);
     if (s.is_leveled) {
         base_json_key(&call->json, "sstables_in_each_level");
         base_json_open_array(&call->json);
@@ -515,35 +514,33 @@ static int put_table(struct nodei_admin *call, const struct base_table *table,
             base_json_u64(&call->json, s.sstables_per_level[i]);
         base_json_close_array(&call->json);
     }
-    nodei_admin_put_u64(call, "space_used_live", s.disk_bytes);
-    nodei_admin_put_u64(call, "space_used_total", s.disk_bytes);
-    nodei_admin_put_ratio(call, "sstable_compression_ratio", s.disk_bytes,
-                          s.data_bytes_uncompressed);
-    nodei_admin_put_u64(call, "number_of_partitions_estimate", s.partition_estimate);
-    nodei_admin_put_u64(call, "number_of_rows_estimate", s.row_count_estimate);
-    nodei_admin_put_u64(call, "tombstone_count", s.tombstone_count);
-    nodei_admin_put_u64(call, "memtable_row_count", s.memtable_rows);
-    nodei_admin_put_u64(call, "memtable_data_size", s.memtable_bytes);
-    nodei_admin_put_u64(call, "memtable_switch_count", s.memtable_switches);
-    nodei_admin_put_u64(call, "local_read_count", s.reads);
-    nodei_admin_put_u64(call, "local_write_count", s.writes);
-    nodei_admin_put_ratio(call, "local_read_write_ratio", s.reads, s.writes);
-    nodei_admin_put_u64(call, "pending_compactions", s.compactions_pending);
-    nodei_admin_put_u64(call, "compacted_bytes", s.compacted_bytes);
-    nodei_admin_put_u64(call, "bloom_filter_checks", s.bloom_checks);
-    nodei_admin_put_u64(call, "bloom_filter_false_positives", s.bloom_false_positives);
-    nodei_admin_put_ratio(call, "bloom_filter_false_ratio", s.bloom_false_positives,
-                          s.bloom_checks);
-    nodei_admin_put_u64(call, "compacted_partition_maximum_bytes", s.partition_size_max);
-    nodei_admin_put_u64(call, "compacted_partition_mean_bytes", s.partition_size_mean);
-    nodei_admin_put_u64(call, "fenced_ranges", s.fence_count);
+    admini_put_u64(call, "space_used_live", s.disk_bytes);
+    admini_put_u64(call, "space_used_total", s.disk_bytes);
+    admini_put_ratio(call, "sstable_compression_ratio", s.disk_bytes, s.data_bytes_uncompressed);
+    admini_put_u64(call, "number_of_partitions_estimate", s.partition_estimate);
+    admini_put_u64(call, "number_of_rows_estimate", s.row_count_estimate);
+    admini_put_u64(call, "tombstone_count", s.tombstone_count);
+    admini_put_u64(call, "memtable_row_count", s.memtable_rows);
+    admini_put_u64(call, "memtable_data_size", s.memtable_bytes);
+    admini_put_u64(call, "memtable_switch_count", s.memtable_switches);
+    admini_put_u64(call, "local_read_count", s.reads);
+    admini_put_u64(call, "local_write_count", s.writes);
+    admini_put_ratio(call, "local_read_write_ratio", s.reads, s.writes);
+    admini_put_u64(call, "pending_compactions", s.compactions_pending);
+    admini_put_u64(call, "compacted_bytes", s.compacted_bytes);
+    admini_put_u64(call, "bloom_filter_checks", s.bloom_checks);
+    admini_put_u64(call, "bloom_filter_false_positives", s.bloom_false_positives);
+    admini_put_ratio(call, "bloom_filter_false_ratio", s.bloom_false_positives, s.bloom_checks);
+    admini_put_u64(call, "compacted_partition_maximum_bytes", s.partition_size_max);
+    admini_put_u64(call, "compacted_partition_mean_bytes", s.partition_size_mean);
+    admini_put_u64(call, "fenced_ranges", s.fence_count);
     put_indexes(call, table, stored);
     base_json_close_object(&call->json);
     return BASE_OK;
 }
 
 /* Adds the table's reads, writes and disk usage to the lsm_table_stats at `ctx`. */
-static int add_counts(struct nodei_admin *call, const struct base_table *table,
+static int add_counts(struct admini_call *call, const struct model_table *table,
                       struct lsm_table *stored, void *ctx)
 {
     (void)call;
@@ -559,16 +556,16 @@ static int add_counts(struct nodei_admin *call, const struct base_table *table,
 
 /* Writes the statistics of a keyspace and its tables. If `only` is not empty, lists only the table
  * of that name. */
-static int put_keyspace(struct nodei_admin *call, const struct base_keyspace *keyspace,
+static int put_keyspace(struct admini_call *call, const struct model_keyspace *keyspace,
                         struct base_slice only)
 {
     struct lsm_table_stats sum = {0};
     int rc = for_each_table_in(call, keyspace, add_counts, &sum);
     base_json_key_slice(&call->json, keyspace->name);
     base_json_open_object(&call->json);
-    nodei_admin_put_u64(call, "read_count", sum.reads);
-    nodei_admin_put_u64(call, "write_count", sum.writes);
-    nodei_admin_put_u64(call, "space_used_total", sum.disk_bytes);
+    admini_put_u64(call, "read_count", sum.reads);
+    admini_put_u64(call, "write_count", sum.writes);
+    admini_put_u64(call, "space_used_total", sum.disk_bytes);
     base_json_key(&call->json, "tables");
     base_json_open_object(&call->json);
     if (rc == BASE_OK)
@@ -580,18 +577,18 @@ static int put_keyspace(struct nodei_admin *call, const struct base_keyspace *ke
 }
 
 /* Usage: tablestats [keyspace | keyspace.table] … */
-int nodei_admin_tablestats(struct nodei_admin *call)
+int admini_tablestats(struct admini_call *call)
 {
     int rc = BASE_OK;
     base_json_open_object(&call->json);
-    nodei_admin_put_u64(call, "total_number_of_tables", call->schema->table_count);
+    admini_put_u64(call, "total_number_of_tables", call->schema->table_count);
     for (size_t k = 0; call->arg_count == 0 && k < call->schema->keyspace_count && rc == BASE_OK;
          k++)
         rc = put_keyspace(call, &call->schema->keyspaces[k], (struct base_slice){0});
     for (size_t i = 0; i < call->arg_count && rc == BASE_OK; i++) {
         const char *arg = call->args[i], *dot = strchr(arg, '.');
         struct base_slice name = base_slice(arg, dot ? (size_t)(dot - arg) : strlen(arg));
-        const struct base_keyspace *keyspace = nodei_admin_find_keyspace(call, name);
+        const struct model_keyspace *keyspace = admini_find_keyspace(call, name);
         if (!keyspace)
             return BASE_E_NOTFOUND;
         rc = put_keyspace(call, keyspace, dot ? base_slice_str(dot + 1) : (struct base_slice){0});
@@ -603,7 +600,7 @@ int nodei_admin_tablestats(struct nodei_admin *call)
 /* The compactionstats command. */
 
 /* Writes the table's running tasks and adds their number to the uint64_t at `ctx`. */
-static int put_tasks(struct nodei_admin *call, const struct base_table *table,
+static int put_tasks(struct admini_call *call, const struct model_table *table,
                      struct lsm_table *stored, void *ctx)
 {
     static const char *const kinds[] = {[LSM_TASK_COMPACTION] = "Compaction",
@@ -620,41 +617,41 @@ static int put_tasks(struct nodei_admin *call, const struct base_table *table,
     *(uint64_t *)ctx += count;
     for (size_t i = 0; i < count; i++) {
         base_json_open_object(&call->json);
-        nodei_admin_put_str(call, "kind", kinds[tasks[i].kind]);
+        admini_put_str(call, "kind", kinds[tasks[i].kind]);
         base_json_key(&call->json, "keyspace");
         base_json_string(&call->json, table->keyspace);
         base_json_key(&call->json, "table");
         base_json_string(&call->json, table->name);
-        nodei_admin_put_u64(call, "completed", tasks[i].completed);
-        nodei_admin_put_u64(call, "total", tasks[i].total);
-        nodei_admin_put_str(call, "unit", "bytes");
-        nodei_admin_put_u64(call, "sstables", tasks[i].sstables);
+        admini_put_u64(call, "completed", tasks[i].completed);
+        admini_put_u64(call, "total", tasks[i].total);
+        admini_put_str(call, "unit", "bytes");
+        admini_put_u64(call, "sstables", tasks[i].sstables);
         base_json_close_object(&call->json);
     }
     return BASE_OK;
 }
 
 /* Reports the running compactions, index builds and verifications, with their progress. */
-int nodei_admin_compactionstats(struct nodei_admin *call)
+int admini_compactionstats(struct admini_call *call)
 {
     uint64_t count = 0;
     struct lsm_stats s;
     base_json_open_object(&call->json);
     base_json_key(&call->json, "tasks");
     base_json_open_array(&call->json);
-    int rc = nodei_admin_each_table(call, put_tasks, &count);
+    int rc = admini_each_table(call, put_tasks, &count);
     base_json_close_array(&call->json);
     lsm_get_stats(call->node->store, &s);
-    nodei_admin_put_u64(call, "concurrent_tasks", count);
-    nodei_admin_put_u64(call, "compactions_completed", s.compactions);
-    nodei_admin_put_u64(call, "data_compacted", s.compacted_bytes_read);
+    admini_put_u64(call, "concurrent_tasks", count);
+    admini_put_u64(call, "compactions_completed", s.compactions);
+    admini_put_u64(call, "data_compacted", s.compacted_bytes_read);
     base_json_close_object(&call->json);
     return rc;
 }
 
-int nodei_admin_flush_all(struct nodei_admin *call)
+int admini_flush_all(struct admini_call *call)
 {
-    struct nodei_admin all = *call;
+    struct admini_call all = *call;
     all.arg_count = 0;
-    return nodei_admin_each_table(&all, flush_table, NULL);
+    return admini_each_table(&all, flush_table, NULL);
 }

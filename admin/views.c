@@ -1,8 +1,8 @@
 /* nodetool viewbuildstatus, which shows the build status that each member has recorded for a
  * materialized view in system_distributed.view_build_status. */
-#include "model/schema/schema.h"
 #include "admin/admin_private.h"
 #include "admin/render/render.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/core/core.h"
 
@@ -10,7 +10,7 @@ enum { TEXT_MAX = 512, RESULT_MAX = 1 << 22 };
 
 /* Returns the view that the arguments name, as KEYSPACE VIEW or KEYSPACE.VIEW. If there is none,
  * sets BASE_E_NOTFOUND and returns NULL. */
-static const struct base_table *find_view(struct nodei_admin *call)
+static const struct model_table *find_view(struct admini_call *call)
 {
     struct base_slice keyspace = base_slice_str(call->args[0]),
                       name = base_slice_str(call->args[call->arg_count - 1]);
@@ -19,7 +19,7 @@ static const struct base_table *find_view(struct nodei_admin *call)
         keyspace.len = (size_t)(dot - keyspace.data);
         name = base_slice(dot + 1, name.len - keyspace.len - 1);
     }
-    const struct base_table *view = base_schema_table(call->schema, keyspace, name);
+    const struct model_table *view = model_schema_table(call->schema, keyspace, name);
     if (view && view->view)
         return view;
     (void)base_err_set(call->err, BASE_E_NOTFOUND, "materialized view %.*s.%.*s does not exist",
@@ -28,9 +28,9 @@ static const struct base_table *find_view(struct nodei_admin *call)
 }
 
 /* The JSON key "alone" is true on a standalone node, for which "hosts" is empty. */
-int nodei_admin_viewbuildstatus(struct nodei_admin *call)
+int admini_viewbuildstatus(struct admini_call *call)
 {
-    const struct base_table *view = find_view(call);
+    const struct model_table *view = find_view(call);
     struct base_buf rows;
     char text[TEXT_MAX];
     int rc = view ? BASE_OK : BASE_E_NOTFOUND;
@@ -46,38 +46,38 @@ int nodei_admin_viewbuildstatus(struct nodei_admin *call)
         rc = node_cql(call->session, base_slice_str(text), &rows, call->err);
     if (rc == BASE_OK) {
         base_json_open_object(&call->json);
-        nodei_admin_put_slice(call, "keyspace", view->keyspace);
-        nodei_admin_put_slice(call, "view", view->name);
+        admini_put_slice(call, "keyspace", view->keyspace);
+        admini_put_slice(call, "view", view->name);
         base_json_key(&call->json, "hosts");
         base_json_raw(&call->json, rows.len ? base_buf_view(&rows) : BASE_SLICE_LIT("[]"));
-        nodei_admin_put_bool(call, "alone", !call->node->cluster);
+        admini_put_bool(call, "alone", !call->node->cluster);
         base_json_close_object(&call->json);
     }
     base_buf_fini(&rows);
     return rc;
 }
 
-void nodei_show_viewbuildstatus(struct nodei_renderer *l, struct base_slice json)
+void admini_show_viewbuildstatus(struct admini_renderer *l, struct base_slice json)
 {
     struct base_json_walk host;
     struct base_slice hosts = base_json_member(json, "hosts");
-    bool any = nodei_is_true(json, "alone"), done = true;
+    bool any = admini_is_true(json, "alone"), done = true;
     base_json_walk_begin(&host, hosts);
-    for (; nodei_next_member(l, &host); any = true)
+    for (; admini_next_member(l, &host); any = true)
         done &=
             base_slice_equal(base_json_member(host.value, "status"), BASE_SLICE_LIT("\"SUCCESS\""));
-    nodei_put_scalar(l, base_json_member(json, "keyspace"));
-    nodei_put(l, ".");
-    nodei_put_scalar(l, base_json_member(json, "view"));
-    nodei_put(l, any && done ? " has finished building\n"
-                             : " has not finished building; node status is below.\n\n");
+    admini_put_scalar(l, base_json_member(json, "keyspace"));
+    admini_put(l, ".");
+    admini_put_scalar(l, base_json_member(json, "view"));
+    admini_put(l, any && done ? " has finished building\n"
+                              : " has not finished building; node status is below.\n\n");
     base_json_walk_begin(&host, hosts);
-    for (bool first = true; !(any && done) && nodei_next_member(l, &host); first = false) {
+    for (bool first = true; !(any && done) && admini_next_member(l, &host); first = false) {
         if (first)
-            nodei_put(l, "%-38s Info\n", "Host");
-        nodei_put_column(l, 38, base_json_member(host.value, "host_id"));
-        nodei_put(l, " ");
-        nodei_put_scalar(l, base_json_member(host.value, "status"));
-        nodei_put(l, "\n");
+            admini_put(l, "%-38s Info\n", "Host");
+        admini_put_column(l, 38, base_json_member(host.value, "host_id"));
+        admini_put(l, " ");
+        admini_put_scalar(l, base_json_member(host.value, "status"));
+        admini_put(l, "\n");
     }
 }

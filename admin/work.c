@@ -5,8 +5,8 @@
  * the commands that require a cluster. */
 #include <time.h>
 
-#include "lsm/lsm.h"
 #include "admin/admin_private.h"
+#include "lsm/lsm.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
@@ -15,17 +15,17 @@
 
 /* The tpstats command. */
 
-static void put_pool(struct nodei_admin *call, const struct nodei_stage_stats *pool,
+static void put_pool(struct admini_call *call, const struct nodei_stage_stats *pool,
                      uint64_t blocked)
 {
     base_json_open_object(&call->json);
-    nodei_admin_put_str(call, "name", pool->name);
-    nodei_admin_put_u64(call, "active", pool->active);
-    nodei_admin_put_u64(call, "pending", pool->pending);
-    nodei_admin_put_u64(call, "completed", pool->completed);
-    nodei_admin_put_u64(call, "blocked", blocked);
-    nodei_admin_put_u64(call, "threads", pool->threads);
-    nodei_admin_put_u64(call, "max_threads", pool->threads_max);
+    admini_put_str(call, "name", pool->name);
+    admini_put_u64(call, "active", pool->active);
+    admini_put_u64(call, "pending", pool->pending);
+    admini_put_u64(call, "completed", pool->completed);
+    admini_put_u64(call, "blocked", blocked);
+    admini_put_u64(call, "threads", pool->threads);
+    admini_put_u64(call, "max_threads", pool->threads_max);
     base_json_close_object(&call->json);
 }
 
@@ -42,24 +42,24 @@ static void copy_internode_stats(void *ctx, struct repl *repl)
     net_internode_get_stats(nodei_internode(drops->node), &drops->net);
 }
 
-static void put_drops(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
+static void put_drops(struct admini_call *call, const struct admini_snapshot *snapshot,
                       const struct net_internode_stats *net)
 {
     base_json_key(&call->json, "dropped");
     base_json_open_object(&call->json);
-    nodei_admin_put_u64(call, "expired", snapshot->stats.messages_expired + net->expired);
-    nodei_admin_put_u64(call, "undelivered", net->undelivered);
-    nodei_admin_put_u64(call, "queue_full", net->overloaded);
-    nodei_admin_put_u64(call, "refused", net->refused);
+    admini_put_u64(call, "expired", snapshot->stats.messages_expired + net->expired);
+    admini_put_u64(call, "undelivered", net->undelivered);
+    admini_put_u64(call, "queue_full", net->overloaded);
+    admini_put_u64(call, "refused", net->refused);
     base_json_close_object(&call->json);
 }
 
-int nodei_admin_tpstats(struct nodei_admin *call)
+int admini_tpstats(struct admini_call *call)
 {
     struct drops drops = {.node = call->node};
     struct nodei_stage_stats pool;
-    struct nodei_snapshot snapshot;
-    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    struct admini_snapshot snapshot;
+    int rc = admini_snapshot_open(call->node, &snapshot, call->err);
     if (rc == BASE_OK && snapshot.clustered)
         rc = nodei_run_on_loop(call->node, copy_internode_stats, &drops, call->err);
     const struct repl_stats *s = &snapshot.stats;
@@ -87,7 +87,7 @@ int nodei_admin_tpstats(struct nodei_admin *call)
     if (rc == BASE_OK)
         put_drops(call, &snapshot, &drops.net);
     base_json_close_object(&call->json);
-    nodei_snapshot_close(&snapshot);
+    admini_snapshot_close(&snapshot);
     return rc;
 }
 
@@ -147,7 +147,7 @@ static void copy_peer_stats(void *ctx, struct repl *repl)
 }
 
 /* Returns the node's operation mode as netstats shows it. */
-static const char *get_operation_mode(const struct nodei_snapshot *snapshot, struct base_uuid self)
+static const char *get_operation_mode(const struct admini_snapshot *snapshot, struct base_uuid self)
 {
     int member = snapshot->ring ? ring_member_find(snapshot->ring, self) : -1;
     if (snapshot->stage == REPL_MEMBER && member >= 0 &&
@@ -170,43 +170,43 @@ static const char *get_operation_mode(const struct nodei_snapshot *snapshot, str
     return "?";
 }
 
-static void put_traffic(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
+static void put_traffic(struct admini_call *call, const struct admini_snapshot *snapshot,
                         const struct peers *peers)
 {
     base_json_key(&call->json, "read_repair");
     base_json_open_object(&call->json);
-    nodei_admin_put_u64(call, "attempted", snapshot->stats.digest_mismatches);
-    nodei_admin_put_u64(call, "blocking", snapshot->stats.read_repairs);
+    admini_put_u64(call, "attempted", snapshot->stats.digest_mismatches);
+    admini_put_u64(call, "blocking", snapshot->stats.read_repairs);
     base_json_close_object(&call->json);
     base_json_key(&call->json, "pools");
     base_json_open_array(&call->json);
     for (int i = 0; i < NET_INTERNODE_LANES; i++) {
         base_json_open_object(&call->json);
-        nodei_admin_put_str(call, "name", lane_names[i]);
-        nodei_admin_put_u64(call, "pending", peers->queued[i]);
-        nodei_admin_put_u64(call, "completed", peers->completed[i]);
-        nodei_admin_put_u64(call, "dropped", peers->dropped[i]);
+        admini_put_str(call, "name", lane_names[i]);
+        admini_put_u64(call, "pending", peers->queued[i]);
+        admini_put_u64(call, "completed", peers->completed[i]);
+        admini_put_u64(call, "dropped", peers->dropped[i]);
         base_json_close_object(&call->json);
     }
     base_json_close_array(&call->json);
-    nodei_admin_put_u64(call, "posts_sent", peers->net.posts_sent);
-    nodei_admin_put_u64(call, "frames_sent", peers->net.frames_sent);
-    nodei_admin_put_u64(call, "frames_received", peers->net.frames_received);
-    nodei_admin_put_u64(call, "bytes_sent", peers->net.bytes_sent);
-    nodei_admin_put_u64(call, "bytes_received", peers->net.bytes_received);
+    admini_put_u64(call, "posts_sent", peers->net.posts_sent);
+    admini_put_u64(call, "frames_sent", peers->net.frames_sent);
+    admini_put_u64(call, "frames_received", peers->net.frames_received);
+    admini_put_u64(call, "bytes_sent", peers->net.bytes_sent);
+    admini_put_u64(call, "bytes_received", peers->net.bytes_received);
     base_json_key(&call->json, "peers");
     base_json_raw(&call->json, base_buf_view(&peers->text));
 }
 
 /* Writes the progress of one incoming or outgoing stream session, which transfers whole SSTable
  * blocks of one table. */
-static void put_stream(struct nodei_admin *call, const struct nodei_snapshot *snapshot,
+static void put_stream(struct admini_call *call, const struct admini_snapshot *snapshot,
                        const struct repl_stream *stream)
 {
-    struct base_schema *schema = node_schema(call->node);
-    const struct base_table *table = base_schema_table_by_id(schema, stream->table_id);
+    struct model_schema *schema = node_schema(call->node);
+    const struct model_table *table = model_schema_table_by_id(schema, stream->table_id);
     int peer = snapshot->ring ? ring_member_find(snapshot->ring, stream->peer) : -1;
-    char name[2 * BASE_NAME_LEN_MAX + 2] = "?", address[RING_ADDRESS_LEN_MAX + 1] = "?";
+    char name[2 * MODEL_NAME_LEN_MAX + 2] = "?", address[RING_ADDRESS_LEN_MAX + 1] = "?";
     if (table)
         snprintf(name, sizeof name, "%.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
                  BASE_SLICE_ARG(table->name));
@@ -214,31 +214,31 @@ static void put_stream(struct nodei_admin *call, const struct nodei_snapshot *sn
         snprintf(address, sizeof address, "%.*s",
                  BASE_SLICE_ARG(snapshot->ring->members[peer].address));
     base_json_open_object(&call->json);
-    nodei_admin_put_str(call, "direction", stream->sends ? "out" : "in");
-    nodei_admin_put_str(call, "peer", address);
-    nodei_admin_put_str(call, "table", name);
-    nodei_admin_put_u64(call, "files", stream->files);
-    nodei_admin_put_u64(call, "files_done", stream->files_done);
-    nodei_admin_put_u64(call, "bytes", stream->bytes);
-    nodei_admin_put_u64(call, "bytes_done", stream->bytes_done);
+    admini_put_str(call, "direction", stream->sends ? "out" : "in");
+    admini_put_str(call, "peer", address);
+    admini_put_str(call, "table", name);
+    admini_put_u64(call, "files", stream->files);
+    admini_put_u64(call, "files_done", stream->files_done);
+    admini_put_u64(call, "bytes", stream->bytes);
+    admini_put_u64(call, "bytes_done", stream->bytes_done);
     base_json_close_object(&call->json);
-    base_schema_release(schema);
+    model_schema_release(schema);
 }
 
 /* Writes the pending ranges, both of this node and of the whole cluster, and the stream
  * sessions. */
-static void put_streams(struct nodei_admin *call, const struct nodei_snapshot *snapshot)
+static void put_streams(struct admini_call *call, const struct admini_snapshot *snapshot)
 {
     uint64_t moving = 0;
     for (size_t g = 0; snapshot->ring && g < snapshot->ring->moves_count; g++)
         moving += snapshot->ring->moves[g].count * snapshot->ring->moves[g].keyspace_count;
     base_json_key(&call->json, "streams");
     base_json_open_object(&call->json);
-    nodei_admin_put_u64(call, "ranges_moving", moving);
-    nodei_admin_put_u64(call, "ranges_left", snapshot->streaming.ranges_left);
-    nodei_admin_put_u64(call, "ranges_received", snapshot->streaming.ranges_copied);
-    nodei_admin_put_u64(call, "bytes_received", snapshot->streaming.bytes_received);
-    nodei_admin_put_u64(call, "bytes_sent", snapshot->streaming.bytes_sent);
+    admini_put_u64(call, "ranges_moving", moving);
+    admini_put_u64(call, "ranges_left", snapshot->streaming.ranges_left);
+    admini_put_u64(call, "ranges_received", snapshot->streaming.ranges_copied);
+    admini_put_u64(call, "bytes_received", snapshot->streaming.bytes_received);
+    admini_put_u64(call, "bytes_sent", snapshot->streaming.bytes_sent);
     base_json_key(&call->json, "files");
     base_json_open_array(&call->json);
     for (size_t i = 0; i < snapshot->stream_count; i++)
@@ -247,14 +247,14 @@ static void put_streams(struct nodei_admin *call, const struct nodei_snapshot *s
     base_json_close_object(&call->json);
 }
 
-int nodei_admin_netstats(struct nodei_admin *call)
+int admini_netstats(struct admini_call *call)
 {
     struct peers peers = {.node = call->node};
-    struct nodei_snapshot snapshot;
+    struct admini_snapshot snapshot;
     base_buf_init(&peers.text, 16 << 20);
     base_json_writer_init(&peers.json, &peers.text);
     base_json_open_array(&peers.json);
-    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    int rc = admini_snapshot_open(call->node, &snapshot, call->err);
     if (rc == BASE_OK && snapshot.clustered)
         rc = nodei_run_on_loop(call->node, copy_peer_stats, &peers, call->err);
     base_json_close_array(&peers.json);
@@ -262,15 +262,14 @@ int nodei_admin_netstats(struct nodei_admin *call)
         base_err_set(call->err, rc, "cannot encode the list of peers: %s", base_err_describe(rc));
     if (rc == BASE_OK) {
         base_json_open_object(&call->json);
-        nodei_admin_put_str(call, "mode",
-                            get_operation_mode(&snapshot, call->node->identity.host_id));
-        nodei_admin_put_str(call, "mode_reason", snapshot.stage_text);
+        admini_put_str(call, "mode", get_operation_mode(&snapshot, call->node->identity.host_id));
+        admini_put_str(call, "mode_reason", snapshot.stage_text);
         put_streams(call, &snapshot);
         put_traffic(call, &snapshot, &peers);
         base_json_close_object(&call->json);
     }
     base_buf_fini(&peers.text);
-    nodei_snapshot_close(&snapshot);
+    admini_snapshot_close(&snapshot);
     return rc;
 }
 
@@ -279,7 +278,7 @@ int nodei_admin_netstats(struct nodei_admin *call)
 /* Writes each non-empty bucket as [upper bound in µs, requests since startup]. The histogram's last
  * bucket has a null bound. A client can subtract two readings to get the latencies of the interval
  * between them. */
-static void put_buckets(struct nodei_admin *call, const struct base_histogram *h)
+static void put_buckets(struct admini_call *call, const struct base_histogram *h)
 {
     base_json_key(&call->json, "buckets");
     base_json_open_array(&call->json);
@@ -297,7 +296,7 @@ static void put_buckets(struct nodei_admin *call, const struct base_histogram *h
     base_json_close_array(&call->json);
 }
 
-static void put_histogram(struct nodei_admin *call, const char *name,
+static void put_histogram(struct admini_call *call, const char *name,
                           const struct base_histogram *h)
 {
     static const struct {
@@ -308,19 +307,19 @@ static void put_histogram(struct nodei_admin *call, const char *name,
     base_json_key(&call->json, name);
     base_json_open_object(&call->json);
     for (size_t i = 0; i < BASE_COUNT(points); i++)
-        nodei_admin_put_u64(call, points[i].name,
-                            h->count ? base_histogram_percentile(h, points[i].p) : 0);
-    nodei_admin_put_u64(call, "max", h->max);
-    nodei_admin_put_u64(call, "count", h->count);
-    nodei_admin_put_ratio(call, "mean", h->sum, h->count);
+        admini_put_u64(call, points[i].name,
+                       h->count ? base_histogram_percentile(h, points[i].p) : 0);
+    admini_put_u64(call, "max", h->max);
+    admini_put_u64(call, "count", h->count);
+    admini_put_ratio(call, "mean", h->sum, h->count);
     put_buckets(call, h);
     base_json_close_object(&call->json);
 }
 
-int nodei_admin_proxyhistograms(struct nodei_admin *call)
+int admini_proxyhistograms(struct admini_call *call)
 {
-    struct nodei_snapshot snapshot;
-    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    struct admini_snapshot snapshot;
+    int rc = admini_snapshot_open(call->node, &snapshot, call->err);
     if (rc != BASE_OK)
         return rc;
     base_json_open_object(&call->json);
@@ -330,65 +329,63 @@ int nodei_admin_proxyhistograms(struct nodei_admin *call)
     put_histogram(call, "cas_write", &snapshot.stats.conditional_latency);
     base_json_key(&call->json, "errors");
     base_json_open_object(&call->json);
-    nodei_admin_put_u64(call, "timeouts",
-                        snapshot.stats.read_timeouts + snapshot.stats.write_timeouts);
-    nodei_admin_put_u64(call, "unavailables",
-                        snapshot.stats.read_unavailables + snapshot.stats.write_unavailables);
-    nodei_admin_put_u64(call, "failures",
-                        snapshot.stats.read_failures + snapshot.stats.write_failures);
-    nodei_admin_put_u64(call, "overloaded", snapshot.stats.overloaded);
+    admini_put_u64(call, "timeouts", snapshot.stats.read_timeouts + snapshot.stats.write_timeouts);
+    admini_put_u64(call, "unavailables",
+                   snapshot.stats.read_unavailables + snapshot.stats.write_unavailables);
+    admini_put_u64(call, "failures", snapshot.stats.read_failures + snapshot.stats.write_failures);
+    admini_put_u64(call, "overloaded", snapshot.stats.overloaded);
     base_json_close_object(&call->json);
     base_json_close_object(&call->json);
-    nodei_snapshot_close(&snapshot);
+    admini_snapshot_close(&snapshot);
     return BASE_OK;
 }
 
 /* Hinted handoff status. */
 
-int nodei_admin_statushandoff(struct nodei_admin *call)
+int admini_statushandoff(struct admini_call *call)
 {
-    struct nodei_snapshot snapshot;
+    struct admini_snapshot snapshot;
     uint64_t count = 0;
-    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    int rc = admini_snapshot_open(call->node, &snapshot, call->err);
     if (rc != BASE_OK)
         return rc;
     for (size_t i = 0; i < snapshot.member_count; i++)
         count += snapshot.members[i].info.hint_count;
     base_json_open_object(&call->json);
-    nodei_admin_put_bool(call, "running", snapshot.clustered && snapshot.hints_enabled);
-    nodei_admin_put_bool(call, "paused", snapshot.hints_paused);
-    nodei_admin_put_u64(call, "hints", count);
-    nodei_admin_put_u64(call, "hints_bytes", snapshot.stats.hints_bytes);
+    admini_put_bool(call, "running", snapshot.clustered && snapshot.hints_enabled);
+    admini_put_bool(call, "paused", snapshot.hints_paused);
+    admini_put_u64(call, "hints", count);
+    admini_put_u64(call, "hints_bytes", snapshot.stats.hints_bytes);
     base_json_close_object(&call->json);
-    nodei_snapshot_close(&snapshot);
+    admini_snapshot_close(&snapshot);
     return BASE_OK;
 }
 
-int nodei_admin_listpendinghints(struct nodei_admin *call)
+int admini_listpendinghints(struct admini_call *call)
 {
-    struct nodei_snapshot snapshot;
+    struct admini_snapshot snapshot;
     char id[37];
-    int rc = nodei_snapshot_open(call->node, &snapshot, call->err);
+    int rc = admini_snapshot_open(call->node, &snapshot, call->err);
     if (rc != BASE_OK)
         return rc;
     base_json_open_array(&call->json);
     for (size_t i = 0; i < snapshot.member_count; i++) {
-        const struct nodei_member *m = &snapshot.members[i];
+        const struct admini_member *m = &snapshot.members[i];
         if (m->info.hint_count == 0)
             continue;
         base_uuid_print(m->host_id, id);
         base_json_open_object(&call->json);
-        nodei_admin_put_str(call, "host_id", id);
-        nodei_admin_put_slice(call, "address", m->address);
-        nodei_admin_put_slice(call, "rack", m->rack);
-        nodei_admin_put_slice(call, "datacenter", m->dc);
-        nodei_admin_put_str(call, "status", m->info.alive ? "UP" : "DOWN");
-        nodei_admin_put_u64(call, "hints", m->info.hint_count);
-        nodei_admin_put_u64(call, "hints_bytes", m->info.hints_bytes);
+        admini_put_str(call, "host_id", id);
+        admini_put_slice(call, "address", m->address);
+        admini_put_slice(call, "rack", m->rack);
+        admini_put_slice(call, "datacenter", m->dc);
+        admini_put_str(call, "status", m->info.alive ? "UP" : "DOWN");
+        admini_put_u64(call, "hints", m->info.hint_count);
+        admini_put_u64(call, "hints_bytes", m->info.hints_bytes);
         base_json_close_object(&call->json);
     }
     base_json_close_array(&call->json);
-    nodei_snapshot_close(&snapshot);
+    admini_snapshot_close(&snapshot);
     return BASE_OK;
 }
 
@@ -404,19 +401,19 @@ static void set_stream_rate(void *ctx, struct repl *repl)
     repl_set_stream_rate(repl, *(const uint64_t *)ctx);
 }
 
-int nodei_admin_getstreamthroughput(struct nodei_admin *call)
+int admini_getstreamthroughput(struct admini_call *call)
 {
     uint64_t rate = 0;
     int rc = nodei_run_on_loop(call->node, get_stream_rate, &rate, call->err);
     if (rc != BASE_OK)
         return rc;
     base_json_open_object(&call->json);
-    nodei_admin_put_u64(call, "stream_bytes_per_second", rate);
+    admini_put_u64(call, "stream_bytes_per_second", rate);
     base_json_close_object(&call->json);
     return BASE_OK;
 }
 
-int nodei_admin_parse_throughput(struct nodei_admin *call, const char *text, uint64_t *bytes_s)
+int admini_parse_throughput(struct admini_call *call, const char *text, uint64_t *bytes_s)
 {
     char *end;
     unsigned long long mib = strtoull(text, &end, 10);
@@ -428,13 +425,13 @@ int nodei_admin_parse_throughput(struct nodei_admin *call, const char *text, uin
     return BASE_OK;
 }
 
-int nodei_admin_setstreamthroughput(struct nodei_admin *call)
+int admini_setstreamthroughput(struct admini_call *call)
 {
     uint64_t rate;
-    int rc = nodei_admin_parse_throughput(call, call->args[0], &rate);
+    int rc = admini_parse_throughput(call, call->args[0], &rate);
     if (rc == BASE_OK)
         rc = nodei_run_on_loop(call->node, set_stream_rate, &rate, call->err);
-    return rc == BASE_OK ? nodei_admin_getstreamthroughput(call) : rc;
+    return rc == BASE_OK ? admini_getstreamthroughput(call) : rc;
 }
 
 /* Hinted handoff control. */
@@ -444,26 +441,26 @@ static void pause_hints(void *ctx, struct repl *repl)
     repl_hints_pause(repl, *(const bool *)ctx);
 }
 
-static int set_paused(struct nodei_admin *call, bool paused)
+static int set_paused(struct admini_call *call, bool paused)
 {
     /* fails on a standalone node */
     int rc = nodei_run_on_loop(call->node, pause_hints, &paused, call->err);
-    return rc == BASE_OK ? nodei_admin_statushandoff(call) : rc;
+    return rc == BASE_OK ? admini_statushandoff(call) : rc;
 }
 
-int nodei_admin_pausehandoff(struct nodei_admin *call)
+int admini_pausehandoff(struct admini_call *call)
 {
     return set_paused(call, true);
 }
 
-int nodei_admin_resumehandoff(struct nodei_admin *call)
+int admini_resumehandoff(struct admini_call *call)
 {
     return set_paused(call, false);
 }
 
 /* The arguments and the result of truncate_hints(). */
 struct truncation {
-    const struct nodei_admin *call;
+    const struct admini_call *call;
     size_t hosts;        /* number of members whose hints are being deleted */
     const char *unknown; /* the first argument that names no member, or NULL */
 };
@@ -487,7 +484,7 @@ static void truncate_hints(void *ctx, struct repl *repl)
     t->hosts = t->call->arg_count ? t->call->arg_count : ring->member_count;
 }
 
-int nodei_admin_truncatehints(struct nodei_admin *call)
+int admini_truncatehints(struct admini_call *call)
 {
     struct truncation t = {.call = call};
     int rc = nodei_run_on_loop(call->node, truncate_hints, &t, call->err);
@@ -497,7 +494,7 @@ int nodei_admin_truncatehints(struct nodei_admin *call)
     if (rc != BASE_OK)
         return rc;
     base_json_open_object(&call->json);
-    nodei_admin_put_u64(call, "hosts", t.hosts);
+    admini_put_u64(call, "hosts", t.hosts);
     base_json_close_object(&call->json);
     return BASE_OK;
 }
@@ -519,7 +516,7 @@ static void check_idle(void *ctx, struct repl *repl)
 
 /* Rejects further client requests, waits about 30 seconds at most for those in flight, and flushes
  * all memtables. The node continues to serve as a replica until the process exits. */
-int nodei_admin_drain(struct nodei_admin *call)
+int admini_drain(struct admini_call *call)
 {
     bool idle = false;
     int rc = nodei_run_on_loop(call->node, start_drain, NULL, call->err);
@@ -530,18 +527,18 @@ int nodei_admin_drain(struct nodei_admin *call)
     }
     if (rc == BASE_OK) {
         nodei_enter_store(call->session);
-        base_schema_release(call->schema);
+        model_schema_release(call->schema);
         /* the schema may have changed before nodei_enter_store() */
         call->schema = node_schema(call->node);
-        rc = nodei_admin_flush_all(call);
+        rc = admini_flush_all(call);
         lsm_save_caches(call->node->store);
         nodei_leave_store(call->session);
     }
     if (rc != BASE_OK)
         return rc;
     base_json_open_object(&call->json);
-    nodei_admin_put_bool(call, "drained", true);
-    nodei_admin_put_bool(call, "idle", idle);
+    admini_put_bool(call, "drained", true);
+    admini_put_bool(call, "idle", idle);
     base_json_close_object(&call->json);
     return BASE_OK;
 }

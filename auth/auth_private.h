@@ -3,107 +3,107 @@
 #ifndef AUTH_AUTH_PRIVATE_H
 #define AUTH_AUTH_PRIVATE_H
 
-#include "base/executor.h"
-#include "net/net.h"
 #include "auth/auth.h"
 #include "auth/directory.h"
+#include "base/executor.h"
+#include "net/net.h"
 
 struct cql_context;
 struct node;
 struct nodei_cluster;
 
 /* bcrypt ignores the bytes of a password after this many. */
-#define NODEI_PASSWORD_LEN_MAX 72
+#define AUTHI_PASSWORD_LEN_MAX 72
 /* The bcrypt cost of new hashes. Each step doubles the time. */
-#define NODEI_HASH_COST_DEFAULT 10
+#define AUTHI_HASH_COST_DEFAULT 10
 /* The superuser of every new cluster. It exists implicitly until a row overrides it. */
-#define NODEI_DEFAULT_ROLE "cassandra"
+#define AUTHI_DEFAULT_ROLE "cassandra"
 /* Stored in place of a hash when the default superuser is dropped, because deleting its row would
  * restore it. No password has this hash. */
-#define NODEI_DROPPED_HASH "!"
+#define AUTHI_DROPPED_HASH "!"
 /* Stored in place of a hash when the default superuser gets a row but keeps its password. */
-#define NODEI_DEFAULT_HASH "*"
+#define AUTHI_DEFAULT_HASH "*"
 
 /* Passwords (password.c). */
 
 /* A bcrypt computation on the thread pool. The caller keeps it until `done` is called, which
- * happens on the loop and never from inside nodei_hash_start(). */
-struct nodei_hash {
-    char password[NODEI_PASSWORD_LEN_MAX + 1]; /* wiped before `done` */
+ * happens on the loop and never from inside authi_hash_start(). */
+struct authi_hash {
+    char password[AUTHI_PASSWORD_LEN_MAX + 1]; /* wiped before `done` */
     /* The hash to verify the password against. If it is empty, the check fails but still takes the
      * time of a hash. If `creates_hash` is set, a new hash is created instead. */
-    char stored[NODEI_HASH_LEN_MAX + 1];
+    char stored[AUTHI_HASH_LEN_MAX + 1];
     bool creates_hash; /* create a new hash instead of verifying the password */
     /* The address of a login, or the role that runs a statement. Clients are served round-robin.
      * The string must be valid until `done`. */
     const char *client;
-    void (*done)(struct nodei_hash *hash);
+    void (*done)(struct authi_hash *hash);
     /* The result, valid in `done`. */
     int rc;       /* OK, OVERLOADED (the queue is full), CLOSED, NOMEM or INTERNAL */
     bool matches; /* the password matches `stored` */
-    char new_hash[NODEI_HASH_LEN_MAX + 1]; /* the new hash, if `creates_hash` is set */
+    char new_hash[AUTHI_HASH_LEN_MAX + 1]; /* the new hash, if `creates_hash` is set */
     /* The rest is private to password.c. */
     struct base_job job;
     struct net_task task;
     struct nodei_cluster *cluster;
-    struct nodei_hash *next;
+    struct authi_hash *next;
     uint64_t round; /* round of the round-robin queue in which the hash runs */
     uint8_t salt[16];
 };
 /* Queues the computation. Call it on the loop's thread. */
-void nodei_hash_start(struct node *node, struct nodei_hash *hash);
-struct nodei_auth;
+void authi_hash_start(struct node *node, struct authi_hash *hash);
+struct auth_get;
 /* Fails all queued computations with CLOSED. */
-void nodei_hash_cancel_queued(struct nodei_auth *auth);
+void authi_hash_cancel_queued(struct auth_get *auth);
 /* Returns true if `text` has the form of a bcrypt hash ("$2a$10$…") with a supported cost. */
-bool nodei_hash_is_valid(struct base_slice text);
+bool authi_hash_is_valid(struct base_slice text);
 /* Returns the cost of a valid hash. */
-int nodei_hash_get_cost(struct base_slice text);
+int authi_hash_get_cost(struct base_slice text);
 
-/* Roles as stored (lookup.c). NODEI_LOGIN_SINCE_NO_ROW is the `login_since_us` of the default
+/* Roles as stored (lookup.c). AUTHI_LOGIN_SINCE_NO_ROW is the `login_since_us` of the default
  * superuser while it has no row. */
 
-#define NODEI_LOGIN_SINCE_NO_ROW INT64_MIN
-struct nodei_role {
+#define AUTHI_LOGIN_SINCE_NO_ROW INT64_MIN
+struct authi_role {
     bool exists, can_login, is_superuser;
     bool has_row;                      /* differs from `exists` only for the default superuser */
     bool login_expires;                /* can_login was written with a TTL */
     bool is_default;                   /* the default superuser with its default password */
-    char hash[NODEI_HASH_LEN_MAX + 1]; /* empty if the role has no password */
+    char hash[AUTHI_HASH_LEN_MAX + 1]; /* empty if the role has no password */
     /* The write time of can_login. Only CREATE ROLE and a change of LOGIN write that column, so a
      * different value reveals that the role was dropped or disabled between two reads. */
     int64_t login_since_us;
 };
-/* The columns that nodei_role_decode() expects. */
-#define NODEI_ROLE_COLUMNS                                                                         \
+/* The columns that authi_role_decode() expects. */
+#define AUTHI_ROLE_COLUMNS                                                                         \
     "can_login, is_superuser, salted_hash, WRITETIME(can_login), TTL(can_login)"
-#define NODEI_ROLE_COLUMN_COUNT 5
+#define AUTHI_ROLE_COLUMN_COUNT 5
 /* Returns false if the name is empty, too long or contains a NUL byte. */
-bool nodei_role_name_is_valid(struct base_slice name);
+bool authi_role_name_is_valid(struct base_slice name);
 /* Decodes the row of the role `name`. `values` is NULL if the role has no row. */
-void nodei_role_decode(const char *name, const struct base_slice *values, struct nodei_role *role);
+void authi_role_decode(const char *name, const struct base_slice *values, struct authi_role *role);
 
 /* How long a read waits before a lower consistency level is tried. A replica that has just failed
  * counts as alive until the failure detector convicts it, so a read that needs it times out instead
  * of failing at once. Drivers give a whole login about 5 s, and the fallback reads must fit into
  * that time. */
-#define NODEI_FALLBACK_TIMEOUT_NS UINT64_C(1000000000)
+#define AUTHI_FALLBACK_TIMEOUT_NS UINT64_C(1000000000)
 /* How often a read is repeated because the schema has changed under it. */
-#define NODEI_STALE_RETRIES_MAX 5
+#define AUTHI_STALE_RETRIES_MAX 5
 /* Returns the consistency level that reads exactly half of the replicas, such as one of two equal
  * data centres. Half is no quorum, but it overlaps every quorum, so the read is conclusive. With a
  * single replica the level is ONE. Returns 0 if there is no such level, or if ranges of system_auth
  * are moving between nodes. */
-int nodei_find_half_replicas_level(struct node *node);
+int authi_find_half_replicas_level(struct node *node);
 
 /* A read of one role from its replicas. The caller keeps it until it has finished. */
-struct nodei_lookup {
-    void (*done)(struct nodei_lookup *lookup); /* called only after CQL_PENDING */
+struct authi_lookup {
+    void (*done)(struct authi_lookup *lookup); /* called only after CQL_PENDING */
     int rc;
     struct base_err err;
-    struct nodei_role role;
+    struct authi_role role;
     bool is_conclusive; /* the read has seen every write that reached a quorum */
-    char name[NODEI_ROLE_LEN_MAX + 1];
+    char name[AUTH_ROLE_LEN_MAX + 1];
     struct node *node;
     int read_consistency; /* the consistency level */
     unsigned stale_count;
@@ -111,137 +111,137 @@ struct nodei_lookup {
 };
 /* Starts reading the role `name`. Returns CQL_DONE if the result is available, or CQL_PENDING if
  * lookup->done will be called. */
-enum cql_progress nodei_lookup_start(struct nodei_lookup *lookup, struct node *node,
+enum cql_progress authi_lookup_start(struct authi_lookup *lookup, struct node *node,
                                      const char *name);
 
 /* Roles that are in use (rights.c). A principal is one login of a role, and all principals of a
- * role share a nodei_role_state, which caches the role. */
+ * role share a authi_role_state, which caches the role. */
 
 /* Finds or creates the state of a role for a login. If the cached role is missing, expired or not
  * from a conclusive read, the login must wait for a new read: `wait->is_waiting` is then set, and
  * *out is valid only inside `wait->done`. Otherwise *out is valid until the caller returns to the
  * loop. Returns NOMEM or CLOSED on failure. */
-BASE_MUST int nodei_role_state_open(struct node *node, const char *name,
-                                    struct nodei_role_wait *wait, struct nodei_role_state **out);
+BASE_MUST int authi_role_state_open(struct node *node, const char *name,
+                                    struct auth_role_wait *wait, struct authi_role_state **out);
 /* Copies the role to `role` and creates a principal for a login whose password the caller has yet
  * to check. The principal's login ends if the role's password changes, so a change during that
- * check is noticed. If the role cannot log in, the principal starts with NODEI_RIGHTS_NONE. Returns
+ * check is noticed. If the role cannot log in, the principal starts with AUTH_RIGHTS_NONE. Returns
  * NOMEM or the error of the role's latest read on failure. */
-BASE_MUST int nodei_principal_new(struct nodei_role_state *state, struct nodei_role *role,
-                                  struct nodei_principal **out, struct base_err *err);
+BASE_MUST int authi_principal_new(struct authi_role_state *state, struct authi_role *role,
+                                  struct auth_principal **out, struct base_err *err);
 /* Reads the principal's role again, regardless of roles_validity. Returns CQL_DONE, and does not
  * call `wait->done`, if the principal is NULL or has ended, or if the node is stopping. */
-enum cql_progress nodei_principal_refresh(const struct nodei_principal *principal,
-                                          struct nodei_role_wait *wait);
-/* Like nodei_principal_refresh(), for a request that has been denied. It also returns CQL_DONE if
+enum cql_progress authi_principal_refresh(const struct auth_principal *principal,
+                                          struct auth_role_wait *wait);
+/* Like authi_principal_refresh(), for a request that has been denied. It also returns CQL_DONE if
  * the role has been denied too often of late, or if its latest read failed. */
-enum cql_progress nodei_principal_refresh_after_denial(const struct nodei_principal *principal,
-                                                       struct nodei_role_wait *wait);
+enum cql_progress authi_principal_refresh_after_denial(const struct auth_principal *principal,
+                                                       struct auth_role_wait *wait);
 /* Records that this node has changed the role or its grants, so that the next request of the role
  * or of one that inherits it sees the change. */
-void nodei_role_invalidate(struct node *node, struct base_slice name);
+void authi_role_invalidate(struct node *node, struct base_slice name);
 /* Ends all waits and background reads. Principals lose their superuser rights. */
-void nodei_role_states_stop(struct nodei_auth *auth);
+void authi_role_states_stop(struct auth_get *auth);
 
 /* Failed logins (failures.c). */
 
-struct nodei_login_failures {
-    uint64_t totals[NODEI_LOGIN_METHODS]; /* failures since startup, by method */
+struct authi_login_failures {
+    uint64_t totals[AUTH_LOGIN_METHODS]; /* failures since startup, by method */
     uint64_t in_window;      /* failures in the current window of the log's rate limit */
     struct net_timer window; /* ends that window */
 };
 /* Ends the current window of the rate limit and logs how many failures it has suppressed. */
-void nodei_login_failures_flush(struct nodei_auth *auth);
-/* The two halves of nodei_login_report_failure(). The second also records a successful login, for
+void authi_login_failures_flush(struct auth_get *auth);
+/* The two halves of auth_login_report_failure(). The second also records a successful login, for
  * which `cause` is NULL, and withholds the name unless `role_exists` is set. */
-void nodei_login_log_failure(struct node *node, enum nodei_login_method method, const char *address,
+void authi_login_log_failure(struct node *node, enum auth_login_method method, const char *address,
                              const char *role, const char *cause);
-void nodei_login_audit(struct node *node, enum nodei_login_method method, const char *address,
+void authi_login_audit(struct node *node, enum auth_login_method method, const char *address,
                        const char *role, bool role_exists, const char *cause);
 
 /* Decisions (authorize.c). */
 
 /* The immutable permissions of one role, including those that it inherits. */
-struct nodei_grants {
+struct authi_grants {
     /* Has the roles that it may inherit, and the grants that apply to it, sorted by `keys`. */
-    struct nodei_directory directory;
+    struct authi_directory directory;
     /* These have the bit 1 << kind for each kind of resource among the grants. */
     unsigned kinds_with_id, kinds_without_id;
     bool is_superuser;
     uint64_t keys[]; /* the search key of each grant */
 };
 /* Returns the grants of `role` and empties `from`, or returns NULL if out of memory. */
-struct nodei_grants *nodei_grants_new(struct nodei_directory *from, const char *role);
+struct authi_grants *authi_grants_new(struct authi_directory *from, const char *role);
 /* NULL is ignored. */
-void nodei_grants_free(struct nodei_grants *grants);
+void authi_grants_free(struct authi_grants *grants);
 /* Checks the requirements of a schema or role statement against the objects that it is about to
  * change: those of `context`, and the roles in `roles`, which may be NULL if it names none. */
-BASE_MUST int nodei_authorize_again(const struct nodei_principal *principal,
+BASE_MUST int authi_authorize_again(const struct auth_principal *principal,
                                     const struct cql_statement *statement,
                                     const struct cql_context *context,
-                                    const struct nodei_directory *roles, struct base_err *err);
+                                    const struct authi_directory *roles, struct base_err *err);
 /* Returns UNAUTHORIZED unless the principal is a superuser. `denial` is the message for an ordinary
  * role. */
-BASE_MUST int nodei_require_superuser(const struct nodei_principal *principal, const char *denial,
+BASE_MUST int authi_require_superuser(const struct auth_principal *principal, const char *denial,
                                       struct base_err *err);
 /* Returns UNAUTHORIZED with Cassandra's message for a role statement. */
-BASE_MUST int nodei_deny_role_statement(const struct nodei_principal *principal,
+BASE_MUST int authi_deny_role_statement(const struct auth_principal *principal,
                                         struct base_err *err);
 /* Returns true if the client is granted the objects that it creates. */
-bool nodei_auth_grants_to_creator(const struct nodei_client *client);
+bool authi_grants_to_creator(const struct nodei_client *client);
 
 /* Statements. Each function has the contract of cql_port_ops.admin. */
 
 /* Executes CREATE, ALTER or DROP of a role or user (roles.c). */
-enum cql_progress nodei_roles_change(struct nodei_client *client, struct cql_admin *admin);
+enum cql_progress authi_roles_change(struct nodei_client *client, struct cql_admin *admin);
 /* Executes LIST ROLES, LIST USERS or LIST PERMISSIONS (list.c). */
-enum cql_progress nodei_roles_list(struct nodei_client *client, struct cql_admin *admin);
+enum cql_progress authi_roles_list(struct nodei_client *client, struct cql_admin *admin);
 /* Executes GRANT or REVOKE of permissions or of a role (grants.c). */
-enum cql_progress nodei_grants_change(struct nodei_client *client, struct cql_admin *admin);
+enum cql_progress authi_grants_change(struct nodei_client *client, struct cql_admin *admin);
 /* Ends a successful CREATE by granting the client all permissions on `created`, which is used only
  * during the call. A failure becomes a warning. */
-enum cql_progress nodei_grant_to_creator(struct nodei_client *client, struct cql_admin *admin,
+enum cql_progress authi_grant_to_creator(struct nodei_client *client, struct cql_admin *admin,
                                          const struct cql_resource *created);
 /* Ends a successful DROP by removing the grants and memberships that refer to dropped objects
  * (sweep.c). A failure is only logged. */
-enum cql_progress nodei_sweep_start(struct node *node, struct cql_admin *admin);
+enum cql_progress authi_sweep_start(struct node *node, struct cql_admin *admin);
 
 /* Grants that this node ignores (watch.c). */
 
-struct nodei_grant_watch {
+struct authi_grant_watch {
     struct net_timer timer; /* `fired` is NULL until the watch has started */
     struct nodei_query query;
     bool has_grants;
 };
 /* Starts to check for grants regularly if the node has AllowAllAuthorizer and the cluster has ever
  * had any. It may be called repeatedly. */
-void nodei_grant_watch_start(struct nodei_cluster *cluster);
+void authi_grant_watch_start(struct nodei_cluster *cluster);
 struct base_degraded;
-void nodei_grant_watch_report(struct nodei_cluster *cluster, struct base_degraded *report);
+void authi_grant_watch_report(struct nodei_cluster *cluster, struct base_degraded *report);
 
 /* The node's authentication state (login.c). */
 
-struct nodei_auth {
+struct auth_get {
     struct node *node;
-    struct nodei_role_state *states; /* list of the roles that are in use */
-    struct nodei_login_failures failures;
-    struct nodei_grant_watch watch;
+    struct authi_role_state *states; /* list of the roles that are in use */
+    struct authi_login_failures failures;
+    struct authi_grant_watch watch;
     /* the running computation (or NULL), and the list of waiting ones */
-    struct nodei_hash *hashing, *queue;
+    struct authi_hash *hashing, *queue;
     size_t queued; /* length of `queue` */
     size_t users;  /* logins, reads and changes of roles in progress */
     bool closing;  /* the node is stopping, and new work fails with CLOSED */
 };
 /* Returns the node's authentication state, creating it on first use, or NULL if out of memory. */
-struct nodei_auth *nodei_auth(struct node *node);
+struct auth_get *auth_get(struct node *node);
 /* Returns true if the node has AllowAllAuthorizer and admits clients that would otherwise be held
  * to their grants. A process that only holds the cluster secret admits none, and manages grants
  * whatever its options are. */
-bool nodei_auth_ignores_grants(const struct node *node);
+bool authi_ignores_grants(const struct node *node);
 /* Returns CLOSED if the node is stopping. The state must exist. */
-BASE_MUST int nodei_auth_check_running(const struct node *node, struct base_err *err);
+BASE_MUST int authi_check_running(const struct node *node, struct base_err *err);
 /* Returns that state, or NULL if it has not been created. */
 struct nodei_cluster;
-struct nodei_auth *nodei_auth_get_state(const struct nodei_cluster *cluster);
+struct auth_get *authi_get_state(const struct nodei_cluster *cluster);
 
 #endif

@@ -4,8 +4,8 @@
 
 #include <stdlib.h>
 
-#include "cql/auth/requirements.h"
 #include "auth/auth_private.h"
+#include "cql/auth/requirements.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
@@ -25,7 +25,7 @@ static uint64_t make_key(enum cql_resource_kind kind, struct base_uuid id)
     return (uint64_t)kind << 56 | base_get_le64(id.b) >> 8;
 }
 
-static uint64_t get_key(const struct nodei_stored_grant *grant)
+static uint64_t get_key(const struct authi_stored_grant *grant)
 {
     return make_key(grant->resource.kind, grant->resource.id);
 }
@@ -35,20 +35,20 @@ static int compare_grants(const void *a, const void *b)
     return (get_key(a) > get_key(b)) - (get_key(a) < get_key(b));
 }
 
-struct nodei_grants *nodei_grants_new(struct nodei_directory *from, const char *role)
+struct authi_grants *authi_grants_new(struct authi_directory *from, const char *role)
 {
-    struct nodei_grants *grants =
+    struct authi_grants *grants =
         calloc(1, sizeof *grants + from->grant_count * sizeof *grants->keys);
     if (!grants)
         return NULL;
-    struct nodei_directory *directory = &grants->directory;
+    struct authi_directory *directory = &grants->directory;
     size_t count = 0;
     *directory = *from;
-    *from = (struct nodei_directory){0};
-    grants->is_superuser = nodei_directory_mark(directory, base_slice_str(role));
+    *from = (struct authi_directory){0};
+    grants->is_superuser = authi_directory_mark(directory, base_slice_str(role));
     for (size_t i = 0; i < directory->grant_count; i++) {
-        const struct nodei_stored_role *holder =
-            nodei_grant_find_holder(directory, &directory->grants[i]);
+        const struct authi_stored_role *holder =
+            authi_grant_find_holder(directory, &directory->grants[i]);
         if (holder && holder->level)
             directory->grants[count++] = directory->grants[i];
     }
@@ -58,20 +58,20 @@ struct nodei_grants *nodei_grants_new(struct nodei_directory *from, const char *
     for (size_t i = 0; i < count; i++) {
         const struct cql_resource *resource = &directory->grants[i].resource;
         grants->keys[i] = get_key(&directory->grants[i]);
-        *(nodei_resource_needs_id(resource) ? &grants->kinds_with_id : &grants->kinds_without_id) |=
+        *(authi_resource_needs_id(resource) ? &grants->kinds_with_id : &grants->kinds_without_id) |=
             1u << resource->kind;
     }
     return grants;
 }
 
-void nodei_grants_free(struct nodei_grants *grants)
+void authi_grants_free(struct authi_grants *grants)
 {
     if (grants)
-        nodei_directory_fini(&grants->directory);
+        authi_directory_fini(&grants->directory);
     free(grants);
 }
 
-static bool gives(const struct nodei_stored_grant *grant, enum cql_permission permission,
+static bool gives(const struct authi_stored_grant *grant, enum cql_permission permission,
                   const struct cql_resource *resource)
 {
     return grant->permissions & permission && grant->resource.kind == resource->kind &&
@@ -79,10 +79,10 @@ static bool gives(const struct nodei_stored_grant *grant, enum cql_permission pe
            base_slice_equal(grant->resource.keyspace, resource->keyspace);
 }
 
-static bool is_granted_with_id(const struct nodei_grants *grants, enum cql_permission permission,
+static bool is_granted_with_id(const struct authi_grants *grants, enum cql_permission permission,
                                const struct cql_resource *resource, struct base_uuid id)
 {
-    const struct nodei_stored_grant *all = grants->directory.grants;
+    const struct authi_stored_grant *all = grants->directory.grants;
     const size_t count = grants->directory.grant_count;
     const uint64_t key = make_key(resource->kind, id);
     size_t low = 0;
@@ -100,7 +100,7 @@ static bool is_granted_with_id(const struct nodei_grants *grants, enum cql_permi
 }
 
 /* Returns true if one of the grants gives `permission` on exactly this resource. */
-static bool is_granted(const struct nodei_grants *grants, enum cql_permission permission,
+static bool is_granted(const struct authi_grants *grants, enum cql_permission permission,
                        const struct cql_resource *resource)
 {
     const unsigned kind = 1u << resource->kind;
@@ -124,7 +124,7 @@ static bool is_ordinary(const struct cql_resource *resource)
     return resource->kind < CQL_RESOURCE_ALL_ROLES && !cql_resource_is_in_auth_keyspace(resource);
 }
 
-static bool allows(const struct nodei_grants *grants, enum cql_permission permission,
+static bool allows(const struct authi_grants *grants, enum cql_permission permission,
                    const struct cql_resource *resource)
 {
     struct cql_resource at = *resource;
@@ -142,7 +142,7 @@ static bool allows(const struct nodei_grants *grants, enum cql_permission permis
 
 enum verdict { VERDICT_ALLOWED, VERDICT_DENIED, VERDICT_UNKNOWN };
 
-static enum verdict consult_grants(const struct nodei_principal *principal,
+static enum verdict consult_grants(const struct auth_principal *principal,
                                    enum cql_permission permission,
                                    const struct cql_resource *resource)
 {
@@ -152,7 +152,7 @@ static enum verdict consult_grants(const struct nodei_principal *principal,
                                 : (pthread_mutex_t *)(uintptr_t)&principal->grants_lock;
     if (lock)
         pthread_mutex_lock(lock);
-    const struct nodei_grants *grants = principal->grants;
+    const struct authi_grants *grants = principal->grants;
     const enum verdict verdict = !grants                                ? VERDICT_UNKNOWN
                                  : allows(grants, permission, resource) ? VERDICT_ALLOWED
                                                                         : VERDICT_DENIED;
@@ -162,7 +162,7 @@ static enum verdict consult_grants(const struct nodei_principal *principal,
 }
 
 /* Decides for a principal whose rights are ORDINARY or UNCONFIRMED. */
-static enum verdict decide(const struct nodei_principal *principal, enum cql_permission permission,
+static enum verdict decide(const struct auth_principal *principal, enum cql_permission permission,
                            const struct cql_resource *resource)
 {
     if (!principal->needs_grants)
@@ -174,21 +174,21 @@ static enum verdict decide(const struct nodei_principal *principal, enum cql_per
                : verdict;
 }
 
-/* Implements nodei_authorize(). `requirement` is NULL, or chooses the words of a denial. */
-static int authorize(const struct nodei_principal *principal, enum cql_permission permission,
+/* Implements auth_authorize(). `requirement` is NULL, or chooses the words of a denial. */
+static int authorize(const struct auth_principal *principal, enum cql_permission permission,
                      const struct cql_resource *resource, const struct cql_requirement *requirement,
                      struct base_err *err)
 {
-    const enum nodei_rights rights = nodei_principal_get_rights(principal);
+    const enum auth_rights rights = auth_principal_get_rights(principal);
     char text[CQL_RESOURCE_TEXT_SIZE];
-    if (rights == NODEI_RIGHTS_SUPERUSER)
+    if (rights == AUTH_RIGHTS_SUPERUSER)
         return BASE_OK;
     const enum verdict verdict =
-        rights == NODEI_RIGHTS_NONE ? VERDICT_DENIED : decide(principal, permission, resource);
+        rights == AUTH_RIGHTS_NONE ? VERDICT_DENIED : decide(principal, permission, resource);
     if (verdict == VERDICT_ALLOWED)
         return BASE_OK;
-    if (rights != NODEI_RIGHTS_ORDINARY)
-        return nodei_principal_check(principal, NODEI_RIGHTS_SUPERUSER, err);
+    if (rights != AUTH_RIGHTS_ORDINARY)
+        return auth_principal_check(principal, AUTH_RIGHTS_SUPERUSER, err);
     if (verdict == VERDICT_UNKNOWN)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "Unable to perform authorization of permissions: the permissions of "
@@ -198,19 +198,19 @@ static int authorize(const struct nodei_principal *principal, enum cql_permissio
     if (requirement && requirement->denial)
         return base_err_set(err, BASE_E_UNAUTHORIZED, "%s", requirement->denial);
     if (requirement && requirement->is_about_roles)
-        return nodei_deny_role_statement(principal, err);
+        return authi_deny_role_statement(principal, err);
     return base_err_set(err, BASE_E_UNAUTHORIZED,
                         "User %s has no %s permission on %s or any of its parents", principal->role,
                         cql_permission_get_name(permission), cql_resource_format(resource, text));
 }
 
-int nodei_authorize(const struct nodei_principal *principal, enum cql_permission permission,
-                    const struct cql_resource *resource, struct base_err *err)
+int auth_authorize(const struct auth_principal *principal, enum cql_permission permission,
+                   const struct cql_resource *resource, struct base_err *err)
 {
     return authorize(principal, permission, resource, NULL, err);
 }
 
-int nodei_deny_role_statement(const struct nodei_principal *principal, struct base_err *err)
+int authi_deny_role_statement(const struct auth_principal *principal, struct base_err *err)
 {
     return base_err_set(
         err, BASE_E_UNAUTHORIZED,
@@ -218,43 +218,43 @@ int nodei_deny_role_statement(const struct nodei_principal *principal, struct ba
         principal->role);
 }
 
-int nodei_require_superuser(const struct nodei_principal *principal, const char *denial,
+int authi_require_superuser(const struct auth_principal *principal, const char *denial,
                             struct base_err *err)
 {
-    return nodei_principal_get_rights(principal) == NODEI_RIGHTS_ORDINARY
+    return auth_principal_get_rights(principal) == AUTH_RIGHTS_ORDINARY
                ? base_err_set(err, BASE_E_UNAUTHORIZED, "%s", denial)
-               : nodei_principal_check(principal, NODEI_RIGHTS_SUPERUSER, err);
+               : auth_principal_check(principal, AUTH_RIGHTS_SUPERUSER, err);
 }
 
 /* Statements. */
 
 struct checker {
-    const struct nodei_principal *principal;
-    const struct nodei_directory *roles; /* the IDs of roles, or NULL if they have not been read */
+    const struct auth_principal *principal;
+    const struct authi_directory *roles; /* the IDs of roles, or NULL if they have not been read */
 };
 
 static int check_requirement(void *ctx, const struct cql_requirement *r, struct base_err *err)
 {
     const struct checker *checker = ctx;
-    const struct nodei_principal *principal = checker->principal;
+    const struct auth_principal *principal = checker->principal;
     if (r->kind == CQL_REQUIRES_LOGIN ||
         (r->exempts_own_role &&
          base_slice_equal(r->resource.name, base_slice_str(principal->role))))
-        return nodei_principal_check(principal, NODEI_RIGHTS_ORDINARY, err);
+        return auth_principal_check(principal, AUTH_RIGHTS_ORDINARY, err);
     if (r->kind == CQL_REQUIRES_SUPERUSER)
-        return nodei_require_superuser(principal, r->denial, err);
+        return authi_require_superuser(principal, r->denial, err);
     if (r->resource.kind != CQL_RESOURCE_ROLE)
         return authorize(principal, r->permission, &r->resource, r, err);
     struct cql_resource resource = r->resource;
-    const struct nodei_stored_role *role =
-        checker->roles ? nodei_directory_find(checker->roles, resource.name) : NULL;
+    const struct authi_stored_role *role =
+        checker->roles ? authi_directory_find(checker->roles, resource.name) : NULL;
     if (role || !checker->roles)
         resource.id = role ? role->id : unread_id;
     return authorize(principal, r->permission, &resource, r, err);
 }
 
 /* Roles that a statement names are compared by name alone here. Its executor reads their IDs and
- * calls nodei_authorize_again(). */
+ * calls authi_authorize_again(). */
 static int authorize_execution(const struct nodei_client *client,
                                const struct cql_prepared *prepared, struct base_slice keyspace,
                                struct base_err *err)
@@ -263,9 +263,9 @@ static int authorize_execution(const struct nodei_client *client,
     return cql_check_requirements(prepared, keyspace, check_requirement, &checker, err);
 }
 
-int nodei_authorize_again(const struct nodei_principal *principal,
+int authi_authorize_again(const struct auth_principal *principal,
                           const struct cql_statement *statement, const struct cql_context *context,
-                          const struct nodei_directory *roles, struct base_err *err)
+                          const struct authi_directory *roles, struct base_err *err)
 {
     struct checker checker = {principal, roles};
     const struct cql_prepared prepared = {.kind = statement->kind,
@@ -278,11 +278,11 @@ int nodei_authorize_again(const struct nodei_principal *principal,
 }
 
 struct refresh_wait {
-    struct nodei_role_wait wait;
+    struct auth_role_wait wait;
     struct cql_refresh *refresh;
 };
 
-static void on_refreshed(struct nodei_role_wait *wait)
+static void on_refreshed(struct auth_role_wait *wait)
 {
     struct cql_refresh *refresh = BASE_CONTAINER(wait, struct refresh_wait, wait)->refresh;
     refresh->ready(refresh);
@@ -295,19 +295,19 @@ static enum cql_progress refresh_permissions(struct nodei_client *client,
     if (!w)
         return CQL_DONE;
     *w = (struct refresh_wait){.wait.done = on_refreshed, .refresh = refresh};
-    return nodei_principal_refresh_after_denial(client->principal, &w->wait);
+    return authi_principal_refresh_after_denial(client->principal, &w->wait);
 }
 
 static enum cql_progress administer(struct nodei_client *client, struct cql_admin *admin)
 {
-    if (!nodei_auth(client->node)) {
+    if (!auth_get(client->node)) {
         admin->rc = base_err_no_memory(&admin->err, NULL);
         return CQL_DONE;
     }
     const enum cql_statement_kind kind = admin->statement->kind;
     if (kind == CQL_CREATE_ROLE || kind == CQL_ALTER_ROLE || kind == CQL_DROP_ROLE)
-        return nodei_roles_change(client, admin);
-    if (kind != CQL_LIST_ROLES && nodei_auth_ignores_grants(client->node)) {
+        return authi_roles_change(client, admin);
+    if (kind != CQL_LIST_ROLES && authi_ignores_grants(client->node)) {
         admin->rc = base_err_set(&admin->err, BASE_E_INVALID,
                                  "permissions and role memberships have no effect on this node, "
                                  "because its authorizer is AllowAllAuthorizer; set authorizer: "
@@ -315,13 +315,13 @@ static enum cql_progress administer(struct nodei_client *client, struct cql_admi
         return CQL_DONE;
     }
     return kind == CQL_LIST_ROLES || kind == CQL_LIST_PERMISSIONS
-               ? nodei_roles_list(client, admin)
-               : nodei_grants_change(client, admin);
+               ? authi_roles_list(client, admin)
+               : authi_grants_change(client, admin);
 }
 
 /* Schema changes. */
 
-bool nodei_auth_grants_to_creator(const struct nodei_client *client)
+bool authi_grants_to_creator(const struct nodei_client *client)
 {
     return client->principal && nodei_auth_has_permissions(client->node) &&
            repl_has_feature(client->node->cluster->repl, REPL_FEATURE_PERMISSIONS);
@@ -330,29 +330,29 @@ bool nodei_auth_grants_to_creator(const struct nodei_client *client)
 static int begin_change(const struct nodei_client *client, const struct cql_statement *statement,
                         struct cql_context *context, struct base_err *err)
 {
-    context->gives_keyspace_id = nodei_auth_grants_to_creator(client);
-    return nodei_authorize_again(client->principal, statement, context, NULL, err);
+    context->gives_keyspace_id = authi_grants_to_creator(client);
+    return authi_authorize_again(client->principal, statement, context, NULL, err);
 }
 
 static enum cql_progress end_change(struct nodei_client *client, struct cql_admin *admin,
-                                    const struct base_change *change)
+                                    const struct model_change *change)
 {
     struct cql_resource created;
-    if (change->kind == BASE_CHANGE_KEYSPACE_DROP || change->kind == BASE_CHANGE_TABLE_DROP)
-        return nodei_sweep_start(client->node, admin);
-    if (change->kind == BASE_CHANGE_KEYSPACE_CREATE)
+    if (change->kind == MODEL_CHANGE_KEYSPACE_DROP || change->kind == MODEL_CHANGE_TABLE_DROP)
+        return authi_sweep_start(client->node, admin);
+    if (change->kind == MODEL_CHANGE_KEYSPACE_CREATE)
         created = cql_resource_of_keyspace(change->keyspace_new);
-    else if (change->kind == BASE_CHANGE_TABLE_CREATE && !change->table_new->view)
+    else if (change->kind == MODEL_CHANGE_TABLE_CREATE && !change->table_new->view)
         created = cql_resource_of_table(change->table_new);
     else
         return CQL_DONE;
-    return nodei_grant_to_creator(client, admin, &created);
+    return authi_grant_to_creator(client, admin, &created);
 }
 
 static const char *get_role(const struct nodei_client *client, int64_t *lifetime)
 {
-    const struct nodei_principal *principal = client->principal;
-    if (!principal || nodei_principal_get_rights(principal) == NODEI_RIGHTS_NONE)
+    const struct auth_principal *principal = client->principal;
+    if (!principal || auth_principal_get_rights(principal) == AUTH_RIGHTS_NONE)
         return NULL;
     *lifetime = principal->login_since_us;
     return principal->role;
@@ -360,9 +360,9 @@ static const char *get_role(const struct nodei_client *client, int64_t *lifetime
 
 static bool is_superuser(const struct nodei_client *client)
 {
-    return nodei_principal_get_rights(client->principal) == NODEI_RIGHTS_SUPERUSER;
+    return auth_principal_get_rights(client->principal) == AUTH_RIGHTS_SUPERUSER;
 }
 
-const struct nodei_authorizer nodei_roles_authorizer = {
+const struct nodei_authorizer authi_roles_authorizer = {
     get_role,     authorize_execution, refresh_permissions, administer,
     begin_change, end_change,          is_superuser};

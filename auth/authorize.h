@@ -2,8 +2,8 @@
 #ifndef AUTH_AUTHORIZE_H
 #define AUTH_AUTHORIZE_H
 
-#include "cql/auth/permission.h"
 #include "auth/rights.h"
+#include "cql/auth/permission.h"
 
 /* Returns OK if `principal` has `permission` on `resource` or on one of its parents. Otherwise
  * returns UNAUTHORIZED with Cassandra's text, which names the permission and the resource. `err`
@@ -14,9 +14,8 @@
  *
  * Any thread may call this while it holds a reference to the principal. The decision uses the
  * rights that the node read last, so a request must first have passed
- * nodei_principal_is_current(). The function performs no I/O and allocates nothing. */
-BASE_MUST int nodei_authorize(const struct nodei_principal *principal,
-                              enum cql_permission permission, const struct cql_resource *resource,
-                              struct base_err *err);
+ * auth_principal_is_current(). The function performs no I/O and allocates nothing. */
+BASE_MUST int auth_authorize(const struct auth_principal *principal, enum cql_permission permission,
+                             const struct cql_resource *resource, struct base_err *err);
 
 #endif

@@ -3,8 +3,8 @@
 
 #include <stdlib.h>
 
-#include "base/consistency.h"
 #include "auth/auth_private.h"
+#include "base/consistency.h"
 #include "node/client.h"
 #include "node/core/core.h"
 
@@ -13,18 +13,18 @@
 
 /* Serialized sets and lists. */
 
-struct base_reader nodei_set_open(struct base_slice set)
+struct base_reader authi_set_open(struct base_slice set)
 {
     return base_reader(set.len < 4 ? BASE_SLICE_LIT("") : base_slice(set.data + 4, set.len - 4));
 }
 
-bool nodei_set_next(struct base_reader *in, struct base_slice *element)
+bool authi_set_next(struct base_reader *in, struct base_slice *element)
 {
     struct base_slice len;
     return base_get_raw(in, 4, &len) && base_get_raw(in, base_get_be32(len.data), element);
 }
 
-int nodei_set_add(struct base_buf *set, struct base_slice element)
+int authi_set_add(struct base_buf *set, struct base_slice element)
 {
     uint8_t number[4] = {0};
     int rc = set->len ? BASE_OK : base_buf_put(set, number, sizeof number);
@@ -38,7 +38,7 @@ int nodei_set_add(struct base_buf *set, struct base_slice element)
     return rc;
 }
 
-struct cql_value nodei_value_or_null(struct base_slice bytes)
+struct cql_value authi_value_or_null(struct base_slice bytes)
 {
     return bytes.len ? nodei_value(bytes.data, bytes.len)
                      : (struct cql_value){.state = CQL_VALUE_NULL};
@@ -46,63 +46,63 @@ struct cql_value nodei_value_or_null(struct base_slice bytes)
 
 static bool is_id(struct base_slice bytes, struct base_uuid id)
 {
-    return !base_uuid_is_zero(id) && base_slice_equal(bytes, base_slice(id.b, sizeof id.b));
+    return !model_uuid_is_zero(id) && base_slice_equal(bytes, base_slice(id.b, sizeof id.b));
 }
 
 /* Roles. */
 
-void nodei_directory_fini(struct nodei_directory *directory)
+void authi_directory_fini(struct authi_directory *directory)
 {
     base_arena_fini(&directory->arena);
     base_buf_fini(&directory->role_buf);
     base_buf_fini(&directory->grant_buf);
-    *directory = (struct nodei_directory){0};
+    *directory = (struct authi_directory){0};
 }
 
 static int compare_roles(const void *a, const void *b)
 {
-    return base_slice_compare(((const struct nodei_stored_role *)a)->name,
-                              ((const struct nodei_stored_role *)b)->name);
+    return base_slice_compare(((const struct authi_stored_role *)a)->name,
+                              ((const struct authi_stored_role *)b)->name);
 }
 
-struct nodei_stored_role *nodei_directory_find(const struct nodei_directory *directory,
+struct authi_stored_role *authi_directory_find(const struct authi_directory *directory,
                                                struct base_slice name)
 {
-    const struct nodei_stored_role key = {.name = name};
+    const struct authi_stored_role key = {.name = name};
     return directory->role_count
                ? bsearch(&key, directory->roles, directory->role_count, sizeof key, compare_roles)
                : NULL;
 }
 
 /* Returns the role `name` if `member` lists its ID. */
-static struct nodei_stored_role *find_with_listed_id(const struct nodei_directory *directory,
-                                                     const struct nodei_stored_role *member,
+static struct authi_stored_role *find_with_listed_id(const struct authi_directory *directory,
+                                                     const struct authi_stored_role *member,
                                                      struct base_slice name)
 {
-    struct nodei_stored_role *role = nodei_directory_find(directory, name);
+    struct authi_stored_role *role = authi_directory_find(directory, name);
     struct base_slice id;
-    for (struct base_reader in = nodei_set_open(member->member_of_ids);
-         role && nodei_set_next(&in, &id);)
+    for (struct base_reader in = authi_set_open(member->member_of_ids);
+         role && authi_set_next(&in, &id);)
         if (is_id(id, role->id))
             return role;
     return NULL;
 }
 
-struct nodei_stored_role *nodei_directory_find_granted(const struct nodei_directory *directory,
-                                                       const struct nodei_stored_role *member,
+struct authi_stored_role *authi_directory_find_granted(const struct authi_directory *directory,
+                                                       const struct authi_stored_role *member,
                                                        struct base_slice name)
 {
     struct base_slice listed;
-    for (struct base_reader in = nodei_set_open(member->member_of); nodei_set_next(&in, &listed);)
+    for (struct base_reader in = authi_set_open(member->member_of); authi_set_next(&in, &listed);)
         if (base_slice_equal(listed, name))
             return find_with_listed_id(directory, member, name);
     return NULL;
 }
 
-bool nodei_directory_mark(struct nodei_directory *directory, struct base_slice name)
+bool authi_directory_mark(struct authi_directory *directory, struct base_slice name)
 {
-    struct nodei_stored_role *roles = directory->roles, *granted;
-    const struct nodei_stored_role *first = nodei_directory_find(directory, name);
+    struct authi_stored_role *roles = directory->roles, *granted;
+    const struct authi_stored_role *first = authi_directory_find(directory, name);
     bool is_superuser = false, has_more = first != NULL;
     for (size_t i = 0; i < directory->role_count; i++)
         roles[i].level = &roles[i] == first;
@@ -112,8 +112,8 @@ bool nodei_directory_mark(struct nodei_directory *directory, struct base_slice n
             if (roles[i].level != level)
                 continue;
             is_superuser |= roles[i].is_superuser;
-            for (struct base_reader in = nodei_set_open(roles[i].member_of);
-                 nodei_set_next(&in, &name);) {
+            for (struct base_reader in = authi_set_open(roles[i].member_of);
+                 authi_set_next(&in, &name);) {
                 if ((granted = find_with_listed_id(directory, &roles[i], name)) &&
                     !granted->level) {
                     granted->level = level + 1;
@@ -125,53 +125,53 @@ bool nodei_directory_mark(struct nodei_directory *directory, struct base_slice n
     return is_superuser;
 }
 
-unsigned nodei_directory_get_level(const struct nodei_directory *directory, struct base_slice name)
+unsigned authi_directory_get_level(const struct authi_directory *directory, struct base_slice name)
 {
-    const struct nodei_stored_role *role = nodei_directory_find(directory, name);
+    const struct authi_stored_role *role = authi_directory_find(directory, name);
     return role ? role->level : 0;
 }
 
 /* Grants. */
 
-bool nodei_resource_needs_id(const struct cql_resource *resource)
+bool authi_resource_needs_id(const struct cql_resource *resource)
 {
     return resource->kind != CQL_RESOURCE_ALL_KEYSPACES &&
            resource->kind != CQL_RESOURCE_ALL_ROLES && !cql_keyspace_is_system(resource->keyspace);
 }
 
-const struct nodei_stored_role *nodei_grant_find_holder(const struct nodei_directory *directory,
-                                                        const struct nodei_stored_grant *grant)
+const struct authi_stored_role *authi_grant_find_holder(const struct authi_directory *directory,
+                                                        const struct authi_stored_grant *grant)
 {
-    const struct nodei_stored_role *role = nodei_directory_find(directory, grant->role);
+    const struct authi_stored_role *role = authi_directory_find(directory, grant->role);
     return grant->is_bound && role && is_id(grant->role_id, role->id) ? role : NULL;
 }
 
-enum nodei_grant_state nodei_grant_get_state(const struct nodei_directory *directory,
-                                             const struct nodei_stored_grant *grant,
-                                             const struct base_schema *schema)
+enum authi_grant_state authi_grant_get_state(const struct authi_directory *directory,
+                                             const struct authi_stored_grant *grant,
+                                             const struct model_schema *schema)
 {
     struct cql_resource current = grant->resource;
-    if (!nodei_grant_find_holder(directory, grant))
-        return NODEI_GRANT_STALE;
-    if (!nodei_resource_needs_id(&current))
-        return NODEI_GRANT_LIVE;
+    if (!authi_grant_find_holder(directory, grant))
+        return AUTHI_GRANT_STALE;
+    if (!authi_resource_needs_id(&current))
+        return AUTHI_GRANT_LIVE;
     if (current.kind == CQL_RESOURCE_ROLE) {
-        const struct nodei_stored_role *role = nodei_directory_find(directory, current.name);
-        return role && is_id(grant->resource_id, role->id) ? NODEI_GRANT_LIVE : NODEI_GRANT_STALE;
+        const struct authi_stored_role *role = authi_directory_find(directory, current.name);
+        return role && is_id(grant->resource_id, role->id) ? AUTHI_GRANT_LIVE : AUTHI_GRANT_STALE;
     }
     if (cql_resource_identify(&current, schema, NULL) && is_id(grant->resource_id, current.id))
-        return NODEI_GRANT_LIVE;
-    return grant->schema_epoch > schema->epoch ? NODEI_GRANT_AHEAD : NODEI_GRANT_STALE;
+        return AUTHI_GRANT_LIVE;
+    return grant->schema_epoch > schema->epoch ? AUTHI_GRANT_AHEAD : AUTHI_GRANT_STALE;
 }
 
-enum cql_progress nodei_grant_start_delete(struct nodei_query *query, struct node *node,
-                                           const struct nodei_stored_grant *grant)
+enum cql_progress authi_grant_start_delete(struct nodei_query *query, struct node *node,
+                                           const struct authi_stored_grant *grant)
 {
     const struct cql_value values[] = {
         nodei_value(grant->role.data, grant->role.len),
         nodei_value(grant->resource_name.data, grant->resource_name.len),
-        nodei_value_or_null(grant->role_id), nodei_value_or_null(grant->resource_id),
-        nodei_value_or_null(grant->permission_set)};
+        authi_value_or_null(grant->role_id), authi_value_or_null(grant->resource_id),
+        authi_value_or_null(grant->permission_set)};
     return nodei_query_start(
         query, node,
         "DELETE FROM system_auth.role_permissions WHERE role = ? AND resource = ? "
@@ -181,14 +181,15 @@ enum cql_progress nodei_grant_start_delete(struct nodei_query *query, struct nod
 
 /* The columns for IDs. */
 
-static bool has_column(const struct base_schema *schema, const char *table_name, const char *column)
+static bool has_column(const struct model_schema *schema, const char *table_name,
+                       const char *column)
 {
-    const struct base_table *table =
-        base_schema_table(schema, AUTH_KEYSPACE, base_slice_str(table_name));
-    return table && base_table_column(table, base_slice_str(column));
+    const struct model_table *table =
+        model_schema_table(schema, AUTH_KEYSPACE, base_slice_str(table_name));
+    return table && model_table_column(table, base_slice_str(column));
 }
 
-const char *nodei_directory_get_upgrade(const struct base_schema *schema)
+const char *authi_directory_get_upgrade(const struct model_schema *schema)
 {
     if (!has_column(schema, "role_permissions", "role_id"))
         return "ALTER TABLE system_auth.role_permissions ADD IF NOT EXISTS (role_id uuid, "
@@ -198,37 +199,37 @@ const char *nodei_directory_get_upgrade(const struct base_schema *schema)
     return NULL;
 }
 
-bool nodei_directory_has_ids(const struct base_schema *schema)
+bool authi_directory_has_ids(const struct model_schema *schema)
 {
-    return !nodei_directory_get_upgrade(schema);
+    return !authi_directory_get_upgrade(schema);
 }
 
-struct base_change nodei_make_keyspace_id_change(struct node *node,
-                                                 const struct base_schema *schema,
-                                                 const struct base_keyspace *keyspace,
-                                                 struct base_keyspace *storage)
+struct model_change authi_make_keyspace_id_change(struct node *node,
+                                                  const struct model_schema *schema,
+                                                  const struct model_keyspace *keyspace,
+                                                  struct model_keyspace *storage)
 {
     *storage = *keyspace;
     storage->id = nodei_uuid_v4(nodei_random(node));
-    return (struct base_change){.kind = BASE_CHANGE_KEYSPACE_ALTER,
-                                .expected_epoch = schema->epoch,
-                                .keyspace = keyspace->name,
-                                .keyspace_new = storage};
+    return (struct model_change){.kind = MODEL_CHANGE_KEYSPACE_ALTER,
+                                 .expected_epoch = schema->epoch,
+                                 .keyspace = keyspace->name,
+                                 .keyspace_new = storage};
 }
 
 /* Reading. */
 
-#define SELECT_ROLES(more) "SELECT role, " NODEI_ROLE_COLUMNS more " FROM system_auth.roles"
+#define SELECT_ROLES(more) "SELECT role, " AUTHI_ROLE_COLUMNS more " FROM system_auth.roles"
 #define SELECT_OLD_ROLES SELECT_ROLES("")
 #define SELECT_NEW_ROLES SELECT_ROLES(", id, member_of, member_of_ids")
 #define SELECT_GRANTS                                                                              \
     "SELECT role, resource, permissions, role_id, resource_id, schema_epoch FROM "                 \
     "system_auth.role_permissions"
-enum { ID_AT = 1 + NODEI_ROLE_COLUMN_COUNT, NEW_ROLE_COLUMN_COUNT = ID_AT + 3 };
+enum { ID_AT = 1 + AUTHI_ROLE_COLUMN_COUNT, NEW_ROLE_COLUMN_COUNT = ID_AT + 3 };
 enum { GRANT_COLUMN_COUNT = 6 };
 
 /* Replaces each value that is not null by a copy in the directory's arena. */
-static int copy_values(struct nodei_directory *directory, struct base_slice *values, size_t count)
+static int copy_values(struct authi_directory *directory, struct base_slice *values, size_t count)
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
@@ -237,17 +238,17 @@ static int copy_values(struct nodei_directory *directory, struct base_slice *val
     return rc;
 }
 
-static size_t count_wanted(const struct nodei_directory_read *read)
+static size_t count_wanted(const struct authi_directory_read *read)
 {
     return read->wanted.len / sizeof(struct base_slice);
 }
 
-static const struct base_slice *get_wanted(const struct nodei_directory_read *read)
+static const struct base_slice *get_wanted(const struct authi_directory_read *read)
 {
     return (const struct base_slice *)(const void *)read->wanted.data;
 }
 
-bool nodei_directory_read_includes(const struct nodei_directory_read *read, struct base_slice name)
+bool authi_directory_read_includes(const struct authi_directory_read *read, struct base_slice name)
 {
     for (size_t i = 0; i < count_wanted(read); i++)
         if (base_slice_equal(get_wanted(read)[i], name))
@@ -256,37 +257,37 @@ bool nodei_directory_read_includes(const struct nodei_directory_read *read, stru
 }
 
 /* Schedules a role to be read. `name` must stay valid until the read ends. */
-static int want_role(struct nodei_directory_read *read, struct base_slice name)
+static int want_role(struct authi_directory_read *read, struct base_slice name)
 {
-    if (!nodei_role_name_is_valid(name) || nodei_directory_read_includes(read, name))
+    if (!authi_role_name_is_valid(name) || authi_directory_read_includes(read, name))
         return BASE_OK;
-    if (count_wanted(read) == NODEI_INHERITED_ROLES_MAX ||
-        read->depth > NODEI_INHERITANCE_DEPTH_MAX)
+    if (count_wanted(read) == AUTHI_INHERITED_ROLES_MAX ||
+        read->depth > AUTHI_INHERITANCE_DEPTH_MAX)
         return base_err_set(&read->err, BASE_E_LIMIT,
                             "role %.*s inherits more than %d roles or through more than %d levels; "
                             "revoke some of them",
-                            BASE_SLICE_ARG(read->names[0]), NODEI_INHERITED_ROLES_MAX,
-                            NODEI_INHERITANCE_DEPTH_MAX);
+                            BASE_SLICE_ARG(read->names[0]), AUTHI_INHERITED_ROLES_MAX,
+                            AUTHI_INHERITANCE_DEPTH_MAX);
     return base_buf_put(&read->wanted, &name, sizeof name);
 }
 
 /* Adds the role in `values`, or without `has_row` the implicit default superuser. */
-static int add_role(struct nodei_directory_read *read, struct base_slice *values, bool has_row)
+static int add_role(struct authi_directory_read *read, struct base_slice *values, bool has_row)
 {
-    struct nodei_directory *directory = &read->directory;
-    char text[NODEI_ROLE_LEN_MAX + 1] = {0};
-    struct nodei_role role;
+    struct authi_directory *directory = &read->directory;
+    char text[AUTH_ROLE_LEN_MAX + 1] = {0};
+    struct authi_role role;
     /* Only a direct write to the table can store an invalid name, and it cannot log in. */
-    if (!nodei_role_name_is_valid(values[0]))
+    if (!authi_role_name_is_valid(values[0]))
         return BASE_OK;
     memcpy(text, values[0].data, values[0].len);
-    nodei_role_decode(text, has_row ? values + 1 : NULL, &role);
+    authi_role_decode(text, has_row ? values + 1 : NULL, &role);
     if (!role.exists)
         return BASE_OK;
     int rc = copy_values(directory, values, 1);
     if (rc == BASE_OK)
         rc = copy_values(directory, values + ID_AT + 1, 2);
-    struct nodei_stored_role stored = {.name = values[0],
+    struct authi_stored_role stored = {.name = values[0],
                                        .can_login = role.can_login,
                                        .is_superuser = role.is_superuser,
                                        .login_since_us = role.login_since_us};
@@ -297,18 +298,18 @@ static int add_role(struct nodei_directory_read *read, struct base_slice *values
         stored.member_of_ids = values[ID_AT + 2];
     }
     struct base_slice name;
-    for (struct base_reader in = nodei_set_open(stored.member_of);
-         rc == BASE_OK && read->follows_memberships && nodei_set_next(&in, &name);)
+    for (struct base_reader in = authi_set_open(stored.member_of);
+         rc == BASE_OK && read->follows_memberships && authi_set_next(&in, &name);)
         rc = want_role(read, name);
     return rc == BASE_OK ? base_buf_put(&directory->role_buf, &stored, sizeof stored) : rc;
 }
 
-static int add_roles(struct nodei_directory_read *read)
+static int add_roles(struct authi_directory_read *read)
 {
     struct base_slice values[NEW_ROLE_COLUMN_COUNT] = {{0}};
-    const struct base_slice default_name = BASE_SLICE_LIT(NODEI_DEFAULT_ROLE);
+    const struct base_slice default_name = BASE_SLICE_LIT(AUTHI_DEFAULT_ROLE);
     bool lacks_default = read->depth == 0 &&
-                         (!read->name_count || nodei_directory_read_includes(read, default_name));
+                         (!read->name_count || authi_directory_read_includes(read, default_name));
     int rc = BASE_OK;
     read->wanted_read = count_wanted(read);
     read->depth++;
@@ -322,9 +323,9 @@ static int add_roles(struct nodei_directory_read *read)
     return rc == BASE_OK && lacks_default ? add_role(read, no_row, false) : rc;
 }
 
-static struct nodei_stored_grant decode_grant(const struct base_slice *values)
+static struct authi_stored_grant decode_grant(const struct base_slice *values)
 {
-    struct nodei_stored_grant grant = {.role = values[0],
+    struct authi_stored_grant grant = {.role = values[0],
                                        .resource_name = values[1],
                                        .permission_set = values[2],
                                        .role_id = values[3],
@@ -335,14 +336,14 @@ static struct nodei_stored_grant decode_grant(const struct base_slice *values)
         return grant;
     memcpy(grant.resource.id.b, grant.resource_id.data, sizeof grant.resource.id.b);
     grant.schema_epoch = base_get_be64(values[5].data);
-    for (struct base_reader in = nodei_set_open(grant.permission_set); nodei_set_next(&in, &name);)
+    for (struct base_reader in = authi_set_open(grant.permission_set); authi_set_next(&in, &name);)
         grant.permissions |= cql_permission_find(name);
     grant.is_bound =
-        base_uuid_is_zero(grant.resource.id) != nodei_resource_needs_id(&grant.resource);
+        model_uuid_is_zero(grant.resource.id) != authi_resource_needs_id(&grant.resource);
     return grant;
 }
 
-static int add_grants(struct nodei_directory_read *read)
+static int add_grants(struct authi_directory_read *read)
 {
     struct base_slice values[GRANT_COLUMN_COUNT];
     int rc = BASE_OK;
@@ -351,33 +352,33 @@ static int add_grants(struct nodei_directory_read *read)
         rc = copy_values(&read->directory, values, BASE_COUNT(values));
         if (rc != BASE_OK)
             break;
-        const struct nodei_stored_grant grant = decode_grant(values);
+        const struct authi_stored_grant grant = decode_grant(values);
         rc = base_buf_put(&read->directory.grant_buf, &grant, sizeof grant);
     }
     return rc;
 }
 
 /* Takes the rows of a finished query, or arranges for the query to be repeated. */
-static void handle_query_result(struct nodei_directory_read *read)
+static void handle_query_result(struct authi_directory_read *read)
 {
     const int rc = read->query.rc;
     const int half =
         (rc == BASE_E_UNAVAILABLE || rc == BASE_E_TIMEOUT) && read->consistency == BASE_CL_QUORUM
-            ? nodei_find_half_replicas_level(read->node)
+            ? authi_find_half_replicas_level(read->node)
             : 0;
     if (half) {
         read->consistency = half;
     } else if (rc == BASE_OK || (rc == BASE_E_NOTFOUND && !read->has_ids)) {
         /* A new cluster does not have the table yet. */
         read->rc = read->is_reading_grants ? add_grants(read) : add_roles(read);
-    } else if (rc != BASE_E_STALE || ++read->stale_count > NODEI_STALE_RETRIES_MAX) {
+    } else if (rc != BASE_E_STALE || ++read->stale_count > AUTHI_STALE_RETRIES_MAX) {
         read->rc = base_err_set(&read->err, rc, "%s", read->query.err.text);
         read->outcome = read->query.outcome;
     }
     nodei_query_end(&read->query);
 }
 
-static const char *choose_text(const struct nodei_directory_read *read)
+static const char *choose_text(const struct authi_directory_read *read)
 {
     if (read->is_reading_grants)
         return read->resource     ? SELECT_GRANTS " WHERE role IN ? AND resource = ?"
@@ -389,7 +390,7 @@ static const char *choose_text(const struct nodei_directory_read *read)
 }
 
 /* Starts the next query. If it returns DONE, it has handled the result. */
-static enum cql_progress start_query(struct nodei_directory_read *read)
+static enum cql_progress start_query(struct authi_directory_read *read)
 {
     struct base_buf names;
     enum cql_progress progress = CQL_DONE;
@@ -400,14 +401,14 @@ static enum cql_progress start_query(struct nodei_directory_read *read)
     base_buf_init(&names, ARRAY_BYTES_MAX);
     for (size_t i = read->is_reading_grants ? 0 : read->wanted_read; read->rc == BASE_OK && i < end;
          i++)
-        read->rc = nodei_set_add(&names, get_wanted(read)[i]);
+        read->rc = authi_set_add(&names, get_wanted(read)[i]);
     const struct cql_value values[] = {nodei_value(names.data, names.len),
                                        nodei_value_text(has_resource ? read->resource : "")};
     /* A login may be waiting, so give up early if there is a lower level to fall back on. */
     read->query.read_timeout_ns = read->follows_memberships &&
                                           read->consistency == BASE_CL_QUORUM &&
-                                          nodei_find_half_replicas_level(read->node)
-                                      ? NODEI_FALLBACK_TIMEOUT_NS
+                                          authi_find_half_replicas_level(read->node)
+                                      ? AUTHI_FALLBACK_TIMEOUT_NS
                                       : 0;
     if (read->rc == BASE_OK) {
         progress =
@@ -420,20 +421,20 @@ static enum cql_progress start_query(struct nodei_directory_read *read)
     return progress;
 }
 
-static enum cql_progress run_queries(struct nodei_directory_read *read)
+static enum cql_progress run_queries(struct authi_directory_read *read)
 {
-    struct nodei_directory *directory = &read->directory;
+    struct authi_directory *directory = &read->directory;
     while (read->rc == BASE_OK && (read->lacks_roles || read->lacks_grants))
-        if ((read->rc = nodei_auth_check_running(read->node, &read->err)) == BASE_OK &&
+        if ((read->rc = authi_check_running(read->node, &read->err)) == BASE_OK &&
             start_query(read) == CQL_PENDING)
             return CQL_PENDING;
     if (read->rc != BASE_OK && !read->err.text[0])
         (void)base_err_set(&read->err, read->rc, "cannot read system_auth: %s",
                            base_err_describe(read->rc));
     base_buf_fini(&read->wanted);
-    directory->roles = (struct nodei_stored_role *)(void *)directory->role_buf.data;
+    directory->roles = (struct authi_stored_role *)(void *)directory->role_buf.data;
     directory->role_count = directory->role_buf.len / sizeof *directory->roles;
-    directory->grants = (struct nodei_stored_grant *)(void *)directory->grant_buf.data;
+    directory->grants = (struct authi_stored_grant *)(void *)directory->grant_buf.data;
     directory->grant_count = directory->grant_buf.len / sizeof *directory->grants;
     if (directory->role_count)
         qsort(directory->roles, directory->role_count, sizeof *directory->roles, compare_roles);
@@ -442,18 +443,18 @@ static enum cql_progress run_queries(struct nodei_directory_read *read)
 
 static void on_query_done(struct nodei_query *query)
 {
-    struct nodei_directory_read *read = BASE_CONTAINER(query, struct nodei_directory_read, query);
+    struct authi_directory_read *read = BASE_CONTAINER(query, struct authi_directory_read, query);
     handle_query_result(read);
     if (run_queries(read) == CQL_DONE)
         read->done(read);
 }
 
-enum cql_progress nodei_directory_read_start(struct nodei_directory_read *read, struct node *node)
+enum cql_progress authi_directory_read_start(struct authi_directory_read *read, struct node *node)
 {
-    struct base_schema *schema = node_schema(node);
-    read->has_ids = !nodei_auth_ignores_grants(node) && nodei_directory_has_ids(schema);
-    base_schema_release(schema);
-    nodei_directory_fini(&read->directory);
+    struct model_schema *schema = node_schema(node);
+    read->has_ids = !authi_ignores_grants(node) && authi_directory_has_ids(schema);
+    model_schema_release(schema);
+    authi_directory_fini(&read->directory);
     base_arena_init(&read->directory.arena);
     base_buf_init(&read->directory.role_buf, ARRAY_BYTES_MAX);
     base_buf_init(&read->directory.grant_buf, ARRAY_BYTES_MAX);

@@ -14,101 +14,101 @@
 #include "node/query/internal.h"
 
 /* A read that follows memberships fails with LIMIT beyond this many roles or levels. */
-#define NODEI_INHERITED_ROLES_MAX 1000
-#define NODEI_INHERITANCE_DEPTH_MAX 32
+#define AUTHI_INHERITED_ROLES_MAX 1000
+#define AUTHI_INHERITANCE_DEPTH_MAX 32
 
-struct nodei_stored_role {
+struct authi_stored_role {
     struct base_slice name;
     bool can_login, is_superuser;
-    int64_t login_since_us; /* as in struct nodei_role */
+    int64_t login_since_us; /* as in struct authi_role */
     struct base_uuid id;    /* zero until a grant refers to the role */
     /* Serialized sets, whose data is NULL if they are empty. */
     struct base_slice member_of, member_of_ids;
-    /* Set by nodei_directory_mark(): 1 for the role it started at, 2 for the roles granted to that
+    /* Set by authi_directory_mark(): 1 for the role it started at, 2 for the roles granted to that
      * one, and so on. 0 for all other roles. */
     unsigned level;
 };
 
 /* One row of role_permissions. */
-struct nodei_stored_grant {
+struct authi_stored_grant {
     /* The columns as they are stored. The data of a null is NULL. */
     struct base_slice role, resource_name, permission_set, role_id, resource_id;
     /* False for a row that GRANT did not write. It has no effect, and the rest is not valid. */
     bool is_bound;
-    /* Its `id` is zero if and only if nodei_resource_needs_id() is false. */
+    /* Its `id` is zero if and only if authi_resource_needs_id() is false. */
     struct cql_resource resource;
     unsigned permissions;
     uint64_t schema_epoch;
 };
 
-struct nodei_directory {
-    struct nodei_stored_role *roles; /* those that exist, sorted by name */
-    struct nodei_stored_grant *grants;
+struct authi_directory {
+    struct authi_stored_role *roles; /* those that exist, sorted by name */
+    struct authi_stored_grant *grants;
     size_t role_count, grant_count;
     struct base_arena arena;
     struct base_buf role_buf, grant_buf;
 };
 /* Frees the contents and zeroes the struct. A zeroed struct is an empty directory. */
-void nodei_directory_fini(struct nodei_directory *directory);
+void authi_directory_fini(struct authi_directory *directory);
 
 /* Returns the role, or NULL if the directory does not have it. */
-struct nodei_stored_role *nodei_directory_find(const struct nodei_directory *directory,
+struct authi_stored_role *authi_directory_find(const struct authi_directory *directory,
                                                struct base_slice name);
 /* Returns the role `name` if it has been granted directly to `member`, and otherwise NULL. */
-struct nodei_stored_role *nodei_directory_find_granted(const struct nodei_directory *directory,
-                                                       const struct nodei_stored_role *member,
+struct authi_stored_role *authi_directory_find_granted(const struct authi_directory *directory,
+                                                       const struct authi_stored_role *member,
                                                        struct base_slice name);
 /* Sets the `level` of all roles, starting at the role `name`. Cycles are tolerated. Returns true if
  * that role or one that it inherits is a superuser. */
-bool nodei_directory_mark(struct nodei_directory *directory, struct base_slice name);
+bool authi_directory_mark(struct authi_directory *directory, struct base_slice name);
 /* Returns the `level` of a role, or 0 if the directory does not have it. */
-unsigned nodei_directory_get_level(const struct nodei_directory *directory, struct base_slice name);
+unsigned authi_directory_get_level(const struct authi_directory *directory, struct base_slice name);
 
 /* Returns false for the resources that cannot be dropped, whose grants refer to names alone. */
-bool nodei_resource_needs_id(const struct cql_resource *resource);
+bool authi_resource_needs_id(const struct cql_resource *resource);
 /* Returns the role that holds `grant`, or NULL if the directory does not have that very role. */
-const struct nodei_stored_role *nodei_grant_find_holder(const struct nodei_directory *directory,
-                                                        const struct nodei_stored_grant *grant);
-enum nodei_grant_state {
-    NODEI_GRANT_LIVE,
-    NODEI_GRANT_STALE, /* its role or resource has been dropped, or it is not bound */
-    NODEI_GRANT_AHEAD, /* `schema` is too old to tell */
+const struct authi_stored_role *authi_grant_find_holder(const struct authi_directory *directory,
+                                                        const struct authi_stored_grant *grant);
+enum authi_grant_state {
+    AUTHI_GRANT_LIVE,
+    AUTHI_GRANT_STALE, /* its role or resource has been dropped, or it is not bound */
+    AUTHI_GRANT_AHEAD, /* `schema` is too old to tell */
 };
 /* The directory must have been asked for the roles that the grant names. STALE is certain if the
  * grant was read before the roles. */
-enum nodei_grant_state nodei_grant_get_state(const struct nodei_directory *directory,
-                                             const struct nodei_stored_grant *grant,
-                                             const struct base_schema *schema);
+enum authi_grant_state authi_grant_get_state(const struct authi_directory *directory,
+                                             const struct authi_stored_grant *grant,
+                                             const struct model_schema *schema);
 /* Starts a lightweight transaction that deletes the row unless it has changed since it was read. */
-enum cql_progress nodei_grant_start_delete(struct nodei_query *query, struct node *node,
-                                           const struct nodei_stored_grant *grant);
+enum cql_progress authi_grant_start_delete(struct nodei_query *query, struct node *node,
+                                           const struct authi_stored_grant *grant);
 
 /* Returns true if the tables of system_auth have the columns for IDs. */
-bool nodei_directory_has_ids(const struct base_schema *schema);
+bool authi_directory_has_ids(const struct model_schema *schema);
 /* Returns the next statement that adds those columns, or NULL if they exist. */
-const char *nodei_directory_get_upgrade(const struct base_schema *schema);
+const char *authi_directory_get_upgrade(const struct model_schema *schema);
 /* Returns the change that gives `keyspace` of `schema` an ID. It refers to `storage`. */
-struct base_change nodei_make_keyspace_id_change(struct node *node,
-                                                 const struct base_schema *schema,
-                                                 const struct base_keyspace *keyspace,
-                                                 struct base_keyspace *storage);
+struct model_change authi_make_keyspace_id_change(struct node *node,
+                                                  const struct model_schema *schema,
+                                                  const struct model_keyspace *keyspace,
+                                                  struct model_keyspace *storage);
 
 /* Serialized sets and lists. */
 
-/* Returns a reader for nodei_set_next(). A null is an empty set. */
-struct base_reader nodei_set_open(struct base_slice set);
-bool nodei_set_next(struct base_reader *in, struct base_slice *element);
+/* Returns a reader for authi_set_next(). A null is an empty set. */
+struct base_reader authi_set_open(struct base_slice set);
+bool authi_set_next(struct base_reader *in, struct base_slice *element);
 /* Appends an element to the set in `set`, which may be empty at first. */
-BASE_MUST int nodei_set_add(struct base_buf *set, struct base_slice element);
+BASE_MUST int authi_set_add(struct base_buf *set, struct base_slice element);
 /* Returns `bytes` as a bound value, which is null if it is empty. */
-struct cql_value nodei_value_or_null(struct base_slice bytes);
+struct cql_value authi_value_or_null(struct base_slice bytes);
 
 /* Reading. */
 
 /* A conclusive read of a directory. The caller zeroes it, sets the inputs, and keeps it until it
  * has finished. It may be used again. On a node that ignores grants it finds no IDs, memberships or
  * grants. */
-struct nodei_directory_read {
+struct authi_directory_read {
     /* Inputs: */
     struct base_slice names[2]; /* the roles to read; with none, all roles are read */
     size_t name_count;
@@ -116,12 +116,12 @@ struct nodei_directory_read {
     /* Read the grants of the roles too. That comes first, unless memberships are followed. */
     bool reads_grants;
     const char *resource; /* if not NULL, read only the grant of names[0] on this stored name */
-    void (*done)(struct nodei_directory_read *read); /* called only after CQL_PENDING */
+    void (*done)(struct authi_directory_read *read); /* called only after CQL_PENDING */
     /* Outputs. The caller frees `directory`, whatever the result, or the next start does. */
     int rc;
     struct base_err err;
     struct cql_outcome outcome;
-    struct nodei_directory directory;
+    struct authi_directory directory;
     /* The rest is private. */
     struct node *node;
     struct nodei_query query;
@@ -131,8 +131,8 @@ struct nodei_directory_read {
     int consistency;
     bool has_ids, lacks_grants, lacks_roles, is_reading_grants;
 };
-enum cql_progress nodei_directory_read_start(struct nodei_directory_read *read, struct node *node);
+enum cql_progress authi_directory_read_start(struct authi_directory_read *read, struct node *node);
 /* Returns true if the read is in progress and has come across the role `name`. */
-bool nodei_directory_read_includes(const struct nodei_directory_read *read, struct base_slice name);
+bool authi_directory_read_includes(const struct authi_directory_read *read, struct base_slice name);
 
 #endif

@@ -5,20 +5,20 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "base/log.h"
 #include "auth/audit/audit.h"
 #include "auth/auth_private.h"
+#include "base/log.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 
 enum { WINDOW_S = 10, LINES_MAX = 10, NAME_BYTES_MAX = 64 };
 enum { ESCAPED_SIZE = 4 * NAME_BYTES_MAX + sizeof "..." };
 
-const char *nodei_login_method_get_name(enum nodei_login_method method)
+const char *auth_login_method_get_name(enum auth_login_method method)
 {
-    static const char *const names[NODEI_LOGIN_METHODS] = {[NODEI_LOGIN_NATIVE] = "native",
-                                                           [NODEI_LOGIN_DASHBOARD] = "dashboard",
-                                                           [NODEI_LOGIN_TOKEN] = "token"};
+    static const char *const names[AUTH_LOGIN_METHODS] = {[AUTH_LOGIN_NATIVE] = "native",
+                                                          [AUTH_LOGIN_DASHBOARD] = "dashboard",
+                                                          [AUTH_LOGIN_TOKEN] = "token"};
     return names[method];
 }
 
@@ -37,9 +37,9 @@ static void escape_name(const char *name, char out[ESCAPED_SIZE])
     snprintf(out, sizeof "...", "%s", name[i] ? "..." : "");
 }
 
-void nodei_login_failures_flush(struct nodei_auth *auth)
+void authi_login_failures_flush(struct auth_get *auth)
 {
-    struct nodei_login_failures *failures = &auth->failures;
+    struct authi_login_failures *failures = &auth->failures;
     if (failures->in_window > LINES_MAX)
         base_log_of(BASE_LOG_OF_node, auth->node->log, BASE_LOG_WARN,
                     "%" PRIu64 " more logins failed within %d s and were not logged",
@@ -50,17 +50,17 @@ void nodei_login_failures_flush(struct nodei_auth *auth)
 
 static void end_window(struct net_timer *timer)
 {
-    nodei_login_failures_flush(BASE_CONTAINER(timer, struct nodei_auth, failures.window));
+    authi_login_failures_flush(BASE_CONTAINER(timer, struct auth_get, failures.window));
 }
 
-void nodei_login_log_failure(struct node *node, enum nodei_login_method method, const char *address,
+void authi_login_log_failure(struct node *node, enum auth_login_method method, const char *address,
                              const char *role, const char *cause)
 {
-    struct nodei_auth *auth = nodei_auth(node);
+    struct auth_get *auth = auth_get(node);
     char name[ESCAPED_SIZE];
     if (!auth)
         return;
-    struct nodei_login_failures *failures = &auth->failures;
+    struct authi_login_failures *failures = &auth->failures;
     failures->totals[method]++;
     if (auth->closing)
         return;
@@ -73,28 +73,27 @@ void nodei_login_log_failure(struct node *node, enum nodei_login_method method, 
     escape_name(role, name);
     base_log_of(BASE_LOG_OF_node, node->log, BASE_LOG_WARN,
                 "login failed: method %s, address %s, role \"%s\": %s",
-                nodei_login_method_get_name(method), address, name, cause);
+                auth_login_method_get_name(method), address, name, cause);
 }
 
-void nodei_login_audit(struct node *node, enum nodei_login_method method, const char *address,
+void authi_login_audit(struct node *node, enum auth_login_method method, const char *address,
                        const char *role, bool role_exists, const char *cause)
 {
-    const struct nodei_audit_client client = {.via =
-                                                  method == NODEI_LOGIN_NATIVE ? "native" : "http",
-                                              .address = address,
-                                              .role = role[0] ? role : NULL};
-    nodei_audit_record_login(nodei_audit_get(node), &client, role_exists, cause);
+    const struct auth_audit_client client = {.via = method == AUTH_LOGIN_NATIVE ? "native" : "http",
+                                             .address = address,
+                                             .role = role[0] ? role : NULL};
+    authi_audit_record_login(auth_audit_get(node), &client, role_exists, cause);
 }
 
-void nodei_login_report_failure(struct node *node, enum nodei_login_method method,
-                                const char *address, const char *role, const char *cause)
+void auth_login_report_failure(struct node *node, enum auth_login_method method,
+                               const char *address, const char *role, const char *cause)
 {
-    nodei_login_audit(node, method, address, role, false, cause);
-    nodei_login_log_failure(node, method, address, role, cause);
+    authi_login_audit(node, method, address, role, false, cause);
+    authi_login_log_failure(node, method, address, role, cause);
 }
 
-uint64_t nodei_login_count_failures(const struct node *node, enum nodei_login_method method)
+uint64_t auth_login_count_failures(const struct node *node, enum auth_login_method method)
 {
-    const struct nodei_auth *auth = nodei_auth_get_state(node->cluster);
+    const struct auth_get *auth = authi_get_state(node->cluster);
     return auth ? auth->failures.totals[method] : 0;
 }

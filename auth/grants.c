@@ -14,10 +14,10 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "auth/auth_private.h"
 #include "base/consistency.h"
 #include "base/log.h"
 #include "cql/auth/requirements.h"
-#include "auth/auth_private.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
@@ -43,17 +43,17 @@ struct grant_op {
     struct base_uuid created_id;                /* of the new object; zero if a new role got none */
     struct base_err err;
     struct cql_outcome outcome;
-    struct nodei_role_wait own_role_wait;
+    struct auth_role_wait own_role_wait;
     /* The current round. */
     unsigned rounds;
-    struct base_schema *schema;
-    struct nodei_directory_read read;
+    struct model_schema *schema;
+    struct authi_directory_read read;
     struct nodei_query query;
     bool is_last_write;
     unsigned unchanged; /* permissions that were already granted, or are revoked but not held */
     struct nodei_change change;
-    struct base_change change_spec;
-    struct base_keyspace keyspace;
+    struct model_change change_spec;
+    struct model_keyspace keyspace;
     bool is_starting_change, has_change_ended;
 };
 
@@ -120,9 +120,9 @@ static enum cql_progress finish_op(struct grant_op *op, int rc)
         warn_creator(op->node, admin, &op->resource, op->err.text);
     }
     if (op->schema)
-        base_schema_release(op->schema);
-    nodei_directory_fini(&op->read.directory);
-    nodei_auth_get_state(op->node->cluster)->users--;
+        model_schema_release(op->schema);
+    authi_directory_fini(&op->read.directory);
+    authi_get_state(op->node->cluster)->users--;
     free(op);
     if (pending)
         admin->ready(admin);
@@ -156,7 +156,7 @@ static enum cql_progress handle_write_result(struct grant_op *op)
     const bool has_ended = op->is_last_write && nodei_query_was_applied(&op->query);
     nodei_query_end(&op->query);
     if (op->is_last_write) /* A write that failed may have taken effect too. */
-        nodei_role_invalidate(op->node, op->grantee);
+        authi_role_invalidate(op->node, op->grantee);
     if (rc == BASE_E_NOTFOUND)
         return fail(op, BASE_E_OVERLOADED,
                     "the tables of system_auth are still being created; try again");
@@ -195,14 +195,14 @@ static struct base_slice id_bytes(const struct base_uuid *id)
 
 /* Prerequisites. */
 
-static enum cql_progress identify_role(struct grant_op *op, const struct nodei_stored_role *role)
+static enum cql_progress identify_role(struct grant_op *op, const struct authi_stored_role *role)
 {
     const struct base_uuid id = nodei_uuid_v4(nodei_random(op->node));
     const struct cql_value values[] = {slice_value(id_bytes(&id)), slice_value(role->name)};
     const char *text =
-        role->login_since_us == NODEI_LOGIN_SINCE_NO_ROW
+        role->login_since_us == AUTHI_LOGIN_SINCE_NO_ROW
             ? "INSERT INTO system_auth.roles (id, role, can_login, is_superuser, salted_hash) "
-              "VALUES (?, ?, true, true, '" NODEI_DEFAULT_HASH "') IF NOT EXISTS"
+              "VALUES (?, ?, true, true, '" AUTHI_DEFAULT_HASH "') IF NOT EXISTS"
             : "UPDATE system_auth.roles SET id = ? WHERE role = ? IF id = null AND can_login != "
               "null";
     return await_write(op, start_write(op, text, values, BASE_COUNT(values)));
@@ -227,8 +227,8 @@ static void on_change_done(struct nodei_change *change)
 
 static enum cql_progress identify_keyspace(struct grant_op *op)
 {
-    op->change_spec = nodei_make_keyspace_id_change(
-        op->node, op->schema, base_schema_keyspace(op->schema, op->resource.keyspace),
+    op->change_spec = authi_make_keyspace_id_change(
+        op->node, op->schema, model_schema_keyspace(op->schema, op->resource.keyspace),
         &op->keyspace);
     op->change.done = on_change_done;
     op->has_change_ended = false;
@@ -241,14 +241,14 @@ static enum cql_progress identify_keyspace(struct grant_op *op)
 /* Memberships. */
 
 static enum cql_progress write_membership(struct grant_op *op,
-                                          const struct nodei_stored_role *grantee,
-                                          const struct nodei_stored_role *role)
+                                          const struct authi_stored_role *grantee,
+                                          const struct authi_stored_role *role)
 {
     struct base_buf name, id;
     base_buf_init_in_arena(&name, op->admin->arena, 1024);
     base_buf_init_in_arena(&id, op->admin->arena, 1024);
-    if (nodei_set_add(&name, role->name) != BASE_OK ||
-        nodei_set_add(&id, id_bytes(&role->id)) != BASE_OK)
+    if (authi_set_add(&name, role->name) != BASE_OK ||
+        authi_set_add(&id, id_bytes(&role->id)) != BASE_OK)
         return finish_op(op, base_err_no_memory(&op->err, NULL));
     const struct cql_value values[] = {slice_value(base_buf_view(&name)),
                                        slice_value(base_buf_view(&id)), slice_value(grantee->name),
@@ -263,25 +263,25 @@ static enum cql_progress write_membership(struct grant_op *op,
     return await_write(op, start_write(op, text, values, BASE_COUNT(values)));
 }
 
-static enum cql_progress revoke_role(struct grant_op *op, const struct nodei_stored_role *grantee,
-                                     const struct nodei_stored_role *role)
+static enum cql_progress revoke_role(struct grant_op *op, const struct authi_stored_role *grantee,
+                                     const struct authi_stored_role *role)
 {
-    if (!nodei_directory_find_granted(&op->read.directory, grantee, role->name))
+    if (!authi_directory_find_granted(&op->read.directory, grantee, role->name))
         return fail(op, BASE_E_INVALID, "%.*s is not a member of %.*s",
                     BASE_SLICE_ARG(grantee->name), BASE_SLICE_ARG(role->name));
     return write_membership(op, grantee, role);
 }
 
-static enum cql_progress grant_role(struct grant_op *op, const struct nodei_stored_role *grantee,
-                                    const struct nodei_stored_role *role)
+static enum cql_progress grant_role(struct grant_op *op, const struct authi_stored_role *grantee,
+                                    const struct authi_stored_role *role)
 {
-    struct nodei_directory *directory = &op->read.directory;
-    (void)nodei_directory_mark(directory, grantee->name);
+    struct authi_directory *directory = &op->read.directory;
+    (void)authi_directory_mark(directory, grantee->name);
     if (role->level)
         return fail(op, BASE_E_INVALID, "%.*s is a member of %.*s", BASE_SLICE_ARG(grantee->name),
                     BASE_SLICE_ARG(role->name));
-    if (nodei_directory_mark(directory, role->name)) {
-        const int rc = nodei_require_superuser(
+    if (authi_directory_mark(directory, role->name)) {
+        const int rc = authi_require_superuser(
             op->client->principal, "Only superusers can grant a role with superuser status",
             &op->err);
         if (rc != BASE_OK)
@@ -291,11 +291,11 @@ static enum cql_progress grant_role(struct grant_op *op, const struct nodei_stor
         return fail(op, BASE_E_INVALID, "%.*s is a member of %.*s", BASE_SLICE_ARG(role->name),
                     BASE_SLICE_ARG(grantee->name));
     for (size_t i = 0; i < directory->role_count; i++)
-        if (directory->roles[i].level > NODEI_INHERITANCE_DEPTH_MAX)
+        if (directory->roles[i].level > AUTHI_INHERITANCE_DEPTH_MAX)
             return fail(op, BASE_E_INVALID, "role %.*s would inherit through more than %d levels",
-                        BASE_SLICE_ARG(grantee->name), NODEI_INHERITANCE_DEPTH_MAX);
-    if (base_uuid_is_zero(grantee->id) || base_uuid_is_zero(role->id))
-        return identify_role(op, base_uuid_is_zero(grantee->id) ? grantee : role);
+                        BASE_SLICE_ARG(grantee->name), AUTHI_INHERITANCE_DEPTH_MAX);
+    if (model_uuid_is_zero(grantee->id) || model_uuid_is_zero(role->id))
+        return identify_role(op, model_uuid_is_zero(grantee->id) ? grantee : role);
     return write_membership(op, grantee, role);
 }
 
@@ -308,57 +308,57 @@ static enum cql_progress grant_role(struct grant_op *op, const struct nodei_stor
 
 /* Runs an UPDATE_GRANT on condition that the row still has the IDs of `old`. */
 static enum cql_progress update_grant(struct grant_op *op, const char *text,
-                                      const struct nodei_stored_role *grantee,
-                                      const struct nodei_stored_grant *old)
+                                      const struct authi_stored_role *grantee,
+                                      const struct authi_stored_grant *old)
 {
     const struct base_uuid none = {{0}};
     struct base_buf set;
     uint8_t epoch[8];
     base_buf_init_in_arena(&set, op->admin->arena, 1024);
     for (unsigned bit = 1; bit <= op->permissions; bit <<= 1)
-        if (op->permissions & bit && nodei_set_add(&set, base_slice_str(cql_permission_get_name(
+        if (op->permissions & bit && authi_set_add(&set, base_slice_str(cql_permission_get_name(
                                                              (enum cql_permission)bit))) != BASE_OK)
             return finish_op(op, base_err_no_memory(&op->err, NULL));
     base_put_be64(epoch, op->schema->epoch);
     const struct cql_value values[] = {
         slice_value(base_buf_view(&set)),
         slice_value(id_bytes(&grantee->id)),
-        slice_value(id_bytes(nodei_resource_needs_id(&op->resource) ? &op->resource.id : &none)),
+        slice_value(id_bytes(authi_resource_needs_id(&op->resource) ? &op->resource.id : &none)),
         nodei_value(epoch, sizeof epoch),
         slice_value(grantee->name),
         nodei_value_text(op->resource_name),
-        nodei_value_or_null(old->role_id),
-        nodei_value_or_null(old->resource_id)};
+        authi_value_or_null(old->role_id),
+        authi_value_or_null(old->resource_id)};
     return await_write(op, start_write(op, text, values, BASE_COUNT(values)));
 }
 
 /* Writes even if the row seems to need no change, because that settles the outcome of an earlier
  * statement that timed out. */
-static enum cql_progress write_grant(struct grant_op *op, const struct nodei_stored_role *grantee)
+static enum cql_progress write_grant(struct grant_op *op, const struct authi_stored_role *grantee)
 {
-    const struct nodei_directory *directory = &op->read.directory;
-    const struct nodei_stored_grant absent = {.role = grantee->name,
+    const struct authi_directory *directory = &op->read.directory;
+    const struct authi_stored_grant absent = {.role = grantee->name,
                                               .resource_name = base_slice_str(op->resource_name)};
-    const struct nodei_stored_grant *old = directory->grant_count ? directory->grants : &absent;
-    const enum nodei_grant_state state = nodei_grant_get_state(directory, old, op->schema);
-    const unsigned held = state == NODEI_GRANT_LIVE ? old->permissions : 0;
-    if (state == NODEI_GRANT_AHEAD)
+    const struct authi_stored_grant *old = directory->grant_count ? directory->grants : &absent;
+    const enum authi_grant_state state = authi_grant_get_state(directory, old, op->schema);
+    const unsigned held = state == AUTHI_GRANT_LIVE ? old->permissions : 0;
+    if (state == AUTHI_GRANT_AHEAD)
         return fail(op, BASE_E_OVERLOADED, "the schema of this node is out of date; try again");
     op->unchanged = op->permissions & (op->kind == CQL_GRANT ? held : ~held);
     op->is_last_write = true;
     if (op->kind == CQL_GRANT)
         return update_grant(
-            op, state == NODEI_GRANT_LIVE ? UPDATE_GRANT("permissions + ?") : UPDATE_GRANT("?"),
+            op, state == AUTHI_GRANT_LIVE ? UPDATE_GRANT("permissions + ?") : UPDATE_GRANT("?"),
             grantee, old);
     if (held & ~op->permissions)
         return update_grant(op, UPDATE_GRANT("permissions - ?"), grantee, old);
-    return await_write(op, nodei_grant_start_delete(&op->query, op->node, old));
+    return await_write(op, authi_grant_start_delete(&op->query, op->node, old));
 }
 
 /* `role` is the role that the resource names, if any. */
 static enum cql_progress change_permissions(struct grant_op *op,
-                                            const struct nodei_stored_role *grantee,
-                                            const struct nodei_stored_role *role)
+                                            const struct authi_stored_role *grantee,
+                                            const struct authi_stored_role *role)
 {
     if (op->kind == CQL_REVOKE)
         return write_grant(op, grantee);
@@ -372,9 +372,9 @@ static enum cql_progress change_permissions(struct grant_op *op,
         return fail(op, BASE_E_UNAUTHORIZED,
                     "only SELECT can be granted on system_auth, because a role that can change it "
                     "can become a superuser; grant permissions ON ALL ROLES instead");
-    if (base_uuid_is_zero(grantee->id))
+    if (model_uuid_is_zero(grantee->id))
         return identify_role(op, grantee);
-    if (nodei_resource_needs_id(&op->resource) && base_uuid_is_zero(op->resource.id))
+    if (authi_resource_needs_id(&op->resource) && model_uuid_is_zero(op->resource.id))
         return role ? identify_role(op, role) : identify_keyspace(op);
     return write_grant(op, grantee);
 }
@@ -382,38 +382,38 @@ static enum cql_progress change_permissions(struct grant_op *op,
 /* Rounds. */
 
 /* Returns true if `grantee` is still the creator's role and the resource still what it created. */
-static bool is_same_creation(const struct grant_op *op, const struct nodei_stored_role *grantee)
+static bool is_same_creation(const struct grant_op *op, const struct authi_stored_role *grantee)
 {
     const int64_t login_since_us = op->client->principal->login_since_us;
-    return nodei_principal_get_rights(op->client->principal) != NODEI_RIGHTS_NONE &&
+    return auth_principal_get_rights(op->client->principal) != AUTH_RIGHTS_NONE &&
            (login_since_us == grantee->login_since_us ||
-            login_since_us == NODEI_LOGIN_SINCE_NO_ROW) &&
-           (base_uuid_is_zero(op->created_id) || base_uuid_equal(op->created_id, op->resource.id));
+            login_since_us == AUTHI_LOGIN_SINCE_NO_ROW) &&
+           (model_uuid_is_zero(op->created_id) || base_uuid_equal(op->created_id, op->resource.id));
 }
 
 static enum cql_progress handle_read_result(struct grant_op *op)
 {
-    const struct nodei_directory *directory = &op->read.directory;
+    const struct authi_directory *directory = &op->read.directory;
     char text[CQL_RESOURCE_TEXT_SIZE];
     if (op->read.rc != BASE_OK) {
         op->outcome = op->read.outcome;
         return fail(op, op->read.rc, "%s", op->read.err.text);
     }
-    base_schema_release(op->schema);
+    model_schema_release(op->schema);
     op->schema = node_schema(op->node);
     struct cql_context context = nodei_cql_context(op->node, "", op->schema);
     context.keyspace = op->admin->keyspace;
     const int rc = op->is_automatic
                        ? BASE_OK
-                       : nodei_authorize_again(op->client->principal, op->admin->statement,
+                       : authi_authorize_again(op->client->principal, op->admin->statement,
                                                &context, directory, &op->err);
     if (rc != BASE_OK)
         return finish_op(op, rc);
-    const struct nodei_stored_role *grantee = nodei_directory_find(directory, op->grantee);
-    const struct nodei_stored_role *role = NULL;
+    const struct authi_stored_role *grantee = authi_directory_find(directory, op->grantee);
+    const struct authi_stored_role *role = NULL;
     bool exists = cql_resource_identify(&op->resource, context.schema, context.system);
     if (op->resource.kind == CQL_RESOURCE_ROLE) {
-        exists = (role = nodei_directory_find(directory, op->resource.name)) != NULL;
+        exists = (role = authi_directory_find(directory, op->resource.name)) != NULL;
         op->resource.id = role ? role->id : op->resource.id;
     }
     if (op->is_automatic && !(grantee && exists && is_same_creation(op, grantee)))
@@ -431,14 +431,14 @@ static enum cql_progress handle_read_result(struct grant_op *op)
                                          : change_permissions(op, grantee, role);
 }
 
-static void on_read_done(struct nodei_directory_read *read)
+static void on_read_done(struct authi_directory_read *read)
 {
     (void)handle_read_result(BASE_CONTAINER(read, struct grant_op, read));
 }
 
 static enum cql_progress start_round(struct grant_op *op)
 {
-    int rc = nodei_auth_check_running(op->node, &op->err);
+    int rc = authi_check_running(op->node, &op->err);
     if (rc == BASE_OK)
         rc = repl_require_feature(op->node->cluster->repl, REPL_FEATURE_PERMISSIONS, &op->err);
     if (rc != BASE_OK)
@@ -449,13 +449,13 @@ static enum cql_progress start_round(struct grant_op *op)
                     "role has no LOGIN option; try again, or set that option with ALTER ROLE",
                     BASE_SLICE_ARG(op->grantee));
     if (op->schema)
-        base_schema_release(op->schema);
+        model_schema_release(op->schema);
     op->schema = node_schema(op->node);
     op->is_last_write = false;
-    const char *upgrade = nodei_directory_get_upgrade(op->schema);
+    const char *upgrade = authi_directory_get_upgrade(op->schema);
     if (upgrade)
         return await_write(op, start_write(op, upgrade, NULL, 0));
-    return nodei_directory_read_start(&op->read, op->node) == CQL_PENDING ? mark_pending(op)
+    return authi_directory_read_start(&op->read, op->node) == CQL_PENDING ? mark_pending(op)
                                                                           : handle_read_result(op);
 }
 
@@ -469,7 +469,7 @@ static struct grant_op *new_op(struct nodei_client *client, struct cql_admin *ad
     struct grant_op *op = calloc(1, sizeof *op);
     if (!op)
         return NULL;
-    nodei_auth_get_state(client->node->cluster)->users++;
+    authi_get_state(client->node->cluster)->users++;
     op->client = client;
     op->node = client->node;
     op->admin = admin;
@@ -486,12 +486,12 @@ static struct grant_op *new_op(struct nodei_client *client, struct cql_admin *ad
     return op;
 }
 
-static void on_own_role_read(struct nodei_role_wait *wait)
+static void on_own_role_read(struct auth_role_wait *wait)
 {
     (void)start_round(BASE_CONTAINER(wait, struct grant_op, own_role_wait));
 }
 
-enum cql_progress nodei_grants_change(struct nodei_client *client, struct cql_admin *admin)
+enum cql_progress authi_grants_change(struct nodei_client *client, struct cql_admin *admin)
 {
     const struct cql_statement *statement = admin->statement;
     struct cql_resource resource = {.kind = CQL_RESOURCE_ROLE, .name = statement->target.name};
@@ -506,17 +506,17 @@ enum cql_progress nodei_grants_change(struct nodei_client *client, struct cql_ad
     }
     op->permissions = statement->role.permissions;
     op->own_role_wait.done = on_own_role_read;
-    return nodei_principal_refresh(client->principal, &op->own_role_wait) == CQL_PENDING
+    return authi_principal_refresh(client->principal, &op->own_role_wait) == CQL_PENDING
                ? mark_pending(op)
                : start_round(op);
 }
 
-enum cql_progress nodei_grant_to_creator(struct nodei_client *client, struct cql_admin *admin,
+enum cql_progress authi_grant_to_creator(struct nodei_client *client, struct cql_admin *admin,
                                          const struct cql_resource *created)
 {
     struct cql_resource resource = *created;
     struct grant_op *op = NULL;
-    if (!nodei_auth_grants_to_creator(client))
+    if (!authi_grants_to_creator(client))
         return CQL_DONE;
     if (base_arena_copy(admin->arena, created->keyspace, &resource.keyspace) == BASE_OK &&
         base_arena_copy(admin->arena, created->name, &resource.name) == BASE_OK)

@@ -3,10 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "model/type/type.h"
-#include "cql/auth/requirements.h"
 #include "auth/auth_private.h"
 #include "auth/authorize.h"
+#include "cql/auth/requirements.h"
+#include "model/type/type.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
@@ -14,10 +14,10 @@
 
 /* The state of one LIST statement. */
 struct list {
-    const struct nodei_principal *principal;
+    const struct auth_principal *principal;
     struct node *node;
     struct cql_admin *admin;
-    struct nodei_directory_read read;
+    struct authi_directory_read read;
     bool pending; /* CQL_PENDING was returned, so admin->ready must be called */
 };
 
@@ -45,19 +45,19 @@ static int put_columns(struct cql_admin *admin, const char *table, const char *c
                        size_t count)
 {
     struct cql_column_spec *specs = base_arena_zalloc(admin->arena, count * sizeof *specs);
-    const struct base_type *options = NULL;
-    int rc = specs ? base_type_parse(admin->arena, BASE_SLICE_LIT("map<text, text>"), NULL,
-                                     &options, NULL)
+    const struct model_type *options = NULL;
+    int rc = specs ? model_type_parse(admin->arena, BASE_SLICE_LIT("map<text, text>"), NULL,
+                                      &options, NULL)
                    : BASE_E_NOMEM;
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
-        enum base_type_kind kind = strcmp(names[i], "super") == 0 || strcmp(names[i], "login") == 0
-                                       ? BASE_TYPE_BOOLEAN
-                                       : BASE_TYPE_TEXT;
+        enum model_type_kind kind = strcmp(names[i], "super") == 0 || strcmp(names[i], "login") == 0
+                                        ? MODEL_TYPE_BOOLEAN
+                                        : MODEL_TYPE_TEXT;
         specs[i] = (struct cql_column_spec){
             .keyspace = BASE_SLICE_LIT("system_auth"),
             .table = base_slice_str(table),
             .name = base_slice_str(names[i]),
-            .type = strcmp(names[i], "options") == 0 ? options : base_type_scalar(kind)};
+            .type = strcmp(names[i], "options") == 0 ? options : model_type_scalar(kind)};
     }
     admin->result->kind = CQL_RESULT_ROWS;
     admin->result->columns = specs;
@@ -72,19 +72,19 @@ static int describe_error(struct list *list, int rc)
 
 /* Visibility. */
 
-static bool may_describe(const struct list *list, const struct nodei_stored_role *role)
+static bool may_describe(const struct list *list, const struct authi_stored_role *role)
 {
     const struct cql_resource resource =
         role ? (struct cql_resource){.kind = CQL_RESOURCE_ROLE, .name = role->name, .id = role->id}
              : (struct cql_resource){.kind = CQL_RESOURCE_ALL_ROLES};
-    return nodei_authorize(list->principal, CQL_PERMISSION_DESCRIBE, &resource, NULL) == BASE_OK;
+    return auth_authorize(list->principal, CQL_PERMISSION_DESCRIBE, &resource, NULL) == BASE_OK;
 }
 
 /* Returns true if `name` is the client's role or one that it inherits. */
 static bool is_own_role(struct list *list, struct base_slice name)
 {
-    (void)nodei_directory_mark(&list->read.directory, base_slice_str(list->principal->role));
-    return nodei_directory_get_level(&list->read.directory, name) > 0;
+    (void)authi_directory_mark(&list->read.directory, base_slice_str(list->principal->role));
+    return authi_directory_get_level(&list->read.directory, name) > 0;
 }
 
 /* Roles. */
@@ -97,11 +97,11 @@ static struct base_slice boolean(bool value)
 /* Appends the roles with a level from 1 to `level_max`, or all roles if that is 0. */
 static int put_roles(struct list *list, unsigned level_max)
 {
-    const struct nodei_directory *directory = &list->read.directory;
+    const struct authi_directory *directory = &list->read.directory;
     const struct base_slice all = BASE_SLICE_LIT("ALL"), no_options = base_slice("\0\0\0\0", 4);
     int rc = put_columns(list->admin, "roles", role_columns, BASE_COUNT(role_columns));
     for (size_t i = 0; rc == BASE_OK && i < directory->role_count; i++) {
-        const struct nodei_stored_role *role = &directory->roles[i];
+        const struct authi_stored_role *role = &directory->roles[i];
         const struct base_slice cells[] = {role->name, boolean(role->is_superuser),
                                            boolean(role->can_login), no_options, all};
         if (!level_max || (role->level && role->level <= level_max))
@@ -114,18 +114,18 @@ static int put_roles(struct list *list, unsigned level_max)
  * USERS shows inherited superuser status. */
 static int put_users(struct list *list, bool shows_all)
 {
-    struct nodei_directory *directory = &list->read.directory;
+    struct authi_directory *directory = &list->read.directory;
     int rc = put_columns(list->admin, "users", user_columns, BASE_COUNT(user_columns));
     for (size_t i = 0; rc == BASE_OK && i < directory->role_count; i++) {
-        const struct nodei_stored_role *role = &directory->roles[i];
+        const struct authi_stored_role *role = &directory->roles[i];
         if (!role->can_login || (!shows_all && !role->level))
             continue;
-        const bool inherits = role->member_of.len && nodei_directory_mark(directory, role->name);
+        const bool inherits = role->member_of.len && authi_directory_mark(directory, role->name);
         const struct base_slice cells[] = {role->name, boolean(role->is_superuser || inherits),
                                            BASE_SLICE_LIT("ALL")};
         rc = put_row(list->admin->result, cells);
         if (role->member_of.len && !shows_all) /* Restore the levels. */
-            (void)nodei_directory_mark(directory, base_slice_str(list->principal->role));
+            (void)authi_directory_mark(directory, base_slice_str(list->principal->role));
     }
     return rc;
 }
@@ -133,9 +133,9 @@ static int put_users(struct list *list, bool shows_all)
 static int list_roles(struct list *list)
 {
     const struct cql_role_def *def = &list->admin->statement->role;
-    struct nodei_directory *directory = &list->read.directory;
+    struct authi_directory *directory = &list->read.directory;
     const bool sees_all = may_describe(list, NULL), shows_all = sees_all && !def->of.data;
-    if (def->of.data && !nodei_directory_find(directory, def->of))
+    if (def->of.data && !authi_directory_find(directory, def->of))
         return base_err_set(&list->admin->err, BASE_E_INVALID, "<role %.*s> doesn't exist",
                             BASE_SLICE_ARG(def->of));
     if (def->of.data && !sees_all && !is_own_role(list, def->of))
@@ -143,7 +143,7 @@ static int list_roles(struct list *list)
                             "You are not authorized to view roles granted to %.*s ",
                             BASE_SLICE_ARG(def->of));
     if (!shows_all)
-        (void)nodei_directory_mark(directory,
+        (void)authi_directory_mark(directory,
                                    def->of.data ? def->of : base_slice_str(list->principal->role));
     return describe_error(list, def->user ? put_users(list, shows_all)
                                           : put_roles(list, shows_all             ? 0
@@ -155,7 +155,7 @@ static int list_roles(struct list *list)
 
 static int compare_grants(const void *a, const void *b)
 {
-    const struct nodei_stored_grant *x = a, *y = b;
+    const struct authi_stored_grant *x = a, *y = b;
     const int order = base_slice_compare(x->role, y->role);
     return order ? order : base_slice_compare(x->resource_name, y->resource_name);
 }
@@ -172,22 +172,22 @@ static bool covers(const struct cql_resource *granted, struct cql_resource resou
 }
 
 /* Appends the permissions that the statement selects. `resource` is NULL without an ON clause. */
-static int put_permissions(struct list *list, const struct base_schema *schema,
+static int put_permissions(struct list *list, const struct model_schema *schema,
                            const struct cql_resource *resource)
 {
     const struct cql_role_def *def = &list->admin->statement->role;
-    struct nodei_directory *directory = &list->read.directory;
+    struct authi_directory *directory = &list->read.directory;
     struct cql_result *result = list->admin->result;
     char text[CQL_RESOURCE_TEXT_SIZE];
     int rc =
         put_columns(list->admin, "permissions", permission_columns, BASE_COUNT(permission_columns));
     if (directory->grant_count)
         qsort(directory->grants, directory->grant_count, sizeof *directory->grants, compare_grants);
-    (void)nodei_directory_mark(directory, def->of);
+    (void)authi_directory_mark(directory, def->of);
     for (size_t i = 0; i < directory->grant_count; i++) {
-        const struct nodei_stored_grant *grant = &directory->grants[i];
-        if (nodei_grant_get_state(directory, grant, schema) != NODEI_GRANT_LIVE ||
-            (def->of.data && !nodei_directory_get_level(directory, grant->role)) ||
+        const struct authi_stored_grant *grant = &directory->grants[i];
+        if (authi_grant_get_state(directory, grant, schema) != AUTHI_GRANT_LIVE ||
+            (def->of.data && !authi_directory_get_level(directory, grant->role)) ||
             (resource && !covers(&grant->resource, *resource, def->list_recursive)))
             continue;
         struct base_slice cells[] = {grant->role,
@@ -207,10 +207,10 @@ static int put_permissions(struct list *list, const struct base_schema *schema,
     return describe_error(list, rc);
 }
 
-static int list_permissions(struct list *list, const struct base_schema *schema)
+static int list_permissions(struct list *list, const struct model_schema *schema)
 {
     const struct cql_role_def *def = &list->admin->statement->role;
-    const struct nodei_directory *directory = &list->read.directory;
+    const struct authi_directory *directory = &list->read.directory;
     struct base_err *err = &list->admin->err;
     struct cql_resource resource = {0};
     char text[CQL_RESOURCE_TEXT_SIZE];
@@ -220,10 +220,10 @@ static int list_permissions(struct list *list, const struct base_schema *schema)
         return rc;
     if (!cql_resource_identify(&resource, schema,
                                nodei_cql_context(list->node, "", schema).system) ||
-        (resource.kind == CQL_RESOURCE_ROLE && !nodei_directory_find(directory, resource.name)))
+        (resource.kind == CQL_RESOURCE_ROLE && !authi_directory_find(directory, resource.name)))
         return base_err_set(err, BASE_E_INVALID, "%s doesn't exist",
                             cql_resource_format(&resource, text));
-    const struct nodei_stored_role *of = nodei_directory_find(directory, def->of);
+    const struct authi_stored_role *of = authi_directory_find(directory, def->of);
     if (def->of.data && !of)
         return base_err_set(err, BASE_E_INVALID, "<role %.*s> doesn't exist",
                             BASE_SLICE_ARG(def->of));
@@ -240,42 +240,42 @@ static int list_permissions(struct list *list, const struct base_schema *schema)
 static enum cql_progress finish_list(struct list *list)
 {
     struct cql_admin *admin = list->admin;
-    struct base_schema *schema = node_schema(list->node);
+    struct model_schema *schema = node_schema(list->node);
     const bool pending = list->pending;
     admin->outcome = list->read.outcome;
     admin->rc = list->read.rc == BASE_OK
-                    ? nodei_principal_check(list->principal, NODEI_RIGHTS_ORDINARY, &admin->err)
+                    ? auth_principal_check(list->principal, AUTH_RIGHTS_ORDINARY, &admin->err)
                     : base_err_set(&admin->err, list->read.rc, "%s", list->read.err.text);
     if (admin->rc == BASE_OK)
         admin->rc = list->read.reads_grants ? list_permissions(list, schema) : list_roles(list);
-    base_schema_release(schema);
-    nodei_directory_fini(&list->read.directory);
-    nodei_auth_get_state(list->node->cluster)->users--;
+    model_schema_release(schema);
+    authi_directory_fini(&list->read.directory);
+    authi_get_state(list->node->cluster)->users--;
     free(list);
     if (pending)
         admin->ready(admin);
     return CQL_DONE;
 }
 
-static void on_read_done(struct nodei_directory_read *read)
+static void on_read_done(struct authi_directory_read *read)
 {
     (void)finish_list(BASE_CONTAINER(read, struct list, read));
 }
 
-enum cql_progress nodei_roles_list(struct nodei_client *client, struct cql_admin *admin)
+enum cql_progress authi_roles_list(struct nodei_client *client, struct cql_admin *admin)
 {
     struct list *list = calloc(1, sizeof *list);
     if (!list) {
         admin->rc = base_err_no_memory(&admin->err, NULL);
         return CQL_DONE;
     }
-    nodei_auth_get_state(client->node->cluster)->users++;
+    authi_get_state(client->node->cluster)->users++;
     list->principal = client->principal;
     list->node = client->node;
     list->admin = admin;
     list->read.reads_grants = admin->statement->kind == CQL_LIST_PERMISSIONS;
     list->read.done = on_read_done;
-    if (nodei_directory_read_start(&list->read, list->node) == CQL_DONE)
+    if (authi_directory_read_start(&list->read, list->node) == CQL_DONE)
         return finish_list(list);
     list->pending = true;
     return CQL_PENDING;

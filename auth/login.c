@@ -18,30 +18,30 @@
 
 /* Node state. */
 
-struct nodei_auth *nodei_auth_get_state(const struct nodei_cluster *cluster)
+struct auth_get *authi_get_state(const struct nodei_cluster *cluster)
 {
-    return nodei_service_get_state(cluster, &nodei_auth_service);
+    return nodei_service_get_state(cluster, &auth_service);
 }
 
-struct nodei_auth *nodei_auth(struct node *node)
+struct auth_get *auth_get(struct node *node)
 {
-    struct nodei_auth *auth = nodei_auth_get_state(node->cluster);
+    struct auth_get *auth = authi_get_state(node->cluster);
     if (!auth && (auth = calloc(1, sizeof *auth))) {
         auth->node = node;
-        nodei_service_set_state(node->cluster, &nodei_auth_service, auth);
+        nodei_service_set_state(node->cluster, &auth_service, auth);
     }
     return auth;
 }
 
-bool nodei_auth_ignores_grants(const struct node *node)
+bool authi_ignores_grants(const struct node *node)
 {
     return !nodei_auth_has_permissions(node) &&
            (node->cluster->serves_clients || nodei_auth_is_required(node));
 }
 
-int nodei_auth_check_running(const struct node *node, struct base_err *err)
+int authi_check_running(const struct node *node, struct base_err *err)
 {
-    return nodei_auth_get_state(node->cluster)->closing
+    return authi_get_state(node->cluster)->closing
                ? base_err_set(err, BASE_E_CLOSED, "%s", base_err_describe(BASE_E_CLOSED))
                : BASE_OK;
 }
@@ -50,23 +50,23 @@ int nodei_auth_check_running(const struct node *node, struct base_err *err)
 
 /* The private state of a login in progress. `login` is the caller's request. */
 struct login {
-    struct nodei_login *login;
+    struct auth_login *login;
     struct node *node;
-    struct nodei_role_wait wait;
-    struct nodei_role_state *state;
-    struct nodei_role role;
-    struct nodei_hash hash;
+    struct auth_role_wait wait;
+    struct authi_role_state *state;
+    struct authi_role role;
+    struct authi_hash hash;
     bool default_password; /* the client sent the default password, which has no stored hash */
 };
 
 /* Ends a login whose result is in `login->rc` and `login->err`. `cause` is for the log. */
-static void end_login(struct node *node, struct nodei_login *login, bool role_exists,
+static void end_login(struct node *node, struct auth_login *login, bool role_exists,
                       const char *cause)
 {
-    nodei_login_audit(node, login->method, login->address, login->user, role_exists, cause);
+    authi_login_audit(node, login->method, login->address, login->user, role_exists, cause);
     if (login->rc != BASE_OK) {
-        nodei_login_log_failure(node, login->method, login->address, login->user, cause);
-        nodei_principal_release(login->principal);
+        authi_login_log_failure(node, login->method, login->address, login->user, cause);
+        auth_principal_release(login->principal);
         login->principal = NULL;
     }
     login->done(login);
@@ -75,10 +75,10 @@ static void end_login(struct node *node, struct nodei_login *login, bool role_ex
 /* Wipes and frees `l`, and then ends the login with `rc`. */
 static void finish_login(struct login *l, int rc, const char *cause)
 {
-    struct nodei_login *login = l->login;
+    struct auth_login *login = l->login;
     struct node *node = l->node;
     const bool role_exists = l->role.exists;
-    nodei_auth_get_state(node->cluster)->users--;
+    authi_get_state(node->cluster)->users--;
     explicit_bzero(l, sizeof *l);
     free(l);
     login->rc = rc;
@@ -104,10 +104,10 @@ static void reject_login(struct login *l, const char *cause)
 
 /* Accepts or rejects the login once bcrypt has finished. Even a role that does not exist is
  * rejected only here, so that every login takes the time of one hash. */
-static void on_password_hashed(struct nodei_hash *hash)
+static void on_password_hashed(struct authi_hash *hash)
 {
     struct login *l = BASE_CONTAINER(hash, struct login, hash);
-    struct nodei_login *login = l->login;
+    struct auth_login *login = l->login;
     if (hash->rc != BASE_OK) {
         abort_login(l, hash->rc,
                     hash->rc == BASE_E_OVERLOADED ? "too many pending logins"
@@ -125,21 +125,21 @@ static void on_password_hashed(struct nodei_hash *hash)
                      base_err_set(&login->err, BASE_E_UNAUTHORIZED, "%s is not permitted to log in",
                                   login->user),
                      "the role has LOGIN = false");
-    } else if (nodei_principal_get_rights(login->principal) == NODEI_RIGHTS_NONE) {
+    } else if (auth_principal_get_rights(login->principal) == AUTH_RIGHTS_NONE) {
         reject_login(l, "the role was changed during the login");
     } else {
-        login->principal->ends_with_password = login->method == NODEI_LOGIN_DASHBOARD;
+        login->principal->ends_with_password = login->method == AUTH_LOGIN_DASHBOARD;
         finish_login(l, BASE_OK, NULL);
     }
 }
 
 /* Starts the password check. The principal is created first, so that it notices changes to the role
  * while the hash is queued. */
-static void check_password(struct nodei_role_wait *wait)
+static void check_password(struct auth_role_wait *wait)
 {
     struct login *l = BASE_CONTAINER(wait, struct login, wait);
     struct base_err err = {0};
-    int rc = nodei_principal_new(l->state, &l->role, &l->login->principal, &err);
+    int rc = authi_principal_new(l->state, &l->role, &l->login->principal, &err);
     if (rc != BASE_OK) {
         abort_login(l, rc, err.text);
         return;
@@ -147,15 +147,15 @@ static void check_password(struct nodei_role_wait *wait)
     memcpy(l->hash.stored, l->role.hash, sizeof l->hash.stored);
     l->hash.client = l->login->address;
     l->hash.done = on_password_hashed;
-    nodei_hash_start(l->node, &l->hash);
+    authi_hash_start(l->node, &l->hash);
 }
 
-void nodei_login_start(struct node *node, struct nodei_login *login)
+void auth_login_start(struct node *node, struct auth_login *login)
 {
-    struct nodei_auth *auth = nodei_auth(node);
+    struct auth_get *auth = auth_get(node);
     login->err = (struct base_err){0};
     login->principal = NULL;
-    login->rc = nodei_audit_admit(nodei_audit_get(node), &login->err);
+    login->rc = auth_audit_admit(auth_audit_get(node), &login->err);
     if (login->rc != BASE_OK) {
         explicit_bzero(login->password, sizeof login->password);
         login->done(login);
@@ -171,11 +171,11 @@ void nodei_login_start(struct node *node, struct nodei_login *login)
     auth->users++;
     l->login = login;
     l->node = node;
-    l->default_password = strcmp(login->password, NODEI_DEFAULT_ROLE) == 0;
-    memcpy(l->hash.password, login->password, strnlen(login->password, NODEI_PASSWORD_LEN_MAX));
+    l->default_password = strcmp(login->password, AUTHI_DEFAULT_ROLE) == 0;
+    memcpy(l->hash.password, login->password, strnlen(login->password, AUTHI_PASSWORD_LEN_MAX));
     explicit_bzero(login->password, sizeof login->password);
     l->wait.done = check_password;
-    int rc = nodei_role_state_open(node, login->user, &l->wait, &l->state);
+    int rc = authi_role_state_open(node, login->user, &l->wait, &l->state);
     if (rc != BASE_OK)
         abort_login(l, rc, base_err_describe(rc));
     else if (!l->wait.is_waiting)
@@ -197,27 +197,27 @@ static int check_options(struct nodei_cluster *cluster, struct base_err *err)
  * not wait for reads in progress, which repl_close() ends. */
 static bool stop_auth(struct nodei_cluster *cluster, bool late)
 {
-    struct nodei_auth *auth = nodei_auth_get_state(cluster);
+    struct auth_get *auth = authi_get_state(cluster);
     if (!auth)
         return true;
     auth->closing = true;
     net_loop_disarm(cluster->loop, &auth->watch.timer);
-    nodei_hash_cancel_queued(auth);
-    nodei_role_states_stop(auth);
-    nodei_login_failures_flush(auth);
+    authi_hash_cancel_queued(auth);
+    authi_role_states_stop(auth);
+    authi_login_failures_flush(auth);
     return !auth->hashing && (auth->users == 0 || late);
 }
 
 static void free_auth(struct nodei_cluster *cluster)
 {
-    free(nodei_auth_get_state(cluster));
-    nodei_service_set_state(cluster, &nodei_auth_service, NULL);
+    free(authi_get_state(cluster));
+    nodei_service_set_state(cluster, &auth_service, NULL);
 }
 
-const struct nodei_service nodei_auth_service = {.check = check_options,
-                                                 .on_state_change = nodei_grant_watch_start,
-                                                 .on_member = nodei_grant_watch_start,
-                                                 .report_degraded = nodei_grant_watch_report,
-                                                 .is_done = stop_auth,
-                                                 .free = free_auth,
-                                                 .authorizer = &nodei_roles_authorizer};
+const struct nodei_service auth_service = {.check = check_options,
+                                           .on_state_change = authi_grant_watch_start,
+                                           .on_member = authi_grant_watch_start,
+                                           .report_degraded = authi_grant_watch_report,
+                                           .is_done = stop_auth,
+                                           .free = free_auth,
+                                           .authorizer = &authi_roles_authorizer};

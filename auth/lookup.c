@@ -6,8 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/consistency.h"
 #include "auth/auth_private.h"
+#include "base/consistency.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "replication/replication.h"
@@ -18,45 +18,45 @@ static bool is_true(struct base_slice value)
     return value.len == 1 && value.data[0];
 }
 
-bool nodei_role_name_is_valid(struct base_slice name)
+bool authi_role_name_is_valid(struct base_slice name)
 {
-    return name.len && name.len <= NODEI_ROLE_LEN_MAX && !memchr(name.data, 0, name.len);
+    return name.len && name.len <= AUTH_ROLE_LEN_MAX && !memchr(name.data, 0, name.len);
 }
 
-void nodei_role_decode(const char *name, const struct base_slice *values, struct nodei_role *role)
+void authi_role_decode(const char *name, const struct base_slice *values, struct authi_role *role)
 {
-    bool is_default_name = strcmp(name, NODEI_DEFAULT_ROLE) == 0;
-    *role = (struct nodei_role){.exists = values != NULL};
+    bool is_default_name = strcmp(name, AUTHI_DEFAULT_ROLE) == 0;
+    *role = (struct authi_role){.exists = values != NULL};
     if (values) {
         role->can_login = is_true(values[0]);
         role->is_superuser = is_true(values[1]);
-        if (values[2].len && values[2].len <= NODEI_HASH_LEN_MAX)
+        if (values[2].len && values[2].len <= AUTHI_HASH_LEN_MAX)
             memcpy(role->hash, values[2].data, values[2].len);
         if (values[3].len == sizeof(int64_t))
             role->login_since_us = (int64_t)base_get_be64(values[3].data);
         role->login_expires = values[4].len > 0;
-        if (strcmp(role->hash, NODEI_DROPPED_HASH) == 0)
-            *role = (struct nodei_role){0};
+        if (strcmp(role->hash, AUTHI_DROPPED_HASH) == 0)
+            *role = (struct authi_role){0};
     } else if (is_default_name) {
-        *role = (struct nodei_role){.exists = true,
+        *role = (struct authi_role){.exists = true,
                                     .can_login = true,
                                     .is_superuser = true,
-                                    .hash = NODEI_DEFAULT_HASH,
-                                    .login_since_us = NODEI_LOGIN_SINCE_NO_ROW};
+                                    .hash = AUTHI_DEFAULT_HASH,
+                                    .login_since_us = AUTHI_LOGIN_SINCE_NO_ROW};
     }
     role->has_row = values != NULL;
-    role->is_default = is_default_name && strcmp(role->hash, NODEI_DEFAULT_HASH) == 0;
+    role->is_default = is_default_name && strcmp(role->hash, AUTHI_DEFAULT_HASH) == 0;
 }
 
-static enum cql_progress start_read(struct nodei_lookup *lookup, int consistency);
+static enum cql_progress start_read(struct authi_lookup *lookup, int consistency);
 
-int nodei_find_half_replicas_level(struct node *node)
+int authi_find_half_replicas_level(struct node *node)
 {
     static const int levels[] = {
         [1] = BASE_CL_ONE, [2] = BASE_CL_ONE, [4] = BASE_CL_TWO, [6] = BASE_CL_THREE};
     struct repl *repl = node->cluster->repl;
-    const struct base_keyspace *keyspace =
-        base_schema_keyspace(repl_schema(repl), BASE_SLICE_LIT("system_auth"));
+    const struct model_keyspace *keyspace =
+        model_schema_keyspace(repl_schema(repl), BASE_SLICE_LIT("system_auth"));
     const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
     return placement && placement->rf_total < BASE_COUNT(levels) &&
                    !ring_find_keyspace_moves(repl_ring(repl), keyspace->name)
@@ -72,18 +72,18 @@ int nodei_find_half_replicas_level(struct node *node)
  *   the quorum's result stands.
  * - If another level is unavailable or times out, a lower one follows: half of the replicas if that
  *   is conclusive, and otherwise ONE. */
-static int choose_next_level(const struct nodei_lookup *lookup, int rc, bool found)
+static int choose_next_level(const struct authi_lookup *lookup, int rc, bool found)
 {
     if (rc == BASE_OK)
         return lookup->read_consistency == BASE_CL_QUORUM && !found &&
-                       strcmp(lookup->name, NODEI_DEFAULT_ROLE) == 0
+                       strcmp(lookup->name, AUTHI_DEFAULT_ROLE) == 0
                    ? BASE_CL_ALL
                    : 0;
     if ((rc != BASE_E_UNAVAILABLE && rc != BASE_E_TIMEOUT) ||
         lookup->read_consistency == BASE_CL_ALL || lookup->read_consistency == BASE_CL_ONE)
         return 0;
     const int half = lookup->read_consistency == BASE_CL_QUORUM
-                         ? nodei_find_half_replicas_level(lookup->node)
+                         ? authi_find_half_replicas_level(lookup->node)
                          : 0;
     return half ? half : BASE_CL_ONE;
 }
@@ -92,19 +92,19 @@ static int choose_next_level(const struct nodei_lookup *lookup, int rc, bool fou
  * read is conclusive if it must have seen every write that reached a quorum. An inconclusive read
  * that finds the default superuser with its default password fails, because it may have missed a
  * change of that password. */
-static enum cql_progress handle_read_result(struct nodei_lookup *lookup)
+static enum cql_progress handle_read_result(struct authi_lookup *lookup)
 {
-    struct base_slice values[NODEI_ROLE_COLUMN_COUNT];
+    struct base_slice values[AUTHI_ROLE_COLUMN_COUNT];
     int rc = lookup->query.rc;
     bool found = rc == BASE_OK && nodei_query_next_row(&lookup->query, values, BASE_COUNT(values));
-    int next_consistency = rc == BASE_E_STALE && ++lookup->stale_count <= NODEI_STALE_RETRIES_MAX
+    int next_consistency = rc == BASE_E_STALE && ++lookup->stale_count <= AUTHI_STALE_RETRIES_MAX
                                ? lookup->read_consistency
                                : choose_next_level(lookup, rc, found);
     lookup->err = lookup->query.err;
     lookup->is_conclusive =
         lookup->read_consistency != BASE_CL_ONE ||
-        (rc == BASE_OK && nodei_find_half_replicas_level(lookup->node) == BASE_CL_ONE);
-    nodei_role_decode(lookup->name, found ? values : NULL, &lookup->role);
+        (rc == BASE_OK && authi_find_half_replicas_level(lookup->node) == BASE_CL_ONE);
+    authi_role_decode(lookup->name, found ? values : NULL, &lookup->role);
     if (rc == BASE_OK && lookup->role.is_default && !lookup->is_conclusive)
         rc = base_err_set(&lookup->err, BASE_E_UNAVAILABLE,
                           "cannot look up the role: too few replicas of system_auth are up");
@@ -119,31 +119,31 @@ static enum cql_progress handle_read_result(struct nodei_lookup *lookup)
 
 static void on_query_done(struct nodei_query *query)
 {
-    struct nodei_lookup *lookup = BASE_CONTAINER(query, struct nodei_lookup, query);
+    struct authi_lookup *lookup = BASE_CONTAINER(query, struct authi_lookup, query);
     if (handle_read_result(lookup) == CQL_DONE)
         lookup->done(lookup);
 }
 
-static enum cql_progress start_read(struct nodei_lookup *lookup, int consistency)
+static enum cql_progress start_read(struct authi_lookup *lookup, int consistency)
 {
     const struct cql_value values[] = {nodei_value_text(lookup->name)};
     lookup->read_consistency = consistency;
-    lookup->query.read_timeout_ns = consistency == BASE_CL_ONE ? 0 : NODEI_FALLBACK_TIMEOUT_NS;
+    lookup->query.read_timeout_ns = consistency == BASE_CL_ONE ? 0 : AUTHI_FALLBACK_TIMEOUT_NS;
     if (nodei_query_start(&lookup->query, lookup->node,
-                          "SELECT " NODEI_ROLE_COLUMNS " FROM system_auth.roles WHERE role = ?",
+                          "SELECT " AUTHI_ROLE_COLUMNS " FROM system_auth.roles WHERE role = ?",
                           values, BASE_COUNT(values), consistency) == CQL_PENDING)
         return CQL_PENDING;
     return handle_read_result(lookup);
 }
 
-enum cql_progress nodei_lookup_start(struct nodei_lookup *lookup, struct node *node,
+enum cql_progress authi_lookup_start(struct authi_lookup *lookup, struct node *node,
                                      const char *name)
 {
     snprintf(lookup->name, sizeof lookup->name, "%s", name);
     if (!name[0]) { /* An empty partition key cannot be read, and no role has it. */
         lookup->rc = BASE_OK;
         lookup->is_conclusive = true;
-        nodei_role_decode(name, NULL, &lookup->role);
+        authi_role_decode(name, NULL, &lookup->role);
         return CQL_DONE;
     }
     lookup->node = node;

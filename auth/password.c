@@ -24,12 +24,12 @@
 /* A hash with no known password, which is used when there is no valid stored hash. */
 #define DUMMY "$2a$10$abcdefghijklmnopqrstuuO1qZ2Yx3Wv4Ut5Sr6Qp7On8Ml9Kj0I."
 
-int nodei_hash_get_cost(struct base_slice text)
+int authi_hash_get_cost(struct base_slice text)
 {
     return (text.data[4] - '0') * 10 + text.data[5] - '0';
 }
 
-bool nodei_hash_is_valid(struct base_slice text)
+bool authi_hash_is_valid(struct base_slice text)
 {
     static const char alphabet[] =
         "./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
@@ -37,7 +37,7 @@ bool nodei_hash_is_valid(struct base_slice text)
         !strchr("aby", text.data[2]) || text.data[3] != '$' || text.data[4] < '0' ||
         text.data[4] > '3' || text.data[5] < '0' || text.data[5] > '9' || text.data[6] != '$')
         return false;
-    int cost = nodei_hash_get_cost(text);
+    int cost = authi_hash_get_cost(text);
     if (cost < 4 || cost > COST_MAX)
         return false;
     for (size_t i = 7; i < text.len; i++)
@@ -59,18 +59,18 @@ static bool equal_in_constant_time(const char *a, const char *b)
 
 /* Runs bcrypt on the calling thread, to create a new hash or to verify the password, and stores the
  * result in `hash`. */
-static void compute_hash(struct nodei_hash *hash)
+static void compute_hash(struct authi_hash *hash)
 {
     struct crypt_data *data = calloc(1, sizeof *data);
     char setting[CRYPT_GENSALT_OUTPUT_SIZE];
     /* The stored value is untrusted. */
-    bool is_stored = nodei_hash_is_valid(base_slice_str(hash->stored));
+    bool is_stored = authi_hash_is_valid(base_slice_str(hash->stored));
     const char *stored = is_stored ? hash->stored : DUMMY;
     hash->rc = data ? BASE_OK : BASE_E_NOMEM;
     if (!data)
         return;
     if (hash->creates_hash &&
-        !crypt_gensalt_rn(BCRYPT_PREFIX, NODEI_HASH_COST_DEFAULT, (const char *)hash->salt,
+        !crypt_gensalt_rn(BCRYPT_PREFIX, AUTHI_HASH_COST_DEFAULT, (const char *)hash->salt,
                           sizeof hash->salt, setting, sizeof setting))
         hash->rc = BASE_E_INTERNAL;
     const char *out = hash->rc == BASE_OK
@@ -92,13 +92,13 @@ static void compute_hash(struct nodei_hash *hash)
 }
 
 /* Posts the first queued hash to the pool, unless one is running. */
-static void post_next_hash(struct nodei_auth *auth);
+static void post_next_hash(struct auth_get *auth);
 
 /* Completes a hash on the loop's thread. */
 static void complete_hash(struct net_task *task)
 {
-    struct nodei_hash *hash = BASE_CONTAINER(task, struct nodei_hash, task);
-    struct nodei_auth *auth = nodei_auth_get_state(hash->cluster);
+    struct authi_hash *hash = BASE_CONTAINER(task, struct authi_hash, task);
+    struct auth_get *auth = authi_get_state(hash->cluster);
     BASE_ASSERT(auth->hashing == hash);
     auth->hashing = NULL;
     post_next_hash(auth);
@@ -108,7 +108,7 @@ static void complete_hash(struct net_task *task)
 /* Runs the job on the pool thread and posts its completion to the event loop. */
 static enum base_step step(struct base_job *job)
 {
-    struct nodei_hash *hash = BASE_CONTAINER(job, struct nodei_hash, job);
+    struct authi_hash *hash = BASE_CONTAINER(job, struct authi_hash, job);
     compute_hash(hash);
     explicit_bzero(hash->password, sizeof hash->password);
     hash->task.run = complete_hash;
@@ -124,9 +124,9 @@ static void cancelled(struct base_job *job)
     BASE_ASSERT(false);
 }
 
-static void post_next_hash(struct nodei_auth *auth)
+static void post_next_hash(struct auth_get *auth)
 {
-    struct nodei_hash *hash = auth->queue;
+    struct authi_hash *hash = auth->queue;
     if (!hash || auth->hashing)
         return;
     auth->queue = hash->next;
@@ -139,12 +139,12 @@ static void post_next_hash(struct nodei_auth *auth)
 
 static void notify_rejected(struct net_task *task)
 {
-    struct nodei_hash *hash = BASE_CONTAINER(task, struct nodei_hash, task);
+    struct authi_hash *hash = BASE_CONTAINER(task, struct authi_hash, task);
     hash->done(hash);
 }
 
 /* Fails a hash with `rc`. Its `done` callback is called later, from the event loop. */
-static void reject_hash(struct nodei_hash *hash, int rc)
+static void reject_hash(struct authi_hash *hash, int rc)
 {
     hash->rc = rc;
     explicit_bzero(hash->password, sizeof hash->password);
@@ -152,10 +152,10 @@ static void reject_hash(struct nodei_hash *hash, int rc)
     nodei_cluster_post(hash->cluster, &hash->task);
 }
 
-void nodei_hash_cancel_queued(struct nodei_auth *auth)
+void authi_hash_cancel_queued(struct auth_get *auth)
 {
     while (auth->queue) {
-        struct nodei_hash *hash = auth->queue;
+        struct authi_hash *hash = auth->queue;
         auth->queue = hash->next;
         auth->queued--;
         hash->rc = BASE_E_CLOSED;
@@ -165,14 +165,14 @@ void nodei_hash_cancel_queued(struct nodei_auth *auth)
 }
 
 /* Inserts `hash` at the end of the first round in which its client has no hash. */
-static void enqueue_hash(struct nodei_auth *auth, struct nodei_hash *hash)
+static void enqueue_hash(struct auth_get *auth, struct authi_hash *hash)
 {
-    const struct nodei_hash *running = auth->hashing;
+    const struct authi_hash *running = auth->hashing;
     hash->round = running ? running->round + (strcmp(running->client, hash->client) == 0) : 0;
-    for (const struct nodei_hash *other = auth->queue; other; other = other->next)
+    for (const struct authi_hash *other = auth->queue; other; other = other->next)
         if (strcmp(other->client, hash->client) == 0)
             hash->round = other->round + 1;
-    struct nodei_hash **link = &auth->queue;
+    struct authi_hash **link = &auth->queue;
     while (*link && (*link)->round <= hash->round)
         link = &(*link)->next;
     hash->next = *link;
@@ -181,20 +181,20 @@ static void enqueue_hash(struct nodei_auth *auth, struct nodei_hash *hash)
 }
 
 /* Rejects the last queued hash, which belongs to a client with the longest backlog. */
-static void reject_last_hash(struct nodei_auth *auth)
+static void reject_last_hash(struct auth_get *auth)
 {
-    struct nodei_hash **link = &auth->queue;
+    struct authi_hash **link = &auth->queue;
     while ((*link)->next)
         link = &(*link)->next;
-    struct nodei_hash *last = *link;
+    struct authi_hash *last = *link;
     *link = NULL;
     auth->queued--;
     reject_hash(last, BASE_E_OVERLOADED);
 }
 
-void nodei_hash_start(struct node *node, struct nodei_hash *hash)
+void authi_hash_start(struct node *node, struct authi_hash *hash)
 {
-    struct nodei_auth *auth = nodei_auth(node);
+    struct auth_get *auth = auth_get(node);
     hash->cluster = node->cluster;
     hash->matches = false;
     hash->new_hash[0] = 0;

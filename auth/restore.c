@@ -1,8 +1,8 @@
-/* Prepares a store or a cluster for the grants that `ringlet restore` writes (backup/local/load.h).
+/* Prepares a store or a cluster for the grants that `ringlet restore` writes.
  * GRANT does the same on the event loop, which a standalone store does not have. */
-#include "cql/cql.h"
+#include "auth/auth.h"
 #include "auth/directory.h"
-#include "backup/local/load.h"
+#include "cql/cql.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/query/administer.h"
@@ -11,17 +11,17 @@
 /* Implements nodei_ddl_fn for the next missing columns, and sets the bool at `ctx` if there are
  * none. */
 static int add_columns(struct node_session *session, struct base_arena *arena,
-                       const struct base_schema *schema, void *ctx, struct base_change *change,
+                       const struct model_schema *schema, void *ctx, struct model_change *change,
                        bool *nothing, struct base_err *err)
 {
-    const char *text = nodei_directory_get_upgrade(schema);
+    const char *text = authi_directory_get_upgrade(schema);
     *(bool *)ctx = *nothing = !text;
     return text ? nodei_analyze_internal_ddl(node_session_node(session), arena, schema, text,
                                              change, nothing, err)
                 : BASE_OK;
 }
 
-int node_create_grant_columns(struct node_session *session, struct base_err *err)
+int auth_create_grant_columns(struct node_session *session, struct base_err *err)
 {
     int rc = BASE_OK;
     for (bool has_all = false; rc == BASE_OK && !has_all;)
@@ -29,49 +29,50 @@ int node_create_grant_columns(struct node_session *session, struct base_err *err
     return rc;
 }
 
-/* Implements nodei_ddl_fn. Creates the base_keyspace at `ctx`, unless an earlier attempt has. */
+/* Implements nodei_ddl_fn. Creates the model_keyspace at `ctx`, unless an earlier attempt has. */
 static int create_keyspace(struct node_session *session, struct base_arena *arena,
-                           const struct base_schema *schema, void *ctx, struct base_change *change,
-                           bool *nothing, struct base_err *err)
+                           const struct model_schema *schema, void *ctx,
+                           struct model_change *change, bool *nothing, struct base_err *err)
 {
-    const struct base_keyspace *keyspace = ctx, *old = base_schema_keyspace(schema, keyspace->name);
+    const struct model_keyspace *keyspace = ctx,
+                                *old = model_schema_keyspace(schema, keyspace->name);
     (void)session, (void)arena, (void)err;
     *nothing = old && base_uuid_equal(old->id, keyspace->id);
-    *change = (struct base_change){.kind = BASE_CHANGE_KEYSPACE_CREATE,
-                                   .expected_epoch = schema->epoch,
-                                   .keyspace = keyspace->name,
-                                   .keyspace_new = keyspace};
+    *change = (struct model_change){.kind = MODEL_CHANGE_KEYSPACE_CREATE,
+                                    .expected_epoch = schema->epoch,
+                                    .keyspace = keyspace->name,
+                                    .keyspace_new = keyspace};
     return BASE_OK;
 }
 
-int node_load_create_keyspace(struct node_session *session, const struct base_keyspace *keyspace,
-                              struct base_err *err)
+int auth_create_keyspace(struct node_session *session, const struct model_keyspace *keyspace,
+                         struct base_err *err)
 {
-    struct base_keyspace empty = {.name = keyspace->name,
-                                  .replication = keyspace->replication,
-                                  .durable_writes = keyspace->durable_writes,
-                                  .grows = keyspace->grows,
-                                  .id = keyspace->id};
+    struct model_keyspace empty = {.name = keyspace->name,
+                                   .replication = keyspace->replication,
+                                   .durable_writes = keyspace->durable_writes,
+                                   .grows = keyspace->grows,
+                                   .id = keyspace->id};
     return nodei_run_ddl(session, create_keyspace, &empty, err);
 }
 
 /* Implements nodei_ddl_fn. Gives the keyspace of the cql_resource at `ctx` an ID if it has none. */
 static int identify_keyspace(struct node_session *session, struct base_arena *arena,
-                             const struct base_schema *schema, void *ctx,
-                             struct base_change *change, bool *nothing, struct base_err *err)
+                             const struct model_schema *schema, void *ctx,
+                             struct model_change *change, bool *nothing, struct base_err *err)
 {
-    const struct base_keyspace *old =
-        base_schema_keyspace(schema, ((const struct cql_resource *)ctx)->keyspace);
-    struct base_keyspace *keyspace = base_arena_alloc(arena, sizeof *keyspace);
+    const struct model_keyspace *old =
+        model_schema_keyspace(schema, ((const struct cql_resource *)ctx)->keyspace);
+    struct model_keyspace *keyspace = base_arena_alloc(arena, sizeof *keyspace);
     if (!keyspace)
         return base_err_no_memory(err, NULL);
-    *nothing = !old || !base_uuid_is_zero(old->id);
+    *nothing = !old || !model_uuid_is_zero(old->id);
     if (!*nothing)
-        *change = nodei_make_keyspace_id_change(node_session_node(session), schema, old, keyspace);
+        *change = authi_make_keyspace_id_change(node_session_node(session), schema, old, keyspace);
     return BASE_OK;
 }
 
-int node_identify_resource(struct node_session *session, struct cql_resource *resource,
+int auth_identify_resource(struct node_session *session, struct cql_resource *resource,
                            bool may_give_id, uint64_t *epoch, struct base_err *err)
 {
     if (may_give_id && resource->kind != CQL_RESOURCE_TABLE) {
@@ -79,9 +80,9 @@ int node_identify_resource(struct node_session *session, struct cql_resource *re
         if (rc != BASE_OK)
             return rc;
     }
-    struct base_schema *schema = node_schema(node_session_node(session));
+    struct model_schema *schema = node_schema(node_session_node(session));
     const bool exists = cql_resource_identify(resource, schema, NULL);
     *epoch = schema->epoch;
-    base_schema_release(schema);
+    model_schema_release(schema);
     return exists ? BASE_OK : BASE_E_NOTFOUND;
 }

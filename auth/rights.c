@@ -1,7 +1,7 @@
 /* Keeps the rights of principals up to date. A principal is one login of a role. See rights.h and
  * docs/decisions/0055.
  *
- * All principals of one role share a nodei_role_state. The role is read again when half of
+ * All principals of one role share a authi_role_state. The role is read again when half of
  * roles_validity has passed, so requests normally find current rights and do not wait. A read is
  * conclusive if it must have seen every write that reached a quorum. Under CassandraAuthorizer each
  * read goes on to the roles that the role inherits and to their grants, and the shorter of
@@ -21,8 +21,8 @@
 #include <string.h>
 #include <strings.h>
 
-#include "base/log.h"
 #include "auth/auth_private.h"
+#include "base/log.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 
@@ -34,26 +34,26 @@
 #define DENIAL_BURST 20
 #define NEVER UINT64_MAX
 
-struct nodei_role_state {
+struct authi_role_state {
     struct node *node;
-    struct nodei_role_state *next, **link;
-    char name[NODEI_ROLE_LEN_MAX + 1];
+    struct authi_role_state *next, **link;
+    char name[AUTH_ROLE_LEN_MAX + 1];
     /* The outcome of the latest read. A failed read leaves `role` as it was. */
     int rc;
     struct base_err err;
-    struct nodei_role role;
+    struct authi_role role;
     bool is_confirmed;           /* the read succeeded and was conclusive */
     uint64_t expires_ns;         /* requests that arrive later must wait; 0 if all must */
-    struct nodei_grants *grants; /* NULL if they are unknown or the authorizer needs none */
+    struct authi_grants *grants; /* NULL if they are unknown or the authorizer needs none */
     uint64_t grants_expire_ns;
     bool may_keep_grants;     /* this node has not changed them, so they outlast a failed read */
     bool has_grants_failed;   /* the latest read yielded no grants, so `grants` is older or NULL */
     uint64_t denials_paid_ns; /* when the reads after denials will have been paid off */
-    struct nodei_principal *principals;
-    struct nodei_role_wait *waiters;
+    struct auth_principal *principals;
+    struct auth_role_wait *waiters;
     struct net_timer timer; /* starts the next read */
-    struct nodei_lookup lookup;
-    struct nodei_directory_read grants_read;
+    struct authi_lookup lookup;
+    struct authi_directory_read grants_read;
     uint64_t started_ns; /* of the latest read, whether it has ended or not */
     bool is_reading;     /* this includes the notifications that follow the read */
     /* When this node first changed the role after `started_ns`, or NEVER. Requests that arrived
@@ -79,40 +79,40 @@ static uint64_t get_validity_ns(const struct node *node)
 
 /* Returns true if the login is no longer valid: the role cannot log in, has been dropped or
  * disabled since the login, or has changed the password that the login depends on. */
-static bool has_ended(const struct nodei_principal *principal, const struct nodei_role *role)
+static bool has_ended(const struct auth_principal *principal, const struct authi_role *role)
 {
     /* A change of `login_since_us`, the write time of can_login, normally means that the role was
      * dropped or disabled since the last read. The exception is the default superuser, which has no
      * row at first. Its first ALTER creates the row and so writes can_login, which must not end its
      * logins. */
     return !role->can_login ||
-           (principal->login_since_us != NODEI_LOGIN_SINCE_NO_ROW &&
+           (principal->login_since_us != AUTHI_LOGIN_SINCE_NO_ROW &&
             principal->login_since_us != role->login_since_us) ||
            (principal->ends_with_password && strcmp(principal->hash, role->hash) != 0);
 }
 
-static enum nodei_rights decide_rights(const struct nodei_principal *principal,
-                                       const struct nodei_role_state *state)
+static enum auth_rights decide_rights(const struct auth_principal *principal,
+                                      const struct authi_role_state *state)
 {
     if (has_ended(principal, &state->role))
-        return NODEI_RIGHTS_NONE;
+        return AUTH_RIGHTS_NONE;
     if (state->role.is_superuser)
-        return state->is_confirmed ? NODEI_RIGHTS_SUPERUSER : NODEI_RIGHTS_UNCONFIRMED;
+        return state->is_confirmed ? AUTH_RIGHTS_SUPERUSER : AUTH_RIGHTS_UNCONFIRMED;
     if (!state->grants || !state->grants->is_superuser)
-        return NODEI_RIGHTS_ORDINARY;
-    return state->is_confirmed && !state->has_grants_failed ? NODEI_RIGHTS_SUPERUSER
-                                                            : NODEI_RIGHTS_UNCONFIRMED;
+        return AUTH_RIGHTS_ORDINARY;
+    return state->is_confirmed && !state->has_grants_failed ? AUTH_RIGHTS_SUPERUSER
+                                                            : AUTH_RIGHTS_UNCONFIRMED;
 }
 
-static void set_principal_grants(struct nodei_principal *principal,
-                                 const struct nodei_grants *grants)
+static void set_principal_grants(struct auth_principal *principal,
+                                 const struct authi_grants *grants)
 {
     pthread_mutex_lock(&principal->grants_lock);
     principal->grants = grants;
     pthread_mutex_unlock(&principal->grants_lock);
 }
 
-static void detach_principal(struct nodei_principal *principal)
+static void detach_principal(struct auth_principal *principal)
 {
     set_principal_grants(principal, NULL);
     *principal->link = principal->next;
@@ -123,13 +123,12 @@ static void detach_principal(struct nodei_principal *principal)
 
 /* Recomputes the rights of the role's principals, and detaches and notifies those whose login has
  * ended. */
-static void update_principals(struct nodei_role_state *state)
+static void update_principals(struct authi_role_state *state)
 {
-    for (struct nodei_principal *principal = state->principals, *next; principal;
-         principal = next) {
+    for (struct auth_principal *principal = state->principals, *next; principal; principal = next) {
         next = principal->next;
         principal->rights = decide_rights(principal, state);
-        if (principal->rights != NODEI_RIGHTS_NONE) {
+        if (principal->rights != AUTH_RIGHTS_NONE) {
             principal->login_since_us = state->role.login_since_us;
             set_principal_grants(principal, state->grants);
             continue;
@@ -140,24 +139,24 @@ static void update_principals(struct nodei_role_state *state)
     }
 }
 
-enum nodei_rights nodei_principal_get_rights(const struct nodei_principal *principal)
+enum auth_rights auth_principal_get_rights(const struct auth_principal *principal)
 {
-    return principal ? atomic_load(&principal->rights) : NODEI_RIGHTS_SUPERUSER;
+    return principal ? atomic_load(&principal->rights) : AUTH_RIGHTS_SUPERUSER;
 }
 
-int nodei_principal_check(const struct nodei_principal *principal, enum nodei_rights needed,
-                          struct base_err *err)
+int auth_principal_check(const struct auth_principal *principal, enum auth_rights needed,
+                         struct base_err *err)
 {
-    const enum nodei_rights rights = nodei_principal_get_rights(principal);
-    BASE_ASSERT(needed == NODEI_RIGHTS_ORDINARY || needed == NODEI_RIGHTS_SUPERUSER);
+    const enum auth_rights rights = auth_principal_get_rights(principal);
+    BASE_ASSERT(needed == AUTH_RIGHTS_ORDINARY || needed == AUTH_RIGHTS_SUPERUSER);
     if (rights >= needed)
         return BASE_OK;
-    if (rights == NODEI_RIGHTS_NONE)
+    if (rights == AUTH_RIGHTS_NONE)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "the login of role %s has ended because the role was dropped or "
                             "changed; log in again",
                             principal->role);
-    if (rights == NODEI_RIGHTS_UNCONFIRMED)
+    if (rights == AUTH_RIGHTS_UNCONFIRMED)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "role %s cannot act as a superuser while too few replicas of "
                             "system_auth respond; try again later, or use the node's token",
@@ -171,7 +170,7 @@ int nodei_principal_check(const struct nodei_principal *principal, enum nodei_ri
 /* Reading. */
 
 /* Arms the timer for the next read, or frees the state if it has no principals or waiters. */
-static void schedule_or_free(struct nodei_role_state *state)
+static void schedule_or_free(struct authi_role_state *state)
 {
     struct net_loop *loop = state->node->cluster->loop;
     if (state->is_reading)
@@ -181,7 +180,7 @@ static void schedule_or_free(struct nodei_role_state *state)
         *state->link = state->next;
         if (state->next)
             state->next->link = state->link;
-        nodei_grants_free(state->grants);
+        authi_grants_free(state->grants);
         explicit_bzero(state, sizeof *state);
         free(state);
         return;
@@ -203,9 +202,9 @@ static void schedule_or_free(struct nodei_role_state *state)
  * keeps waiting if that read began too early for it, or before a change by this node that it must
  * see. A failed or inconclusive read ends all waits, because another one is unlikely to do
  * better. */
-static void wake_waiters(struct nodei_role_state *state)
+static void wake_waiters(struct authi_role_state *state)
 {
-    struct nodei_role_wait *oldest_first = NULL, *wait;
+    struct auth_role_wait *oldest_first = NULL, *wait;
     while ((wait = state->waiters)) {
         state->waiters = wait->next;
         wait->next = oldest_first;
@@ -225,7 +224,7 @@ static void wake_waiters(struct nodei_role_state *state)
 }
 
 /* Makes the requests that arrive from `since_ns` on wait for the next read. */
-static void mark_outdated(struct nodei_role_state *state, uint64_t since_ns)
+static void mark_outdated(struct authi_role_state *state, uint64_t since_ns)
 {
     state->may_keep_grants = false;
     if (since_ns < state->outdated_ns)
@@ -236,7 +235,7 @@ static void mark_outdated(struct nodei_role_state *state, uint64_t since_ns)
 
 /* Chooses the grants to use from now on. `fresh` are those that the read has yielded, or NULL if it
  * failed with the message `cause`. Old grants remain until they expire or are known to be wrong. */
-static void choose_grants(struct nodei_role_state *state, struct nodei_grants *fresh,
+static void choose_grants(struct authi_role_state *state, struct authi_grants *fresh,
                           bool has_role_changed, const char *cause)
 {
     struct node *node = state->node;
@@ -259,18 +258,18 @@ static void choose_grants(struct nodei_role_state *state, struct nodei_grants *f
 
 /* Stores the result of a read of the role, updates the principals' rights, wakes the waiters and
  * schedules the next read. May free the state. `grants` and `cause` are as for choose_grants(). */
-static void finish_read(struct nodei_role_state *state, struct nodei_grants *grants,
+static void finish_read(struct authi_role_state *state, struct authi_grants *grants,
                         const char *cause)
 {
-    const struct nodei_lookup *lookup = &state->lookup;
-    struct nodei_grants *old_grants = state->grants;
+    const struct authi_lookup *lookup = &state->lookup;
+    struct authi_grants *old_grants = state->grants;
     const bool has_role_changed =
         lookup->rc == BASE_OK && (lookup->role.login_since_us != state->role.login_since_us ||
                                   lookup->role.is_superuser != state->role.is_superuser);
     state->rc = lookup->rc;
     state->err = lookup->err;
     state->is_confirmed = lookup->rc == BASE_OK && lookup->is_conclusive &&
-                          !nodei_auth_get_state(state->node->cluster)->closing;
+                          !authi_get_state(state->node->cluster)->closing;
     if (lookup->rc == BASE_OK)
         state->role = lookup->role;
     if (!state->is_confirmed)
@@ -283,18 +282,18 @@ static void finish_read(struct nodei_role_state *state, struct nodei_grants *gra
         choose_grants(state, grants, has_role_changed, cause);
     update_principals(state);
     if (old_grants != state->grants)
-        nodei_grants_free(old_grants);
+        authi_grants_free(old_grants);
     wake_waiters(state);
     state->is_reading = false;
-    nodei_auth_get_state(state->node->cluster)->users--;
+    authi_get_state(state->node->cluster)->users--;
     schedule_or_free(state);
 }
 
-static void on_grants_read(struct nodei_directory_read *read)
+static void on_grants_read(struct authi_directory_read *read)
 {
-    struct nodei_role_state *state = BASE_CONTAINER(read, struct nodei_role_state, grants_read);
-    const struct nodei_stored_role *role = nodei_directory_find(&read->directory, read->names[0]);
-    struct nodei_grants *grants = NULL;
+    struct authi_role_state *state = BASE_CONTAINER(read, struct authi_role_state, grants_read);
+    const struct authi_stored_role *role = authi_directory_find(&read->directory, read->names[0]);
+    struct authi_grants *grants = NULL;
     const char *cause = read->rc == BASE_OK ? base_err_describe(BASE_E_NOMEM) : read->err.text;
     if (read->rc == BASE_OK &&
         (!role || role->login_since_us != state->lookup.role.login_since_us)) {
@@ -302,23 +301,23 @@ static void on_grants_read(struct nodei_directory_read *read)
         mark_outdated(state, 0);
         cause = NULL;
     } else if (read->rc == BASE_OK) {
-        grants = nodei_grants_new(&read->directory, state->name);
+        grants = authi_grants_new(&read->directory, state->name);
     }
-    nodei_directory_fini(&read->directory);
+    authi_directory_fini(&read->directory);
     finish_read(state, grants, cause);
 }
 
-static void on_role_read(struct nodei_lookup *lookup)
+static void on_role_read(struct authi_lookup *lookup)
 {
-    struct nodei_role_state *state = BASE_CONTAINER(lookup, struct nodei_role_state, lookup);
-    struct nodei_directory_read *read = &state->grants_read;
+    struct authi_role_state *state = BASE_CONTAINER(lookup, struct authi_role_state, lookup);
+    struct authi_directory_read *read = &state->grants_read;
     if (!nodei_auth_has_permissions(state->node) || lookup->rc != BASE_OK ||
         !lookup->is_conclusive) {
         finish_read(state, NULL,
                     lookup->rc == BASE_OK ? "too few replicas of system_auth respond"
                                           : lookup->err.text);
     } else if (lookup->role.is_superuser || !lookup->role.can_login) { /* Grants do not matter. */
-        struct nodei_grants *grants = nodei_grants_new(&read->directory, state->name);
+        struct authi_grants *grants = authi_grants_new(&read->directory, state->name);
         if (grants)
             grants->is_superuser = lookup->role.is_superuser;
         finish_read(state, grants, NULL);
@@ -327,27 +326,27 @@ static void on_role_read(struct nodei_lookup *lookup)
         read->name_count = 1;
         read->follows_memberships = read->reads_grants = true;
         read->done = on_grants_read;
-        if (nodei_directory_read_start(read, state->node) == CQL_DONE)
+        if (authi_directory_read_start(read, state->node) == CQL_DONE)
             on_grants_read(read);
     }
 }
 
 static void start_read(struct net_timer *timer)
 {
-    struct nodei_role_state *state = BASE_CONTAINER(timer, struct nodei_role_state, timer);
+    struct authi_role_state *state = BASE_CONTAINER(timer, struct authi_role_state, timer);
     BASE_ASSERT(!state->is_reading);
     state->is_reading = true;
     state->outdated_ns = NEVER;
     state->started_ns = get_now_ns(state->node);
-    nodei_auth_get_state(state->node->cluster)->users++;
+    authi_get_state(state->node->cluster)->users++;
     state->lookup.done = on_role_read;
-    if (nodei_lookup_start(&state->lookup, state->node, state->name) == CQL_DONE)
+    if (authi_lookup_start(&state->lookup, state->node, state->name) == CQL_DONE)
         on_role_read(&state->lookup);
 }
 
 /* Waits for a read that began at most `age_ns_max` before `arrived_ns`. */
-static void add_waiter(struct nodei_role_state *state, uint64_t arrived_ns, uint64_t age_ns_max,
-                       struct nodei_role_wait *wait)
+static void add_waiter(struct authi_role_state *state, uint64_t arrived_ns, uint64_t age_ns_max,
+                       struct auth_role_wait *wait)
 {
     BASE_ASSERT(!wait->is_waiting);
     wait->is_waiting = true;
@@ -358,20 +357,20 @@ static void add_waiter(struct nodei_role_state *state, uint64_t arrived_ns, uint
     schedule_or_free(state);
 }
 
-bool nodei_principal_is_current(const struct nodei_principal *principal, uint64_t arrived_ns)
+bool auth_principal_is_current(const struct auth_principal *principal, uint64_t arrived_ns)
 {
     return !principal || !principal->state || arrived_ns <= principal->state->expires_ns;
 }
 
-void nodei_principal_await(struct nodei_principal *principal, uint64_t arrived_ns,
-                           struct nodei_role_wait *wait)
+void auth_principal_await(struct auth_principal *principal, uint64_t arrived_ns,
+                          struct auth_role_wait *wait)
 {
-    struct nodei_role_state *state = principal->state;
+    struct authi_role_state *state = principal->state;
     add_waiter(state, arrived_ns, get_validity_ns(state->node), wait);
 }
 
-enum cql_progress nodei_principal_refresh(const struct nodei_principal *principal,
-                                          struct nodei_role_wait *wait)
+enum cql_progress authi_principal_refresh(const struct auth_principal *principal,
+                                          struct auth_role_wait *wait)
 {
     if (!principal || !principal->state)
         return CQL_DONE;
@@ -379,10 +378,10 @@ enum cql_progress nodei_principal_refresh(const struct nodei_principal *principa
     return CQL_PENDING;
 }
 
-enum cql_progress nodei_principal_refresh_after_denial(const struct nodei_principal *principal,
-                                                       struct nodei_role_wait *wait)
+enum cql_progress authi_principal_refresh_after_denial(const struct auth_principal *principal,
+                                                       struct auth_role_wait *wait)
 {
-    struct nodei_role_state *state = principal ? principal->state : NULL;
+    struct authi_role_state *state = principal ? principal->state : NULL;
     if (!state || !state->is_confirmed || state->has_grants_failed)
         return CQL_DONE;
     const uint64_t now_ns = get_now_ns(state->node);
@@ -393,24 +392,24 @@ enum cql_progress nodei_principal_refresh_after_denial(const struct nodei_princi
             return CQL_DONE;
         state->denials_paid_ns += DENIAL_INTERVAL_NS;
     }
-    return nodei_principal_refresh(principal, wait);
+    return authi_principal_refresh(principal, wait);
 }
 
 /* States. */
 
-static struct nodei_role_state *find_state(struct nodei_auth *auth, const char *name)
+static struct authi_role_state *find_state(struct auth_get *auth, const char *name)
 {
-    struct nodei_role_state *state = auth->states;
+    struct authi_role_state *state = auth->states;
     while (state && strcmp(state->name, name) != 0)
         state = state->next;
     return state;
 }
 
-int nodei_role_state_open(struct node *node, const char *name, struct nodei_role_wait *wait,
-                          struct nodei_role_state **out)
+int authi_role_state_open(struct node *node, const char *name, struct auth_role_wait *wait,
+                          struct authi_role_state **out)
 {
-    struct nodei_auth *auth = nodei_auth_get_state(node->cluster);
-    struct nodei_role_state *state = find_state(auth, name);
+    struct auth_get *auth = authi_get_state(node->cluster);
+    struct authi_role_state *state = find_state(auth, name);
     const uint64_t now_ns = get_now_ns(node);
     *out = NULL;
     if (auth->closing)
@@ -436,16 +435,16 @@ int nodei_role_state_open(struct node *node, const char *name, struct nodei_role
 }
 
 /* Returns true if the role is `name`, inherits it, or does so in the read in progress. */
-static bool depends_on(const struct nodei_role_state *state, struct base_slice name)
+static bool depends_on(const struct authi_role_state *state, struct base_slice name)
 {
     return base_slice_equal(base_slice_str(state->name), name) ||
-           (state->grants && nodei_directory_find(&state->grants->directory, name)) ||
-           nodei_directory_read_includes(&state->grants_read, name);
+           (state->grants && authi_directory_find(&state->grants->directory, name)) ||
+           authi_directory_read_includes(&state->grants_read, name);
 }
 
-void nodei_role_invalidate(struct node *node, struct base_slice name)
+void authi_role_invalidate(struct node *node, struct base_slice name)
 {
-    for (struct nodei_role_state *state = nodei_auth_get_state(node->cluster)->states, *next; state;
+    for (struct authi_role_state *state = authi_get_state(node->cluster)->states, *next; state;
          state = next) {
         next = state->next;
         if (!depends_on(state, name))
@@ -455,10 +454,10 @@ void nodei_role_invalidate(struct node *node, struct base_slice name)
     }
 }
 
-void nodei_role_states_stop(struct nodei_auth *auth)
+void authi_role_states_stop(struct auth_get *auth)
 {
     BASE_ASSERT(auth->closing);
-    for (struct nodei_role_state *state = auth->states, *next; state; state = next) {
+    for (struct authi_role_state *state = auth->states, *next; state; state = next) {
         const bool was_reading = state->is_reading;
         state->rc = base_err_set(&state->err, BASE_E_CLOSED, "the node is stopping");
         state->is_confirmed = false;
@@ -475,13 +474,13 @@ void nodei_role_states_stop(struct nodei_auth *auth)
 
 /* Principals. */
 
-int nodei_principal_new(struct nodei_role_state *state, struct nodei_role *role,
-                        struct nodei_principal **out, struct base_err *err)
+int authi_principal_new(struct authi_role_state *state, struct authi_role *role,
+                        struct auth_principal **out, struct base_err *err)
 {
     *out = NULL;
     if (state->rc != BASE_OK)
         return base_err_set(err, state->rc, "%s", state->err.text);
-    struct nodei_principal *principal = calloc(1, sizeof *principal);
+    struct auth_principal *principal = calloc(1, sizeof *principal);
     if (!principal)
         return base_err_no_memory(err, "login");
     *role = state->role;
@@ -494,7 +493,7 @@ int nodei_principal_new(struct nodei_role_state *state, struct nodei_role *role,
     principal->ends_with_password = true;
     principal->login_since_us = role->login_since_us;
     principal->rights = decide_rights(principal, state);
-    if (principal->rights != NODEI_RIGHTS_NONE) {
+    if (principal->rights != AUTH_RIGHTS_NONE) {
         principal->grants = state->grants;
         principal->state = state;
         principal->link = &state->principals;
@@ -507,20 +506,20 @@ int nodei_principal_new(struct nodei_role_state *state, struct nodei_role *role,
     return BASE_OK;
 }
 
-struct nodei_principal *nodei_principal_acquire(struct nodei_principal *principal)
+struct auth_principal *auth_principal_acquire(struct auth_principal *principal)
 {
     principal->refs++;
     return principal;
 }
 
-void nodei_principal_release(struct nodei_principal *principal)
+void auth_principal_release(struct auth_principal *principal)
 {
     if (!principal)
         return;
     BASE_ASSERT(principal->refs > 0);
     if (--principal->refs > 0)
         return;
-    struct nodei_role_state *state = principal->state;
+    struct authi_role_state *state = principal->state;
     if (state) {
         detach_principal(principal);
         schedule_or_free(state);

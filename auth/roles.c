@@ -15,10 +15,10 @@
 #include <string.h>
 #include <strings.h>
 
-#include "base/consistency.h"
-#include "cql/cql.h"
 #include "auth/auth.h"
 #include "auth/auth_private.h"
+#include "base/consistency.h"
+#include "cql/cql.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
@@ -32,23 +32,23 @@ struct role_op {
     struct nodei_client *client;
     struct node *node;
     struct cql_admin *admin;
-    char name[NODEI_ROLE_LEN_MAX + 1];
+    char name[AUTH_ROLE_LEN_MAX + 1];
     /* The options of the statement. */
     bool has_password, has_hash, has_superuser, has_login, superuser, login;
-    char hash_text[NODEI_HASH_LEN_MAX + 1]; /* the value of HASHED PASSWORD */
+    char hash_text[AUTHI_HASH_LEN_MAX + 1]; /* the value of HASHED PASSWORD */
     bool pending;                           /* CQL_PENDING was returned */
     int attempts;                           /* conditional writes that were not applied */
-    struct nodei_role_wait own_role_wait;   /* waits for the read of the client's own role */
+    struct auth_role_wait own_role_wait;    /* waits for the read of the client's own role */
     /* Reads what the client's role inherits if the client is a superuser, and otherwise what the
      * named role inherits. */
-    struct nodei_directory_read inherited;
+    struct authi_directory_read inherited;
     bool has_read_named_role;
     /* The ID of the named role for which the client was authorized, or that a new role gets. It is
      * zero if there is none. */
     struct base_uuid id;
     char text[320];             /* the statement of `query` */
-    struct nodei_lookup lookup; /* reads the named role */
-    struct nodei_hash hash;
+    struct authi_lookup lookup; /* reads the named role */
+    struct authi_hash hash;
     struct nodei_query query; /* writes the named role */
 };
 
@@ -74,8 +74,8 @@ static enum cql_progress end_op(struct role_op *op, enum cql_progress progress)
 {
     struct cql_admin *admin = op->admin;
     const bool pending = op->pending;
-    nodei_directory_fini(&op->inherited.directory);
-    nodei_auth_get_state(op->node->cluster)->users--;
+    authi_directory_fini(&op->inherited.directory);
+    authi_get_state(op->node->cluster)->users--;
     explicit_bzero(op, sizeof *op);
     free(op);
     if (pending && progress == CQL_DONE)
@@ -96,8 +96,8 @@ static enum cql_progress finish_written(struct role_op *op)
         .kind = CQL_RESOURCE_ROLE, .name = base_slice_str(op->name), .id = op->id};
     op->admin->rc = BASE_OK;
     return end_op(op, kind_of(op) == CQL_CREATE_ROLE
-                          ? nodei_grant_to_creator(op->client, op->admin, &role)
-                      : kind_of(op) == CQL_DROP_ROLE ? nodei_sweep_start(op->node, op->admin)
+                          ? authi_grant_to_creator(op->client, op->admin, &role)
+                      : kind_of(op) == CQL_DROP_ROLE ? authi_sweep_start(op->node, op->admin)
                                                      : CQL_DONE);
 }
 
@@ -134,7 +134,7 @@ static enum cql_progress handle_write_result(struct role_op *op)
         base_err_set(err, rc, "%s", op->query.err.text);
     op->admin->outcome = op->query.outcome;
     nodei_query_end(&op->query);
-    nodei_role_invalidate(op->node, base_slice_str(op->name));
+    authi_role_invalidate(op->node, base_slice_str(op->name));
     if (rc != BASE_OK && rc != BASE_E_STALE)
         return finish_op(op, rc);
     return was_applied ? finish_written(op) : retry(op);
@@ -161,7 +161,7 @@ enum { ID_TEXT_SIZE = 37, CONDITION_SIZE = ID_TEXT_SIZE + 8 };
 /* Writes and returns the condition that the row is that of the role that was authorized. */
 static const char *format_condition(const struct role_op *op, char text[CONDITION_SIZE])
 {
-    if (kind_of(op) == CQL_CREATE_ROLE || base_uuid_is_zero(op->id))
+    if (kind_of(op) == CQL_CREATE_ROLE || model_uuid_is_zero(op->id))
         return "EXISTS";
     base_uuid_print(op->id, stpcpy(text, "id = "));
     return text;
@@ -175,10 +175,10 @@ static enum cql_progress write_columns(struct role_op *op, struct cql_value logi
                                        struct cql_value superuser, struct cql_value hash)
 {
     const struct cql_value values[] = {login, superuser, hash, nodei_value_text(op->name)};
-    struct base_schema *schema = node_schema(op->node);
-    const bool replaces_id = kind_of(op) != CQL_ALTER_ROLE && nodei_directory_has_ids(schema);
+    struct model_schema *schema = node_schema(op->node);
+    const bool replaces_id = kind_of(op) != CQL_ALTER_ROLE && authi_directory_has_ids(schema);
     char id[ID_TEXT_SIZE] = "null", condition[CONDITION_SIZE];
-    base_schema_release(schema);
+    model_schema_release(schema);
     if (replaces_id && kind_of(op) == CQL_CREATE_ROLE) {
         op->id = nodei_uuid_v4(nodei_random(op->node));
         base_uuid_print(op->id, id);
@@ -203,16 +203,16 @@ static enum cql_progress write_columns(struct role_op *op, struct cql_value logi
  * does the first ALTER of the default superuser, which has no row yet. */
 static enum cql_progress write_role(struct role_op *op)
 {
-    const struct nodei_role *role = &op->lookup.role;
+    const struct authi_role *role = &op->lookup.role;
     const struct cql_value unset = {.state = CQL_VALUE_UNSET};
     struct cql_value login = unset, superuser = unset, hash = unset;
     if (kind_of(op) == CQL_CREATE_ROLE) {
         login = nodei_value_bool(op->admin->statement->role.user);
         superuser = nodei_value_bool(false);
         hash = (struct cql_value){.state = CQL_VALUE_NULL};
-    } else if (role->login_since_us == NODEI_LOGIN_SINCE_NO_ROW) {
+    } else if (role->login_since_us == AUTHI_LOGIN_SINCE_NO_ROW) {
         login = superuser = nodei_value_bool(true);
-        hash = nodei_value_text(NODEI_DEFAULT_HASH);
+        hash = nodei_value_text(AUTHI_DEFAULT_HASH);
     }
     /* Logins compare the write time of can_login to detect that their role was disabled in between,
      * so any write of that column ends them. LOGIN = true is therefore not written if the role is
@@ -229,7 +229,7 @@ static enum cql_progress write_role(struct role_op *op)
 
 static bool drops_default_role(const struct role_op *op)
 {
-    return kind_of(op) == CQL_DROP_ROLE && strcmp(op->name, NODEI_DEFAULT_ROLE) == 0;
+    return kind_of(op) == CQL_DROP_ROLE && strcmp(op->name, AUTHI_DEFAULT_ROLE) == 0;
 }
 
 /* Deletes the role's row. The default superuser gets a marker row instead, because it exists
@@ -240,7 +240,7 @@ static enum cql_progress write_drop(struct role_op *op)
     char condition[CONDITION_SIZE];
     if (drops_default_role(op))
         return write_columns(op, nodei_value_bool(false), nodei_value_bool(false),
-                             nodei_value_text(NODEI_DROPPED_HASH));
+                             nodei_value_text(AUTHI_DROPPED_HASH));
     snprintf(op->text, sizeof op->text, "DELETE FROM system_auth.roles WHERE role = ? IF %s",
              format_condition(op, condition));
     return write_values(op, &name, 1);
@@ -257,7 +257,7 @@ static bool is_own_role(const struct role_op *op)
  * EXISTS or IF NOT EXISTS leaves nothing to write. */
 static int check_exists(struct role_op *op, bool *must_write)
 {
-    const struct nodei_role *role = &op->lookup.role;
+    const struct authi_role *role = &op->lookup.role;
     bool conditional = op->admin->statement->conditional;
     bool create = kind_of(op) == CQL_CREATE_ROLE;
     *must_write = role->exists != create;
@@ -281,19 +281,19 @@ static int check_exists(struct role_op *op, bool *must_write)
 
 static bool is_superuser(const struct role_op *op)
 {
-    return nodei_principal_get_rights(op->client->principal) == NODEI_RIGHTS_SUPERUSER;
+    return auth_principal_get_rights(op->client->principal) == AUTH_RIGHTS_SUPERUSER;
 }
 
 /* Checks what a client that is no superuser does to an existing role other than its own. Whoever
  * can set a superuser's password is a superuser, so the permissions on such a role do not count. */
 static int check_other_role(struct role_op *op)
 {
-    const struct nodei_principal *principal = op->client->principal;
+    const struct auth_principal *principal = op->client->principal;
     if (!op->has_read_named_role) /* The client has been demoted during the statement. */
-        return nodei_deny_role_statement(principal, &op->admin->err);
-    if (!nodei_directory_mark(&op->inherited.directory, base_slice_str(op->name)))
+        return authi_deny_role_statement(principal, &op->admin->err);
+    if (!authi_directory_mark(&op->inherited.directory, base_slice_str(op->name)))
         return BASE_OK;
-    return nodei_require_superuser(principal,
+    return authi_require_superuser(principal,
                                    kind_of(op) == CQL_DROP_ROLE
                                        ? "Only superusers can drop a role with superuser status"
                                        : "Only superusers can alter a role with superuser status",
@@ -304,39 +304,39 @@ static int check_other_role(struct role_op *op)
  * Cassandra's where it has one. */
 static int authorize_statement(struct role_op *op)
 {
-    const struct nodei_principal *principal = op->client->principal;
-    struct nodei_directory *inherited = &op->inherited.directory;
+    const struct auth_principal *principal = op->client->principal;
+    struct authi_directory *inherited = &op->inherited.directory;
     struct base_err *err = &op->admin->err;
     const struct cql_context no_schema = {0};
     const bool alter = kind_of(op) == CQL_ALTER_ROLE;
     if (!principal)
         return BASE_OK;
-    (void)nodei_directory_mark(inherited, base_slice_str(principal->role));
+    (void)authi_directory_mark(inherited, base_slice_str(principal->role));
     if (alter && op->has_superuser &&
-        (is_own_role(op) || nodei_directory_get_level(inherited, base_slice_str(op->name))))
+        (is_own_role(op) || authi_directory_get_level(inherited, base_slice_str(op->name))))
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "You aren't allowed to alter your own superuser status or that of a "
                             "role granted to you");
-    int rc = nodei_authorize_again(principal, op->admin->statement, &no_schema, inherited, err);
+    int rc = authi_authorize_again(principal, op->admin->statement, &no_schema, inherited, err);
     if (rc != BASE_OK || is_superuser(op))
         return rc;
     /* Every login attempt computes bcrypt at the cost of the role's stored hash, even with a wrong
      * password. An ordinary role that stored an expensive hash could therefore delay all logins, so
      * only a superuser may exceed the default cost. */
     if (op->has_hash &&
-        nodei_hash_get_cost(base_slice_str(op->hash_text)) > NODEI_HASH_COST_DEFAULT)
+        authi_hash_get_cost(base_slice_str(op->hash_text)) > AUTHI_HASH_COST_DEFAULT)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "cannot set the password of role %s: only a superuser may set a hash "
                             "with a cost above %d; use a lower cost, or PASSWORD",
-                            op->name, NODEI_HASH_COST_DEFAULT);
+                            op->name, AUTHI_HASH_COST_DEFAULT);
     if (alter && is_own_role(op) && op->has_login)
-        return nodei_require_superuser(principal, "You aren't allowed to alter LOGIN", err);
+        return authi_require_superuser(principal, "You aren't allowed to alter LOGIN", err);
     return kind_of(op) == CQL_CREATE_ROLE || is_own_role(op) ? BASE_OK : check_other_role(op);
 }
 
 static int check_not_closing(struct role_op *op)
 {
-    return nodei_auth_check_running(op->node, &op->admin->err);
+    return authi_check_running(op->node, &op->admin->err);
 }
 
 /* The steps of a statement, from the last to the first. */
@@ -355,8 +355,8 @@ static enum cql_progress handle_lookup_result(struct role_op *op)
     if (rc != BASE_OK || !must_write)
         return finish_op(op, rc);
     if (op->has_read_named_role && op->lookup.role.exists) {
-        const struct nodei_stored_role *authorized =
-            nodei_directory_find(&op->inherited.directory, base_slice_str(op->name));
+        const struct authi_stored_role *authorized =
+            authi_directory_find(&op->inherited.directory, base_slice_str(op->name));
         if (!authorized || authorized->login_since_us != op->lookup.role.login_since_us)
             return retry(op);
         op->id = authorized->id;
@@ -364,7 +364,7 @@ static enum cql_progress handle_lookup_result(struct role_op *op)
     return kind_of(op) == CQL_DROP_ROLE ? write_drop(op) : write_role(op);
 }
 
-static void on_lookup_done(struct nodei_lookup *lookup)
+static void on_lookup_done(struct authi_lookup *lookup)
 {
     (void)handle_lookup_result(BASE_CONTAINER(lookup, struct role_op, lookup));
 }
@@ -381,12 +381,12 @@ static enum cql_progress authorize_and_look_up(struct role_op *op)
     if (rc != BASE_OK)
         return finish_op(op, rc);
     op->lookup.done = on_lookup_done;
-    return nodei_lookup_start(&op->lookup, op->node, op->name) == CQL_PENDING
+    return authi_lookup_start(&op->lookup, op->node, op->name) == CQL_PENDING
                ? mark_pending(op)
                : handle_lookup_result(op);
 }
 
-static void on_inherited_read(struct nodei_directory_read *read)
+static void on_inherited_read(struct authi_directory_read *read)
 {
     (void)authorize_and_look_up(BASE_CONTAINER(read, struct role_op, inherited));
 }
@@ -394,7 +394,7 @@ static void on_inherited_read(struct nodei_directory_read *read)
 /* Reads the memberships that authorize_statement() needs, if any. */
 static enum cql_progress start_attempt(struct role_op *op)
 {
-    const struct nodei_principal *principal = op->client->principal;
+    const struct auth_principal *principal = op->client->principal;
     op->has_read_named_role = false;
     op->id = (struct base_uuid){{0}};
     if (!principal || !nodei_auth_has_permissions(op->node) || kind_of(op) == CQL_CREATE_ROLE ||
@@ -405,12 +405,12 @@ static enum cql_progress start_attempt(struct role_op *op)
     op->inherited.name_count = 1;
     op->inherited.follows_memberships = true;
     op->inherited.done = on_inherited_read;
-    return nodei_directory_read_start(&op->inherited, op->node) == CQL_PENDING
+    return authi_directory_read_start(&op->inherited, op->node) == CQL_PENDING
                ? mark_pending(op)
                : authorize_and_look_up(op);
 }
 
-static void on_own_role_read(struct nodei_role_wait *own_role_wait)
+static void on_own_role_read(struct auth_role_wait *own_role_wait)
 {
     (void)start_attempt(BASE_CONTAINER(own_role_wait, struct role_op, own_role_wait));
 }
@@ -418,12 +418,12 @@ static void on_own_role_read(struct nodei_role_wait *own_role_wait)
 static enum cql_progress read_own_role(struct role_op *op)
 {
     op->own_role_wait.done = on_own_role_read;
-    return nodei_principal_refresh(op->client->principal, &op->own_role_wait) == CQL_PENDING
+    return authi_principal_refresh(op->client->principal, &op->own_role_wait) == CQL_PENDING
                ? mark_pending(op)
                : start_attempt(op);
 }
 
-static void on_password_hashed(struct nodei_hash *hash)
+static void on_password_hashed(struct authi_hash *hash)
 {
     struct role_op *op = BASE_CONTAINER(hash, struct role_op, hash);
     BASE_ASSERT(op->pending);
@@ -440,7 +440,7 @@ static enum cql_progress hash_password(struct role_op *op)
     op->hash.client = op->client->principal ? op->client->principal->role : "";
     op->hash.done = on_password_hashed;
     enum cql_progress progress = mark_pending(op);
-    nodei_hash_start(op->node, &op->hash);
+    authi_hash_start(op->node, &op->hash);
     return progress;
 }
 
@@ -450,7 +450,7 @@ static enum cql_progress hash_password(struct role_op *op)
  * `op`. */
 static int parse_password(struct role_op *op, struct base_slice text, bool hashed)
 {
-    if (hashed && !nodei_hash_is_valid(text))
+    if (hashed && !authi_hash_is_valid(text))
         return set_invalid_error(op, "Invalid hashed password value. Please use jBcrypt.");
     if (text.len == 0)
         return set_invalid_error(
@@ -458,12 +458,12 @@ static int parse_password(struct role_op *op, struct base_slice text, bool hashe
             "cannot set the password of role %s: it is empty, and a login needs a "
             "password; choose one, or set LOGIN = false to disable the role",
             op->name);
-    if (text.len > NODEI_PASSWORD_LEN_MAX)
+    if (text.len > AUTHI_PASSWORD_LEN_MAX)
         return set_invalid_error(
             op,
             "cannot set the password of role %s: it is longer than %d bytes, and bcrypt "
             "would ignore the rest; choose a shorter password",
-            op->name, NODEI_PASSWORD_LEN_MAX);
+            op->name, AUTHI_PASSWORD_LEN_MAX);
     if (memchr(text.data, 0, text.len))
         return set_invalid_error(
             op,
@@ -512,10 +512,10 @@ static int parse_statement(struct role_op *op)
     struct base_slice name = s->target.name;
     if (name.len == 0)
         return set_invalid_error(op, "Role name can't be an empty string");
-    if (!nodei_role_name_is_valid(name))
+    if (!authi_role_name_is_valid(name))
         return set_invalid_error(
             op, "a role name must be at most %d bytes long and must not contain a NUL byte",
-            NODEI_ROLE_LEN_MAX);
+            AUTH_ROLE_LEN_MAX);
     memcpy(op->name, name.data, name.len);
     for (const struct cql_property *p = s->properties; p;
          p = p->next) { /* The grammar allows each option once, and only one form of password. */
@@ -528,14 +528,14 @@ static int parse_statement(struct role_op *op)
     return BASE_OK;
 }
 
-enum cql_progress nodei_roles_change(struct nodei_client *client, struct cql_admin *admin)
+enum cql_progress authi_roles_change(struct nodei_client *client, struct cql_admin *admin)
 {
     struct role_op *op = calloc(1, sizeof *op);
     if (!op) {
         admin->rc = base_err_no_memory(&admin->err, NULL);
         return CQL_DONE;
     }
-    nodei_auth_get_state(client->node->cluster)->users++;
+    authi_get_state(client->node->cluster)->users++;
     op->client = client;
     op->node = client->node;
     op->admin = admin;

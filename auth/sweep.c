@@ -7,9 +7,9 @@
  *  1. An entry is compared with roles that were read after it, and with a schema that is at least
  *     as new as the entry. An object that is missing there has been dropped.
  *  2. An entry is removed only if it has not changed since it was read. */
+#include "auth/auth_private.h"
 #include "base/consistency.h"
 #include "base/log.h"
-#include "auth/auth_private.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
@@ -21,7 +21,7 @@ struct sweep {
     struct node *node;
     struct cql_admin *admin; /* NULL once the statement has been answered */
     bool pending;            /* CQL_PENDING was returned */
-    struct nodei_directory_read entries, later_roles;
+    struct authi_directory_read entries, later_roles;
     unsigned reads_started;
     size_t next; /* counts through the grants and then the roles of `entries` */
     size_t removal_count;
@@ -47,41 +47,41 @@ static void end_removal(struct sweep *s)
         answer_statement(s);
 }
 
-static enum cql_progress sweep_grant(struct sweep *s, const struct nodei_stored_grant *grant)
+static enum cql_progress sweep_grant(struct sweep *s, const struct authi_stored_grant *grant)
 {
-    struct base_schema *schema = node_schema(s->node);
-    const enum nodei_grant_state state =
-        nodei_grant_get_state(&s->entries.directory, grant, schema);
-    base_schema_release(schema);
-    if (state != NODEI_GRANT_STALE)
+    struct model_schema *schema = node_schema(s->node);
+    const enum authi_grant_state state =
+        authi_grant_get_state(&s->entries.directory, grant, schema);
+    model_schema_release(schema);
+    if (state != AUTHI_GRANT_STALE)
         return CQL_DONE;
-    if (nodei_grant_start_delete(&s->query, s->node, grant) == CQL_PENDING)
+    if (authi_grant_start_delete(&s->query, s->node, grant) == CQL_PENDING)
         return CQL_PENDING;
     end_removal(s);
     return CQL_DONE;
 }
 
-static enum cql_progress sweep_memberships(struct sweep *s, const struct nodei_stored_role *member)
+static enum cql_progress sweep_memberships(struct sweep *s, const struct authi_stored_role *member)
 {
     enum cql_progress progress = CQL_DONE;
     struct base_buf names, ids;
     struct base_slice name;
     base_buf_init(&names, SIZE_MAX);
     base_buf_init(&ids, SIZE_MAX);
-    for (struct base_reader in = nodei_set_open(member->member_of);
-         s->rc == BASE_OK && nodei_set_next(&in, &name);) {
-        const struct nodei_stored_role *role =
-            nodei_directory_find_granted(&s->later_roles.directory, member, name);
-        if (role && (nodei_set_add(&names, name) != BASE_OK ||
-                     nodei_set_add(&ids, base_slice(role->id.b, sizeof role->id.b)) != BASE_OK))
+    for (struct base_reader in = authi_set_open(member->member_of);
+         s->rc == BASE_OK && authi_set_next(&in, &name);) {
+        const struct authi_stored_role *role =
+            authi_directory_find_granted(&s->later_roles.directory, member, name);
+        if (role && (authi_set_add(&names, name) != BASE_OK ||
+                     authi_set_add(&ids, base_slice(role->id.b, sizeof role->id.b)) != BASE_OK))
             s->rc = base_err_no_memory(&s->err, NULL);
     }
     if (s->rc == BASE_OK &&
         (names.len < member->member_of.len || ids.len < member->member_of_ids.len)) {
         const struct cql_value values[] = {
-            nodei_value_or_null(base_buf_view(&names)), nodei_value_or_null(base_buf_view(&ids)),
-            nodei_value_or_null(member->name), nodei_value(member->id.b, sizeof member->id.b),
-            nodei_value_or_null(member->member_of_ids)};
+            authi_value_or_null(base_buf_view(&names)), authi_value_or_null(base_buf_view(&ids)),
+            authi_value_or_null(member->name), nodei_value(member->id.b, sizeof member->id.b),
+            authi_value_or_null(member->member_of_ids)};
         progress =
             nodei_query_start(&s->query, s->node,
                               "UPDATE system_auth.roles SET member_of = ?, member_of_ids = ? "
@@ -98,22 +98,22 @@ static enum cql_progress sweep_memberships(struct sweep *s, const struct nodei_s
 /* Returns true if the sweep has work left and nothing has failed. */
 static bool can_continue(struct sweep *s)
 {
-    const struct nodei_directory *entries = &s->entries.directory;
-    const struct nodei_directory_read *failed =
+    const struct authi_directory *entries = &s->entries.directory;
+    const struct authi_directory_read *failed =
         s->entries.rc != BASE_OK ? &s->entries : &s->later_roles;
     if (s->rc == BASE_OK && failed->rc != BASE_OK)
         s->rc = base_err_set(&s->err, failed->rc, "%s", failed->err.text);
     if (s->rc == BASE_OK)
-        s->rc = nodei_auth_check_running(s->node, &s->err);
+        s->rc = authi_check_running(s->node, &s->err);
     return s->rc == BASE_OK &&
            (s->reads_started < 2 || s->next < entries->grant_count + entries->role_count);
 }
 
 static enum cql_progress take_step(struct sweep *s)
 {
-    const struct nodei_directory *entries = &s->entries.directory;
+    const struct authi_directory *entries = &s->entries.directory;
     if (s->reads_started < 2)
-        return nodei_directory_read_start(s->reads_started++ ? &s->later_roles : &s->entries,
+        return authi_directory_read_start(s->reads_started++ ? &s->later_roles : &s->entries,
                                           s->node);
     const size_t at = s->next++;
     return at < entries->grant_count
@@ -135,20 +135,20 @@ static enum cql_progress run(struct sweep *s)
             "cannot remove the grants on dropped objects, which have no effect; the next DROP "
             "will try again: %s",
             s->err.text);
-    nodei_directory_fini(&s->entries.directory);
-    nodei_directory_fini(&s->later_roles.directory);
-    nodei_auth_get_state(s->node->cluster)->users--;
+    authi_directory_fini(&s->entries.directory);
+    authi_directory_fini(&s->later_roles.directory);
+    authi_get_state(s->node->cluster)->users--;
     answer_statement(s);
     free(s);
     return CQL_DONE;
 }
 
-static void on_entries_read(struct nodei_directory_read *read)
+static void on_entries_read(struct authi_directory_read *read)
 {
     (void)run(BASE_CONTAINER(read, struct sweep, entries));
 }
 
-static void on_later_roles_read(struct nodei_directory_read *read)
+static void on_later_roles_read(struct authi_directory_read *read)
 {
     (void)run(BASE_CONTAINER(read, struct sweep, later_roles));
 }
@@ -160,12 +160,12 @@ static void on_removal_done(struct nodei_query *query)
     (void)run(s);
 }
 
-enum cql_progress nodei_sweep_start(struct node *node, struct cql_admin *admin)
+enum cql_progress authi_sweep_start(struct node *node, struct cql_admin *admin)
 {
-    struct base_schema *schema = node_schema(node);
-    const bool has_grants = !nodei_auth_ignores_grants(node) && nodei_directory_has_ids(schema);
-    base_schema_release(schema);
-    struct nodei_auth *auth = has_grants ? nodei_auth(node) : NULL;
+    struct model_schema *schema = node_schema(node);
+    const bool has_grants = !authi_ignores_grants(node) && authi_directory_has_ids(schema);
+    model_schema_release(schema);
+    struct auth_get *auth = has_grants ? auth_get(node) : NULL;
     struct sweep *s = auth ? calloc(1, sizeof *s) : NULL;
     if (!s)
         return CQL_DONE;

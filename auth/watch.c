@@ -1,9 +1,9 @@
 /* Notices that this node ignores permissions that other nodes enforce. Nodes do not exchange their
  * options, so the evidence is that system_auth holds grants. */
+#include "auth/auth_private.h"
 #include "base/consistency.h"
 #include "base/health/degraded.h"
 #include "base/log.h"
-#include "auth/auth_private.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "replication/replication.h"
@@ -15,8 +15,8 @@
 
 static void on_checked(struct nodei_query *query)
 {
-    struct nodei_auth *auth = BASE_CONTAINER(query, struct nodei_auth, watch.query);
-    struct nodei_grant_watch *watch = &auth->watch;
+    struct auth_get *auth = BASE_CONTAINER(query, struct auth_get, watch.query);
+    struct authi_grant_watch *watch = &auth->watch;
     const bool had_grants = watch->has_grants;
     struct base_slice role;
     if (query->rc == BASE_OK)
@@ -32,7 +32,7 @@ static void on_checked(struct nodei_query *query)
 
 static void check(struct net_timer *timer)
 {
-    struct nodei_auth *auth = BASE_CONTAINER(timer, struct nodei_auth, watch.timer);
+    struct auth_get *auth = BASE_CONTAINER(timer, struct auth_get, watch.timer);
     auth->users++;
     auth->watch.query.done = on_checked;
     if (nodei_query_start(&auth->watch.query, auth->node,
@@ -41,22 +41,22 @@ static void check(struct net_timer *timer)
         on_checked(&auth->watch.query);
 }
 
-void nodei_grant_watch_start(struct nodei_cluster *cluster)
+void authi_grant_watch_start(struct nodei_cluster *cluster)
 {
     struct node *node = cluster->node;
-    if (!cluster->repl || !nodei_auth_ignores_grants(node) ||
-        !nodei_directory_has_ids(repl_schema(cluster->repl)))
+    if (!cluster->repl || !authi_ignores_grants(node) ||
+        !authi_directory_has_ids(repl_schema(cluster->repl)))
         return;
-    struct nodei_auth *auth = nodei_auth(node);
+    struct auth_get *auth = auth_get(node);
     if (!auth || auth->closing || auth->watch.timer.fired)
         return;
     auth->watch.timer.fired = check;
     net_loop_arm(cluster->loop, &auth->watch.timer, FIRST_CHECK_NS);
 }
 
-void nodei_grant_watch_report(struct nodei_cluster *cluster, struct base_degraded *report)
+void authi_grant_watch_report(struct nodei_cluster *cluster, struct base_degraded *report)
 {
-    const struct nodei_auth *auth = nodei_auth_get_state(cluster);
+    const struct auth_get *auth = authi_get_state(cluster);
     if (auth && auth->watch.has_grants)
         base_degraded_add(report, BASE_DEGRADED_PERMISSIONS_IGNORED, CAUSE);
 }

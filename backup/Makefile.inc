@@ -5,6 +5,8 @@ libbackup_la_SOURCES = \
 	backup/local/backup.h \
 	backup/local/checkpoint.c \
 	backup/local/checkpoint.h \
+	backup/local/copy.c \
+	backup/local/copy.h \
 	backup/local/import.c \
 	backup/local/load.c \
 	backup/local/load.h \

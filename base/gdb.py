@@ -141,8 +141,8 @@ def params(type_):
     return [type_['params'][i].dereference() for i in range(int(type_['param_count']))]
 
 
-@printer('base_type')
-def base_type(v):
+@printer('model_type')
+def model_type(v):
     kind = int(v['kind'])
     if kind in SCALARS:
         return SCALARS[kind]
@@ -150,7 +150,7 @@ def base_type(v):
         name = text_of(v['name'])
     else:
         name = {LIST: 'list', MAP: 'map', SET: 'set', TUPLE: 'tuple', VECTOR: 'vector'}.get(kind, 'type %d' % kind)
-        inner = [base_type(p) for p in params(v)] + ([str(int(v['dimension']))] if kind == VECTOR else [])
+        inner = [model_type(p) for p in params(v)] + ([str(int(v['dimension']))] if kind == VECTOR else [])
         name = '%s<%s>' % (name, ', '.join(inner))
     return 'frozen<%s>' % name if v['frozen'] and kind not in (TUPLE, VECTOR) else name
 
@@ -291,8 +291,8 @@ def ckey(data, table=None):
 TS_NONE = -1 << 63
 
 
-@printer('base_deletion')
-def base_deletion(v):
+@printer('model_deletion')
+def model_deletion(v):
     return deletion(int(v['ts']), int(v['local_s']))
 
 
@@ -353,65 +353,65 @@ def row(data, table=None):
     return ', '.join(out) + ' {%s}' % ', '.join(cells(data[r.at:], row_ts, table))
 
 
-@printer('base_row')
-def base_row(v):
+@printer('model_row')
+def model_row(v):
     ts = int(v['row_ts'])
     return 'row @%d, %s {%s}' % (ts, 'lives' if int(v['flags']) & 1 else 'not inserted', ', '.join(cells(read(v['cells']), ts)))
 
 
-@printer('base_cell')
-def base_cell(v):
+@printer('model_cell')
+def model_cell(v):
     return cell_text(None, int(v['column']), int(v['flags']), int(v['ts']), int(v['ttl']), int(v['local_s']), read(v['path']),
                      read(v['value']), None)
 
 
-@printer('base_partition')
-def base_partition(v):
+@printer('model_partition')
+def model_partition(v):
     return '%s, deletion: %s, static: %s' % (pkey(read(v['pkey'])) if int(v['pkey']['len']) else 'the end',
-                                             base_deletion(v['deletion']), row(read(v['static_row'])))
+                                             model_deletion(v['deletion']), row(read(v['static_row'])))
 
 
-@printer('base_item')
-def base_item(v):
+@printer('model_item')
+def model_item(v):
     kind = int(v['kind'])
     if kind == 0:
         return 'the end'
     if kind == 1:
         return '%s: %s' % (ckey(read(v['ckey'])), row(read(v['row'])))
-    return 'marker %s, left: %s, right: %s' % (ckey(read(v['ckey'])), base_deletion(v['before']), base_deletion(v['after']))
+    return 'marker %s, left: %s, right: %s' % (ckey(read(v['ckey'])), model_deletion(v['before']), model_deletion(v['after']))
 
 
-@printer('base_mutation')
-def base_mutation(v):
+@printer('model_mutation')
+def model_mutation(v):
     return 'table %s, %s, deletion: %s, static: %s, %d ranges, %d rows' % (
-        base_uuid(v['table_id']), pkey(read(v['pkey'])), base_deletion(v['deletion']), row(read(v['static_row'])),
+        base_uuid(v['table_id']), pkey(read(v['pkey'])), model_deletion(v['deletion']), row(read(v['static_row'])),
         int(v['range_count']), int(v['row_count']))
 
 
 # The schema (model/schema/schema.h).
 
 def columns_of(table, kind=None):
-    """kind: of enum base_column_kind."""
+    """kind: of enum model_column_kind."""
     columns = [table['columns'][i] for i in range(min(int(table['column_count']), 2000))]
     return [c for c in columns if kind is None or int(c['kind']) == kind]
 
 
-@printer('base_column')
-def base_column(v):
-    return '%s %s%s' % (text_of(v['name']), base_type(v['type'].dereference()), ' static' if int(v['kind']) == 2 else '')
+@printer('model_column')
+def model_column(v):
+    return '%s %s%s' % (text_of(v['name']), model_type(v['type'].dereference()), ' static' if int(v['kind']) == 2 else '')
 
 
-@printer('base_table')
-def base_table(v):
+@printer('model_table')
+def model_table(v):
     def names(kind):
         return ', '.join(text_of(c['name']) + (' DESC' if c['descending'] else '') for c in columns_of(v, kind))
     key = '(%s)' % names(0) + (', ' + names(1) if names(1) else '')
     return '%s.%s (%s, PRIMARY KEY (%s)) %s' % (text_of(v['keyspace']), text_of(v['name']),
-                                               ', '.join(base_column(c) for c in columns_of(v)), key, base_uuid(v['id']))
+                                               ', '.join(model_column(c) for c in columns_of(v)), key, base_uuid(v['id']))
 
 
-@printer('base_keyspace')
-def base_keyspace(v):
+@printer('model_keyspace')
+def model_keyspace(v):
     return '%s: %d tables, %d types' % (text_of(v['name']), int(v['table_count']), int(v['type_count']))
 
 

@@ -18,7 +18,7 @@ bench_kvbench_LDFLAGS = $(AM_LDFLAGS) -L$(ROCKSDB_DIR)/lib -Wl,-rpath,$(ROCKSDB_
 bench_kvbench_LDADD += -lrocksdb
 endif
 bench_clusterbench_SOURCES = bench/clusterbench.c
-bench_clusterbench_LDADD = $(SERVER_LIBS)
+bench_clusterbench_LDADD = $(NODE_LIBS)
 bench_movebench_SOURCES = bench/movebench.c
 bench_movebench_LDADD = libring.la libmodel.la libbase.la
 bench_driverbench_SOURCES = bench/driverbench.c

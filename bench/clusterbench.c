@@ -30,11 +30,11 @@
 #include <unistd.h>
 
 #include "base/consistency.h"
+#include "lsm/lsm.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
-#include "lsm/lsm.h"
 #include "net/net.h"
 #include "node/client.h"
 #include "node/os/os.h"
@@ -74,16 +74,16 @@ static uint64_t mix(uint64_t x)
     return x ^ x >> 31;
 }
 
-static struct base_write one(const struct base_buf *mutation, int consistency)
+static struct model_write one(const struct base_buf *mutation, int consistency)
 {
-    return (struct base_write){
+    return (struct model_write){
         .mutations = base_buf_view(mutation), .mutation_count = 1, .consistency = consistency};
 }
 
-static int write_one(struct node_session *session, const struct base_table *table,
+static int write_one(struct node_session *session, const struct model_table *table,
                      const struct base_buf *mutation, int consistency, struct base_err *err)
 {
-    const struct base_write spec = one(mutation, consistency);
+    const struct model_write spec = one(mutation, consistency);
     return node_write(session, table, &spec, NULL, err);
 }
 
@@ -134,26 +134,26 @@ static void report(const char *name, size_t n, uint64_t elapsed_ns, double cpu)
 
 static int make_mutation(struct base_buf *out, struct base_uuid table_id, uint64_t n, int64_t ts)
 {
-    static const uint8_t at[] = {BASE_KEY_AT};
+    static const uint8_t at[] = {MODEL_KEY_AT};
     uint64_t key[KEY_LEN / 8] = {mix(n), mix(~n)};
     uint8_t value[VALUE_LEN];
     struct base_buf row, pkey;
-    struct base_row_builder b;
+    struct model_row_builder b;
     memset(value, (int)n, sizeof value);
     base_buf_init(&row, 4096);
     base_buf_init(&pkey, 4096);
     base_buf_reset(out);
-    int rc = base_row_begin(&b, &row, ts);
+    int rc = model_row_begin(&b, &row, ts);
     if (rc == BASE_OK)
-        rc = base_row_put_liveness(&b, 0, 0);
+        rc = model_row_put_liveness(&b, 0, 0);
     if (rc == BASE_OK)
-        rc = base_row_put_value(&b, 2, base_slice(value, sizeof value));
-    base_row_end(&b);
+        rc = model_row_put_value(&b, 2, base_slice(value, sizeof value));
+    model_row_end(&b);
     if (rc == BASE_OK)
-        rc = base_pkey_put(base_slice(key, sizeof key), &pkey);
+        rc = model_pkey_put(base_slice(key, sizeof key), &pkey);
     if (rc == BASE_OK)
-        rc = base_mutation_put_row(out, table_id, base_buf_view(&pkey), base_slice(at, 1),
-                                   base_buf_view(&row));
+        rc = model_mutation_put_row(out, table_id, base_buf_view(&pkey), base_slice(at, 1),
+                                    base_buf_view(&row));
     base_buf_fini(&row);
     base_buf_fini(&pkey);
     return rc;
@@ -183,7 +183,7 @@ static pid_t start_node(int i)
     struct base_err err = {0};
     node_options(i, options, listen, seeds, dir);
     struct node_daemon_config config = {
-        .node = {.dir = dir, .options = options, .option_count = 4, .services = server_services}};
+        .node = {.dir = dir, .options = options, .option_count = 4, .features = &server_features}};
     if (node_daemon_run(&config, &err) != BASE_OK)
         fprintf(stderr, "node %d: %s\n", i + 1, err.text);
     _exit(0);
@@ -197,7 +197,7 @@ static struct node *open_member(struct node_session **session)
     struct node *node;
     node_options(0, options, listen, seeds, dir);
     struct node_config config = {
-        .dir = dir, .options = options, .option_count = 4, .services = server_services};
+        .dir = dir, .options = options, .option_count = 4, .features = &server_features};
     if (node_open(&config, &node, &err) != BASE_OK ||
         node_session_new(node, session, &err) != BASE_OK ||
         node_wait_ready(*session, &err) != BASE_OK)
@@ -217,7 +217,7 @@ static void run_cql(struct node_session *session, const char *text)
 }
 
 /* Waits until the other nodes have joined, which is when a write at ALL succeeds. */
-static void wait_for_all(struct node_session *session, const struct base_table *table)
+static void wait_for_all(struct node_session *session, const struct model_table *table)
 {
     struct base_buf mutation;
     struct base_err err = {0};
@@ -458,7 +458,8 @@ static void run_raw(uint64_t first)
 
 /* One write at a time. */
 
-static void run_single(struct node_session *session, const struct base_table *table, uint64_t first)
+static void run_single(struct node_session *session, const struct model_table *table,
+                       uint64_t first)
 {
     struct base_buf mutation;
     size_t n = single_count;
@@ -530,10 +531,10 @@ static void run_http(void)
 /* Reads. */
 
 static void run_reads(const char *name, struct node_session *session,
-                      const struct base_table *table, uint64_t first)
+                      const struct model_table *table, uint64_t first)
 {
-    static const uint8_t at[] = {BASE_KEY_AT};
-    struct base_range range = {base_slice(at, 1), base_slice(at, 1)};
+    static const uint8_t at[] = {MODEL_KEY_AT};
+    struct model_range range = {base_slice(at, 1), base_slice(at, 1)};
     struct node_read *read = NULL;
     struct base_buf pkey;
     size_t n = single_count;
@@ -542,15 +543,15 @@ static void run_reads(const char *name, struct node_session *session,
     uint64_t start = now_ns();
     for (size_t k = 0; k < n; k++) {
         struct base_err err = {0};
-        struct base_live_row row;
-        struct base_read cmd = BASE_READ_INIT;
+        struct model_live_row row;
+        struct model_read cmd = MODEL_READ_INIT;
         uint64_t key[KEY_LEN / 8] = {mix(first + k), mix(~(first + k))};
         base_buf_reset(&pkey);
-        if (base_pkey_put(base_slice(key, sizeof key), &pkey) != BASE_OK)
+        if (model_pkey_put(base_slice(key, sizeof key), &pkey) != BASE_OK)
             fail("key", NULL);
         cmd.table_id = table->id;
         cmd.pkey = base_buf_view(&pkey);
-        cmd.slices = (struct base_slices){&range, 1};
+        cmd.slices = (struct model_slices){&range, 1};
         cmd.row_limit = 1;
         uint64_t began = now_ns();
         if (node_read_open(session, table, &cmd, BASE_CL_ONE, &read, &err) != BASE_OK ||
@@ -575,16 +576,16 @@ static void run_embedded(uint64_t first)
     struct node_session *session;
     struct base_buf mutation;
     snprintf(dir, sizeof dir, "%s/alone", root);
-    struct node_config config = {.dir = dir};
+    struct node_config config = {.features = &server_features, .dir = dir};
     if (node_open(&config, &node, &err) != BASE_OK ||
         node_session_new(node, &session, &err) != BASE_OK)
         fail("embedded", &err);
     run_cql(session, "CREATE KEYSPACE IF NOT EXISTS bench WITH replication = {'class': "
                      "'SimpleStrategy', 'replication_factor': 1}");
     run_cql(session, "CREATE TABLE IF NOT EXISTS bench.kv (k blob PRIMARY KEY, v blob)");
-    struct base_schema *schema = node_schema(node);
-    const struct base_table *table =
-        base_schema_table(schema, BASE_SLICE_LIT("bench"), BASE_SLICE_LIT("kv"));
+    struct model_schema *schema = node_schema(node);
+    const struct model_table *table =
+        model_schema_table(schema, BASE_SLICE_LIT("bench"), BASE_SLICE_LIT("kv"));
     base_buf_init(&mutation, 65536);
     for (size_t k = 0; k < write_count; k++)
         if (make_mutation(&mutation, table->id, first + k, node_timestamp(node)) != BASE_OK ||
@@ -592,7 +593,7 @@ static void run_embedded(uint64_t first)
             fail("embedded write", &err);
     run_reads("read embedded", session, table, first);
     base_buf_fini(&mutation);
-    base_schema_release(schema);
+    model_schema_release(schema);
     node_session_free(session);
     node_release(node);
 }
@@ -605,17 +606,17 @@ static void run_coordinator_only(uint64_t first)
     struct node_session *session;
     snprintf(contacts, sizeof contacts, "127.0.0.2:%u", port);
     struct node_location location;
-    struct node_config config = {.location = &location};
+    struct node_config config = {.features = &server_features, .location = &location};
     if (node_location_parse(base_slice_str(contacts), &location, &err) != BASE_OK ||
         node_open(&config, &node, &err) != BASE_OK ||
         node_session_new(node, &session, &err) != BASE_OK ||
         node_wait_ready(session, &err) != BASE_OK)
         fail("guest", &err);
-    struct base_schema *schema = node_schema(node);
-    const struct base_table *table =
-        base_schema_table(schema, BASE_SLICE_LIT("bench"), BASE_SLICE_LIT("kv"));
+    struct model_schema *schema = node_schema(node);
+    const struct model_table *table =
+        model_schema_table(schema, BASE_SLICE_LIT("bench"), BASE_SLICE_LIT("kv"));
     run_reads("read guest", session, table, first);
-    base_schema_release(schema);
+    model_schema_release(schema);
     node_session_free(session);
     node_release(node);
 }
@@ -686,9 +687,9 @@ int main(int argc, char **argv)
     run_cql(session, "CREATE KEYSPACE bench WITH replication = {'class': 'SimpleStrategy', "
                      "'replication_factor': 3}");
     run_cql(session, "CREATE TABLE bench.kv (k blob PRIMARY KEY, v blob)");
-    struct base_schema *schema = node_schema(load.node);
-    const struct base_table *table =
-        base_schema_table(schema, BASE_SLICE_LIT("bench"), BASE_SLICE_LIT("kv"));
+    struct model_schema *schema = node_schema(load.node);
+    const struct model_table *table =
+        model_schema_table(schema, BASE_SLICE_LIT("bench"), BASE_SLICE_LIT("kv"));
     load.table_id = table->id;
     wait_for_all(session, table);
     for (size_t r = 0; r < rounds; r++) {
@@ -708,7 +709,7 @@ int main(int argc, char **argv)
         if (wanted("guest"))
             run_coordinator_only(first);
     }
-    base_schema_release(schema);
+    model_schema_release(schema);
     node_session_free(session);
     node_release(load.node);
     for (int i = 1; i < NODES; i++) {

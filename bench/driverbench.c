@@ -1,5 +1,6 @@
-/* driverbench measures reads through the native protocol client (cassandra/driver/). Like other drivers, it
- * decodes every value of every row. It reads pages of 5,000 rows and prints the best round.
+/* driverbench measures reads through the native protocol client (cassandra/driver/). Like other
+ * drivers, it decodes every value of every row. It reads pages of 5,000 rows and prints the best
+ * round.
  *
  *   driverbench HOST PORT STATEMENT [ROUNDS] */
 #include <stdio.h>
@@ -7,8 +8,8 @@
 #include <sys/resource.h>
 
 #include "base/arena.h"
-#include "model/type/type.h"
 #include "cassandra/driver/client.h"
+#include "model/type/type.h"
 
 enum { PAGE_ROWS = 5000 };
 
@@ -39,20 +40,20 @@ static size_t decode_page(const struct cql_result_info *page, struct base_buf *s
         fail("rows", "too many columns");
     for (; cql_next_row(&rows, cells, page->column_count); count++)
         for (size_t i = 0; i < page->column_count; i++) {
-            const struct base_type *type = page->columns[i].type;
-            struct base_sql_value value;
+            const struct model_type *type = page->columns[i].type;
+            struct model_sql_value value;
             if (cells[i].state != CQL_VALUE_SET)
                 continue;
             base_buf_reset(scratch);
-            if (!base_value_to_sql_quick(type, cells[i].bytes, &value) &&
-                base_value_to_sql(type, cells[i].bytes, &value, scratch, &err) != BASE_OK)
+            if (!model_value_to_sql_quick(type, cells[i].bytes, &value) &&
+                model_value_to_sql(type, cells[i].bytes, &value, scratch, &err) != BASE_OK)
                 fail("a value", err.text);
-            *sum += value.kind == BASE_SQL_INTEGER ? (uint64_t)value.integer : value.bytes.len;
+            *sum += value.kind == MODEL_SQL_INTEGER ? (uint64_t)value.integer : value.bytes.len;
         }
     return count;
 }
 
-static size_t read_all(struct driver_connection *c, const char *statement, uint64_t *sum)
+static size_t read_all(struct cass_connection *c, const char *statement, uint64_t *sum)
 {
     struct cql_query query = {.text = base_slice_str(statement),
                               .options = {.consistency = 1,
@@ -67,12 +68,12 @@ static size_t read_all(struct driver_connection *c, const char *statement, uint6
     base_buf_init(&place, 1u << 20);
     base_buf_init(&scratch, 1u << 20);
     for (bool more = true; more;) {
-        struct driver_reply reply;
+        struct cass_reply reply;
         base_arena_reset(&arena);
-        if (driver_query(c, &arena, &query, false, &reply, &err) != BASE_OK)
+        if (cass_query(c, &arena, &query, false, &reply, &err) != BASE_OK)
             fail("read", err.text);
         if (reply.is_error)
-            fail("read", driver_error_description(reply.error.code));
+            fail("read", cass_error_description(reply.error.code));
         count += decode_page(&reply.result, &scratch, sum);
         more = reply.result.has_more;
         base_buf_reset(&place);
@@ -88,17 +89,17 @@ static size_t read_all(struct driver_connection *c, const char *statement, uint6
 
 int main(int argc, char **argv)
 {
-    struct driver_connection c;
+    struct cass_connection c;
     struct base_err err;
     double best = 0;
     uint64_t sum = 0;
     if (argc < 4)
         fail("usage", "driverbench HOST PORT STATEMENT [ROUNDS]");
-    const struct driver_config config = {.host = argv[1],
-                                         .port = (uint16_t)atoi(argv[2]),
-                                         .connect_timeout_ms = 10000,
-                                         .request_timeout_ms = 60000};
-    if (driver_open(&c, &config, &err) != BASE_OK)
+    const struct cass_config config = {.host = argv[1],
+                                       .port = (uint16_t)atoi(argv[2]),
+                                       .connect_timeout_ms = 10000,
+                                       .request_timeout_ms = 60000};
+    if (cass_open(&c, &config, &err) != BASE_OK)
         fail("connect", err.text);
     for (int i = 0; i < (argc > 4 ? atoi(argv[4]) : 20); i++) {
         double from = cpu_s();
@@ -107,6 +108,6 @@ int main(int argc, char **argv)
         best = rate > best ? rate : best;
     }
     printf("%.0f rows per CPU second (%llu)\n", best, (unsigned long long)sum);
-    driver_close(&c);
+    cass_close(&c);
     return 0;
 }

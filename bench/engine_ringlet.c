@@ -4,11 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "bench/engine.h"
+#include "lsm/lsm.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
-#include "bench/engine.h"
-#include "lsm/lsm.h"
 #include "node/os/os.h"
 
 struct state {
@@ -17,7 +17,7 @@ struct state {
     struct lsm_table *table;
     struct base_uuid table_id;
     struct base_buf key, ckey, row, group;
-    struct base_source *reuse;
+    struct model_source *reuse;
     int64_t ts;
 };
 
@@ -78,13 +78,13 @@ static void engine_close(void *state)
 
 static int make_row(struct state *s, const uint8_t *value, size_t value_len)
 {
-    struct base_row_builder b;
+    struct model_row_builder b;
     base_buf_reset(&s->row);
-    if (base_row_begin(&b, &s->row, ++s->ts) != BASE_OK ||
-        base_row_put_liveness(&b, 0, 0) != BASE_OK ||
-        base_row_put_value(&b, 3, base_slice(value, value_len)) != BASE_OK)
+    if (model_row_begin(&b, &s->row, ++s->ts) != BASE_OK ||
+        model_row_put_liveness(&b, 0, 0) != BASE_OK ||
+        model_row_put_value(&b, 3, base_slice(value, value_len)) != BASE_OK)
         return -1;
-    base_row_end(&b);
+    model_row_end(&b);
     return 0;
 }
 
@@ -93,32 +93,32 @@ static int engine_put(void *state, const uint8_t *keys, size_t key_len, const ui
 {
     struct state *s = state;
     struct base_err err = {0};
-    static const uint8_t at[] = {BASE_KEY_AT};
+    static const uint8_t at[] = {MODEL_KEY_AT};
     base_buf_reset(&s->group);
     for (size_t i = 0; i < n; i++) {
         base_buf_reset(&s->key);
         if (make_row(s, values + i * value_len, value_len) != 0 ||
-            base_pkey_put(base_slice(keys + i * key_len, key_len), &s->key) != BASE_OK ||
-            base_mutation_put_row(&s->group, s->table_id, base_buf_view(&s->key), base_slice(at, 1),
-                                  base_buf_view(&s->row)) != BASE_OK)
+            model_pkey_put(base_slice(keys + i * key_len, key_len), &s->key) != BASE_OK ||
+            model_mutation_put_row(&s->group, s->table_id, base_buf_view(&s->key),
+                                   base_slice(at, 1), base_buf_view(&s->row)) != BASE_OK)
             return -1;
     }
     int rc = lsm_write(s->store, base_buf_view(&s->group), n, LSM_DURABLE_LOG, 60000000000u, &err);
     return rc == BASE_OK ? 0 : fail("write", &err);
 }
 
-static int read_rows(struct state *s, const struct base_range *range, size_t count, uint64_t *sum,
+static int read_rows(struct state *s, const struct model_range *range, size_t count, uint64_t *sum,
                      uint8_t *value, size_t value_len)
 {
     struct base_err err = {0};
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_partition partition;
-    struct base_item item;
-    struct base_source *source = NULL;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_partition partition;
+    struct model_item item;
+    struct model_source *source = NULL;
     size_t seen = 0;
     cmd.table_id = s->table_id;
     cmd.pkey = base_buf_view(&s->key);
-    cmd.slices = (struct base_slices){range, 1};
+    cmd.slices = (struct model_slices){range, 1};
     cmd.row_limit = count;
     cmd.now_s = 1800000000;
     int rc = lsm_read(s->table, &cmd, false, NULL, 0, s->reuse, &source, &err);
@@ -127,15 +127,15 @@ static int read_rows(struct state *s, const struct base_range *range, size_t cou
         return fail("read", &err);
     rc = source->ops->partition(source, &partition, &err);
     while (rc == BASE_OK && partition.pkey.len && seen < count) {
-        struct base_row row;
-        struct base_cell cell;
+        struct model_row row;
+        struct model_cell cell;
         rc = source->ops->next(source, &item, &err);
-        if (rc != BASE_OK || item.kind == BASE_ITEM_END)
+        if (rc != BASE_OK || item.kind == MODEL_ITEM_END)
             break;
-        if (!base_row_decode(item.row, &row))
+        if (!model_row_decode(item.row, &row))
             return -1;
-        struct base_cells cells = base_cells_begin(&row);
-        if (base_cells_next(&cells, &cell) != 1)
+        struct model_cells cells = model_cells_begin(&row);
+        if (model_cells_next(&cells, &cell) != 1)
             return -1;
         if (value)
             memcpy(value, cell.value.data, cell.value.len < value_len ? cell.value.len : value_len);
@@ -149,25 +149,25 @@ static int engine_get(void *state, const uint8_t *key, size_t key_len, uint8_t *
                       size_t value_len)
 {
     struct state *s = state;
-    static const uint8_t at[] = {BASE_KEY_AT};
-    struct base_range range = {base_slice(at, 1), base_slice(at, 1)};
+    static const uint8_t at[] = {MODEL_KEY_AT};
+    struct model_range range = {base_slice(at, 1), base_slice(at, 1)};
     uint64_t sum = 0;
     base_buf_reset(&s->key);
-    if (base_pkey_put(base_slice(key, key_len), &s->key) != BASE_OK)
+    if (model_pkey_put(base_slice(key, key_len), &s->key) != BASE_OK)
         return -1;
     return read_rows(s, &range, 1, &sum, value, value_len);
 }
 
-static int make_ckey(struct state *s, int64_t row, enum base_key_byte position)
+static int make_ckey(struct state *s, int64_t row, enum model_key_byte position)
 {
     uint8_t bytes[8];
     bool exact = true;
     struct base_err err = {0};
     base_put_be64(bytes, (uint64_t)row);
-    if (base_ckey_put(base_type_scalar(BASE_TYPE_BIGINT), false, base_slice(bytes, 8), &s->ckey,
-                      &exact, &err) != BASE_OK)
+    if (model_ckey_put(model_type_scalar(MODEL_TYPE_BIGINT), false, base_slice(bytes, 8), &s->ckey,
+                       &exact, &err) != BASE_OK)
         return fail("key", &err);
-    return base_ckey_end(position, &s->ckey);
+    return model_ckey_end(position, &s->ckey);
 }
 
 static int engine_put_row(void *state, uint64_t partition, int64_t row, const uint8_t *value,
@@ -179,10 +179,10 @@ static int engine_put_row(void *state, uint64_t partition, int64_t row, const ui
     base_buf_reset(&s->key);
     base_buf_reset(&s->ckey);
     if (make_row(s, value, value_len) != 0 ||
-        base_pkey_put(base_slice(&partition, 8), &s->key) != BASE_OK ||
-        make_ckey(s, row, BASE_KEY_AT) != 0 ||
-        base_mutation_put_row(&s->group, s->table_id, base_buf_view(&s->key),
-                              base_buf_view(&s->ckey), base_buf_view(&s->row)) != BASE_OK)
+        model_pkey_put(base_slice(&partition, 8), &s->key) != BASE_OK ||
+        make_ckey(s, row, MODEL_KEY_AT) != 0 ||
+        model_mutation_put_row(&s->group, s->table_id, base_buf_view(&s->key),
+                               base_buf_view(&s->ckey), base_buf_view(&s->row)) != BASE_OK)
         return -1;
     return lsm_write(s->store, base_buf_view(&s->group), 1, LSM_DURABLE_LOG, 60000000000u, &err) ==
                    BASE_OK
@@ -193,13 +193,13 @@ static int engine_put_row(void *state, uint64_t partition, int64_t row, const ui
 static int engine_scan(void *state, uint64_t partition, int64_t from, size_t count, uint64_t *sum)
 {
     struct state *s = state;
-    static const uint8_t after[] = {BASE_KEY_AFTER};
+    static const uint8_t after[] = {MODEL_KEY_AFTER};
     base_buf_reset(&s->key);
     base_buf_reset(&s->ckey);
-    if (base_pkey_put(base_slice(&partition, 8), &s->key) != BASE_OK ||
-        make_ckey(s, from, BASE_KEY_BEFORE) != 0)
+    if (model_pkey_put(base_slice(&partition, 8), &s->key) != BASE_OK ||
+        make_ckey(s, from, MODEL_KEY_BEFORE) != 0)
         return -1;
-    struct base_range range = {base_buf_view(&s->ckey), base_slice(after, 1)};
+    struct model_range range = {base_buf_view(&s->ckey), base_slice(after, 1)};
     return read_rows(s, &range, count, sum, NULL, 0);
 }
 

@@ -17,13 +17,13 @@ enum { TOKENS = 16, REPLICAS = 3 };
  * and the digests of the others. */
 #define DIGEST_SHARE (16.0 / (256 * 1024))
 
-static struct base_option replication[] = {
+static struct model_option replication[] = {
     {{(const uint8_t *)"class", 5}, {(const uint8_t *)"SimpleStrategy", 14}},
     {{(const uint8_t *)"replication_factor", 18}, {(const uint8_t *)"3", 1}},
 };
-static struct base_keyspace keyspace = {.name = {(const uint8_t *)"k", 1},
-                                        .replication = {replication, 2}};
-static struct base_schema schema = {.keyspaces = &keyspace, .keyspace_count = 1};
+static struct model_keyspace keyspace = {.name = {(const uint8_t *)"k", 1},
+                                         .replication = {replication, 2}};
+static struct model_schema schema = {.keyspaces = &keyspace, .keyspace_count = 1};
 static size_t next_host;
 static double moved; /* in units of one full copy of the data */
 

@@ -63,11 +63,11 @@ static double max_to_mean(struct ring_state *state, unsigned rf, double *ms)
     struct base_err err;
     struct ring_placement *p;
     snprintf(factor, sizeof factor, "%u", rf);
-    struct base_option items[] = {
+    struct model_option items[] = {
         {BASE_SLICE_LIT("class"), BASE_SLICE_LIT("NetworkTopologyStrategy")},
         {BASE_SLICE_LIT("dc1"), base_slice_str(factor)}};
     double begin = now_ms(), max = 0, sum = 0;
-    must(ring_placement_new(state, (struct base_slice){0}, &(struct base_options){items, 2},
+    must(ring_placement_new(state, (struct base_slice){0}, &(struct model_options){items, 2},
                             (struct base_uuid){{0}}, &p, &err),
          &err);
     *ms = now_ms() - begin;

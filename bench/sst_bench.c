@@ -12,10 +12,10 @@
 
 #include "base/compress.h"
 #include "base/fs.h"
-#include "model/row/read.h"
-#include "model/type/key.h"
 #include "lsm/lsm.h"
 #include "lsm/sstable/sstable.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "node/os/os.h"
 
 #define MUST(expr)                                                                                 \
@@ -74,7 +74,7 @@ static struct key *make_keys(size_t n)
     for (size_t i = 0; i < n; i++) {
         uint64_t pk[2] = {next_random(), next_random()};
         base_buf_reset(&pkey);
-        MUST(base_pkey_put(base_slice(pk, 16), &pkey));
+        MUST(model_pkey_put(base_slice(pk, 16), &pkey));
         keys[i].len = (uint8_t)pkey.len;
         memcpy(keys[i].bytes, pkey.data, pkey.len);
     }
@@ -85,16 +85,16 @@ static struct key *make_keys(size_t n)
 
 static void make_row(struct base_buf *row)
 {
-    struct base_row_builder b;
+    struct model_row_builder b;
     uint8_t value[100];
     for (size_t i = 0; i < sizeof value; i++)
         value[i] = i % 2 ? 'v' : (uint8_t)next_random();
     memset(value + 50, 'x', 50);
     base_buf_reset(row);
-    MUST(base_row_begin(&b, row, 1700000000000000));
-    MUST(base_row_put_liveness(&b, 0, 0));
-    MUST(base_row_put_value(&b, 1, base_slice(value, sizeof value)));
-    base_row_end(&b);
+    MUST(model_row_begin(&b, row, 1700000000000000));
+    MUST(model_row_put_liveness(&b, 0, 0));
+    MUST(model_row_put_value(&b, 1, base_slice(value, sizeof value)));
+    model_row_end(&b);
 }
 
 /* Rows are built in advance so that building them is not measured. */
@@ -125,13 +125,14 @@ static struct lsmi_sst_writer *open_writer(const char *path, int compressor, boo
 static void write_narrow(const char *path, int compressor, bool direct, const struct key *keys,
                          size_t n)
 {
-    static const uint8_t at = BASE_KEY_AT;
+    static const uint8_t at = MODEL_KEY_AT;
     double begin = now_ns(), begin_wall = wall_ns();
     struct lsmi_sst_writer *w = open_writer(path, compressor, direct);
     for (size_t i = 0; i < n; i++) {
-        struct base_partition p = {base_slice(keys[i].bytes, keys[i].len), BASE_DELETION_NONE, {0}};
-        struct base_item item = {
-            BASE_ITEM_ROW, {&at, 1}, row_of(i), BASE_DELETION_NONE, BASE_DELETION_NONE};
+        struct model_partition p = {
+            base_slice(keys[i].bytes, keys[i].len), MODEL_DELETION_NONE, {0}};
+        struct model_item item = {
+            MODEL_ITEM_ROW, {&at, 1}, row_of(i), MODEL_DELETION_NONE, MODEL_DELETION_NONE};
         MUST(lsmi_sst_writer_partition(w, &p, &err));
         MUST(lsmi_sst_writer_item(w, &item, &err));
     }
@@ -150,9 +151,9 @@ static void write_narrow(const char *path, int compressor, bool direct, const st
 
 static size_t wide_key(uint8_t key[16], uint64_t i)
 {
-    key[0] = BASE_KEY_NEXT;
+    key[0] = MODEL_KEY_NEXT;
     base_put_be64(key + 1, i ^ 0x8000000000000000u);
-    key[9] = BASE_KEY_AT;
+    key[9] = MODEL_KEY_AT;
     return 10;
 }
 
@@ -160,15 +161,15 @@ static void write_wide(const char *path, const struct key *pkey, size_t n)
 {
     double begin = now_ns();
     struct lsmi_sst_writer *w = open_writer(path, BASE_COMPRESS_LZ4, false);
-    struct base_partition p = {base_slice(pkey->bytes, pkey->len), BASE_DELETION_NONE, {0}};
+    struct model_partition p = {base_slice(pkey->bytes, pkey->len), MODEL_DELETION_NONE, {0}};
     MUST(lsmi_sst_writer_partition(w, &p, &err));
     for (size_t i = 0; i < n; i++) {
         uint8_t key[16];
-        struct base_item item = {BASE_ITEM_ROW,
-                                 {key, wide_key(key, i)},
-                                 row_of(i),
-                                 BASE_DELETION_NONE,
-                                 BASE_DELETION_NONE};
+        struct model_item item = {MODEL_ITEM_ROW,
+                                  {key, wide_key(key, i)},
+                                  row_of(i),
+                                  MODEL_DELETION_NONE,
+                                  MODEL_DELETION_NONE};
         MUST(lsmi_sst_writer_item(w, &item, &err));
     }
     struct lsm_sstable_info info;
@@ -179,13 +180,13 @@ static void write_wide(const char *path, const struct key *pkey, size_t n)
 static void read_points(struct lsm_sstable *sst, struct lsmi_cache *cache, const struct key *keys,
                         size_t n, size_t spread, const char *what)
 {
-    static const uint8_t at = BASE_KEY_AT;
-    struct base_range one = {{&at, 1}, {&at, 1}};
+    static const uint8_t at = MODEL_KEY_AT;
+    struct model_range one = {{&at, 1}, {&at, 1}};
     struct lsmi_sst_source src = {0};
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_partition p;
-    struct base_item item;
-    cmd.slices = (struct base_slices){&one, 1};
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_partition p;
+    struct model_item item;
+    cmd.slices = (struct model_slices){&one, 1};
     uint64_t seed = random_state;
     for (int pass = 0; pass < 2; pass++) { /* the first pass warms the cache with the same keys */
         double begin = now_ns();
@@ -198,7 +199,7 @@ static void read_points(struct lsm_sstable *sst, struct lsmi_cache *cache, const
             MUST(lsmi_sst_source_init(&src, sst, &cmd, &err));
             MUST(src.source.ops->partition(&src.source, &p, &err));
             MUST(src.source.ops->next(&src.source, &item, &err));
-            if (item.kind != BASE_ITEM_ROW)
+            if (item.kind != MODEL_ITEM_ROW)
                 exit(3);
             src.source.ops->close(&src.source);
         }
@@ -227,12 +228,12 @@ static void read_missing(struct lsm_sstable *sst, const struct key *keys, size_t
 
 static void scan(struct lsm_sstable *sst, bool reversed, const char *what)
 {
-    struct base_range whole = {{0}, {0}};
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_partition p;
-    struct base_item item;
+    struct model_range whole = {{0}, {0}};
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_partition p;
+    struct model_item item;
     struct lsmi_sst_source src = {0};
-    cmd.slices = (struct base_slices){&whole, 1};
+    cmd.slices = (struct model_slices){&whole, 1};
     cmd.reversed = reversed;
     for (int pass = 0; pass < 2; pass++) {
         uint64_t n = 0;
@@ -244,7 +245,7 @@ static void scan(struct lsm_sstable *sst, bool reversed, const char *what)
                 break;
             for (;;) {
                 MUST(src.source.ops->next(&src.source, &item, &err));
-                if (item.kind == BASE_ITEM_END)
+                if (item.kind == MODEL_ITEM_END)
                     break;
                 n++;
             }
@@ -259,17 +260,17 @@ static void scan(struct lsm_sstable *sst, bool reversed, const char *what)
 static void scan_50(struct lsm_sstable *sst, const struct key *pkey, size_t rows, size_t n)
 {
     struct lsmi_sst_source src = {0};
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_partition p;
-    struct base_item item;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_partition p;
+    struct model_item item;
     cmd.pkey = base_slice(pkey->bytes, pkey->len);
     for (int pass = 0; pass < 2; pass++) {
         double begin = now_ns();
         for (size_t i = 0; i < n; i++) {
             uint8_t lo[16];
             uint64_t first = next_random() % (rows - 50);
-            struct base_range from = {{lo, wide_key(lo, first)}, {0}};
-            cmd.slices = (struct base_slices){&from, 1};
+            struct model_range from = {{lo, wide_key(lo, first)}, {0}};
+            cmd.slices = (struct model_slices){&from, 1};
             MUST(lsmi_sst_source_init(&src, sst, &cmd, &err));
             MUST(src.source.ops->partition(&src.source, &p, &err));
             for (int j = 0; j < 50; j++)

@@ -8,10 +8,10 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "lsm/lsm.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
-#include "lsm/lsm.h"
 #include "node/os/os.h"
 
 enum { ROWS = 300000, GROUP = 1000, READS = 1000000, THREADS = 8, SYNCED = 1500 };
@@ -47,22 +47,22 @@ static uint64_t mix(uint64_t x)
 /* Appends a mutation of about 150 bytes, with a 16-byte key and a 100-byte value. */
 static void put(struct base_buf *out, struct base_buf *scratch, uint64_t i)
 {
-    static const uint8_t ckey[] = {BASE_KEY_AT};
+    static const uint8_t ckey[] = {MODEL_KEY_AT};
     uint64_t key[2] = {mix(i), mix(~i)};
     char value[100];
     memset(value, (int)i, sizeof value);
-    struct base_row_builder b;
+    struct model_row_builder b;
     base_buf_reset(scratch);
-    int rc = base_pkey_put(base_slice(key, 16), scratch);
+    int rc = model_pkey_put(base_slice(key, 16), scratch);
     size_t pkey_len = scratch->len;
-    rc = rc ? rc : base_row_begin(&b, scratch, (int64_t)i);
-    rc = rc ? rc : base_row_put_liveness(&b, 0, 0);
-    rc = rc ? rc : base_row_put_value(&b, 1, base_slice(value, sizeof value));
+    rc = rc ? rc : model_row_begin(&b, scratch, (int64_t)i);
+    rc = rc ? rc : model_row_put_liveness(&b, 0, 0);
+    rc = rc ? rc : model_row_put_value(&b, 1, base_slice(value, sizeof value));
     if (rc == BASE_OK) {
-        base_row_end(&b);
-        rc = base_mutation_put_row(out, table_id, base_slice(scratch->data, pkey_len),
-                                   base_slice(ckey, 1),
-                                   base_slice(scratch->data + pkey_len, scratch->len - pkey_len));
+        model_row_end(&b);
+        rc = model_mutation_put_row(out, table_id, base_slice(scratch->data, pkey_len),
+                                    base_slice(ckey, 1),
+                                    base_slice(scratch->data + pkey_len, scratch->len - pkey_len));
     }
     if (rc != BASE_OK)
         exit(1);
@@ -102,7 +102,7 @@ static void fill(uint64_t from, size_t group, double less_us, const char *what)
 static void read_points(uint64_t rows)
 {
     struct base_err err;
-    struct base_source *src = NULL;
+    struct model_source *src = NULL;
     struct base_buf pkey;
     base_buf_init(&pkey, 100);
     uint64_t start = base_clock_mono(node_real_clock()).ns, found = 0;
@@ -110,18 +110,18 @@ static void read_points(uint64_t rows)
     for (uint64_t i = 0; i < READS; i++) {
         uint64_t n = mix(i * 77) % rows, key[2] = {mix(n), mix(~n)};
         base_buf_reset(&pkey);
-        if (base_pkey_put(base_slice(key, 16), &pkey) != BASE_OK)
+        if (model_pkey_put(base_slice(key, 16), &pkey) != BASE_OK)
             exit(1);
-        struct base_read cmd = BASE_READ_INIT;
+        struct model_read cmd = MODEL_READ_INIT;
         cmd.pkey = base_buf_view(&pkey);
-        cmd.slices = base_slices_all;
+        cmd.slices = model_slices_all;
         cmd.now_s = 1;
         must(lsm_read(table, &cmd, false, NULL, 0, src, &src, &err), &err);
-        struct base_partition p;
-        struct base_item item;
+        struct model_partition p;
+        struct model_item item;
         must(src->ops->partition(src, &p, &err), &err);
         must(src->ops->next(src, &item, &err), &err);
-        found += item.kind == BASE_ITEM_ROW;
+        found += item.kind == MODEL_ITEM_ROW;
     }
     report("point read in the memtable, key made each time", READS, start, cpu, 0);
     if (found != READS)

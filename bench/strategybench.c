@@ -17,12 +17,12 @@
 
 #include "base/clock.h"
 #include "base/fs.h"
+#include "lsm/lsm.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "model/type/type.h"
-#include "lsm/lsm.h"
 #include "node/os/os.h"
 
 enum { GROUP = 1000, INTERVAL_S = 1800, WRITES_PER_KEY = 4, OPTIONS_MAX = 16 };
@@ -108,12 +108,12 @@ static void build_key(uint64_t i, struct base_buf *pkey, struct base_buf *ckey)
     base_buf_reset(pkey);
     base_buf_reset(ckey);
     base_put_be64(bytes, overwrites ? mix(i) % (rows / WRITES_PER_KEY + 1) : i % sensors);
-    must(base_pkey_put(base_slice(bytes, 8), pkey));
+    must(model_pkey_put(base_slice(bytes, 8), pkey));
     base_put_be64(bytes, ((uint64_t)START_S + i / sensors * INTERVAL_S) * 1000);
     if (!overwrites)
-        must(base_ckey_put(base_type_scalar(BASE_TYPE_TIMESTAMP), false, base_slice(bytes, 8), ckey,
-                           &is_exact, &err));
-    must(base_ckey_end(BASE_KEY_AT, ckey));
+        must(model_ckey_put(model_type_scalar(MODEL_TYPE_TIMESTAMP), false, base_slice(bytes, 8),
+                            ckey, &is_exact, &err));
+    must(model_ckey_end(MODEL_KEY_AT, ckey));
 }
 
 static void load(struct base_uuid table_id, uint64_t *disk_peak)
@@ -126,17 +126,17 @@ static void load(struct base_uuid table_id, uint64_t *disk_peak)
         base_buf_reset(&group);
         for (; count < GROUP && i < rows; count++, i++) {
             const uint64_t values[] = {mix(~i), mix(i) % 1000};
-            struct base_row_builder b;
+            struct model_row_builder b;
             build_key(i, &pkey, &ckey);
             base_buf_reset(&row);
-            must(base_row_begin(&b, &row,
-                                START_S * 1000000 + (int64_t)(i * INTERVAL_S * 1000000 / sensors)));
-            must(base_row_put_liveness(&b, 0, 0));
+            must(model_row_begin(
+                &b, &row, START_S * 1000000 + (int64_t)(i * INTERVAL_S * 1000000 / sensors)));
+            must(model_row_put_liveness(&b, 0, 0));
             for (uint32_t k = 0; k < BASE_COUNT(values); k++)
-                must(base_row_put_value(&b, k + 1, base_slice(&values[k], 8)));
-            base_row_end(&b);
-            must(base_mutation_put_row(&group, table_id, base_buf_view(&pkey), base_buf_view(&ckey),
-                                       base_buf_view(&row)));
+                must(model_row_put_value(&b, k + 1, base_slice(&values[k], 8)));
+            model_row_end(&b);
+            must(model_mutation_put_row(&group, table_id, base_buf_view(&pkey),
+                                        base_buf_view(&ckey), base_buf_view(&row)));
         }
         must(lsm_write(store, base_buf_view(&group), count, LSM_DURABLE_LOG, UINT64_C(600000000000),
                        &err));
@@ -155,26 +155,26 @@ static uint64_t read_rows(uint64_t count)
 {
     static uint64_t queries;
     struct base_buf pkey, ckey;
-    struct base_source *source = NULL;
+    struct model_source *source = NULL;
     uint64_t single = 0;
     base_buf_init(&pkey, 100);
     base_buf_init(&ckey, 100);
     block_reads = files_read = 0;
     for (uint64_t i = 0; i < count; i++) {
         const uint64_t files_before = files_read;
-        struct base_partition partition;
-        struct base_item item;
+        struct model_partition partition;
+        struct model_item item;
         query_number = ++queries;
         build_key(mix(query_number + rows) % rows, &pkey, &ckey);
-        const struct base_range range = {base_buf_view(&ckey), base_buf_view(&ckey)};
-        struct base_read cmd = BASE_READ_INIT;
+        const struct model_range range = {base_buf_view(&ckey), base_buf_view(&ckey)};
+        struct model_read cmd = MODEL_READ_INIT;
         cmd.pkey = base_buf_view(&pkey);
-        cmd.slices = (struct base_slices){&range, 1};
+        cmd.slices = (struct model_slices){&range, 1};
         cmd.now_s = START_S;
         must(lsm_read(table, &cmd, false, NULL, 0, source, &source, &err));
         must(source->ops->partition(source, &partition, &err));
         must(source->ops->next(source, &item, &err));
-        if (item.kind != BASE_ITEM_ROW)
+        if (item.kind != MODEL_ITEM_ROW)
             must(base_err_set(&err, BASE_E_NOTFOUND, "a row that was written is missing"));
         single += files_read - files_before <= 1;
     }
@@ -255,19 +255,19 @@ static void run(struct lsm_options *options, const struct lsm_table_desc *desc, 
 }
 
 /* Parses the strategy's name and its options. */
-static struct base_compaction parse_strategy(int argc, char **argv)
+static struct model_compaction parse_strategy(int argc, char **argv)
 {
-    struct base_option items[OPTIONS_MAX];
-    struct base_compaction compaction;
+    struct model_option items[OPTIONS_MAX];
+    struct model_compaction compaction;
     char class[64];
     snprintf(class, sizeof class, "%sCompactionStrategy", argv[0]);
-    items[0] = (struct base_option){BASE_SLICE_LIT("class"), base_slice_str(class)};
+    items[0] = (struct model_option){BASE_SLICE_LIT("class"), base_slice_str(class)};
     for (int i = 1; i < argc; i++) {
         const size_t len = strcspn(argv[i], "=");
-        items[i] = (struct base_option){base_slice(argv[i], len),
-                                        base_slice_str(argv[i] + len + (argv[i][len] == '='))};
+        items[i] = (struct model_option){base_slice(argv[i], len),
+                                         base_slice_str(argv[i] + len + (argv[i][len] == '='))};
     }
-    must(base_compaction_parse(&(struct base_options){items, (size_t)argc}, &compaction, &err));
+    must(model_compaction_parse(&(struct model_options){items, (size_t)argc}, &compaction, &err));
     return compaction;
 }
 

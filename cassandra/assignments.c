@@ -7,27 +7,27 @@
  * path (rows.c). An element whose path holds the time of the write is new, and is appended or
  * prepended according to that time. An element that the same write has already added cannot be
  * addressed. */
+#include "cassandra/cassandra_private.h"
 #include "model/row/cell_path.h"
 #include "model/row/multicell.h"
-#include "cassandra/cassandra_private.h"
 
-#define TICKS_PER_S INT64_C(10000000) /* unit of base_list_position() */
+#define TICKS_PER_S INT64_C(10000000) /* unit of model_list_position() */
 
 /* The state of translating one row. */
 struct row_translator {
     struct base_arena *arena;
     int64_t now_s;
     bool has_marker;
-    struct nodei_list_ends *ends;
-    struct base_cells it; /* positioned after `cell` */
-    struct base_cell cell;
-    int more;                       /* result of base_cells_next() for `cell` */
-    struct nodei_assignment *items; /* The assignments produced so far. */
+    struct cassi_list_ends *ends;
+    struct model_cells it; /* positioned after `cell` */
+    struct model_cell cell;
+    int more;                       /* result of model_cells_next() for `cell` */
+    struct cassi_assignment *items; /* The assignments produced so far. */
     size_t count;
     struct base_err *err;
 };
 
-int32_t nodei_ttl_left(int64_t now_s, int32_t ttl, int64_t expires_s)
+int32_t cassi_ttl_left(int64_t now_s, int32_t ttl, int64_t expires_s)
 {
     int64_t left = expires_s - now_s;
     return !ttl || left >= ttl ? ttl : left > 1 ? (int32_t)left : 1;
@@ -40,22 +40,22 @@ static int no_memory(const struct row_translator *a)
 
 static void advance_cell(struct row_translator *a)
 {
-    a->more = base_cells_next(&a->it, &a->cell);
+    a->more = model_cells_next(&a->it, &a->cell);
     /* The shortest TTL would bring back a part of a row that has expired since its UPDATE. */
-    if (a->cell.flags & BASE_CELL_EXPIRING && a->cell.local_s <= a->now_s && !a->has_marker)
-        a->cell.flags |= BASE_CELL_DEAD;
+    if (a->cell.flags & MODEL_CELL_EXPIRING && a->cell.local_s <= a->now_s && !a->has_marker)
+        a->cell.flags |= MODEL_CELL_DEAD;
 }
 
 /* Adds an assignment with the timestamp, TTL and value of the current cell. */
-static struct nodei_assignment *add_assignment(struct row_translator *a,
-                                               const struct base_column *column)
+static struct cassi_assignment *add_assignment(struct row_translator *a,
+                                               const struct model_column *column)
 {
-    const struct base_cell *cell = &a->cell;
-    struct nodei_assignment *out = &a->items[a->count++];
-    *out = (struct nodei_assignment){.column = column,
+    const struct model_cell *cell = &a->cell;
+    struct cassi_assignment *out = &a->items[a->count++];
+    *out = (struct cassi_assignment){.column = column,
                                      .ts = cell->ts,
-                                     .ttl = nodei_ttl_left(a->now_s, cell->ttl, cell->local_s),
-                                     .is_null = (cell->flags & BASE_CELL_DEAD) != 0,
+                                     .ttl = cassi_ttl_left(a->now_s, cell->ttl, cell->local_s),
+                                     .is_null = (cell->flags & MODEL_CELL_DEAD) != 0,
                                      .value = cell->value};
     return out;
 }
@@ -71,25 +71,26 @@ static struct base_buf *new_buffer(const struct row_translator *a)
 
 /* Individual elements. Each function that adds an assignment consumes the cells that it covers. */
 
-static int assign_udt_field(struct row_translator *a, const struct base_column *column)
+static int assign_udt_field(struct row_translator *a, const struct model_column *column)
 {
-    struct nodei_assignment *out = add_assignment(a, column);
+    struct cassi_assignment *out = add_assignment(a, column);
     uint16_t field;
-    if (!base_path_get_field(a->cell.path, &field) || field >= column->type->param_count)
+    if (!model_path_get_field(a->cell.path, &field) || field >= column->type->param_count)
         return base_err_set(a->err, BASE_E_STALE, "a type was altered concurrently");
-    out->assignment_kind = NODEI_ASSIGN_FIELD;
+    out->assignment_kind = CASSI_ASSIGN_FIELD;
     out->element = column->type->field_names[field];
     advance_cell(a);
     return BASE_OK;
 }
 
 /* Adds `c[key] = ?` for the current cell of a map. */
-static int assign_map_entry(struct row_translator *a, const struct base_column *column)
+static int assign_map_entry(struct row_translator *a, const struct model_column *column)
 {
-    struct nodei_assignment *out = add_assignment(a, column);
+    struct cassi_assignment *out = add_assignment(a, column);
     struct base_buf *key = new_buffer(a);
-    out->assignment_kind = NODEI_ASSIGN_ENTRY;
-    int rc = key ? base_path_get(column->type, &a->cell, key, &out->element, a->err) : no_memory(a);
+    out->assignment_kind = CASSI_ASSIGN_ENTRY;
+    int rc =
+        key ? model_path_get(column->type, &a->cell, key, &out->element, a->err) : no_memory(a);
     advance_cell(a);
     return rc;
 }
@@ -108,25 +109,25 @@ enum list_position {
  *
  * Sets *ticks to the element's index for POSITION_INDEXED, and to its position in ticks
  * otherwise. */
-static int classify_element(const struct row_translator *a, const struct base_column *column,
+static int classify_element(const struct row_translator *a, const struct model_column *column,
                             enum list_position *out, int64_t *ticks)
 {
     static const uint8_t zero_id[7];
     struct base_buf *buf = new_buffer(a);
     struct base_slice bytes;
     struct base_uuid list_position;
-    int rc = buf ? base_path_get(column->type, &a->cell, buf, &bytes, a->err) : no_memory(a);
+    int rc = buf ? model_path_get(column->type, &a->cell, buf, &bytes, a->err) : no_memory(a);
     if (rc != BASE_OK)
         return rc;
     if (bytes.len != sizeof list_position.b)
         return base_err_set(a->err, BASE_E_CORRUPT, "write: malformed list");
     memcpy(list_position.b, bytes.data, sizeof list_position.b);
-    *ticks = base_list_position_ticks(list_position);
-    const bool is_last = *ticks >= BASE_LIST_MIDDLE_TICKS;
+    *ticks = model_list_position_ticks(list_position);
+    const bool is_last = *ticks >= MODEL_LIST_MIDDLE_TICKS;
     if (memcmp(list_position.b + 9, zero_id, sizeof zero_id) == 0) {
-        *ticks -= BASE_LIST_MIDDLE_TICKS;
+        *ticks -= MODEL_LIST_MIDDLE_TICKS;
         *out = POSITION_INDEXED;
-    } else if (a->cell.flags & BASE_CELL_DEAD ||
+    } else if (a->cell.flags & MODEL_CELL_DEAD ||
                (is_last ? *ticks <= a->ends->appended
                         : a->ends->prepended && *ticks >= a->ends->prepended)) {
         *out = POSITION_ALREADY_ADDED;
@@ -137,15 +138,15 @@ static int classify_element(const struct row_translator *a, const struct base_co
 }
 
 /* Adds `c[index] = ?` for the current cell of a list. */
-static int assign_list_index(struct row_translator *a, const struct base_column *column,
+static int assign_list_index(struct row_translator *a, const struct model_column *column,
                              int64_t index)
 {
-    struct nodei_assignment *out = add_assignment(a, column);
+    struct cassi_assignment *out = add_assignment(a, column);
     uint8_t *bytes = base_arena_alloc(a->arena, 4);
     if (!bytes)
         return no_memory(a);
     base_put_be32(bytes, (uint32_t)index);
-    out->assignment_kind = NODEI_ASSIGN_ENTRY;
+    out->assignment_kind = CASSI_ASSIGN_ENTRY;
     out->element = base_slice(bytes, 4);
     advance_cell(a);
     return BASE_OK;
@@ -153,28 +154,28 @@ static int assign_list_index(struct row_translator *a, const struct base_column 
 
 /* Returns true if the current cell can join `out`: it has the same column, timestamp, TTL and
  * liveness. */
-static bool continues_run(const struct row_translator *a, const struct nodei_assignment *out)
+static bool continues_run(const struct row_translator *a, const struct cassi_assignment *out)
 {
     return a->more > 0 && a->cell.column == out->column->id && a->cell.ts == out->ts &&
-           ((a->cell.flags & BASE_CELL_DEAD) != 0) ==
-               (out->assignment_kind == NODEI_ASSIGN_REMOVE) &&
-           nodei_ttl_left(a->now_s, a->cell.ttl, a->cell.local_s) == out->ttl;
+           ((a->cell.flags & MODEL_CELL_DEAD) != 0) ==
+               (out->assignment_kind == CASSI_ASSIGN_REMOVE) &&
+           cassi_ttl_left(a->now_s, a->cell.ttl, a->cell.local_s) == out->ttl;
 }
 
 /* Consumes a run of elements that one assignment can add or remove. */
-static int assign_element_run(struct row_translator *a, const struct base_column *column,
-                              enum nodei_assignment_kind assignment_kind)
+static int assign_element_run(struct row_translator *a, const struct model_column *column,
+                              enum cassi_assignment_kind assignment_kind)
 {
-    struct nodei_assignment *out = add_assignment(a, column);
-    struct base_cell_assembler collection;
+    struct cassi_assignment *out = add_assignment(a, column);
+    struct model_cell_assembler collection;
     struct base_buf *value = new_buffer(a);
     enum list_position first = POSITION_APPENDED, list_position = first;
     int64_t ticks = 0, low = INT64_MAX, high = 0;
-    const bool is_list = column->type->kind == BASE_TYPE_LIST;
+    const bool is_list = column->type->kind == MODEL_TYPE_LIST;
     out->assignment_kind = assignment_kind;
     out->is_null = false;
     int rc =
-        value ? base_cell_assembler_begin(&collection, column->type, value, a->err) : no_memory(a);
+        value ? model_cell_assembler_begin(&collection, column->type, value, a->err) : no_memory(a);
     if (rc == BASE_OK && is_list)
         rc = classify_element(a, column, &first, &ticks);
     while (rc == BASE_OK && continues_run(a, out)) {
@@ -184,17 +185,17 @@ static int assign_element_run(struct row_translator *a, const struct base_column
             break;
         low = ticks < low ? ticks : low;
         high = ticks > high ? ticks : high;
-        a->cell.flags &= (uint8_t)~BASE_CELL_DEAD;
-        rc = base_cell_assembler_add(&collection, &a->cell, a->err);
+        a->cell.flags &= (uint8_t)~MODEL_CELL_DEAD;
+        rc = model_cell_assembler_add(&collection, &a->cell, a->err);
         advance_cell(a);
     }
-    if (is_list && assignment_kind == NODEI_ASSIGN_APPEND)
+    if (is_list && assignment_kind == CASSI_ASSIGN_APPEND)
         a->ends->appended = high;
     else if (is_list)
         a->ends->prepended = low;
     bool is_null;
     if (rc == BASE_OK)
-        rc = base_cell_assembler_end(&collection, &is_null, a->err);
+        rc = model_cell_assembler_end(&collection, &is_null, a->err);
     if (rc == BASE_OK)
         out->value = base_slice(value->data + collection.start, value->len - collection.start);
     return rc;
@@ -202,7 +203,7 @@ static int assign_element_run(struct row_translator *a, const struct base_column
 
 /* Adds the assignment for the current cell of a list. Returns INVALID if CQL cannot address the
  * element. */
-static int assign_list_element(struct row_translator *a, const struct base_column *column)
+static int assign_list_element(struct row_translator *a, const struct model_column *column)
 {
     enum list_position list_position;
     int64_t ticks;
@@ -213,11 +214,11 @@ static int assign_list_element(struct row_translator *a, const struct base_colum
     case POSITION_INDEXED:
         return assign_list_index(a, column, ticks);
     case POSITION_APPENDED:
-        return assign_element_run(a, column, NODEI_ASSIGN_APPEND);
+        return assign_element_run(a, column, CASSI_ASSIGN_APPEND);
     case POSITION_PREPENDED:
-        return assign_element_run(a, column, NODEI_ASSIGN_PREPEND);
+        return assign_element_run(a, column, CASSI_ASSIGN_PREPEND);
     case POSITION_ALREADY_ADDED:
-        if (!(a->cell.flags & BASE_CELL_DEAD && a->cell.flags & BASE_CELL_EXPIRING))
+        if (!(a->cell.flags & MODEL_CELL_DEAD && a->cell.flags & MODEL_CELL_EXPIRING))
             break;
         advance_cell(a); /* It has expired before it was sent. */
         return BASE_OK;
@@ -229,17 +230,17 @@ static int assign_list_element(struct row_translator *a, const struct base_colum
 }
 
 /* Adds the assignment for the current cell of any multi-cell column. */
-static int assign_element(struct row_translator *a, const struct base_column *column)
+static int assign_element(struct row_translator *a, const struct model_column *column)
 {
     switch (column->type->kind) {
-    case BASE_TYPE_LIST:
+    case MODEL_TYPE_LIST:
         return assign_list_element(a, column);
-    case BASE_TYPE_MAP:
-        return a->cell.flags & BASE_CELL_DEAD ? assign_map_entry(a, column)
-                                              : assign_element_run(a, column, NODEI_ASSIGN_APPEND);
-    case BASE_TYPE_SET:
+    case MODEL_TYPE_MAP:
+        return a->cell.flags & MODEL_CELL_DEAD ? assign_map_entry(a, column)
+                                               : assign_element_run(a, column, CASSI_ASSIGN_APPEND);
+    case MODEL_TYPE_SET:
         return assign_element_run(
-            a, column, a->cell.flags & BASE_CELL_DEAD ? NODEI_ASSIGN_REMOVE : NODEI_ASSIGN_APPEND);
+            a, column, a->cell.flags & MODEL_CELL_DEAD ? CASSI_ASSIGN_REMOVE : CASSI_ASSIGN_APPEND);
     default:
         return assign_udt_field(a, column);
     }
@@ -247,7 +248,7 @@ static int assign_element(struct row_translator *a, const struct base_column *co
 
 /* Replacing a collection. */
 
-static bool has_cell_of(const struct row_translator *a, const struct base_column *column)
+static bool has_cell_of(const struct row_translator *a, const struct model_column *column)
 {
     return a->more > 0 && a->cell.column == column->id;
 }
@@ -255,7 +256,7 @@ static bool has_cell_of(const struct row_translator *a, const struct base_column
 /* Records that this write has added the current list element, so that a later change of the element
  * is not mistaken for an append. Positions in the future are ignored, because later appends need
  * not follow them. */
-static int note_list_element(struct row_translator *a, const struct base_column *column)
+static int note_list_element(struct row_translator *a, const struct model_column *column)
 {
     enum list_position list_position;
     int64_t ticks;
@@ -267,19 +268,19 @@ static int note_list_element(struct row_translator *a, const struct base_column 
 
 /* Consumes the run of live elements that have the timestamp and TTL of `out`, and makes them its
  * value. List elements keep their order, whatever their paths are. */
-static int collect_run(struct row_translator *a, struct nodei_assignment *out)
+static int collect_run(struct row_translator *a, struct cassi_assignment *out)
 {
-    struct base_cell_assembler run;
+    struct model_cell_assembler run;
     struct base_buf *value = new_buffer(a);
     int rc =
-        value ? base_cell_assembler_begin(&run, out->column->type, value, a->err) : no_memory(a);
+        value ? model_cell_assembler_begin(&run, out->column->type, value, a->err) : no_memory(a);
     for (; rc == BASE_OK && continues_run(a, out); advance_cell(a)) {
-        rc = base_cell_assembler_add(&run, &a->cell, a->err);
-        if (rc == BASE_OK && out->column->type->kind == BASE_TYPE_LIST)
+        rc = model_cell_assembler_add(&run, &a->cell, a->err);
+        if (rc == BASE_OK && out->column->type->kind == MODEL_TYPE_LIST)
             rc = note_list_element(a, out->column);
     }
     if (rc == BASE_OK)
-        rc = base_cell_assembler_end(&run, &out->is_null, a->err);
+        rc = model_cell_assembler_end(&run, &out->is_null, a->err);
     if (rc == BASE_OK && !out->is_null)
         out->value = base_slice(value->data + run.start, value->len - run.start);
     return rc;
@@ -288,24 +289,24 @@ static int collect_run(struct row_translator *a, struct nodei_assignment *out)
 /* Consumes a complex deletion and the elements that follow it. The server deletes at T - 1 when a
  * collection is assigned at T, so the first assignment stands for the deletion and includes the
  * leading elements that were written at T. */
-static int replace_collection(struct row_translator *a, const struct base_column *column)
+static int replace_collection(struct row_translator *a, const struct model_column *column)
 {
-    const enum base_type_kind kind = column->type->kind;
-    struct nodei_assignment *replacement = add_assignment(a, column);
+    const enum model_type_kind kind = column->type->kind;
+    struct cassi_assignment *replacement = add_assignment(a, column);
     replacement->ts += replacement->ts < INT64_MAX;
     advance_cell(a);
     if (has_cell_of(a, column) && a->cell.ts == replacement->ts)
-        replacement->ttl = nodei_ttl_left(a->now_s, a->cell.ttl, a->cell.local_s);
+        replacement->ttl = cassi_ttl_left(a->now_s, a->cell.ttl, a->cell.local_s);
     int rc = collect_run(a, replacement);
     while (rc == BASE_OK && has_cell_of(a, column)) {
-        const bool is_dead = (a->cell.flags & BASE_CELL_DEAD) != 0;
-        if (is_dead && kind == BASE_TYPE_LIST) {
+        const bool is_dead = (a->cell.flags & MODEL_CELL_DEAD) != 0;
+        if (is_dead && kind == MODEL_TYPE_LIST) {
             advance_cell(a); /* The server never had this element. */
-        } else if (is_dead || kind == BASE_TYPE_UDT) {
+        } else if (is_dead || kind == MODEL_TYPE_UDT) {
             rc = assign_element(a, column);
         } else {
-            struct nodei_assignment *run = add_assignment(a, column);
-            run->assignment_kind = NODEI_ASSIGN_APPEND;
+            struct cassi_assignment *run = add_assignment(a, column);
+            run->assignment_kind = CASSI_ASSIGN_APPEND;
             rc = collect_run(a, run);
         }
     }
@@ -313,32 +314,33 @@ static int replace_collection(struct row_translator *a, const struct base_column
 }
 
 /* Consumes a counter cell. The total of its counter context is the increment. */
-static int assign_counter(struct row_translator *a, const struct base_column *column)
+static int assign_counter(struct row_translator *a, const struct model_column *column)
 {
-    struct nodei_assignment *out = add_assignment(a, column);
+    struct cassi_assignment *out = add_assignment(a, column);
     int64_t total;
     uint8_t *bytes = base_arena_alloc(a->arena, 8);
     if (!bytes)
         return no_memory(a);
-    if (!out->is_null && !base_counter_total(a->cell.value, &total))
+    if (!out->is_null && !model_counter_total(a->cell.value, &total))
         return base_err_set(a->err, BASE_E_CORRUPT, "write: malformed counter");
     if (!out->is_null)
         base_put_be64(bytes, (uint64_t)total);
-    out->assignment_kind = NODEI_ASSIGN_APPEND;
+    out->assignment_kind = CASSI_ASSIGN_APPEND;
     out->value = base_slice(bytes, 8);
     advance_cell(a);
     return BASE_OK;
 }
 
-int nodei_build_assignments(struct base_arena *arena, const struct base_table *table,
-                            const struct base_row *row, int64_t now_s, struct nodei_list_ends *ends,
-                            struct nodei_assignment **out, size_t *count, struct base_err *err)
+int cassi_build_assignments(struct base_arena *arena, const struct model_table *table,
+                            const struct model_row *row, int64_t now_s,
+                            struct cassi_list_ends *ends, struct cassi_assignment **out,
+                            size_t *count, struct base_err *err)
 {
     struct row_translator a = {.arena = arena,
                                .now_s = now_s,
-                               .has_marker = row->flags & BASE_ROW_LIVENESS,
+                               .has_marker = row->flags & MODEL_ROW_LIVENESS,
                                .ends = ends,
-                               .it = base_cells_begin(row),
+                               .it = model_cells_begin(row),
                                .err = err};
     size_t cells = 0;
     int rc = BASE_OK;
@@ -347,17 +349,17 @@ int nodei_build_assignments(struct base_arena *arena, const struct base_table *t
     a.items = base_arena_alloc(arena, (cells + 1) * sizeof *a.items);
     if (!a.items)
         return no_memory(&a);
-    a.it = base_cells_begin(row);
+    a.it = model_cells_begin(row);
     advance_cell(&a);
     while (rc == BASE_OK && a.more > 0) {
-        const struct base_column *column = base_table_column_by_id(table, a.cell.column);
+        const struct model_column *column = model_table_column_by_id(table, a.cell.column);
         if (!column)
             return base_err_set(err, BASE_E_STALE, "a column was dropped or changed concurrently");
-        if (a.cell.flags & BASE_CELL_COMPLEX_DELETION) {
+        if (a.cell.flags & MODEL_CELL_COMPLEX_DELETION) {
             rc = replace_collection(&a, column);
-        } else if (base_type_is_multicell(column->type)) {
+        } else if (model_type_is_multicell(column->type)) {
             rc = assign_element(&a, column);
-        } else if (column->type->kind == BASE_TYPE_COUNTER) {
+        } else if (column->type->kind == MODEL_TYPE_COUNTER) {
             rc = assign_counter(&a, column);
         } else {
             (void)add_assignment(&a, column);
@@ -369,37 +371,37 @@ int nodei_build_assignments(struct base_arena *arena, const struct base_table *t
     return rc;
 }
 
-void nodei_put_assignment(struct nodei_statement *s, const struct nodei_assignment *a)
+void cassi_put_assignment(struct cassi_statement *s, const struct cassi_assignment *a)
 {
-    nodei_put_name(s, a->column->name);
-    if (a->assignment_kind == NODEI_ASSIGN_ENTRY) {
-        nodei_put_text(s, "[");
-        nodei_put_value(s, a->element, false);
-        nodei_put_text(s, "]");
-    } else if (a->assignment_kind == NODEI_ASSIGN_FIELD) {
-        nodei_put_text(s, ".");
-        nodei_put_name(s, a->element);
+    cassi_put_name(s, a->column->name);
+    if (a->assignment_kind == CASSI_ASSIGN_ENTRY) {
+        cassi_put_text(s, "[");
+        cassi_put_value(s, a->element, false);
+        cassi_put_text(s, "]");
+    } else if (a->assignment_kind == CASSI_ASSIGN_FIELD) {
+        cassi_put_text(s, ".");
+        cassi_put_name(s, a->element);
     }
-    nodei_put_text(s, " = ");
-    if (a->assignment_kind == NODEI_ASSIGN_APPEND || a->assignment_kind == NODEI_ASSIGN_REMOVE) {
-        nodei_put_name(s, a->column->name);
-        nodei_put_text(s, a->assignment_kind == NODEI_ASSIGN_APPEND ? " + " : " - ");
+    cassi_put_text(s, " = ");
+    if (a->assignment_kind == CASSI_ASSIGN_APPEND || a->assignment_kind == CASSI_ASSIGN_REMOVE) {
+        cassi_put_name(s, a->column->name);
+        cassi_put_text(s, a->assignment_kind == CASSI_ASSIGN_APPEND ? " + " : " - ");
     }
-    nodei_put_value(s, a->value, a->is_null);
-    if (a->assignment_kind == NODEI_ASSIGN_PREPEND) {
-        nodei_put_text(s, " + ");
-        nodei_put_name(s, a->column->name);
+    cassi_put_value(s, a->value, a->is_null);
+    if (a->assignment_kind == CASSI_ASSIGN_PREPEND) {
+        cassi_put_text(s, " + ");
+        cassi_put_name(s, a->column->name);
     }
-    s->counts |= a->column->type->kind == BASE_TYPE_COUNTER;
-    s->is_non_idempotent |= !nodei_assignment_is_idempotent(a);
+    s->counts |= a->column->type->kind == MODEL_TYPE_COUNTER;
+    s->is_non_idempotent |= !cassi_assignment_is_idempotent(a);
 }
 
 /* The server gives list elements new paths on every write. Even `l = [1]` yields [1, 1] when it is
  * applied twice with one timestamp, because its deletion covers only older elements. */
-bool nodei_assignment_is_idempotent(const struct nodei_assignment *a)
+bool cassi_assignment_is_idempotent(const struct cassi_assignment *a)
 {
-    const struct base_type *type = a->column->type;
-    if (type->kind == BASE_TYPE_LIST && base_type_is_multicell(type))
-        return a->assignment_kind == NODEI_ASSIGN_VALUE && a->is_null;
-    return type->kind != BASE_TYPE_COUNTER;
+    const struct model_type *type = a->column->type;
+    if (type->kind == MODEL_TYPE_LIST && model_type_is_multicell(type))
+        return a->assignment_kind == CASSI_ASSIGN_VALUE && a->is_null;
+    return type->kind != MODEL_TYPE_COUNTER;
 }

@@ -1,19 +1,19 @@
 /* Implements the session backend (node/session/backend.h) for a foreign cluster. */
-#include "model/schema/schema.h"
-#include "cql/cql.h"
-#include "node/client.h"
 #include "cassandra/cassandra_private.h"
+#include "cql/cql.h"
+#include "model/schema/schema.h"
+#include "node/client.h"
 
 /* Processes the cluster's events. There is nothing to wait for. */
 static int wait_ready(struct node *node, const struct node_session *session, struct base_err *err)
 {
     (void)session, (void)err;
-    nodei_foreign_poll_events(node->foreign);
+    cassi_poll_events(node->foreign);
     return BASE_OK;
 }
 
 /* Reports every table as durable. The server checks that the table exists. */
-static int check_table(struct node_session *session, const struct base_table *table, bool *durable,
+static int check_table(struct node_session *session, const struct model_table *table, bool *durable,
                        struct base_err *err)
 {
     (void)table;
@@ -22,28 +22,28 @@ static int check_table(struct node_session *session, const struct base_table *ta
 }
 
 /* Describes a new table as part of a snapshot, which gives its columns their order. */
-static int describe_new_table(struct node *node, const struct base_change *change,
+static int describe_new_table(struct node *node, const struct model_change *change,
                               struct base_buf *out, struct base_err *err)
 {
-    struct base_schema *before = node_schema(node), *after = NULL;
-    int rc = base_schema_apply(before, change, &after, err);
+    struct model_schema *before = node_schema(node), *after = NULL;
+    int rc = model_schema_apply(before, change, &after, err);
     if (rc == BASE_OK)
-        rc = cql_describe_table(base_schema_table(after, change->keyspace, change->name), out);
-    base_schema_release(after);
-    base_schema_release(before);
+        rc = cql_describe_table(model_schema_table(after, change->keyspace, change->name), out);
+    model_schema_release(after);
+    model_schema_release(before);
     return rc;
 }
 
 /* Renders a schema change as CQL. It comes from CREATE VIRTUAL TABLE, or from a CQL statement that
  * was not forwarded because the transaction has buffered writes. Returns INVALID unless it creates
  * a keyspace or a table. */
-static int format_change_as_cql(struct node *node, const struct base_change *change,
+static int format_change_as_cql(struct node *node, const struct model_change *change,
                                 struct base_buf *out, struct base_err *err)
 {
     int rc;
-    if (change->kind == BASE_CHANGE_KEYSPACE_CREATE)
+    if (change->kind == MODEL_CHANGE_KEYSPACE_CREATE)
         rc = cql_describe_keyspace(change->keyspace_new, out);
-    else if (change->kind == BASE_CHANGE_TABLE_CREATE)
+    else if (change->kind == MODEL_CHANGE_TABLE_CREATE)
         rc = describe_new_table(node, change, out, err);
     else
         return base_err_set(err, BASE_E_INVALID,
@@ -52,43 +52,43 @@ static int format_change_as_cql(struct node *node, const struct base_change *cha
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "cannot format the schema change as CQL");
 }
 
-static int change_schema(struct node *node, const struct base_change *change, struct base_err *err)
+static int change_schema(struct node *node, const struct model_change *change, struct base_err *err)
 {
     struct base_buf text;
     struct base_arena arena;
-    struct driver_reply reply;
-    struct nodei_connection_spec wanted = {0};
+    struct cass_reply reply;
+    struct cassi_connection_spec wanted = {0};
     base_buf_init(&text, NODEI_CHANGE_SIZE_MAX);
     base_arena_init(&arena);
     int rc = format_change_as_cql(node, change, &text, err);
     const struct cql_query query = {.text = base_buf_view(&text)};
     if (rc == BASE_OK)
-        rc = nodei_foreign_run_unprepared(node->foreign, &wanted, &query, "", &arena, &reply, err);
+        rc = cassi_run_unprepared(node->foreign, &wanted, &query, "", &arena, &reply, err);
     if (rc == BASE_OK)
-        rc = nodei_foreign_refresh_after_ddl(node, NULL, err);
+        rc = cassi_refresh_after_ddl(node, NULL, err);
     base_arena_fini(&arena);
     base_buf_fini(&text);
     return rc;
 }
 
-const struct nodei_backend nodei_backend_foreign = {
-    .find_index = nodei_find_server_index,
+const struct nodei_backend cassi_backend = {
+    .find_index = cassi_find_server_index,
     .reads_ahead = 16,
-    .keys_ahead = NODEI_FOREIGN_KEYS_AHEAD,
+    .keys_ahead = CASSI_KEYS_AHEAD,
     .evaluates_remotely = true,
     .wait = wait_ready,
     .check_table = check_table,
-    .check_available = nodei_foreign_check_available,
+    .check_available = cassi_check_available,
     .availability_ttl_ns = 0, /* write_checks.c has its own cache */
-    .check_batch = nodei_foreign_check_batch,
-    .write = nodei_foreign_write,
-    .read = nodei_foreign_read,
+    .check_batch = cassi_check_batch,
+    .write = cassi_write,
+    .read = cassi_read,
     .release_stream = nodei_pages_release_stream,
-    .next = nodei_foreign_next,
-    .refresh_schema = nodei_foreign_refresh_schema,
+    .next = cassi_next,
+    .refresh_schema = cassi_refresh_schema,
     .change = change_schema,
-    .call_logs = nodei_foreign_call_logs,
-    .fetch_log_schema = nodei_foreign_fetch_log_schema,
-    .query = nodei_foreign_query,
-    .prepare = nodei_foreign_prepare,
+    .call_logs = cassi_call_logs,
+    .fetch_log_schema = cassi_fetch_log_schema,
+    .query = cassi_query,
+    .prepare = cassi_prepare,
 };

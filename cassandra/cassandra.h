@@ -9,15 +9,15 @@
 struct nodei_backend;
 
 /* Connects to the cluster at node->location, authenticates, reads the schema and installs
- * nodei_backend_foreign. The caller must call nodei_foreign_close() even after a failure. */
-BASE_MUST int nodei_foreign_open(struct node *node, struct base_err *err);
+ * cassi_backend. The caller must call cass_backend_close() even after a failure. */
+BASE_MUST int cass_backend_open(struct node *node, struct base_err *err);
 /* Closes all connections and frees node->foreign, which may be partly initialized or NULL. No
  * request may be in flight. */
-void nodei_foreign_close(struct node *node);
+void cass_backend_close(struct node *node);
 /* Handles one phase of fork(). The child drops the inherited connections without disturbing the
  * parent's use of them, and opens its own on demand. */
-void nodei_foreign_fork(struct node *node, enum nodei_fork_phase phase);
+void cass_backend_fork(struct node *node, enum nodei_fork_phase phase);
 
-extern const struct nodei_backend nodei_backend_foreign;
+extern const struct nodei_backend cassi_backend;
 
 #endif

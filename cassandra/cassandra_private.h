@@ -5,39 +5,39 @@
 
 #include "base/arena.h"
 #include "base/container/hash_table.h"
-#include "model/row/read.h"
+#include "cassandra/cassandra.h"
 #include "cassandra/driver/client.h"
 #include "cassandra/driver/cluster.h"
 #include "cassandra/driver/control.h"
 #include "cassandra/driver/probes.h"
+#include "model/row/read.h"
 #include "node/core/pool.h"
-#include "cassandra/cassandra.h"
 #include "node/session/backend.h"
 #include "node/session/pages.h"
 
-struct base_mutation;
+struct model_mutation;
 
 enum {
-    NODEI_BATCH_STATEMENTS_MAX = 65535, /* the protocol's count has 16 bits */
-    NODEI_FOREIGN_KEYS_AHEAD = 64,      /* partitions per SELECT; Cassandra advises at most 100 */
+    CASSI_BATCH_STATEMENTS_MAX = 65535, /* the protocol's count has 16 bits */
+    CASSI_KEYS_AHEAD = 64,              /* partitions per SELECT; Cassandra advises at most 100 */
 };
 
 /* What the server's guardrails permit in a SELECT, as far as is known (guardrails.c). */
-struct nodei_select_limits {
+struct cassi_select_limits {
     uint32_t page_rows;     /* at most INT32_MAX */
-    uint32_t in_values;     /* a power of two, at most NODEI_FOREIGN_KEYS_AHEAD */
+    uint32_t in_values;     /* a power of two, at most CASSI_KEYS_AHEAD */
     bool forbids_filtering; /* ALLOW FILTERING is refused */
 };
 
 /* Statement builder (statement.c). A statement is CQL text plus one value for each bind marker. */
-struct nodei_value_ref { /* location of a bound value in `bytes` */
+struct cassi_value_ref { /* location of a bound value in `bytes` */
     size_t at, len;
     bool is_null;
 };
-struct nodei_statement {
+struct cassi_statement {
     struct base_buf text, bytes;
     /* One entry for each bind marker, in order; `count` are in use. */
-    struct nodei_value_ref *value_refs;
+    struct cassi_value_ref *value_refs;
     size_t count, cap;
     size_t condition_count; /* conditions in the WHERE clause */
     size_t group;           /* write.c sends the statements of one group together */
@@ -49,51 +49,51 @@ struct nodei_statement {
     bool is_non_idempotent; /* not idempotent: changes a counter or writes list elements */
     int rc;                 /* first error while building: NOMEM or LIMIT */
 };
-void nodei_statement_init(struct nodei_statement *s);
-void nodei_statement_reset(struct nodei_statement *s);
-void nodei_statement_fini(struct nodei_statement *s);
-void nodei_put_text(struct nodei_statement *s, const char *text);
-void nodei_put_name(struct nodei_statement *s, struct base_slice name);
-void nodei_put_table(struct nodei_statement *s, const struct base_table *table);
+void cassi_statement_init(struct cassi_statement *s);
+void cassi_statement_reset(struct cassi_statement *s);
+void cassi_statement_fini(struct cassi_statement *s);
+void cassi_put_text(struct cassi_statement *s, const char *text);
+void cassi_put_name(struct cassi_statement *s, struct base_slice name);
+void cassi_put_table(struct cassi_statement *s, const struct model_table *table);
 /* Starts the next condition by appending WHERE or AND. */
-void nodei_put_where(struct nodei_statement *s);
+void cassi_put_where(struct cassi_statement *s);
 /* Appends a bind marker and copies its value into the statement. */
-void nodei_put_value(struct nodei_statement *s, struct base_slice value, bool is_null);
+void cassi_put_value(struct cassi_statement *s, struct base_slice value, bool is_null);
 /* Appends a bind marker for a value that is already in s->bytes. */
-void nodei_put_value_ref(struct nodei_statement *s, struct nodei_value_ref place);
-void nodei_put_int(struct nodei_statement *s, int32_t value);
-void nodei_put_bigint(struct nodei_statement *s, int64_t value);
+void cassi_put_value_ref(struct cassi_statement *s, struct cassi_value_ref place);
+void cassi_put_int(struct cassi_statement *s, int32_t value);
+void cassi_put_bigint(struct cassi_statement *s, int64_t value);
 
 /* Appends equality conditions for the encoded partition key `pkey`, and sets the statement's
  * routing token. (where.c) */
-BASE_MUST int nodei_put_partition(struct nodei_statement *s, const struct base_table *table,
+BASE_MUST int cassi_put_partition(struct cassi_statement *s, const struct model_table *table,
                                   struct base_slice pkey, struct base_err *err);
-/* Consumes at most `max` entries of base_read.row_keys from `keys` and appends them as one IN
+/* Consumes at most `max` entries of model_read.row_keys from `keys` and appends them as one IN
  * condition. Stores their number in *count. The table's partition key must have a single column. */
-BASE_MUST int nodei_put_partitions(struct nodei_statement *s, const struct base_table *table,
+BASE_MUST int cassi_put_partitions(struct cassi_statement *s, const struct model_table *table,
                                    struct base_reader *keys, size_t max, size_t *count,
                                    struct base_err *err);
 /* Appends conditions that select the clustering range. If CQL cannot express the range, returns
  * INVALID when `exact` is set, and otherwise selects a wider range. */
-BASE_MUST int nodei_put_range(struct nodei_statement *s, const struct base_table *table,
-                              const struct base_range *range, bool exact, struct base_err *err);
+BASE_MUST int cassi_put_range(struct cassi_statement *s, const struct model_table *table,
+                              const struct model_range *range, bool exact, struct base_err *err);
 /* Appends an IN condition on the clustering key. Each of the `count` ranges must be a single
  * row. */
-BASE_MUST int nodei_put_rows(struct nodei_statement *s, const struct base_table *table,
-                             const struct base_range *ranges, size_t count, struct base_err *err);
+BASE_MUST int cassi_put_rows(struct cassi_statement *s, const struct model_table *table,
+                             const struct model_range *ranges, size_t count, struct base_err *err);
 
 /* Translation of a row's cells into CQL assignments (assignments.c). */
-enum nodei_assignment_kind {
-    NODEI_ASSIGN_VALUE,   /* c = ? */
-    NODEI_ASSIGN_ENTRY,   /* c[?] = ? */
-    NODEI_ASSIGN_FIELD,   /* c.field = ? */
-    NODEI_ASSIGN_APPEND,  /* c = c + ?, also for counters */
-    NODEI_ASSIGN_PREPEND, /* c = ? + c */
-    NODEI_ASSIGN_REMOVE,  /* c = c - ? */
+enum cassi_assignment_kind {
+    CASSI_ASSIGN_VALUE,   /* c = ? */
+    CASSI_ASSIGN_ENTRY,   /* c[?] = ? */
+    CASSI_ASSIGN_FIELD,   /* c.field = ? */
+    CASSI_ASSIGN_APPEND,  /* c = c + ?, also for counters */
+    CASSI_ASSIGN_PREPEND, /* c = ? + c */
+    CASSI_ASSIGN_REMOVE,  /* c = c - ? */
 };
-struct nodei_assignment {
-    const struct base_column *column;
-    enum nodei_assignment_kind assignment_kind;
+struct cassi_assignment {
+    const struct model_column *column;
+    enum cassi_assignment_kind assignment_kind;
     struct base_slice element; /* ENTRY: map key or list index; FIELD: field name */
     struct base_slice value;
     int64_t ts;
@@ -102,88 +102,85 @@ struct nodei_assignment {
 };
 /* Tracks the list elements that one write has already added. A list element's position is a
  * time-based UUID, whose time is counted in ticks of 100 ns. */
-struct nodei_list_ends {
+struct cassi_list_ends {
     int64_t appended, prepended; /* outermost positions so far, in ticks; 0 if none */
 };
 /* Translates the cells of `row` into an array of *count assignments, allocated in `arena`, and
  * updates `ends`. Returns INVALID if CQL cannot express a cell, or STALE if its column or UDT field
  * no longer exists. */
-BASE_MUST int nodei_build_assignments(struct base_arena *arena, const struct base_table *table,
-                                      const struct base_row *row, int64_t now_s,
-                                      struct nodei_list_ends *ends, struct nodei_assignment **out,
+BASE_MUST int cassi_build_assignments(struct base_arena *arena, const struct model_table *table,
+                                      const struct model_row *row, int64_t now_s,
+                                      struct cassi_list_ends *ends, struct cassi_assignment **out,
                                       size_t *count, struct base_err *err);
 /* Appends the assignment to a SET clause, and records in `s` whether it changes a counter or is not
  * idempotent. */
-void nodei_put_assignment(struct nodei_statement *s, const struct nodei_assignment *a);
+void cassi_put_assignment(struct cassi_statement *s, const struct cassi_assignment *a);
 /* Returns false if applying the assignment twice differs from applying it once. */
-bool nodei_assignment_is_idempotent(const struct nodei_assignment *a);
+bool cassi_assignment_is_idempotent(const struct cassi_assignment *a);
 /* Returns the TTL in seconds that makes a cell written at now_s expire at expires_s, between 1 and
  * `ttl`. Returns 0 if `ttl` is 0. */
-int32_t nodei_ttl_left(int64_t now_s, int32_t ttl, int64_t expires_s);
+int32_t cassi_ttl_left(int64_t now_s, int32_t ttl, int64_t expires_s);
 
 /* Checks of buffered writes (write_checks.c): the backend's check_available and check_batch. */
-struct nodei_batch_limits {  /* from system_views.settings; sizes in bytes, SIZE_MAX if unknown */
+struct cassi_batch_limits {  /* from system_views.settings; sizes in bytes, SIZE_MAX if unknown */
     size_t data_size_max;    /* batch_size_fail_threshold */
     size_t message_size_max; /* the lowest limit of a request or a mutation */
     const char *message_setting; /* the name of that limit */
     bool is_ringlet;             /* the server measures a batch by its encoded mutations */
-    uint64_t expires_ms;         /* on the clock of nodei_foreign_now_ms() */
+    uint64_t expires_ms;         /* on the clock of cassi_now_ms() */
 };
-struct nodei_cached_probe { /* an availability probe that did not return UNAVAILABLE */
+struct cassi_cached_probe { /* an availability probe that did not return UNAVAILABLE */
     uint64_t key;        /* hash of the keyspace, the level and the replicas that seem to be down */
-    uint64_t expires_ms; /* on the clock of nodei_foreign_now_ms() */
+    uint64_t expires_ms; /* on the clock of cassi_now_ms() */
 };
-BASE_MUST int nodei_foreign_check_available(struct node_session *session,
-                                            const struct base_table *table, struct base_slice pkey,
-                                            int consistency, struct nodei_availability *out,
-                                            struct base_err *err);
-BASE_MUST int nodei_foreign_check_batch(struct node_session *session,
-                                        struct nodei_write_totals *tally, struct base_err *err);
+BASE_MUST int cassi_check_available(struct node_session *session, const struct model_table *table,
+                                    struct base_slice pkey, int consistency,
+                                    struct nodei_availability *out, struct base_err *err);
+BASE_MUST int cassi_check_batch(struct node_session *session, struct nodei_write_totals *tally,
+                                struct base_err *err);
 /* Returns INVALID if a schema change has made a buffered write impossible. A read would not see
  * that write. Examines the buffer at most once for each schema. */
-BASE_MUST int nodei_foreign_check_buffered_writes(struct node_session *session,
-                                                  struct base_err *err);
+BASE_MUST int cassi_check_buffered_writes(struct node_session *session, struct base_err *err);
 /* Translates a mutation without sending it, and adds the number of its statements and their bytes
  * in a BATCH request to the totals. Returns INVALID if CQL cannot express it. (write.c) */
-BASE_MUST int nodei_foreign_measure_mutation(struct node_session *session,
-                                             const struct base_mutation *mutation,
-                                             size_t *statement_count, size_t *message_size,
-                                             struct base_err *err);
+BASE_MUST int cassi_measure_mutation(struct node_session *session,
+                                     const struct model_mutation *mutation, size_t *statement_count,
+                                     size_t *message_size, struct base_err *err);
 /* Returns the bytes that Apache Cassandra 5.0 counts against batch_size_fail_threshold for the
  * mutation, or 0 if its table is not in the schema. (data_size.c) */
-size_t nodei_cassandra_data_size(const struct base_schema *schema, const struct base_mutation *m);
+size_t cassi_data_size(const struct model_schema *schema, const struct model_mutation *m);
 
 /* Connection pool (connections.c). */
-struct nodei_connection { /* a connection to one node, used by one thread at a time */
+struct cassi_pooled { /* a connection to one node, used by one thread at a time */
     struct nodei_pool_entry pooled;
-    struct driver_connection c;
+    struct cass_connection c;
     size_t host; /* index into the cluster's hosts */
     char name[64];
     bool has_request_in_flight; /* a request is in flight */
     bool is_broken;             /* a driver call failed, so further responses cannot be matched */
-    char keyspace[BASE_NAME_LEN_MAX + 1];
+    char keyspace[MODEL_NAME_LEN_MAX + 1];
 };
-struct nodei_foreign {
+struct cassi_client {
     const struct node_location *location; /* borrowed from `node` */
     char password[256];
     struct node *node;
-    struct driver_cluster cluster;   /* the known nodes */
+    struct cass_cluster cluster;     /* the known nodes */
     struct base_hash_table prepared; /* by statement text; the newest entry is the valid one */
-    atomic_size_t schema_host;       /* host with the newest schema, or DRIVER_NO_HOST for any */
+    atomic_size_t schema_host;       /* host with the newest schema, or CASS_NO_HOST for any */
     struct base_uuid version;        /* hash of schema_version and truncated_at; under ddl_mutex */
 
     /* The members from here on belong to one process. A forked child zeroes them. */
     struct nodei_pool pool;                 /* its mutex also protects `cluster` and `prepared` */
-    struct nodei_batch_limits batch_limits; /* cached; under the mutex of `pool` */
-    struct nodei_cached_probe cached_probes[64]; /* under the mutex of `pool` */
+    struct cassi_batch_limits batch_limits; /* cached; under the mutex of `pool` */
+    struct cassi_cached_probe cached_probes[64]; /* under the mutex of `pool` */
     /* read.c: the server has rejected WRITETIME of a multi-cell column (before Cassandra 5.0). */
     atomic_bool lacks_element_times;
-    struct nodei_select_limits select_limits; /* under the mutex of `pool` */
+    struct cassi_select_limits select_limits; /* under the mutex of `pool` */
     atomic_bool has_select_limits;            /* a guardrail has set `select_limits` */
     /* Used by topology.c: */
-    pthread_mutex_t events_mutex;  /* Held by the thread that processes cluster events. */
-    struct driver_control control; /* its connection is taken from `pool` */
-    struct driver_probes probes;
+    pthread_mutex_t events_mutex; /* Held by the thread that processes cluster events. */
+    struct cass_control control;  /* its connection is taken from `pool` */
+    struct cass_probes probes;
     _Atomic uint64_t events_polled_ms;  /* When events were last processed. */
     _Atomic uint64_t first_response_ms; /* time of the first response to a statement, or 0 */
     /* Server events report every change that follows a check of the schema at or after this time.
@@ -196,57 +193,56 @@ struct nodei_foreign {
     struct base_err schema_error; /* the error of the last check that failed */
     uint64_t schema_failed_ns;    /* when that check ended, or 0 */
 };
-struct nodei_connection_spec { /* requirements for a connection */
-    struct driver_query_plan route;
+struct cassi_connection_spec { /* requirements for a connection */
+    struct cass_query_plan route;
     const struct node_session *session; /* checked for interrupts; may be NULL */
     bool without_keyspace;              /* no USE may have been executed on it */
     bool only_up;                       /* only nodes that are known to be up */
-    int timeout_ms; /* replaces the request timeout in nodei_foreign_run_unprepared(), unless 0 */
+    int timeout_ms; /* replaces the request timeout in cassi_run_unprepared(), unless 0 */
 };
 /* Takes an idle connection to the next node on wanted->route, or opens one, trying further nodes
- * after a failure. The caller returns it with nodei_connection_release(). Returns UNAVAILABLE if no
+ * after a failure. The caller returns it with cassi_connection_release(). Returns UNAVAILABLE if no
  * node can be reached. */
-BASE_MUST int nodei_connection_take(struct nodei_foreign *f, struct nodei_connection_spec *wanted,
-                                    struct nodei_connection **out, struct base_err *err);
-/* Takes an idle connection to `host`, or to any node for DRIVER_NO_HOST. With `without_keyspace`,
+BASE_MUST int cassi_connection_take(struct cassi_client *f, struct cassi_connection_spec *wanted,
+                                    struct cassi_pooled **out, struct base_err *err);
+/* Takes an idle connection to `host`, or to any node for CASS_NO_HOST. With `without_keyspace`,
  * skips connections that have a current keyspace. Returns NULL if there is none. */
-struct nodei_connection *nodei_connection_take_idle(struct nodei_foreign *f, size_t host,
-                                                    bool without_keyspace);
+struct cassi_pooled *cassi_connection_take_idle(struct cassi_client *f, size_t host,
+                                                bool without_keyspace);
 /* Removes a connection that the caller holds from the pool, closes it and frees it. */
-void nodei_connection_free(struct nodei_foreign *f, struct nodei_connection *conn);
+void cassi_connection_free(struct cassi_client *f, struct cassi_pooled *conn);
 /* Marks a node as suspected down and closes its idle connections. It receives no requests until it
  * has been reached again. */
-void nodei_connection_suspect_host(struct nodei_foreign *f, size_t host);
+void cassi_connection_suspect_host(struct cassi_client *f, size_t host);
 /* Returns a connection to the pool. Closes it instead if a request is still in flight on it, which
  * abandons that request. */
-void nodei_connection_release(struct nodei_foreign *f, struct nodei_connection *conn);
+void cassi_connection_release(struct cassi_client *f, struct cassi_pooled *conn);
 
 /* Returns the node's monotonic clock in milliseconds. */
-static inline uint64_t nodei_foreign_now_ms(const struct nodei_foreign *f)
+static inline uint64_t cassi_now_ms(const struct cassi_client *f)
 {
     return base_clock_mono(f->node->clock).ns / 1000000u;
 }
 /* Processes pending cluster events and probe results, without waiting for the network and at most
  * once per millisecond. There is no event thread, so the thread that runs the next statement calls
  * this. (topology.c) */
-void nodei_foreign_poll_events(struct nodei_foreign *f);
+void cassi_poll_events(struct cassi_client *f);
 /* Records that a statement or a change feed has received a response. The control connection starts
  * shortly after the first one. */
-void nodei_foreign_note_response(struct nodei_foreign *f);
+void cassi_note_response(struct cassi_client *f);
 /* Finds a node when none is known to be up: probes the untried nodes and stores the first that
  * responds in *host. A sole candidate is returned without a probe. Returns UNAVAILABLE or
  * INTERRUPTED on failure. */
-BASE_MUST int nodei_foreign_find_live_host(struct nodei_foreign *f,
-                                           struct nodei_connection_spec *wanted, size_t *host,
-                                           struct base_err *err);
+BASE_MUST int cassi_find_live_host(struct cassi_client *f, struct cassi_connection_spec *wanted,
+                                   size_t *host, struct base_err *err);
 /* Discovers the cluster's members synchronously. Returns CONFIG if the configured data center does
  * not exist. */
-BASE_MUST int nodei_foreign_discover(struct nodei_foreign *f, struct base_err *err);
+BASE_MUST int cassi_discover(struct cassi_client *f, struct base_err *err);
 /* Closes the control connection and cancels all probes. */
-void nodei_foreign_stop_events(struct nodei_foreign *f);
+void cassi_stop_events(struct cassi_client *f);
 
 /* Statement execution (execute.c). */
-struct nodei_request_options {
+struct cassi_request_options {
     int consistency;
     int32_t page_size; /* rows; 0 disables paging */
     struct base_slice paging_state;
@@ -255,81 +251,77 @@ struct nodei_request_options {
     bool local_serial; /* use LOCAL_SERIAL for a lightweight transaction */
 };
 /* Sends a statement, preparing it if necessary, and does not wait for the response. On success,
- * *out is the connection to pass to nodei_foreign_receive(). */
-BASE_MUST int nodei_foreign_send(struct nodei_foreign *f, const struct nodei_statement *s,
-                                 const struct nodei_request_options *options,
-                                 struct nodei_connection **out, struct base_err *err);
-/* Waits for the response to nodei_foreign_send(), retries as cassandra/driver/retry.h allows, and releases
+ * *out is the connection to pass to cassi_receive(). */
+BASE_MUST int cassi_send(struct cassi_client *f, const struct cassi_statement *s,
+                         const struct cassi_request_options *options, struct cassi_pooled **out,
+                         struct base_err *err);
+/* Waits for the response to cassi_send(), retries as cassandra/driver/retry.h allows, and releases
  * the connection in all cases. The reply is allocated in `arena`. A server error is translated into
  * *err. Returns CLOSED if the connection broke, in which case the statement may or may not have
  * been executed. */
-BASE_MUST int nodei_foreign_receive(struct nodei_foreign *f, struct nodei_connection *conn,
-                                    const struct nodei_statement *s,
-                                    const struct nodei_request_options *options,
-                                    struct base_arena *arena, struct driver_reply *reply,
-                                    struct base_err *err);
+BASE_MUST int cassi_receive(struct cassi_client *f, struct cassi_pooled *conn,
+                            const struct cassi_statement *s,
+                            const struct cassi_request_options *options, struct base_arena *arena,
+                            struct cass_reply *reply, struct base_err *err);
 /* Prepares `text` in the session's keyspace. The reply describes its bind markers and result
  * columns. */
-BASE_MUST int nodei_foreign_describe(struct nodei_foreign *f, struct base_slice text,
-                                     struct node_session *session, struct base_arena *arena,
-                                     struct driver_reply *reply, struct base_err *err);
+BASE_MUST int cassi_describe(struct cassi_client *f, struct base_slice text,
+                             struct node_session *session, struct base_arena *arena,
+                             struct cass_reply *reply, struct base_err *err);
 /* Returns true if any of the statements is not idempotent. */
-bool nodei_has_non_idempotent(const struct nodei_statement *statements, size_t count);
+bool cassi_has_non_idempotent(const struct cassi_statement *statements, size_t count);
 /* Executes the statements as one batch. Resends it after a broken connection unless a statement has
  * is_non_idempotent set or options->once marks it as conditional. Returns UNKNOWN if the batch may
  * or may not have been applied, and CONDITION if its conditions did not hold. */
-BASE_MUST int nodei_foreign_execute_batch(struct nodei_foreign *f,
-                                          const struct nodei_statement *statements, size_t count,
-                                          bool logged, const struct nodei_request_options *options,
-                                          struct base_err *err);
+BASE_MUST int cassi_execute_batch(struct cassi_client *f, const struct cassi_statement *statements,
+                                  size_t count, bool logged,
+                                  const struct cassi_request_options *options,
+                                  struct base_err *err);
 /* Returns CONDITION if the reply to a conditional write says that it was not applied. */
-BASE_MUST int nodei_check_applied(const struct driver_reply *reply, struct base_arena *arena,
+BASE_MUST int cassi_check_applied(const struct cass_reply *reply, struct base_arena *arena,
                                   struct base_err *err);
 /* Executes an unprepared query in `keyspace`, which may be empty, on a connection that meets
  * *wanted. The node that was used is the last one in wanted->route.tried. The query is sent only
  * once, so the outcome is unknown after CLOSED. */
-BASE_MUST int nodei_foreign_run_unprepared(struct nodei_foreign *f,
-                                           struct nodei_connection_spec *wanted,
-                                           const struct cql_query *query, const char *keyspace,
-                                           struct base_arena *arena, struct driver_reply *reply,
-                                           struct base_err *err);
+BASE_MUST int cassi_run_unprepared(struct cassi_client *f, struct cassi_connection_spec *wanted,
+                                   const struct cql_query *query, const char *keyspace,
+                                   struct base_arena *arena, struct cass_reply *reply,
+                                   struct base_err *err);
 /* Sleeps, for about 10 ms at most, until the wall clock has passed the millisecond of this node's
  * latest write timestamp. Call it before a lightweight transaction (LWT): the server timestamps an
  * LWT in whole milliseconds, and it must not be older than this node's last write. */
-void nodei_foreign_await_clock(const struct node *node);
+void cassi_await_clock(const struct node *node);
 /* Maps the result of a write that was sent. Returns UNKNOWN if no response arrived, or if the first
  * connection broke (`lost`) and the retry returned UNAVAILABLE. Otherwise returns `rc`. */
-int nodei_foreign_write_outcome(int rc, bool lost, struct base_err *err);
+int cassi_write_outcome(int rc, bool lost, struct base_err *err);
 /* Translates a native protocol error into *err and returns its BASE_E_* code. */
-int nodei_foreign_translate_error(const struct cql_error *error, struct base_err *err);
+int cassi_translate_error(const struct cql_error *error, struct base_err *err);
 /* Empties the client's cache of prepared statements. */
-void nodei_clear_prepared_cache(struct nodei_foreign *f);
+void cassi_clear_prepared_cache(struct cassi_client *f);
 
 /* Runs an idempotent query on the node that has the newest schema, and retries if the connection
  * breaks. (schema.c) */
-BASE_MUST int nodei_foreign_run_on_schema_host(struct nodei_foreign *f,
-                                               const struct cql_query *query,
-                                               const struct node_session *session,
-                                               struct base_arena *arena, struct driver_reply *reply,
-                                               struct base_err *err);
+BASE_MUST int cassi_run_on_schema_host(struct cassi_client *f, const struct cql_query *query,
+                                       const struct node_session *session, struct base_arena *arena,
+                                       struct cass_reply *reply, struct base_err *err);
 /* Asks the server for its schema_version, and reloads the snapshot if that has changed. Unless
  * `force` is set, it does not ask while an earlier answer is still valid (schema.c). After an
  * error the snapshot may be outdated, and the statement must not run. */
-BASE_MUST int nodei_foreign_refresh_schema(struct node *node, const struct node_session *session,
-                                           bool force, struct base_err *err);
+BASE_MUST int cassi_refresh_schema(struct node *node, const struct node_session *session,
+                                   bool force, struct base_err *err);
 /* Waits up to 10 s for schema agreement among the live nodes, then refreshes the schema. Call it
  * after executing DDL. */
-BASE_MUST int nodei_foreign_refresh_after_ddl(struct node *node, const struct node_session *session,
-                                              struct base_err *err);
+BASE_MUST int cassi_refresh_after_ddl(struct node *node, const struct node_session *session,
+                                      struct base_err *err);
 
 /* The result columns of a SELECT (select.c), in order: `key_count` partition key columns, the
  * clustering columns, and the other columns by id. */
-struct nodei_selected {
-    const struct base_column *column;
+struct cassi_selected {
+    const struct model_column *column;
     bool times; /* followed by its WRITETIME and TTL */
 };
-struct nodei_selection {
-    struct nodei_selected *items;
+struct cassi_selection {
+    struct cassi_selected *items;
     /* Values per result row, including those of WRITETIME and TTL. */
     size_t count, key_count, cell_count;
     /* The read has no slices, so SELECT DISTINCT fetches only partition keys and static columns. */
@@ -337,11 +329,11 @@ struct nodei_selection {
 };
 /* Chooses the selection for `cmd`, allocated in `arena`. With cmd->times it includes WRITETIME and
  * TTL of single-cell columns and, if `element_times` is set, of multi-cell columns. NOMEM. */
-BASE_MUST int nodei_select_columns(struct base_arena *arena, const struct base_table *table,
-                                   const struct base_read *cmd, bool element_times,
-                                   struct nodei_selection *out);
+BASE_MUST int cassi_select_columns(struct base_arena *arena, const struct model_table *table,
+                                   const struct model_read *cmd, bool element_times,
+                                   struct cassi_selection *out);
 /* Position of the next SELECT within a read command, which may need several. */
-struct nodei_select_position {
+struct cassi_select_position {
     size_t slice;            /* next slice; returns to 0 after the last */
     struct base_reader keys; /* remaining entries of cmd->row_keys */
     size_t keys_max;         /* maximum number of keys per SELECT */
@@ -349,58 +341,58 @@ struct nodei_select_position {
     bool fetches_static_row; /* select any one row of the partition, for its static columns */
 };
 /* Returns the index through which the server answers a filter that is sent to it, or NULL. */
-const struct base_index *nodei_find_server_index(const struct base_table *table,
-                                                 const struct base_filter *filter);
+const struct model_index *cassi_find_server_index(const struct model_table *table,
+                                                  const struct model_filter *filter);
 /* Returns true if a partition's static row is needed even when the server has no row in the
  * command's slices: the session's transaction may have inserted one there. */
-bool nodei_select_needs_static_row(const struct base_table *table, const struct base_read *cmd);
+bool cassi_select_needs_static_row(const struct model_table *table, const struct model_read *cmd);
 /* Builds the next SELECT for `cmd` in `s` within `limits`, and advances `place`. */
-BASE_MUST int nodei_put_select(struct nodei_statement *s, const struct base_table *table,
-                               const struct base_read *cmd, const struct nodei_selection *selection,
-                               const struct nodei_select_limits *limits,
-                               struct nodei_select_position *place, struct base_err *err);
+BASE_MUST int cassi_put_select(struct cassi_statement *s, const struct model_table *table,
+                               const struct model_read *cmd,
+                               const struct cassi_selection *selection,
+                               const struct cassi_select_limits *limits,
+                               struct cassi_select_position *place, struct base_err *err);
 /* Returns the limits that have been learned so far. Thread-safe, like the next function. */
-struct nodei_select_limits nodei_foreign_get_select_limits(struct nodei_foreign *f);
+struct cassi_select_limits cassi_get_select_limits(struct cassi_client *f);
 /* Examines the text of the INVALID error of a SELECT that was built within *limits. If it reveals a
  * lower limit, updates *limits and those of `f`, and returns true. */
-bool nodei_foreign_learn_guardrail(struct nodei_foreign *f, const char *text,
-                                   struct nodei_select_limits *limits);
+bool cassi_learn_guardrail(struct cassi_client *f, const char *text,
+                           struct cassi_select_limits *limits);
 
 /* Converts the rows of a CQL result into a page (model/page/page.h). (rows.c) */
-struct nodei_foreign_page {
-    const struct base_table *table;
-    const struct base_read *cmd;
-    const struct nodei_selection *selection;
+struct cassi_page {
+    const struct model_table *table;
+    const struct model_read *cmd;
+    const struct cassi_selection *selection;
     int64_t now_s;      /* arrival time of the result; TTLs count from it */
     bool has_partition; /* set when a partition is added; never cleared by rows.c */
     /* `page` is the output, and the other buffers are scratch space. */
     struct base_buf key, pkey, ckey, originals, row, page, keys;
 };
-void nodei_foreign_page_init(struct nodei_foreign_page *rows);
-void nodei_foreign_page_fini(struct nodei_foreign_page *rows);
+void cassi_page_init(struct cassi_page *rows);
+void cassi_page_fini(struct cassi_page *rows);
 /* Replaces rows->page with the rows of `result`. Returns STALE if the columns do not match the
  * selection, or CORRUPT if the rows are malformed or out of order. */
-BASE_MUST int nodei_foreign_page_convert(struct nodei_foreign_page *rows,
-                                         const struct cql_result_info *result,
-                                         struct base_err *err);
+BASE_MUST int cassi_page_convert(struct cassi_page *rows, const struct cql_result_info *result,
+                                 struct base_err *err);
 
 /* Operations of struct nodei_backend (read.c, write.c, query.c, change_logs.c). */
-BASE_MUST int nodei_foreign_call_logs(struct node_session *session, struct nodei_log_call *calls,
-                                      size_t count, struct base_err *err);
-BASE_MUST int nodei_foreign_fetch_log_schema(struct node_session *session, uint64_t epoch,
-                                             struct base_schema **out, struct base_err *err);
-BASE_MUST int nodei_foreign_read(struct node_session *session, const struct base_table *table,
-                                 struct base_read *cmd, int consistency,
-                                 struct nodei_stream *stream, struct base_err *err);
-BASE_MUST int nodei_foreign_next(struct nodei_stream *stream, struct base_live_row *out,
-                                 struct base_err *err);
-BASE_MUST int nodei_foreign_write(struct node_session *session, const struct base_table *table,
-                                  const struct base_write *spec, bool durable,
-                                  struct base_buf *current, struct base_err *err);
-BASE_MUST int nodei_foreign_query(struct node_session *session, struct base_slice text,
-                                  struct cql_exec *exec);
-BASE_MUST int nodei_foreign_prepare(struct node_session *session, struct base_slice text,
-                                    struct base_arena *arena, struct cql_prepared **out,
-                                    struct base_err *err);
+BASE_MUST int cassi_call_logs(struct node_session *session, struct nodei_log_call *calls,
+                              size_t count, struct base_err *err);
+BASE_MUST int cassi_fetch_log_schema(struct node_session *session, uint64_t epoch,
+                                     struct model_schema **out, struct base_err *err);
+BASE_MUST int cassi_read(struct node_session *session, const struct model_table *table,
+                         struct model_read *cmd, int consistency, struct nodei_stream *stream,
+                         struct base_err *err);
+BASE_MUST int cassi_next(struct nodei_stream *stream, struct model_live_row *out,
+                         struct base_err *err);
+BASE_MUST int cassi_write(struct node_session *session, const struct model_table *table,
+                          const struct model_write *spec, bool durable, struct base_buf *current,
+                          struct base_err *err);
+BASE_MUST int cassi_query(struct node_session *session, struct base_slice text,
+                          struct cql_exec *exec);
+BASE_MUST int cassi_prepare(struct node_session *session, struct base_slice text,
+                            struct base_arena *arena, struct cql_prepared **out,
+                            struct base_err *err);
 
 #endif

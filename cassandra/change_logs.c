@@ -5,9 +5,9 @@
 #include <unistd.h>
 
 #include "base/consistency.h"
+#include "cassandra/cassandra_private.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
-#include "cassandra/cassandra_private.h"
 #include "node/session/log_relay.h"
 
 enum { SCHEMA_RETRY_US = 20 * 1000 };
@@ -28,11 +28,11 @@ static int send_request(struct node_session *session, const char *text,
                                                 .values = values,
                                                 .value_count = value_count,
                                                 .serial_consistency = CQL_SERIAL_DEFAULT}};
-    struct driver_reply reply;
-    struct nodei_foreign *f = session->node->foreign;
-    nodei_foreign_poll_events(f); /* a feed may run for days without any other statement */
-    const int rc = nodei_foreign_run_on_schema_host(f, &query, session, arena, &reply, err);
-    nodei_foreign_note_response(f);
+    struct cass_reply reply;
+    struct cassi_client *f = session->node->foreign;
+    cassi_poll_events(f); /* a feed may run for days without any other statement */
+    const int rc = cassi_run_on_schema_host(f, &query, session, arena, &reply, err);
+    cassi_note_response(f);
     if (rc == BASE_E_SYNTAX)
         return base_err_set(err, BASE_E_INVALID,
                             "the server has no change feeds; it is Apache Cassandra or an earlier "
@@ -105,8 +105,8 @@ static int relay_calls(struct node_session *session, struct nodei_log_call *call
     return rc;
 }
 
-int nodei_foreign_call_logs(struct node_session *session, struct nodei_log_call *calls,
-                            size_t count, struct base_err *err)
+int cassi_call_logs(struct node_session *session, struct nodei_log_call *calls, size_t count,
+                    struct base_err *err)
 {
     int rc = BASE_OK;
     for (size_t at = 0; rc == BASE_OK && at < count; at += NODEI_RELAY_CALLS_MAX)
@@ -118,7 +118,7 @@ int nodei_foreign_call_logs(struct node_session *session, struct nodei_log_call 
 
 /* The schema. */
 
-static int fetch_schema(struct node_session *session, struct base_schema **out,
+static int fetch_schema(struct node_session *session, struct model_schema **out,
                         struct base_err *err)
 {
     struct base_reader rows;
@@ -128,20 +128,20 @@ static int fetch_schema(struct node_session *session, struct base_schema **out,
     base_arena_init(&arena);
     int rc = send_request(session, NODEI_RELAY_SCHEMA, NULL, 0, &arena, &rows, err);
     if (rc == BASE_OK)
-        rc = get_row(&rows, &bytes) ? base_schema_decode(bytes, out, err)
+        rc = get_row(&rows, &bytes) ? model_schema_decode(bytes, out, err)
                                     : report_malformed_result(err);
     base_arena_fini(&arena);
     return rc;
 }
 
-int nodei_foreign_fetch_log_schema(struct node_session *session, uint64_t epoch,
-                                   struct base_schema **out, struct base_err *err)
+int cassi_fetch_log_schema(struct node_session *session, uint64_t epoch, struct model_schema **out,
+                           struct base_err *err)
 {
     const struct node *node = session->node;
     const uint64_t end_ns = base_clock_mono(node->clock).ns + node->settings.metadata_timeout_ns;
     int rc;
     while ((rc = fetch_schema(session, out, err)) == BASE_OK && (*out)->epoch < epoch) {
-        base_schema_release(*out);
+        model_schema_release(*out);
         *out = NULL;
         if (nodei_interrupted(session))
             return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");

@@ -10,9 +10,9 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "cassandra/cassandra_private.h"
 #include "net/tls.h"
 #include "node/client.h"
-#include "cassandra/cassandra_private.h"
 
 enum {
     CONNECT_MS = 5000,
@@ -27,14 +27,14 @@ static bool is_interrupted(void *session)
 }
 
 /* Appends a remedy to a TLS or authentication error. */
-static int add_remedy(const struct nodei_foreign *f, enum driver_denial denial, int rc,
+static int add_remedy(const struct cassi_client *f, enum cass_denial denial, int rc,
                       struct base_err *err)
 {
     const char *text = base_err_message(err, rc);
     const char *advice =
-        denial == DRIVER_DENIAL_CLIENT_CERTIFICATE
+        denial == CASS_DENIAL_CLIENT_CERTIFICATE
             ? "specify a client certificate with 'cert=PATH' and 'key=PATH'"
-        : denial == DRIVER_DENIAL_SERVER_CERTIFICATE
+        : denial == CASS_DENIAL_SERVER_CERTIFICATE
             ? "specify the CA that signed the nodes' certificates with 'cacert=PATH'"
         : f->location->user[0] ? "the password is read from the first line of 'secret_file=PATH', "
                                  "or else from RINGLET_PASSWORD"
@@ -47,12 +47,12 @@ static int add_remedy(const struct nodei_foreign *f, enum driver_denial denial, 
 }
 
 /* Connects and authenticates to conn->name. A timeout in the location overrides `connect_ms`. */
-static int connect_host(struct nodei_foreign *f, struct nodei_connection *conn, uint16_t port,
+static int connect_host(struct cassi_client *f, struct cassi_pooled *conn, uint16_t port,
                         int connect_ms, const struct node_session *session, struct base_err *err)
 {
     const struct nodei_settings *s = &f->node->settings;
     const int given_ms = (int)f->location->timeout_ms;
-    const struct driver_config config = {
+    const struct cass_config config = {
         .host = conn->name,
         .port = port,
         .version = (int)f->location->version,
@@ -68,27 +68,27 @@ static int connect_host(struct nodei_foreign *f, struct nodei_connection *conn, 
         .interrupted = is_interrupted,
         .interrupted_ctx = (void *)(uintptr_t)session,
     };
-    int rc = driver_open(&conn->c, &config, err);
+    int rc = cass_open(&conn->c, &config, err);
     return rc == BASE_E_UNAUTHORIZED ? add_remedy(f, conn->c.denial, rc, err) : rc;
 }
 
-static struct nodei_connection *connection_of(struct nodei_pool_entry *one)
+static struct cassi_pooled *connection_of(struct nodei_pool_entry *one)
 {
-    return one ? BASE_CONTAINER(one, struct nodei_connection, pooled) : NULL;
+    return one ? BASE_CONTAINER(one, struct cassi_pooled, pooled) : NULL;
 }
 
-void nodei_connection_free(struct nodei_foreign *f, struct nodei_connection *conn)
+void cassi_connection_free(struct cassi_client *f, struct cassi_pooled *conn)
 {
     nodei_pool_remove(&f->pool, &conn->pooled);
     pthread_mutex_lock(&f->pool.mutex);
     f->cluster.hosts[conn->host].connections--;
     pthread_mutex_unlock(&f->pool.mutex);
-    driver_close(&conn->c);
+    cass_close(&conn->c);
     free(conn);
 }
 
 /* Returns false if the server has closed the connection while it was idle. */
-static bool is_still_open(const struct nodei_connection *conn)
+static bool is_still_open(const struct cassi_pooled *conn)
 {
     char byte;
     ssize_t n = recv(conn->c.fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT);
@@ -97,41 +97,40 @@ static bool is_still_open(const struct nodei_connection *conn)
 
 /* Selects idle connections. */
 struct idle_filter {
-    size_t host;           /* DRIVER_NO_HOST matches any node. */
+    size_t host;           /* CASS_NO_HOST matches any node. */
     bool without_keyspace; /* Matches only connections that have not executed USE. */
 };
 
 static bool matches_idle_filter(const struct nodei_pool_entry *one, const void *ctx)
 {
-    const struct nodei_connection *conn =
-        BASE_CONTAINER(one, const struct nodei_connection, pooled);
+    const struct cassi_pooled *conn = BASE_CONTAINER(one, const struct cassi_pooled, pooled);
     const struct idle_filter *idle_filter = ctx;
-    return (idle_filter->host == DRIVER_NO_HOST || idle_filter->host == conn->host) &&
+    return (idle_filter->host == CASS_NO_HOST || idle_filter->host == conn->host) &&
            !(idle_filter->without_keyspace && conn->keyspace[0]);
 }
 
-struct nodei_connection *nodei_connection_take_idle(struct nodei_foreign *f, size_t host,
-                                                    bool without_keyspace)
+struct cassi_pooled *cassi_connection_take_idle(struct cassi_client *f, size_t host,
+                                                bool without_keyspace)
 {
     const struct idle_filter idle_filter = {host, without_keyspace};
-    struct nodei_connection *conn;
+    struct cassi_pooled *conn;
     while ((conn = connection_of(nodei_pool_take(&f->pool, matches_idle_filter, &idle_filter))) !=
                NULL &&
            !is_still_open(conn))
-        nodei_connection_free(f, conn);
+        cassi_connection_free(f, conn);
     return conn;
 }
 
-void nodei_connection_suspect_host(struct nodei_foreign *f, size_t host)
+void cassi_connection_suspect_host(struct cassi_client *f, size_t host)
 {
     const struct idle_filter idle_filter = {host, false};
-    struct nodei_connection *conn;
+    struct cassi_pooled *conn;
     pthread_mutex_lock(&f->pool.mutex);
-    driver_host_mark_down(&f->cluster.hosts[host], nodei_foreign_now_ms(f));
+    cass_host_mark_down(&f->cluster.hosts[host], cassi_now_ms(f));
     pthread_mutex_unlock(&f->pool.mutex);
     while ((conn = connection_of(nodei_pool_take(&f->pool, matches_idle_filter, &idle_filter))) !=
            NULL)
-        nodei_connection_free(f, conn);
+        cassi_connection_free(f, conn);
 }
 
 /* Returns true if trying another node would not change the result. */
@@ -142,14 +141,14 @@ static bool is_final(int rc)
 }
 
 /* Opens a new connection to `host` and records whether the node was reachable. */
-static int open_connection(struct nodei_foreign *f, size_t host, const struct node_session *session,
-                           struct nodei_connection **out, struct base_err *err)
+static int open_connection(struct cassi_client *f, size_t host, const struct node_session *session,
+                           struct cassi_pooled **out, struct base_err *err)
 {
-    struct nodei_connection *conn = calloc(1, sizeof *conn);
+    struct cassi_pooled *conn = calloc(1, sizeof *conn);
     if (!conn)
         return base_err_no_memory(err, "connection");
     pthread_mutex_lock(&f->pool.mutex);
-    struct driver_host *host_state = &f->cluster.hosts[host];
+    struct cass_host *host_state = &f->cluster.hosts[host];
     const uint16_t port = host_state->port;
     const bool is_full = host_state->connections == CONNECTIONS_MAX;
     host_state->connections += !is_full;
@@ -169,11 +168,11 @@ static int open_connection(struct nodei_foreign *f, size_t host, const struct no
                                err);
     pthread_mutex_lock(&f->pool.mutex);
     if (rc == BASE_OK)
-        driver_host_on_connected(&f->cluster.hosts[host]);
+        cass_host_on_connected(&f->cluster.hosts[host]);
     else if (!is_full)
         f->cluster.hosts[host].connections--;
     if (!is_final(rc) && !is_full)
-        driver_host_on_failure(&f->cluster.hosts[host], nodei_foreign_now_ms(f));
+        cass_host_on_failure(&f->cluster.hosts[host], cassi_now_ms(f));
     pthread_mutex_unlock(&f->pool.mutex);
     if (rc != BASE_OK) {
         free(conn);
@@ -184,29 +183,28 @@ static int open_connection(struct nodei_foreign *f, size_t host, const struct no
     return rc;
 }
 
-int nodei_connection_take(struct nodei_foreign *f, struct nodei_connection_spec *wanted,
-                          struct nodei_connection **out, struct base_err *err)
+int cassi_connection_take(struct cassi_client *f, struct cassi_connection_spec *wanted,
+                          struct cassi_pooled **out, struct base_err *err)
 {
     struct base_err local_err = {0};
     err = err ? err
-              /* nodei_foreign_find_live_host() returns the last node's error from here */
+              /* cassi_find_live_host() returns the last node's error from here */
               : &local_err;
-    struct nodei_connection *conn = NULL;
+    struct cassi_pooled *conn = NULL;
     int rc = BASE_E_UNAVAILABLE;
     while (!is_final(rc)) {
         pthread_mutex_lock(&f->pool.mutex);
-        size_t host = driver_cluster_next_host(&f->cluster, &wanted->route);
+        size_t host = cass_cluster_next_host(&f->cluster, &wanted->route);
         pthread_mutex_unlock(&f->pool.mutex);
-        if (host == DRIVER_NO_HOST) {
-            int search_rc =
-                wanted->only_up ? rc : nodei_foreign_find_live_host(f, wanted, &host, err);
-            if (host == DRIVER_NO_HOST)
+        if (host == CASS_NO_HOST) {
+            int search_rc = wanted->only_up ? rc : cassi_find_live_host(f, wanted, &host, err);
+            if (host == CASS_NO_HOST)
                 return search_rc == BASE_E_TIMEOUT || search_rc == BASE_E_CLOSED ||
                                search_rc == BASE_E_IO
                            ? base_err_wrap(err, BASE_E_UNAVAILABLE, "connect")
                            : search_rc;
         }
-        conn = nodei_connection_take_idle(f, host, wanted->without_keyspace);
+        conn = cassi_connection_take_idle(f, host, wanted->without_keyspace);
         rc = conn ? BASE_OK : open_connection(f, host, wanted->session, &conn, err);
     }
     if (rc == BASE_OK)
@@ -215,15 +213,15 @@ int nodei_connection_take(struct nodei_foreign *f, struct nodei_connection_spec 
     return rc;
 }
 
-void nodei_connection_release(struct nodei_foreign *f, struct nodei_connection *conn)
+void cassi_connection_release(struct cassi_client *f, struct cassi_pooled *conn)
 {
     conn->c.config.interrupted_ctx = NULL;
     if (conn->c.fd < 0 || conn->has_request_in_flight || !nodei_pool_put(&f->pool, &conn->pooled))
-        nodei_connection_free(f, conn);
+        cassi_connection_free(f, conn);
 }
 
 /* Initializes the zeroed members that belong to one process. */
-static void init_process_state(struct nodei_foreign *f)
+static void init_process_state(struct cassi_client *f)
 {
     f->pool.idle_max = IDLE_MAX;
     f->events_reliable_ms = UINT64_MAX;
@@ -231,9 +229,9 @@ static void init_process_state(struct nodei_foreign *f)
     pthread_mutex_init(&f->events_mutex, NULL);
 }
 
-void nodei_foreign_fork(struct node *node, enum nodei_fork_phase phase)
+void cass_backend_fork(struct node *node, enum nodei_fork_phase phase)
 {
-    struct nodei_foreign *f = node->foreign;
+    struct cassi_client *f = node->foreign;
     if (!f)
         return;
     if (phase == NODEI_FORK_BEFORE) {
@@ -243,7 +241,7 @@ void nodei_foreign_fork(struct node *node, enum nodei_fork_phase phase)
     pthread_mutex_unlock(&f->pool.mutex);
     if (phase == NODEI_FORK_PARENT)
         return;
-    NODEI_ZERO_FROM(f, struct nodei_foreign, pool);
+    NODEI_ZERO_FROM(f, struct cassi_client, pool);
     init_process_state(f);
     for (size_t i = 0; i < f->cluster.host_count; i++)
         f->cluster.hosts[i].connections = 0;
@@ -251,7 +249,7 @@ void nodei_foreign_fork(struct node *node, enum nodei_fork_phase phase)
 
 /* Reads the first line of the secret file, or else $RINGLET_PASSWORD if it is meant for this
  * cluster. */
-static int read_password(struct nodei_foreign *f, struct base_err *err)
+static int read_password(struct cassi_client *f, struct base_err *err)
 {
     const char *path = f->node->settings.cluster_secret_file, *given = getenv("RINGLET_PASSWORD");
     if (!f->location->user[0])
@@ -279,7 +277,7 @@ static int read_password(struct nodei_foreign *f, struct base_err *err)
 }
 
 /* Adds the contact points and the data center settings of the location to f->cluster. */
-static int add_contact_points(struct nodei_foreign *f, struct base_err *err)
+static int add_contact_points(struct cassi_client *f, struct base_err *err)
 {
     const struct node_location *a = f->location;
     int rc = BASE_OK;
@@ -287,55 +285,55 @@ static int add_contact_points(struct nodei_foreign *f, struct base_err *err)
     f->cluster.remote_max = a->dc_failover;
     f->probes.is_tls = a->tls;
     for (size_t i = 0; rc == BASE_OK && i < a->endpoint_count; i++)
-        rc = driver_cluster_add_host(&f->cluster, a->endpoints[i].host, a->endpoints[i].port, err);
+        rc = cass_cluster_add_host(&f->cluster, a->endpoints[i].host, a->endpoints[i].port, err);
     return rc;
 }
 
 /* Discovers the other nodes, for failover. The contact point is usable without them, so a failure
  * is only logged. The control connection reads them again later. */
-static void try_discovery(struct nodei_foreign *f)
+static void try_discovery(struct cassi_client *f)
 {
     struct base_err err = {0};
-    if (nodei_foreign_discover(f, &err) != BASE_OK)
+    if (cassi_discover(f, &err) != BASE_OK)
         base_logf(f->node->log, BASE_LOG_WARN, "%s: %s", f->node->dir, base_err_text(&err));
 }
 
-int nodei_foreign_open(struct node *node, struct base_err *err)
+int cass_backend_open(struct node *node, struct base_err *err)
 {
-    struct nodei_foreign *f = calloc(1, sizeof *f);
+    struct cassi_client *f = calloc(1, sizeof *f);
     if (!f)
         return base_err_no_memory(err, "connect");
     node->foreign = f;
     f->node = node;
     f->location = node->location;
-    f->schema_host = DRIVER_NO_HOST;
-    driver_cluster_init(&f->cluster);
+    f->schema_host = CASS_NO_HOST;
+    cass_cluster_init(&f->cluster);
     init_process_state(f);
     int rc = read_password(f, err);
     if (rc == BASE_OK)
         rc = add_contact_points(f, err);
     if (rc == BASE_OK && f->location->dc[0]) /* a contact point may be in another data center */
-        rc = nodei_foreign_discover(f, err);
+        rc = cassi_discover(f, err);
     if (rc == BASE_OK)
-        rc = nodei_foreign_refresh_schema(node, NULL, true, err);
+        rc = cassi_refresh_schema(node, NULL, true, err);
     if (rc == BASE_OK && !f->location->dc[0])
         try_discovery(f);
     if (rc == BASE_OK)
-        node->backend = &nodei_backend_foreign;
+        node->backend = &cassi_backend;
     return rc;
 }
 
-void nodei_foreign_close(struct node *node)
+void cass_backend_close(struct node *node)
 {
-    struct nodei_foreign *f = node->foreign;
-    struct nodei_connection *conn;
+    struct cassi_client *f = node->foreign;
+    struct cassi_pooled *conn;
     if (!f)
         return;
-    nodei_foreign_stop_events(f);
+    cassi_stop_events(f);
     while ((conn = connection_of(nodei_pool_take(&f->pool, NULL, NULL))) != NULL)
-        nodei_connection_free(f, conn); /* all are idle by now */
-    nodei_clear_prepared_cache(f);
-    driver_cluster_fini(&f->cluster);
+        cassi_connection_free(f, conn); /* all are idle by now */
+    cassi_clear_prepared_cache(f);
+    cass_cluster_fini(&f->cluster);
     pthread_mutex_destroy(&f->pool.mutex);
     pthread_mutex_destroy(&f->events_mutex);
     explicit_bzero(f->password, sizeof f->password);

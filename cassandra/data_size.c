@@ -1,11 +1,11 @@
 /* The size of a mutation as Apache Cassandra compares it with batch_size_fail_threshold
  * (PartitionUpdate.dataSize). The constants were measured with the size warnings of 5.0.9. Parts
  * that cannot be decoded count as empty; the write itself reports them. */
+#include "cassandra/cassandra_private.h"
 #include "model/row/cell_path.h"
 #include "model/row/mutation.h"
 #include "model/type/key.h"
 #include "model/type/type.h"
-#include "cassandra/cassandra_private.h"
 
 enum {
     PARTITION_SIZE = 29, /* includes the header of the static row, but not the key */
@@ -18,7 +18,7 @@ enum {
 };
 
 /* Returns the total size of the clustering values in a row key or a range bound. */
-static size_t measure_clustering(const struct base_table *table, struct base_slice ckey,
+static size_t measure_clustering(const struct model_table *table, struct base_slice ckey,
                                  struct base_buf *scratch)
 {
     struct base_reader in = base_reader(ckey);
@@ -26,46 +26,46 @@ static size_t measure_clustering(const struct base_table *table, struct base_sli
     bool empty;
     base_buf_reset(scratch);
     for (size_t i = 0; i < table->clustering_count && base_reader_left(&in) && !position; i++) {
-        const struct base_column *column = &table->columns[table->partition_key_count + i];
-        if (base_ckey_get(column->type, column->descending, &in, scratch, &empty, &position,
-                          NULL) != BASE_OK)
+        const struct model_column *column = &table->columns[table->partition_key_count + i];
+        if (model_ckey_get(column->type, column->descending, &in, scratch, &empty, &position,
+                           NULL) != BASE_OK)
             break;
     }
     return scratch->len;
 }
 
-static size_t measure_path(const struct base_type *type, const struct base_cell *cell,
+static size_t measure_path(const struct model_type *type, const struct model_cell *cell,
                            struct base_buf *scratch)
 {
     struct base_slice element;
-    if (type->kind == BASE_TYPE_LIST)
+    if (type->kind == MODEL_TYPE_LIST)
         return sizeof(struct base_uuid);
-    if (type->kind != BASE_TYPE_SET && type->kind != BASE_TYPE_MAP)
+    if (type->kind != MODEL_TYPE_SET && type->kind != MODEL_TYPE_MAP)
         return cell->path.len;
     base_buf_reset(scratch);
-    return base_path_get(type, cell, scratch, &element, NULL) == BASE_OK ? element.len : 0;
+    return model_path_get(type, cell, scratch, &element, NULL) == BASE_OK ? element.len : 0;
 }
 
 /* Returns the size of a row without its header and its key. */
-static size_t measure_cells(const struct base_table *table, struct base_slice encoded,
+static size_t measure_cells(const struct model_table *table, struct base_slice encoded,
                             struct base_buf *scratch)
 {
-    struct base_row row;
-    struct base_cell cell;
-    if (!base_row_decode(encoded, &row))
+    struct model_row row;
+    struct model_cell cell;
+    if (!model_row_decode(encoded, &row))
         return 0;
-    size_t size = row.flags & BASE_ROW_LIVENESS_TTL ? ROW_TTL_SIZE : 0;
-    const struct base_column *previous = NULL;
-    for (struct base_cells cells = base_cells_begin(&row); base_cells_next(&cells, &cell) > 0;) {
-        const struct base_column *column = base_table_column_by_id(table, cell.column);
+    size_t size = row.flags & MODEL_ROW_LIVENESS_TTL ? ROW_TTL_SIZE : 0;
+    const struct model_column *previous = NULL;
+    for (struct model_cells cells = model_cells_begin(&row); model_cells_next(&cells, &cell) > 0;) {
+        const struct model_column *column = model_table_column_by_id(table, cell.column);
         if (!column)
             continue;
-        if (column != previous && base_type_is_multicell(column->type))
+        if (column != previous && model_type_is_multicell(column->type))
             size += MULTICELL_COLUMN_SIZE;
         previous = column;
-        if (cell.flags & BASE_CELL_COMPLEX_DELETION)
+        if (cell.flags & MODEL_CELL_COMPLEX_DELETION)
             continue;
-        const bool is_counter = column->type->kind == BASE_TYPE_COUNTER && cell.value.len;
+        const bool is_counter = column->type->kind == MODEL_TYPE_COUNTER && cell.value.len;
         size += CELL_SIZE + (is_counter ? COUNTER_VALUE_SIZE : cell.value.len);
         if (cell.path.len)
             size += measure_path(column->type, &cell, scratch);
@@ -73,24 +73,24 @@ static size_t measure_cells(const struct base_table *table, struct base_slice en
     return size;
 }
 
-size_t nodei_cassandra_data_size(const struct base_schema *schema, const struct base_mutation *m)
+size_t cassi_data_size(const struct model_schema *schema, const struct model_mutation *m)
 {
-    const struct base_table *table = base_schema_table_by_id(schema, m->table_id);
+    const struct model_table *table = model_schema_table_by_id(schema, m->table_id);
     struct base_reader ranges = m->ranges, rows = m->rows;
-    struct base_range_deletion range;
+    struct model_range_deletion range;
     struct base_slice ckey, row;
     struct base_buf scratch;
     if (!table)
         return 0;
-    base_buf_init(&scratch, BASE_PATH_LEN_MAX);
+    base_buf_init(&scratch, MODEL_PATH_LEN_MAX);
     size_t size = PARTITION_SIZE;
     if (m->static_row.len)
         size += measure_cells(table, m->static_row, &scratch);
-    for (uint64_t i = 0; i < m->range_count && base_mutation_next_range(&ranges, &range); i++) {
+    for (uint64_t i = 0; i < m->range_count && model_mutation_next_range(&ranges, &range); i++) {
         size += RANGE_DELETION_SIZE + measure_clustering(table, range.lo, &scratch);
         size += measure_clustering(table, range.hi, &scratch);
     }
-    for (uint64_t i = 0; i < m->row_count && base_mutation_next_row(&rows, &ckey, &row); i++) {
+    for (uint64_t i = 0; i < m->row_count && model_mutation_next_row(&rows, &ckey, &row); i++) {
         size += ROW_SIZE + measure_clustering(table, ckey, &scratch);
         size += measure_cells(table, row, &scratch);
     }

@@ -4,22 +4,22 @@
  *  1. Every generated statement is prepared, and its id is cached for all connections. A server
  *     that replies UNPREPARED has executed nothing, so the statement is prepared and sent again.
  *  2. A connection is closed after a transport error, and no further response is expected on it.
- *  3. Server errors are retried as cassandra/driver/retry.h specifies, on a node that is up. Retrying after a
- *     broken connection is up to the sender of the statement. */
+ *  3. Server errors are retried as cassandra/driver/retry.h specifies, on a node that is up.
+ *     Retrying after a broken connection is up to the sender of the statement. */
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "base/checksum.h"
 #include "base/consistency.h"
+#include "cassandra/cassandra_private.h"
 #include "cassandra/driver/retry.h"
 #include "node/client.h"
-#include "cassandra/cassandra_private.h"
 
 #define PREPARED_MAX 2000
 #define CLOCK_WAITS_MAX 50 /* 10 ms; timestamps further ahead of the clock are not waited for */
 
 /* An entry in the cache of prepared statements. */
-struct nodei_prepared {
+struct cassi_prepared {
     struct base_hash_entry by_text;
     uint8_t id[64], metadata_id[64];
     size_t id_len, metadata_len;
@@ -27,7 +27,7 @@ struct nodei_prepared {
     char text[];
 };
 
-int nodei_foreign_translate_error(const struct cql_error *error, struct base_err *err)
+int cassi_translate_error(const struct cql_error *error, struct base_err *err)
 {
     int rc = BASE_E_INVALID;
     switch ((enum cql_error_number)error->code) {
@@ -72,7 +72,7 @@ int nodei_foreign_translate_error(const struct cql_error *error, struct base_err
     return base_err_set(err, rc, "%.*s", BASE_SLICE_ARG(error->message));
 }
 
-int nodei_foreign_write_outcome(int rc, bool lost, struct base_err *err)
+int cassi_write_outcome(int rc, bool lost, struct base_err *err)
 {
     bool no_response = rc == BASE_E_CLOSED || rc == BASE_E_INTERRUPTED || rc == BASE_E_TIMEOUT;
     return no_response || (lost && rc == BASE_E_UNAVAILABLE)
@@ -81,7 +81,7 @@ int nodei_foreign_write_outcome(int rc, bool lost, struct base_err *err)
 }
 
 /* Marks the connection as broken if a driver call on it failed. Returns `rc`. */
-static int mark_broken_on_error(struct nodei_connection *conn, int rc)
+static int mark_broken_on_error(struct cassi_pooled *conn, int rc)
 {
     conn->is_broken |= rc != BASE_OK;
     return rc;
@@ -89,34 +89,33 @@ static int mark_broken_on_error(struct nodei_connection *conn, int rc)
 
 /* Ends a request: releases the connection, marks the node as suspected down after a transport
  * error, and returns the result for the caller. */
-static int end_request(struct nodei_foreign *f, struct nodei_connection *conn, int rc,
-                       const struct driver_reply *reply, struct base_err *err)
+static int end_request(struct cassi_client *f, struct cassi_pooled *conn, int rc,
+                       const struct cass_reply *reply, struct base_err *err)
 {
     bool is_host_lost =
         conn->is_broken && (rc == BASE_E_CLOSED || rc == BASE_E_IO || rc == BASE_E_TIMEOUT);
     size_t host = conn->host;
     conn->has_request_in_flight = false;
     if (conn->is_broken)
-        driver_close(&conn->c);
-    nodei_connection_release(f, conn);
+        cass_close(&conn->c);
+    cassi_connection_release(f, conn);
     if (is_host_lost)
-        nodei_connection_suspect_host(f, host);
+        cassi_connection_suspect_host(f, host);
     if (rc == BASE_E_IO)
         return base_err_wrap(err, BASE_E_CLOSED, "connection lost");
-    return rc == BASE_OK && reply->is_error ? nodei_foreign_translate_error(&reply->error, err)
-                                            : rc;
+    return rc == BASE_OK && reply->is_error ? cassi_translate_error(&reply->error, err) : rc;
 }
 
 /* Prepared statements. */
 
 /* Looks up a prepared statement. Copies it to *out, because another thread may clear the cache. */
-static bool find_prepared(struct nodei_foreign *f, struct base_slice text,
-                          struct nodei_prepared *out)
+static bool find_prepared(struct cassi_client *f, struct base_slice text,
+                          struct cassi_prepared *out)
 {
     const uint64_t hash = base_checksum(text.data, text.len);
     bool found = false;
     pthread_mutex_lock(&f->pool.mutex);
-    BASE_HASH_FOREACH_MATCH (const struct nodei_prepared, p, &f->prepared, hash, by_text) {
+    BASE_HASH_FOREACH_MATCH (const struct cassi_prepared, p, &f->prepared, hash, by_text) {
         if ((found = base_slice_equal(base_slice(p->text, p->text_len), text))) {
             *out = *p;
             break;
@@ -127,16 +126,16 @@ static bool find_prepared(struct nodei_foreign *f, struct base_slice text,
 }
 
 /* Empties the cache. The caller must hold the mutex of the pool. */
-static void free_prepared_entries(struct nodei_foreign *f)
+static void free_prepared_entries(struct cassi_client *f)
 {
-    BASE_HASH_FOREACH (struct nodei_prepared, p, &f->prepared, by_text) {
+    BASE_HASH_FOREACH (struct cassi_prepared, p, &f->prepared, by_text) {
         base_hash_remove(&f->prepared, &p->by_text);
         free(p);
     }
     base_hash_fini(&f->prepared);
 }
 
-void nodei_clear_prepared_cache(struct nodei_foreign *f)
+void cassi_clear_prepared_cache(struct cassi_client *f)
 {
     pthread_mutex_lock(&f->pool.mutex);
     free_prepared_entries(f);
@@ -145,15 +144,15 @@ void nodei_clear_prepared_cache(struct nodei_foreign *f)
 
 /* Caches the ids that the server returned for `text`, and copies the entry to *out. A full cache is
  * emptied first. */
-static int cache_prepared(struct nodei_foreign *f, struct base_slice text,
-                          const struct cql_prepared_info *info, struct nodei_prepared *out,
+static int cache_prepared(struct cassi_client *f, struct base_slice text,
+                          const struct cql_prepared_info *info, struct cassi_prepared *out,
                           struct base_err *err)
 {
     struct base_slice metadata = info->result_metadata_id;
     if (info->id.len > sizeof out->id || metadata.len > sizeof out->metadata_id)
         return base_err_set(err, BASE_E_INVALID,
                             "the server returned a prepared statement id that is too long");
-    struct nodei_prepared *p = calloc(1, sizeof *p + text.len);
+    struct cassi_prepared *p = calloc(1, sizeof *p + text.len);
     if (!p)
         return base_err_no_memory(err, "prepared statement");
     memcpy(p->id, info->id.data, p->id_len = info->id.len);
@@ -169,15 +168,15 @@ static int cache_prepared(struct nodei_foreign *f, struct base_slice text,
     return BASE_OK;
 }
 
-static int prepare(struct nodei_foreign *f, struct nodei_connection *conn, struct base_slice text,
-                   struct nodei_prepared *out, struct base_err *err)
+static int prepare(struct cassi_client *f, struct cassi_pooled *conn, struct base_slice text,
+                   struct cassi_prepared *out, struct base_err *err)
 {
     struct base_arena arena;
-    struct driver_reply reply;
+    struct cass_reply reply;
     base_arena_init(&arena);
-    int rc = mark_broken_on_error(conn, driver_prepare(&conn->c, &arena, text, &reply, err));
+    int rc = mark_broken_on_error(conn, cass_prepare(&conn->c, &arena, text, &reply, err));
     if (rc == BASE_OK)
-        rc = reply.is_error ? nodei_foreign_translate_error(&reply.error, err)
+        rc = reply.is_error ? cassi_translate_error(&reply.error, err)
                             : cache_prepared(f, text, &reply.result.prepared, out, err);
     base_arena_fini(&arena);
     return rc;
@@ -185,7 +184,7 @@ static int prepare(struct nodei_foreign *f, struct nodei_connection *conn, struc
 
 /* Returns the statement's values in the codec's format, or NULL if out of memory. The result is
  * `inline_values` if they fit there; otherwise the caller frees it. */
-static struct cql_value *convert_values(const struct nodei_statement *s,
+static struct cql_value *convert_values(const struct cassi_statement *s,
                                         struct cql_value *inline_values, size_t inline_capacity)
 {
     struct cql_value *values =
@@ -200,12 +199,12 @@ static struct cql_value *convert_values(const struct nodei_statement *s,
 
 /* Sends EXECUTE on `conn` without waiting for the response. Prepares the statement first if it is
  * not cached or `reprepare` is set. */
-static int send_on_connection(struct nodei_foreign *f, struct nodei_connection *conn,
-                              const struct nodei_statement *s,
-                              const struct nodei_request_options *options, bool reprepare,
+static int send_on_connection(struct cassi_client *f, struct cassi_pooled *conn,
+                              const struct cassi_statement *s,
+                              const struct cassi_request_options *options, bool reprepare,
                               struct base_err *err)
 {
-    struct nodei_prepared prepared;
+    struct cassi_prepared prepared;
     struct cql_value inline_values[32];
     struct base_slice text = base_buf_view(&s->text);
     int rc = reprepare || !find_prepared(f, text, &prepared)
@@ -230,7 +229,7 @@ static int send_on_connection(struct nodei_foreign *f, struct nodei_connection *
                     .serial_consistency =
                         options->local_serial ? BASE_CL_LOCAL_SERIAL : CQL_SERIAL_DEFAULT},
     };
-    rc = mark_broken_on_error(conn, driver_execute_begin(&conn->c, &execute, err));
+    rc = mark_broken_on_error(conn, cass_execute_begin(&conn->c, &execute, err));
     conn->has_request_in_flight = rc == BASE_OK;
     if (values != inline_values)
         free(values);
@@ -239,11 +238,11 @@ static int send_on_connection(struct nodei_foreign *f, struct nodei_connection *
 
 /* Returns connection requirements that route the statement by its token, and keep it in the local
  * data center if the consistency level is a local one. */
-static struct nodei_connection_spec make_connection_spec(const struct nodei_statement *s,
+static struct cassi_connection_spec make_connection_spec(const struct cassi_statement *s,
                                                          int consistency,
                                                          const struct node_session *session)
 {
-    return (struct nodei_connection_spec){
+    return (struct cassi_connection_spec){
         .route = {.keyspace = s->keyspace,
                   .token = s->token,
                   .has_token = s->has_token,
@@ -253,19 +252,19 @@ static struct nodei_connection_spec make_connection_spec(const struct nodei_stat
         .session = session};
 }
 
-int nodei_foreign_send(struct nodei_foreign *f, const struct nodei_statement *s,
-                       const struct nodei_request_options *options, struct nodei_connection **out,
-                       struct base_err *err)
+int cassi_send(struct cassi_client *f, const struct cassi_statement *s,
+               const struct cassi_request_options *options, struct cassi_pooled **out,
+               struct base_err *err)
 {
-    static const struct driver_reply none;
+    static const struct cass_reply none;
     int rc = BASE_E_CLOSED;
     *out = NULL;
     /* A request that was not sent completely was not executed, so it is safe to retry. */
-    for (size_t tries = 0; rc == BASE_E_CLOSED && tries < DRIVER_TRIES_MAX; tries++) {
-        struct nodei_connection_spec wanted =
+    for (size_t tries = 0; rc == BASE_E_CLOSED && tries < CASS_TRIES_MAX; tries++) {
+        struct cassi_connection_spec wanted =
             make_connection_spec(s, options->consistency, options->session);
-        struct nodei_connection *conn;
-        rc = nodei_connection_take(f, &wanted, &conn, err);
+        struct cassi_pooled *conn;
+        rc = cassi_connection_take(f, &wanted, &conn, err);
         if (rc != BASE_OK)
             return rc;
         rc = send_on_connection(f, conn, s, options, false, err);
@@ -279,16 +278,16 @@ int nodei_foreign_send(struct nodei_foreign *f, const struct nodei_statement *s,
 
 /* Sends the statement to another node that is up and has not been tried. Returns the connection, or
  * NULL if that fails. */
-static struct nodei_connection *send_to_next_host(struct nodei_foreign *f,
-                                                  const struct nodei_statement *s,
-                                                  const struct nodei_request_options *options,
-                                                  struct nodei_connection_spec *wanted)
+static struct cassi_pooled *send_to_next_host(struct cassi_client *f,
+                                              const struct cassi_statement *s,
+                                              const struct cassi_request_options *options,
+                                              struct cassi_connection_spec *wanted)
 {
-    static const struct driver_reply none;
+    static const struct cass_reply none;
     struct base_err err = {0};
-    struct nodei_connection *conn;
+    struct cassi_pooled *conn;
     wanted->only_up = true;
-    if (nodei_connection_take(f, wanted, &conn, &err) != BASE_OK)
+    if (cassi_connection_take(f, wanted, &conn, &err) != BASE_OK)
         return NULL;
     int rc = send_on_connection(f, conn, s, options, false, &err);
     if (rc == BASE_OK)
@@ -299,56 +298,53 @@ static struct nodei_connection *send_to_next_host(struct nodei_foreign *f,
 
 /* Waits for the response. A read that takes longer than speculative_ms is also sent to a second
  * node (speculative execution). The first response is used, and *conn is set to its connection. */
-static int await_response(struct nodei_foreign *f, struct nodei_connection **conn,
-                          const struct nodei_statement *s,
-                          const struct nodei_request_options *options,
-                          struct nodei_connection_spec *wanted, struct base_arena *arena,
-                          struct driver_reply *reply, struct base_err *err)
+static int await_response(struct cassi_client *f, struct cassi_pooled **conn,
+                          const struct cassi_statement *s,
+                          const struct cassi_request_options *options,
+                          struct cassi_connection_spec *wanted, struct base_arena *arena,
+                          struct cass_reply *reply, struct base_err *err)
 {
-    struct nodei_connection *both[2] = {*conn, NULL};
+    struct cassi_pooled *both[2] = {*conn, NULL};
     const bool is_read = options->page_size > 0;
     struct base_err wait_err = {0};
     size_t first = 0;
     if (is_read && f->location->speculative_ms &&
-        driver_wait((struct driver_connection *[]){&both[0]->c}, 1,
-                    (int)f->location->speculative_ms, &first, &wait_err) == BASE_E_TIMEOUT &&
+        cass_wait((struct cass_connection *[]){&both[0]->c}, 1, (int)f->location->speculative_ms,
+                  &first, &wait_err) == BASE_E_TIMEOUT &&
         (both[1] = send_to_next_host(f, s, options, wanted)) != NULL) {
-        struct driver_connection *cql[2] = {&both[0]->c, &both[1]->c};
-        int rc = driver_wait(cql, 2, both[0]->c.config.request_timeout_ms, &first, err);
+        struct cass_connection *cql[2] = {&both[0]->c, &both[1]->c};
+        int rc = cass_wait(cql, 2, both[0]->c.config.request_timeout_ms, &first, err);
         size_t host = both[0]->host;
         *conn = both[first];
-        nodei_connection_release(f, both[!first]); /* closes it: its request is in flight */
+        cassi_connection_release(f, both[!first]); /* closes it: its request is in flight */
         if (first == 1)
-            nodei_connection_suspect_host(f, host);
+            cassi_connection_suspect_host(f, host);
         if (rc != BASE_OK)
             return mark_broken_on_error(*conn, rc);
     }
-    return mark_broken_on_error(*conn, driver_execute_end(&(*conn)->c, arena, reply, err));
+    return mark_broken_on_error(*conn, cass_execute_end(&(*conn)->c, arena, reply, err));
 }
 
-int nodei_foreign_receive(struct nodei_foreign *f, struct nodei_connection *conn,
-                          const struct nodei_statement *s,
-                          const struct nodei_request_options *options, struct base_arena *arena,
-                          struct driver_reply *reply, struct base_err *err)
+int cassi_receive(struct cassi_client *f, struct cassi_pooled *conn,
+                  const struct cassi_statement *s, const struct cassi_request_options *options,
+                  struct base_arena *arena, struct cass_reply *reply, struct base_err *err)
 {
-    struct nodei_connection_spec wanted =
+    struct cassi_connection_spec wanted =
         make_connection_spec(s, options->consistency, options->session);
     wanted.route.tried[wanted.route.tried_count++] = (uint16_t)conn->host;
     for (unsigned retries = 0, unprepared = 0;; retries++) {
         int rc = await_response(f, &conn, s, options, &wanted, arena, reply, err);
         if (BASE_LIKELY(rc != BASE_OK || !reply->is_error)) {
-            nodei_foreign_note_response(f);
+            cassi_note_response(f);
             return end_request(f, conn, rc, reply, err);
         }
-        bool reprepare =
-            reply->error.code == CQL_ERROR_UNPREPARED && unprepared++ < DRIVER_TRIES_MAX;
-        enum driver_retry next =
-            reprepare
-                ? DRIVER_RETRY_SAME
-                : driver_retry(&reply->error, !options->once && !s->is_non_idempotent, retries);
-        struct nodei_connection *other =
-            next == DRIVER_RETRY_NEXT ? send_to_next_host(f, s, options, &wanted) : NULL;
-        if (next == DRIVER_RETRY_NONE || (next == DRIVER_RETRY_NEXT && !other))
+        bool reprepare = reply->error.code == CQL_ERROR_UNPREPARED && unprepared++ < CASS_TRIES_MAX;
+        enum cass_retry next =
+            reprepare ? CASS_RETRY_SAME
+                      : cass_retry(&reply->error, !options->once && !s->is_non_idempotent, retries);
+        struct cassi_pooled *other =
+            next == CASS_RETRY_NEXT ? send_to_next_host(f, s, options, &wanted) : NULL;
+        if (next == CASS_RETRY_NONE || (next == CASS_RETRY_NEXT && !other))
             return end_request(f, conn, rc, reply, err);
         if (other) {
             struct base_err before = {0};
@@ -364,8 +360,8 @@ int nodei_foreign_receive(struct nodei_foreign *f, struct nodei_connection *conn
 /* Batches. */
 
 /* Builds the entries of a BATCH request in `arena`, preparing statements on `conn` as needed. */
-static int build_batch_entries(struct nodei_foreign *f, struct nodei_connection *conn,
-                               struct base_arena *arena, const struct nodei_statement *statements,
+static int build_batch_entries(struct cassi_client *f, struct cassi_pooled *conn,
+                               struct base_arena *arena, const struct cassi_statement *statements,
                                size_t count, struct cql_batch_statement **out, struct base_err *err)
 {
     struct cql_batch_statement *items = base_arena_zalloc(arena, count * sizeof *items);
@@ -373,9 +369,9 @@ static int build_batch_entries(struct nodei_foreign *f, struct nodei_connection 
     if (!items)
         return base_err_no_memory(err, "batch");
     for (size_t i = 0; i < count; i++) {
-        const struct nodei_statement *s = &statements[i];
+        const struct cassi_statement *s = &statements[i];
         struct base_slice text = base_buf_view(&s->text);
-        struct nodei_prepared prepared;
+        struct cassi_prepared prepared;
         int rc =
             find_prepared(f, text, &prepared) ? BASE_OK : prepare(f, conn, text, &prepared, err);
         if (rc != BASE_OK)
@@ -390,7 +386,7 @@ static int build_batch_entries(struct nodei_foreign *f, struct nodei_connection 
     return BASE_OK;
 }
 
-bool nodei_has_non_idempotent(const struct nodei_statement *statements, size_t count)
+bool cassi_has_non_idempotent(const struct cassi_statement *statements, size_t count)
 {
     bool once = false;
     for (size_t i = 0; i < count; i++)
@@ -398,7 +394,7 @@ bool nodei_has_non_idempotent(const struct nodei_statement *statements, size_t c
     return once;
 }
 
-int nodei_check_applied(const struct driver_reply *reply, struct base_arena *arena,
+int cassi_check_applied(const struct cass_reply *reply, struct base_arena *arena,
                         struct base_err *err)
 {
     const size_t count = reply->result.column_count;
@@ -415,21 +411,21 @@ int nodei_check_applied(const struct driver_reply *reply, struct base_arena *are
 
 /* The outcome of one attempt to send a batch. */
 struct batch_attempt {
-    enum driver_retry next; /* Whether and where to retry after a server error. */
+    enum cass_retry next; /* Whether and where to retry after a server error. */
     bool was_sent, is_unprepared;
 };
 
-static int send_batch(struct nodei_foreign *f, struct nodei_connection_spec *wanted,
-                      const struct nodei_statement *statements, size_t count, bool logged,
-                      const struct nodei_request_options *options, unsigned retries,
+static int send_batch(struct cassi_client *f, struct cassi_connection_spec *wanted,
+                      const struct cassi_statement *statements, size_t count, bool logged,
+                      const struct cassi_request_options *options, unsigned retries,
                       struct batch_attempt *end, struct base_err *err)
 {
     struct base_arena arena;
-    struct nodei_connection *conn;
-    struct driver_reply reply = {0};
+    struct cassi_pooled *conn;
+    struct cass_reply reply = {0};
     struct cql_batch_statement *items;
     *end = (struct batch_attempt){0};
-    int rc = nodei_connection_take(f, wanted, &conn, err);
+    int rc = cassi_connection_take(f, wanted, &conn, err);
     if (rc != BASE_OK)
         return rc;
     base_arena_init(&arena);
@@ -447,30 +443,30 @@ static int send_batch(struct nodei_foreign *f, struct nodei_connection_spec *wan
                             options->local_serial ? BASE_CL_LOCAL_SERIAL : CQL_SERIAL_DEFAULT},
         };
         end->was_sent = true;
-        rc = mark_broken_on_error(conn, driver_batch(&conn->c, &arena, &batch, &reply, err));
+        rc = mark_broken_on_error(conn, cass_batch(&conn->c, &arena, &batch, &reply, err));
     }
     if (rc == BASE_OK && reply.is_error) {
         end->is_unprepared = reply.error.code == CQL_ERROR_UNPREPARED;
-        end->next = driver_retry(
-            &reply.error, !options->once && !nodei_has_non_idempotent(statements, count), retries);
+        end->next = cass_retry(
+            &reply.error, !options->once && !cassi_has_non_idempotent(statements, count), retries);
     }
     rc = end_request(f, conn, rc, &reply, err);
     if (rc == BASE_OK && options->once)
-        rc = nodei_check_applied(&reply, &arena, err);
+        rc = cassi_check_applied(&reply, &arena, err);
     base_arena_fini(&arena);
     return rc;
 }
 
-int nodei_foreign_execute_batch(struct nodei_foreign *f, const struct nodei_statement *statements,
-                                size_t count, bool logged,
-                                const struct nodei_request_options *options, struct base_err *err)
+int cassi_execute_batch(struct cassi_client *f, const struct cassi_statement *statements,
+                        size_t count, bool logged, const struct cassi_request_options *options,
+                        struct base_err *err)
 {
-    struct nodei_connection_spec wanted =
+    struct cassi_connection_spec wanted =
         make_connection_spec(statements, options->consistency, options->session);
-    const bool once = options->once || nodei_has_non_idempotent(statements, count);
+    const bool once = options->once || cassi_has_non_idempotent(statements, count);
     int rc = BASE_E_CLOSED;
     bool again = true, lost = false;
-    for (unsigned tries = 0; again && tries < DRIVER_TRIES_MAX; tries++) {
+    for (unsigned tries = 0; again && tries < CASS_TRIES_MAX; tries++) {
         struct base_err last = {0};
         struct batch_attempt end;
         int attempt_rc =
@@ -481,19 +477,19 @@ int nodei_foreign_execute_batch(struct nodei_foreign *f, const struct nodei_stat
         base_err_copy(err, &last);
         lost |= end.was_sent && rc == BASE_E_CLOSED;
         again = (rc == BASE_E_CLOSED && !(lost && once)) || end.is_unprepared ||
-                end.next != DRIVER_RETRY_NONE;
+                end.next != CASS_RETRY_NONE;
         if (end.is_unprepared)
-            nodei_clear_prepared_cache(f);
-        wanted.only_up = end.next == DRIVER_RETRY_NEXT;
+            cassi_clear_prepared_cache(f);
+        wanted.only_up = end.next == CASS_RETRY_NEXT;
         if (!wanted.only_up) /* a node whose connection broke is no longer marked up */
             wanted.route.tried_count = 0;
     }
-    return lost || rc != BASE_E_UNAVAILABLE ? nodei_foreign_write_outcome(rc, lost, err) : rc;
+    return lost || rc != BASE_E_UNAVAILABLE ? cassi_write_outcome(rc, lost, err) : rc;
 }
 
 /* Lightweight transactions. */
 
-void nodei_foreign_await_clock(const struct node *node)
+void cassi_await_clock(const struct node *node)
 {
     int64_t last_ms = atomic_load(&node->shared_state->last_us) / 1000;
     for (int i = 0; i < CLOCK_WAITS_MAX && node_wall_us() / 1000 <= last_ms; i++)
@@ -502,40 +498,39 @@ void nodei_foreign_await_clock(const struct node *node)
 
 /* Executes USE unless `keyspace` is empty or is already the connection's keyspace. */
 
-static int use_keyspace(struct nodei_connection *conn, const char *keyspace, struct base_err *err)
+static int use_keyspace(struct cassi_pooled *conn, const char *keyspace, struct base_err *err)
 {
-    struct nodei_statement s;
-    struct driver_reply reply;
+    struct cassi_statement s;
+    struct cass_reply reply;
     struct base_arena arena;
     if (!keyspace[0] || strcmp(conn->keyspace, keyspace) == 0)
         return BASE_OK;
-    nodei_statement_init(&s);
+    cassi_statement_init(&s);
     base_arena_init(&arena);
-    nodei_put_text(&s, "USE ");
-    nodei_put_name(&s, base_slice_str(keyspace));
+    cassi_put_text(&s, "USE ");
+    cassi_put_name(&s, base_slice_str(keyspace));
     const struct cql_query query = {.text = base_buf_view(&s.text)};
     int rc =
         s.rc == BASE_OK
-            ? mark_broken_on_error(conn, driver_query(&conn->c, &arena, &query, false, &reply, err))
+            ? mark_broken_on_error(conn, cass_query(&conn->c, &arena, &query, false, &reply, err))
             : base_err_no_memory(err, "statement");
     if (rc == BASE_OK && reply.is_error)
-        rc = nodei_foreign_translate_error(&reply.error, err);
+        rc = cassi_translate_error(&reply.error, err);
     if (rc == BASE_OK)
         memcpy(conn->keyspace, keyspace, strlen(keyspace) + 1);
     base_arena_fini(&arena);
-    nodei_statement_fini(&s);
+    cassi_statement_fini(&s);
     return rc;
 }
 
-int nodei_foreign_run_unprepared(struct nodei_foreign *f, struct nodei_connection_spec *wanted,
-                                 const struct cql_query *query, const char *keyspace,
-                                 struct base_arena *arena, struct driver_reply *reply,
-                                 struct base_err *err)
+int cassi_run_unprepared(struct cassi_client *f, struct cassi_connection_spec *wanted,
+                         const struct cql_query *query, const char *keyspace,
+                         struct base_arena *arena, struct cass_reply *reply, struct base_err *err)
 {
-    struct nodei_connection *conn;
+    struct cassi_pooled *conn;
     wanted->without_keyspace = !keyspace[0];
-    *reply = (struct driver_reply){0};
-    int rc = nodei_connection_take(f, wanted, &conn, err);
+    *reply = (struct cass_reply){0};
+    int rc = cassi_connection_take(f, wanted, &conn, err);
     if (rc != BASE_OK)
         return rc;
     const int usual_timeout_ms = conn->c.config.request_timeout_ms;
@@ -543,26 +538,25 @@ int nodei_foreign_run_unprepared(struct nodei_foreign *f, struct nodei_connectio
         conn->c.config.request_timeout_ms = wanted->timeout_ms;
     rc = use_keyspace(conn, keyspace, err);
     if (rc == BASE_OK)
-        rc = mark_broken_on_error(conn, driver_query(&conn->c, arena, query, false, reply, err));
+        rc = mark_broken_on_error(conn, cass_query(&conn->c, arena, query, false, reply, err));
     conn->c.config.request_timeout_ms = usual_timeout_ms;
     if (rc == BASE_OK && !reply->is_error && reply->result.kind == CQL_RESULT_SCHEMA_CHANGE)
         atomic_store(&f->schema_host, conn->host); /* other nodes learn of the change later */
     return end_request(f, conn, rc, reply, err);
 }
 
-int nodei_foreign_describe(struct nodei_foreign *f, struct base_slice text,
-                           struct node_session *session, struct base_arena *arena,
-                           struct driver_reply *reply, struct base_err *err)
+int cassi_describe(struct cassi_client *f, struct base_slice text, struct node_session *session,
+                   struct base_arena *arena, struct cass_reply *reply, struct base_err *err)
 {
-    struct nodei_connection_spec wanted = {.session = session,
+    struct cassi_connection_spec wanted = {.session = session,
                                            .without_keyspace = !session->keyspace[0]};
-    struct nodei_connection *conn;
-    *reply = (struct driver_reply){0};
-    int rc = nodei_connection_take(f, &wanted, &conn, err);
+    struct cassi_pooled *conn;
+    *reply = (struct cass_reply){0};
+    int rc = cassi_connection_take(f, &wanted, &conn, err);
     if (rc != BASE_OK)
         return rc;
     rc = use_keyspace(conn, session->keyspace, err);
     if (rc == BASE_OK)
-        rc = mark_broken_on_error(conn, driver_prepare(&conn->c, arena, text, reply, err));
+        rc = mark_broken_on_error(conn, cass_prepare(&conn->c, arena, text, reply, err));
     return end_request(f, conn, rc, reply, err);
 }

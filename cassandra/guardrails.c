@@ -2,8 +2,8 @@
  * sizes, IN lists or ALLOW FILTERING, so a refusal of those must not fail the query. The limits are
  * learned from the error messages, which Apache Cassandra and Ringlet share. The settings would not
  * do, because they may be unreadable and do not show whether the role is exempt. */
-#include "cassandra/driver/server_error.h"
 #include "cassandra/cassandra_private.h"
+#include "cassandra/driver/server_error.h"
 
 /* Lowers *limit to `value`. Returns true if that changed it. */
 static bool lower(uint32_t *limit, uint32_t value)
@@ -13,10 +13,9 @@ static bool lower(uint32_t *limit, uint32_t value)
     return is_lower;
 }
 
-struct nodei_select_limits nodei_foreign_get_select_limits(struct nodei_foreign *f)
+struct cassi_select_limits cassi_get_select_limits(struct cassi_client *f)
 {
-    struct nodei_select_limits limits = {.page_rows = INT32_MAX,
-                                         .in_values = NODEI_FOREIGN_KEYS_AHEAD};
+    struct cassi_select_limits limits = {.page_rows = INT32_MAX, .in_values = CASSI_KEYS_AHEAD};
     if (BASE_LIKELY(!atomic_load(&f->has_select_limits)))
         return limits;
     pthread_mutex_lock(&f->pool.mutex);
@@ -25,19 +24,19 @@ struct nodei_select_limits nodei_foreign_get_select_limits(struct nodei_foreign 
     return limits;
 }
 
-bool nodei_foreign_learn_guardrail(struct nodei_foreign *f, const char *text,
-                                   struct nodei_select_limits *limits)
+bool cassi_learn_guardrail(struct cassi_client *f, const char *text,
+                           struct cassi_select_limits *limits)
 {
     uint32_t limit;
-    const enum driver_server_error error = driver_classify_error(text, &limit);
+    const enum cass_server_error error = cass_classify_error(text, &limit);
     bool has_changed = false;
-    if (error == DRIVER_ERROR_IN_VALUES) {
+    if (error == CASS_ERROR_IN_VALUES) {
         while (limit & (limit - 1)) /* IN lists are padded to a power of two. */
             limit &= limit - 1;
         has_changed = lower(&limits->in_values, limit);
-    } else if (error == DRIVER_ERROR_PAGE_SIZE) {
+    } else if (error == CASS_ERROR_PAGE_SIZE) {
         has_changed = lower(&limits->page_rows, limit);
-    } else if (error == DRIVER_ERROR_FILTERING && !limits->forbids_filtering) {
+    } else if (error == CASS_ERROR_FILTERING && !limits->forbids_filtering) {
         has_changed = limits->forbids_filtering = true;
     }
     if (!has_changed)

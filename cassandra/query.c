@@ -1,12 +1,12 @@
 /* CQL passthrough. Sends a statement's text and values to the cluster unchanged, so that it has the
  * same meaning as for any other client and aggregates are computed near the data. */
 #include "base/redact/redact.h"
+#include "cassandra/cassandra_private.h"
 #include "cql/exec.h"
 #include "node/client.h"
-#include "cassandra/cassandra_private.h"
 
 /* Copies the server's result to exec->result. */
-static int copy_result(const struct driver_reply *reply, struct cql_exec *exec)
+static int copy_result(const struct cass_reply *reply, struct cql_exec *exec)
 {
     const struct cql_result_info *info = &reply->result;
     struct cql_result *result = &exec->result;
@@ -53,10 +53,10 @@ static bool is_conditional(const struct cql_statement *statement)
 /* Runs the statement, with smaller pages than exec->page_size if a guardrail requires that. Repeats
  * a SELECT whose connection has broken. */
 static int run_statement(struct node_session *session, struct base_slice text,
-                         struct cql_exec *exec, struct driver_reply *reply)
+                         struct cql_exec *exec, struct cass_reply *reply)
 {
     struct node *node = session->node;
-    struct nodei_select_limits limits = nodei_foreign_get_select_limits(node->foreign);
+    struct cassi_select_limits limits = cassi_get_select_limits(node->foreign);
     struct cql_query query = {
         .text = text,
         .options = {.consistency = (uint16_t)exec->consistency,
@@ -73,47 +73,47 @@ static int run_statement(struct node_session *session, struct base_slice text,
     for (int tries = 1;; tries++) {
         if (query.options.page_size > (int32_t)limits.page_rows)
             query.options.page_size = (int32_t)limits.page_rows;
-        struct nodei_connection_spec wanted = {.session = session};
-        const int rc = nodei_foreign_run_unprepared(
-            node->foreign, &wanted, &query, session->keyspace, exec->arena, reply, &exec->err);
-        if (rc == BASE_E_CLOSED && exec->prepared->kind == CQL_SELECT && tries < DRIVER_TRIES_MAX) {
+        struct cassi_connection_spec wanted = {.session = session};
+        const int rc = cassi_run_unprepared(node->foreign, &wanted, &query, session->keyspace,
+                                            exec->arena, reply, &exec->err);
+        if (rc == BASE_E_CLOSED && exec->prepared->kind == CQL_SELECT && tries < CASS_TRIES_MAX) {
             base_err_clear(&exec->err);
             continue;
         }
         if (rc != BASE_E_INVALID ||
-            !nodei_foreign_learn_guardrail(node->foreign, exec->err.text, &limits) ||
+            !cassi_learn_guardrail(node->foreign, exec->err.text, &limits) ||
             query.options.page_size <= (int32_t)limits.page_rows)
             return rc;
         base_err_clear(&exec->err);
     }
 }
 
-int nodei_foreign_query(struct node_session *session, struct base_slice text, struct cql_exec *exec)
+int cassi_query(struct node_session *session, struct base_slice text, struct cql_exec *exec)
 {
     struct node *node = session->node;
-    struct driver_reply reply;
+    struct cass_reply reply;
     if (is_conditional(exec->prepared->statement))
-        nodei_foreign_await_clock(node);
+        cassi_await_clock(node);
     int rc = run_statement(session, text, exec, &reply);
-    nodei_foreign_note_response(node->foreign);
+    cassi_note_response(node->foreign);
     if (exec->prepared->kind != CQL_SELECT)
-        rc = nodei_foreign_write_outcome(rc, false, &exec->err);
+        rc = cassi_write_outcome(rc, false, &exec->err);
     if (rc == BASE_OK)
         rc = copy_result(&reply, exec);
     if (rc == BASE_OK)
         copy_warnings(&reply.prefix, exec);
     if (rc == BASE_OK && reply.result.kind == CQL_RESULT_SCHEMA_CHANGE)
-        rc = nodei_foreign_refresh_after_ddl(node, session, &exec->err);
+        rc = cassi_refresh_after_ddl(node, session, &exec->err);
     return exec->rc = rc;
 }
 
-int nodei_foreign_prepare(struct node_session *session, struct base_slice text,
-                          struct base_arena *arena, struct cql_prepared **out, struct base_err *err)
+int cassi_prepare(struct node_session *session, struct base_slice text, struct base_arena *arena,
+                  struct cql_prepared **out, struct base_err *err)
 {
     static const struct cql_statement unknown;
-    struct nodei_foreign *f = session->node->foreign;
-    struct driver_reply reply;
-    int rc = nodei_foreign_describe(f, text, session, arena, &reply, err);
+    struct cassi_client *f = session->node->foreign;
+    struct cass_reply reply;
+    int rc = cassi_describe(f, text, session, arena, &reply, err);
     if (rc == BASE_E_SYNTAX)
         base_redact_error(err, text);
     if (rc != BASE_OK)

@@ -5,10 +5,10 @@
  * Reads are idempotent. If a connection breaks, the page is requested again on another one. */
 #include <stdlib.h>
 
-#include "model/type/key.h"
-#include "cassandra/driver/server_error.h"
-#include "node/client.h"
 #include "cassandra/cassandra_private.h"
+#include "cassandra/driver/server_error.h"
+#include "model/type/key.h"
+#include "node/client.h"
 #include "node/session/session.h"
 
 #define PAGE_ROWS 5000
@@ -16,26 +16,26 @@
 /* The state of one read. */
 struct foreign_pages {
     struct nodei_pages pages;
-    struct nodei_foreign *foreign;
-    const struct base_table *table;
-    struct base_read cmd;
-    struct nodei_selection selection;
-    struct nodei_statement statement;
-    struct nodei_request_options options;
-    struct nodei_select_position select_position; /* position of the next SELECT */
-    struct nodei_select_position latest_position; /* position of the latest SELECT */
-    struct nodei_select_limits limits;
-    struct nodei_connection *conn; /* connection with a pending page request, or NULL */
-    bool has_received_page;        /* the first page has been received */
-    uint64_t checked_epoch;        /* of a schema that agrees with `selection`, or 0 */
+    struct cassi_client *foreign;
+    const struct model_table *table;
+    struct model_read cmd;
+    struct cassi_selection selection;
+    struct cassi_statement statement;
+    struct cassi_request_options options;
+    struct cassi_select_position select_position; /* position of the next SELECT */
+    struct cassi_select_position latest_position; /* position of the latest SELECT */
+    struct cassi_select_limits limits;
+    struct cassi_pooled *conn; /* connection with a pending page request, or NULL */
+    bool has_received_page;    /* the first page has been received */
+    uint64_t checked_epoch;    /* of a schema that agrees with `selection`, or 0 */
     struct base_arena arena, response_arena;
-    /* For nodei_foreign_next(), which returns rows without converting them: */
+    /* For cassi_next(), which returns rows without converting them: */
     struct base_reader direct_rows; /* remaining rows of the current page */
     struct cql_value *cells;
     struct base_slice *values; /* indexed by column id */
     bool more;                 /* another page follows */
     struct base_buf paging_state;
-    struct nodei_foreign_page rows;
+    struct cassi_page rows;
 };
 
 static struct foreign_pages *foreign_pages_of(struct nodei_pages *pages)
@@ -63,19 +63,18 @@ static int request_page(struct nodei_pages *pages, struct base_err *err)
     if (p->paging_state.len) {
         p->options.paging_state = base_buf_view(&p->paging_state);
     } else {
-        nodei_statement_reset(&p->statement);
+        cassi_statement_reset(&p->statement);
         p->latest_position = p->select_position;
-        rc = nodei_put_select(&p->statement, p->table, &p->cmd, &p->selection, &p->limits,
+        rc = cassi_put_select(&p->statement, p->table, &p->cmd, &p->selection, &p->limits,
                               &p->select_position, err);
     }
-    return rc == BASE_OK ? nodei_foreign_send(p->foreign, &p->statement, &p->options, &p->conn, err)
-                         : rc;
+    return rc == BASE_OK ? cassi_send(p->foreign, &p->statement, &p->options, &p->conn, err) : rc;
 }
 
 /* Returns true if a multi-partition result did not fit in one page, and then rewinds to repeat the
  * SELECT with fewer partitions. The server does not return these partitions in token order, so they
  * must arrive in one page to be sorted. */
-static bool shrink_if_paged(struct foreign_pages *p, const struct driver_reply *reply)
+static bool shrink_if_paged(struct foreign_pages *p, const struct cass_reply *reply)
 {
     if (p->select_position.key_count < 2 || !reply->result.has_more)
         return false;
@@ -88,7 +87,7 @@ static bool shrink_if_paged(struct foreign_pages *p, const struct driver_reply *
  * was for the first page of a SELECT, rewinds so that the SELECT is built again. */
 static bool adapt_to_guardrail(struct foreign_pages *p, const struct base_err *refusal)
 {
-    if (!nodei_foreign_learn_guardrail(p->foreign, base_err_text(refusal), &p->limits))
+    if (!cassi_learn_guardrail(p->foreign, base_err_text(refusal), &p->limits))
         return false;
     if (!p->paging_state.len)
         p->select_position = p->latest_position;
@@ -102,38 +101,36 @@ static bool adapt_to_guardrail(struct foreign_pages *p, const struct base_err *r
 static int check_selection(struct foreign_pages *p, bool has_more, struct base_err *err)
 {
     struct node *node = p->foreign->node;
-    int rc = nodei_foreign_refresh_schema(node, p->options.session,
-                                          p->paging_state.len && !has_more, err);
+    int rc = cassi_refresh_schema(node, p->options.session, p->paging_state.len && !has_more, err);
     if (rc == BASE_OK && p->has_received_page)
         rc = node_check_table_intact(node, p->table, p->cmd.epoch, err);
     if (rc != BASE_OK || BASE_LIKELY(node_schema_epoch(node) == p->checked_epoch))
         return rc;
-    struct base_schema *schema = node_schema(node);
-    const struct base_table *table = base_schema_table_by_id(schema, p->table->id);
+    struct model_schema *schema = node_schema(node);
+    const struct model_table *table = model_schema_table_by_id(schema, p->table->id);
     bool is_same = table != NULL;
     for (size_t i = 0; is_same && i < p->selection.count; i++) {
-        const struct base_column *selected = p->selection.items[i].column;
-        const struct base_column *current = base_table_column(table, selected->name);
-        is_same = current && base_type_equal(current->type, selected->type);
+        const struct model_column *selected = p->selection.items[i].column;
+        const struct model_column *current = model_table_column(table, selected->name);
+        is_same = current && model_type_equal(current->type, selected->type);
     }
     p->checked_epoch = is_same ? schema->epoch : 0;
-    base_schema_release(schema);
+    model_schema_release(schema);
     return is_same ? BASE_OK : fail_altered(err);
 }
 
 /* Receives the requested page and may prefetch the next one. *reply is valid until the next
  * call. */
-static int receive_page(struct foreign_pages *p, struct driver_reply *reply, struct base_err *err)
+static int receive_page(struct foreign_pages *p, struct cass_reply *reply, struct base_err *err)
 {
     int rc = BASE_E_CLOSED;
     for (size_t tries = 0; rc == BASE_E_CLOSED && tries <= p->foreign->location->endpoint_count;
          tries++) {
         base_arena_reset(&p->response_arena);
-        rc = p->conn ? BASE_OK
-                     : nodei_foreign_send(p->foreign, &p->statement, &p->options, &p->conn, err);
+        rc = p->conn ? BASE_OK : cassi_send(p->foreign, &p->statement, &p->options, &p->conn, err);
         if (rc == BASE_OK)
-            rc = nodei_foreign_receive(p->foreign, p->conn, &p->statement, &p->options,
-                                       &p->response_arena, reply, err);
+            rc = cassi_receive(p->foreign, p->conn, &p->statement, &p->options, &p->response_arena,
+                               reply, err);
         p->conn = NULL;
         if ((rc == BASE_OK && shrink_if_paged(p, reply)) ||
             (rc == BASE_E_INVALID && adapt_to_guardrail(p, err))) {
@@ -165,19 +162,19 @@ static int receive_page(struct foreign_pages *p, struct driver_reply *reply, str
     return rc;
 }
 
-/* Receives the requested page and converts it to the format of model/page/page.h. If the slices of a
- * partition held no row and its static row is needed, schedules one more SELECT for that. */
+/* Receives the requested page and converts it to the format of model/page/page.h. If the slices of
+ * a partition held no row and its static row is needed, schedules one more SELECT for that. */
 static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *more,
                      struct base_err *err)
 {
     struct foreign_pages *p = foreign_pages_of(pages);
-    struct driver_reply reply;
+    struct cass_reply reply;
     int rc = receive_page(p, &reply, err);
     p->rows.now_s = node_now_s(p->foreign->node);
     if (rc == BASE_OK)
-        rc = nodei_foreign_page_convert(&p->rows, &reply.result, err);
+        rc = cassi_page_convert(&p->rows, &reply.result, err);
     if (rc == BASE_OK && !p->more && p->cmd.pkey.len && !p->rows.has_partition &&
-        !p->select_position.fetches_static_row && nodei_select_needs_static_row(p->table, &p->cmd))
+        !p->select_position.fetches_static_row && cassi_select_needs_static_row(p->table, &p->cmd))
         p->more = p->select_position.fetches_static_row = true;
     *page = base_buf_view(&p->rows.page);
     *more = p->more;
@@ -188,8 +185,8 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
  * The read must cover one whole partition, with nothing to merge or filter. */
 static int try_direct_values(struct foreign_pages *p, bool *possible, struct base_err *err)
 {
-    const struct base_table *table = p->table;
-    const struct base_read *cmd = &p->cmd;
+    const struct model_table *table = p->table;
+    const struct model_read *cmd = &p->cmd;
     *possible = cmd->values && cmd->pkey.len && !cmd->no_index && !cmd->times &&
                 !cmd->filter_count && table->clustering_count && !table->static_count &&
                 cmd->slices.count == 1 && !cmd->slices.ranges[0].lo.len &&
@@ -204,22 +201,22 @@ static int try_direct_values(struct foreign_pages *p, bool *possible, struct bas
     size_t n = table->partition_key_count;
     struct base_slice *parts = base_arena_alloc(&p->arena, n * sizeof *parts);
     struct base_buf key;
-    base_buf_init_in_arena(&key, &p->arena, BASE_PKEY_LEN_MAX);
-    int rc = parts ? base_pkey_decode(cmd->pkey, &key, err) : base_err_no_memory(err, "read");
+    base_buf_init_in_arena(&key, &p->arena, MODEL_PKEY_LEN_MAX);
+    int rc = parts ? model_pkey_decode(cmd->pkey, &key, err) : base_err_no_memory(err, "read");
     if (rc == BASE_OK)
-        rc = base_pk_split(base_buf_view(&key), parts, n, err);
+        rc = model_pk_split(base_buf_view(&key), parts, n, err);
     for (size_t i = 0; rc == BASE_OK && i < n; i++)
         p->values[table->columns[i].id] = parts[i];
     return rc;
 }
 
-int nodei_foreign_next(struct nodei_stream *stream, struct base_live_row *out, struct base_err *err)
+int cassi_next(struct nodei_stream *stream, struct model_live_row *out, struct base_err *err)
 {
     struct foreign_pages *p = foreign_pages_of(stream->pages);
-    const struct nodei_selection *selection = &p->selection;
-    *out = (struct base_live_row){0};
+    const struct cassi_selection *selection = &p->selection;
+    *out = (struct model_live_row){0};
     while (!cql_next_row(&p->direct_rows, p->cells, selection->count)) {
-        struct driver_reply reply;
+        struct cass_reply reply;
         if (!p->pages.is_page_requested && !p->more)
             return BASE_OK;
         int rc = p->conn ? BASE_OK : request_page(&p->pages, err);
@@ -243,7 +240,7 @@ static void close_pages(struct nodei_pages *pages)
 {
     struct foreign_pages *p = foreign_pages_of(pages);
     if (p->conn)
-        nodei_connection_release(p->foreign, p->conn);
+        cassi_connection_release(p->foreign, p->conn);
     p->conn = NULL;
     base_arena_reset(&p->response_arena);
 }
@@ -251,8 +248,8 @@ static void close_pages(struct nodei_pages *pages)
 static void free_pages(struct nodei_pages *pages)
 {
     struct foreign_pages *p = foreign_pages_of(pages);
-    nodei_statement_fini(&p->statement);
-    nodei_foreign_page_fini(&p->rows);
+    cassi_statement_fini(&p->statement);
+    cassi_page_fini(&p->rows);
     base_buf_fini(&p->paging_state);
     base_arena_fini(&p->arena);
     base_arena_fini(&p->response_arena);
@@ -268,8 +265,8 @@ static struct foreign_pages *pages_new(struct node *node)
         return NULL;
     nodei_pages_init(&p->pages, &pages_ops);
     p->foreign = node->foreign;
-    nodei_statement_init(&p->statement);
-    nodei_foreign_page_init(&p->rows);
+    cassi_statement_init(&p->statement);
+    cassi_page_init(&p->rows);
     base_buf_init(&p->paging_state, 1u << 20);
     base_arena_init(&p->arena);
     base_arena_init(&p->response_arena);
@@ -278,19 +275,19 @@ static struct foreign_pages *pages_new(struct node *node)
 
 /* Chooses the selection and requests the first page. Servers before Cassandra 5.0 reject WRITETIME
  * and TTL of a multi-cell column when the statement is prepared. The read is then repeated without
- * them, and the elements have BASE_TS_UNKNOWN. */
+ * them, and the elements have MODEL_TS_UNKNOWN. */
 static int request_first_page(struct foreign_pages *p, struct base_err *err)
 {
-    const struct nodei_select_position start = p->select_position;
+    const struct cassi_select_position start = p->select_position;
     const bool element_times = p->cmd.times && !atomic_load(&p->foreign->lacks_element_times);
-    if (nodei_select_columns(&p->arena, p->table, &p->cmd, element_times, &p->selection) != BASE_OK)
+    if (cassi_select_columns(&p->arena, p->table, &p->cmd, element_times, &p->selection) != BASE_OK)
         return base_err_no_memory(err, "read");
     struct base_err failure = {0};
     int rc = request_page(&p->pages, &failure);
     if (rc == BASE_OK)
         return rc;
     if (rc != BASE_E_INVALID || !element_times ||
-        driver_classify_error(failure.text, NULL) != DRIVER_ERROR_ELEMENT_TIMES) {
+        cass_classify_error(failure.text, NULL) != CASS_ERROR_ELEMENT_TIMES) {
         base_err_copy(err, &failure);
         return rc;
     }
@@ -300,8 +297,8 @@ static int request_first_page(struct foreign_pages *p, struct base_err *err)
 }
 
 /* Starts a read and requests its first page. Reuses the state of the stream's previous read. */
-static int open_pages(struct node_session *session, const struct base_table *table,
-                      const struct base_read *cmd, int consistency, struct nodei_stream *stream,
+static int open_pages(struct node_session *session, const struct model_table *table,
+                      const struct model_read *cmd, int consistency, struct nodei_stream *stream,
                       struct base_err *err)
 {
     struct foreign_pages *p =
@@ -313,9 +310,9 @@ static int open_pages(struct node_session *session, const struct base_table *tab
     base_buf_reset(&p->paging_state);
     p->table = table;
     p->cmd = *cmd;
-    p->select_position = (struct nodei_select_position){.keys = base_reader(cmd->row_keys),
-                                                        .keys_max = NODEI_FOREIGN_KEYS_AHEAD};
-    p->limits = nodei_foreign_get_select_limits(p->foreign);
+    p->select_position = (struct cassi_select_position){.keys = base_reader(cmd->row_keys),
+                                                        .keys_max = CASSI_KEYS_AHEAD};
+    p->limits = cassi_get_select_limits(p->foreign);
     p->has_received_page = false;
     p->checked_epoch = 0;
     p->rows.has_partition = false;
@@ -323,7 +320,7 @@ static int open_pages(struct node_session *session, const struct base_table *tab
     p->rows.cmd = &p->cmd;
     p->rows.selection = &p->selection;
     bool has_small_limit = !cmd->filter_count && cmd->row_limit && cmd->row_limit < PAGE_ROWS;
-    p->options = (struct nodei_request_options){
+    p->options = (struct cassi_request_options){
         .consistency = consistency,
         .page_size = has_small_limit ? (int32_t)cmd->row_limit : PAGE_ROWS,
         .session = session};
@@ -333,11 +330,11 @@ static int open_pages(struct node_session *session, const struct base_table *tab
     return rc == BASE_OK ? try_direct_values(p, &stream->values, err) : rc;
 }
 
-int nodei_foreign_read(struct node_session *session, const struct base_table *table,
-                       struct base_read *cmd, int consistency, struct nodei_stream *stream,
-                       struct base_err *err)
+int cassi_read(struct node_session *session, const struct model_table *table,
+               struct model_read *cmd, int consistency, struct nodei_stream *stream,
+               struct base_err *err)
 {
-    const int rc = nodei_foreign_check_buffered_writes(session, err);
+    const int rc = cassi_check_buffered_writes(session, err);
     return rc == BASE_OK
                ? nodei_pages_read(session, table, cmd, consistency, stream, open_pages, err)
                : rc;

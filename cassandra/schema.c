@@ -14,11 +14,11 @@
 #include "base/checksum.h"
 #include "base/consistency.h"
 #include "base/log.h"
+#include "cassandra/cassandra_private.h"
+#include "cql/cql.h"
 #include "model/schema/sql_definition.h"
 #include "model/type/type.h"
-#include "cql/cql.h"
 #include "node/client.h"
-#include "cassandra/cassandra_private.h"
 
 #define LEASE_NS UINT64_C(1000000)
 #define LEASE_WITH_EVENTS_NS UINT64_C(1000000000)
@@ -46,9 +46,9 @@ static struct base_uuid derive_table_id(struct base_slice keyspace, struct base_
 
 /* Returns true if `after` is `before`, or results from adding and renaming fields of user-defined
  * types in it. Values of `before` then keep their meaning. A field that has moved is no rename. */
-static bool is_evolved_type(const struct base_type *before, const struct base_type *after)
+static bool is_evolved_type(const struct model_type *before, const struct model_type *after)
 {
-    const bool is_udt = before->kind == BASE_TYPE_UDT;
+    const bool is_udt = before->kind == MODEL_TYPE_UDT;
     if (before->kind != after->kind || before->frozen != after->frozen ||
         before->dimension != after->dimension || !base_slice_equal(before->name, after->name) ||
         (is_udt ? before->param_count > after->param_count
@@ -69,17 +69,17 @@ static bool is_evolved_type(const struct base_type *before, const struct base_ty
 /* Gives a table and its unchanged columns the ids that they had in the snapshot `before`. The
  * columns of a view keep the ids of its base table. A table whose primary key has changed gets a
  * new id. In a table with an SQL definition, the ids follow the order of the statement. */
-static int reuse_previous_ids(const struct base_schema *before, struct base_arena *arena,
-                              struct base_change *change)
+static int reuse_previous_ids(const struct model_schema *before, struct base_arena *arena,
+                              struct model_change *change)
 {
-    const struct base_table *old = before && change->kind == BASE_CHANGE_TABLE_CREATE
-                                       ? base_schema_table(before, change->keyspace, change->name)
-                                       : NULL;
+    const struct model_table *old = before && change->kind == MODEL_CHANGE_TABLE_CREATE
+                                        ? model_schema_table(before, change->keyspace, change->name)
+                                        : NULL;
     if (!old)
         return BASE_OK;
-    const struct base_table *parsed_table = change->table_new;
-    struct base_table *table = base_arena_alloc(arena, sizeof *table);
-    struct base_column *columns =
+    const struct model_table *parsed_table = change->table_new;
+    struct model_table *table = base_arena_alloc(arena, sizeof *table);
+    struct model_column *columns =
         base_arena_alloc(arena, parsed_table->column_count * sizeof *columns);
     if (!table || !columns)
         return BASE_E_NOMEM;
@@ -90,25 +90,26 @@ static int reuse_previous_ids(const struct base_schema *before, struct base_aren
     table->id = old->id;
     if (!parsed_table->view)
         table->next_column_id = old->next_column_id;
-    const bool keeps_order = !parsed_table->view && base_table_get_sql_definition(parsed_table).len;
+    const bool keeps_order =
+        !parsed_table->view && model_table_get_sql_definition(parsed_table).len;
     uint32_t last_id = 0;
     for (size_t n = 0; n < parsed_table->column_count; n++) {
         size_t i = keeps_order ? 0 : n;
         while (keeps_order && parsed_table->columns[i].id != n + 1)
             i++;
-        const struct base_column *old_column =
-            base_table_column(old, parsed_table->columns[i].name);
+        const struct model_column *old_column =
+            model_table_column(old, parsed_table->columns[i].name);
         columns[i] = parsed_table->columns[i];
         bool same = old_column && old_column->kind == columns[i].kind &&
                     old_column->position == columns[i].position &&
                     old_column->descending == columns[i].descending &&
-                    (columns[i].kind >= BASE_COLUMN_STATIC ? is_evolved_type : base_type_equal)(
+                    (columns[i].kind >= MODEL_COLUMN_STATIC ? is_evolved_type : model_type_equal)(
                         old_column->type, columns[i].type);
         if (!parsed_table->view)
             last_id = columns[i].id = same && (!keeps_order || old_column->id > last_id)
                                           ? old_column->id
                                           : table->next_column_id++;
-        same_key = same_key && (same || columns[i].kind >= BASE_COLUMN_STATIC);
+        same_key = same_key && (same || columns[i].kind >= MODEL_COLUMN_STATIC);
     }
     if (!same_key) {
         uint8_t digest[BASE_DIGEST_LEN];
@@ -120,14 +121,14 @@ static int reuse_previous_ids(const struct base_schema *before, struct base_aren
 }
 
 /* Applies one CREATE statement to *schema, replacing it with the new snapshot. */
-static int apply_create_statement(const struct base_schema *before, struct base_schema **schema,
+static int apply_create_statement(const struct model_schema *before, struct model_schema **schema,
                                   struct base_arena *arena, struct base_slice keyspace,
                                   struct base_slice name, struct base_slice text,
                                   struct base_err *err)
 {
     struct cql_statement *statement;
     struct cql_ddl ddl;
-    struct base_schema *after;
+    struct model_schema *after;
     const struct cql_context context = {
         .schema = *schema, .new_id = derive_table_id(keyspace, name), .keyspace = keyspace};
     int rc = cql_parse(arena, text, &statement, err);
@@ -136,17 +137,17 @@ static int apply_create_statement(const struct base_schema *before, struct base_
     if (rc == BASE_OK && !ddl.nothing && reuse_previous_ids(before, arena, &ddl.change) != BASE_OK)
         rc = base_err_no_memory(err, "load the schema");
     if (rc == BASE_OK && !ddl.nothing)
-        rc = base_schema_apply(*schema, &ddl.change, &after, err);
+        rc = model_schema_apply(*schema, &ddl.change, &after, err);
     if (rc != BASE_OK || ddl.nothing)
         return rc;
-    base_schema_release(*schema);
+    model_schema_release(*schema);
     *schema = after;
     return BASE_OK;
 }
 
 /* Applies one row of DESCRIBE, which may hold several statements: a table and then its indexes.
  * Statements that fail are logged and skipped; only NOMEM is returned. */
-static int apply_describe_row(struct node *node, struct base_schema **schema,
+static int apply_describe_row(struct node *node, struct model_schema **schema,
                               const struct cql_value *cells)
 {
     struct base_slice rest = cells[3].bytes;
@@ -169,7 +170,7 @@ static int apply_describe_row(struct node *node, struct base_schema **schema,
 }
 
 /* Returns the number of live hosts with the address `name`, or of all live hosts if it is NULL. */
-static size_t count_live_hosts(struct nodei_foreign *f, const char *name)
+static size_t count_live_hosts(struct cassi_client *f, const char *name)
 {
     size_t count = 0;
     pthread_mutex_lock(&f->pool.mutex);
@@ -180,23 +181,22 @@ static size_t count_live_hosts(struct nodei_foreign *f, const char *name)
     return count;
 }
 
-/* Implements nodei_foreign_run_on_schema_host(). The node that responds becomes the schema host, so
+/* Implements cassi_run_on_schema_host(). The node that responds becomes the schema host, so
  * that the next query does not go to one that is further behind. While other nodes are up, a node
  * is given up after `failover_ms`, or after the request timeout if that is 0. */
-static int run_with_failover(struct nodei_foreign *f, const struct cql_query *query,
-                             int failover_ms, const struct node_session *session,
-                             struct base_arena *arena, struct driver_reply *reply,
-                             struct base_err *err)
+static int run_with_failover(struct cassi_client *f, const struct cql_query *query, int failover_ms,
+                             const struct node_session *session, struct base_arena *arena,
+                             struct cass_reply *reply, struct base_err *err)
 {
     int rc = BASE_E_CLOSED;
-    for (int tries = 0; tries < DRIVER_TRIES_MAX; tries++) {
+    for (int tries = 0; tries < CASS_TRIES_MAX; tries++) {
         size_t host = atomic_load(&f->schema_host);
         const bool has_other_host = count_live_hosts(f, NULL) > 1;
-        struct nodei_connection_spec wanted = {
-            .route = {.has_first = host != DRIVER_NO_HOST, .first = (uint16_t)host},
+        struct cassi_connection_spec wanted = {
+            .route = {.has_first = host != CASS_NO_HOST, .first = (uint16_t)host},
             .session = session,
             .timeout_ms = has_other_host ? failover_ms : 0};
-        rc = nodei_foreign_run_unprepared(f, &wanted, query, "", arena, reply, err);
+        rc = cassi_run_unprepared(f, &wanted, query, "", arena, reply, err);
         if (rc == BASE_OK)
             atomic_compare_exchange_strong(&f->schema_host, &host,
                                            wanted.route.tried[wanted.route.tried_count - 1]);
@@ -206,9 +206,9 @@ static int run_with_failover(struct nodei_foreign *f, const struct cql_query *qu
     return base_err_wrap(err, BASE_E_UNAVAILABLE, "connection lost");
 }
 
-int nodei_foreign_run_on_schema_host(struct nodei_foreign *f, const struct cql_query *query,
-                                     const struct node_session *session, struct base_arena *arena,
-                                     struct driver_reply *reply, struct base_err *err)
+int cassi_run_on_schema_host(struct cassi_client *f, const struct cql_query *query,
+                             const struct node_session *session, struct base_arena *arena,
+                             struct cass_reply *reply, struct base_err *err)
 {
     return run_with_failover(f, query, 0, session, arena, reply, err);
 }
@@ -226,13 +226,13 @@ static struct cql_query make_query(const char *text, struct base_slice paging_st
 
 /* Builds a new snapshot from all pages of DESCRIBE SCHEMA. The caller releases *out. */
 static int read_schema(struct node *node, const struct node_session *session,
-                       struct base_schema **out, struct base_err *err)
+                       struct model_schema **out, struct base_err *err)
 {
     struct base_slice state = {0};
     struct base_arena arena;
-    struct driver_reply reply;
+    struct cass_reply reply;
     int rc = BASE_OK, page_count = 0;
-    *out = base_schema_new();
+    *out = model_schema_new();
     if (!*out)
         return base_err_no_memory(err, "load the schema");
     base_arena_init(&arena);
@@ -245,7 +245,7 @@ static int read_schema(struct node *node, const struct node_session *session,
             break;
         }
         const struct cql_query query = make_query("DESCRIBE SCHEMA", state);
-        rc = nodei_foreign_run_on_schema_host(node->foreign, &query, session, &arena, &reply, err);
+        rc = cassi_run_on_schema_host(node->foreign, &query, session, &arena, &reply, err);
         if (rc != BASE_OK) {
             rc = base_err_wrap(err, rc, "read the schema (requires Apache Cassandra 4.0 or later)");
             break;
@@ -260,7 +260,7 @@ static int read_schema(struct node *node, const struct node_session *session,
     base_arena_fini(&arena);
     if (rc == BASE_OK)
         return rc;
-    base_schema_release(*out);
+    model_schema_release(*out);
     *out = NULL;
     return rc;
 }
@@ -276,11 +276,11 @@ static struct base_uuid uuid_of(const struct cql_value *cell)
 
 /* Reads the server's schema version, and its serialized map from table IDs to their last TRUNCATE,
  * which is allocated in `arena`. */
-static int read_version(struct nodei_foreign *f, const struct node_session *session,
+static int read_version(struct cassi_client *f, const struct node_session *session,
                         struct base_arena *arena, struct base_uuid *version,
                         struct base_slice *truncations, struct base_err *err)
 {
-    struct driver_reply reply;
+    struct cass_reply reply;
     struct cql_value cells[2] = {0};
     const struct cql_query query =
         make_query("SELECT schema_version, truncated_at FROM system.local", (struct base_slice){0});
@@ -297,13 +297,13 @@ static int read_version(struct nodei_foreign *f, const struct node_session *sess
 /* Returns the entry for a table in the `truncations` of read_version(), or an empty slice. */
 static struct base_slice find_truncation(struct base_slice truncations, struct base_slice id)
 {
-    static const struct base_type map_type = {.kind = BASE_TYPE_MAP};
-    struct base_elements it;
+    static const struct model_type map_type = {.kind = MODEL_TYPE_MAP};
+    struct model_elements it;
     struct base_slice key, value;
     bool is_null;
-    if (truncations.len && base_elements_begin(&it, &map_type, truncations))
-        while (it.left > 0 && base_elements_next(&it, &key, &is_null) &&
-               base_elements_next(&it, &value, &is_null))
+    if (truncations.len && model_elements_begin(&it, &map_type, truncations))
+        while (it.left > 0 && model_elements_next(&it, &key, &is_null) &&
+               model_elements_next(&it, &value, &is_null))
             if (base_slice_equal(key, id))
                 return value;
     return (struct base_slice){0};
@@ -311,10 +311,10 @@ static struct base_slice find_truncation(struct base_slice truncations, struct b
 
 /* Adds a hash of `event` to the `truncated_us` of a table and its views, which are not published
  * yet. The order of the calls does not matter. */
-static void add_to_history(const struct base_table *table, struct base_slice event)
+static void add_to_history(const struct model_table *table, struct base_slice event)
 {
     for (size_t i = 0; i <= table->view_count; i++) {
-        struct base_table *each = (void *)(uintptr_t)(i ? table->views[i - 1] : table);
+        struct model_table *each = (void *)(uintptr_t)(i ? table->views[i - 1] : table);
         each->truncated_us =
             (int64_t)((uint64_t)each->truncated_us + base_checksum(event.data, event.len));
     }
@@ -323,8 +323,8 @@ static void add_to_history(const struct base_table *table, struct base_slice eve
 /* DESCRIBE does not show that a table was truncated or created again, or that a column was dropped
  * and added again. This makes each of those events change the table's `truncated_us`, which then
  * has no other meaning, so that node_check_table_intact() notices them. */
-static int read_histories(struct nodei_foreign *f, const struct node_session *session,
-                          struct base_arena *arena, const struct base_schema *schema,
+static int read_histories(struct cassi_client *f, const struct node_session *session,
+                          struct base_arena *arena, const struct model_schema *schema,
                           struct base_slice truncations, struct base_err *err)
 {
     static const char *const texts[] = {
@@ -333,15 +333,15 @@ static int read_histories(struct nodei_foreign *f, const struct node_session *se
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(texts); i++) {
         struct cql_query query = make_query(texts[i], (struct base_slice){0});
-        struct driver_reply reply;
+        struct cass_reply reply;
         struct cql_value cells[3];
         query.options.has_page_size = false;
-        rc = nodei_foreign_run_on_schema_host(f, &query, session, arena, &reply, err);
+        rc = cassi_run_on_schema_host(f, &query, session, arena, &reply, err);
         struct base_reader rows =
             base_reader(rc == BASE_OK ? reply.result.rows : (struct base_slice){0});
         while (rc == BASE_OK && reply.result.column_count == 3 && cql_next_row(&rows, cells, 3)) {
-            const struct base_table *table =
-                base_schema_table(schema, cells[0].bytes, cells[1].bytes);
+            const struct model_table *table =
+                model_schema_table(schema, cells[0].bytes, cells[1].bytes);
             if (!table)
                 continue;
             add_to_history(table, cells[2].bytes);
@@ -354,7 +354,7 @@ static int read_histories(struct nodei_foreign *f, const struct node_session *se
 /* Reads the schema, and starts over if the server rejects a page of DESCRIBE because the schema
  * changed between pages. */
 static int read_schema_with_retries(struct node *node, const struct node_session *session,
-                                    struct base_schema **out, struct base_err *err)
+                                    struct model_schema **out, struct base_err *err)
 {
     int rc = BASE_E_INVALID;
     for (int tries = 0; rc == BASE_E_INVALID && tries < DESCRIBE_TRIES; tries++)
@@ -363,7 +363,7 @@ static int read_schema_with_retries(struct node *node, const struct node_session
 }
 
 /* Returns true if the snapshot may be used by a statement that began at `begun_ns`. */
-static bool has_lease(struct nodei_foreign *f, uint64_t begun_ns)
+static bool has_lease(struct cassi_client *f, uint64_t begun_ns)
 {
     const bool has_events = atomic_load(&f->schema_asked_ms) >= atomic_load(&f->events_reliable_ms);
     return begun_ns <
@@ -374,13 +374,13 @@ static bool has_lease(struct nodei_foreign *f, uint64_t begun_ns)
  * caller holds ddl_mutex. */
 static int check_schema(struct node *node, const struct node_session *session, struct base_err *err)
 {
-    struct nodei_foreign *f = node->foreign;
-    struct base_schema *schema = NULL;
+    struct cassi_client *f = node->foreign;
+    struct model_schema *schema = NULL;
     struct base_uuid version;
     struct base_slice truncations;
     struct base_arena arena;
     base_arena_init(&arena);
-    const uint64_t asked_ms = nodei_foreign_now_ms(f);
+    const uint64_t asked_ms = cassi_now_ms(f);
     int rc = read_version(f, session, &arena, &version, &truncations, err);
     const uint64_t checked_ns = base_clock_mono(node->clock).ns;
     /* Apache Cassandra keeps its schema version at a TRUNCATE. */
@@ -389,7 +389,7 @@ static int check_schema(struct node *node, const struct node_session *session, s
     if (rc == BASE_OK && !base_uuid_equal(version, f->version))
         rc = read_schema_with_retries(node, session, &schema, err);
     if (schema && (rc = read_histories(f, session, &arena, schema, truncations, err)) != BASE_OK)
-        base_schema_release(schema);
+        model_schema_release(schema);
     base_arena_fini(&arena);
     if (rc == BASE_E_TIMEOUT) /* TIMEOUT would suggest that the statement has been sent */
         return base_err_wrap(err, BASE_E_UNAVAILABLE, "check the schema");
@@ -411,7 +411,7 @@ static int check_schema(struct node *node, const struct node_session *session, s
 static int check_schema_once(struct node *node, const struct node_session *session,
                              uint64_t begun_ns, struct base_err *err)
 {
-    struct nodei_foreign *f = node->foreign;
+    struct cassi_client *f = node->foreign;
     if (begun_ns >= f->schema_failed_ns + LEASE_NS) {
         base_err_clear(&f->schema_error);
         const int rc = check_schema(node, session, &f->schema_error);
@@ -424,12 +424,12 @@ static int check_schema_once(struct node *node, const struct node_session *sessi
     return base_err_code(&f->schema_error);
 }
 
-int nodei_foreign_refresh_schema(struct node *node, const struct node_session *session, bool force,
-                                 struct base_err *err)
+int cassi_refresh_schema(struct node *node, const struct node_session *session, bool force,
+                         struct base_err *err)
 {
-    struct nodei_foreign *f = node->foreign;
+    struct cassi_client *f = node->foreign;
     const uint64_t begun_ns = base_clock_mono(node->clock).ns;
-    nodei_foreign_poll_events(f);
+    cassi_poll_events(f);
     for (;;) {
         if (BASE_LIKELY(!force && has_lease(f, begun_ns)))
             return BASE_OK;
@@ -442,19 +442,19 @@ int nodei_foreign_refresh_schema(struct node *node, const struct node_session *s
     const int rc = check_schema_once(node, session, begun_ns, err);
     pthread_mutex_unlock(&node->ddl_mutex);
     if (rc == BASE_OK && session)
-        nodei_foreign_note_response(f);
+        cassi_note_response(f);
     return rc;
 }
 
 /* Schema agreement. */
 
 /* Sets *out if all live nodes have the same schema version as the node that is queried. */
-static int check_agreement(struct nodei_foreign *f, const struct node_session *session, bool *out,
+static int check_agreement(struct cassi_client *f, const struct node_session *session, bool *out,
                            struct base_err *err)
 {
     struct base_uuid version;
     struct base_arena arena;
-    struct driver_reply reply;
+    struct cass_reply reply;
     struct cql_value cells[2];
     char name[64];
     base_arena_init(&arena);
@@ -463,21 +463,21 @@ static int check_agreement(struct nodei_foreign *f, const struct node_session *s
     const struct cql_query query =
         make_query("SELECT rpc_address, schema_version FROM system.peers", (struct base_slice){0});
     if (rc == BASE_OK)
-        rc = nodei_foreign_run_on_schema_host(f, &query, session, &arena, &reply, err);
+        rc = cassi_run_on_schema_host(f, &query, session, &arena, &reply, err);
     *out = rc == BASE_OK;
     struct base_reader rows =
         base_reader(rc == BASE_OK ? reply.result.rows : (struct base_slice){0});
     while (*out && reply.result.column_count == 2 && cql_next_row(&rows, cells, 2))
         *out = base_uuid_equal(uuid_of(&cells[1]), version) ||
-               !driver_address_print(cells[0].bytes, name) || !count_live_hosts(f, name);
+               !cass_address_print(cells[0].bytes, name) || !count_live_hosts(f, name);
     base_arena_fini(&arena);
     return rc;
 }
 
-int nodei_foreign_refresh_after_ddl(struct node *node, const struct node_session *session,
-                                    struct base_err *err)
+int cassi_refresh_after_ddl(struct node *node, const struct node_session *session,
+                            struct base_err *err)
 {
-    struct nodei_foreign *f = node->foreign;
+    struct cassi_client *f = node->foreign;
     bool done = count_live_hosts(f, NULL) <= 1;
     int rc = BASE_OK;
     for (int tries = 0; rc == BASE_OK && !done && tries < AGREE_TRIES; tries++) {
@@ -485,5 +485,5 @@ int nodei_foreign_refresh_after_ddl(struct node *node, const struct node_session
             usleep(AGREE_SLEEP_US);
         rc = check_agreement(f, session, &done, err);
     }
-    return rc == BASE_OK ? nodei_foreign_refresh_schema(node, session, true, err) : rc;
+    return rc == BASE_OK ? cassi_refresh_schema(node, session, true, err) : rc;
 }

@@ -2,20 +2,20 @@
  * and each is prepared only once. */
 #include <stdlib.h>
 
-#include "cql/cql.h"
 #include "cassandra/cassandra_private.h"
+#include "cql/cql.h"
 
 #define TEXT_LEN_MAX ((size_t)16 << 20)
 #define BYTES_MAX ((size_t)256 << 20) /* more than native_transport_max_frame_size */
 
-void nodei_statement_init(struct nodei_statement *s)
+void cassi_statement_init(struct cassi_statement *s)
 {
-    *s = (struct nodei_statement){0};
+    *s = (struct cassi_statement){0};
     base_buf_init(&s->text, TEXT_LEN_MAX);
     base_buf_init(&s->bytes, BYTES_MAX);
 }
 
-void nodei_statement_reset(struct nodei_statement *s)
+void cassi_statement_reset(struct cassi_statement *s)
 {
     base_buf_reset(&s->text);
     base_buf_reset(&s->bytes);
@@ -25,7 +25,7 @@ void nodei_statement_reset(struct nodei_statement *s)
     s->rc = BASE_OK;
 }
 
-void nodei_statement_fini(struct nodei_statement *s)
+void cassi_statement_fini(struct cassi_statement *s)
 {
     base_buf_fini(&s->text);
     base_buf_fini(&s->bytes);
@@ -33,36 +33,36 @@ void nodei_statement_fini(struct nodei_statement *s)
 }
 
 /* Stores `rc` in the statement unless it already has an error. */
-static void record_first_error(struct nodei_statement *s, int rc)
+static void record_first_error(struct cassi_statement *s, int rc)
 {
     if (s->rc == BASE_OK)
         s->rc = rc;
 }
 
-void nodei_put_text(struct nodei_statement *s, const char *text)
+void cassi_put_text(struct cassi_statement *s, const char *text)
 {
     record_first_error(s, base_buf_put(&s->text, text, strlen(text)));
 }
 
-void nodei_put_name(struct nodei_statement *s, struct base_slice name)
+void cassi_put_name(struct cassi_statement *s, struct base_slice name)
 {
     record_first_error(s, cql_put_identifier(name, &s->text));
 }
 
-void nodei_put_table(struct nodei_statement *s, const struct base_table *table)
+void cassi_put_table(struct cassi_statement *s, const struct model_table *table)
 {
     s->keyspace = table->keyspace;
-    nodei_put_name(s, table->keyspace);
-    nodei_put_text(s, ".");
-    nodei_put_name(s, table->name);
+    cassi_put_name(s, table->keyspace);
+    cassi_put_text(s, ".");
+    cassi_put_name(s, table->name);
 }
 
-void nodei_put_where(struct nodei_statement *s)
+void cassi_put_where(struct cassi_statement *s)
 {
-    nodei_put_text(s, s->condition_count++ ? " AND " : " WHERE ");
+    cassi_put_text(s, s->condition_count++ ? " AND " : " WHERE ");
 }
 
-void nodei_put_value_ref(struct nodei_statement *s, struct nodei_value_ref ref)
+void cassi_put_value_ref(struct cassi_statement *s, struct cassi_value_ref ref)
 {
     if (base_array_reserve((void **)&s->value_refs, &s->cap, s->count + 1, sizeof *s->value_refs) !=
         BASE_OK) {
@@ -70,26 +70,26 @@ void nodei_put_value_ref(struct nodei_statement *s, struct nodei_value_ref ref)
         return;
     }
     s->value_refs[s->count++] = ref;
-    nodei_put_text(s, "?");
+    cassi_put_text(s, "?");
 }
 
-void nodei_put_value(struct nodei_statement *s, struct base_slice value, bool is_null)
+void cassi_put_value(struct cassi_statement *s, struct base_slice value, bool is_null)
 {
     size_t at = s->bytes.len;
     record_first_error(s, base_buf_put_slice(&s->bytes, value));
-    nodei_put_value_ref(s, (struct nodei_value_ref){at, value.len, is_null});
+    cassi_put_value_ref(s, (struct cassi_value_ref){at, value.len, is_null});
 }
 
-void nodei_put_int(struct nodei_statement *s, int32_t value)
+void cassi_put_int(struct cassi_statement *s, int32_t value)
 {
     uint8_t bytes[4];
     base_put_be32(bytes, (uint32_t)value);
-    nodei_put_value(s, base_slice(bytes, sizeof bytes), false);
+    cassi_put_value(s, base_slice(bytes, sizeof bytes), false);
 }
 
-void nodei_put_bigint(struct nodei_statement *s, int64_t value)
+void cassi_put_bigint(struct cassi_statement *s, int64_t value)
 {
     uint8_t bytes[8];
     base_put_be64(bytes, (uint64_t)value);
-    nodei_put_value(s, base_slice(bytes, sizeof bytes), false);
+    cassi_put_value(s, base_slice(bytes, sizeof bytes), false);
 }

@@ -5,39 +5,39 @@
  * comparison on its column. Several further values become a tuple comparison, which CQL evaluates
  * by value regardless of clustering order, so it cannot express a range over both ascending and
  * descending columns. */
-#include "model/type/key.h"
 #include "cassandra/cassandra_private.h"
+#include "model/type/key.h"
 
-static const struct base_column *clustering_column(const struct base_table *table, size_t i)
+static const struct model_column *clustering_column(const struct model_table *table, size_t i)
 {
     return &table->columns[table->partition_key_count + i];
 }
 
-static int report_key_mismatch(const struct base_table *table, struct base_err *err)
+static int report_key_mismatch(const struct model_table *table, struct base_err *err)
 {
     return base_err_set(err, BASE_E_CORRUPT, "%.*s.%.*s: a key does not match the table definition",
                         BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 }
 
-int nodei_put_partition(struct nodei_statement *s, const struct base_table *table,
+int cassi_put_partition(struct cassi_statement *s, const struct model_table *table,
                         struct base_slice pkey, struct base_err *err)
 {
     struct base_arena arena;
     struct base_buf key;
     size_t n = table->partition_key_count;
     base_arena_init(&arena);
-    base_buf_init_in_arena(&key, &arena, BASE_PKEY_LEN_MAX);
+    base_buf_init_in_arena(&key, &arena, MODEL_PKEY_LEN_MAX);
     struct base_slice *values = base_arena_alloc(&arena, n * sizeof *values);
-    int rc = values ? base_pkey_decode(pkey, &key, err) : base_err_no_memory(err, "key");
+    int rc = values ? model_pkey_decode(pkey, &key, err) : base_err_no_memory(err, "key");
     s->has_token = rc == BASE_OK;
-    s->token = s->has_token ? base_token_get(pkey.data) : 0;
+    s->token = s->has_token ? model_token_get(pkey.data) : 0;
     if (rc == BASE_OK)
-        rc = base_pk_split(base_buf_view(&key), values, n, err);
+        rc = model_pk_split(base_buf_view(&key), values, n, err);
     for (size_t i = 0; rc == BASE_OK && i < n; i++) {
-        nodei_put_where(s);
-        nodei_put_name(s, table->columns[i].name);
-        nodei_put_text(s, " = ");
-        nodei_put_value(s, values[i], false);
+        cassi_put_where(s);
+        cassi_put_name(s, table->columns[i].name);
+        cassi_put_text(s, " = ");
+        cassi_put_value(s, values[i], false);
     }
     base_arena_fini(&arena);
     return rc;
@@ -45,14 +45,15 @@ int nodei_put_partition(struct nodei_statement *s, const struct base_table *tabl
 
 /* A decoded range bound. Its values are stored in the statement's `bytes`. */
 struct bound {
-    struct nodei_value_ref *values;
+    struct cassi_value_ref *values;
     size_t count;
-    uint8_t position; /* BASE_KEY_BEFORE, BASE_KEY_AT or BASE_KEY_AFTER; 0 if the bound is open. */
+    uint8_t
+        position; /* MODEL_KEY_BEFORE, MODEL_KEY_AT or MODEL_KEY_AFTER; 0 if the bound is open. */
 };
 
 /* Decodes a clustering key or a range bound, and appends its values to s->bytes. */
-static int decode_bound(struct nodei_statement *s, struct base_arena *arena,
-                        const struct base_table *table, struct base_slice ckey, struct bound *out,
+static int decode_bound(struct cassi_statement *s, struct base_arena *arena,
+                        const struct model_table *table, struct base_slice ckey, struct bound *out,
                         struct base_err *err)
 {
     size_t max = table->clustering_count;
@@ -61,61 +62,61 @@ static int decode_bound(struct nodei_statement *s, struct base_arena *arena,
     if (!out->values)
         return base_err_no_memory(err, "range");
     while (base_reader_left(&in)) {
-        const struct base_column *column =
+        const struct model_column *column =
             clustering_column(table, out->count < max ? out->count : 0);
         size_t at = s->bytes.len;
         bool empty;
-        int rc = base_ckey_get(column->type, column->descending, &in, &s->bytes, &empty,
-                               &out->position, err);
+        int rc = model_ckey_get(column->type, column->descending, &in, &s->bytes, &empty,
+                                &out->position, err);
         if (rc != BASE_OK || out->position)
             return rc;
         if (out->count == max)
             return report_key_mismatch(table, err);
-        out->values[out->count++] = (struct nodei_value_ref){at, s->bytes.len - at, false};
+        out->values[out->count++] = (struct cassi_value_ref){at, s->bytes.len - at, false};
     }
     return BASE_OK;
 }
 
-static bool is_same_value(const struct nodei_statement *s, struct nodei_value_ref a,
-                          struct nodei_value_ref b)
+static bool is_same_value(const struct cassi_statement *s, struct cassi_value_ref a,
+                          struct cassi_value_ref b)
 {
     return base_slice_equal(base_slice(s->bytes.data + a.at, a.len),
                             base_slice(s->bytes.data + b.at, b.len));
 }
 
 /* Appends the names of the clustering columns [from, upto), in parentheses if `tuple` is set. */
-static void put_names(struct nodei_statement *s, const struct base_table *table, size_t from,
+static void put_names(struct cassi_statement *s, const struct model_table *table, size_t from,
                       size_t upto, bool tuple)
 {
     for (size_t i = from; i < upto; i++) {
-        nodei_put_text(s, i > from ? ", " : tuple ? "(" : "");
-        nodei_put_name(s, clustering_column(table, i)->name);
+        cassi_put_text(s, i > from ? ", " : tuple ? "(" : "");
+        cassi_put_name(s, clustering_column(table, i)->name);
     }
-    nodei_put_text(s, tuple ? ")" : "");
+    cassi_put_text(s, tuple ? ")" : "");
 }
 
-static void put_values(struct nodei_statement *s, const struct bound *bound, size_t from,
+static void put_values(struct cassi_statement *s, const struct bound *bound, size_t from,
                        bool tuple)
 {
     for (size_t i = from; i < bound->count; i++) {
-        nodei_put_text(s, i > from ? ", " : tuple ? "(" : "");
-        nodei_put_value_ref(s, bound->values[i]);
+        cassi_put_text(s, i > from ? ", " : tuple ? "(" : "");
+        cassi_put_value_ref(s, bound->values[i]);
     }
-    nodei_put_text(s, tuple ? ")" : "");
+    cassi_put_text(s, tuple ? ")" : "");
 }
 
 /* Appends the comparison for a lower or upper bound, starting at clustering column `from`. Appends
  * nothing if the bound has no value there. */
-static void put_bound(struct nodei_statement *s, const struct base_table *table,
+static void put_bound(struct cassi_statement *s, const struct model_table *table,
                       const struct bound *bound, size_t from, bool lower, bool tuple)
 {
     if (bound->count <= from)
         return;
     bool greater = lower != clustering_column(table, from)->descending;
-    bool strict = bound->position == (lower ? BASE_KEY_AFTER : BASE_KEY_BEFORE);
-    nodei_put_where(s);
+    bool strict = bound->position == (lower ? MODEL_KEY_AFTER : MODEL_KEY_BEFORE);
+    cassi_put_where(s);
     put_names(s, table, from, bound->count, tuple);
-    nodei_put_text(s, greater ? strict ? " > " : " >= " : strict ? " < " : " <= ");
+    cassi_put_text(s, greater ? strict ? " > " : " >= " : strict ? " < " : " <= ");
     put_values(s, bound, from, tuple);
 }
 
@@ -124,12 +125,12 @@ static void widen_bound(struct bound *bound, size_t shared, bool lower)
 {
     if (bound->count > shared + 1) {
         bound->count = shared + 1;
-        bound->position = lower ? BASE_KEY_BEFORE : BASE_KEY_AFTER;
+        bound->position = lower ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER;
     }
 }
 
-/* Appends the conditions for both bounds. `exact` is as for nodei_put_range(). */
-static int put_bounds(struct nodei_statement *s, const struct base_table *table, struct bound *lo,
+/* Appends the conditions for both bounds. `exact` is as for cassi_put_range(). */
+static int put_bounds(struct cassi_statement *s, const struct model_table *table, struct bound *lo,
                       struct bound *hi, bool exact, struct base_err *err)
 {
     size_t shared = 0, deepest = lo->count > hi->count ? lo->count : hi->count;
@@ -152,18 +153,18 @@ static int put_bounds(struct nodei_statement *s, const struct base_table *table,
     }
     size_t from = tuple ? 0 : shared; /* tuples begin at the first column */
     for (size_t i = 0; i < from; i++) {
-        nodei_put_where(s);
-        nodei_put_name(s, clustering_column(table, i)->name);
-        nodei_put_text(s, " = ");
-        nodei_put_value_ref(s, lo->values[i]);
+        cassi_put_where(s);
+        cassi_put_name(s, clustering_column(table, i)->name);
+        cassi_put_text(s, " = ");
+        cassi_put_value_ref(s, lo->values[i]);
     }
     put_bound(s, table, lo, from, true, tuple);
     put_bound(s, table, hi, from, false, tuple);
     return BASE_OK;
 }
 
-int nodei_put_range(struct nodei_statement *s, const struct base_table *table,
-                    const struct base_range *range, bool exact, struct base_err *err)
+int cassi_put_range(struct cassi_statement *s, const struct model_table *table,
+                    const struct model_range *range, bool exact, struct base_err *err)
 {
     struct base_arena arena;
     struct bound lo, hi;
@@ -177,8 +178,8 @@ int nodei_put_range(struct nodei_statement *s, const struct base_table *table,
     return rc;
 }
 
-int nodei_put_rows(struct nodei_statement *s, const struct base_table *table,
-                   const struct base_range *ranges, size_t count, struct base_err *err)
+int cassi_put_rows(struct cassi_statement *s, const struct model_table *table,
+                   const struct model_range *ranges, size_t count, struct base_err *err)
 {
     size_t n = table->clustering_count, rounded = 1;
     struct base_arena arena;
@@ -188,24 +189,24 @@ int nodei_put_rows(struct nodei_statement *s, const struct base_table *table,
     while (rounded < count)
         rounded *= 2;
     base_arena_init(&arena);
-    nodei_put_where(s);
+    cassi_put_where(s);
     put_names(s, table, 0, n, n > 1);
-    nodei_put_text(s, " IN ");
+    cassi_put_text(s, " IN ");
     for (size_t i = 0; rc == BASE_OK && i < rounded; i++) {
         if (i < count)
             rc = decode_bound(s, &arena, table, ranges[i].lo, &row, err);
-        nodei_put_text(s, i ? ", " : "(");
+        cassi_put_text(s, i ? ", " : "(");
         if (rc == BASE_OK && row.count != n)
             rc = report_key_mismatch(table, err);
         if (rc == BASE_OK)
             put_values(s, &row, 0, n > 1);
     }
-    nodei_put_text(s, ")");
+    cassi_put_text(s, ")");
     base_arena_fini(&arena);
     return rc;
 }
 
-int nodei_put_partitions(struct nodei_statement *s, const struct base_table *table,
+int cassi_put_partitions(struct cassi_statement *s, const struct model_table *table,
                          struct base_reader *keys, size_t max, size_t *count, struct base_err *err)
 {
     struct base_slice pkey, ckey;
@@ -213,28 +214,28 @@ int nodei_put_partitions(struct nodei_statement *s, const struct base_table *tab
     size_t n = 0, rounded = 1;
     int rc = BASE_OK;
     BASE_ASSERT(table->partition_key_count == 1);
-    base_buf_init(&key, BASE_PKEY_LEN_MAX);
-    nodei_put_where(s);
-    nodei_put_name(s, table->columns[0].name);
-    nodei_put_text(s, " IN ");
+    base_buf_init(&key, MODEL_PKEY_LEN_MAX);
+    cassi_put_where(s);
+    cassi_put_name(s, table->columns[0].name);
+    cassi_put_text(s, " IN ");
     for (; rc == BASE_OK && n < max && base_reader_left(keys); n++) {
         if (!base_get_bytes(keys, &pkey) || !base_get_bytes(keys, &ckey))
             rc = report_key_mismatch(table, err);
         base_buf_reset(&key);
         if (rc == BASE_OK)
-            rc = base_pkey_decode(pkey, &key, err);
-        nodei_put_text(s, n ? ", " : "(");
-        nodei_put_value(s, base_buf_view(&key), false);
+            rc = model_pkey_decode(pkey, &key, err);
+        cassi_put_text(s, n ? ", " : "(");
+        cassi_put_value(s, base_buf_view(&key), false);
     }
     *count = n;
     /* Pad to a power of two with the last key, to limit the number of distinct texts. */
     while (rounded < n)
         rounded *= 2;
     for (; rc == BASE_OK && s->rc == BASE_OK && n < rounded; n++) {
-        nodei_put_text(s, ", ");
-        nodei_put_value_ref(s, s->value_refs[s->count - 1]);
+        cassi_put_text(s, ", ");
+        cassi_put_value_ref(s, s->value_refs[s->count - 1]);
     }
-    nodei_put_text(s, ")");
+    cassi_put_text(s, ")");
     base_buf_fini(&key);
     return rc;
 }

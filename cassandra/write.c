@@ -16,13 +16,13 @@
 #include <stdlib.h>
 
 #include "base/consistency.h"
+#include "cassandra/cassandra_private.h"
+#include "cassandra/driver/server_error.h"
 #include "model/row/condition.h"
 #include "model/row/multicell.h"
 #include "model/row/mutation.h"
 #include "model/type/type.h"
-#include "cassandra/driver/server_error.h"
 #include "node/client.h"
-#include "cassandra/cassandra_private.h"
 #include "node/session/session.h"
 #include "node/session/write_checks.h"
 
@@ -32,21 +32,21 @@
 /* The statements of one write while they are built and sent. */
 struct write_state {
     struct node_session *session;
-    struct nodei_foreign *foreign;
-    struct base_schema *schema;
+    struct cassi_client *foreign;
+    struct model_schema *schema;
     int consistency;
-    struct nodei_statement *statements; /* the first `count` are in use */
+    struct cassi_statement *statements; /* the first `count` are in use */
     size_t count, cap;
     size_t stored_count;     /* statements that the server has acknowledged */
     struct base_arena arena; /* reset for each row */
-    struct nodei_list_ends ends;
+    struct cassi_list_ends ends;
     /* The current group of statements, which share one batch in unlogged mode: */
     size_t group, group_bytes;
     struct base_uuid table_id;
     struct base_slice pkey;
     int64_t now_s;
     /* The conditions of a conditional write, sorted by row, and those of the current row. */
-    struct base_condition *conditions;
+    struct model_condition *conditions;
     size_t condition_count, row_from, row_upto;
     /* `if_absent`: the current row needs an INSERT ... IF NOT EXISTS. `logged`: the write is sent
      * as one logged batch. */
@@ -56,13 +56,13 @@ struct write_state {
 
 /* Adds an empty statement. Returns NULL and sets w->err if memory runs out or a logged batch is
  * full. */
-static struct nodei_statement *add_statement(struct write_state *w)
+static struct cassi_statement *add_statement(struct write_state *w)
 {
-    if (w->logged && w->count == NODEI_BATCH_STATEMENTS_MAX) {
+    if (w->logged && w->count == CASSI_BATCH_STATEMENTS_MAX) {
         (void)base_err_set(w->err, BASE_E_LIMIT,
                            "a batch is limited to %d rows; commit more often, or SELECT "
                            "ringlet_batch('unlogged'), which sends each partition separately",
-                           NODEI_BATCH_STATEMENTS_MAX);
+                           CASSI_BATCH_STATEMENTS_MAX);
         return NULL;
     }
     size_t initialized = w->cap;
@@ -72,15 +72,15 @@ static struct nodei_statement *add_statement(struct write_state *w)
         return NULL;
     }
     while (initialized < w->cap)
-        nodei_statement_init(&w->statements[initialized++]);
-    struct nodei_statement *s = &w->statements[w->count++];
-    nodei_statement_reset(s);
+        cassi_statement_init(&w->statements[initialized++]);
+    struct cassi_statement *s = &w->statements[w->count++];
+    cassi_statement_reset(s);
     s->group = w->group;
     return s;
 }
 
 /* Returns the first error that occurred while `s` was built. */
-static int check_statement(const struct write_state *w, const struct nodei_statement *s)
+static int check_statement(const struct write_state *w, const struct cassi_statement *s)
 {
     return s->rc == BASE_OK ? BASE_OK
                             : base_err_set(w->err, s->rc, "write: %s", base_err_describe(s->rc));
@@ -94,29 +94,29 @@ static int corrupt_mutation(const struct write_state *w)
 /* Deletions. */
 
 /* Adds a DELETE for `range`, or for the whole partition if it is NULL. */
-static int add_range_delete(struct write_state *w, const struct base_table *table,
-                            struct base_slice pkey, const struct base_range *range, int64_t ts)
+static int add_range_delete(struct write_state *w, const struct model_table *table,
+                            struct base_slice pkey, const struct model_range *range, int64_t ts)
 {
-    struct nodei_statement *s = add_statement(w);
+    struct cassi_statement *s = add_statement(w);
     if (!s)
         return base_err_code(w->err);
-    nodei_put_text(s, "DELETE FROM ");
-    nodei_put_table(s, table);
-    s->counts = base_table_has_counters(table);
+    cassi_put_text(s, "DELETE FROM ");
+    cassi_put_table(s, table);
+    s->counts = model_table_has_counters(table);
     if (!s->counts && !w->conditions) { /* the others take no client timestamp */
-        nodei_put_text(s, " USING TIMESTAMP ");
-        nodei_put_bigint(s, ts);
+        cassi_put_text(s, " USING TIMESTAMP ");
+        cassi_put_bigint(s, ts);
     }
-    int rc = nodei_put_partition(s, table, pkey, w->err);
+    int rc = cassi_put_partition(s, table, pkey, w->err);
     if (rc == BASE_OK && range)
-        rc = nodei_put_range(s, table, range, true, w->err);
+        rc = cassi_put_range(s, table, range, true, w->err);
     return rc == BASE_OK ? check_statement(w, s) : rc;
 }
 
 /* Values. */
 
 /* Returns true if `a` is still pending and fits a statement with this timestamp and TTL. */
-static bool can_join_statement(const struct nodei_assignment *a, int64_t ts, int32_t ttl)
+static bool can_join_statement(const struct cassi_assignment *a, int64_t ts, int32_t ttl)
 {
     /* A null can join a statement with any TTL. */
     return !a->is_done && a->ts == ts && (a->ttl == ttl || a->is_null);
@@ -126,61 +126,62 @@ static bool can_join_statement(const struct nodei_assignment *a, int64_t ts, int
  * fields of a column, but can add to a column only once. It takes only one assignment per list,
  * because list indexes shift between the assignments of a statement but not between the statements
  * of a batch. */
-static bool can_follow(const struct nodei_assignment *a, const struct nodei_assignment *last)
+static bool can_follow(const struct cassi_assignment *a, const struct cassi_assignment *last)
 {
     return a->column != last->column ||
            (a->assignment_kind == last->assignment_kind &&
-            a->column->type->kind != BASE_TYPE_LIST &&
-            (a->assignment_kind == NODEI_ASSIGN_ENTRY || a->assignment_kind == NODEI_ASSIGN_FIELD));
+            a->column->type->kind != MODEL_TYPE_LIST &&
+            (a->assignment_kind == CASSI_ASSIGN_ENTRY || a->assignment_kind == CASSI_ASSIGN_FIELD));
 }
 
 /* Returns true if all[i] must wait for an earlier assignment to the same list. The server appends
  * elements in the order of the statements, whatever their timestamps are. */
-static bool waits_for_predecessor(const struct nodei_assignment *all, size_t i)
+static bool waits_for_predecessor(const struct cassi_assignment *all, size_t i)
 {
-    return i > 0 && all[i].column->type->kind == BASE_TYPE_LIST &&
+    return i > 0 && all[i].column->type->kind == MODEL_TYPE_LIST &&
            all[i - 1].column == all[i].column && !all[i - 1].is_done;
 }
 
-static void put_using(const struct write_state *w, struct nodei_statement *s, int64_t ts,
+static void put_using(const struct write_state *w, struct cassi_statement *s, int64_t ts,
                       int32_t ttl)
 {
     if (!w->conditions) { /* the server assigns the timestamp of a conditional write */
-        nodei_put_text(s, " USING TIMESTAMP ");
-        nodei_put_bigint(s, ts);
+        cassi_put_text(s, " USING TIMESTAMP ");
+        cassi_put_bigint(s, ts);
     }
-    nodei_put_text(s, w->conditions ? " USING TTL " : " AND TTL ");
-    nodei_put_int(s, ttl);
+    cassi_put_text(s, w->conditions ? " USING TTL " : " AND TTL ");
+    cassi_put_int(s, ttl);
 }
 
-/* Appends the primary key as conditions. `originals` (base_row.originals) replaces the clustering
+/* Appends the primary key as conditions. `originals` (model_row.originals) replaces the clustering
  * values that the key does not preserve exactly, such as the decimal 1.50. */
-static int put_key(struct write_state *w, struct nodei_statement *s, const struct base_table *table,
-                   struct base_slice pkey, struct base_slice ckey, struct base_slice originals)
+static int put_key(struct write_state *w, struct cassi_statement *s,
+                   const struct model_table *table, struct base_slice pkey, struct base_slice ckey,
+                   struct base_slice originals)
 {
-    const struct base_range row = {ckey, ckey};
+    const struct model_range row = {ckey, ckey};
     struct base_reader in = base_reader(originals);
     struct base_slice value;
-    int rc = nodei_put_partition(s, table, pkey, w->err);
+    int rc = cassi_put_partition(s, table, pkey, w->err);
     size_t i = s->count;
     if (rc == BASE_OK && ckey.len)
-        rc = nodei_put_range(s, table, &row, true, w->err);
+        rc = cassi_put_range(s, table, &row, true, w->err);
     for (; rc == BASE_OK && base_get_bytes(&in, &value); i++) {
         if (i == s->count || base_buf_put_slice(&s->bytes, value) != BASE_OK)
             return corrupt_mutation(w);
-        s->value_refs[i] = (struct nodei_value_ref){s->bytes.len - value.len, value.len, false};
+        s->value_refs[i] = (struct cassi_value_ref){s->bytes.len - value.len, value.len, false};
     }
     return rc;
 }
 
 /* Adds an INSERT for the row marker and the values that share its timestamp and TTL. put_key()
  * supplies the bound values of the key; the text that it generates is discarded. */
-static int add_insert(struct write_state *w, const struct base_table *table, struct base_slice pkey,
-                      struct base_slice ckey, const struct base_row *row,
-                      struct nodei_assignment *all, size_t count)
+static int add_insert(struct write_state *w, const struct model_table *table,
+                      struct base_slice pkey, struct base_slice ckey, const struct model_row *row,
+                      struct cassi_assignment *all, size_t count)
 {
-    struct nodei_statement *s = add_statement(w);
-    int32_t ttl = nodei_ttl_left(w->now_s, row->ttl, row->expires_s);
+    struct cassi_statement *s = add_statement(w);
+    int32_t ttl = cassi_ttl_left(w->now_s, row->ttl, row->expires_s);
     if (!s)
         return base_err_code(w->err);
     int rc = put_key(w, s, table, pkey, ckey, row->originals);
@@ -188,40 +189,40 @@ static int add_insert(struct write_state *w, const struct base_table *table, str
         return rc;
     size_t keys = s->count;
     base_buf_reset(&s->text);
-    nodei_put_text(s, "INSERT INTO ");
-    nodei_put_table(s, table);
+    cassi_put_text(s, "INSERT INTO ");
+    cassi_put_table(s, table);
     for (size_t i = 0; i < keys; i++) {
-        nodei_put_text(s, i ? ", " : " (");
-        nodei_put_name(s, table->columns[i].name);
+        cassi_put_text(s, i ? ", " : " (");
+        cassi_put_name(s, table->columns[i].name);
     }
     for (size_t i = 0; i < count; i++)
-        if (all[i].assignment_kind == NODEI_ASSIGN_VALUE &&
+        if (all[i].assignment_kind == CASSI_ASSIGN_VALUE &&
             can_join_statement(&all[i], row->row_ts, ttl)) {
-            nodei_put_text(s, ", ");
-            nodei_put_name(s, all[i].column->name);
+            cassi_put_text(s, ", ");
+            cassi_put_name(s, all[i].column->name);
         }
-    nodei_put_text(s, ") VALUES (?");
+    cassi_put_text(s, ") VALUES (?");
     for (size_t i = 1; i < keys; i++)
-        nodei_put_text(s, ", ?");
+        cassi_put_text(s, ", ?");
     for (size_t i = 0; i < count; i++)
-        if (all[i].assignment_kind == NODEI_ASSIGN_VALUE &&
+        if (all[i].assignment_kind == CASSI_ASSIGN_VALUE &&
             can_join_statement(&all[i], row->row_ts, ttl)) {
-            nodei_put_text(s, ", ");
-            nodei_put_value(s, all[i].value, all[i].is_null);
-            s->is_non_idempotent |= !nodei_assignment_is_idempotent(&all[i]);
+            cassi_put_text(s, ", ");
+            cassi_put_value(s, all[i].value, all[i].is_null);
+            s->is_non_idempotent |= !cassi_assignment_is_idempotent(&all[i]);
             all[i].is_done = true;
         }
-    nodei_put_text(s, ")");
+    cassi_put_text(s, ")");
     if (w->if_absent)
-        nodei_put_text(s, " IF NOT EXISTS");
+        cassi_put_text(s, " IF NOT EXISTS");
     put_using(w, s, row->row_ts, ttl);
     return check_statement(w, s);
 }
 
 /* Adds UPDATE statements until every assignment is done. */
-static int add_updates(struct write_state *w, const struct base_table *table,
+static int add_updates(struct write_state *w, const struct model_table *table,
                        struct base_slice pkey, struct base_slice ckey, struct base_slice originals,
-                       struct nodei_assignment *all, size_t count)
+                       struct cassi_assignment *all, size_t count)
 {
     for (size_t first = 0; first < count; first++) {
         if (all[first].is_done)
@@ -233,20 +234,20 @@ static int add_updates(struct write_state *w, const struct base_table *table,
                 ttl = all[i].ttl;
                 break;
             }
-        struct nodei_statement *s = add_statement(w);
+        struct cassi_statement *s = add_statement(w);
         if (!s)
             return base_err_code(w->err);
-        nodei_put_text(s, "UPDATE ");
-        nodei_put_table(s, table);
-        if (!base_table_has_counters(table))
+        cassi_put_text(s, "UPDATE ");
+        cassi_put_table(s, table);
+        if (!model_table_has_counters(table))
             put_using(w, s, ts, ttl);
-        const struct nodei_assignment *last = NULL;
+        const struct cassi_assignment *last = NULL;
         for (size_t i = first; i < count; i++) {
             if (!can_join_statement(&all[i], ts, ttl) || waits_for_predecessor(all, i) ||
                 (last && !can_follow(&all[i], last)))
                 continue;
-            nodei_put_text(s, last ? ", " : " SET ");
-            nodei_put_assignment(s, &all[i]);
+            cassi_put_text(s, last ? ", " : " SET ");
+            cassi_put_assignment(s, &all[i]);
             all[i].is_done = true;
             last = &all[i];
         }
@@ -260,51 +261,51 @@ static int add_updates(struct write_state *w, const struct base_table *table,
 }
 
 /* Adds one DELETE that names the counter columns being set to null, if there are any. */
-static int add_counter_delete(struct write_state *w, const struct base_table *table,
+static int add_counter_delete(struct write_state *w, const struct model_table *table,
                               struct base_slice pkey, struct base_slice ckey,
-                              struct nodei_assignment *all, size_t count)
+                              struct cassi_assignment *all, size_t count)
 {
-    struct nodei_statement *s = NULL;
+    struct cassi_statement *s = NULL;
     for (size_t i = 0; i < count; i++) {
         if (!all[i].is_null)
             continue;
         const char *before = s ? ", " : "DELETE ";
         if (!s && !(s = add_statement(w)))
             return base_err_code(w->err);
-        nodei_put_text(s, before);
-        nodei_put_name(s, all[i].column->name);
+        cassi_put_text(s, before);
+        cassi_put_name(s, all[i].column->name);
         all[i].is_done = true;
     }
     if (!s)
         return BASE_OK;
-    nodei_put_text(s, " FROM ");
-    nodei_put_table(s, table);
+    cassi_put_text(s, " FROM ");
+    cassi_put_table(s, table);
     s->counts = true;
     int rc = put_key(w, s, table, pkey, ckey, (struct base_slice){0});
     return rc == BASE_OK ? check_statement(w, s) : rc;
 }
 
 /* Adds the statements for one row. An empty `ckey` denotes the partition's static row. */
-static int translate_row(struct write_state *w, const struct base_table *table,
+static int translate_row(struct write_state *w, const struct model_table *table,
                          struct base_slice pkey, struct base_slice ckey, struct base_slice encoded)
 {
-    struct base_row row;
-    struct nodei_assignment *all;
+    struct model_row row;
+    struct cassi_assignment *all;
     size_t assignments;
-    if (!base_row_decode(encoded, &row))
+    if (!model_row_decode(encoded, &row))
         return corrupt_mutation(w);
     base_arena_reset(&w->arena);
     int rc = BASE_OK;
-    if (!base_deletion_is_none(row.deletion)) {
-        const struct base_range range = {ckey, ckey};
+    if (!model_deletion_is_none(row.deletion)) {
+        const struct model_range range = {ckey, ckey};
         rc = add_range_delete(w, table, pkey, &range, row.deletion.ts);
     }
     if (rc == BASE_OK)
-        rc = nodei_build_assignments(&w->arena, table, &row, w->now_s, &w->ends, &all, &assignments,
+        rc = cassi_build_assignments(&w->arena, table, &row, w->now_s, &w->ends, &all, &assignments,
                                      w->err);
-    if (rc == BASE_OK && base_table_has_counters(table))
+    if (rc == BASE_OK && model_table_has_counters(table))
         rc = add_counter_delete(w, table, pkey, ckey, all, assignments);
-    else if (rc == BASE_OK && row.flags & BASE_ROW_LIVENESS)
+    else if (rc == BASE_OK && row.flags & MODEL_ROW_LIVENESS)
         rc = add_insert(w, table, pkey, ckey, &row, all, assignments);
     return rc == BASE_OK ? add_updates(w, table, pkey, ckey, row.originals, all, assignments) : rc;
 }
@@ -320,8 +321,8 @@ static int refuse_condition(const struct write_state *w)
 
 static int compare_conditions(const void *a, const void *b)
 {
-    return base_slice_compare(((const struct base_condition *)a)->ckey,
-                              ((const struct base_condition *)b)->ckey);
+    return base_slice_compare(((const struct model_condition *)a)->ckey,
+                              ((const struct model_condition *)b)->ckey);
 }
 
 /* Decodes the conditions of guards (node/session/guards.c), the only ones that arrive here.
@@ -335,12 +336,12 @@ static int decode_conditions(struct write_state *w, struct base_slice encoded)
     if (!(w->conditions = calloc(count, sizeof *w->conditions)))
         return base_err_no_memory(w->err, "write");
     for (; w->condition_count < count; w->condition_count++) {
-        struct base_condition *c = &w->conditions[w->condition_count];
-        if (!base_condition_decode(&in, c))
+        struct model_condition *c = &w->conditions[w->condition_count];
+        if (!model_condition_decode(&in, c))
             return corrupt_mutation(w);
-        if (c->kind == BASE_CONDITION_FETCH ||
-            (c->kind == BASE_CONDITION_COLUMN &&
-             (c->element != BASE_CONDITION_WHOLE || c->op > BASE_CONDITION_NE)))
+        if (c->kind == MODEL_CONDITION_FETCH ||
+            (c->kind == MODEL_CONDITION_COLUMN &&
+             (c->element != MODEL_CONDITION_WHOLE || c->op > MODEL_CONDITION_NE)))
             return refuse_condition(w);
     }
     qsort(w->conditions, count, sizeof *w->conditions, compare_conditions);
@@ -353,68 +354,68 @@ static void select_conditions(struct write_state *w, struct base_slice ckey)
     w->if_absent = false;
     for (w->row_from = w->row_upto; w->row_upto < w->condition_count &&
                                     base_slice_equal(w->conditions[w->row_upto].ckey, ckey);)
-        w->if_absent |= w->conditions[w->row_upto++].kind == BASE_CONDITION_NOT_EXISTS;
+        w->if_absent |= w->conditions[w->row_upto++].kind == MODEL_CONDITION_NOT_EXISTS;
 }
 
 /* Appends `column = ?` or `column != ?` to the IF clause of `s`, which has *count of them. */
-static void put_comparison(struct nodei_statement *s, const struct base_column *column,
-                           bool is_equal, struct base_condition_operand operand, size_t *count)
+static void put_comparison(struct cassi_statement *s, const struct model_column *column,
+                           bool is_equal, struct model_condition_operand operand, size_t *count)
 {
-    nodei_put_text(s, (*count)++ ? " AND " : " IF ");
-    nodei_put_name(s, column->name);
-    nodei_put_text(s, is_equal ? " = " : " != ");
-    nodei_put_value(s, operand.value, operand.is_null);
+    cassi_put_text(s, (*count)++ ? " AND " : " IF ");
+    cassi_put_name(s, column->name);
+    cassi_put_text(s, is_equal ? " = " : " != ");
+    cassi_put_value(s, operand.value, operand.is_null);
 }
 
 /* Appends the conditions of the current row to `s`, an UPDATE or a DELETE. It cannot have IF NOT
  * EXISTS, so an absent row is one whose columns of `kind` are all null. */
-static int put_conditions(struct write_state *w, const struct base_table *table,
-                          enum base_column_kind kind, struct nodei_statement *s)
+static int put_conditions(struct write_state *w, const struct model_table *table,
+                          enum model_column_kind kind, struct cassi_statement *s)
 {
     size_t count = 0;
     for (size_t i = 0; w->if_absent && i < table->column_count; i++)
         if (table->columns[i].kind == kind)
             put_comparison(s, &table->columns[i], true,
-                           (struct base_condition_operand){.is_null = true}, &count);
+                           (struct model_condition_operand){.is_null = true}, &count);
     for (size_t i = w->row_from; !w->if_absent && i < w->row_upto; i++) {
-        struct base_condition c = w->conditions[i];
-        struct base_condition_operand operand = {0};
+        struct model_condition c = w->conditions[i];
+        struct model_condition_operand operand = {0};
         uint8_t is_present;
-        if (c.kind != BASE_CONDITION_COLUMN)
+        if (c.kind != MODEL_CONDITION_COLUMN)
             continue;
-        const struct base_column *column = base_table_column_by_id(table, c.column);
+        const struct model_column *column = model_table_column_by_id(table, c.column);
         if (!column)
             return base_err_set(w->err, BASE_E_STALE, "a column was dropped concurrently");
         if (!base_get_u8(&c.operands, &is_present) ||
             (is_present && !base_get_bytes(&c.operands, &operand.value)))
             return corrupt_mutation(w);
         operand.is_null = !is_present;
-        put_comparison(s, column, c.op == BASE_CONDITION_EQ, operand, &count);
+        put_comparison(s, column, c.op == MODEL_CONDITION_EQ, operand, &count);
     }
     if (count == 0 && w->if_absent)
         return refuse_condition(w);
     if (count == 0 && w->row_from < w->row_upto)
-        nodei_put_text(s, " IF EXISTS");
+        cassi_put_text(s, " IF EXISTS");
     return check_statement(w, s);
 }
 
 /* Extends the array *all of *count assignments by a null for each other regular column. */
-static int assign_nulls(struct write_state *w, const struct base_table *table, int64_t ts,
-                        struct nodei_assignment **all, size_t *count)
+static int assign_nulls(struct write_state *w, const struct model_table *table, int64_t ts,
+                        struct cassi_assignment **all, size_t *count)
 {
     const size_t old_count = *count;
-    struct nodei_assignment *longer =
+    struct cassi_assignment *longer =
         base_arena_alloc(&w->arena, (old_count + table->column_count) * sizeof *longer);
     if (!longer)
         return base_err_no_memory(w->err, "write");
     memcpy(longer, *all, old_count * sizeof *longer);
-    for (const struct base_column *c = table->columns; c < table->columns + table->column_count;
+    for (const struct model_column *c = table->columns; c < table->columns + table->column_count;
          c++) {
         size_t i = 0;
         while (i < old_count && longer[i].column != c)
             i++;
-        if (i == old_count && c->kind == BASE_COLUMN_REGULAR)
-            longer[(*count)++] = (struct nodei_assignment){.column = c, .ts = ts, .is_null = true};
+        if (i == old_count && c->kind == MODEL_COLUMN_REGULAR)
+            longer[(*count)++] = (struct cassi_assignment){.column = c, .ts = ts, .is_null = true};
     }
     *all = longer;
     return BASE_OK;
@@ -422,18 +423,18 @@ static int assign_nulls(struct write_state *w, const struct base_table *table, i
 
 /* Adds the statements for one row of a conditional write, with its conditions. A DELETE would hide
  * the values of the same batch, so a row that is replaced gets nulls instead. */
-static int translate_conditional_row(struct write_state *w, const struct base_table *table,
+static int translate_conditional_row(struct write_state *w, const struct model_table *table,
                                      struct base_slice pkey, struct base_slice ckey,
                                      struct base_slice encoded)
 {
-    const enum base_column_kind kind = ckey.len ? BASE_COLUMN_REGULAR : BASE_COLUMN_STATIC;
-    struct base_row row;
-    struct nodei_assignment *all;
+    const enum model_column_kind kind = ckey.len ? MODEL_COLUMN_REGULAR : MODEL_COLUMN_STATIC;
+    struct model_row row;
+    struct cassi_assignment *all;
     size_t count;
-    if (!base_row_decode(encoded, &row))
+    if (!model_row_decode(encoded, &row))
         return corrupt_mutation(w);
     select_conditions(w, ckey);
-    const bool has_marker = row.flags & BASE_ROW_LIVENESS;
+    const bool has_marker = row.flags & MODEL_ROW_LIVENESS;
     if (!has_marker && !row.cells.len) {
         const int rc = translate_row(w, table, pkey, ckey, encoded);
         return rc == BASE_OK ? put_conditions(w, table, kind, &w->statements[w->count - 1]) : rc;
@@ -441,10 +442,10 @@ static int translate_conditional_row(struct write_state *w, const struct base_ta
     base_arena_reset(&w->arena);
     const bool needs_update = w->row_from < w->row_upto && !(w->if_absent && has_marker);
     int rc =
-        nodei_build_assignments(&w->arena, table, &row, w->now_s, &w->ends, &all, &count, w->err);
+        cassi_build_assignments(&w->arena, table, &row, w->now_s, &w->ends, &all, &count, w->err);
     /* A guarded row that has only a marker is a renewal of one whose columns are all null. */
     if (rc == BASE_OK && !w->if_absent &&
-        (!base_deletion_is_none(row.deletion) || (needs_update && count == 0)))
+        (!model_deletion_is_none(row.deletion) || (needs_update && count == 0)))
         rc = assign_nulls(w, table, row.row_ts, &all, &count);
     if (rc == BASE_OK && has_marker)
         rc = add_insert(w, table, pkey, ckey, &row, all, needs_update ? 0 : count);
@@ -457,45 +458,45 @@ static int translate_conditional_row(struct write_state *w, const struct base_ta
                                    : refuse_condition(w);
 }
 
-static int translate_conditional(struct write_state *w, const struct base_table *table,
-                                 struct base_mutation *m)
+static int translate_conditional(struct write_state *w, const struct model_table *table,
+                                 struct model_mutation *m)
 {
     struct base_slice ckey = {0}, row;
-    if (m->range_count || !base_deletion_is_none(m->deletion))
+    if (m->range_count || !model_deletion_is_none(m->deletion))
         return refuse_condition(w);
     int rc = m->static_row.len ? translate_conditional_row(w, table, m->pkey, ckey, m->static_row)
                                : BASE_OK;
     for (uint64_t i = 0; rc == BASE_OK && i < m->row_count; i++)
-        rc = base_mutation_next_row(&m->rows, &ckey, &row)
+        rc = model_mutation_next_row(&m->rows, &ckey, &row)
                  ? translate_conditional_row(w, table, m->pkey, ckey, row)
                  : corrupt_mutation(w);
     return rc == BASE_OK && w->row_upto < w->condition_count ? refuse_condition(w) : rc;
 }
 
 /* Adds the statements for one mutation, consuming its readers. It sends nothing. */
-static int translate_mutation(struct write_state *w, struct base_mutation *m)
+static int translate_mutation(struct write_state *w, struct model_mutation *m)
 {
-    const struct base_table *table = base_schema_table_by_id(w->schema, m->table_id);
+    const struct model_table *table = model_schema_table_by_id(w->schema, m->table_id);
     int rc = BASE_OK;
     if (!table)
         return base_err_set(w->err, BASE_E_NOTFOUND,
                             "the table was dropped, or its primary key was changed");
     if (w->conditions)
         return translate_conditional(w, table, m);
-    if (!base_deletion_is_none(m->deletion))
+    if (!model_deletion_is_none(m->deletion))
         rc = add_range_delete(w, table, m->pkey, NULL, m->deletion.ts);
     for (uint64_t i = 0; rc == BASE_OK && i < m->range_count; i++) {
-        struct base_range_deletion range;
-        if (!base_mutation_next_range(&m->ranges, &range))
+        struct model_range_deletion range;
+        if (!model_mutation_next_range(&m->ranges, &range))
             return corrupt_mutation(w);
-        const struct base_range bounds = {range.lo, range.hi};
+        const struct model_range bounds = {range.lo, range.hi};
         rc = add_range_delete(w, table, m->pkey, &bounds, range.deletion.ts);
     }
     if (rc == BASE_OK && m->static_row.len)
         rc = translate_row(w, table, m->pkey, (struct base_slice){0}, m->static_row);
     for (uint64_t i = 0; rc == BASE_OK && i < m->row_count; i++) {
         struct base_slice ckey, row;
-        if (!base_mutation_next_row(&m->rows, &ckey, &row))
+        if (!model_mutation_next_row(&m->rows, &ckey, &row))
             return corrupt_mutation(w);
         rc = translate_row(w, table, m->pkey, ckey, row);
     }
@@ -504,9 +505,9 @@ static int translate_mutation(struct write_state *w, struct base_mutation *m)
 
 /* Sending. */
 
-static struct nodei_request_options options_of(const struct write_state *w)
+static struct cassi_request_options options_of(const struct write_state *w)
 {
-    return (struct nodei_request_options){.consistency = w->consistency,
+    return (struct cassi_request_options){.consistency = w->consistency,
                                           .session = w->session,
                                           .once = w->conditions != NULL,
                                           .local_serial = w->local_serial && w->conditions};
@@ -514,31 +515,31 @@ static struct nodei_request_options options_of(const struct write_state *w)
 
 /* Receives the response to a statement that was sent on `conn`. Resends an idempotent statement if
  * the connection broke. */
-static int receive_write_response(struct write_state *w, struct nodei_connection *conn,
-                                  const struct nodei_statement *s, struct base_err *err)
+static int receive_write_response(struct write_state *w, struct cassi_pooled *conn,
+                                  const struct cassi_statement *s, struct base_err *err)
 {
-    const struct nodei_request_options options = options_of(w);
-    struct driver_reply reply;
+    const struct cassi_request_options options = options_of(w);
+    struct cass_reply reply;
     struct base_arena arena;
     base_arena_init(&arena);
-    int rc = nodei_foreign_receive(w->foreign, conn, s, &options, &arena, &reply, err);
+    int rc = cassi_receive(w->foreign, conn, s, &options, &arena, &reply, err);
     const bool lost = rc == BASE_E_CLOSED;
     for (size_t i = 0;
          rc == BASE_E_CLOSED && !s->is_non_idempotent && i <= w->foreign->location->endpoint_count;
          i++) {
-        rc = nodei_foreign_send(w->foreign, s, &options, &conn, err);
+        rc = cassi_send(w->foreign, s, &options, &conn, err);
         if (rc == BASE_OK)
-            rc = nodei_foreign_receive(w->foreign, conn, s, &options, &arena, &reply, err);
+            rc = cassi_receive(w->foreign, conn, s, &options, &arena, &reply, err);
     }
     base_arena_fini(&arena);
-    return nodei_foreign_write_outcome(rc, lost, err);
+    return cassi_write_outcome(rc, lost, err);
 }
 
 /* Returns true if statement `next` must wait for those in flight, from `oldest` on. Timestamps do
  * not order counter changes or list elements, so two such writes to a partition must not race. */
 static bool must_wait(const struct write_state *w, size_t oldest, size_t next)
 {
-    const struct nodei_statement *s = &w->statements[next];
+    const struct cassi_statement *s = &w->statements[next];
     bool waits = next - oldest == IN_FLIGHT_MAX;
     for (size_t i = oldest; i < next && !waits && (s->is_non_idempotent || s->counts); i++)
         waits = w->statements[i].token == s->token;
@@ -548,14 +549,14 @@ static bool must_wait(const struct write_state *w, size_t oldest, size_t next)
 /* Sends the statements [from, upto) individually, with up to AHEAD of them in flight. */
 static int send_each(struct write_state *w, size_t from, size_t upto)
 {
-    const struct nodei_request_options options = options_of(w);
-    struct nodei_connection *conns[IN_FLIGHT_MAX];
+    const struct cassi_request_options options = options_of(w);
+    struct cassi_pooled *conns[IN_FLIGHT_MAX];
     size_t sent = from, done = from;
     int rc = BASE_OK;
     while (done < sent || (rc == BASE_OK && sent < upto)) {
         if (rc == BASE_OK && sent < upto && !must_wait(w, done, sent)) {
-            rc = nodei_foreign_send(w->foreign, &w->statements[sent], &options,
-                                    &conns[sent % IN_FLIGHT_MAX], w->err);
+            rc = cassi_send(w->foreign, &w->statements[sent], &options,
+                            &conns[sent % IN_FLIGHT_MAX], w->err);
             sent += rc == BASE_OK;
             continue;
         }
@@ -574,13 +575,13 @@ static int send_batch(struct write_state *w, size_t from, size_t upto, bool logg
 {
     if (upto - from == 1)
         return send_each(w, from, upto);
-    const struct nodei_request_options options = options_of(w);
-    const int rc = nodei_foreign_execute_batch(w->foreign, &w->statements[from], upto - from,
-                                               logged, &options, w->err);
+    const struct cassi_request_options options = options_of(w);
+    const int rc = cassi_execute_batch(w->foreign, &w->statements[from], upto - from, logged,
+                                       &options, w->err);
     if (rc == BASE_OK)
         w->stored_count += upto - from;
     if (rc != BASE_E_INVALID ||
-        driver_classify_error(base_err_text(w->err), NULL) != DRIVER_ERROR_BATCH_SIZE)
+        cass_classify_error(base_err_text(w->err), NULL) != CASS_ERROR_BATCH_SIZE)
         return rc;
     if (node_session_is_batch_unlogged(w->session))
         return base_err_wrap(
@@ -595,7 +596,7 @@ static int send_batch(struct write_state *w, size_t from, size_t upto, bool logg
 
 /* Adds the mutation to the current group, or starts a new group if it belongs to another partition
  * or would exceed GROUP_BYTES. */
-static void assign_group(struct write_state *w, const struct base_mutation *m, size_t size)
+static void assign_group(struct write_state *w, const struct model_mutation *m, size_t size)
 {
     if (!base_slice_equal(m->pkey, w->pkey) || !base_uuid_equal(m->table_id, w->table_id) ||
         w->group_bytes + size > GROUP_BYTES) {
@@ -619,7 +620,7 @@ static int send_by_partition(struct write_state *w)
             single++;
         upto = single;
         if (single == from)
-            while (upto < w->count && upto - from < NODEI_BATCH_STATEMENTS_MAX &&
+            while (upto < w->count && upto - from < CASSI_BATCH_STATEMENTS_MAX &&
                    w->statements[upto].group == w->statements[from].group)
                 upto++;
         rc = single > from ? send_each(w, from, upto) : send_batch(w, from, upto, false);
@@ -629,7 +630,7 @@ static int send_by_partition(struct write_state *w)
     if (w->stored_count)
         base_err_wrap(w->err, rc, "partial write: %zu of %zu CQL statements were stored",
                       w->stored_count, w->count);
-    if (nodei_has_non_idempotent(w->statements, w->count))
+    if (cassi_has_non_idempotent(w->statements, w->count))
         nodei_forbid_resending(w->session, rc, w->err);
     return rc;
 }
@@ -637,39 +638,37 @@ static int send_by_partition(struct write_state *w)
 /* Sends the statements of a conditional write. Returns CONDITION if it was not applied. */
 static int send_conditional(struct write_state *w)
 {
-    const struct nodei_request_options options = options_of(w);
-    struct driver_reply reply = {0};
-    struct nodei_connection *conn;
-    nodei_foreign_await_clock(w->session->node);
+    const struct cassi_request_options options = options_of(w);
+    struct cass_reply reply = {0};
+    struct cassi_pooled *conn;
+    cassi_await_clock(w->session->node);
     if (w->count > 1)
         return send_batch(w, 0, w->count, true);
-    int rc = nodei_foreign_send(w->foreign, w->statements, &options, &conn, w->err);
+    int rc = cassi_send(w->foreign, w->statements, &options, &conn, w->err);
     if (rc == BASE_OK)
-        rc = nodei_foreign_receive(w->foreign, conn, w->statements, &options, &w->arena, &reply,
-                                   w->err);
-    rc = nodei_foreign_write_outcome(rc, false, w->err);
-    return rc == BASE_OK ? nodei_check_applied(&reply, &w->arena, w->err) : rc;
+        rc = cassi_receive(w->foreign, conn, w->statements, &options, &w->arena, &reply, w->err);
+    rc = cassi_write_outcome(rc, false, w->err);
+    return rc == BASE_OK ? cassi_check_applied(&reply, &w->arena, w->err) : rc;
 }
 
 static void free_write_state(struct write_state *w)
 {
     for (size_t i = 0; i < w->cap; i++)
-        nodei_statement_fini(&w->statements[i]);
+        cassi_statement_fini(&w->statements[i]);
     free(w->statements);
     free(w->conditions);
     base_arena_fini(&w->arena);
-    base_schema_release(w->schema);
+    model_schema_release(w->schema);
 }
 
-int nodei_foreign_measure_mutation(struct node_session *session,
-                                   const struct base_mutation *mutation, size_t *statement_count,
-                                   size_t *message_size, struct base_err *err)
+int cassi_measure_mutation(struct node_session *session, const struct model_mutation *mutation,
+                           size_t *statement_count, size_t *message_size, struct base_err *err)
 {
     /* Bytes in a BATCH request. Each statement has a kind, a prepared id with its length, and a
      * value count. Each value has a length. */
     enum { STATEMENT_OVERHEAD = 1 + 2 + 16 + 2, VALUE_OVERHEAD = 4 };
     struct base_err local_err = {0};
-    struct base_mutation m = *mutation;
+    struct model_mutation m = *mutation;
     struct write_state w = {.schema = node_schema(session->node),
                             .now_s = node_now_s(session->node),
                             .err = &local_err};
@@ -677,7 +676,7 @@ int nodei_foreign_measure_mutation(struct node_session *session,
     int rc = translate_mutation(&w, &m);
     *statement_count += w.count;
     for (size_t at = 0; at < w.count; at++) {
-        const struct nodei_statement *s = &w.statements[at];
+        const struct cassi_statement *s = &w.statements[at];
         *message_size += STATEMENT_OVERHEAD;
         for (size_t i = 0; i < s->count; i++)
             *message_size += VALUE_OVERHEAD + s->value_refs[i].len;
@@ -688,12 +687,12 @@ int nodei_foreign_measure_mutation(struct node_session *session,
     return rc;
 }
 
-int nodei_foreign_write(struct node_session *session, const struct base_table *table,
-                        const struct base_write *spec, bool durable, struct base_buf *current,
-                        struct base_err *err)
+int cassi_write(struct node_session *session, const struct model_table *table,
+                const struct model_write *spec, bool durable, struct base_buf *current,
+                struct base_err *err)
 {
     /* The table may have been replaced since a transaction buffered these mutations. */
-    int rc = nodei_foreign_refresh_schema(session->node, session, false, err);
+    int rc = cassi_refresh_schema(session->node, session, false, err);
     if (rc != BASE_OK)
         return rc;
     struct base_err local_err = {0};
@@ -712,8 +711,8 @@ int nodei_foreign_write(struct node_session *session, const struct base_table *t
         rc = decode_conditions(&w, spec->condition);
     for (size_t i = 0; rc == BASE_OK && i < spec->mutation_count; i++) {
         const uint8_t *from = in.p;
-        struct base_mutation m;
-        if (!base_mutation_decode(&in, &m)) {
+        struct model_mutation m;
+        if (!model_mutation_decode(&in, &m)) {
             rc = corrupt_mutation(&w);
             break;
         }

@@ -8,11 +8,11 @@
  * The first two are best effort. What they miss, the server reports at COMMIT. */
 #include "base/checksum.h"
 #include "base/consistency.h"
+#include "cassandra/cassandra_private.h"
 #include "model/row/counter_add.h"
 #include "model/row/mutation.h"
 #include "model/type/key.h"
 #include "node/client.h"
-#include "cassandra/cassandra_private.h"
 #include "node/session/session.h"
 
 #define PROBE_TTL_MS 1000u
@@ -25,35 +25,35 @@
     "separately and without atomicity"
 
 /* Executes an idempotent read. Returns CLOSED if the connection broke. */
-static int run_read(struct node_session *session, const struct nodei_statement *s, int consistency,
-                    struct base_arena *arena, struct driver_reply *reply, struct base_err *err)
+static int run_read(struct node_session *session, const struct cassi_statement *s, int consistency,
+                    struct base_arena *arena, struct cass_reply *reply, struct base_err *err)
 {
-    struct nodei_foreign *f = session->node->foreign;
-    const struct nodei_request_options options = {.consistency = consistency, .session = session};
-    struct nodei_connection *conn;
+    struct cassi_client *f = session->node->foreign;
+    const struct cassi_request_options options = {.consistency = consistency, .session = session};
+    struct cassi_pooled *conn;
     int rc = s->rc;
     if (rc == BASE_OK)
-        rc = nodei_foreign_send(f, s, &options, &conn, err);
-    return rc == BASE_OK ? nodei_foreign_receive(f, conn, s, &options, arena, reply, err) : rc;
+        rc = cassi_send(f, s, &options, &conn, err);
+    return rc == BASE_OK ? cassi_receive(f, conn, s, &options, arena, reply, err) : rc;
 }
 
 /* Availability. */
 
 /* Reads one row of the partition at `consistency`, to learn whether enough replicas are alive. */
-static int probe_partition(struct node_session *session, const struct base_table *table,
+static int probe_partition(struct node_session *session, const struct model_table *table,
                            struct base_slice pkey, int consistency, struct base_err *err)
 {
-    struct nodei_statement s;
+    struct cassi_statement s;
     struct base_arena arena;
-    struct driver_reply reply;
-    nodei_statement_init(&s);
+    struct cass_reply reply;
+    cassi_statement_init(&s);
     base_arena_init(&arena);
-    nodei_put_text(&s, "SELECT ");
-    nodei_put_name(&s, table->columns[0].name);
-    nodei_put_text(&s, " FROM ");
-    nodei_put_table(&s, table);
-    int rc = nodei_put_partition(&s, table, pkey, err);
-    nodei_put_text(&s, " LIMIT 1");
+    cassi_put_text(&s, "SELECT ");
+    cassi_put_name(&s, table->columns[0].name);
+    cassi_put_text(&s, " FROM ");
+    cassi_put_table(&s, table);
+    int rc = cassi_put_partition(&s, table, pkey, err);
+    cassi_put_text(&s, " LIMIT 1");
     if (rc == BASE_OK)
         rc = run_read(session, &s, consistency, &arena, &reply, err);
     /* A broken connection says nothing about the replicas. A second attempt either reaches another
@@ -61,17 +61,17 @@ static int probe_partition(struct node_session *session, const struct base_table
     if (rc == BASE_E_CLOSED)
         rc = run_read(session, &s, consistency, &arena, &reply, err);
     base_arena_fini(&arena);
-    nodei_statement_fini(&s);
+    cassi_statement_fini(&s);
     return rc;
 }
 
 /* Returns the cache entry for `key`, or else one that has expired, or else NULL. The caller holds
  * the mutex of f->pool. */
-static struct nodei_cached_probe *find_probe(struct nodei_foreign *f, uint64_t key, uint64_t now_ms)
+static struct cassi_cached_probe *find_probe(struct cassi_client *f, uint64_t key, uint64_t now_ms)
 {
-    struct nodei_cached_probe *expired = NULL;
+    struct cassi_cached_probe *expired = NULL;
     for (size_t i = 0; i < BASE_COUNT(f->cached_probes); i++) {
-        struct nodei_cached_probe *entry = &f->cached_probes[i];
+        struct cassi_cached_probe *entry = &f->cached_probes[i];
         if (entry->key == key)
             return entry;
         if (!expired && entry->expires_ms <= now_ms)
@@ -84,38 +84,38 @@ static struct nodei_cached_probe *find_probe(struct nodei_foreign *f, uint64_t k
  * row would be too slow, so one probe stands for all partitions of the keyspace that lack the same
  * replicas as far as this client knows. A healthy cluster thus needs one probe per keyspace. No
  * probe is sent while the cache is full, which bounds their rate. */
-static bool needs_probe(struct nodei_foreign *f, const struct base_table *table,
+static bool needs_probe(struct cassi_client *f, const struct model_table *table,
                         struct base_slice pkey, int consistency, uint64_t *key)
 {
-    const uint64_t now_ms = nodei_foreign_now_ms(f);
+    const uint64_t now_ms = cassi_now_ms(f);
     pthread_mutex_lock(&f->pool.mutex);
     const uint64_t down =
-        driver_cluster_hash_down_replicas(&f->cluster, table->keyspace, base_token_get(pkey.data));
+        cass_cluster_hash_down_replicas(&f->cluster, table->keyspace, model_token_get(pkey.data));
     *key = base_checksum_seeded(table->keyspace.data, table->keyspace.len,
                                 down + (uint64_t)consistency);
-    const struct nodei_cached_probe *entry = find_probe(f, *key, now_ms);
+    const struct cassi_cached_probe *entry = find_probe(f, *key, now_ms);
     const bool needed = entry && entry->expires_ms <= now_ms;
     pthread_mutex_unlock(&f->pool.mutex);
     return needed;
 }
 
-static void cache_probe(struct nodei_foreign *f, uint64_t key)
+static void cache_probe(struct cassi_client *f, uint64_t key)
 {
-    const uint64_t now_ms = nodei_foreign_now_ms(f);
+    const uint64_t now_ms = cassi_now_ms(f);
     pthread_mutex_lock(&f->pool.mutex);
-    struct nodei_cached_probe *entry = find_probe(f, key, now_ms);
+    struct cassi_cached_probe *entry = find_probe(f, key, now_ms);
     if (entry)
-        *entry = (struct nodei_cached_probe){.key = key, .expires_ms = now_ms + PROBE_TTL_MS};
+        *entry = (struct cassi_cached_probe){.key = key, .expires_ms = now_ms + PROBE_TTL_MS};
     pthread_mutex_unlock(&f->pool.mutex);
 }
 
-int nodei_foreign_check_available(struct node_session *session, const struct base_table *table,
-                                  struct base_slice pkey, int consistency,
-                                  struct nodei_availability *out, struct base_err *err)
+int cassi_check_available(struct node_session *session, const struct model_table *table,
+                          struct base_slice pkey, int consistency, struct nodei_availability *out,
+                          struct base_err *err)
 {
-    struct nodei_foreign *f = session->node->foreign;
+    struct cassi_client *f = session->node->foreign;
     out->all_partitions = false;
-    /* The server's own limits are checked by nodei_foreign_check_batch(), so only this client's
+    /* The server's own limits are checked by cassi_check_batch(), so only this client's
      * limit on the size of a transaction is reported here. */
     out->cluster_size_max = session->node->settings.transaction_size_max;
     if (consistency == BASE_CL_ANY)
@@ -170,7 +170,7 @@ static const struct setting {
     {"transaction_size_max", 1, RINGLET_LIMIT},
 };
 
-static void apply_setting(struct nodei_batch_limits *limits, struct base_slice name,
+static void apply_setting(struct cassi_batch_limits *limits, struct base_slice name,
                           struct base_slice value)
 {
     for (const struct setting *s = settings; s < settings + BASE_COUNT(settings); s++) {
@@ -189,22 +189,22 @@ static void apply_setting(struct nodei_batch_limits *limits, struct base_slice n
 
 /* Reads system_views.settings. A limit that cannot be read is set to SIZE_MAX, so only the
  * server enforces it, at COMMIT. */
-static struct nodei_batch_limits fetch_limits(struct node_session *session)
+static struct cassi_batch_limits fetch_limits(struct node_session *session)
 {
-    struct nodei_batch_limits limits = {.data_size_max = SIZE_MAX, .message_size_max = SIZE_MAX};
-    struct nodei_statement s;
+    struct cassi_batch_limits limits = {.data_size_max = SIZE_MAX, .message_size_max = SIZE_MAX};
+    struct cassi_statement s;
     struct base_arena arena;
-    struct driver_reply reply;
+    struct cass_reply reply;
     struct base_err ignored = {0};
     struct cql_value cells[2];
-    nodei_statement_init(&s);
+    cassi_statement_init(&s);
     base_arena_init(&arena);
-    nodei_put_text(&s, "SELECT name, value FROM system_views.settings WHERE name IN (");
+    cassi_put_text(&s, "SELECT name, value FROM system_views.settings WHERE name IN (");
     for (size_t i = 0; i < BASE_COUNT(settings); i++) {
-        nodei_put_text(&s, i ? ", " : "");
-        nodei_put_value(&s, base_slice_str(settings[i].name), false);
+        cassi_put_text(&s, i ? ", " : "");
+        cassi_put_value(&s, base_slice_str(settings[i].name), false);
     }
-    nodei_put_text(&s, ")");
+    cassi_put_text(&s, ")");
     if (run_read(session, &s, BASE_CL_ONE, &arena, &reply, &ignored) == BASE_OK &&
         reply.result.column_count == BASE_COUNT(cells)) {
         struct base_reader rows = base_reader(reply.result.rows);
@@ -213,21 +213,21 @@ static struct nodei_batch_limits fetch_limits(struct node_session *session)
                 apply_setting(&limits, cells[0].bytes, cells[1].bytes);
     }
     base_arena_fini(&arena);
-    nodei_statement_fini(&s);
+    cassi_statement_fini(&s);
     return limits;
 }
 
 /* Returns the cached limits, which are fetched again after LIMITS_TTL_MS. */
-static struct nodei_batch_limits get_limits(struct node_session *session)
+static struct cassi_batch_limits get_limits(struct node_session *session)
 {
-    struct nodei_foreign *f = session->node->foreign;
+    struct cassi_client *f = session->node->foreign;
     pthread_mutex_lock(&f->pool.mutex);
-    struct nodei_batch_limits limits = f->batch_limits;
+    struct cassi_batch_limits limits = f->batch_limits;
     pthread_mutex_unlock(&f->pool.mutex);
-    if (nodei_foreign_now_ms(f) < limits.expires_ms)
+    if (cassi_now_ms(f) < limits.expires_ms)
         return limits;
     limits = fetch_limits(session);
-    limits.expires_ms = nodei_foreign_now_ms(f) + LIMITS_TTL_MS;
+    limits.expires_ms = cassi_now_ms(f) + LIMITS_TTL_MS;
     pthread_mutex_lock(&f->pool.mutex);
     f->batch_limits = limits;
     pthread_mutex_unlock(&f->pool.mutex);
@@ -240,20 +240,20 @@ static struct nodei_batch_limits get_limits(struct node_session *session)
  * `is_deleted`, a range or partition deletion covers the whole row. Either row may be empty. */
 static bool row_deletes_counter(struct base_slice earlier, bool is_deleted, struct base_slice later)
 {
-    struct base_row before = {0}, after;
-    struct base_cell added, cell;
-    if (!later.len || !base_row_decode(later, &after))
+    struct model_row before = {0}, after;
+    struct model_cell added, cell;
+    if (!later.len || !model_row_decode(later, &after))
         return false;
-    const bool has_row = earlier.len && base_row_decode(earlier, &before);
-    is_deleted |= has_row && !base_deletion_is_none(before.deletion);
-    for (struct base_cells it = base_cells_begin(&after); base_cells_next(&it, &added) > 0;) {
-        if (!(added.flags & BASE_CELL_COUNTER))
+    const bool has_row = earlier.len && model_row_decode(earlier, &before);
+    is_deleted |= has_row && !model_deletion_is_none(before.deletion);
+    for (struct model_cells it = model_cells_begin(&after); model_cells_next(&it, &added) > 0;) {
+        if (!(added.flags & MODEL_CELL_COUNTER))
             continue;
         if (is_deleted)
             return true;
-        for (struct base_cells old = base_cells_begin(&before);
-             has_row && base_cells_next(&old, &cell) > 0;)
-            if (cell.column == added.column && cell.flags & BASE_CELL_DEAD)
+        for (struct model_cells old = model_cells_begin(&before);
+             has_row && model_cells_next(&old, &cell) > 0;)
+            if (cell.column == added.column && cell.flags & MODEL_CELL_DEAD)
                 return true;
     }
     return false;
@@ -261,65 +261,65 @@ static bool row_deletes_counter(struct base_slice earlier, bool is_deleted, stru
 
 /* Returns true if `m` deletes a counter to which the row `later`, at `ckey` in the same partition,
  * adds. */
-static bool deletes_counter_of_row(struct base_mutation m, struct base_slice ckey,
+static bool deletes_counter_of_row(struct model_mutation m, struct base_slice ckey,
                                    struct base_slice later)
 {
-    struct base_range_deletion range;
+    struct model_range_deletion range;
     struct base_slice key, row;
-    bool is_deleted = !base_deletion_is_none(m.deletion);
-    for (uint64_t i = 0; i < m.range_count && base_mutation_next_range(&m.ranges, &range); i++)
+    bool is_deleted = !model_deletion_is_none(m.deletion);
+    for (uint64_t i = 0; i < m.range_count && model_mutation_next_range(&m.ranges, &range); i++)
         is_deleted |= base_slice_compare(range.lo, ckey) <= 0 &&
                       (!range.hi.len || base_slice_compare(ckey, range.hi) <= 0);
-    for (uint64_t i = 0; i < m.row_count && base_mutation_next_row(&m.rows, &key, &row); i++)
+    for (uint64_t i = 0; i < m.row_count && model_mutation_next_row(&m.rows, &key, &row); i++)
         if (base_slice_equal(key, ckey))
             return row_deletes_counter(row, is_deleted, later);
     return row_deletes_counter((struct base_slice){0}, is_deleted, later);
 }
 
 /* Returns true if `earlier` deletes a counter to which `later` adds. */
-static bool conflicts_with_counter_deletion(const struct base_mutation *earlier,
-                                            struct base_mutation later)
+static bool conflicts_with_counter_deletion(const struct model_mutation *earlier,
+                                            struct model_mutation later)
 {
     struct base_slice ckey, row;
     if (!base_slice_equal(earlier->pkey, later.pkey) ||
         !base_uuid_equal(earlier->table_id, later.table_id))
         return false;
-    for (uint64_t i = 0; i < later.row_count && base_mutation_next_row(&later.rows, &ckey, &row);
+    for (uint64_t i = 0; i < later.row_count && model_mutation_next_row(&later.rows, &ckey, &row);
          i++)
         if (deletes_counter_of_row(*earlier, ckey, row))
             return true;
-    return row_deletes_counter(earlier->static_row, !base_deletion_is_none(earlier->deletion),
+    return row_deletes_counter(earlier->static_row, !model_deletion_is_none(earlier->deletion),
                                later.static_row);
 }
 
 /* Returns true if the mutation adds to any counter. A deletion of the whole partition conflicts
  * with every addition, so this builds such a deletion and tests for a conflict with it. */
-static bool adds_to_counter(const struct base_mutation *m)
+static bool adds_to_counter(const struct model_mutation *m)
 {
-    const struct base_mutation deletion = {
+    const struct model_mutation deletion = {
         .table_id = m->table_id, .pkey = m->pkey, .deletion = {0, 0}};
     return conflicts_with_counter_deletion(&deletion, *m);
 }
 
 /* Returns INVALID if `m`, which ends at the offset `end` of the transaction's buffer, adds to a
  * counter that the transaction has deleted. */
-static int check_counter_reuse(const struct node_session *session, const struct base_schema *schema,
-                               const struct base_mutation *m, size_t end,
-                               struct nodei_write_totals *tally, struct base_err *err)
+static int check_counter_reuse(const struct node_session *session,
+                               const struct model_schema *schema, const struct model_mutation *m,
+                               size_t end, struct nodei_write_totals *tally, struct base_err *err)
 {
-    const struct base_table *table = base_schema_table_by_id(schema, m->table_id);
-    if (!table || !base_table_has_counters(table))
+    const struct model_table *table = model_schema_table_by_id(schema, m->table_id);
+    if (!table || !model_table_has_counters(table))
         return BASE_OK;
-    struct base_mutation earlier;
+    struct model_mutation earlier;
     struct base_reader in = base_reader(
         base_slice(session->txn.buf.data, adds_to_counter(m) ? tally->counter_deletions_len : 0));
-    while (base_reader_left(&in) && base_mutation_decode(&in, &earlier))
+    while (base_reader_left(&in) && model_mutation_decode(&in, &earlier))
         if (conflicts_with_counter_deletion(&earlier, *m))
             return base_err_set(err, BASE_E_INVALID,
                                 "the transaction has deleted this counter, and Cassandra ignores "
                                 "additions to a deleted counter: UPDATE it to the new value "
                                 "instead of deleting it");
-    if (!base_counters_has_only_increments(m))
+    if (!model_counters_has_only_increments(m))
         tally->counter_deletions_len = end;
     return BASE_OK;
 }
@@ -330,51 +330,51 @@ static int check_counter_reuse(const struct node_session *session, const struct 
  * That is how Cassandra recognizes a single-partition batch, which is exempt from
  * batch_size_fail_threshold. A Ringlet server also requires the same table, so it may reject at
  * COMMIT a batch that is treated as exempt here. */
-static bool is_same_partition(const struct base_schema *schema, const struct base_mutation *a,
-                              const struct base_mutation *b)
+static bool is_same_partition(const struct model_schema *schema, const struct model_mutation *a,
+                              const struct model_mutation *b)
 {
-    const struct base_table *x = base_schema_table_by_id(schema, a->table_id);
-    const struct base_table *y = base_schema_table_by_id(schema, b->table_id);
+    const struct model_table *x = model_schema_table_by_id(schema, a->table_id);
+    const struct model_table *y = model_schema_table_by_id(schema, b->table_id);
     return base_slice_equal(a->pkey, b->pkey) && x && y &&
            base_slice_equal(x->keyspace, y->keyspace);
 }
 
 /* Adds the new mutations to the totals that can be kept incrementally. Until the kind of server is
  * known, data_size takes the larger of the two ways to measure a mutation. */
-static int tally_new_mutations(struct node_session *session, const struct base_schema *schema,
+static int tally_new_mutations(struct node_session *session, const struct model_schema *schema,
                                struct nodei_write_totals *tally, struct base_err *err)
 {
     const struct base_buf *buf = &session->txn.buf;
     struct base_reader start = base_reader(base_buf_view(buf));
     struct base_reader in = base_reader(base_slice(buf->data + tally->len, buf->len - tally->len));
-    struct base_mutation first, m;
-    int rc = base_mutation_decode(&start, &first) ? BASE_OK : BASE_E_CORRUPT;
+    struct model_mutation first, m;
+    int rc = model_mutation_decode(&start, &first) ? BASE_OK : BASE_E_CORRUPT;
     for (const uint8_t *from = in.p; rc == BASE_OK && base_reader_left(&in); from = in.p) {
-        if (!base_mutation_decode(&in, &m))
+        if (!model_mutation_decode(&in, &m))
             return base_err_set(err, BASE_E_CORRUPT, "write: a mutation is corrupt");
         const size_t encoded_size = (size_t)(in.p - from);
-        const size_t data_size = nodei_cassandra_data_size(schema, &m);
+        const size_t data_size = cassi_data_size(schema, &m);
         tally->data_size += data_size > encoded_size ? data_size : encoded_size;
         tally->multi_partition |= !is_same_partition(schema, &first, &m);
         rc = check_counter_reuse(session, schema, &m, (size_t)(in.p - buf->data), tally, err);
         if (rc == BASE_OK)
-            rc = nodei_foreign_measure_mutation(session, &m, &tally->statement_count,
-                                                &tally->message_size, err);
+            rc = cassi_measure_mutation(session, &m, &tally->statement_count, &tally->message_size,
+                                        err);
     }
     return rc;
 }
 
 /* Replaces the upper bound in tally->data_size by the size after the writes to each partition have
  * been merged, as the server merges them. */
-static int measure_merged(const struct node_session *session, const struct base_schema *schema,
+static int measure_merged(const struct node_session *session, const struct model_schema *schema,
                           bool is_ringlet, struct nodei_write_totals *tally)
 {
-    struct base_write batch = {.mutations = base_buf_view(&session->txn.buf)};
-    struct base_mutation *all, m;
+    struct model_write batch = {.mutations = base_buf_view(&session->txn.buf)};
+    struct model_mutation *all, m;
     struct base_arena arena, scratch;
     struct base_buf merged;
     for (struct base_reader in = base_reader(batch.mutations);
-         base_reader_left(&in) && base_mutation_decode(&in, &m);)
+         base_reader_left(&in) && model_mutation_decode(&in, &m);)
         batch.mutation_count++;
     base_arena_init(&arena);
     base_arena_init(&scratch);
@@ -386,8 +386,8 @@ static int measure_merged(const struct node_session *session, const struct base_
         base_arena_reset(&scratch);
         rc = nodei_merge_partition(all, batch.mutation_count, &i, &merged, &scratch);
         struct base_reader in = base_reader(base_buf_view(&merged));
-        if (rc == BASE_OK && base_mutation_decode(&in, &m))
-            tally->data_size += is_ringlet ? merged.len : nodei_cassandra_data_size(schema, &m);
+        if (rc == BASE_OK && model_mutation_decode(&in, &m))
+            tally->data_size += is_ringlet ? merged.len : cassi_data_size(schema, &m);
     }
     base_buf_fini(&merged);
     base_arena_fini(&scratch);
@@ -396,8 +396,8 @@ static int measure_merged(const struct node_session *session, const struct base_
 }
 
 /* Returns LIMIT if a multi-partition transaction exceeds batch_size_fail_threshold. */
-static int check_data_size(const struct node_session *session, const struct base_schema *schema,
-                           const struct nodei_batch_limits *limits,
+static int check_data_size(const struct node_session *session, const struct model_schema *schema,
+                           const struct cassi_batch_limits *limits,
                            struct nodei_write_totals *tally, struct base_err *err)
 {
     if (!tally->multi_partition || tally->data_size <= limits->data_size_max)
@@ -414,17 +414,17 @@ static int check_data_size(const struct node_session *session, const struct base
                         limits->data_size_max >> 10);
 }
 
-static int check_limits(struct node_session *session, const struct base_schema *schema,
+static int check_limits(struct node_session *session, const struct model_schema *schema,
                         struct nodei_write_totals *tally, struct base_err *err)
 {
-    if (tally->statement_count > NODEI_BATCH_STATEMENTS_MAX)
+    if (tally->statement_count > CASSI_BATCH_STATEMENTS_MAX)
         return base_err_set(err, BASE_E_LIMIT,
                             "the transaction needs more than the %d statements that a batch can "
                             "hold: " BATCH_REMEDY,
-                            NODEI_BATCH_STATEMENTS_MAX);
+                            CASSI_BATCH_STATEMENTS_MAX);
     if (tally->data_size <= SMALL_BATCH_SIZE && tally->message_size <= SMALL_BATCH_SIZE)
         return BASE_OK;
-    const struct nodei_batch_limits limits = get_limits(session);
+    const struct cassi_batch_limits limits = get_limits(session);
     if (tally->message_size > limits.message_size_max)
         return base_err_set(err, BASE_E_LIMIT,
                             "the transaction is larger than the server's %s (%zu KiB): %s",
@@ -433,7 +433,7 @@ static int check_limits(struct node_session *session, const struct base_schema *
     return check_data_size(session, schema, &limits, tally, err);
 }
 
-int nodei_foreign_check_buffered_writes(struct node_session *session, struct base_err *err)
+int cassi_check_buffered_writes(struct node_session *session, struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
     const uint64_t epoch = node_schema_epoch(session->node);
@@ -441,11 +441,10 @@ int nodei_foreign_check_buffered_writes(struct node_session *session, struct bas
         return BASE_OK;
     struct base_reader in =
         base_reader(txn->first ? txn->first_mutations : base_buf_view(&txn->buf));
-    struct base_mutation m;
+    struct model_mutation m;
     size_t statement_count = 0, message_size = 0;
-    while (base_reader_left(&in) && base_mutation_decode(&in, &m)) {
-        const int rc =
-            nodei_foreign_measure_mutation(session, &m, &statement_count, &message_size, err);
+    while (base_reader_left(&in) && model_mutation_decode(&in, &m)) {
+        const int rc = cassi_measure_mutation(session, &m, &statement_count, &message_size, err);
         if (rc == BASE_E_STALE || rc == BASE_E_NOTFOUND)
             return base_err_wrap(
                 err, BASE_E_INVALID,
@@ -457,13 +456,13 @@ int nodei_foreign_check_buffered_writes(struct node_session *session, struct bas
     return BASE_OK;
 }
 
-int nodei_foreign_check_batch(struct node_session *session, struct nodei_write_totals *tally,
-                              struct base_err *err)
+int cassi_check_batch(struct node_session *session, struct nodei_write_totals *tally,
+                      struct base_err *err)
 {
-    struct base_schema *schema = node_schema(session->node);
+    struct model_schema *schema = node_schema(session->node);
     int rc = tally_new_mutations(session, schema, tally, err);
     if (rc == BASE_OK)
         rc = check_limits(session, schema, tally, err);
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }

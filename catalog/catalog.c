@@ -216,14 +216,14 @@ static void log_write_fini(struct log_write *w)
 
 /* Starts a transaction with the epoch, schema and ring, which both append and install write, and
  * reserves space for `deletions` deletions. */
-static int log_write_init(struct log_write *w, const struct base_schema *schema,
+static int log_write_init(struct log_write *w, const struct model_schema *schema,
                           struct base_slice ring, size_t deletions, struct base_err *err)
 {
     *w = (struct log_write){0};
     base_buf_init(&w->schema, SCHEMA_LEN_MAX);
     w->pairs = calloc(deletions + 8, sizeof *w->pairs);
     w->keys = calloc(deletions + 1, sizeof *w->keys);
-    int rc = w->pairs && w->keys ? base_schema_encode(schema, &w->schema) : BASE_E_NOMEM;
+    int rc = w->pairs && w->keys ? model_schema_encode(schema, &w->schema) : BASE_E_NOMEM;
     if (rc != BASE_OK)
         return base_err_set(err, rc, "catalog: schema: %s", base_err_describe(rc));
     base_put_le64(w->epoch, schema->epoch);
@@ -262,7 +262,7 @@ static void truncate_log(struct cat_catalog *cat, struct log_write *w,
 }
 
 int cat_log_append(struct cat_catalog *cat, uint64_t epoch, struct base_slice change,
-                   const struct base_schema *after, struct base_slice ring,
+                   const struct model_schema *after, struct base_slice ring,
                    const struct cat_log_retention *retention, struct base_err *err)
 {
     BASE_ASSERT(after->epoch == epoch && epoch > 0);
@@ -293,7 +293,7 @@ int cat_log_append(struct cat_catalog *cat, uint64_t epoch, struct base_slice ch
     return rc;
 }
 
-int cat_log_install(struct cat_catalog *cat, const struct base_schema *schema,
+int cat_log_install(struct cat_catalog *cat, const struct model_schema *schema,
                     struct base_slice ring, const char *name, struct base_slice value,
                     struct base_err *err)
 {
@@ -335,7 +335,7 @@ int cat_ring_load(struct cat_catalog *cat, struct base_buf *out, struct base_err
     return cat->ops->get(cat, key_ring, out, err);
 }
 
-int cat_schema_load(struct cat_catalog *cat, struct base_schema **out, struct base_err *err)
+int cat_schema_load(struct cat_catalog *cat, struct model_schema **out, struct base_err *err)
 {
     struct base_buf value;
     uint64_t last = 0;
@@ -343,7 +343,7 @@ int cat_schema_load(struct cat_catalog *cat, struct base_schema **out, struct ba
     *out = NULL;
     int rc = read_last_epoch(cat, &last, err);
     if (rc == BASE_OK && last == 0) {
-        *out = base_schema_new();
+        *out = model_schema_new();
         rc = *out ? BASE_OK : base_err_no_memory(err, "schema");
     } else if (rc == BASE_OK) {
         rc = cat->ops->get(cat, key_schema, &value, err);
@@ -353,7 +353,7 @@ int cat_schema_load(struct cat_catalog *cat, struct base_schema **out, struct ba
                 "catalog: key schema is missing, but the metadata log is at epoch %llu",
                 (unsigned long long)last);
         if (rc == BASE_OK) {
-            rc = base_schema_decode(base_buf_view(&value), out, err);
+            rc = model_schema_decode(base_buf_view(&value), out, err);
             if (rc != BASE_OK)
                 rc = base_err_wrap(err, rc, "catalog: key schema");
         }
@@ -362,7 +362,7 @@ int cat_schema_load(struct cat_catalog *cat, struct base_schema **out, struct ba
                 err, BASE_E_CORRUPT,
                 "catalog: key schema is at epoch %llu, but the metadata log is at epoch %llu",
                 (unsigned long long)(*out)->epoch, (unsigned long long)last);
-            base_schema_release(*out);
+            model_schema_release(*out);
             *out = NULL;
         }
     }

@@ -15,7 +15,7 @@
 
 #include "base/bytes.h"
 
-struct base_schema;
+struct model_schema;
 
 struct cat_catalog;
 
@@ -80,12 +80,12 @@ struct cat_log_retention {
  * (encoded members and tokens). An empty `ring`, as on a standalone node, is not stored. Returns
  * STALE unless `epoch` is the last epoch + 1. */
 BASE_MUST int cat_log_append(struct cat_catalog *cat, uint64_t epoch, struct base_slice change,
-                             const struct base_schema *after, struct base_slice ring,
+                             const struct model_schema *after, struct base_slice ring,
                              const struct cat_log_retention *keep, struct base_err *err);
 /* Installs a metadata snapshot from another node. Replaces the schema, ring and epoch and deletes
  * all log entries; the next append follows the new epoch. The same transaction stores `value` under
  * the local name `name`. Returns STALE unless the snapshot is ahead of the local log. */
-BASE_MUST int cat_log_install(struct cat_catalog *cat, const struct base_schema *schema,
+BASE_MUST int cat_log_install(struct cat_catalog *cat, const struct model_schema *schema,
                               struct base_slice ring, const char *name, struct base_slice value,
                               struct base_err *err);
 /* Sets *first to the epoch of the oldest retained entry, or to the last epoch + 1 if there is
@@ -97,7 +97,7 @@ BASE_MUST int cat_log_get(struct cat_catalog *cat, uint64_t epoch, struct base_b
                           struct base_err *err);
 /* Sets *out to a new reference to the current schema. A new directory has an empty schema at epoch
  * 0. */
-BASE_MUST int cat_schema_load(struct cat_catalog *cat, struct base_schema **out,
+BASE_MUST int cat_schema_load(struct cat_catalog *cat, struct model_schema **out,
                               struct base_err *err);
 
 /* Appends the most recently stored ring to `out`. Returns NOTFOUND if none has been stored. */

@@ -7,22 +7,22 @@
 #include "node/client.h"
 #include "node/core/core.h"
 
-struct node_changes {
-    struct nodei_feed_port port;
+struct cdc_changes {
+    struct cdci_feed_port port;
     struct node_session *session;
-    struct base_schema *schema; /* at least as new as every response */
+    struct model_schema *schema; /* at least as new as every response */
     struct base_uuid table_id;
-    char name[2 * BASE_NAME_LEN_MAX + 2];
-    struct nodei_merge *merge;
+    char name[2 * MODEL_NAME_LEN_MAX + 2];
+    struct cdci_merge *merge;
 };
 
 /* Replaces reader->schema if the responses to the calls may need a newer one. */
-static int update_schema(struct node_changes *reader, const struct nodei_log_call *calls,
+static int update_schema(struct cdc_changes *reader, const struct nodei_log_call *calls,
                          size_t count, struct base_err *err)
 {
     struct node *node = reader->session->node;
     const struct nodei_backend *backend = node->backend;
-    struct base_schema *schema = NULL;
+    struct model_schema *schema = NULL;
     uint64_t epoch = 0;
     int rc = BASE_OK;
     for (size_t i = 0; backend->fetch_log_schema && i < count; i++)
@@ -32,16 +32,16 @@ static int update_schema(struct node_changes *reader, const struct nodei_log_cal
     else if (epoch > reader->schema->epoch)
         rc = backend->fetch_log_schema(reader->session, epoch, &schema, err);
     if (schema) {
-        base_schema_release(reader->schema);
+        model_schema_release(reader->schema);
         reader->schema = schema;
     }
     return rc;
 }
 
-static int call_backend(struct nodei_feed_port *port, struct nodei_log_call *calls, size_t count,
+static int call_backend(struct cdci_feed_port *port, struct nodei_log_call *calls, size_t count,
                         struct base_err *err)
 {
-    struct node_changes *reader = BASE_CONTAINER(port, struct node_changes, port);
+    struct cdc_changes *reader = BASE_CONTAINER(port, struct cdc_changes, port);
     struct node_session *session = reader->session;
     const struct nodei_backend *backend;
     int rc = nodei_begin_request(session, err);
@@ -56,14 +56,14 @@ static int call_backend(struct nodei_feed_port *port, struct nodei_log_call *cal
     return rc == BASE_OK ? update_schema(reader, calls, count, err) : rc;
 }
 
-static uint64_t get_wall_ns(struct nodei_feed_port *port)
+static uint64_t get_wall_ns(struct cdci_feed_port *port)
 {
-    const struct node *node = BASE_CONTAINER(port, struct node_changes, port)->session->node;
+    const struct node *node = BASE_CONTAINER(port, struct cdc_changes, port)->session->node;
     return (uint64_t)base_clock_wall(node->clock).us * 1000;
 }
 
 /* Returns an error unless the table, which is NULL if it was dropped, has a feed. */
-static int check_table(const struct node_changes *reader, const struct base_table *table,
+static int check_table(const struct cdc_changes *reader, const struct model_table *table,
                        struct base_err *err)
 {
     if (!table)
@@ -79,14 +79,14 @@ static int check_table(const struct node_changes *reader, const struct base_tabl
 }
 
 /* The caller releases reader->schema, even after a failure. */
-static int init_reader(struct node_changes *reader, struct node_session *session,
-                       struct base_schema *schema, const struct base_table *table,
+static int init_reader(struct cdc_changes *reader, struct node_session *session,
+                       struct model_schema *schema, const struct model_table *table,
                        struct base_err *err)
 {
-    *reader = (struct node_changes){.port = {call_backend, get_wall_ns},
-                                    .session = session,
-                                    .schema = base_schema_acquire(schema),
-                                    .table_id = table->id};
+    *reader = (struct cdc_changes){.port = {call_backend, get_wall_ns},
+                                   .session = session,
+                                   .schema = model_schema_acquire(schema),
+                                   .table_id = table->id};
     snprintf(reader->name, sizeof reader->name, "%.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
              BASE_SLICE_ARG(table->name));
     return check_table(reader, table, err);
@@ -94,12 +94,12 @@ static int init_reader(struct node_changes *reader, struct node_session *session
 
 /* Adds the operation to the message of `rc`. If the table has lost its feed meanwhile, the members
  * have reported missing logs, and the error is replaced by the real cause. */
-static int explain_failure(const struct node_changes *reader, const char *operation, int rc,
+static int explain_failure(const struct cdc_changes *reader, const char *operation, int rc,
                            struct base_err *err)
 {
     if (rc == BASE_E_UNAVAILABLE) {
         const int cause =
-            check_table(reader, base_schema_table_by_id(reader->schema, reader->table_id), err);
+            check_table(reader, model_schema_table_by_id(reader->schema, reader->table_id), err);
         rc = cause == BASE_OK ? rc : cause;
     }
     return rc == BASE_OK
@@ -107,8 +107,8 @@ static int explain_failure(const struct node_changes *reader, const char *operat
                : base_err_wrap(err, rc, "cannot %s the changes of %s", operation, reader->name);
 }
 
-int node_changes_find_schema(struct node_session *session, bool is_forced, struct base_schema **out,
-                             struct base_err *err)
+int cdc_changes_find_schema(struct node_session *session, bool is_forced, struct model_schema **out,
+                            struct base_err *err)
 {
     const struct nodei_backend *backend = session->node->backend;
     if (backend && backend->fetch_log_schema)
@@ -118,65 +118,65 @@ int node_changes_find_schema(struct node_session *session, bool is_forced, struc
     return rc;
 }
 
-int node_changes_open(struct node_session *session, struct base_schema *schema,
-                      const struct base_table *table, struct base_slice cursor,
-                      struct node_changes **out, struct base_err *err)
+int cdc_changes_open(struct node_session *session, struct model_schema *schema,
+                     const struct model_table *table, struct base_slice cursor,
+                     struct cdc_changes **out, struct base_err *err)
 {
-    struct node_changes *reader = malloc(sizeof *reader);
+    struct cdc_changes *reader = malloc(sizeof *reader);
     *out = NULL;
     if (!reader)
         return base_err_no_memory(err, "change feed");
     int rc = init_reader(reader, session, schema, table, err);
     if (rc == BASE_OK)
-        rc = nodei_merge_open(&reader->port, table->id, cursor, &reader->merge, err);
+        rc = cdci_merge_open(&reader->port, table->id, cursor, &reader->merge, err);
     rc = explain_failure(reader, "read", rc, err);
     if (rc == BASE_OK)
         *out = reader;
     else
-        node_changes_close(reader);
+        cdc_changes_close(reader);
     return rc;
 }
 
-int node_changes_next(struct node_changes *reader, struct node_change *change, struct base_err *err)
+int cdc_changes_next(struct cdc_changes *reader, struct cdc_change *change, struct base_err *err)
 {
-    return explain_failure(reader, "read", nodei_merge_next(reader->merge, change, err), err);
+    return explain_failure(reader, "read", cdci_merge_next(reader->merge, change, err), err);
 }
 
-struct base_schema *node_changes_get_schema(const struct node_changes *reader)
+struct model_schema *cdc_changes_get_schema(const struct cdc_changes *reader)
 {
     return reader->schema;
 }
 
-int node_changes_skip_to_end(struct node_changes *reader, struct base_err *err)
+int cdc_changes_skip_to_end(struct cdc_changes *reader, struct base_err *err)
 {
     const uint64_t epoch = reader->schema->epoch;
-    return explain_failure(reader, "read", nodei_merge_skip_to_end(reader->merge, epoch, err), err);
+    return explain_failure(reader, "read", cdci_merge_skip_to_end(reader->merge, epoch, err), err);
 }
 
-int node_changes_put_cursor(struct node_changes *reader, uint64_t events_delivered,
-                            struct base_buf *out)
+int cdc_changes_put_cursor(struct cdc_changes *reader, uint64_t events_delivered,
+                           struct base_buf *out)
 {
-    return nodei_merge_put_cursor(reader->merge, events_delivered, out);
+    return cdci_merge_put_cursor(reader->merge, events_delivered, out);
 }
 
-void node_changes_close(struct node_changes *reader)
+void cdc_changes_close(struct cdc_changes *reader)
 {
     if (!reader)
         return;
-    nodei_merge_close(reader->merge);
-    base_schema_release(reader->schema);
+    cdci_merge_close(reader->merge);
+    model_schema_release(reader->schema);
     free(reader);
 }
 
-int node_changes_trim(struct node_session *session, struct base_schema *schema,
-                      const struct base_table *table, struct base_slice cursor,
-                      struct base_err *err)
+int cdc_changes_trim(struct node_session *session, struct model_schema *schema,
+                     const struct model_table *table, struct base_slice cursor,
+                     struct base_err *err)
 {
-    struct node_changes reader;
+    struct cdc_changes reader;
     int rc = init_reader(&reader, session, schema, table, err);
     if (rc == BASE_OK)
-        rc = nodei_trim_logs(&reader.port, table->id, cursor, err);
+        rc = cdci_trim_logs(&reader.port, table->id, cursor, err);
     rc = explain_failure(&reader, "trim", rc, err);
-    base_schema_release(reader.schema);
+    model_schema_release(reader.schema);
     return rc;
 }

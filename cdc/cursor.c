@@ -9,19 +9,19 @@ enum {
     FLAG_HAS_DELIVERED = 1,
     FLAG_HAS_MOVED = 2,
     CHECKSUM_LEN = 4,
-    BYTES_MAX = 256 + 32 * NODEI_CURSOR_LOGS_MAX,
+    BYTES_MAX = 256 + 32 * CDCI_CURSOR_LOGS_MAX,
 };
 
 static const char alphabet[64] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-void nodei_cursor_fini(struct nodei_cursor *cursor)
+void cdci_cursor_fini(struct cdci_cursor *cursor)
 {
     free(cursor->logs);
-    *cursor = (struct nodei_cursor){0};
+    *cursor = (struct cdci_cursor){0};
 }
 
 /* Returns the index of the first entry whose key is not less than `key`. */
-static size_t find_index(const struct nodei_cursor *cursor, uint64_t key)
+static size_t find_index(const struct cdci_cursor *cursor, uint64_t key)
 {
     size_t low = 0, high = cursor->log_count;
     while (low < high) {
@@ -34,21 +34,21 @@ static size_t find_index(const struct nodei_cursor *cursor, uint64_t key)
     return low;
 }
 
-struct nodei_cursor_log *nodei_cursor_find(const struct nodei_cursor *cursor, uint64_t key)
+struct cdci_cursor_log *cdci_cursor_find(const struct cdci_cursor *cursor, uint64_t key)
 {
     const size_t i = find_index(cursor, key);
     return i < cursor->log_count && cursor->logs[i].key == key ? &cursor->logs[i] : NULL;
 }
 
-static int reserve_logs(struct nodei_cursor *cursor, size_t count)
+static int reserve_logs(struct cdci_cursor *cursor, size_t count)
 {
     return base_array_reserve((void **)&cursor->logs, &cursor->log_cap, count,
                               sizeof *cursor->logs);
 }
 
-int nodei_cursor_add(struct nodei_cursor *cursor, struct nodei_cursor_log log)
+int cdci_cursor_add(struct cdci_cursor *cursor, struct cdci_cursor_log log)
 {
-    if (cursor->log_count == NODEI_CURSOR_LOGS_MAX)
+    if (cursor->log_count == CDCI_CURSOR_LOGS_MAX)
         return BASE_E_LIMIT;
     if (reserve_logs(cursor, cursor->log_count + 1) != BASE_OK)
         return BASE_E_NOMEM;
@@ -58,11 +58,11 @@ int nodei_cursor_add(struct nodei_cursor *cursor, struct nodei_cursor_log log)
     return BASE_OK;
 }
 
-int nodei_cursor_copy(struct nodei_cursor *to, const struct nodei_cursor *from)
+int cdci_cursor_copy(struct cdci_cursor *to, const struct cdci_cursor *from)
 {
     if (reserve_logs(to, from->log_count) != BASE_OK)
         return BASE_E_NOMEM;
-    struct nodei_cursor_log *logs = to->logs;
+    struct cdci_cursor_log *logs = to->logs;
     const size_t cap = to->log_cap;
     *to = *from;
     to->logs = logs;
@@ -79,7 +79,7 @@ static uint32_t hash_table_id(struct base_uuid table_id)
 
 /* Encoding. */
 
-static int put_fields(const struct nodei_cursor *c, struct base_uuid table_id, struct base_buf *out)
+static int put_fields(const struct cdci_cursor *c, struct base_uuid table_id, struct base_buf *out)
 {
     const uint8_t head[] = {VERSION, (uint8_t)((c->has_delivered ? FLAG_HAS_DELIVERED : 0) |
                                                (c->has_moved ? FLAG_HAS_MOVED : 0))};
@@ -121,8 +121,8 @@ static int put_base64(struct base_slice bytes, struct base_buf *out)
     return BASE_OK;
 }
 
-int nodei_cursor_encode(const struct nodei_cursor *cursor, struct base_uuid table_id,
-                        struct base_buf *out)
+int cdci_cursor_encode(const struct cdci_cursor *cursor, struct base_uuid table_id,
+                       struct base_buf *out)
 {
     struct base_buf bytes;
     base_buf_init(&bytes, BYTES_MAX);
@@ -154,7 +154,7 @@ static int get_base64(struct base_slice text, struct base_buf *out)
     return count < 6 && !(bits & ((1u << count) - 1)) ? BASE_OK : BASE_E_INVALID;
 }
 
-static int get_fields(struct base_reader *in, uint8_t version, struct nodei_cursor *c)
+static int get_fields(struct base_reader *in, uint8_t version, struct cdci_cursor *c)
 {
     uint64_t *const numbers[] = {
         &c->first_read_ns,   &c->truncated_epoch,   &c->schema_epoch,   &c->quorum,
@@ -181,7 +181,7 @@ static int get_fields(struct base_reader *in, uint8_t version, struct nodei_curs
         if (!base_get_u64le(in, &key) || !base_get_u64le(in, &packed) ||
             (c->log_count && key <= c->logs[c->log_count - 1].key))
             return BASE_E_INVALID;
-        const int rc = nodei_cursor_add(c, (struct nodei_cursor_log){key, packed >> 1, packed & 1});
+        const int rc = cdci_cursor_add(c, (struct cdci_cursor_log){key, packed >> 1, packed & 1});
         if (rc != BASE_OK)
             return rc == BASE_E_LIMIT ? BASE_E_INVALID : rc;
     }
@@ -189,7 +189,7 @@ static int get_fields(struct base_reader *in, uint8_t version, struct nodei_curs
 }
 
 /* Sets *problem if there is a more precise cause than damage. */
-static int get_cursor(struct base_slice bytes, struct base_uuid table_id, struct nodei_cursor *c,
+static int get_cursor(struct base_slice bytes, struct base_uuid table_id, struct cdci_cursor *c,
                       const char **problem)
 {
     uint8_t version, flags;
@@ -218,12 +218,12 @@ static int get_cursor(struct base_slice bytes, struct base_uuid table_id, struct
     return get_fields(&in, version, c);
 }
 
-int nodei_cursor_decode(struct base_slice text, struct base_uuid table_id, struct nodei_cursor *out,
-                        struct base_err *err)
+int cdci_cursor_decode(struct base_slice text, struct base_uuid table_id, struct cdci_cursor *out,
+                       struct base_err *err)
 {
     const char *problem = "is malformed; pass a cursor exactly as the feed returned it";
     struct base_buf bytes;
-    *out = (struct nodei_cursor){0};
+    *out = (struct cdci_cursor){0};
     if (!text.len)
         return BASE_OK;
     base_buf_init(&bytes, BYTES_MAX);
@@ -233,7 +233,7 @@ int nodei_cursor_decode(struct base_slice text, struct base_uuid table_id, struc
     base_buf_fini(&bytes);
     if (rc == BASE_OK)
         return rc;
-    nodei_cursor_fini(out);
+    cdci_cursor_fini(out);
     return rc == BASE_E_INVALID ? base_err_set(err, rc, "the cursor %s", problem)
                                 : base_err_no_memory(err, "cursor");
 }

@@ -4,16 +4,16 @@
 
 #include "base/bytes.h"
 
-#define NODEI_CURSOR_LOGS_MAX 16384
+#define CDCI_CURSOR_LOGS_MAX 16384
 
-struct nodei_cursor_log {
-    uint64_t key;      /* nodei_cursor_get_key() of the log's ID */
+struct cdci_cursor_log {
+    uint64_t key;      /* cdci_cursor_get_key() of the log's ID */
     uint64_t position; /* of the last change that was delivered or skipped, or the log's floor */
     bool is_finished;  /* the log was adopted and has been read to its end, so it may disappear */
 };
 
 /* A zeroed struct is the cursor of a consumer that has read nothing. */
-struct nodei_cursor {
+struct cdci_cursor {
     uint64_t first_read_ns; /* wall-clock time of the consumer's first pass, or 0 before it */
     /* The epochs of the last TRUNCATE and the last schema change, and a hash of that change's
      * definition. They are meaningful only once a change has been delivered or skipped. */
@@ -39,30 +39,30 @@ struct nodei_cursor {
     /* The change of which only `partial_events` events have been delivered, unless that is 0. */
     struct base_uuid partial_id;
     uint64_t partial_events;
-    struct nodei_cursor_log *logs; /* owned; strictly ascending by key */
+    struct cdci_cursor_log *logs; /* owned; strictly ascending by key */
     size_t log_count, log_cap;
 };
 
 /* Log IDs are random, so half of an ID identifies a log and keeps cursors short. */
-static inline uint64_t nodei_cursor_get_key(struct base_uuid log_id)
+static inline uint64_t cdci_cursor_get_key(struct base_uuid log_id)
 {
     return base_get_le64(log_id.b);
 }
 /* Frees the cursor's memory and zeroes it. */
-void nodei_cursor_fini(struct nodei_cursor *cursor);
+void cdci_cursor_fini(struct cdci_cursor *cursor);
 /* Returns the entry of a log, or NULL. */
-struct nodei_cursor_log *nodei_cursor_find(const struct nodei_cursor *cursor, uint64_t key);
+struct cdci_cursor_log *cdci_cursor_find(const struct cdci_cursor *cursor, uint64_t key);
 /* Adds an entry for a log that has none. Returns NOMEM or LIMIT. */
-BASE_MUST int nodei_cursor_add(struct nodei_cursor *cursor, struct nodei_cursor_log log);
+BASE_MUST int cdci_cursor_add(struct cdci_cursor *cursor, struct cdci_cursor_log log);
 /* Overwrites `to`, reusing its memory. Returns NOMEM and leaves `to` unchanged on failure. */
-BASE_MUST int nodei_cursor_copy(struct nodei_cursor *to, const struct nodei_cursor *from);
+BASE_MUST int cdci_cursor_copy(struct cdci_cursor *to, const struct cdci_cursor *from);
 
 /* Appends the cursor in base64url. Returns NOMEM or LIMIT. */
-BASE_MUST int nodei_cursor_encode(const struct nodei_cursor *cursor, struct base_uuid table_id,
-                                  struct base_buf *out);
+BASE_MUST int cdci_cursor_encode(const struct cdci_cursor *cursor, struct base_uuid table_id,
+                                 struct base_buf *out);
 /* Decodes untrusted text into *out, which the caller frees. Empty text gives a zeroed cursor.
  * Returns INVALID or NOMEM. */
-BASE_MUST int nodei_cursor_decode(struct base_slice text, struct base_uuid table_id,
-                                  struct nodei_cursor *out, struct base_err *err);
+BASE_MUST int cdci_cursor_decode(struct base_slice text, struct base_uuid table_id,
+                                 struct cdci_cursor *out, struct base_err *err);
 
 #endif

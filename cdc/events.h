@@ -10,37 +10,37 @@
 
 #include "model/change/event.h"
 
-struct node_events;
+struct cdc_events;
 struct node_session;
 
 /* Opens the feed after `cursor`, or at the oldest retained change if that is empty. */
-BASE_MUST int node_events_open(struct node_session *session, struct base_slice table,
-                               struct base_slice cursor, struct node_events **out,
-                               struct base_err *err);
+BASE_MUST int cdc_events_open(struct node_session *session, struct base_slice table,
+                              struct base_slice cursor, struct cdc_events **out,
+                              struct base_err *err);
 /* Advances to the next event, which is valid until the next call. Sets *event to NULL after all
  * changes that were applied before the pass began; the next call then begins another pass. The call
  * may be repeated after UNAVAILABLE, TIMEOUT and INTERRUPTED. */
-BASE_MUST int node_events_next(struct node_events *feed, const struct base_event **event,
-                               struct base_err *err);
+BASE_MUST int cdc_events_next(struct cdc_events *feed, const struct model_event **event,
+                              struct base_err *err);
 /* These append a form of the current event, and the cursor that resumes after it. */
-BASE_MUST int node_events_format(struct node_events *feed, enum base_event_form form,
-                                 struct base_buf *out, struct base_err *err);
-BASE_MUST int node_events_put_cursor(struct node_events *feed, struct base_buf *out,
-                                     struct base_err *err);
-void node_events_close(struct node_events *feed); /* accepts NULL */
+BASE_MUST int cdc_events_format(struct cdc_events *feed, enum model_event_form form,
+                                struct base_buf *out, struct base_err *err);
+BASE_MUST int cdc_events_put_cursor(struct cdc_events *feed, struct base_buf *out,
+                                    struct base_err *err);
+void cdc_events_close(struct cdc_events *feed); /* accepts NULL */
 
 /* Appends a cursor that precedes every write that begins after the call has returned. */
-BASE_MUST int node_events_put_current_cursor(struct node_session *session, struct base_slice table,
-                                             struct base_buf *out, struct base_err *err);
+BASE_MUST int cdc_events_put_current_cursor(struct node_session *session, struct base_slice table,
+                                            struct base_buf *out, struct base_err *err);
 /* Appends a cursor that is followed by the same events as `cursor`. If there are none, it also
  * records the nodes that have been lost or added since, so that later losses do not add to
  * these. */
-BASE_MUST int node_events_put_renewed_cursor(struct node_session *session, struct base_slice table,
-                                             struct base_slice cursor, struct base_buf *out,
-                                             struct base_err *err);
-/* Releases the changes up to `cursor`, like node_changes_trim(). Returns READONLY if the session
+BASE_MUST int cdc_events_put_renewed_cursor(struct node_session *session, struct base_slice table,
+                                            struct base_slice cursor, struct base_buf *out,
+                                            struct base_err *err);
+/* Releases the changes up to `cursor`, like cdc_changes_trim(). Returns READONLY if the session
  * may not write. */
-BASE_MUST int node_events_trim(struct node_session *session, struct base_slice table,
-                               struct base_slice cursor, struct base_err *err);
+BASE_MUST int cdc_events_trim(struct node_session *session, struct base_slice table,
+                              struct base_slice cursor, struct base_err *err);
 
 #endif

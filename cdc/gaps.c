@@ -15,7 +15,7 @@ static uint64_t get_greater(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
-int nodei_gaps_report(const char *cause, struct base_err *err)
+int cdci_gaps_report(const char *cause, struct base_err *err)
 {
     return base_err_set(err, BASE_E_STALE,
                         "changes after the cursor are no longer retained: %s; obtain a current "
@@ -23,33 +23,33 @@ int nodei_gaps_report(const char *cause, struct base_err *err)
                         cause);
 }
 
-static const struct repl_log_info *find_listed(const struct nodei_survey *survey, size_t *at,
+static const struct repl_log_info *find_listed(const struct cdci_survey *survey, size_t *at,
                                                uint64_t key)
 {
-    while (*at < survey->log_count && nodei_cursor_get_key(survey->logs[*at].info.id) < key)
+    while (*at < survey->log_count && cdci_cursor_get_key(survey->logs[*at].info.id) < key)
         ++*at;
-    return *at < survey->log_count && nodei_cursor_get_key(survey->logs[*at].info.id) == key
+    return *at < survey->log_count && cdci_cursor_get_key(survey->logs[*at].info.id) == key
                ? &survey->logs[*at].info
                : NULL;
 }
 
 /* An adopted log may lack the last schema changes that its first owner logged before it left. */
-static bool is_rewound(const struct nodei_cursor_log *entry, const struct repl_log_info *log)
+static bool is_rewound(const struct cdci_cursor_log *entry, const struct repl_log_info *log)
 {
     return !log->is_adopted && log->end < entry->position;
 }
 
 /* Returns how many former members have no log that the pass can read, modulo 2^64. A log counts as
  * adopted once its first owner has left, and need not be readable if `cursor` has finished it. */
-static uint64_t count_unlisted(const struct nodei_cursor *cursor, const struct nodei_survey *survey)
+static uint64_t count_unlisted(const struct cdci_cursor *cursor, const struct cdci_survey *survey)
 {
     uint64_t count = survey->cluster.former_member_count;
     for (size_t i = 0, end; i < survey->log_count; i = end) {
-        const struct nodei_survey_log *log = &survey->logs[i];
-        const struct nodei_cursor_log *entry =
-            nodei_cursor_find(cursor, nodei_cursor_get_key(log->info.id));
+        const struct cdci_survey_log *log = &survey->logs[i];
+        const struct cdci_cursor_log *entry =
+            cdci_cursor_find(cursor, cdci_cursor_get_key(log->info.id));
         bool is_adopted = log->info.is_adopted;
-        for (end = i + 1; end < survey->log_count && nodei_survey_is_copy(survey, end); end++)
+        for (end = i + 1; end < survey->log_count && cdci_survey_is_copy(survey, end); end++)
             is_adopted &= survey->logs[end].info.is_adopted;
         count -= is_adopted &&
                  (survey->members[log->member].rc == BASE_OK || (entry && entry->is_finished));
@@ -70,14 +70,14 @@ struct losses {
     uint64_t members;   /* more former members than before have no readable log */
 };
 
-static struct losses count_losses(const struct nodei_cursor *cursor,
-                                  const struct nodei_survey *survey)
+static struct losses count_losses(const struct cdci_cursor *cursor,
+                                  const struct cdci_survey *survey)
 {
     struct losses losses = {0};
     uint64_t unlisted = count_unlisted(cursor, survey);
     size_t at = 0;
     for (size_t i = 0; i < cursor->log_count; i++) {
-        const struct nodei_cursor_log *entry = &cursor->logs[i];
+        const struct cdci_cursor_log *entry = &cursor->logs[i];
         const struct repl_log_info *log = find_listed(survey, &at, entry->key);
         losses.missing_logs += !log && !entry->is_finished;
         unlisted -= !log && entry->is_finished;
@@ -85,16 +85,15 @@ static struct losses count_losses(const struct nodei_cursor *cursor,
     }
     for (size_t i = 0; i < survey->log_count; i++) {
         const struct repl_log_info *log = &survey->logs[i].info;
-        losses.late_logs += !nodei_survey_is_copy(survey, i) &&
-                            log->floor > cursor->first_read_ns &&
-                            !nodei_cursor_find(cursor, nodei_cursor_get_key(log->id));
+        losses.late_logs += !cdci_survey_is_copy(survey, i) && log->floor > cursor->first_read_ns &&
+                            !cdci_cursor_find(cursor, cdci_cursor_get_key(log->id));
     }
     losses.members = clamp_difference(unlisted - cursor->unlisted_count);
     return losses;
 }
 
-int nodei_gaps_check_reachable(const struct nodei_cursor *cursor, const struct nodei_survey *survey,
-                               struct base_err *err)
+int cdci_gaps_check_reachable(const struct cdci_cursor *cursor, const struct cdci_survey *survey,
+                              struct base_err *err)
 {
     if (!survey->unreachable_count)
         return BASE_OK;
@@ -104,44 +103,44 @@ int nodei_gaps_check_reachable(const struct nodei_cursor *cursor, const struct n
         get_greater(losses.missing_logs, survey->unreachable_count) - survey->unreachable_count;
     /* Any members may have shared a range before a move. */
     const uint64_t replicas = cursor->has_moved ? survey->unreachable_count
-                                                : nodei_survey_count_unreachable_replicas(survey);
+                                                : cdci_survey_count_unreachable_replicas(survey);
     const uint64_t unreadable =
         cursor->lost_log_count + get_greater(unexplained, losses.members) + replicas;
     return unreadable < cursor->quorum
                ? BASE_OK
-               : nodei_survey_report_unreachable(survey, "too many nodes are unreachable", err);
+               : cdci_survey_report_unreachable(survey, "too many nodes are unreachable", err);
 }
 
-static int check_floors(const struct nodei_cursor *cursor, const struct nodei_survey *survey,
+static int check_floors(const struct cdci_cursor *cursor, const struct cdci_survey *survey,
                         struct base_err *err)
 {
     for (size_t i = 0; i < survey->log_count; i++) {
         const struct repl_log_info *log = &survey->logs[i].info;
-        const struct nodei_cursor_log *entry =
-            nodei_cursor_find(cursor, nodei_cursor_get_key(log->id));
-        if (entry && !nodei_survey_is_copy(survey, i) && log->floor > entry->position)
-            return nodei_gaps_report(NODEI_GAP_TRIMMED, err);
+        const struct cdci_cursor_log *entry =
+            cdci_cursor_find(cursor, cdci_cursor_get_key(log->id));
+        if (entry && !cdci_survey_is_copy(survey, i) && log->floor > entry->position)
+            return cdci_gaps_report(CDCI_GAP_TRIMMED, err);
     }
     return BASE_OK;
 }
 
 /* Adds the losses that are certain to the cursor, and removes the entries of their logs. A missing
  * log is certainly lost only if all members have responded. */
-static int record_losses(struct nodei_cursor *cursor, const struct nodei_survey *survey,
+static int record_losses(struct cdci_cursor *cursor, const struct cdci_survey *survey,
                          struct base_err *err)
 {
     const struct losses losses = count_losses(cursor, survey);
     const bool is_complete = !survey->unreachable_count;
     /* A late log that may have replaced a missing one is a loss. Any other is a gap. */
     if (losses.late_logs > losses.missing_logs)
-        return nodei_gaps_report(
+        return cdci_gaps_report(
             "a node has trimmed, discarded or lost them, or ran with cdc_enabled set to false",
             err);
     const uint64_t gone = is_complete
                               ? get_greater(losses.missing_logs, losses.members + losses.late_logs)
                               : losses.late_logs;
     if (cursor->lost_log_count + losses.rewound_logs + gone >= cursor->quorum)
-        return nodei_gaps_report(
+        return cdci_gaps_report(
             losses.rewound_logs ? "a change log was restored from an older copy"
             : losses.members
                 ? "nodes were removed or replaced together with their change logs, or the logs of "
@@ -157,7 +156,7 @@ static int record_losses(struct nodei_cursor *cursor, const struct nodei_survey 
         cursor->unlisted_count = count_unlisted(cursor, survey);
     size_t at = 0, kept = 0;
     for (size_t i = 0; i < cursor->log_count; i++) {
-        struct nodei_cursor_log entry = cursor->logs[i];
+        struct cdci_cursor_log entry = cursor->logs[i];
         const struct repl_log_info *log = find_listed(survey, &at, entry.key);
         if (log && is_rewound(&entry, log))
             entry.position = log->end;
@@ -168,21 +167,21 @@ static int record_losses(struct nodei_cursor *cursor, const struct nodei_survey 
     return BASE_OK;
 }
 
-static int add_new_logs(struct nodei_cursor *cursor, const struct nodei_survey *survey,
+static int add_new_logs(struct cdci_cursor *cursor, const struct cdci_survey *survey,
                         struct base_err *err)
 {
     for (size_t i = 0; i < survey->log_count; i++) {
         const struct repl_log_info *log = &survey->logs[i].info;
-        const struct nodei_cursor_log entry = {nodei_cursor_get_key(log->id), log->floor, false};
+        const struct cdci_cursor_log entry = {cdci_cursor_get_key(log->id), log->floor, false};
         const int rc =
-            nodei_cursor_find(cursor, entry.key) ? BASE_OK : nodei_cursor_add(cursor, entry);
+            cdci_cursor_find(cursor, entry.key) ? BASE_OK : cdci_cursor_add(cursor, entry);
         if (rc != BASE_OK)
             return base_err_set(err, rc, "cannot track another log: %s", base_err_describe(rc));
     }
     return BASE_OK;
 }
 
-static uint64_t get_raised_epoch(const struct nodei_survey *survey)
+static uint64_t get_raised_epoch(const struct cdci_survey *survey)
 {
     uint64_t epoch = 0;
     for (size_t i = 0; i < survey->log_count; i++)
@@ -192,7 +191,7 @@ static uint64_t get_raised_epoch(const struct nodei_survey *survey)
 
 /* Lowers the cursor's quorum to what its unread writes may have had. If the replication was raised
  * since the cursor's last pass, they may be in a single log. */
-static void lower_quorum(struct nodei_cursor *cursor, const struct nodei_survey *survey)
+static void lower_quorum(struct cdci_cursor *cursor, const struct cdci_survey *survey)
 {
     const uint64_t raised_epoch = get_raised_epoch(survey);
     if (raised_epoch > cursor->raised_epoch) {
@@ -205,7 +204,7 @@ static void lower_quorum(struct nodei_cursor *cursor, const struct nodei_survey 
     }
 }
 
-static void note_placement(struct nodei_cursor *cursor, const struct nodei_survey *survey)
+static void note_placement(struct cdci_cursor *cursor, const struct cdci_survey *survey)
 {
     const uint64_t hash =
         (uint32_t)base_checksum(survey->description.data, survey->description.len);
@@ -216,10 +215,10 @@ static void note_placement(struct nodei_cursor *cursor, const struct nodei_surve
     }
 }
 
-int nodei_gaps_start(struct nodei_cursor *cursor, const struct nodei_survey *survey,
-                     bool skips_history, uint64_t now_ns, struct base_err *err)
+int cdci_gaps_start(struct cdci_cursor *cursor, const struct cdci_survey *survey,
+                    bool skips_history, uint64_t now_ns, struct base_err *err)
 {
-    nodei_cursor_fini(cursor);
+    cdci_cursor_fini(cursor);
     cursor->quorum = survey->quorum;
     cursor->unlisted_count = count_unlisted(cursor, survey);
     note_placement(cursor, survey);
@@ -231,7 +230,7 @@ int nodei_gaps_start(struct nodei_cursor *cursor, const struct nodei_survey *sur
     /* Earlier losses are no gap, but the writes that they affect are in fewer logs. */
     const uint64_t lost = skips_history ? 0 : clamp_difference(cursor->unlisted_count);
     cursor->lost_log_count = lost < cursor->quorum ? lost : cursor->quorum - 1;
-    int rc = nodei_gaps_check_reachable(cursor, survey, err);
+    int rc = cdci_gaps_check_reachable(cursor, survey, err);
     if (rc == BASE_OK)
         rc = add_new_logs(cursor, survey, err);
     if (rc == BASE_OK)
@@ -239,11 +238,11 @@ int nodei_gaps_start(struct nodei_cursor *cursor, const struct nodei_survey *sur
     return rc;
 }
 
-int nodei_gaps_reconcile(struct nodei_cursor *cursor, const struct nodei_survey *survey,
-                         uint64_t now_ns, struct base_err *err)
+int cdci_gaps_reconcile(struct cdci_cursor *cursor, const struct cdci_survey *survey,
+                        uint64_t now_ns, struct base_err *err)
 {
     if (!cursor->first_read_ns)
-        return nodei_gaps_start(cursor, survey, false, now_ns, err);
+        return cdci_gaps_start(cursor, survey, false, now_ns, err);
     note_placement(cursor, survey);
     lower_quorum(cursor, survey);
     int rc = check_floors(cursor, survey, err);
@@ -251,10 +250,10 @@ int nodei_gaps_reconcile(struct nodei_cursor *cursor, const struct nodei_survey 
         rc = record_losses(cursor, survey, err);
     if (rc == BASE_OK)
         rc = add_new_logs(cursor, survey, err);
-    return rc == BASE_OK ? nodei_gaps_check_reachable(cursor, survey, err) : rc;
+    return rc == BASE_OK ? cdci_gaps_check_reachable(cursor, survey, err) : rc;
 }
 
-void nodei_gaps_note_progress(struct nodei_cursor *cursor, const struct nodei_survey *survey)
+void cdci_gaps_note_progress(struct cdci_cursor *cursor, const struct cdci_survey *survey)
 {
     if (survey->unreachable_count ||
         (!cursor->lost_log_count && !cursor->has_moved && cursor->quorum == survey->quorum))
@@ -265,8 +264,7 @@ void nodei_gaps_note_progress(struct nodei_cursor *cursor, const struct nodei_su
                 get_greater(cursor->recovery_position, survey->logs[i].info.end);
     for (size_t i = 0; i < survey->log_count; i++) {
         const struct repl_log_info *log = &survey->logs[i].info;
-        const uint64_t position =
-            nodei_cursor_find(cursor, nodei_cursor_get_key(log->id))->position;
+        const uint64_t position = cdci_cursor_find(cursor, cdci_cursor_get_key(log->id))->position;
         if (position < cursor->recovery_position && position < log->end)
             return;
     }

@@ -4,7 +4,7 @@
 static const struct base_uuid no_id;
 
 /* Returns the slot that has the ID, or the free one where it belongs. The set has free slots. */
-static struct base_uuid *find_slot(const struct nodei_id_set *set, struct base_uuid id)
+static struct base_uuid *find_slot(const struct cdci_id_set *set, struct base_uuid id)
 {
     size_t i = (size_t)base_get_le64(id.b) & (set->cap - 1);
     while (!base_uuid_equal(set->slots[i], id) && !base_uuid_equal(set->slots[i], no_id))
@@ -12,14 +12,14 @@ static struct base_uuid *find_slot(const struct nodei_id_set *set, struct base_u
     return &set->slots[i];
 }
 
-static bool set_has(const struct nodei_id_set *set, struct base_uuid id)
+static bool set_has(const struct cdci_id_set *set, struct base_uuid id)
 {
     return set->count && !base_uuid_equal(*find_slot(set, id), no_id);
 }
 
-static int grow_set(struct nodei_id_set *set)
+static int grow_set(struct cdci_id_set *set)
 {
-    struct nodei_id_set grown = {.count = set->count, .cap = set->cap ? 2 * set->cap : 64};
+    struct cdci_id_set grown = {.count = set->count, .cap = set->cap ? 2 * set->cap : 64};
     if (!(grown.slots = calloc(grown.cap, sizeof *grown.slots)))
         return BASE_E_NOMEM;
     for (size_t i = 0; i < set->cap; i++)
@@ -29,27 +29,27 @@ static int grow_set(struct nodei_id_set *set)
     return BASE_OK;
 }
 
-void nodei_id_window_fini(struct nodei_id_window *window)
+void cdci_id_window_fini(struct cdci_id_window *window)
 {
     free(window->newer.slots);
     free(window->older.slots);
-    *window = (struct nodei_id_window){0};
+    *window = (struct cdci_id_window){0};
 }
 
-bool nodei_id_window_has(const struct nodei_id_window *window, struct base_uuid id)
+bool cdci_id_window_has(const struct cdci_id_window *window, struct base_uuid id)
 {
     return set_has(&window->newer, id) || set_has(&window->older, id);
 }
 
-int nodei_id_window_add(struct nodei_id_window *window, struct base_uuid id, uint64_t position)
+int cdci_id_window_add(struct cdci_id_window *window, struct base_uuid id, uint64_t position)
 {
-    struct nodei_id_set *set = &window->newer;
+    struct cdci_id_set *set = &window->newer;
     if (set_has(set, id))
         return BASE_OK;
-    if (set->count == NODEI_ID_WINDOW_COUNT || position > window->start + NODEI_ID_WINDOW_NS) {
+    if (set->count == CDCI_ID_WINDOW_COUNT || position > window->start + CDCI_ID_WINDOW_NS) {
         free(window->older.slots);
         window->older = *set;
-        *set = (struct nodei_id_set){0};
+        *set = (struct cdci_id_set){0};
         window->start = position;
     }
     if (2 * set->count >= set->cap && grow_set(set) != BASE_OK)

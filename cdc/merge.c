@@ -10,10 +10,10 @@
 #include "cdc/merge.h"
 
 #include "base/checksum.h"
-#include "model/row/mutation.h"
-#include "lsm/cdc/changes.h"
 #include "cdc/gaps.h"
 #include "cdc/id_window.h"
+#include "lsm/cdc/changes.h"
+#include "model/row/mutation.h"
 
 enum {
     /* Pages start small, because a consumer may want only a few changes, and then grow. */
@@ -28,8 +28,8 @@ enum {
 
 /* A log that the current pass reads. */
 struct source {
-    const struct nodei_survey_log *log;
-    struct nodei_cursor_log *entry;
+    const struct cdci_survey_log *log;
+    struct cdci_cursor_log *entry;
     struct base_buf page;
     struct base_reader rest; /* the part of `page` after the head */
     struct repl_log_change head;
@@ -38,22 +38,22 @@ struct source {
     uint64_t page_bytes; /* likewise */
 };
 
-struct nodei_merge {
-    struct nodei_survey survey;
-    struct nodei_cursor cursor, before;
+struct cdci_merge {
+    struct cdci_survey survey;
+    struct cdci_cursor cursor, before;
     bool is_unpositioned; /* opened without a cursor, and nothing has been returned */
     bool is_in_pass;
     uint64_t goal; /* the pass ends when no head is at or before this position */
     struct source *sources;
     size_t source_count;
-    struct nodei_id_window window;
+    struct cdci_id_window window;
     bool has_window; /* `window` has the IDs that precede the cursor */
     bool has_change; /* the last call returned a change, which is described below */
     struct base_uuid change_id;
     struct base_buf change_bytes;
 };
 
-static void end_pass(struct nodei_merge *m)
+static void end_pass(struct cdci_merge *m)
 {
     for (size_t i = 0; i < m->source_count; i++)
         base_buf_fini(&m->sources[i].page);
@@ -65,7 +65,7 @@ static void end_pass(struct nodei_merge *m)
 
 /* Sources. */
 
-static bool is_reachable(const struct nodei_merge *m, const struct source *s)
+static bool is_reachable(const struct cdci_merge *m, const struct source *s)
 {
     return m->survey.members[s->log->member].rc == BASE_OK;
 }
@@ -90,18 +90,19 @@ static void advance_source(struct source *s)
     take_head(s);
 }
 
-static bool is_valid_change(const struct nodei_merge *m, const struct repl_log_change *change)
+static bool is_valid_change(const struct cdci_merge *m, const struct repl_log_change *change)
 {
-    struct base_mutation mutation;
+    struct model_mutation mutation;
     if (change->kind != REPL_LOG_MUTATION || change->is_omitted)
         return true;
     struct base_reader in = base_reader(change->bytes);
-    return base_mutation_decode(&in, &mutation) && !base_reader_left(&in) &&
-           base_mutation_check(&mutation) && base_uuid_equal(mutation.table_id, m->survey.table_id);
+    return model_mutation_decode(&in, &mutation) && !base_reader_left(&in) &&
+           model_mutation_check(&mutation) &&
+           base_uuid_equal(mutation.table_id, m->survey.table_id);
 }
 
 /* Returns whether the page continues the log, and has the change that was asked for. */
-static bool is_valid_page(const struct nodei_merge *m, const struct source *s)
+static bool is_valid_page(const struct cdci_merge *m, const struct source *s)
 {
     if (!s->page.len)
         return false;
@@ -119,19 +120,19 @@ static bool is_valid_page(const struct nodei_merge *m, const struct source *s)
 }
 
 /* A member whose log cannot be read counts as unreachable for the rest of the pass. */
-static int accept_page(struct nodei_merge *m, struct source *s, int rc, struct base_err *err)
+static int accept_page(struct cdci_merge *m, struct source *s, int rc, struct base_err *err)
 {
     if (rc == BASE_E_STALE)
-        return nodei_gaps_report(s->flags & REPL_LOG_READ_VERIFY
-                                     ? "they were trimmed or discarded, or a change log was "
-                                       "restored from an older copy"
-                                     : NODEI_GAP_TRIMMED,
-                                 err);
+        return cdci_gaps_report(s->flags & REPL_LOG_READ_VERIFY
+                                    ? "they were trimmed or discarded, or a change log was "
+                                      "restored from an older copy"
+                                    : CDCI_GAP_TRIMMED,
+                                err);
     if (rc != BASE_OK || !is_valid_page(m, s)) {
-        nodei_survey_mark_unreachable(&m->survey, s->log->member, rc ? rc : BASE_E_CORRUPT,
-                                      rc ? base_buf_view(&s->page)
-                                         : BASE_SLICE_LIT("it returned malformed changes"));
-        return nodei_gaps_check_reachable(&m->cursor, &m->survey, err);
+        cdci_survey_mark_unreachable(&m->survey, s->log->member, rc ? rc : BASE_E_CORRUPT,
+                                     rc ? base_buf_view(&s->page)
+                                        : BASE_SLICE_LIT("it returned malformed changes"));
+        return cdci_gaps_check_reachable(&m->cursor, &m->survey, err);
     }
     s->flags = 0;
     s->page_bytes *= 2;
@@ -140,15 +141,15 @@ static int accept_page(struct nodei_merge *m, struct source *s, int rc, struct b
     return BASE_OK;
 }
 
-static bool needs_page(const struct nodei_merge *m, const struct source *s)
+static bool needs_page(const struct cdci_merge *m, const struct source *s)
 {
     return !s->has_head && s->entry->position < s->log->info.end && is_reachable(m, s);
 }
 
 /* Fetches a page for each source that needs one. */
-static int fetch_pages(struct nodei_merge *m, struct base_err *err)
+static int fetch_pages(struct cdci_merge *m, struct base_err *err)
 {
-    struct nodei_survey_calls batch = {0};
+    struct cdci_survey_calls batch = {0};
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < m->source_count; i++) {
         struct source *s = &m->sources[i];
@@ -164,14 +165,14 @@ static int fetch_pages(struct nodei_merge *m, struct base_err *err)
                                                  .log_id = s->log->info.id,
                                                  .position = s->entry->position,
                                                  .size_max = s->page_bytes};
-        rc = nodei_survey_add_call(&m->survey, &batch, s->log->member, request, &s->page, err);
+        rc = cdci_survey_add_call(&m->survey, &batch, s->log->member, request, &s->page, err);
     }
     if (rc == BASE_OK)
-        rc = nodei_survey_run_calls(&m->survey, &batch, err);
+        rc = cdci_survey_run_calls(&m->survey, &batch, err);
     for (size_t i = 0; rc == BASE_OK && i < batch.count; i++)
         rc = accept_page(m, BASE_CONTAINER(batch.calls[i].response, struct source, page),
                          batch.calls[i].rc, err);
-    nodei_survey_calls_fini(&batch);
+    cdci_survey_calls_fini(&batch);
     return rc;
 }
 
@@ -179,7 +180,7 @@ static int fetch_pages(struct nodei_merge *m, struct base_err *err)
 
 /* A single log needs no window. One that is unreachable may return with copies, but the window can
  * then be loaded again. */
-static bool needs_window(const struct nodei_merge *m)
+static bool needs_window(const struct cdci_merge *m)
 {
     return m->source_count > 1;
 }
@@ -191,7 +192,7 @@ static uint64_t hash_definition(const struct repl_log_change *change)
     return (uint32_t)base_checksum(change->bytes.data, change->bytes.len) | 1;
 }
 
-static bool is_redundant(const struct nodei_merge *m, const struct repl_log_change *change)
+static bool is_redundant(const struct cdci_merge *m, const struct repl_log_change *change)
 {
     switch (change->kind) {
     case REPL_LOG_TRUNCATE:
@@ -204,10 +205,10 @@ static bool is_redundant(const struct nodei_merge *m, const struct repl_log_chan
         break;
     }
     return change->truncated_epoch < m->cursor.truncated_epoch ||
-           (needs_window(m) && nodei_id_window_has(&m->window, change->id));
+           (needs_window(m) && cdci_id_window_has(&m->window, change->id));
 }
 
-static bool has_change_for_pass(const struct nodei_merge *m, size_t member)
+static bool has_change_for_pass(const struct cdci_merge *m, size_t member)
 {
     for (const struct source *s = m->sources; s < m->sources + m->source_count; s++)
         if (s->log->member == member && s->has_head && s->head.position <= m->goal)
@@ -217,29 +218,29 @@ static bool has_change_for_pass(const struct nodei_merge *m, size_t member)
 
 /* A member whose disk is full counts as unreachable once the pass has read what is on that disk.
  * Until then its end says nothing about the progress of the cursor. */
-static int check_progress(struct nodei_merge *m, struct base_err *err)
+static int check_progress(struct cdci_merge *m, struct base_err *err)
 {
     bool is_complete = true;
     for (size_t i = 0; i < m->survey.cluster.member_count; i++) {
-        const struct nodei_survey_member *member = &m->survey.members[i];
+        const struct cdci_survey_member *member = &m->survey.members[i];
         is_complete &= !member->is_incomplete;
         if (!member->is_incomplete || member->rc != BASE_OK || has_change_for_pass(m, i))
             continue;
-        nodei_survey_mark_unreachable(
+        cdci_survey_mark_unreachable(
             &m->survey, i, BASE_E_UNAVAILABLE,
             BASE_SLICE_LIT("later changes wait in memory because the disk of cdc_raw_directory is "
                            "full; read with a lower LIMIT and trim, or free space"));
-        const int rc = nodei_gaps_check_reachable(&m->cursor, &m->survey, err);
+        const int rc = cdci_gaps_check_reachable(&m->cursor, &m->survey, err);
         if (rc != BASE_OK)
             return rc;
     }
     if (is_complete)
-        nodei_gaps_note_progress(&m->cursor, &m->survey);
+        cdci_gaps_note_progress(&m->cursor, &m->survey);
     return BASE_OK;
 }
 
 /* Establishes invariant 3. */
-static int skip_redundant(struct nodei_merge *m, struct base_err *err)
+static int skip_redundant(struct cdci_merge *m, struct base_err *err)
 {
     for (;;) {
         bool is_page_needed = false;
@@ -275,14 +276,14 @@ static int compare_skipped_ids(const void *left, const void *right)
     return memcmp(left, right, sizeof(struct skipped_id));
 }
 
-static int add_recent_ids(struct nodei_merge *m, struct window_load *load, uint64_t log_key,
+static int add_recent_ids(struct cdci_merge *m, struct window_load *load, uint64_t log_key,
                           struct base_slice response)
 {
     struct base_reader in = base_reader(response);
     int rc = BASE_OK;
     for (struct repl_log_recent_id recent; rc == BASE_OK && repl_log_recent_id_get(&in, &recent);) {
         if (recent.position > m->cursor.skipped_position)
-            rc = nodei_id_window_add(&m->window, recent.id, load->newest);
+            rc = cdci_id_window_add(&m->window, recent.id, load->newest);
         else if (load->skipped_count < SKIPPED_IDS_MAX &&
                  (rc = base_array_reserve((void **)&load->skipped, &load->skipped_cap,
                                           load->skipped_count + 1, sizeof *load->skipped)) ==
@@ -292,7 +293,7 @@ static int add_recent_ids(struct nodei_merge *m, struct window_load *load, uint6
     return rc;
 }
 
-static int add_skipped_ids(struct nodei_merge *m, struct window_load *load)
+static int add_skipped_ids(struct cdci_merge *m, struct window_load *load)
 {
     int rc = BASE_OK;
     if (load->skipped_count)
@@ -304,17 +305,17 @@ static int add_skipped_ids(struct nodei_merge *m, struct window_load *load)
         else
             log_count += s->log_key != s[-1].log_key;
         if (log_count >= m->survey.quorum)
-            rc = nodei_id_window_add(&m->window, s->id, load->newest);
+            rc = cdci_id_window_add(&m->window, s->id, load->newest);
     }
     return rc;
 }
 
 /* Adds the recent IDs of up to ID_FETCHES_MAX further sources. A member that fails to return its
  * IDs only causes duplicates. */
-static int fetch_recent_ids(struct nodei_merge *m, struct window_load *load, struct base_err *err)
+static int fetch_recent_ids(struct cdci_merge *m, struct window_load *load, struct base_err *err)
 {
     uint64_t log_keys[ID_FETCHES_MAX];
-    struct nodei_survey_calls batch = {0};
+    struct cdci_survey_calls batch = {0};
     struct base_buf responses[ID_FETCHES_MAX];
     int rc = BASE_OK;
     for (size_t i = 0; i < ID_FETCHES_MAX; i++)
@@ -329,12 +330,12 @@ static int fetch_recent_ids(struct nodei_merge *m, struct window_load *load, str
             .verb = REPL_LOG_RECENT_IDS,
             .log_id = s->log->info.id,
             .position = position,
-            .window_ns = span_ns < NODEI_RECENT_IDS_NS ? span_ns : NODEI_RECENT_IDS_NS};
-        rc = nodei_survey_add_call(&m->survey, &batch, s->log->member, request,
-                                   &responses[batch.count], err);
+            .window_ns = span_ns < CDCI_RECENT_IDS_NS ? span_ns : CDCI_RECENT_IDS_NS};
+        rc = cdci_survey_add_call(&m->survey, &batch, s->log->member, request,
+                                  &responses[batch.count], err);
     }
     if (rc == BASE_OK)
-        rc = nodei_survey_run_calls(&m->survey, &batch, err);
+        rc = cdci_survey_run_calls(&m->survey, &batch, err);
     for (size_t i = 0; rc == BASE_OK && i < batch.count; i++) {
         if (batch.calls[i].rc == BASE_OK && responses[i].len &&
             add_recent_ids(m, load, log_keys[i], base_buf_view(&responses[i])) != BASE_OK)
@@ -342,12 +343,12 @@ static int fetch_recent_ids(struct nodei_merge *m, struct window_load *load, str
     }
     for (size_t i = 0; i < ID_FETCHES_MAX; i++)
         base_buf_fini(&responses[i]);
-    nodei_survey_calls_fini(&batch);
+    cdci_survey_calls_fini(&batch);
     return rc;
 }
 
 /* Loads the IDs that precede the cursor, unless there is nothing to compare them with. */
-static int load_window(struct nodei_merge *m, struct base_err *err)
+static int load_window(struct cdci_merge *m, struct base_err *err)
 {
     uint64_t first_head = UINT64_MAX;
     m->has_window &= needs_window(m);
@@ -358,7 +359,7 @@ static int load_window(struct nodei_merge *m, struct base_err *err)
         return BASE_OK;
     /* A copy that a slow replica has yet to report may be older than every head. */
     struct window_load load = {
-        .oldest = first_head > NODEI_RECENT_IDS_NS ? first_head - NODEI_RECENT_IDS_NS : 0,
+        .oldest = first_head > CDCI_RECENT_IDS_NS ? first_head - CDCI_RECENT_IDS_NS : 0,
         .newest = first_head};
     int rc = BASE_OK;
     while (rc == BASE_OK && load.next_source < m->source_count)
@@ -372,21 +373,21 @@ static int load_window(struct nodei_merge *m, struct base_err *err)
 
 /* Beginning a pass. */
 
-static int reconcile_cursor(struct nodei_merge *m, struct base_err *err)
+static int reconcile_cursor(struct cdci_merge *m, struct base_err *err)
 {
-    struct nodei_feed_port *port = m->survey.port;
-    return nodei_gaps_reconcile(&m->cursor, &m->survey, port->get_wall_ns(port), err);
+    struct cdci_feed_port *port = m->survey.port;
+    return cdci_gaps_reconcile(&m->cursor, &m->survey, port->get_wall_ns(port), err);
 }
 
-static struct nodei_cursor_log *get_entry(const struct nodei_merge *m, size_t log)
+static struct cdci_cursor_log *get_entry(const struct cdci_merge *m, size_t log)
 {
-    return nodei_cursor_find(&m->cursor, nodei_cursor_get_key(m->survey.logs[log].info.id));
+    return cdci_cursor_find(&m->cursor, cdci_cursor_get_key(m->survey.logs[log].info.id));
 }
 
 /* Sets the goal of the pass to the latest end of any log. The members report their ends at
  * different moments, so one of them may have a write whose predecessor the others have not
  * reported. A second listing includes those predecessors, which the merge then puts first. */
-static int set_goal(struct nodei_merge *m, struct base_err *err)
+static int set_goal(struct cdci_merge *m, struct base_err *err)
 {
     bool has_unread = false;
     m->goal = 0;
@@ -397,16 +398,16 @@ static int set_goal(struct nodei_merge *m, struct base_err *err)
     }
     if (!has_unread || m->survey.cluster.member_count == 1)
         return BASE_OK;
-    const int rc = nodei_survey_list_logs(&m->survey, err);
+    const int rc = cdci_survey_list_logs(&m->survey, err);
     return rc == BASE_OK ? reconcile_cursor(m, err) : rc;
 }
 
-static int open_sources(struct nodei_merge *m, struct base_err *err)
+static int open_sources(struct cdci_merge *m, struct base_err *err)
 {
     if (!(m->sources = calloc(m->survey.log_count + 1, sizeof *m->sources)))
         return base_err_no_memory(err, NULL);
     for (size_t i = 0; i < m->survey.log_count; i++) {
-        if (nodei_survey_is_copy(&m->survey, i))
+        if (cdci_survey_is_copy(&m->survey, i))
             continue;
         struct source *s = &m->sources[m->source_count++];
         s->log = &m->survey.logs[i];
@@ -420,9 +421,9 @@ static int open_sources(struct nodei_merge *m, struct base_err *err)
     return BASE_OK;
 }
 
-static int begin_pass(struct nodei_merge *m, struct base_err *err)
+static int begin_pass(struct cdci_merge *m, struct base_err *err)
 {
-    int rc = nodei_survey_take(&m->survey, err);
+    int rc = cdci_survey_take(&m->survey, err);
     if (rc == BASE_OK)
         rc = reconcile_cursor(m, err);
     if (rc == BASE_OK)
@@ -439,7 +440,7 @@ static int begin_pass(struct nodei_merge *m, struct base_err *err)
 
 /* Delivering changes. */
 
-static bool is_partially_delivered(const struct nodei_merge *m, struct base_uuid id)
+static bool is_partially_delivered(const struct cdci_merge *m, struct base_uuid id)
 {
     return m->cursor.partial_events && base_uuid_equal(m->cursor.partial_id, id);
 }
@@ -454,7 +455,7 @@ static bool precedes(const struct repl_log_change *a, const struct repl_log_chan
 }
 
 /* Returns the source whose head comes next, or NULL if the pass is complete. */
-static struct source *choose_source(struct nodei_merge *m)
+static struct source *choose_source(struct cdci_merge *m)
 {
     struct source *first = NULL;
     bool is_complete = true;
@@ -485,23 +486,23 @@ static struct repl_log_change make_truncate(const struct repl_log_change *next)
 }
 
 /* Makes the source's head the current change, or the TRUNCATE that is missing before it. */
-static int deliver_head(struct nodei_merge *m, struct source *s, struct node_change *out,
+static int deliver_head(struct cdci_merge *m, struct source *s, struct cdc_change *out,
                         struct base_err *err)
 {
-    static const enum node_change_kind kinds[] = {[REPL_LOG_MUTATION] = NODE_CHANGE_MUTATION,
-                                                  [REPL_LOG_TRUNCATE] = NODE_CHANGE_TRUNCATE,
-                                                  [REPL_LOG_SCHEMA] = NODE_CHANGE_SCHEMA};
-    struct nodei_cursor *cursor = &m->cursor;
+    static const enum cdc_change_kind kinds[] = {[REPL_LOG_MUTATION] = CDC_CHANGE_MUTATION,
+                                                 [REPL_LOG_TRUNCATE] = CDC_CHANGE_TRUNCATE,
+                                                 [REPL_LOG_SCHEMA] = CDC_CHANGE_SCHEMA};
+    struct cdci_cursor *cursor = &m->cursor;
     const bool lacks_truncate = cursor->has_delivered && s->head.kind != REPL_LOG_TRUNCATE &&
                                 s->head.truncated_epoch > cursor->truncated_epoch;
     const struct repl_log_change change = lacks_truncate ? make_truncate(&s->head) : s->head;
     base_buf_reset(&m->change_bytes);
-    if (nodei_cursor_copy(&m->before, cursor) != BASE_OK ||
+    if (cdci_cursor_copy(&m->before, cursor) != BASE_OK ||
         base_buf_put_slice(&m->change_bytes, change.bytes) != BASE_OK ||
         (change.kind == REPL_LOG_MUTATION && needs_window(m) &&
-         nodei_id_window_add(&m->window, change.id, change.position) != BASE_OK))
+         cdci_id_window_add(&m->window, change.id, change.position) != BASE_OK))
         return base_err_no_memory(err, NULL);
-    *out = (struct node_change){
+    *out = (struct cdc_change){
         .kind = kinds[change.kind],
         .id = change.id,
         .captured_us = (int64_t)(change.position / 1000),
@@ -528,7 +529,7 @@ static int deliver_head(struct nodei_merge *m, struct source *s, struct node_cha
     return BASE_OK;
 }
 
-static int fetch_change(struct nodei_merge *m, struct node_change *out, struct base_err *err)
+static int fetch_change(struct cdci_merge *m, struct cdc_change *out, struct base_err *err)
 {
     int rc = m->is_in_pass ? BASE_OK : begin_pass(m, err);
     while (rc == BASE_OK) {
@@ -545,14 +546,14 @@ static int fetch_change(struct nodei_merge *m, struct node_change *out, struct b
     return rc;
 }
 
-int nodei_merge_next(struct nodei_merge *m, struct node_change *change, struct base_err *err)
+int cdci_merge_next(struct cdci_merge *m, struct cdc_change *change, struct base_err *err)
 {
-    *change = (struct node_change){.kind = NODE_CHANGE_END};
+    *change = (struct cdc_change){.kind = CDC_CHANGE_END};
     m->has_change = false;
     int rc = fetch_change(m, change, err);
     /* The oldest changes may be discarded while a new consumer is looking for them. */
     for (int i = 0; rc == BASE_E_STALE && m->is_unpositioned && i < RESTARTS_MAX; i++) {
-        nodei_cursor_fini(&m->cursor);
+        cdci_cursor_fini(&m->cursor);
         base_err_clear(err);
         rc = fetch_change(m, change, err);
     }
@@ -562,21 +563,21 @@ int nodei_merge_next(struct nodei_merge *m, struct node_change *change, struct b
     return rc;
 }
 
-int nodei_merge_skip_to_end(struct nodei_merge *m, uint64_t schema_epoch, struct base_err *err)
+int cdci_merge_skip_to_end(struct cdci_merge *m, uint64_t schema_epoch, struct base_err *err)
 {
-    struct nodei_cursor *cursor = &m->cursor;
+    struct cdci_cursor *cursor = &m->cursor;
     BASE_ASSERT(!m->is_in_pass);
-    nodei_cursor_fini(cursor);
-    struct nodei_feed_port *port = m->survey.port;
-    int rc = nodei_survey_take(&m->survey, err);
+    cdci_cursor_fini(cursor);
+    struct cdci_feed_port *port = m->survey.port;
+    int rc = cdci_survey_take(&m->survey, err);
     if (rc == BASE_OK)
-        rc = nodei_gaps_start(cursor, &m->survey, true, port->get_wall_ns(port), err);
+        rc = cdci_gaps_start(cursor, &m->survey, true, port->get_wall_ns(port), err);
     if (rc != BASE_OK)
         return rc;
     for (size_t i = 0; i < m->survey.log_count; i++) {
         struct source s = {.log = &m->survey.logs[i], .entry = get_entry(m, i)};
         const struct repl_log_info *log = &s.log->info;
-        if (!nodei_survey_is_copy(&m->survey, i))
+        if (!cdci_survey_is_copy(&m->survey, i))
             set_position(&s, log->end);
         if (log->end > cursor->skipped_position)
             cursor->skipped_position = log->end;
@@ -589,44 +590,44 @@ int nodei_merge_skip_to_end(struct nodei_merge *m, uint64_t schema_epoch, struct
     return BASE_OK;
 }
 
-int nodei_merge_put_cursor(const struct nodei_merge *m, uint64_t events_delivered,
-                           struct base_buf *out)
+int cdci_merge_put_cursor(const struct cdci_merge *m, uint64_t events_delivered,
+                          struct base_buf *out)
 {
     if (!m->has_change || events_delivered == UINT64_MAX)
-        return nodei_cursor_encode(&m->cursor, m->survey.table_id, out);
-    struct nodei_cursor partial = m->before;
+        return cdci_cursor_encode(&m->cursor, m->survey.table_id, out);
+    struct cdci_cursor partial = m->before;
     partial.partial_id = m->change_id;
     partial.partial_events = events_delivered;
-    return nodei_cursor_encode(&partial, m->survey.table_id, out);
+    return cdci_cursor_encode(&partial, m->survey.table_id, out);
 }
 
-int nodei_merge_open(struct nodei_feed_port *port, struct base_uuid table_id,
-                     struct base_slice cursor, struct nodei_merge **out, struct base_err *err)
+int cdci_merge_open(struct cdci_feed_port *port, struct base_uuid table_id,
+                    struct base_slice cursor, struct cdci_merge **out, struct base_err *err)
 {
-    struct nodei_merge *m = calloc(1, sizeof *m);
+    struct cdci_merge *m = calloc(1, sizeof *m);
     *out = NULL;
     if (!m)
         return base_err_no_memory(err, NULL);
-    nodei_survey_init(&m->survey, port, table_id);
+    cdci_survey_init(&m->survey, port, table_id);
     base_buf_init(&m->change_bytes, SIZE_MAX / 2);
     m->is_unpositioned = !cursor.len;
-    const int rc = nodei_cursor_decode(cursor, table_id, &m->cursor, err);
+    const int rc = cdci_cursor_decode(cursor, table_id, &m->cursor, err);
     if (rc == BASE_OK)
         *out = m;
     else
-        nodei_merge_close(m);
+        cdci_merge_close(m);
     return rc;
 }
 
-void nodei_merge_close(struct nodei_merge *m)
+void cdci_merge_close(struct cdci_merge *m)
 {
     if (!m)
         return;
     end_pass(m);
-    nodei_survey_fini(&m->survey);
-    nodei_cursor_fini(&m->cursor);
-    nodei_cursor_fini(&m->before);
-    nodei_id_window_fini(&m->window);
+    cdci_survey_fini(&m->survey);
+    cdci_cursor_fini(&m->cursor);
+    cdci_cursor_fini(&m->before);
+    cdci_id_window_fini(&m->window);
     base_buf_fini(&m->change_bytes);
     free(m);
 }

@@ -7,14 +7,14 @@
 
 enum { ATTEMPTS_MAX = 4 };
 
-void nodei_survey_init(struct nodei_survey *survey, struct nodei_feed_port *port,
-                       struct base_uuid table_id)
+void cdci_survey_init(struct cdci_survey *survey, struct cdci_feed_port *port,
+                      struct base_uuid table_id)
 {
-    *survey = (struct nodei_survey){.port = port, .table_id = table_id};
+    *survey = (struct cdci_survey){.port = port, .table_id = table_id};
     base_buf_init(&survey->description, SIZE_MAX / 2);
 }
 
-void nodei_survey_fini(struct nodei_survey *survey)
+void cdci_survey_fini(struct cdci_survey *survey)
 {
     base_buf_fini(&survey->description);
     free(survey->members);
@@ -23,7 +23,7 @@ void nodei_survey_fini(struct nodei_survey *survey)
 
 /* Batches of calls. */
 
-static int add_call(const struct nodei_survey *survey, struct nodei_survey_calls *batch,
+static int add_call(const struct cdci_survey *survey, struct cdci_survey_calls *batch,
                     struct base_uuid host_id, struct repl_log_request request,
                     struct base_buf *response, struct base_err *err)
 {
@@ -41,48 +41,48 @@ static int add_call(const struct nodei_survey *survey, struct nodei_survey_calls
     return rc == BASE_OK ? rc : base_err_no_memory(err, NULL);
 }
 
-int nodei_survey_add_call(const struct nodei_survey *survey, struct nodei_survey_calls *batch,
-                          size_t member, struct repl_log_request request, struct base_buf *response,
-                          struct base_err *err)
+int cdci_survey_add_call(const struct cdci_survey *survey, struct cdci_survey_calls *batch,
+                         size_t member, struct repl_log_request request, struct base_buf *response,
+                         struct base_err *err)
 {
     return add_call(survey, batch, survey->members[member].info.host_id, request, response, err);
 }
 
-int nodei_survey_run_calls(const struct nodei_survey *survey, struct nodei_survey_calls *batch,
-                           struct base_err *err)
+int cdci_survey_run_calls(const struct cdci_survey *survey, struct cdci_survey_calls *batch,
+                          struct base_err *err)
 {
     return batch->count ? survey->port->call(survey->port, batch->calls, batch->count, err)
                         : BASE_OK;
 }
 
-void nodei_survey_calls_fini(struct nodei_survey_calls *batch)
+void cdci_survey_calls_fini(struct cdci_survey_calls *batch)
 {
     for (size_t i = 0; i < batch->count; i++)
         base_buf_fini(&batch->requests[i]);
     free(batch->requests);
     free(batch->calls);
-    *batch = (struct nodei_survey_calls){0};
+    *batch = (struct cdci_survey_calls){0};
 }
 
 /* Members. */
 
-static int fetch_description(const struct nodei_survey *survey, struct base_buf *out,
+static int fetch_description(const struct cdci_survey *survey, struct base_buf *out,
                              struct base_err *err)
 {
-    struct nodei_survey_calls batch = {0};
+    struct cdci_survey_calls batch = {0};
     int rc = add_call(survey, &batch, (struct base_uuid){{0}},
                       (struct repl_log_request){.verb = REPL_LOG_MEMBERS}, out, err);
     if (rc == BASE_OK)
-        rc = nodei_survey_run_calls(survey, &batch, err);
+        rc = cdci_survey_run_calls(survey, &batch, err);
     if (rc == BASE_OK && batch.calls[0].rc != BASE_OK)
         rc = base_err_set(err, batch.calls[0].rc, "%.*s", (int)out->len,
                           out->len ? (const char *)out->data : "");
-    nodei_survey_calls_fini(&batch);
+    cdci_survey_calls_fini(&batch);
     return rc;
 }
 
 /* Validates the replica sets and computes the quorum. A keyspace may have no replicas at all. */
-static bool get_replica_sets(struct nodei_survey *survey, struct base_reader *in)
+static bool get_replica_sets(struct cdci_survey *survey, struct base_reader *in)
 {
     uint64_t smallest = 0;
     survey->replica_sets = base_slice(in->p, base_reader_left(in));
@@ -99,7 +99,7 @@ static bool get_replica_sets(struct nodei_survey *survey, struct base_reader *in
     return true;
 }
 
-static int decode_description(struct nodei_survey *survey, struct base_err *err)
+static int decode_description(struct cdci_survey *survey, struct base_err *err)
 {
     struct base_reader in = base_reader(base_buf_view(&survey->description));
     bool is_valid = repl_log_cluster_get(&in, &survey->cluster);
@@ -120,9 +120,8 @@ static int decode_description(struct nodei_survey *survey, struct base_err *err)
 
 static int compare_logs(const void *left, const void *right)
 {
-    const struct nodei_survey_log *a = left, *b = right;
-    const uint64_t a_key = nodei_cursor_get_key(a->info.id),
-                   b_key = nodei_cursor_get_key(b->info.id);
+    const struct cdci_survey_log *a = left, *b = right;
+    const uint64_t a_key = cdci_cursor_get_key(a->info.id), b_key = cdci_cursor_get_key(b->info.id);
     if (a_key != b_key)
         return a_key < b_key ? -1 : 1;
     if (a->info.end != b->info.end)
@@ -132,29 +131,29 @@ static int compare_logs(const void *left, const void *right)
     return (a->member > b->member) - (a->member < b->member);
 }
 
-bool nodei_survey_is_copy(const struct nodei_survey *survey, size_t index)
+bool cdci_survey_is_copy(const struct cdci_survey *survey, size_t index)
 {
-    return index > 0 && nodei_cursor_get_key(survey->logs[index].info.id) ==
-                            nodei_cursor_get_key(survey->logs[index - 1].info.id);
+    return index > 0 && cdci_cursor_get_key(survey->logs[index].info.id) ==
+                            cdci_cursor_get_key(survey->logs[index - 1].info.id);
 }
 
-static int add_logs(struct nodei_survey *survey, size_t member, const struct nodei_log_call *call,
+static int add_logs(struct cdci_survey *survey, size_t member, const struct nodei_log_call *call,
                     struct base_err *err)
 {
     const size_t count_before = survey->log_count;
     if (call->rc != BASE_OK) {
-        nodei_survey_mark_unreachable(survey, member, call->rc, base_buf_view(call->response));
+        cdci_survey_mark_unreachable(survey, member, call->rc, base_buf_view(call->response));
         return BASE_OK;
     }
     struct base_reader in = {0};
     if (call->response->len)
         in = base_reader(base_buf_view(call->response));
     do {
-        struct nodei_survey_log log = {.member = member};
-        if (!repl_log_info_get(&in, &log.info) || survey->log_count == NODEI_CURSOR_LOGS_MAX) {
+        struct cdci_survey_log log = {.member = member};
+        if (!repl_log_info_get(&in, &log.info) || survey->log_count == CDCI_CURSOR_LOGS_MAX) {
             survey->log_count = count_before;
-            nodei_survey_mark_unreachable(survey, member, BASE_E_UNAVAILABLE,
-                                          BASE_SLICE_LIT("its list of change logs is invalid"));
+            cdci_survey_mark_unreachable(survey, member, BASE_E_UNAVAILABLE,
+                                         BASE_SLICE_LIT("its list of change logs is invalid"));
             break;
         }
         if (base_array_reserve((void **)&survey->logs, &survey->log_cap, survey->log_count + 1,
@@ -166,24 +165,24 @@ static int add_logs(struct nodei_survey *survey, size_t member, const struct nod
     return BASE_OK;
 }
 
-int nodei_survey_list_logs(struct nodei_survey *survey, struct base_err *err)
+int cdci_survey_list_logs(struct cdci_survey *survey, struct base_err *err)
 {
     const size_t count = survey->cluster.member_count;
-    struct nodei_survey_calls batch = {0};
+    struct cdci_survey_calls batch = {0};
     struct base_buf *responses = calloc(count, sizeof *responses);
     if (!responses)
         return base_err_no_memory(err, NULL);
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
-        const struct nodei_survey_member *member = &survey->members[i];
+        const struct cdci_survey_member *member = &survey->members[i];
         base_buf_init(&responses[i], SIZE_MAX / 2);
         if (member->rc == BASE_OK && member->info.state != REPL_LOG_MEMBER_GONE)
-            rc = nodei_survey_add_call(survey, &batch, i,
-                                       (struct repl_log_request){.verb = REPL_LOG_LIST},
-                                       &responses[i], err);
+            rc = cdci_survey_add_call(survey, &batch, i,
+                                      (struct repl_log_request){.verb = REPL_LOG_LIST},
+                                      &responses[i], err);
     }
     if (rc == BASE_OK)
-        rc = nodei_survey_run_calls(survey, &batch, err);
+        rc = cdci_survey_run_calls(survey, &batch, err);
     survey->log_count = 0;
     for (size_t i = 0; rc == BASE_OK && i < batch.count; i++)
         rc = add_logs(survey, (size_t)(batch.calls[i].response - responses), &batch.calls[i], err);
@@ -192,13 +191,13 @@ int nodei_survey_list_logs(struct nodei_survey *survey, struct base_err *err)
     for (size_t i = 0; i < count; i++)
         base_buf_fini(&responses[i]);
     free(responses);
-    nodei_survey_calls_fini(&batch);
+    cdci_survey_calls_fini(&batch);
     return rc;
 }
 
 /* This node may learn of a later epoch from the responses. The survey is then repeated if the
  * members or their ranges have changed, because it could have missed a log. */
-int nodei_survey_take(struct nodei_survey *survey, struct base_err *err)
+int cdci_survey_take(struct cdci_survey *survey, struct base_err *err)
 {
     struct base_buf latest;
     base_buf_init(&latest, SIZE_MAX / 2);
@@ -209,7 +208,7 @@ int nodei_survey_take(struct nodei_survey *survey, struct base_err *err)
         latest = previous;
         rc = decode_description(survey, err);
         if (rc == BASE_OK)
-            rc = nodei_survey_list_logs(survey, err);
+            rc = cdci_survey_list_logs(survey, err);
         if (rc != BASE_OK || !survey->members[0].info.address.len) /* a standalone store */
             break;
         rc = fetch_description(survey, &latest, err);
@@ -226,10 +225,10 @@ int nodei_survey_take(struct nodei_survey *survey, struct base_err *err)
 
 /* Unreachable members. */
 
-void nodei_survey_mark_unreachable(struct nodei_survey *survey, size_t member, int rc,
-                                   struct base_slice cause)
+void cdci_survey_mark_unreachable(struct cdci_survey *survey, size_t member, int rc,
+                                  struct base_slice cause)
 {
-    struct nodei_survey_member *m = &survey->members[member];
+    struct cdci_survey_member *m = &survey->members[member];
     BASE_ASSERT(rc != BASE_OK);
     survey->unreachable_count += m->rc == BASE_OK;
     m->rc = rc;
@@ -238,7 +237,7 @@ void nodei_survey_mark_unreachable(struct nodei_survey *survey, size_t member, i
     snprintf(m->cause, sizeof m->cause, "%.*s", BASE_SLICE_ARG(cause));
 }
 
-size_t nodei_survey_count_unreachable_replicas(const struct nodei_survey *survey)
+size_t cdci_survey_count_unreachable_replicas(const struct cdci_survey *survey)
 {
     size_t leaving = 0, most = 0;
     if (!survey->unreachable_count)
@@ -257,14 +256,14 @@ size_t nodei_survey_count_unreachable_replicas(const struct nodei_survey *survey
     return leaving + most;
 }
 
-int nodei_survey_report_unreachable(const struct nodei_survey *survey, const char *summary,
-                                    struct base_err *err)
+int cdci_survey_report_unreachable(const struct cdci_survey *survey, const char *summary,
+                                   struct base_err *err)
 {
     char text[BASE_ERR_TEXT_SIZE] = "";
     size_t len = 0;
     int rc = BASE_E_UNAVAILABLE;
     for (size_t i = 0; i < survey->cluster.member_count; i++) {
-        const struct nodei_survey_member *m = &survey->members[i];
+        const struct cdci_survey_member *m = &survey->members[i];
         if (m->rc == BASE_E_CORRUPT)
             rc = m->rc;
         if (m->rc != BASE_OK && !m->info.address.len) /* a standalone store */

@@ -4,44 +4,44 @@
 #include "cdc/merge.h"
 
 /* Trims the listed logs, and marks the members that fail as unreachable. */
-static int trim_listed(struct nodei_survey *survey, const struct nodei_cursor *cursor,
+static int trim_listed(struct cdci_survey *survey, const struct cdci_cursor *cursor,
                        struct base_err *err)
 {
-    struct nodei_survey_calls batch = {0};
+    struct cdci_survey_calls batch = {0};
     struct base_buf *responses = calloc(survey->log_count + 1, sizeof *responses);
     if (!responses)
         return base_err_no_memory(err, NULL);
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < survey->log_count; i++) {
-        const struct nodei_survey_log *log = &survey->logs[i];
-        const struct nodei_cursor_log *entry =
-            nodei_cursor_find(cursor, nodei_cursor_get_key(log->info.id));
+        const struct cdci_survey_log *log = &survey->logs[i];
+        const struct cdci_cursor_log *entry =
+            cdci_cursor_find(cursor, cdci_cursor_get_key(log->info.id));
         base_buf_init(&responses[i], SIZE_MAX / 2);
         if (!entry || entry->position <= log->info.floor)
             continue;
         const struct repl_log_request request = {.verb = REPL_LOG_TRIM,
                                                  .log_id = log->info.id,
                                                  .position = entry->position,
-                                                 .window_ns = NODEI_RECENT_IDS_NS};
-        rc = nodei_survey_add_call(survey, &batch, log->member, request, &responses[i], err);
+                                                 .window_ns = CDCI_RECENT_IDS_NS};
+        rc = cdci_survey_add_call(survey, &batch, log->member, request, &responses[i], err);
     }
     if (rc == BASE_OK)
-        rc = nodei_survey_run_calls(survey, &batch, err);
+        rc = cdci_survey_run_calls(survey, &batch, err);
     for (size_t i = 0; rc == BASE_OK && i < batch.count; i++) {
         const struct nodei_log_call *call = &batch.calls[i];
         if (call->rc != BASE_OK)
-            nodei_survey_mark_unreachable(survey, survey->logs[call->response - responses].member,
-                                          call->rc, base_buf_view(call->response));
+            cdci_survey_mark_unreachable(survey, survey->logs[call->response - responses].member,
+                                         call->rc, base_buf_view(call->response));
     }
     for (size_t i = 0; i < survey->log_count; i++)
         base_buf_fini(&responses[i]);
     free(responses);
-    nodei_survey_calls_fini(&batch);
+    cdci_survey_calls_fini(&batch);
     return rc;
 }
 
 /* Returns whether a member may still retain the changes. One that captures none retains none. */
-static bool has_failed_member(const struct nodei_survey *survey)
+static bool has_failed_member(const struct cdci_survey *survey)
 {
     for (size_t i = 0; i < survey->cluster.member_count; i++) {
         const int rc = survey->members[i].rc;
@@ -52,35 +52,35 @@ static bool has_failed_member(const struct nodei_survey *survey)
 }
 
 /* Returns whether the cursor has positions, all of which are in logs that do not exist. */
-static bool is_of_other_logs(const struct nodei_survey *survey, const struct nodei_cursor *cursor)
+static bool is_of_other_logs(const struct cdci_survey *survey, const struct cdci_cursor *cursor)
 {
     for (size_t i = 0; i < survey->log_count; i++)
-        if (nodei_cursor_find(cursor, nodei_cursor_get_key(survey->logs[i].info.id)))
+        if (cdci_cursor_find(cursor, cdci_cursor_get_key(survey->logs[i].info.id)))
             return false;
     return cursor->log_count > 0;
 }
 
-int nodei_trim_logs(struct nodei_feed_port *port, struct base_uuid table_id, struct base_slice text,
-                    struct base_err *err)
+int cdci_trim_logs(struct cdci_feed_port *port, struct base_uuid table_id, struct base_slice text,
+                   struct base_err *err)
 {
-    struct nodei_cursor cursor;
-    struct nodei_survey survey;
-    int rc = nodei_cursor_decode(text, table_id, &cursor, err);
+    struct cdci_cursor cursor;
+    struct cdci_survey survey;
+    int rc = cdci_cursor_decode(text, table_id, &cursor, err);
     if (rc != BASE_OK)
         return rc;
-    nodei_survey_init(&survey, port, table_id);
-    rc = nodei_survey_take(&survey, err);
+    cdci_survey_init(&survey, port, table_id);
+    rc = cdci_survey_take(&survey, err);
     if (rc == BASE_OK)
         rc = trim_listed(&survey, &cursor, err);
     if (rc == BASE_OK && has_failed_member(&survey))
-        rc = nodei_survey_report_unreachable(
+        rc = cdci_survey_report_unreachable(
             &survey, "some nodes have not released their changes; repeat this when they are back",
             err);
     if (rc == BASE_OK && is_of_other_logs(&survey, &cursor))
         rc = base_err_set(err, BASE_E_INVALID,
                           "the cursor belongs to change logs that no longer exist, or to another "
                           "copy of the store; trim at a cursor that this feed has returned");
-    nodei_survey_fini(&survey);
-    nodei_cursor_fini(&cursor);
+    cdci_survey_fini(&survey);
+    cdci_cursor_fini(&cursor);
     return rc;
 }

@@ -71,7 +71,7 @@ int cli_nodetool(const struct cli_options *options, const struct cli_command *co
 BASE_MUST int cli_nodetool_fetch(const struct cli_options *options, const char *name, int argc,
                                  char **argv, struct base_buf *json, struct base_err *err);
 /* Prints the response to the nodetool command `name` on stdout, as text or, with --json,
- * unchanged. For `uses_units`, see node_admin_render(). */
+ * unchanged. For `uses_units`, see admin_render(). */
 BASE_MUST int cli_nodetool_show(const struct cli_options *options, const char *name,
                                 struct base_slice json, bool uses_units, struct base_err *err);
 /* Runs `ringlet cluster`. The subcommand recover applies to any cluster, and the others to a

@@ -2,6 +2,7 @@
  * subcommands. The nodetool commands come from the table in admin/commands.c. */
 #include <string.h>
 
+#include "admin/admin.h"
 #include "cli/backup/backup.h"
 #include "cli/cdc/cdc.h"
 #include "cli/command_table.h"
@@ -650,7 +651,7 @@ size_t cli_list_commands(struct cli_command out[CLI_COMMANDS_MAX])
         help = &own_commands[n].help;
         out[n] = (struct cli_command){help->name, help->arguments, help, own_commands[n].run};
     }
-    for (size_t i = 0; (help = node_admin_command(i)) != NULL; i++) {
+    for (size_t i = 0; (help = admin_command(i)) != NULL; i++) {
         BASE_ASSERT(n < CLI_COMMANDS_MAX);
         if (!is_own_command(help->name)) /* own commands, such as "version", take precedence */
             out[n++] = make_nodetool_command(help);
@@ -704,7 +705,7 @@ bool cli_find_command(const char *parent, const char *name, struct cli_command *
 bool cli_find_nodetool_command(const char *name, struct cli_command *out)
 {
     const struct node_command_help *help;
-    for (size_t i = 0; (help = node_admin_command(i)) != NULL; i++) {
+    for (size_t i = 0; (help = admin_command(i)) != NULL; i++) {
         if (strcmp(help->name, name) == 0) {
             *out = make_nodetool_command(help);
             return true;

@@ -106,7 +106,7 @@ int cli_node(const struct cli_options *options, const struct cli_command *comman
 {
     static struct arguments a;
     struct base_log log;
-    struct node_daemon_config config = {.node = {.log = &log, .services = server_services},
+    struct node_daemon_config config = {.node = {.log = &log, .features = &server_features},
                                         .program = "/proc/self/exe"};
     struct base_err err = {0};
     (void)options;

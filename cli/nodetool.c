@@ -5,6 +5,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "admin/admin.h"
 #include "base/arena.h"
 #include "base/json.h"
 #include "cli/command_table.h"
@@ -64,7 +65,7 @@ int cli_nodetool_show(const struct cli_options *options, const char *name, struc
     if (options->json)
         rc = base_buf_printf(&text, "%.*s\n", BASE_SLICE_ARG(json));
     else
-        rc = node_admin_render(name, json, uses_units, &text, err);
+        rc = admin_render(name, json, uses_units, &text, err);
     if (rc == BASE_OK && text.len && fwrite(text.data, 1, text.len, stdout) != text.len)
         rc = base_err_set(err, BASE_E_IO, "cannot write to standard output");
     base_buf_fini(&text);
@@ -178,7 +179,7 @@ int cli_nodetool_fetch(const struct cli_options *options, const char *name, int 
                        struct base_buf *json, struct base_err *err)
 {
     char token[NET_SECRET_LEN_MAX + 1] = "", what[384];
-    const bool post = node_admin_changes_state(name, (const char *const *)argv, (size_t)argc);
+    const bool post = admin_changes_state(name, (const char *const *)argv, (size_t)argc);
     int rc = post && !options->username ? find_credential(options, token, err) : BASE_OK;
     if (rc != BASE_OK) {
         base_buf_init(json, RESPONSE_SIZE_MAX);
@@ -200,7 +201,7 @@ static int run_on_directory(const char *dir, const char *name, int argc, char **
                             struct base_buf *json, struct base_err *err)
 {
     static const struct node_option salvage = {"commitlog_salvage", "true"};
-    struct node_config config = {.dir = dir, .services = server_services};
+    struct node_config config = {.dir = dir, .features = &server_features};
     struct node *node;
     char store[PATH_MAX];
     base_buf_init(json, RESPONSE_SIZE_MAX);
@@ -217,7 +218,7 @@ static int run_on_directory(const char *dir, const char *name, int argc, char **
     }
     if (rc != BASE_OK)
         return rc;
-    rc = node_admin(node, name, (const char *const *)argv, (size_t)argc, json, err);
+    rc = admin_run(node, NULL, name, (const char *const *)argv, (size_t)argc, json, err);
     node_release(node);
     return rc;
 }

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "admin/admin.h"
 #include "base/err.h"
 #include "cli/command_table.h"
 #include "node/client.h"
@@ -98,7 +99,7 @@ int cli_parse_nodetool_arguments(const struct cli_command *command, int argc, ch
         return rc;
     for (int i = 0; i < operand_count; i++)
         out->words[out->word_count++] = argv[i];
-    if (node_admin_check_usage(command->name, (size_t)out->word_count, &err) == BASE_OK)
+    if (admin_check_usage(command->name, (size_t)out->word_count, &err) == BASE_OK)
         return CLI_OK;
     cli_fail(&err);
     return CLI_USAGE;

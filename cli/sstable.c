@@ -1,9 +1,9 @@
 /* `ringlet sstable` and `ringlet inspect`, the offline tools that read files without a node. */
 #include <stdio.h>
 
+#include "admin/offline/offline.h"
 #include "cli/command_table.h"
 #include "cli/core/command.h"
-#include "admin/offline/offline.h"
 
 static int print(void *ctx, struct base_slice text)
 {
@@ -19,7 +19,7 @@ int cli_sstable(const struct cli_options *options, const struct cli_command *com
                       strcmp(argv[0], "verify") != 0))
         return cli_usage(command,
                          "expected dump, metadata or verify, followed by a directory or file");
-    int rc = tools_sstable_command(argv[0], argv[1], options->json, print, NULL, &err);
+    int rc = admin_sstable_command(argv[0], argv[1], options->json, print, NULL, &err);
     if (rc == BASE_OK && fflush(stdout) != 0)
         rc = base_err_set(&err, BASE_E_IO, "cannot write to standard output");
     return rc == BASE_OK ? CLI_OK : cli_fail(&err);
@@ -36,7 +36,7 @@ int cli_inspect(const struct cli_options *options, const struct cli_command *com
             return cli_unknown_option(command, argv[i]);
     for (int i = strcmp(argv[0], "--") == 0; i < argc; i++) {
         struct base_err err = {0};
-        if (tools_inspect(argv[i], options->json, print, NULL, &err) != BASE_OK) {
+        if (admin_inspect(argv[i], options->json, print, NULL, &err) != BASE_OK) {
             /* print the output before the error; main() checks for failure */
             (void)!fflush(stdout);
             code = cli_fail(&err);

@@ -39,22 +39,22 @@ BASE_MUST int cql_analyze_table(struct base_arena *arena, struct base_slice keys
 
 /* Appends the CREATE TABLE statement of `table` to `out`. This function and those below serve
  * DESCRIBE, dumps and error messages. On failure they leave the contents of `out` unchanged. */
-BASE_MUST int cql_describe_table(const struct base_table *table, struct base_buf *out);
+BASE_MUST int cql_describe_table(const struct model_table *table, struct base_buf *out);
 /* Appends the CREATE MATERIALIZED VIEW statement of `view`, whose base table is `table`. */
-BASE_MUST int cql_describe_view(const struct base_table *view, const struct base_table *table,
+BASE_MUST int cql_describe_view(const struct model_table *view, const struct model_table *table,
                                 struct base_buf *out);
 /* Appends only the relations of the view's WHERE clause, without the keyword. */
-BASE_MUST int cql_describe_view_where(const struct base_table *view, const struct base_table *table,
-                                      struct base_buf *out);
+BASE_MUST int cql_describe_view_where(const struct model_table *view,
+                                      const struct model_table *table, struct base_buf *out);
 /* Appends the CREATE INDEX statement of one index. cql_describe_table() does not print indexes. */
-BASE_MUST int cql_describe_index(const struct base_table *table, const struct base_index *index,
+BASE_MUST int cql_describe_index(const struct model_table *table, const struct model_index *index,
                                  struct base_buf *out);
-BASE_MUST int cql_describe_type(const struct base_user_type *type, struct base_buf *out);
-BASE_MUST int cql_describe_keyspace(const struct base_keyspace *keyspace, struct base_buf *out);
+BASE_MUST int cql_describe_type(const struct model_user_type *type, struct base_buf *out);
+BASE_MUST int cql_describe_keyspace(const struct model_keyspace *keyspace, struct base_buf *out);
 /* Appends `name` as a CQL identifier, in double quotes if it needs them. */
 BASE_MUST int cql_put_identifier(struct base_slice name, struct base_buf *out);
 
 /* Extracts the settings that the storage engine needs from a table's options. */
-void cql_table_storage(const struct base_table_options *options, struct cql_storage *out);
+void cql_table_storage(const struct model_table_options *options, struct cql_storage *out);
 
 #endif

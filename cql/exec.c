@@ -104,7 +104,7 @@ size_t cql_prepared_columns(const struct cql_prepared *p, const struct cql_colum
     return p->column_count;
 }
 
-const struct base_table *cql_prepared_table(const struct cql_prepared *p)
+const struct model_table *cql_prepared_table(const struct cql_prepared *p)
 {
     return p->table;
 }

@@ -45,7 +45,7 @@ size_t cql_prepared_pk_binds(const struct cql_prepared *p, const uint16_t **inde
  * transactions, DESCRIBE, LIST). */
 size_t cql_prepared_columns(const struct cql_prepared *p, const struct cql_column_spec **specs);
 /* Returns the table that the statement reads or writes, or NULL if there is none. */
-const struct base_table *cql_prepared_table(const struct cql_prepared *p);
+const struct model_table *cql_prepared_table(const struct cql_prepared *p);
 
 /* Ports. */
 
@@ -87,7 +87,7 @@ extern const struct cql_limits cql_limits_default;
 /* Checks a write timestamp against Cassandra's maximum_timestamp and minimum_timestamp guardrails.
  * Returns INVALID if it exceeds a failure threshold or fails cqli_check_auth_timestamp(). If it
  * exceeds only a warning threshold, returns OK and leaves the warning in `err`. */
-BASE_MUST int cql_timestamp_check(const struct cql_limits *limits, const struct base_table *table,
+BASE_MUST int cql_timestamp_check(const struct cql_limits *limits, const struct model_table *table,
                                   int64_t ts_us, int64_t now_us, struct base_err *err);
 
 #endif

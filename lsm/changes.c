@@ -5,11 +5,11 @@
  * table's log and save the log's state. lsm/cdc/README.md lists the invariants. */
 #include "base/clock.h"
 #include "base/log.h"
-#include "model/row/mutation.h"
 #include "lsm/cdc/load.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/core/record.h"
 #include "lsm/store_private.h"
+#include "model/row/mutation.h"
 
 #define DRAIN_DELAY_NS LSMI_POLL_NS
 #define WRITER_WAIT_NS UINT64_C(50000)
@@ -368,7 +368,7 @@ int lsmi_changes_replay_group(struct lsm_store *store, uint64_t position, uint64
 {
     struct lsmi_changes *changes = &store->changes;
     struct base_reader in = base_reader(group);
-    struct base_mutation m;
+    struct model_mutation m;
     int rc = BASE_OK;
     if (!changes->has_replay_work)
         return BASE_OK;
@@ -376,7 +376,7 @@ int lsmi_changes_replay_group(struct lsm_store *store, uint64_t position, uint64
     const uint64_t now = choose_position(changes, 0);
     pthread_mutex_lock(&changes->capture_lock);
     for (int pass = 0; pass < 2; pass++, in = base_reader(group))
-        for (const uint8_t *at = in.p; base_reader_left(&in) && base_mutation_decode(&in, &m);
+        for (const uint8_t *at = in.p; base_reader_left(&in) && model_mutation_decode(&in, &m);
              at = in.p) {
             struct lsm_table *table = lsmi_table_lookup(store, m.table_id);
             if (!table || !table->capture.log || position < table->capture.replay_from)
@@ -391,7 +391,7 @@ int lsmi_changes_replay_group(struct lsm_store *store, uint64_t position, uint64
         }
     if (rc == BASE_OK)
         changes->replayed_upto = end;
-    while (rc == BASE_OK && base_reader_left(&in) && base_mutation_decode(&in, &m)) {
+    while (rc == BASE_OK && base_reader_left(&in) && model_mutation_decode(&in, &m)) {
         struct lsm_table *table = lsmi_table_lookup(store, m.table_id);
         if (table && table->capture.log && position >= table->capture.replay_from)
             lsmi_capture_add_mark(changes, &table->capture, end);

@@ -14,9 +14,9 @@
 #include "base/fs.h"
 #include "base/health/degraded.h"
 #include "base/log.h"
+#include "lsm/sstable/format.h"
 #include "model/row/merge.h"
 #include "model/row/read.h"
-#include "lsm/sstable/format.h"
 
 struct lsmi_owned *lsmi_owned_new(const struct lsm_token_range *tokens, size_t count)
 {
@@ -67,13 +67,13 @@ void lsm_table_set_owned_ranges(struct lsm_table *table, const struct lsm_token_
 static int probe_token_range(struct lsm_table *table, int64_t after, int64_t upto, bool *found,
                              struct base_err *err)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_source *source;
-    struct base_partition partition;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_source *source;
+    struct model_partition partition;
     cmd.table_id = table->id;
     cmd.token_after = after;
     cmd.token_upto = upto;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     int rc = lsm_read_salvaged(table, &cmd, NULL, &source, err);
     if (rc == BASE_OK) {
         rc = source->ops->partition(source, &partition, err);

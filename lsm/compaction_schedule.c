@@ -45,33 +45,33 @@ enum { SPACE_RESERVE_DIVISOR = 8 };
  * or INT64_MIN if the minimum cannot be determined. */
 static int64_t memtable_ts_min(struct lsmi_memtable *mt, struct base_slice pkey)
 {
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.pkey = pkey;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     struct lsmi_mt_source *src = calloc(1, sizeof *src);
     if (!src)
         return INT64_MIN;
     int64_t ts_min = INT64_MAX;
-    struct base_partition partition;
+    struct model_partition partition;
     if (lsmi_mt_source_init(src, mt, &cmd) &&
         src->source.ops->partition(&src->source, &partition, NULL) == BASE_OK &&
         partition.pkey.len) {
-        struct base_row_stats stats = {.ts_min = INT64_MAX,
-                                       .ts_max = INT64_MIN,
-                                       .local_s_min = INT64_MAX,
-                                       .local_s_max = INT64_MIN};
-        if (!base_deletion_is_none(partition.deletion))
+        struct model_row_stats stats = {.ts_min = INT64_MAX,
+                                        .ts_max = INT64_MIN,
+                                        .local_s_min = INT64_MAX,
+                                        .local_s_max = INT64_MIN};
+        if (!model_deletion_is_none(partition.deletion))
             stats.ts_min = partition.deletion.ts;
-        bool ok = !partition.static_row.len || base_row_stats(partition.static_row, &stats);
-        struct base_item item;
+        bool ok = !partition.static_row.len || model_row_stats(partition.static_row, &stats);
+        struct model_item item;
         for (int rows = 0; ok; rows++) {
             ok = rows < OVERLAP_ROWS_MAX &&
                  src->source.ops->next(&src->source, &item, NULL) == BASE_OK;
-            if (!ok || item.kind == BASE_ITEM_END)
+            if (!ok || item.kind == MODEL_ITEM_END)
                 break;
-            if (item.kind == BASE_ITEM_ROW)
-                ok = base_row_stats(item.row, &stats);
-            else if (!base_deletion_is_none(item.after) && item.after.ts < stats.ts_min)
+            if (item.kind == MODEL_ITEM_ROW)
+                ok = model_row_stats(item.row, &stats);
+            else if (!model_deletion_is_none(item.after) && item.after.ts < stats.ts_min)
                 stats.ts_min = item.after.ts;
         }
         ts_min = ok ? stats.ts_min : INT64_MIN;
@@ -130,7 +130,7 @@ static bool update_neighbours(struct lsm_table *table)
 static int64_t overlap_ts(void *ctx, struct base_slice pkey)
 {
     struct lsm_table *table = ctx;
-    int64_t token = base_token_get(pkey.data);
+    int64_t token = model_token_get(pkey.data);
     /* A tombstone may be purged only if all older data that it shadows is known, and in two cases
      * it is not. During a salvage, the extent of the loss is still being determined. In a fenced
      * range, the lost data will be fetched from other replicas, and may include rows that the
@@ -175,7 +175,7 @@ static struct lsm_sstable *find_sstable_to_salvage(const struct lsmi_version *ve
  * rewrite of a suspect file must lose nothing, because this may be the only copy of the data.
  * Unless lsm_fences_salvage has permitted the loss, the file therefore becomes LSMI_SALVAGE_BLOCKED
  * and the rewrite is abandoned with INTERRUPTED. */
-static int record_loss(void *ctx, const struct base_key_range *keys, const struct base_err *cause,
+static int record_loss(void *ctx, const struct model_key_range *keys, const struct base_err *cause,
                        struct base_err *err)
 {
     struct lsm_table *table = ctx;
@@ -255,7 +255,7 @@ static void compact_reset(struct lsm_table *table)
     c->inputs = NULL;
     c->input_bytes = 0;
     c->drops_unread = false;
-    c->shadowed = BASE_OVERLAPPING_NONE;
+    c->shadowed = MODEL_OVERLAPPING_NONE;
     c->layout = (struct lsmi_layout){0};
     free(c->neighbours);
     c->neighbours = NULL;
@@ -272,7 +272,7 @@ static void compact_reset(struct lsm_table *table)
 struct planning {
     struct lsm_table *table;
     const struct lsmi_version *version;
-    const struct base_compaction *options;
+    const struct model_compaction *options;
     uint8_t *groups; /* of each SSTable of the version */
     struct lsmi_candidate *files;
     int64_t *scratch;
@@ -434,7 +434,7 @@ static void plan_compaction(struct planning *p, struct lsm_sstable *tombstones)
 {
     struct lsmi_compact *c = &p->table->compact;
     struct lsmi_rewrite rewrite;
-    c->shadowed = (enum base_overlapping)p->options->provide_overlapping_tombstones;
+    c->shadowed = (enum model_overlapping)p->options->provide_overlapping_tombstones;
     if (c->major) {
         c->kind = lsmi_get_major_kind(p->table);
         plan_within_space(p);
@@ -544,7 +544,7 @@ static int compaction_open(struct lsm_table *table, struct base_err *err)
     int rc = lsmi_output_open(&output, &c->output, err);
     if (rc != BASE_OK)
         return rc;
-    if (c->shadowed != BASE_OVERLAPPING_NONE && !update_neighbours(table))
+    if (c->shadowed != MODEL_OVERLAPPING_NONE && !update_neighbours(table))
         return base_err_no_memory(err, "compaction");
     struct lsmi_compaction_config config = {
         .sink = lsmi_output_get_sink(c->output),

@@ -55,7 +55,7 @@ static struct survey begin_survey(struct lsm_table *table, const struct lsmi_ver
         .table = table,
         .version = version,
         .desc = desc,
-        .interval_s = min_i64(desc->compaction.tombstone_compaction_interval_s, BASE_EXPIRES_MAX),
+        .interval_s = min_i64(desc->compaction.tombstone_compaction_interval_s, MODEL_EXPIRES_MAX),
         .now_s = base_clock_wall_s(table->store->options.clock),
         .keep_from_s = atomic_load(&table->keep_tombstones_from_s),
         .memtable_ts_min = INT64_MAX,
@@ -70,7 +70,7 @@ static struct survey begin_survey(struct lsm_table *table, const struct lsmi_ver
  * NEVER_S until a repair has covered it; lsm_table_keep_deletions then starts a new survey. */
 static int64_t get_purge_time(const struct survey *s, int64_t local_s)
 {
-    return local_s >= 0 && local_s <= BASE_EXPIRES_MAX && local_s < s->keep_from_s
+    return local_s >= 0 && local_s <= MODEL_EXPIRES_MAX && local_s < s->keep_from_s
                ? local_s + s->desc->gc_grace_s + 1
                : NEVER_S;
 }
@@ -157,7 +157,7 @@ static void propose_rewrite(struct survey *s, struct lsm_sstable *sst)
 static struct lsm_expiry_stats get_expiry_stats(const struct lsm_sstable_info *info)
 {
     if (info->expiry.is_known || info->local_s_min < 0 || info->local_s_min > info->local_s_max ||
-        info->local_s_max > BASE_EXPIRES_MAX)
+        info->local_s_max > MODEL_EXPIRES_MAX)
         return info->expiry;
     struct lsm_expiry_stats guess = {
         .temporary_count = info->ttl_max ? 1 : info->tombstone_count,
@@ -303,7 +303,7 @@ static void arm_timer(const struct survey *s)
     const int64_t now_us = base_clock_wall(s->table->store->options.clock).us;
     const int64_t frequency_s = s->desc->compaction.expired_sstable_check_frequency_s;
     const int64_t limit_s =
-        s->now_s > 0 && frequency_s > 0 ? min_i64(frequency_s, BASE_EXPIRES_MAX) : 1;
+        s->now_s > 0 && frequency_s > 0 ? min_i64(frequency_s, MODEL_EXPIRES_MAX) : 1;
     const int64_t delay_us = min_i64(s->next_s, s->now_s + limit_s) * 1000000 - now_us;
     lsmi_timer_arm(s->table,
                    lsmi_now_ns(s->table->store) +

@@ -4,9 +4,9 @@
  *
  * Invariant: an export is immutable, and a piece depends only on the export and the cursor, so a
  * piece that was lost in transit can be built again. */
-#include "model/type/key.h"
 #include "lsm/sstable/runs.h"
 #include "lsm/store_private.h"
+#include "model/type/key.h"
 
 enum { EXPORTS_MAX = 256 };
 
@@ -153,7 +153,7 @@ int lsm_export_read(struct lsm_store *store, uint64_t number, struct base_slice 
     struct base_buf key;
     struct lsmi_run_position place = {.key = &key};
     uint64_t file = 0;
-    base_buf_init(&key, BASE_PKEY_LEN_MAX + BASE_CKEY_LEN_MAX + 64);
+    base_buf_init(&key, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX + 64);
     base_buf_reset(next);
     int rc = decode_cursor(export, at, &file, &place)
                  ? BASE_OK

@@ -20,16 +20,16 @@
 
 /* Sets of fences. */
 
-struct lsm_fence lsmi_fence_make(struct base_uuid table_id, struct base_key_range keys,
+struct lsm_fence lsmi_fence_make(struct base_uuid table_id, struct model_key_range keys,
                                  uint64_t sstable_id)
 {
-    if (base_key_bound_get_token(&keys.first) == INT64_MIN) /* no key has that token */
-        keys.first = base_key_bound_begin_token(INT64_MIN + 1);
-    if (base_key_bound_get_token(&keys.last) == INT64_MIN)
+    if (model_key_bound_get_token(&keys.first) == INT64_MIN) /* no key has that token */
+        keys.first = model_key_bound_begin_token(INT64_MIN + 1);
+    if (model_key_bound_get_token(&keys.last) == INT64_MIN)
         keys.last = keys.first;
     return (struct lsm_fence){.table_id = table_id,
-                              .first = base_key_bound_get_token(&keys.first),
-                              .last = base_key_bound_get_token(&keys.last),
+                              .first = model_key_bound_get_token(&keys.first),
+                              .last = model_key_bound_get_token(&keys.last),
                               .sstable_id = sstable_id,
                               .keys = keys};
 }
@@ -48,7 +48,7 @@ static void absorb_fence(struct lsmi_fences *fences, size_t i, struct lsm_fence 
     const struct lsm_fence *other = &fences->items[i];
     fence->first = other->first < fence->first ? other->first : fence->first;
     fence->last = other->last > fence->last ? other->last : fence->last;
-    base_key_range_extend(&fence->keys, &other->keys);
+    model_key_range_extend(&fence->keys, &other->keys);
     fences->items[i] = fences->items[--fences->count];
 }
 
@@ -62,7 +62,7 @@ int lsmi_fences_add(struct lsm_store *store, struct lsmi_fences *fences, struct 
     for (size_t i = fences->count; i-- > 0;) {
         if (fences->items[i].sstable_id != fence.sstable_id)
             continue;
-        if (base_key_range_touches(&fences->items[i].keys, &fence.keys))
+        if (model_key_range_touches(&fences->items[i].keys, &fence.keys))
             absorb_fence(fences, i, &fence);
         else
             siblings++;
@@ -224,7 +224,7 @@ static int add_pending_fence(struct lsm_table *table, struct lsm_sstable *sst, i
                              int64_t last, const struct base_err *cause)
 {
     struct lsm_fence fence =
-        lsmi_fence_make(table->id, base_key_range_from_tokens(first, last), sst->info.id);
+        lsmi_fence_make(table->id, model_key_range_from_tokens(first, last), sst->info.id);
     int expected_health = LSMI_INTACT, rc = BASE_OK;
     pthread_mutex_lock(&table->lock);
     bool is_live = find_sstable(table->version, fence.sstable_id) == sst;
@@ -299,11 +299,11 @@ static int fence_probed_tokens(struct probe *probe, int64_t first, int64_t last,
 }
 
 /* Fences the tokens of an unreadable block that the walk has skipped. */
-static int fence_unreadable_block(void *ctx, const struct base_key_range *keys,
+static int fence_unreadable_block(void *ctx, const struct model_key_range *keys,
                                   const struct base_err *cause, struct base_err *err)
 {
-    return fence_probed_tokens(ctx, base_key_bound_get_token(&keys->first),
-                               base_key_bound_get_token(&keys->last), cause, err);
+    return fence_probed_tokens(ctx, model_key_bound_get_token(&keys->first),
+                               model_key_bound_get_token(&keys->last), cause, err);
 }
 
 /* Restores a pending fence from the manifest by reading its blocks again and fencing those that are
@@ -377,14 +377,14 @@ int lsmi_fences_append_edit(struct lsm_table *table, const struct lsmi_fences *s
 /* Commits `salvaged` as the table's fences, and marks the tokens of `cleared` (may be NULL) as
  * unrepaired. Under manifest_lock. */
 static int commit_fences(struct lsm_table *table, const struct lsmi_fences *salvaged,
-                         const struct base_key_range *cleared, struct base_err *err)
+                         const struct model_key_range *cleared, struct base_err *err)
 {
     struct base_buf edit;
     base_buf_init(&edit, (size_t)1 << 28);
     int rc = lsmi_fences_append_edit(table, salvaged, &edit);
     if (rc == BASE_OK && cleared)
-        rc = lsmi_repaired_remove_range(table, base_key_bound_get_token(&cleared->first),
-                                        base_key_bound_get_token(&cleared->last), &edit);
+        rc = lsmi_repaired_remove_range(table, model_key_bound_get_token(&cleared->first),
+                                        model_key_bound_get_token(&cleared->last), &edit);
     if (rc != BASE_OK)
         base_err_no_memory(err, "fence");
     else if (edit.len)
@@ -505,7 +505,7 @@ int lsm_fence_add(struct lsm_store *store, struct base_uuid table_id, int64_t fi
     pthread_mutex_lock(&store->manifest_lock);
     pthread_mutex_lock(&table->lock);
     rc = lsmi_fences_add(store, &table->salvaged,
-                         lsmi_fence_make(table_id, base_key_range_from_tokens(first, last), 0));
+                         lsmi_fence_make(table_id, model_key_range_from_tokens(first, last), 0));
     table->fences_unsaved = true;
     publish_fences(table);
     pthread_mutex_unlock(&table->lock);
@@ -528,16 +528,17 @@ static size_t find_fence_index(const struct lsmi_fences *fences, uint64_t id)
 
 /* Replaces item `at` by what it covers outside `cleared`, which lies within it. */
 static int cut_fence(struct lsm_table *table, struct lsmi_fences *fences, size_t at,
-                     const struct base_key_range *cleared, struct base_err *err)
+                     const struct model_key_range *cleared, struct base_err *err)
 {
-    const struct base_key_range all = fences->items[at].keys;
-    struct base_key_range rest[2];
+    const struct model_key_range all = fences->items[at].keys;
+    struct model_key_range rest[2];
     size_t count = 0;
-    if (base_key_bound_compare(&all.first, &cleared->first) < 0)
+    if (model_key_bound_compare(&all.first, &cleared->first) < 0)
         rest[count++] =
-            (struct base_key_range){all.first, base_key_bound_decrement(&cleared->first)};
-    if (base_key_bound_compare(&cleared->last, &all.last) < 0)
-        rest[count++] = (struct base_key_range){base_key_bound_increment(&cleared->last), all.last};
+            (struct model_key_range){all.first, model_key_bound_decrement(&cleared->first)};
+    if (model_key_bound_compare(&cleared->last, &all.last) < 0)
+        rest[count++] =
+            (struct model_key_range){model_key_bound_increment(&cleared->last), all.last};
     fences->items[at] = fences->items[--fences->count];
     if (fences->count + count > LSM_FENCES_MAX)
         return base_err_set(err, BASE_E_LIMIT,
@@ -550,7 +551,7 @@ static int cut_fence(struct lsm_table *table, struct lsmi_fences *fences, size_t
 }
 
 /* Implements lsm_fence_clear after the flush. The caller holds manifest_lock. */
-static int clear_fence(struct lsm_table *table, uint64_t id, const struct base_key_range *keys,
+static int clear_fence(struct lsm_table *table, uint64_t id, const struct model_key_range *keys,
                        struct base_err *err)
 {
     struct lsmi_fences next;
@@ -581,7 +582,7 @@ static int clear_fence(struct lsm_table *table, uint64_t id, const struct base_k
 }
 
 int lsm_fence_clear(struct lsm_store *store, struct base_uuid table_id, uint64_t id,
-                    const struct base_key_range *keys, struct base_err *err)
+                    const struct model_key_range *keys, struct base_err *err)
 {
     struct lsm_table *table;
     int rc = lsmi_table_acquire_writable(store, table_id, "clear a fence", &table, err);

@@ -66,13 +66,13 @@ BASE_MUST int lsm_fence_add(struct lsm_store *store, struct base_uuid table_id, 
  * pending fence, and LIMIT if splitting the fence would exceed LSM_FENCES_MAX. After any error the
  * fence remains. */
 BASE_MUST int lsm_fence_clear(struct lsm_store *store, struct base_uuid table_id, uint64_t id,
-                              const struct base_key_range *keys, struct base_err *err);
+                              const struct model_key_range *keys, struct base_err *err);
 
 /* Like lsm_read with keep_tombstones, but also returns what is left inside salvaged fences, and
  * purges no tombstone. The result may lack any row or tombstone there, so it is only fit for
  * merging with other replicas. Returns BUSY if the command touches a pending fence. */
-BASE_MUST int lsm_read_salvaged(struct lsm_table *table, const struct base_read *cmd,
-                                struct base_source *reuse, struct base_source **out,
+BASE_MUST int lsm_read_salvaged(struct lsm_table *table, const struct model_read *cmd,
+                                struct model_source *reuse, struct model_source **out,
                                 struct base_err *err);
 
 /* Like lsm_replay, but a corrupt or missing part of the commit log is not an error. Nothing says

@@ -23,7 +23,7 @@
  * scattered timestamps would multiply the number of files when compaction falls behind. */
 enum { WINDOW_SPLIT_SSTABLES_MAX = 512 };
 
-const struct base_merge_options lsmi_flush_merge_options = {
+const struct model_merge_options lsmi_flush_merge_options = {
     .keep_tombstones = true,
     .purge = {.now_s = INT64_MIN, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN},
 };
@@ -253,14 +253,14 @@ static int flush_pick(struct lsm_table *table, struct base_err *err)
     f->memtable = f->version->memtables[f->version->memtable_count - 1];
     uint64_t partitions, rows;
     lsmi_memtable_count(f->memtable, &partitions, &rows);
-    f->cmd = BASE_READ_INIT;
-    f->cmd.slices = base_slices_all;
+    f->cmd = MODEL_READ_INIT;
+    f->cmd.slices = model_slices_all;
     f->source = calloc(1, sizeof *f->source);
     if (!f->source)
         return base_err_no_memory(err, "flush");
-    struct base_source *source = &f->source->source;
+    struct model_source *source = &f->source->source;
     bool any = lsmi_mt_source_init(f->source, f->memtable, &f->cmd);
-    int rc = base_merge_open(&source, any ? 1 : 0, &lsmi_flush_merge_options, &f->merge, err);
+    int rc = model_merge_open(&source, any ? 1 : 0, &lsmi_flush_merge_options, &f->merge, err);
     if (rc == BASE_OK)
         rc = open_output(table, partitions, err);
     if (rc == BASE_OK)
@@ -277,7 +277,7 @@ static int copy_rows(struct lsmi_flush *f, bool *done, struct base_err *err)
     while (bytes < LSMI_STEP_BYTES) {
         int rc;
         if (!f->in_partition) {
-            struct base_partition partition;
+            struct model_partition partition;
             rc = f->merge->ops->partition(f->merge, &partition, err);
             if (rc != BASE_OK)
                 return rc;
@@ -289,9 +289,9 @@ static int copy_rows(struct lsmi_flush *f, bool *done, struct base_err *err)
             bytes += partition.pkey.len + partition.static_row.len;
             rc = sink->partition(sink, &partition, err);
         } else {
-            struct base_item item;
+            struct model_item item;
             rc = f->merge->ops->next(f->merge, &item, err);
-            if (rc == BASE_OK && item.kind == BASE_ITEM_END) {
+            if (rc == BASE_OK && item.kind == MODEL_ITEM_END) {
                 f->in_partition = false;
                 continue;
             }

@@ -382,7 +382,7 @@ struct capturing_sink {
     struct lsmi_sink *index;
 };
 
-static int capture_partition(struct lsmi_sink *sink, const struct base_partition *partition,
+static int capture_partition(struct lsmi_sink *sink, const struct model_partition *partition,
                              struct base_err *err)
 {
     const struct capturing_sink *s = BASE_CONTAINER(sink, struct capturing_sink, sink);
@@ -390,7 +390,7 @@ static int capture_partition(struct lsmi_sink *sink, const struct base_partition
     return rc == BASE_OK && s->index ? s->index->partition(s->index, partition, err) : rc;
 }
 
-static int capture_item(struct lsmi_sink *sink, const struct base_item *item, struct base_err *err)
+static int capture_item(struct lsmi_sink *sink, const struct model_item *item, struct base_err *err)
 {
     const struct capturing_sink *s = BASE_CONTAINER(sink, struct capturing_sink, sink);
     const int rc = lsmi_load_changes_add_item(s->changes, item, err);
@@ -455,13 +455,13 @@ int lsm_load_write(struct lsm_load *load, const struct lsm_wait *wait, struct ba
 /* Writes the changes of a table again, as the effects that its SSTable has on the stored data. */
 static int capture_effects(struct load_table *t, const struct lsm_wait *wait, struct base_err *err)
 {
-    struct base_read all = BASE_READ_INIT;
+    struct model_read all = MODEL_READ_INIT;
     struct lsmi_sst_source scan = {0};
-    struct base_source *rows = &scan.source;
-    struct base_partition partition;
-    struct base_item item;
+    struct model_source *rows = &scan.source;
+    struct model_partition partition;
+    struct model_item item;
     uint64_t count = 0;
-    all.slices = base_slices_all;
+    all.slices = model_slices_all;
     lsmi_load_changes_free(t->changes);
     int rc = lsmi_changes_open_load(t->table, lsmi_sst_info(t->sstable)->id, &t->changes, err);
     if (rc != BASE_OK || !t->changes)
@@ -478,7 +478,7 @@ static int capture_effects(struct load_table *t, const struct lsm_wait *wait, st
                 rc = lsmi_spill_check_interrupt(wait, err);
             if (rc == BASE_OK)
                 rc = rows->ops->next(rows, &item, err);
-        } while (rc == BASE_OK && item.kind != BASE_ITEM_END &&
+        } while (rc == BASE_OK && item.kind != MODEL_ITEM_END &&
                  (rc = lsmi_load_changes_add_item(t->changes, &item, err)) == BASE_OK);
     }
     if (is_open)
@@ -503,27 +503,27 @@ int lsm_changes_order_load(struct lsm_load *load, int64_t now_us, const struct l
 /* The state of lsm_load_check_guards. */
 struct guard_check {
     struct lsm_table *table;
-    struct base_read cmd;       /* selects the guarded row */
-    struct base_source *stored; /* the last read of the store, kept for reuse */
+    struct model_read cmd;       /* selects the guarded row */
+    struct model_source *stored; /* the last read of the store, kept for reuse */
     const struct lsm_wait *wait;
     uint64_t count; /* guards checked so far */
 };
 
-static void raise_newest(int64_t *newest, struct base_deletion deletion)
+static void raise_newest(int64_t *newest, struct model_deletion deletion)
 {
-    if (!base_deletion_is_none(deletion) && deletion.ts > *newest)
+    if (!model_deletion_is_none(deletion) && deletion.ts > *newest)
         *newest = deletion.ts;
 }
 
 /* Reads the guarded row from the store. Sets *newest to the greatest timestamp of what it finds, or
- * to BASE_TS_NONE. */
+ * to MODEL_TS_NONE. */
 static int find_newest_stored(struct guard_check *c, bool keep_tombstones, int64_t *newest,
                               struct base_err *err)
 {
-    struct base_row_stats stats = BASE_ROW_STATS_INIT;
-    struct base_partition partition;
-    struct base_item item;
-    *newest = BASE_TS_NONE;
+    struct model_row_stats stats = MODEL_ROW_STATS_INIT;
+    struct model_partition partition;
+    struct model_item item;
+    *newest = MODEL_TS_NONE;
     int rc = lsm_read(c->table, &c->cmd, keep_tombstones, NULL, 0, c->stored, &c->stored, err);
     if (rc == BASE_OK)
         rc = c->stored->ops->partition(c->stored, &partition, err);
@@ -531,11 +531,11 @@ static int find_newest_stored(struct guard_check *c, bool keep_tombstones, int64
         return rc;
     raise_newest(&stats.ts_max, partition.deletion);
     bool is_valid = c->cmd.slices.count || !partition.static_row.len ||
-                    base_row_stats(partition.static_row, &stats);
+                    model_row_stats(partition.static_row, &stats);
     while (is_valid && (rc = c->stored->ops->next(c->stored, &item, err)) == BASE_OK &&
-           item.kind != BASE_ITEM_END) {
-        if (item.kind == BASE_ITEM_ROW)
-            is_valid = base_row_stats(item.row, &stats);
+           item.kind != MODEL_ITEM_END) {
+        if (item.kind == MODEL_ITEM_ROW)
+            is_valid = model_row_stats(item.row, &stats);
         else
             raise_newest(&stats.ts_max, item.after);
     }
@@ -547,25 +547,25 @@ static int find_newest_stored(struct guard_check *c, bool keep_tombstones, int64
 static int check_guard(struct guard_check *c, struct base_slice ckey, struct base_slice row,
                        struct base_err *err)
 {
-    const struct base_range range = {ckey, ckey};
-    struct base_row_stats own = BASE_ROW_STATS_INIT;
-    int64_t newest = BASE_TS_NONE, newest_live = BASE_TS_NONE;
-    c->cmd.slices = (struct base_slices){&range, ckey.len ? 1 : 0};
+    const struct model_range range = {ckey, ckey};
+    struct model_row_stats own = MODEL_ROW_STATS_INIT;
+    int64_t newest = MODEL_TS_NONE, newest_live = MODEL_TS_NONE;
+    c->cmd.slices = (struct model_slices){&range, ckey.len ? 1 : 0};
     int rc = c->count++ % ROWS_PER_POLL ? BASE_OK : lsmi_spill_check_interrupt(c->wait, err);
     if (rc == BASE_OK)
         rc = find_newest_stored(c, true, &newest, err);
-    if (rc == BASE_OK && newest != BASE_TS_NONE)
+    if (rc == BASE_OK && newest != MODEL_TS_NONE)
         rc = find_newest_stored(c, false, &newest_live, err);
     if (c->stored)
         lsm_read_release_pins(c->stored);
-    c->cmd.slices = (struct base_slices){0};
-    if (rc != BASE_OK || newest == BASE_TS_NONE)
+    c->cmd.slices = (struct model_slices){0};
+    if (rc != BASE_OK || newest == MODEL_TS_NONE)
         return rc;
-    if (newest_live != BASE_TS_NONE)
+    if (newest_live != MODEL_TS_NONE)
         return base_err_set(err, BASE_E_CONFLICT,
                             "another connection inserted one of the new rows first; "
                             "nothing was written: run the transaction again");
-    if (!base_row_stats(row, &own))
+    if (!model_row_stats(row, &own))
         return base_err_set(err, BASE_E_CORRUPT, "a spilled row is corrupt");
     return newest < own.ts_max
                ? BASE_OK
@@ -577,12 +577,12 @@ static int check_guard(struct guard_check *c, struct base_slice ckey, struct bas
 static int check_run_guards(struct guard_check *c, const struct lsm_spill_run *run,
                             struct base_err *err)
 {
-    struct base_read all = BASE_READ_INIT;
+    struct model_read all = MODEL_READ_INIT;
     struct lsmi_sst_source scan = {0};
-    struct base_source *rows = &scan.source;
-    struct base_partition partition;
-    struct base_item item;
-    all.slices = base_slices_all;
+    struct model_source *rows = &scan.source;
+    struct model_partition partition;
+    struct model_item item;
+    all.slices = model_slices_all;
     int rc = lsmi_sst_source_init_scan(&scan, run->sstable, &all, err);
     const bool is_open = rc == BASE_OK;
     while (rc == BASE_OK && (rc = rows->ops->partition(rows, &partition, err)) == BASE_OK &&
@@ -591,8 +591,8 @@ static int check_run_guards(struct guard_check *c, const struct lsm_spill_run *r
         if (run->guard == LSM_GUARD_STATIC && partition.static_row.len)
             rc = check_guard(c, (struct base_slice){0}, partition.static_row, err);
         while (rc == BASE_OK && (rc = rows->ops->next(rows, &item, err)) == BASE_OK &&
-               item.kind != BASE_ITEM_END)
-            if (item.kind == BASE_ITEM_ROW)
+               item.kind != MODEL_ITEM_END)
+            if (item.kind == MODEL_ITEM_ROW)
                 rc = check_guard(c, item.ckey, item.row, err);
     }
     if (is_open)
@@ -606,7 +606,7 @@ int lsm_load_check_guards(struct lsm_load *load, int64_t now_s, const struct lsm
 {
     size_t run_count;
     const struct lsm_spill_run *runs = lsm_spill_get_runs(load->spill, &run_count);
-    struct guard_check c = {.cmd = BASE_READ_INIT, .wait = wait};
+    struct guard_check c = {.cmd = MODEL_READ_INIT, .wait = wait};
     int rc = BASE_OK;
     c.cmd.now_s = now_s;
     for (size_t i = 0; rc == BASE_OK && i < run_count; i++) {

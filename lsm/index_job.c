@@ -15,17 +15,17 @@
 
 #include "base/fs.h"
 #include "base/log.h"
-#include "model/row/index_terms.h"
 #include "lsm/index/admin.h"
 #include "lsm/index/index.h"
 #include "lsm/sstable/format.h"
+#include "model/row/index_terms.h"
 
 /* Finding missing indexes. */
 
-static bool needs_index_build(struct lsm_sstable *sst, const struct base_indexer *indexer)
+static bool needs_index_build(struct lsm_sstable *sst, const struct model_indexer *indexer)
 {
-    for (size_t i = 0; indexer && i < base_indexer_count(indexer); i++)
-        if (!lsmi_component_exists(sst, base_indexer_id(indexer, i)))
+    for (size_t i = 0; indexer && i < model_indexer_count(indexer); i++)
+        if (!lsmi_component_exists(sst, model_indexer_id(indexer, i)))
             return true;
     return false;
 }
@@ -33,7 +33,7 @@ static bool needs_index_build(struct lsm_sstable *sst, const struct base_indexer
 /* Returns the largest intact SSTable that lacks an index, or NULL. Taking the largest first quickly
  * covers half of the table, at which point reads start to use the index (read_by_index.c). */
 static struct lsm_sstable *find_unindexed_sstable(const struct lsmi_version *version,
-                                                  const struct base_indexer *indexer)
+                                                  const struct model_indexer *indexer)
 {
     struct lsm_sstable *largest = NULL;
     for (size_t i = 0; i < version->sstable_count; i++) {
@@ -68,12 +68,12 @@ static bool awaits_rebuild(struct lsm_sstable *sst, const struct lsmi_index_rebu
 static struct lsm_sstable *pick_for_rebuild(struct lsm_table *table)
 {
     struct lsmi_index_job *j = &table->index_job;
-    const struct base_indexer *indexer = j->desc->desc.indexer;
+    const struct model_indexer *indexer = j->desc->desc.indexer;
     struct lsm_sstable *next = NULL;
     bool has_index = false; /* the indexes may have been dropped since the request */
     pthread_mutex_lock(&table->lock);
-    for (size_t i = 0; indexer && i < base_indexer_count(indexer); i++)
-        has_index |= is_index_in_rebuild(table, base_indexer_id(indexer, i));
+    for (size_t i = 0; indexer && i < model_indexer_count(indexer); i++)
+        has_index |= is_index_in_rebuild(table, model_indexer_id(indexer, i));
     for (size_t i = 0; has_index && i < j->version->sstable_count; i++) {
         struct lsm_sstable *sst = j->version->sstables[i];
         if (awaits_rebuild(sst, j->rebuild) && (!next || sst->info.id < next->info.id))
@@ -205,8 +205,8 @@ static int pick_sstable(struct lsm_table *table, struct base_err *err)
         .memory_max = store->options.index_build_size_max,
     };
     int rc = lsmi_index_build_open(&config, &j->build, err);
-    j->cmd = BASE_READ_INIT;
-    j->cmd.slices = base_slices_all;
+    j->cmd = MODEL_READ_INIT;
+    j->cmd.slices = model_slices_all;
     if (rc == BASE_OK)
         rc = lsmi_sst_source_init_scan(&j->source, j->sst, &j->cmd, err);
     j->source_open = rc == BASE_OK;
@@ -223,12 +223,12 @@ static int pick_sstable(struct lsm_table *table, struct base_err *err)
 static int scan_rows(struct lsm_table *table, struct base_err *err)
 {
     struct lsmi_index_job *j = &table->index_job;
-    struct base_source *source = &j->source.source;
+    struct model_source *source = &j->source.source;
     size_t bytes = 0;
     int rc = BASE_OK;
     while (rc == BASE_OK && bytes < LSMI_STEP_BYTES) {
         if (!j->in_partition) {
-            struct base_partition partition;
+            struct model_partition partition;
             rc = source->ops->partition(source, &partition, err);
             if (rc == BASE_OK && partition.pkey.len == 0) {
                 j->job.phase = LSMI_INDEX;
@@ -239,10 +239,10 @@ static int scan_rows(struct lsm_table *table, struct base_err *err)
             if (rc == BASE_OK)
                 rc = lsmi_index_build_partition(j->build, &partition, err);
         } else {
-            struct base_item item;
+            struct model_item item;
             rc = source->ops->next(source, &item, err);
             bytes += item.ckey.len + item.row.len + 16;
-            if (rc == BASE_OK && item.kind == BASE_ITEM_END)
+            if (rc == BASE_OK && item.kind == MODEL_ITEM_END)
                 j->in_partition = false;
             else if (rc == BASE_OK)
                 rc = lsmi_index_build_item(j->build, &item, err);
@@ -376,8 +376,8 @@ size_t lsm_table_get_index_stats(struct lsm_table *table, struct lsm_index_stats
 {
     struct lsmi_desc *desc = lsmi_desc_acquire(table);
     struct lsmi_version *version = lsmi_version_acquire(table);
-    const struct base_indexer *indexer = desc->desc.indexer;
-    size_t count = indexer ? base_indexer_count(indexer) : 0;
+    const struct model_indexer *indexer = desc->desc.indexer;
+    size_t count = indexer ? model_indexer_count(indexer) : 0;
     pthread_mutex_lock(&table->lock);
     uint64_t in_flight = table->indexing_sstable_id;
     double fraction = table->index_job.job.fraction;
@@ -385,7 +385,7 @@ size_t lsm_table_get_index_stats(struct lsm_table *table, struct lsm_index_stats
     pthread_mutex_unlock(&table->lock);
     for (size_t i = 0; i < count && i < max; i++) {
         struct lsm_index_stats *s = &stats[i];
-        *s = (struct lsm_index_stats){.id = base_indexer_id(indexer, i),
+        *s = (struct lsm_index_stats){.id = model_indexer_id(indexer, i),
                                       .sstable_count = version->sstable_count};
         bool memtables = true;
         for (size_t k = 0; k < version->memtable_count; k++)

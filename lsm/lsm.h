@@ -26,9 +26,9 @@
 
 #include <math.h>
 
-#include "model/row/repaired.h"
 #include "lsm/core/table_desc.h"
 #include "lsm/sstable/sstable.h"
+#include "model/row/repaired.h"
 
 struct base_degraded;
 struct base_clock;
@@ -36,8 +36,8 @@ struct base_executor;
 struct base_fs;
 struct base_log;
 struct base_random;
-struct base_read;
-struct base_size_watch;
+struct model_read;
+struct model_size_watch;
 
 struct lsm_spill;
 struct lsm_store;
@@ -78,10 +78,10 @@ struct lsm_options {
     /* Writes only files that the releases before directory version 4 can read, until
      * lsm_allow_new_formats() is called. Files in the new formats can be read in any case. */
     bool keeps_old_formats;
-    enum base_columnar_use columnar; /* with the new formats; default BASE_COLUMNAR_IF_SMALLER */
+    enum model_columnar_use columnar; /* with the new formats; default MODEL_COLUMNAR_IF_SMALLER */
     /* Checks the partitions and collections of new SSTables (model/guardrail/size_watch.h). May be
      * NULL; must outlive the store. */
-    const struct base_size_watch *size_watch;
+    const struct model_size_watch *size_watch;
     /* Reads the files without changing them and without the directory's lock: nothing is created,
      * repaired, flushed or compacted, and lsm_write returns READONLY. Another process may write
      * meanwhile; see lsm_catch_up. */
@@ -166,7 +166,7 @@ BASE_MUST int lsm_flush_before_close(struct lsm_store *store, uint64_t flush_ove
 /* Applies `group`, a concatenation of `mutation_count` encoded mutations (model/row/mutation.h), as
  * one commit log record, so that a crash preserves all of them or none. All mutations of one
  * partition of a table become visible together, wherever they are in the group. Untrusted input
- * must have passed base_mutation_check.
+ * must have passed model_mutation_check.
  *
  * On failure nothing is applied, except that after a failed sync (IO) the store stops writing and
  * the group may be present after a restart. Until then, readers see it only in periodic mode.
@@ -207,24 +207,24 @@ BASE_MUST int lsm_sync(struct lsm_store *store, struct base_err *err);
  * index on partitions). These include all matching rows and possibly others, so the caller must
  * still evaluate the filters. It returns all rows if a scan is cheaper, given `cmd->row_limit`, or
  * until an index is built for half of the table's bytes. */
-BASE_MUST int lsm_read(struct lsm_table *table, const struct base_read *cmd, bool keep_tombstones,
-                       struct base_source *const *extra, size_t extra_count,
-                       struct base_source *reuse, struct base_source **out, struct base_err *err);
+BASE_MUST int lsm_read(struct lsm_table *table, const struct model_read *cmd, bool keep_tombstones,
+                       struct model_source *const *extra, size_t extra_count,
+                       struct model_source *reuse, struct model_source **out, struct base_err *err);
 /* Estimates, for each filter of `cmd`, how many rows an index read would examine, and stores the
  * results in counts[0..filter_count). UINT64_MAX means that no index serves the filter or that too
  * little of it is built. The estimates reflect this node's current data. They only serve to choose
  * among indexes and do not affect correctness. */
-BASE_MUST int lsm_index_estimate_rows(struct lsm_table *table, const struct base_read *cmd,
+BASE_MUST int lsm_index_estimate_rows(struct lsm_table *table, const struct model_read *cmd,
                                       uint64_t *counts, struct base_err *err);
 /* lsm_read_may_wait returns whether a read may block on the disk. It returns false only for a
  * single-row read that memtables and cached blocks can serve. The result is a hint for event loops.
  * Never blocks. [loop] */
 #define LSM_READ_INLINE_KEY_MAX 4096 /* reads with longer keys count as blocking */
-bool lsm_read_may_wait(struct lsm_table *table, const struct base_read *cmd);
+bool lsm_read_may_wait(struct lsm_table *table, const struct model_read *cmd);
 /* Releases everything that a source from lsm_read pins (memtables, SSTables, blocks, extra sources)
  * but keeps its memory, so that it can be passed as `reuse` to a later lsm_read. The source returns
  * no more data afterwards. close() frees it. */
-void lsm_read_release_pins(struct base_source *source);
+void lsm_read_release_pins(struct model_source *source);
 
 /* Caches (lsm/cache/README.md). No cache changes the result of a read. A writable store saves the
  * keys of its caches when it is closed, and periodically while it is being read. After lsm_replay
@@ -250,8 +250,8 @@ BASE_MUST int lsm_overlay_apply(struct lsm_overlay *overlay, struct base_slice m
  * opened earlier still refer to valid memory. */
 uint64_t lsm_overlay_get_savepoint(const struct lsm_overlay *overlay);
 void lsm_overlay_rollback(struct lsm_overlay *overlay, uint64_t mark);
-BASE_MUST int lsm_overlay_read(struct lsm_overlay *overlay, const struct base_read *cmd,
-                               struct base_source **out, struct base_err *err);
+BASE_MUST int lsm_overlay_read(struct lsm_overlay *overlay, const struct model_read *cmd,
+                               struct model_source **out, struct base_err *err);
 void lsm_overlay_release(struct lsm_overlay *overlay); /* open sources stay valid */
 
 /* Maintenance. */
@@ -285,13 +285,13 @@ void lsm_table_keep_deletions(struct lsm_table *table, int64_t from_s);
  * watermark that identifies the store's current SSTables. Sets bytes[i] to the total size of table
  * i and the part that has not been repaired since `since_s`; both are 0 for an unknown table. */
 void lsm_repair_begin(struct lsm_store *store, const struct base_uuid *tables, size_t count,
-                      int64_t since_s, struct base_repair_watermark *mark,
-                      struct base_repair_bytes *bytes);
+                      int64_t since_s, struct model_repair_watermark *mark,
+                      struct model_repair_bytes *bytes);
 /* Marks the ranges in `repaired` as repaired at `at_s` in the SSTables that existed at the
  * watermark `mark`. Repairs from before `since_s` no longer count. Commits one manifest edit, or
  * none if nothing changes. A watermark from before the store was last opened is ignored. */
-BASE_MUST int lsm_repair_end(struct lsm_store *store, struct base_repair_watermark mark,
-                             int64_t at_s, int64_t since_s, const struct base_repaired *repaired,
+BASE_MUST int lsm_repair_end(struct lsm_store *store, struct model_repair_watermark mark,
+                             int64_t at_s, int64_t since_s, const struct model_repaired *repaired,
                              size_t count, struct base_err *err);
 /* Sets the token ranges (as for lsm_table_set_owned_ranges) for which this node serves reads. All
  * other ranges lose their repaired state, and do not regain it if they return to this node. */
@@ -456,8 +456,8 @@ bool lsm_table_get_auto_compaction(struct lsm_table *table);
  * any failure the work ends, and the SSTables that were already rewritten stay so. */
 
 /* Flushes the table and removes from each SSTable the data that other SSTables make obsolete.
- * `granularity` must not be BASE_OVERLAPPING_NONE. */
-BASE_MUST int lsm_collect_garbage(struct lsm_table *table, enum base_overlapping granularity,
+ * `granularity` must not be MODEL_OVERLAPPING_NONE. */
+BASE_MUST int lsm_collect_garbage(struct lsm_table *table, enum model_overlapping granularity,
                                   const struct lsm_wait *wait, struct base_err *err);
 /* Rewrites the SSTables that an older release wrote or that use another compressor than the table
  * does now. With `all`, rewrites every SSTable. */

@@ -113,8 +113,8 @@ int lsmi_run_major(struct lsm_table *table, enum lsm_task_kind kind, const struc
 static bool may_become_columnar(struct lsm_store *store, const struct lsm_sstable_info *info)
 {
     return atomic_load(&store->allows_new_formats) &&
-           store->options.columnar != BASE_COLUMNAR_NEVER && !info->is_columnar_checked &&
-           info->row_count >= BASE_CUTTER_ROWS_MIN && info->row_count != info->partition_count;
+           store->options.columnar != MODEL_COLUMNAR_NEVER && !info->is_columnar_checked &&
+           info->row_count >= MODEL_CUTTER_ROWS_MIN && info->row_count != info->partition_count;
 }
 
 static bool is_outdated(struct lsm_store *store, const struct lsm_sstable_info *info,
@@ -236,10 +236,10 @@ static int run_rewrite(struct lsm_table *table, struct lsmi_rewrite *request,
     return rc == BASE_OK ? lsmi_check_nothing_skipped(table, err) : rc;
 }
 
-int lsm_collect_garbage(struct lsm_table *table, enum base_overlapping granularity,
+int lsm_collect_garbage(struct lsm_table *table, enum model_overlapping granularity,
                         const struct lsm_wait *wait, struct base_err *err)
 {
-    BASE_ASSERT(granularity != BASE_OVERLAPPING_NONE);
+    BASE_ASSERT(granularity != MODEL_OVERLAPPING_NONE);
     struct lsmi_rewrite request = {.kind = LSM_TASK_GARBAGE_COLLECTION, .shadowed = granularity};
     int rc = table->store->options.read_only ? BASE_OK : lsm_flush(table->store, table, wait, err);
     return rc == BASE_OK ? run_rewrite(table, &request, wait, err) : rc;

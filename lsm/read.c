@@ -14,10 +14,10 @@
  *
  * Invariant: between calls, `merge` holds exactly the sources of this read. It is emptied before
  * their storage is reused. */
-#include "model/type/key.h"
 #include "lsm/cache/row_source.h"
 #include "lsm/read_private.h"
 #include "lsm/store_private.h"
+#include "model/type/key.h"
 
 #include <math.h>
 
@@ -25,7 +25,7 @@ enum { DEAD_ITEMS_MAX = 10000 }; /* dead rows and markers that end a `live_only`
 
 /* Reports a read of one partition to the sampler, and may start to measure it. `number` is the
  * count of the table's earlier reads. */
-static void note_read(struct lsmi_read *s, struct lsm_table *table, const struct base_read *cmd,
+static void note_read(struct lsmi_read *s, struct lsm_table *table, const struct model_read *cmd,
                       uint64_t number)
 {
     if (!cmd->pkey.len)
@@ -75,8 +75,8 @@ void lsmi_read_close_sources(struct lsmi_read *s)
     if (BASE_UNLIKELY(s->timed_table != NULL))
         s->sstables_read += count_sstables_read(s);
     if (s->merge) {
-        static const struct base_merge_options none = {0};
-        (void)!base_merge_reopen(s->merge, NULL, 0, &none, NULL);
+        static const struct model_merge_options none = {0};
+        (void)!model_merge_reopen(s->merge, NULL, 0, &none, NULL);
     }
     s->source_count = 0;
 }
@@ -93,12 +93,12 @@ static void release_pins(struct lsmi_read *s)
 
 /* Returns the next partition. At the end, fails if the command was cut short at a fence, and
  * otherwise releases the pins. */
-static int read_next_partition(struct base_source *base, struct base_partition *out,
+static int read_next_partition(struct model_source *base, struct model_partition *out,
                                struct base_err *err)
 {
     struct lsmi_read *s = BASE_CONTAINER(base, struct lsmi_read, source);
     if (!s->version) {
-        *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+        *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
         return BASE_OK;
     }
     int rc = BASE_UNLIKELY(s->indexed != NULL) ? lsmi_index_read_partition(s->indexed, s, out, err)
@@ -113,22 +113,22 @@ static int read_next_partition(struct base_source *base, struct base_partition *
 
 /* Advances a `live_only` read past dead items, until the read has seen DEAD_ITEMS_MAX of them. If
  * this loop were inlined, every other read would save and restore its registers for each row. */
-__attribute__((noinline)) static int next_live_item(struct lsmi_read *s, struct base_item *out,
+__attribute__((noinline)) static int next_live_item(struct lsmi_read *s, struct model_item *out,
                                                     struct base_err *err)
 {
     int rc;
     do
         rc = s->merge->ops->next(s->merge, out, err);
-    while (rc == BASE_OK && out->kind != BASE_ITEM_END && out->row.len == 0 &&
+    while (rc == BASE_OK && out->kind != MODEL_ITEM_END && out->row.len == 0 &&
            ++s->dead_items < DEAD_ITEMS_MAX);
     return rc;
 }
 
-static int read_next_item(struct base_source *base, struct base_item *out, struct base_err *err)
+static int read_next_item(struct model_source *base, struct model_item *out, struct base_err *err)
 {
     struct lsmi_read *s = BASE_CONTAINER(base, struct lsmi_read, source);
     if (!s->version) {
-        *out = (struct base_item){.kind = BASE_ITEM_END};
+        *out = (struct model_item){.kind = MODEL_ITEM_END};
         return BASE_OK;
     }
     if (BASE_UNLIKELY(s->indexed != NULL))
@@ -140,11 +140,11 @@ static int read_next_item(struct base_source *base, struct base_item *out, struc
     return rc;
 }
 
-static int read_next_batch(struct base_source *base, const struct base_batch_limits *limits,
-                           struct base_batch *out, struct base_err *err)
+static int read_next_batch(struct model_source *base, const struct model_batch_limits *limits,
+                           struct model_batch *out, struct base_err *err)
 {
     struct lsmi_read *s = BASE_CONTAINER(base, struct lsmi_read, source);
-    *out = (struct base_batch){0};
+    *out = (struct model_batch){0};
     if (!s->version || s->indexed || !lsmi_dead_tracker_allows_batch(&s->tracker))
         return BASE_OK;
     const int rc = s->merge->ops->batch(s->merge, limits, out, err);
@@ -155,7 +155,7 @@ static int read_next_batch(struct base_source *base, const struct base_batch_lim
     return BASE_OK;
 }
 
-static void read_close(struct base_source *base)
+static void read_close(struct model_source *base)
 {
     struct lsmi_read *s = BASE_CONTAINER(base, struct lsmi_read, source);
     release_pins(s);
@@ -177,12 +177,12 @@ static void read_close(struct base_source *base)
     free(s);
 }
 
-static const struct base_source_ops read_ops = {.partition = read_next_partition,
-                                                .next = read_next_item,
-                                                .close = read_close,
-                                                .batch = read_next_batch};
+static const struct model_source_ops read_ops = {.partition = read_next_partition,
+                                                 .next = read_next_item,
+                                                 .close = read_close,
+                                                 .batch = read_next_batch};
 
-void lsm_read_release_pins(struct base_source *source)
+void lsm_read_release_pins(struct model_source *source)
 {
     BASE_ASSERT(source->ops == &read_ops);
     release_pins(BASE_CONTAINER(source, struct lsmi_read, source));
@@ -220,15 +220,15 @@ static int reserve_sources(struct lsmi_read *s, size_t memtables, size_t sstable
 
 /* Returns whether all of the SSTable's data in the command's token range is repaired. */
 static bool is_repaired(const struct lsmi_read *s, const struct lsm_sstable *sst,
-                        const struct base_read *cmd)
+                        const struct model_read *cmd)
 {
-    int64_t upto = cmd->pkey.len ? base_token_get(cmd->pkey.data) : cmd->token_upto,
+    int64_t upto = cmd->pkey.len ? model_token_get(cmd->pkey.data) : cmd->token_upto,
             after = cmd->pkey.len ? upto - 1 : cmd->token_after;
     return lsmi_is_repaired(s->repair_state, sst, cmd->unrepaired_s, after, upto);
 }
 
 /* Returns whether the SSTable may hold data for the command. */
-static bool can_sstable_match(struct lsm_sstable *sst, const struct base_read *cmd)
+static bool can_sstable_match(struct lsm_sstable *sst, const struct model_read *cmd)
 {
     if (!lsmi_sst_may_match(sst, cmd->slices))
         return false;
@@ -242,7 +242,7 @@ static bool can_sstable_match(struct lsm_sstable *sst, const struct base_read *c
 
 /* Opens a source over `sst` in slot *used of s->sstables, and appends it to s->sources. */
 static int add_sstable(struct lsmi_read *s, size_t *used, struct lsm_sstable *sst,
-                       const struct base_read *cmd, struct base_err *err)
+                       const struct model_read *cmd, struct base_err *err)
 {
     struct lsmi_sst_source *src = s->sstables[*used];
     int rc = lsmi_sst_source_init_lazy(src, sst, cmd, err);
@@ -256,7 +256,7 @@ static int add_sstable(struct lsmi_read *s, size_t *used, struct lsm_sstable *ss
 /* Opens the memtables and SSTables that may hold data for the command. `snapshot_seq` is NULL to
  * read the memtables as of now, or holds a snapshot of each: the sequence numbers of its shards. On
  * failure, the sources already opened are left in s->sources. */
-static int open_matching_sources(struct lsmi_read *s, const struct base_read *cmd,
+static int open_matching_sources(struct lsmi_read *s, const struct model_read *cmd,
                                  const uint64_t (*snapshot_seq)[LSMI_SHARDS_MAX],
                                  struct base_err *err)
 {
@@ -292,15 +292,15 @@ static int open_matching_sources(struct lsmi_read *s, const struct base_read *cm
     return BASE_OK;
 }
 
-static void close_all(struct base_source *const *sources, size_t count)
+static void close_all(struct model_source *const *sources, size_t count)
 {
     for (size_t i = 0; i < count; i++)
         sources[i]->ops->close(sources[i]);
 }
 
-int lsmi_read_open_sources(struct lsmi_read *s, const struct base_read *cmd,
+int lsmi_read_open_sources(struct lsmi_read *s, const struct model_read *cmd,
                            const uint64_t (*snapshot_seq)[LSMI_SHARDS_MAX],
-                           struct base_source *const *extra, size_t extra_count,
+                           struct model_source *const *extra, size_t extra_count,
                            struct base_err *err)
 {
     BASE_ASSERT(s->version && s->source_count == 0);
@@ -316,15 +316,15 @@ int lsmi_read_open_sources(struct lsmi_read *s, const struct base_read *cmd,
     }
     for (size_t i = 0; i < extra_count; i++)
         s->sources[s->source_count++] = extra[i];
-    rc = s->merge ? base_merge_reopen(s->merge, s->sources, s->source_count, &s->options, err)
-                  : base_merge_open(s->sources, s->source_count, &s->options, &s->merge, err);
+    rc = s->merge ? model_merge_reopen(s->merge, s->sources, s->source_count, &s->options, err)
+                  : model_merge_open(s->sources, s->source_count, &s->options, &s->merge, err);
     if (rc != BASE_OK)
         s->source_count = 0; /* the merge has closed them */
     return rc;
 }
 
 /* Returns the read `reuse` with its pins released, or allocates a new read if it is NULL. */
-static struct lsmi_read *reuse_or_allocate_read(struct base_source *reuse)
+static struct lsmi_read *reuse_or_allocate_read(struct model_source *reuse)
 {
     if (reuse) {
         BASE_ASSERT(reuse->ops == &read_ops);
@@ -353,23 +353,23 @@ static bool apply_deferred_writes(struct lsm_store *store)
 }
 
 /* Returns the tokens [first, last] that a command can touch; first > last if there are none. */
-static void get_token_bounds(const struct base_read *cmd, int64_t *first, int64_t *last)
+static void get_token_bounds(const struct model_read *cmd, int64_t *first, int64_t *last)
 {
     if (cmd->pkey.len) {
-        *first = *last = base_token_get(cmd->pkey.data);
+        *first = *last = model_token_get(cmd->pkey.data);
         return;
     }
     bool is_empty = cmd->token_after >= cmd->token_upto;
     *first = is_empty ? INT64_MAX : cmd->token_after + 1;
     *last = is_empty ? INT64_MIN : cmd->token_upto;
-    if (cmd->start_pkey.len >= 8 && base_token_get(cmd->start_pkey.data) > *first)
-        *first = base_token_get(cmd->start_pkey.data);
+    if (cmd->start_pkey.len >= 8 && model_token_get(cmd->start_pkey.data) > *first)
+        *first = model_token_get(cmd->start_pkey.data);
 }
 
 /* Replaces *cmd by the part of it that precedes s->fence. Returns CORRUPT if there is no such part.
  * With `allow_salvaged` the read ignores salvaged fences, so s->fence is a pending one, and the
  * result is BUSY. */
-static int clip_at_fence(struct lsmi_read *s, const struct base_read **cmd, bool allow_salvaged,
+static int clip_at_fence(struct lsmi_read *s, const struct model_read **cmd, bool allow_salvaged,
                          struct base_err *err)
 {
     int64_t first, last;
@@ -388,13 +388,13 @@ static int clip_at_fence(struct lsmi_read *s, const struct base_read **cmd, bool
 
 /* Lets a read of live rows use and extend the table's dead ranges, and returns the command for the
  * store's sources. `generation` is the table's generation at which the version was pinned. */
-static const struct base_read *skip_dead_ranges(struct lsmi_read *s, struct lsm_table *table,
-                                                uint64_t generation, const struct base_read *cmd,
-                                                struct base_source *const *extra,
-                                                size_t extra_count)
+static const struct model_read *skip_dead_ranges(struct lsmi_read *s, struct lsm_table *table,
+                                                 uint64_t generation, const struct model_read *cmd,
+                                                 struct model_source *const *extra,
+                                                 size_t extra_count)
 {
     struct lsmi_dead_tracker *tracker = &s->tracker;
-    struct base_range uncommitted = {{0}, {0}};
+    struct model_range uncommitted = {{0}, {0}};
     s->options.dropped = &tracker->dropped;
     if (!lsmi_dead_tracker_begin(tracker, s->store->dead_ranges, cmd) || extra_count > 1 ||
         (extra_count && !lsmi_overlay_get_row_span(extra[0], cmd->pkey, &uncommitted)))
@@ -427,9 +427,9 @@ static const struct base_read *skip_dead_ranges(struct lsmi_read *s, struct lsm_
  *  4. Otherwise open all sources. An incremental repair (cmd->unrepaired_s) omits the SSTables that
  *     are already repaired. A read of live rows omits the ranges that are known to have none,
  *     unless it counts tombstones: the count must not depend on what earlier reads have found. */
-static int open_read(struct lsm_table *table, const struct base_read *cmd, bool keep_tombstones,
-                     bool allow_salvaged, struct base_source *const *extra, size_t extra_count,
-                     struct base_source *reuse, struct base_source **out, struct base_err *err)
+static int open_read(struct lsm_table *table, const struct model_read *cmd, bool keep_tombstones,
+                     bool allow_salvaged, struct model_source *const *extra, size_t extra_count,
+                     struct model_source *reuse, struct model_source **out, struct base_err *err)
 {
     *out = NULL;
     struct lsmi_read *s = reuse_or_allocate_read(reuse);
@@ -482,7 +482,7 @@ static int open_read(struct lsm_table *table, const struct base_read *cmd, bool 
     note_read(s, table, cmd, reads);
     /* The merge covers all of the table's data, so tombstones past gc_grace_seconds may be purged,
      * except those that lsmi_get_gc_before retains because a replica may still need them. */
-    s->options = (struct base_merge_options){
+    s->options = (struct model_merge_options){
         .reversed = cmd->reversed,
         .keep_tombstones = keep_tombstones,
         .purge = {.now_s = cmd->now_s,
@@ -522,15 +522,15 @@ static int open_read(struct lsm_table *table, const struct base_read *cmd, bool 
     return BASE_OK;
 }
 
-int lsm_read(struct lsm_table *table, const struct base_read *cmd, bool keep_tombstones,
-             struct base_source *const *extra, size_t extra_count, struct base_source *reuse,
-             struct base_source **out, struct base_err *err)
+int lsm_read(struct lsm_table *table, const struct model_read *cmd, bool keep_tombstones,
+             struct model_source *const *extra, size_t extra_count, struct model_source *reuse,
+             struct model_source **out, struct base_err *err)
 {
     return open_read(table, cmd, keep_tombstones, false, extra, extra_count, reuse, out, err);
 }
 
-int lsm_read_salvaged(struct lsm_table *table, const struct base_read *cmd,
-                      struct base_source *reuse, struct base_source **out, struct base_err *err)
+int lsm_read_salvaged(struct lsm_table *table, const struct model_read *cmd,
+                      struct model_source *reuse, struct model_source **out, struct base_err *err)
 {
     return open_read(table, cmd, true, true, NULL, 0, reuse, out, err);
 }

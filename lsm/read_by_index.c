@@ -17,10 +17,10 @@
  *  3. Only rows within the command's token range, partition and slices are returned. */
 #include "lsm/read_private.h"
 
-#include "model/row/index_terms.h"
 #include "lsm/core/index_key.h"
 #include "lsm/index/index.h"
 #include "lsm/store_private.h"
+#include "model/row/index_terms.h"
 
 enum {
     BATCH_ROWS_MAX = 64,
@@ -31,21 +31,21 @@ enum {
 };
 
 struct lsmi_index_read {
-    const struct base_read *cmd;
+    const struct model_read *cmd;
     uint64_t (*seq)[LSMI_SHARDS_MAX]; /* sequence numbers of the version's memtables */
-    struct base_indexer *indexer;     /* defines the chosen indexes */
+    struct model_indexer *indexer;    /* defines the chosen indexes */
     struct base_arena lookups;
     struct lsmi_row_keys *row_keys;
     struct lsm_row_key next; /* the next row key, in next_buf */
     struct base_buf next_buf;
     bool has_next, ended; /* `next` has not been consumed; the iterator has no more keys */
     /* The current partition. `partition_cmd` is the command with which the merge reads it. */
-    struct base_read partition_cmd;
+    struct model_read partition_cmd;
     /* The columns that are requested or filtered on, or NULL if `partition_cmd` needs no list. */
     uint32_t *columns;
     size_t column_count;
     struct base_buf pkey, static_row, keys; /* keys: the clustering keys of `ranges` */
-    struct base_range *ranges;              /* one slice for each row of the current batch */
+    struct model_range *ranges;             /* one slice for each row of the current batch */
     size_t range_count, range_cap, offset_cap;
     size_t *offsets; /* offset and length in `keys`, two entries per range */
     bool in_partition;
@@ -63,8 +63,8 @@ static void handle_corrupt_component(void *ctx, struct lsm_sstable *sst,
 
 static struct lsmi_lookup_config make_lookup_config(struct lsm_table *table,
                                                     const struct lsmi_version *version,
-                                                    const struct base_read *cmd,
-                                                    struct base_indexer *indexer)
+                                                    const struct model_read *cmd,
+                                                    struct model_indexer *indexer)
 {
     const uint64_t memory = table->store->options.memtable_size_max / SORT_MEMORY_DIVISOR;
     return (struct lsmi_lookup_config){
@@ -80,12 +80,12 @@ static struct lsmi_lookup_config make_lookup_config(struct lsm_table *table,
     };
 }
 
-static bool has_empty_range(const struct base_read *cmd)
+static bool has_empty_range(const struct model_read *cmd)
 {
     return !cmd->pkey.len && cmd->token_after >= cmd->token_upto;
 }
 
-int lsm_index_estimate_rows(struct lsm_table *table, const struct base_read *cmd, uint64_t *counts,
+int lsm_index_estimate_rows(struct lsm_table *table, const struct model_read *cmd, uint64_t *counts,
                             struct base_err *err)
 {
     struct lsmi_desc *desc = lsmi_desc_acquire(table);
@@ -114,10 +114,10 @@ static int take_snapshot(struct lsmi_index_read *r, const struct lsmi_version *v
 }
 
 int lsmi_index_read_open(struct lsm_table *table, struct lsmi_read *s, struct lsmi_desc *desc,
-                         const struct base_read *cmd, struct lsmi_index_read **out,
+                         const struct model_read *cmd, struct lsmi_index_read **out,
                          struct base_err *err)
 {
-    struct base_indexer *indexer = desc ? desc->desc.indexer : NULL;
+    struct model_indexer *indexer = desc ? desc->desc.indexer : NULL;
     *out = NULL;
     if (has_empty_range(cmd))
         return BASE_OK;
@@ -134,7 +134,7 @@ int lsmi_index_read_open(struct lsm_table *table, struct lsmi_read *s, struct ls
     if (rc == BASE_OK && cmd->omits_values && cmd->columns && cmd->filter_count) {
         r->columns = malloc((cmd->column_count + cmd->filter_count) * sizeof *r->columns);
         if (r->columns)
-            r->column_count = base_read_list_needed_columns(cmd, r->columns);
+            r->column_count = model_read_list_needed_columns(cmd, r->columns);
         else
             rc = BASE_E_NOMEM;
     }
@@ -145,7 +145,7 @@ int lsmi_index_read_open(struct lsm_table *table, struct lsmi_read *s, struct ls
     if (rc == BASE_OK && indexer) {
         struct lsmi_lookup_config config = make_lookup_config(table, s->version, cmd, indexer);
         config.seq = (const uint64_t(*)[LSMI_SHARDS_MAX])r->seq;
-        r->indexer = base_indexer_acquire(indexer);
+        r->indexer = model_indexer_acquire(indexer);
         rc = lsmi_row_keys_by_filters(&config, &r->lookups, &r->row_keys, err);
     }
     if (rc != BASE_OK || !r->row_keys) {
@@ -162,7 +162,7 @@ void lsmi_index_read_close(struct lsmi_index_read *r)
         return;
     if (r->row_keys)
         r->row_keys->close(r->row_keys);
-    base_indexer_release(r->indexer);
+    model_indexer_release(r->indexer);
     base_arena_fini(&r->lookups);
     base_buf_fini(&r->next_buf);
     base_buf_fini(&r->pkey);
@@ -193,7 +193,7 @@ static int peek_row_key(struct lsmi_index_read *r, struct base_err *err)
     return BASE_OK;
 }
 
-static bool is_in_slices(const struct base_slices *slices, struct base_slice ckey)
+static bool is_in_slices(const struct model_slices *slices, struct base_slice ckey)
 {
     size_t from = 0, upto = slices->count; /* find the first range with hi >= ckey */
     while (from < upto) {
@@ -246,7 +246,7 @@ static int collect_row_batch(struct lsmi_index_read *r, struct base_err *err)
     }
     for (size_t i = 0; i < r->range_count; i++) {
         struct base_slice key = {r->keys.data + r->offsets[2 * i], r->offsets[2 * i + 1]};
-        r->ranges[i] = (struct base_range){key, key};
+        r->ranges[i] = (struct model_range){key, key};
     }
     return BASE_OK;
 }
@@ -292,7 +292,7 @@ static int reopen_sources(struct lsmi_index_read *r, struct lsmi_read *s, struct
 /* Reads the next partition header from the merge. Unless `reads_whole_token` is set, the header is
  * copied, because the merge is refilled while the partition is being read. */
 static int read_partition_header(struct lsmi_index_read *r, struct lsmi_read *s,
-                                 struct base_partition *out, struct base_err *err)
+                                 struct model_partition *out, struct base_err *err)
 {
     int rc = s->merge->ops->partition(s->merge, out, err);
     if (rc != BASE_OK || out->pkey.len == 0 || r->reads_whole_token)
@@ -311,7 +311,7 @@ static int read_partition_header(struct lsmi_index_read *r, struct lsmi_read *s,
  * passes. */
 static bool is_in_range(const struct lsmi_index_read *r, const struct lsm_row_key *row_key)
 {
-    const struct base_read *cmd = r->cmd;
+    const struct model_read *cmd = r->cmd;
     if (!row_key->pkey.len)
         return true;
     if (cmd->pkey.len)
@@ -352,14 +352,14 @@ static int begin_partition(struct lsmi_index_read *r, struct lsmi_read *s, struc
     reset_partition_cmd(r);
     r->partition_cmd.pkey = base_buf_view(&r->pkey);
     if (!r->reads_whole_partition)
-        r->partition_cmd.slices = (struct base_slices){r->ranges, r->range_count};
+        r->partition_cmd.slices = (struct model_slices){r->ranges, r->range_count};
     return r->reads_whole_partition || r->range_count ? reopen_sources(r, s, err) : BASE_OK;
 }
 
 int lsmi_index_read_partition(struct lsmi_index_read *r, struct lsmi_read *s,
-                              struct base_partition *out, struct base_err *err)
+                              struct model_partition *out, struct base_err *err)
 {
-    *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+    *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     int rc = BASE_OK;
     if (r->in_partition && !r->reads_whole_token)
         rc = skip_row_keys(r, false, 0, err);
@@ -394,13 +394,13 @@ int lsmi_index_read_partition(struct lsmi_index_read *r, struct lsmi_read *s,
     return rc;
 }
 
-int lsmi_index_read_next(struct lsmi_index_read *r, struct lsmi_read *s, struct base_item *out,
+int lsmi_index_read_next(struct lsmi_index_read *r, struct lsmi_read *s, struct model_item *out,
                          struct base_err *err)
 {
-    *out = (struct base_item){.kind = BASE_ITEM_END};
+    *out = (struct model_item){.kind = MODEL_ITEM_END};
     while (r->in_partition) {
         int rc = s->merge->ops->next(s->merge, out, err);
-        if (rc != BASE_OK || out->kind != BASE_ITEM_END)
+        if (rc != BASE_OK || out->kind != MODEL_ITEM_END)
             return rc;
         if (r->reads_whole_token || r->reads_whole_partition || r->cmd->reversed)
             break;
@@ -413,8 +413,8 @@ int lsmi_index_read_next(struct lsmi_index_read *r, struct lsmi_read *s, struct 
             !r->reads_whole_partition);
         if (r->range_count == 0)
             break;
-        struct base_partition head;
-        r->partition_cmd.slices = (struct base_slices){r->ranges, r->range_count};
+        struct model_partition head;
+        r->partition_cmd.slices = (struct model_slices){r->ranges, r->range_count};
         rc = reopen_sources(r, s, err);
         if (rc == BASE_OK)
             rc = s->merge->ops->partition(s->merge, &head, err);

@@ -53,11 +53,11 @@ static struct lsmi_version *acquire_version(struct lsm_table *table, uint32_t *c
 }
 
 /* An incremental repair reads only some of the SSTables, so it cannot use their cached merge. */
-bool lsmi_read_open_row_cache(struct lsmi_read *s, const struct base_read *cmd)
+bool lsmi_read_open_row_cache(struct lsmi_read *s, const struct model_read *cmd)
 {
     const struct lsmi_row_table table = {s->store->caches.rows, s->version->sstables,
                                          s->version->sstable_count, s->cached_rows};
-    struct base_source *source;
+    struct model_source *source;
     if (!cmd->pkey.len || cmd->unrepaired_s ||
         !lsmi_row_source_open(&s->row_source, &table, cmd, &source))
         return false;
@@ -68,7 +68,7 @@ bool lsmi_read_open_row_cache(struct lsmi_read *s, const struct base_read *cmd)
 
 /* Returns whether the row cache has everything that `cmd` needs from the version's SSTables. */
 static bool is_row_cached(struct lsm_store *store, const struct lsmi_version *version,
-                          uint32_t cached_rows, const struct base_read *cmd)
+                          uint32_t cached_rows, const struct model_read *cmd)
 {
     const struct lsmi_row_table table = {store->caches.rows, version->sstables,
                                          version->sstable_count, cached_rows};
@@ -204,10 +204,10 @@ static bool sstable_may_wait(struct lsm_sstable *sst, struct base_slice pkey, st
     return sst->root->keys.count == 0 || !is_path_cached(sst, pkey) || !is_path_cached(sst, key);
 }
 
-bool lsm_read_may_wait(struct lsm_table *table, const struct base_read *cmd)
+bool lsm_read_may_wait(struct lsm_table *table, const struct model_read *cmd)
 {
     uint8_t key[LSM_READ_INLINE_KEY_MAX];
-    const struct base_range *row = cmd->slices.ranges;
+    const struct model_range *row = cmd->slices.ranges;
     if (!cmd->pkey.len || cmd->slices.count != 1 || !row->lo.len ||
         !base_slice_equal(row->lo, row->hi) || cmd->pkey.len + row->lo.len > sizeof key)
         return true;

@@ -2,10 +2,10 @@
 #ifndef LSM_READ_PRIVATE_H
 #define LSM_READ_PRIVATE_H
 
-#include "model/row/read.h"
 #include "lsm/dead_ranges/tracker.h"
 #include "lsm/fence.h"
 #include "lsm/memtable/memtable.h"
+#include "model/row/read.h"
 
 struct lsm_store;
 struct lsm_table;
@@ -18,9 +18,9 @@ struct lsmi_version;
 struct lsmi_index_read; /* read_by_index.c */
 
 struct lsmi_read {
-    struct base_source source;
+    struct model_source source;
     /* Merges `sources`. It is allocated by the first read and then reused. */
-    struct base_source *merge;
+    struct model_source *merge;
     struct lsm_store *store;
     struct lsmi_version *version; /* pinned memtables and SSTables; NULL once released */
     /* The table's description. It is held only if `fence` is set, whose error names the table, or
@@ -28,7 +28,7 @@ struct lsmi_read {
     struct lsmi_desc *desc;
     /* Repaired ranges to skip for cmd->unrepaired_s. Held only until the sources are open. */
     struct lsmi_repair_state *repair_state;
-    struct base_merge_options options;
+    struct model_merge_options options;
     /* If this read is measured for tablehistograms, a reference to its table, and otherwise NULL.
      * The measurement is recorded when the read releases its version. */
     struct lsm_table *timed_table;
@@ -38,7 +38,7 @@ struct lsmi_read {
      * touches; fence.id is 0 if there is none. The read then returns the partitions of `clipped`,
      * the part of the command before the fence, and fails after them. */
     struct lsm_fence fence;
-    struct base_read clipped;
+    struct model_read clipped;
     struct lsmi_index_read *indexed; /* NULL unless an index or a key list selects the rows */
     struct lsmi_dead_tracker tracker;
     uint64_t dead_items; /* dead rows and markers that a `live_only` read has passed */
@@ -48,7 +48,7 @@ struct lsmi_read {
     struct lsmi_mt_source **memtables;
     struct lsmi_sst_source **sstables;
     size_t memtable_cap, sstable_cap; /* numbers of allocated sources */
-    struct base_source **sources;     /* the sources that this read uses */
+    struct model_source **sources;    /* the sources that this read uses */
     size_t source_count, source_cap;
     uint32_t cached_rows;               /* the table's caching.rows_per_partition */
     struct lsmi_row_source *row_source; /* storage for a source over the row cache, or NULL */
@@ -56,30 +56,30 @@ struct lsmi_read {
 
 /* Appends a source over the row cache to s->sources, if that can replace the sources of all
  * SSTables for `cmd`. Returns false if the caller must open those (read_cached.c). */
-bool lsmi_read_open_row_cache(struct lsmi_read *s, const struct base_read *cmd);
+bool lsmi_read_open_row_cache(struct lsmi_read *s, const struct model_read *cmd);
 
 /* Closes the sources in the merge. */
 void lsmi_read_close_sources(struct lsmi_read *s);
 /* Opens the sources of the pinned version for `cmd` and adds them and `extra` to the merge, which
  * must be empty. Memtables are read as of the sequence numbers `seq` (one entry per memtable, in
  * the version's order), or as of now if it is NULL. On failure all sources are closed. */
-BASE_MUST int lsmi_read_open_sources(struct lsmi_read *s, const struct base_read *cmd,
+BASE_MUST int lsmi_read_open_sources(struct lsmi_read *s, const struct model_read *cmd,
                                      const uint64_t (*seq)[LSMI_SHARDS_MAX],
-                                     struct base_source *const *extra, size_t extra_count,
+                                     struct model_source *const *extra, size_t extra_count,
                                      struct base_err *err);
 
 /* Opens an index read through the cheapest usable index that serves a filter of `cmd`. Sets *out to
  * NULL if there is none; the caller then reads all rows. `desc` is used only during the call. If it
  * is NULL, the read returns the rows listed in cmd->row_keys. */
 BASE_MUST int lsmi_index_read_open(struct lsm_table *table, struct lsmi_read *s,
-                                   struct lsmi_desc *desc, const struct base_read *cmd,
+                                   struct lsmi_desc *desc, const struct model_read *cmd,
                                    struct lsmi_index_read **out, struct base_err *err);
 /* Implements the source's partition() for an index read. */
 BASE_MUST int lsmi_index_read_partition(struct lsmi_index_read *r, struct lsmi_read *s,
-                                        struct base_partition *out, struct base_err *err);
+                                        struct model_partition *out, struct base_err *err);
 /* Implements the source's next() for an index read. */
 BASE_MUST int lsmi_index_read_next(struct lsmi_index_read *r, struct lsmi_read *s,
-                                   struct base_item *out, struct base_err *err);
+                                   struct model_item *out, struct base_err *err);
 void lsmi_index_read_close(struct lsmi_index_read *r); /* accepts NULL */
 
 #endif

@@ -303,7 +303,7 @@ static void flush_if_large(struct lsm_table *table)
 /* Adds to *out the size of the table's SSTables, and an estimate of the part not repaired since
  * `since_s`. */
 static void measure_unrepaired(struct lsm_table *table, int64_t since_s,
-                               struct base_repair_bytes *out)
+                               struct model_repair_bytes *out)
 {
     struct lsmi_version *version = lsmi_version_acquire(table);
     struct lsmi_repair_state *repair_state = lsmi_repair_state_acquire(table);
@@ -320,8 +320,8 @@ static void measure_unrepaired(struct lsm_table *table, int64_t since_s,
 }
 
 void lsm_repair_begin(struct lsm_store *store, const struct base_uuid *tables, size_t count,
-                      int64_t since_s, struct base_repair_watermark *mark,
-                      struct base_repair_bytes *bytes)
+                      int64_t since_s, struct model_repair_watermark *mark,
+                      struct model_repair_bytes *bytes)
 {
     for (size_t i = 0; i < count; i++) {
         struct lsm_table *table = lsm_table_find(store, tables[i]);
@@ -331,7 +331,7 @@ void lsm_repair_begin(struct lsm_store *store, const struct base_uuid *tables, s
     pthread_mutex_lock(&store->manifest_lock);
     while (!store->repair_instance_id)
         store->repair_instance_id = base_random_u64(store->options.random);
-    *mark = (struct base_repair_watermark){store->repair_instance_id, store->manifest.adds};
+    *mark = (struct model_repair_watermark){store->repair_instance_id, store->manifest.adds};
     for (size_t i = 0; i < count; i++) {
         struct lsm_table *table = lsm_table_find(store, tables[i]);
         if (!table)
@@ -342,7 +342,7 @@ void lsm_repair_begin(struct lsm_store *store, const struct base_uuid *tables, s
     pthread_mutex_unlock(&store->manifest_lock);
     for (size_t i = 0; i < count; i++) {
         struct lsm_table *table = lsm_table_find(store, tables[i]);
-        bytes[i] = (struct base_repair_bytes){0};
+        bytes[i] = (struct model_repair_bytes){0};
         if (table)
             measure_unrepaired(table, since_s, &bytes[i]);
     }
@@ -375,7 +375,7 @@ static int mark_sstable(const struct lsmi_manifest_sstable *s, const struct lsm_
 /* Appends changes that mark the ranges in `what` as repaired in the table's SSTables that existed
  * at the watermark `place`. Ranges that have moved to other nodes in the meantime are not
  * marked. */
-static int mark_table(struct lsm_table *table, const struct base_repaired *what, uint64_t place,
+static int mark_table(struct lsm_table *table, const struct model_repaired *what, uint64_t place,
                       int64_t at_s, int64_t since_s, struct base_buf *edit)
 {
     const struct lsmi_manifest *m = &table->store->manifest;
@@ -397,8 +397,8 @@ static int mark_table(struct lsm_table *table, const struct base_repaired *what,
     return rc;
 }
 
-int lsm_repair_end(struct lsm_store *store, struct base_repair_watermark mark, int64_t at_s,
-                   int64_t since_s, const struct base_repaired *repaired, size_t count,
+int lsm_repair_end(struct lsm_store *store, struct model_repair_watermark mark, int64_t at_s,
+                   int64_t since_s, const struct model_repaired *repaired, size_t count,
                    struct base_err *err)
 {
     struct base_buf edit;

@@ -11,10 +11,10 @@
 #include <inttypes.h>
 
 #include "base/log.h"
-#include "model/row/index_terms.h"
 #include "lsm/index/index.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/salvage.h"
+#include "model/row/index_terms.h"
 
 enum { STEP_BYTES = 256 << 10 };
 
@@ -75,10 +75,10 @@ static void select_sstable(struct pass *pass)
 static struct lsm_sstable *select_index_file(struct pass *pass)
 {
     struct lsmi_desc *desc = lsmi_desc_acquire(pass->table);
-    const struct base_indexer *indexer = desc->desc.indexer;
+    const struct model_indexer *indexer = desc->desc.indexer;
     struct lsm_sstable *file = NULL;
-    while (!file && indexer && pass->next_index < base_indexer_count(indexer))
-        file = lsmi_component_find(pass->sst, base_indexer_id(indexer, pass->next_index++));
+    while (!file && indexer && pass->next_index < model_indexer_count(indexer))
+        file = lsmi_component_find(pass->sst, model_indexer_id(indexer, pass->next_index++));
     lsmi_desc_release(desc);
     return file;
 }
@@ -95,11 +95,11 @@ static int fence_tokens(struct pass *pass, int64_t first, int64_t last,
 }
 
 /* Fences the tokens of an unreadable block that the walk has skipped. */
-static int fence_unreadable_block(void *ctx, const struct base_key_range *keys,
+static int fence_unreadable_block(void *ctx, const struct model_key_range *keys,
                                   const struct base_err *cause, struct base_err *err)
 {
-    return fence_tokens(ctx, base_key_bound_get_token(&keys->first),
-                        base_key_bound_get_token(&keys->last), cause, err);
+    return fence_tokens(ctx, model_key_bound_get_token(&keys->first),
+                        model_key_bound_get_token(&keys->last), cause, err);
 }
 
 /* Returns whether `fresh`, which was opened by the path of pass->file, belongs at that path. A

@@ -7,12 +7,12 @@
 #include "lsm/core/snapshot.h"
 
 #include "base/fs.h"
-#include "model/row/index_terms.h"
 #include "lsm/index/index.h"
 #include "lsm/memtable/memtable.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/sink.h"
 #include "lsm/store_private.h"
+#include "model/row/index_terms.h"
 
 struct pinned_table {
     struct lsm_table *table;
@@ -138,15 +138,15 @@ static int link_file(const struct saver *s, const struct lsm_sstable *file, bool
 static int link_sstables(const struct saver *s, const struct pinned_table *p,
                          struct lsm_sstable *const *sstables, size_t count)
 {
-    const struct base_indexer *indexer = s->edit ? p->desc->desc.indexer : NULL;
+    const struct model_indexer *indexer = s->edit ? p->desc->desc.indexer : NULL;
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
         rc = link_file(s, sstables[i], false);
         if (rc == BASE_OK && s->edit && lsmi_edit_add_file(s->edit, &sstables[i]->info) != BASE_OK)
             rc = base_err_no_memory(s->err, "save a snapshot");
-        for (size_t k = 0; rc == BASE_OK && indexer && k < base_indexer_count(indexer); k++) {
+        for (size_t k = 0; rc == BASE_OK && indexer && k < model_indexer_count(indexer); k++) {
             struct lsm_sstable *index =
-                lsmi_component_find(sstables[i], base_indexer_id(indexer, k));
+                lsmi_component_find(sstables[i], model_indexer_id(indexer, k));
             rc = index ? link_file(s, index, true) : BASE_OK;
             lsmi_sst_release(index);
         }
@@ -155,16 +155,16 @@ static int link_sstables(const struct saver *s, const struct pinned_table *p,
 }
 
 /* Passes all data of `source` to `sink`, and finishes the sink. */
-static int copy_source(struct base_source *source, struct lsmi_sink *sink, struct base_err *err)
+static int copy_source(struct model_source *source, struct lsmi_sink *sink, struct base_err *err)
 {
-    struct base_partition partition;
-    struct base_item item;
+    struct model_partition partition;
+    struct model_item item;
     int rc;
     while ((rc = source->ops->partition(source, &partition, err)) == BASE_OK &&
            partition.pkey.len) {
         rc = sink->partition(sink, &partition, err);
         while (rc == BASE_OK && (rc = source->ops->next(source, &item, err)) == BASE_OK &&
-               item.kind != BASE_ITEM_END)
+               item.kind != MODEL_ITEM_END)
             rc = sink->item(sink, &item, err);
         if (rc != BASE_OK)
             return rc;
@@ -176,7 +176,7 @@ static int copy_source(struct base_source *source, struct lsmi_sink *sink, struc
 
 /* Writes `source` to an SSTable and links that into the target. */
 static int save_source(const struct saver *s, const struct pinned_table *p,
-                       struct base_source *source, uint64_t partition_count)
+                       struct model_source *source, uint64_t partition_count)
 {
     struct lsm_table_desc desc = p->desc->desc;
     struct lsmi_output_config config = lsmi_output_config_init(p->table, &desc);
@@ -200,17 +200,17 @@ static int save_source(const struct saver *s, const struct pinned_table *p,
 static int save_memtable(const struct saver *s, const struct pinned_table *p, size_t at)
 {
     struct lsmi_memtable *memtable = p->version->memtables[at];
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     struct lsmi_mt_source *rows = calloc(1, sizeof *rows);
     if (!rows)
         return base_err_no_memory(s->err, "save a snapshot");
-    struct base_source *source = &rows->source, *merge = NULL;
+    struct model_source *source = &rows->source, *merge = NULL;
     uint64_t partition_count, row_count;
     int rc = BASE_OK;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     lsmi_memtable_count(memtable, &partition_count, &row_count);
     if (lsmi_mt_source_init_at(rows, memtable, &cmd, at == 0 ? p->seq : NULL))
-        rc = base_merge_open(&source, 1, &lsmi_flush_merge_options, &merge, s->err);
+        rc = model_merge_open(&source, 1, &lsmi_flush_merge_options, &merge, s->err);
     if (merge) {
         rc = save_source(s, p, merge, partition_count);
         merge->ops->close(merge);

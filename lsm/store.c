@@ -12,20 +12,20 @@
 #include "base/compress.h"
 #include "base/fs.h"
 #include "base/log.h"
-#include "model/row/mutation.h"
-#include "model/schema/schema.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/compaction/window_split.h"
 #include "lsm/core/record.h"
 #include "lsm/dead_ranges/cache.h"
 #include "lsm/index/index.h"
+#include "model/row/mutation.h"
+#include "model/schema/schema.h"
 
 #define HOUR_NS UINT64_C(3600000000000)
 
 void lsm_options_init(struct lsm_options *options)
 {
     *options = (struct lsm_options){
-        .columnar = BASE_COLUMNAR_IF_SMALLER,
+        .columnar = MODEL_COLUMNAR_IF_SMALLER,
         .sync = LSM_SYNC_PERIODIC,
         .sync_period_ns = 10u * 1000 * 1000,
         .commitlog_segment_size = 32u << 20,
@@ -49,7 +49,7 @@ struct lsm_table_desc lsm_table_desc(struct base_uuid id, const char *name)
         .gc_grace_s = 864000,
         .bloom_fp_chance = 0.01,
         .compressor = BASE_COMPRESS_LZ4,
-        .compaction = base_compaction_get_defaults(BASE_STRATEGY_SIZE_TIERED),
+        .compaction = model_compaction_get_defaults(MODEL_STRATEGY_SIZE_TIERED),
     };
 }
 
@@ -89,8 +89,8 @@ struct lsmi_sst_params lsmi_sstable_params(struct lsm_table *table,
         .compressor = desc->compressor,
         .compression_level = desc->compression_level,
         .block_size = desc->block_size ? desc->block_size : store->options.block_size,
-        .columnar =
-            atomic_load(&store->allows_new_formats) ? store->options.columnar : BASE_COLUMNAR_NEVER,
+        .columnar = atomic_load(&store->allows_new_formats) ? store->options.columnar
+                                                            : MODEL_COLUMNAR_NEVER,
         .outlines = atomic_load(&store->allows_new_formats),
         .bloom_fp_chance = desc->bloom_fp_chance,
         .written_s = base_clock_wall_s(store->options.clock),
@@ -433,8 +433,8 @@ static int replay_group(void *ctx, uint64_t position, struct base_slice group, s
     struct lsm_store *store = ctx;
     struct base_reader in = base_reader(group);
     while (base_reader_left(&in)) {
-        struct base_mutation m;
-        if (!base_mutation_decode(&in, &m))
+        struct model_mutation m;
+        if (!model_mutation_decode(&in, &m))
             return base_err_set(err, BASE_E_CORRUPT, "malformed mutation");
         struct lsm_table *table = lsmi_table_lookup(store, m.table_id);
         if (!table)
@@ -781,7 +781,7 @@ void lsm_table_get_stats(struct lsm_table *table, struct lsm_table_stats *stats)
         stats->row_count_estimate += rows;
     }
     pthread_mutex_lock(&table->lock);
-    stats->is_leveled = table->desc->desc.compaction.strategy == BASE_STRATEGY_LEVELED;
+    stats->is_leveled = table->desc->desc.compaction.strategy == MODEL_STRATEGY_LEVELED;
     stats->memtable_switches = table->flush.job.requested;
     stats->fence_count = table->salvaged.count + table->pending.count;
     if (table->compact.job.posted)

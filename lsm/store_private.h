@@ -25,15 +25,15 @@
 
 #include "base/arena.h"
 #include "base/executor.h"
-#include "model/row/read.h"
 #include "lsm/activity/activity.h"
 #include "lsm/cache/caches.h"
 #include "lsm/cdc/capture.h"
 #include "lsm/fence.h"
 #include "lsm/manifest/manifest.h"
 #include "lsm/output/output.h"
+#include "model/row/read.h"
 
-struct base_mutation;
+struct model_mutation;
 struct lsm_sstable;
 struct lsm_store;
 struct lsmi_cache;
@@ -128,9 +128,9 @@ struct lsmi_flush {
     struct lsmi_version *version; /* pins the memtable being flushed */
     struct lsmi_memtable *memtable;
     struct lsmi_desc *desc;
-    struct base_read cmd; /* selects all of the memtable's data */
+    struct model_read cmd; /* selects all of the memtable's data */
     struct lsmi_mt_source *source;
-    struct base_source *merge;
+    struct model_source *merge;
     bool in_partition; /* the output is in the middle of a partition */
     struct lsmi_output *output;
 };
@@ -152,10 +152,10 @@ struct lsmi_compact {
     uint64_t input_bytes; /* total file size of the inputs */
     uint64_t id_limit;    /* above the ids of the SSTables from which the inputs were chosen */
     enum lsm_task_kind kind;
-    bool drops_unread;              /* the inputs have expired, so there is no merge */
-    enum base_overlapping shadowed; /* what to remove because other SSTables make it obsolete */
-    int64_t gc_before_s;            /* the merge purges tombstones from before this time */
-    uint64_t started_ns;            /* monotonic time at which the merge was opened */
+    bool drops_unread;               /* the inputs have expired, so there is no merge */
+    enum model_overlapping shadowed; /* what to remove because other SSTables make it obsolete */
+    int64_t gc_before_s;             /* the merge purges tombstones from before this time */
+    uint64_t started_ns;             /* monotonic time at which the merge was opened */
     struct lsmi_layout layout;
     struct lsmi_compaction *compaction;
     struct lsmi_output *output;
@@ -189,7 +189,7 @@ struct lsmi_index_job {
     struct lsmi_desc *desc;
     struct lsm_sstable *sst; /* the SSTable being indexed */
     struct lsmi_index_build *build;
-    struct base_read cmd; /* selects all of the SSTable's data */
+    struct model_read cmd; /* selects all of the SSTable's data */
     struct lsmi_sst_source source;
     bool source_open, in_partition;
     /* Protected by table->lock: */
@@ -208,7 +208,7 @@ struct lsmi_owned {
 /* A request to rewrite each SSTable by itself. */
 struct lsmi_rewrite {
     enum lsm_task_kind kind; /* garbage collection or upgrade */
-    enum base_overlapping shadowed;
+    enum model_overlapping shadowed;
     bool only_outdated;
     uint64_t end_id; /* SSTables from this id on are left alone; 0 until the job has started */
     bool is_done;
@@ -424,7 +424,7 @@ BASE_MUST int lsmi_repaired_remove_range(struct lsm_table *table, int64_t first,
 /* fence.c. */
 
 /* Returns a fence over `keys` that has no id yet. */
-struct lsm_fence lsmi_fence_make(struct base_uuid table_id, struct base_key_range keys,
+struct lsm_fence lsmi_fence_make(struct base_uuid table_id, struct model_key_range keys,
                                  uint64_t sstable_id);
 /* Adds the fence to the set under a new id, merged with those of the same SSTable that it touches.
  * Fails only with NOMEM. */
@@ -643,7 +643,7 @@ BASE_MUST int lsmi_changes_put_effect(struct lsm_table *table, struct base_slice
 /* flush.c. */
 
 /* The merge of a single memtable, which drops only the data that its own tombstones shadow. */
-extern const struct base_merge_options lsmi_flush_merge_options;
+extern const struct model_merge_options lsmi_flush_merge_options;
 
 /* Switches to a new memtable and schedules a flush of the current one, unless that is empty.
  * `switched` may be NULL. Returns NOMEM if memory runs out. */
@@ -775,7 +775,7 @@ BASE_MUST int lsmi_apply_deferred_groups(struct lsm_store *store, struct base_er
 void lsmi_sync_job_init(struct lsm_store *store);
 /* Applies one mutation that is logged at `position` (0 if it is not logged). The caller holds
  * switch_lock shared. */
-BASE_MUST int lsmi_apply(struct lsm_table *table, const struct base_mutation *m, uint64_t position,
+BASE_MUST int lsmi_apply(struct lsm_table *table, const struct model_mutation *m, uint64_t position,
                          struct base_err *err);
 
 #endif

@@ -10,12 +10,12 @@
  * files, which the next open removes. */
 #include "base/checksum.h"
 #include "base/log.h"
-#include "model/row/index_terms.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/dead_ranges/cache.h"
 #include "lsm/index/index.h"
 #include "lsm/sstable/format.h"
 #include "lsm/store_private.h"
+#include "model/row/index_terms.h"
 
 #include <math.h>
 
@@ -92,10 +92,10 @@ static struct lsmi_desc *desc_new(const struct lsm_table_desc *from)
     desc->desc = *from;
     desc->desc.name = base_arena_strdup(&desc->arena, base_slice_str(from->name ? from->name : ""));
     desc->desc.drop_filters = NULL;
-    base_indexer_acquire(desc->desc.indexer);
+    model_indexer_acquire(desc->desc.indexer);
     if (from->drop_filter_count) {
         size_t size = from->drop_filter_count * sizeof *from->drop_filters;
-        struct base_drop_filter *drop_filters = base_arena_alloc(&desc->arena, size);
+        struct model_drop_filter *drop_filters = base_arena_alloc(&desc->arena, size);
         if (drop_filters)
             memcpy(drop_filters, from->drop_filters, size);
         desc->desc.drop_filters = drop_filters;
@@ -120,7 +120,7 @@ void lsmi_desc_release(struct lsmi_desc *desc)
 {
     if (!desc || atomic_fetch_sub(&desc->refs, 1) > 1)
         return;
-    base_indexer_release(desc->desc.indexer);
+    model_indexer_release(desc->desc.indexer);
     base_arena_fini(&desc->arena);
     free(desc);
 }
@@ -467,8 +467,8 @@ int lsm_table_open(struct lsm_store *store, const struct lsm_table_desc *desc,
 /* Applies index changes after the description has been replaced: removes the files of dropped
  * indexes, and switches to a memtable that maintains the current ones. If the switch fails (NOMEM),
  * queries do not use a new index until the next switch. The caller holds manifest_lock. */
-static int alter_indexes(struct lsm_table *table, struct base_indexer *before,
-                         struct base_indexer *now, struct base_err *err)
+static int alter_indexes(struct lsm_table *table, struct model_indexer *before,
+                         struct model_indexer *now, struct base_err *err)
 {
     if (!before && !now)
         return BASE_OK;

@@ -6,14 +6,14 @@
  * sees a write that a power loss could undo. In periodic mode it is visible at once, and
  * LSM_DURABLE_SYNCED syncs it after the gate is released. */
 #include "base/log.h"
-#include "model/row/mutation.h"
-#include "model/row/overwrite/overwrite.h"
-#include "model/row/read.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/core/record.h"
 #include "lsm/dead_ranges/cache.h"
 #include "lsm/memtable/memtable.h"
 #include "lsm/store_private.h"
+#include "model/row/mutation.h"
+#include "model/row/overwrite/overwrite.h"
+#include "model/row/read.h"
 
 /* Records that the table's active memtable depends on the commit log record at `position`, so that
  * the log keeps the record until the memtable is flushed. Position 0 instead marks the memtable as
@@ -54,7 +54,7 @@ static inline void end_timing(struct lsm_table *table, struct write_timing timin
 
 /* Adds a mutation to a batch in the table's memtable, and updates the table's dead ranges. */
 static int add_to_batch(struct lsm_table *table, struct lsmi_mt_batch *batch,
-                        const struct base_mutation *m, struct base_err *err)
+                        const struct model_mutation *m, struct base_err *err)
 {
     lsmi_sampler_note(&table->store->sampler, LSM_ACCESS_WRITE, &table->id, m->pkey);
     const int rc = lsmi_mt_batch_add(batch, m, err);
@@ -71,7 +71,7 @@ static inline void note_write(struct lsm_table *table)
         lsmi_expiry_note_first_write(table);
 }
 
-int lsmi_apply(struct lsm_table *table, const struct base_mutation *m, uint64_t position,
+int lsmi_apply(struct lsm_table *table, const struct model_mutation *m, uint64_t position,
                struct base_err *err)
 {
     retain_log_position(table, position);
@@ -291,7 +291,7 @@ static void sort_index(struct group_index *index, size_t count)
 /* Checks that every mutation decodes, that its table is open and was not truncated after `epoch`,
  * and that there are `count` of them. Fills the index and *first. The caller holds write_gate. */
 static int validate_group(struct lsm_store *store, uint64_t epoch, struct base_slice group,
-                          size_t count, struct group_index *index, struct base_mutation *first,
+                          size_t count, struct group_index *index, struct model_mutation *first,
                           struct base_err *err)
 {
     struct base_reader in = base_reader(group);
@@ -299,8 +299,8 @@ static int validate_group(struct lsm_store *store, uint64_t epoch, struct base_s
     struct lsm_table *table = NULL;
     for (; base_reader_left(&in); n++) {
         const uint8_t *start = in.p;
-        struct base_mutation m;
-        if (!base_mutation_decode(&in, &m) || m.pkey.len <= 8)
+        struct model_mutation m;
+        if (!model_mutation_decode(&in, &m) || m.pkey.len <= 8)
             return base_err_set(err, BASE_E_CORRUPT, "write: mutation %zu is malformed", n);
         if (!table || !base_uuid_equal(table->id, m.table_id))
             table = lsmi_table_lookup(store, m.table_id);
@@ -321,7 +321,7 @@ static int validate_group(struct lsm_store *store, uint64_t epoch, struct base_s
         int rc = lsmi_table_check_suspended(table, err);
         if (BASE_UNLIKELY(rc != BASE_OK))
             return rc;
-        index->truncated_count += base_mutation_is_truncated(&m, truncated);
+        index->truncated_count += model_mutation_is_truncated(&m, truncated);
         if (BASE_UNLIKELY(table->capture.log != NULL)) {
             index->has_cdc_table = true;
             index->has_undecided |= m.epoch == 0;
@@ -374,8 +374,8 @@ static int apply_bucket(struct base_slice group, struct lsmi_group_entry **at,
         prefetch_ahead(at, end);
         struct base_reader in =
             base_reader(base_slice(entry->start, (size_t)(group.data + group.len - entry->start)));
-        struct base_mutation m;
-        bool ok = base_mutation_decode(&in, &m);
+        struct model_mutation m;
+        bool ok = model_mutation_decode(&in, &m);
         BASE_ASSERT(ok); /* validated by validate_group */
         if (entry == first)
             batch = lsmi_mt_batch_begin(table->memtable, m.pkey);
@@ -413,9 +413,9 @@ static int reapply_group(struct lsm_store *store, struct base_slice group, uint6
                          struct base_err *err)
 {
     struct base_reader in = base_reader(group);
-    struct base_mutation m;
+    struct model_mutation m;
     int rc = BASE_OK;
-    while (rc == BASE_OK && base_reader_left(&in) && base_mutation_decode(&in, &m)) {
+    while (rc == BASE_OK && base_reader_left(&in) && model_mutation_decode(&in, &m)) {
         struct lsm_table *table = lsmi_table_lookup(store, m.table_id); /* NULL: dropped since */
         if (table)
             rc = lsmi_apply(table, &m, position, err);
@@ -497,8 +497,8 @@ static bool defer_group(struct lsm_store *store, struct base_slice group, uint64
         atomic_store(&store->has_unapplied, true);
     pthread_mutex_unlock(&store->unapplied_lock);
     struct base_reader in = base_reader(group);
-    struct base_mutation m;
-    while (kept && base_reader_left(&in) && base_mutation_decode(&in, &m))
+    struct model_mutation m;
+    while (kept && base_reader_left(&in) && model_mutation_decode(&in, &m))
         retain_log_position(lsmi_table_lookup(store, m.table_id),
                             position); /* retains the log record */
     return kept;
@@ -545,10 +545,10 @@ static int copy_untruncated(struct base_slice group, const struct group_index *i
     int rc = BASE_OK;
     for (const struct lsmi_group_entry *e = index->entries; rc == BASE_OK && base_reader_left(&in);
          e++) {
-        struct base_mutation m;
-        bool ok = base_mutation_decode(&in, &m);
+        struct model_mutation m;
+        bool ok = model_mutation_decode(&in, &m);
         BASE_ASSERT(ok); /* validated by validate_group */
-        if (!base_mutation_is_truncated(&m, atomic_load(&e->table->truncated_epoch)))
+        if (!model_mutation_is_truncated(&m, atomic_load(&e->table->truncated_epoch)))
             rc = base_buf_put(out, e->start, (size_t)(in.p - e->start));
     }
     return rc;
@@ -588,7 +588,7 @@ static int write_group(struct lsm_store *store, enum write_kind kind, uint64_t e
     pthread_rwlock_rdlock(&store->write_gate);
     if (BASE_UNLIKELY(atomic_load(&store->held_until_ns)))
         lsmi_wait_while_held(store);
-    struct base_mutation first;
+    struct model_mutation first;
     uint64_t position = 0;
     size_t applied = 0;
     int rc = validate_group(store, epoch, group, mutation_count, &index, &first, err);
@@ -742,17 +742,17 @@ static void init_bounds(struct lsm_table *table, int64_t now_us)
 /* Appends the effect of the encoded mutation `m`, or nothing if it has none. `overlay` holds it
  * together with the earlier mutations that are not yet in the table. */
 static int put_effect(struct lsm_table *table, struct lsm_overlay *overlay,
-                      const struct base_mutation *m, struct base_slice encoded,
+                      const struct model_mutation *m, struct base_slice encoded,
                       bool keeps_timestamps, struct base_buf *out, struct base_err *err)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_source *own, *merged;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_source *own, *merged;
     struct base_arena arena;
     base_arena_init(&arena);
     cmd.table_id = m->table_id;
     cmd.pkey = m->pkey;
     cmd.now_s = 0; /* so that nothing expires and no tombstone is purged */
-    int rc = base_overwrite_find_slices(m, 1, &arena, &cmd.slices);
+    int rc = model_overwrite_find_slices(m, 1, &arena, &cmd.slices);
     rc = rc == BASE_OK ? lsm_overlay_read(overlay, &cmd, &own, err)
                        : base_err_set(err, rc, "capture changes: %s", base_err_describe(rc));
     if (rc == BASE_OK)
@@ -769,10 +769,10 @@ static int put_effect(struct lsm_table *table, struct lsm_overlay *overlay,
 static int open_overlay(struct base_slice earlier, struct lsm_overlay **out, struct base_err *err)
 {
     struct base_reader in = base_reader(earlier);
-    struct base_mutation m;
+    struct model_mutation m;
     int rc = (*out = lsm_overlay_new()) ? BASE_OK : base_err_no_memory(err, "capture changes");
     for (const uint8_t *at = in.p;
-         rc == BASE_OK && base_reader_left(&in) && base_mutation_decode(&in, &m); at = in.p)
+         rc == BASE_OK && base_reader_left(&in) && model_mutation_decode(&in, &m); at = in.p)
         rc = lsm_overlay_apply(*out, base_slice(at, (size_t)(in.p - at)), err);
     return rc;
 }
@@ -787,8 +787,8 @@ int lsm_changes_order_group(struct lsm_store *store, int64_t now_us, bool keeps_
     int rc = BASE_OK;
     while (rc == BASE_OK && base_reader_left(&in)) {
         const struct base_slice earlier = base_slice(group->data, (size_t)(in.p - group->data));
-        struct base_mutation m;
-        if (!base_mutation_decode(&in, &m) || m.pkey.len <= 8) {
+        struct model_mutation m;
+        if (!model_mutation_decode(&in, &m) || m.pkey.len <= 8) {
             rc = base_err_set(err, BASE_E_CORRUPT, "write: a mutation is malformed");
             break;
         }
@@ -838,9 +838,9 @@ int lsmi_changes_put_effect(struct lsm_table *table, struct base_slice mutation,
                             struct base_buf *out, struct base_err *err)
 {
     struct base_reader in = base_reader(mutation);
-    struct base_mutation m;
+    struct model_mutation m;
     struct lsm_overlay *overlay;
-    const bool is_decoded = base_mutation_decode(&in, &m);
+    const bool is_decoded = model_mutation_decode(&in, &m);
     BASE_ASSERT(is_decoded); /* the load has just encoded it */
     int rc = open_overlay(mutation, &overlay, err);
     if (rc == BASE_OK)

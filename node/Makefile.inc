@@ -3,16 +3,11 @@ noinst_LTLIBRARIES += libnode.la
 libnode_la_SOURCES = \
 	node/allow_list.c \
 	node/client.h \
-	node/copy.c \
-	node/copy.h \
 	node/daemon.c \
 	node/fork.c \
 	node/node_private.h \
 	node/open.c \
 	node/ownership.c \
-	node/services.c \
-	node/topology.c \
-	node/topology.h \
 	node/cluster/blocks_port.c \
 	node/cluster/blocks_port.h \
 	node/cluster/certificates.c \
@@ -66,6 +61,7 @@ libnode_la_SOURCES = \
 	node/core/clock.c \
 	node/core/core.h \
 	node/core/counter_id.c \
+	node/core/features.h \
 	node/core/guardrails.c \
 	node/core/guardrails.h \
 	node/core/node.c \
@@ -167,7 +163,7 @@ libnode_la_SOURCES = \
 libnode_la_CPPFLAGS = $(AM_CPPFLAGS) $(YAML_CFLAGS)
 libnode_la_LIBADD = $(YAML_LIBS)
 # Libraries for a program that contains a node.
-NODE_LIBS = libadmin.la libbackup.la libcdc.la libauth.la libcassandra.la libnode.la \
+NODE_LIBS = libserver.la libadmin.la libbackup.la libcdc.la libauth.la libcassandra.la libnode.la \
 	libreplication.la libnet.la libcql.la libcatalog.la liblsm.la libring.la libmodel.la libbase.la
 EXTRA_DIST += \
 	node/README.md \

@@ -1,4 +1,4 @@
-/* The public API of node/, and the only header of it that vtab/ and cli/ include.
+/* The public API of node/.
  *
  * A struct node is an open node. It is thread-safe and is shared by all callers in the process that
  * open the same directory. A process-wide registry counts the references, because LMDB forbids
@@ -17,13 +17,13 @@
 
 #include "node/core/types.h"
 
-struct base_filter;
-struct base_index;
-struct base_live_row;
-struct base_keyspace;
-struct base_read;
-struct base_schema;
-struct base_table;
+struct model_filter;
+struct model_index;
+struct model_live_row;
+struct model_keyspace;
+struct model_read;
+struct model_schema;
+struct model_table;
 struct cql_prepared;
 struct cql_result;
 struct cql_value;
@@ -94,13 +94,13 @@ bool node_is_foreign(const struct node *node);
 /* Schema. */
 
 /* Returns a new reference to the current schema snapshot. The caller releases it. */
-struct base_schema *node_schema(struct node *node);
+struct model_schema *node_schema(struct node *node);
 /* Returns the current schema epoch. This is a cheap way to detect a schema change. */
 uint64_t node_schema_epoch(struct node *node);
 /* Returns STALE if `table`, which is from the snapshot at `epoch`, has since been dropped or
  * truncated or has lost a column. A statement that combines several reads or pages calls this after
  * it has received each but the first, because they would not add up to any state of the table. */
-BASE_MUST int node_check_table_intact(struct node *node, const struct base_table *table,
+BASE_MUST int node_check_table_intact(struct node *node, const struct model_table *table,
                                       uint64_t epoch, struct base_err *err);
 /* Ensures that a clustered node's snapshot includes every schema change that has been acknowledged
  * to its client. Queries a contact point only if the node's lease on its schema has expired or
@@ -126,7 +126,7 @@ bool node_is_standalone(const struct node *node);
 /* Owned tables (docs/decisions/0057) are tables of the default keyspace of a standalone store that
  * record an owner, which is an arbitrary string. */
 
-bool node_is_table_owner(const struct base_table *table, const char *owner);
+bool node_is_table_owner(const struct model_table *table, const char *owner);
 /* These drop a table with its materialized views, and rename a table. They succeed without effect
  * if the table does not exist or has another owner, or if the node is not standalone. The table
  * keeps its name if the new one is taken. The caller must have checked that it may write. */
@@ -135,7 +135,7 @@ BASE_MUST int node_drop_owned_table(struct node *node, struct base_uuid id, cons
 BASE_MUST int node_rename_owned_table(struct node *node, struct base_uuid id, const char *owner,
                                       struct base_slice name, struct base_err *err);
 /* Sets *is_empty if a table of a standalone store has no committed rows. */
-BASE_MUST int node_test_table_empty(struct node *node, const struct base_table *table,
+BASE_MUST int node_test_table_empty(struct node *node, const struct model_table *table,
                                     bool *is_empty, struct base_err *err);
 
 /* CQL statements. */
@@ -185,23 +185,23 @@ void node_scan_free(struct node_scan *scan);
  * contains `table`, `cmd` and everything that `cmd` points to must stay valid until
  * node_read_close(). *read may hold a closed read of this session, whose memory is then reused. If
  * cmd->now_s is 0, the node's clock is used. */
-BASE_MUST int node_read_open(struct node_session *session, const struct base_table *table,
-                             const struct base_read *cmd, int consistency, struct node_read **read,
+BASE_MUST int node_read_open(struct node_session *session, const struct model_table *table,
+                             const struct model_read *cmd, int consistency, struct node_read **read,
                              struct base_err *err);
 /* Fetches the next live row, which is borrowed until the next call. row->pkey is empty at the
  * end. */
-BASE_MUST int node_read_next(struct node_read *read, struct base_live_row *row,
+BASE_MUST int node_read_next(struct node_read *read, struct model_live_row *row,
                              struct base_err *err);
 /* Works like node_read_next(), but a local store may return a batch of rows in `vectors`, as
- * base_vectors_next() does. `vectors` must have been initialized for the read's table. If it is
+ * model_vectors_next() does. `vectors` must have been initialized for the read's table. If it is
  * NULL, only rows are returned. */
-struct base_vectors;
-BASE_MUST int node_read_next_or_batch(struct node_read *read, struct base_live_row *row,
-                                      struct base_vectors *vectors, struct base_err *err);
+struct model_vectors;
+BASE_MUST int node_read_next_or_batch(struct node_read *read, struct model_live_row *row,
+                                      struct model_vectors *vectors, struct base_err *err);
 /* Returns the index through which a read of the table would evaluate `filter`, or NULL. The
  * filter's operand is not examined. */
-const struct base_index *node_find_index(const struct node *node, const struct base_table *table,
-                                         const struct base_filter *filter);
+const struct model_index *node_find_index(const struct node *node, const struct model_table *table,
+                                          const struct model_filter *filter);
 /* Returns how many reads a session can usefully have open at once. In a cluster they run
  * concurrently; otherwise the result is 1. */
 unsigned node_max_concurrent_reads(const struct node_session *session);
@@ -212,11 +212,12 @@ void node_read_group_begin(struct node_session *session);
 void node_read_group_end(struct node_session *session);
 /* Like node_max_concurrent_reads(), for reads of `table` that are opened in groups. The result
  * rises to NODE_GROUPED_READS_MAX while such reads return little data. */
-unsigned node_max_grouped_reads(const struct node_session *session, const struct base_table *table);
+unsigned node_max_grouped_reads(const struct node_session *session,
+                                const struct model_table *table);
 /* Returns how many of `count` partitions of `table` each read should list in cmd->row_keys, with an
  * empty ckey for each. Such a read has at most one slice, no filter and no limit, and is not
  * reversed. A result of 1 means that each partition needs a read of its own. */
-size_t node_keys_per_read(const struct node_session *session, const struct base_table *table,
+size_t node_keys_per_read(const struct node_session *session, const struct model_table *table,
                           size_t count);
 /* Releases the resources that the read pins, but keeps its memory for reuse. */
 void node_read_close(struct node_read *read);
@@ -234,8 +235,8 @@ int64_t node_cluster_timestamp(struct node *node);
 int64_t node_now_s(struct node *node);
 /* Checks a client-supplied write timestamp against maximum_timestamp_fail_threshold and
  * minimum_timestamp_fail_threshold. Returns INVALID if it is too far from the current time. */
-BASE_MUST int node_timestamp_check(struct node *node, const struct base_table *table, int64_t ts_us,
-                                   struct base_err *err);
+BASE_MUST int node_timestamp_check(struct node *node, const struct model_table *table,
+                                   int64_t ts_us, struct base_err *err);
 /* These two functions need no open node. They return the time in microseconds since 1970, and fill
  * `out` from the kernel's random number generator. */
 int64_t node_wall_us(void);
@@ -264,25 +265,25 @@ BASE_MUST int node_txn_begin(struct node_session *session, struct base_err *err)
  * immediately, outside the session's transaction. A standalone node serializes conditional writes
  * per partition; inside a transaction it evaluates the condition against what the session sees, and
  * buffers the write. */
-BASE_MUST int node_write(struct node_session *session, const struct base_table *table,
-                         const struct base_write *spec, struct base_buf *current,
+BASE_MUST int node_write(struct node_session *session, const struct model_table *table,
+                         const struct model_write *spec, struct base_buf *current,
                          struct base_err *err);
 /* Works like node_write() for the unconditional mutations of one row of an SQL statement, in an
  * open transaction. `flags` is a set of enum node_write_flag. In a cluster, a mutation that assigns
  * a column which node_txn_note_values() has noted is guarded: node_txn_apply() returns CONFLICT
  * unless the row still has all its noted values. Returns INVALID if the transaction would then have
  * to write several partitions, or if the noted values have exceeded their limit. */
-BASE_MUST int node_write_rows(struct node_session *session, const struct base_table *table,
-                              const struct base_write *spec, unsigned flags, struct base_err *err);
+BASE_MUST int node_write_rows(struct node_session *session, const struct model_table *table,
+                              const struct model_write *spec, unsigned flags, struct base_err *err);
 /* Notes that the transaction has read a column of a cluster's row, or all columns if `column` is
  * NULL. Ignores key columns, and those that it has read or written before. `row` must be encoded
  * (not `values`), and is copied. If it has only keys, it is absent and its columns are NULL.
  * Returns NOMEM, CORRUPT, or an error from reading the transaction's
  * own writes. */
-struct base_column;
-BASE_MUST int node_txn_note_values(struct node_session *session, const struct base_table *table,
-                                   const struct base_live_row *row,
-                                   const struct base_column *column, struct base_err *err);
+struct model_column;
+BASE_MUST int node_txn_note_values(struct node_session *session, const struct model_table *table,
+                                   const struct model_live_row *row,
+                                   const struct model_column *column, struct base_err *err);
 /* Returns true if the transaction has read rows of the table on which a write could depend. */
 bool node_txn_has_read(const struct node_session *session, struct base_uuid table_id);
 /* Sets the callbacks through which a standalone store learns which reads a write may depend on.
@@ -298,8 +299,8 @@ void node_session_set_tracker(struct node_session *session, const struct node_tr
  * it is buffered. With NODE_INSERT_GUARDED node_txn_apply then tests the row again. If another
  * session has inserted it meanwhile, that returns CONFLICT if nothing was written, or CONDITION if
  * a cluster has already stored some of the rows. */
-BASE_MUST int node_insert_if_absent(struct node_session *session, const struct base_table *table,
-                                    const struct base_write *spec, enum node_insert_scope scope,
+BASE_MUST int node_insert_if_absent(struct node_session *session, const struct model_table *table,
+                                    const struct model_write *spec, enum node_insert_scope scope,
                                     struct base_err *err);
 /* Starts an asynchronous write (see struct node_async_write). Returns INVALID if the node is not in
  * a cluster. write->done is called only if the result is OK. */
@@ -341,52 +342,9 @@ BASE_MUST int node_session_set_batch(struct node_session *session, bool unlogged
 /* Returns true in unlogged mode, unless the transaction has read a transactional table. */
 bool node_session_is_batch_unlogged(const struct node_session *session);
 
-/* Administration. */
-
-/* Runs a nodetool command (status, ring, info, flush, ...) and appends its result to `json` as one
- * JSON document. Both `ringlet COMMAND` over HTTP and SELECT ringlet_nodetool(...) use it. For an
- * unknown command it returns NOTFOUND with a list of the commands. It returns SYNTAX if the
- * arguments are malformed, whatever the state of the node. */
-BASE_MUST int node_admin(struct node *node, const char *command, const char *const *args,
-                         size_t arg_count, struct base_buf *json, struct base_err *err);
-/* Like node_admin(), but an interrupt of `caller` ends a command that only waits, and the wait for
- * a command that another process runs. */
-BASE_MUST int node_session_admin(struct node_session *caller, const char *command,
-                                 const char *const *args, size_t arg_count, struct base_buf *json,
-                                 struct base_err *err);
-/* Returns the help of the i-th command in order of name, or NULL past the last one. */
-const struct node_command_help *node_admin_command(size_t i);
-/* Returns true if the command modifies the node when it is run with these arguments. Over HTTP such
- * a call requires POST and the node's authentication token. */
-bool node_admin_changes_state(const char *command, const char *const *args, size_t arg_count);
-/* Checks without a node that the command exists and accepts `arg_count` arguments. Returns NOTFOUND
- * or SYNTAX otherwise. */
-BASE_MUST int node_admin_check_usage(const char *command, size_t arg_count, struct base_err *err);
-/* Appends the addresses of the replicas of `token` in a keyspace of `schema` as a JSON array,
- * starting with the nearest on the ring. */
-BASE_MUST int node_endpoints(struct node *node, const struct base_schema *schema,
-                             struct base_slice keyspace, int64_t token, struct base_buf *json,
-                             struct base_err *err);
-/* A snapshot of a keyspace's replica placement. node_replicas_open() takes it on the cluster's
- * event loop. It sets *out to NULL if there is no cluster, or if another process holds the cluster
- * state. */
-struct node_replicas;
-BASE_MUST int node_replicas_open(struct node *node, const struct base_keyspace *keyspace,
-                                 struct node_replicas **out, struct base_err *err);
-void node_replicas_close(struct node_replicas *replicas); /* `replicas` may be NULL */
-/* Appends a description of the replicas that a read would query, such as " asks 2 of 10.0.0.1:7000,
- * 10.0.0.2:7000, 10.0.0.3:7000" or, if `token` is NULL, " asks 2 of the 3 replicas of each
- * partition". */
-BASE_MUST int node_replicas_describe(const struct node_replicas *replicas, int consistency,
-                                     const int64_t *token, struct base_buf *out);
-/* Formats the JSON result of node_admin() as text. With `uses_units`, the sizes that nodetool shows
- * in bytes are shown in KiB, MiB and so on, as with its option -H. */
-BASE_MUST int node_admin_render(const char *command, struct base_slice json, bool uses_units,
-                                struct base_buf *text, struct base_err *err);
-/* Calls `each` for every metric, with its Prometheus name, labels and value. */
-int node_metrics(struct node *node,
-                 int (*each)(void *ctx, const char *name, const char *labels, double value),
-                 void *ctx);
+/* Creates the keyspace system_auth and its tables unless they exist, so that roles can be written
+ * to a store or a cluster that has not served clients yet. */
+BASE_MUST int node_create_auth_tables(struct node_session *session, struct base_err *err);
 
 /* The daemon (cli/node.c). */
 

@@ -7,8 +7,6 @@
 #include "node/core/core.h"
 #include "node/core/types.h"
 
-struct nodei_service;
-
 struct base_err;
 struct node;
 struct nodei_daemon;
@@ -17,8 +15,6 @@ struct nodei_daemon;
 BASE_MUST int nodei_open_configured(const struct node_config *config,
                                     const struct nodei_daemon *daemon, struct node **out,
                                     struct base_err *err);
-
-extern const struct nodei_service *const nodei_services[]; /* NULL-terminated; see services.c */
 
 /* Shared by open.c and fork.c. */
 /* Starts a coordinator-only node: publishes an empty schema, chooses a host id, sets up timestamps,

@@ -31,7 +31,7 @@
 #include "node/cluster/cluster.h"
 #include "node/conflict/conflict.h"
 #include "node/core/core.h"
-#include "cassandra/cassandra.h"
+#include "node/core/features.h"
 #include "node/ipc/ipc.h"
 #include "node/node_private.h"
 #include "node/os/os.h"
@@ -124,7 +124,7 @@ int nodei_start_coordinator_only(struct node *node, struct base_err *err)
 {
     /* The schema and the membership must be at the same epoch. A node that starts without members,
      * including a forked child, therefore starts with an empty schema. */
-    struct base_schema *schema = base_schema_new();
+    struct model_schema *schema = model_schema_new();
     if (!schema)
         return base_err_no_memory(err, "schema");
     nodei_schema_publish(node, schema);
@@ -132,12 +132,12 @@ int nodei_start_coordinator_only(struct node *node, struct base_err *err)
     node->identity.host_id = nodei_uuid_v4(node->random);
     int rc = nodei_timestamps_open(node, err);
     if (rc == BASE_OK && node->location->protocol == NODE_PROTOCOL_NATIVE)
-        return nodei_foreign_open(node, err);
+        return node->features->cassandra.open(node, err);
     /* Role statements hash passwords on the executor, which starts no thread until then. */
     if (rc == BASE_OK && !node->executor)
         rc = node_executor_open(&node->executor, err);
     if (rc == BASE_OK)
-        rc = nodei_cluster_open(node, NULL, nodei_services, err);
+        rc = nodei_cluster_open(node, NULL, err);
     if (rc == BASE_OK)
         node->backend = &nodei_backend_cluster;
     return rc;
@@ -182,7 +182,7 @@ static void stop_node(struct node *node)
     nodei_ipc_close(node);
     nodei_detach(node);
     nodei_cluster_close(node);
-    nodei_foreign_close(node);
+    node->features->cassandra.close(node);
     BASE_ASSERT(!node->sessions);
     nodei_release_ownership(node);
     nodei_history_free(node->history);

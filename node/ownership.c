@@ -24,13 +24,11 @@
 #include "base/log.h"
 #include "base/timestamp/trusted_time.h"
 #include "lsm/fence.h"
-#include "backup/local/backup.h"
-#include "backup/local/checkpoint.h"
-#include "backup/local/snapshots.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/conflict/conflict.h"
 #include "node/core/core.h"
+#include "node/core/features.h"
 #include "node/core/progress.h"
 #include "node/ipc/ipc.h"
 #include "node/node_private.h"
@@ -151,7 +149,7 @@ static int open_store(struct node *node, struct base_err *err)
     options.compaction_rate_bytes_s = s->compaction_throughput;
     options.size_watch = node->guardrails.size_watch.report ? &node->guardrails.size_watch : NULL;
     if (getenv("RINGLET_TEST_COLUMNAR")) /* the tests of SQL have few rows in a partition */
-        options.columnar = BASE_COLUMNAR_ALWAYS;
+        options.columnar = MODEL_COLUMNAR_ALWAYS;
     const int rc = must_keep_old_formats(node, &options.keeps_old_formats, err);
     return rc == BASE_OK ? lsm_open(&options, &node->store, err) : rc;
 }
@@ -218,9 +216,9 @@ static bool flush_non_durable_tables(struct node *node)
 {
     bool done = true;
     struct base_err err = {0};
-    const struct base_schema *schema = node->schema;
+    const struct model_schema *schema = node->schema;
     for (size_t k = 0; schema && k < schema->keyspace_count; k++) {
-        const struct base_keyspace *keyspace = &schema->keyspaces[k];
+        const struct model_keyspace *keyspace = &schema->keyspaces[k];
         for (size_t t = 0; !keyspace->durable_writes && t < keyspace->table_count; t++) {
             struct lsm_table *table = lsm_table_find(node->store, keyspace->tables[t]->id);
             if (!table || lsm_flush(node->store, table, NULL, &err) == BASE_OK)
@@ -246,7 +244,7 @@ static int close_store(struct node *node)
     struct base_err err = {0};
     if (!node->store)
         return BASE_OK;
-    nodei_checkpoints_abandon(node);
+    node->features->backup.release_store(node);
     bool flushed = node->temporary || flush_non_durable_tables(node);
     const uint64_t log_end = lsm_get_log_end(node->store);
     /* keeps the truncation job from using the store while it closes */
@@ -276,7 +274,7 @@ void nodei_release_ownership(struct node *node)
     if (node->executor)
         node_executor_close(node->executor);
     node->executor = NULL;
-    nodei_backups_close(node);
+    node->features->backup.close(node);
     if (owned && node->timestamps.renewal.step)
         nodei_timestamps_close(node);
     if (owned && node->history)
@@ -329,14 +327,14 @@ static int create_for_directory_owner(struct node *node, struct base_err *err)
 /* Resumes the unfinished builds of materialized views, and logs the failures. */
 static void resume_view_builds(struct node *node)
 {
-    struct base_schema *schema = node_schema(node);
+    struct model_schema *schema = node_schema(node);
     for (size_t i = 0; i < schema->table_count; i++) {
-        const struct base_table *table = schema->tables_by_id[i];
+        const struct model_table *table = schema->tables_by_id[i];
         struct base_err err = {0};
         if (table->view && nodei_build_view(node, table->id, &err) != BASE_OK)
             base_logf(node->log, BASE_LOG_ERROR, "%s", err.text);
     }
-    base_schema_release(schema);
+    model_schema_release(schema);
 }
 
 /* Returns CONFIG if an option of an untrusted ringlet.yaml was not applied, because the owner would
@@ -380,7 +378,7 @@ static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, s
     if (rc == BASE_OK)
         rc = create_for_directory_owner(node, err);
     if (rc == BASE_OK && daemon)
-        rc = nodei_snapshots_check_none_copied(node, err);
+        rc = node->features->backup.check_directory(node, err);
     if (rc == BASE_OK)
         rc = open_catalog(node, err);
     if (rc == BASE_OK)
@@ -396,7 +394,7 @@ static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, s
     if (rc == BASE_OK)
         rc = open_store(node, err);
     if (rc == BASE_OK)
-        rc = nodei_backups_open(node, err);
+        rc = node->features->backup.open(node, err);
     if (rc == BASE_OK)
         rc = nodei_schema_open(node, err);
     /* The previous owner may have died after recording a schema change but before publishing it. */
@@ -407,9 +405,8 @@ static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, s
     if (rc == BASE_OK)
         rc = nodei_schema_recover(node, err);
     if (rc == BASE_OK)
-        rc = node->settings.is_cluster_member
-                 ? nodei_cluster_open(node, daemon, nodei_services, err)
-                 : check_standalone(node, err);
+        rc = node->settings.is_cluster_member ? nodei_cluster_open(node, daemon, err)
+                                              : check_standalone(node, err);
     if (rc == BASE_OK)
         rc = nodei_ipc_open(node, err);
     if (rc != BASE_OK)

@@ -34,7 +34,7 @@ static bool are_all_ranges_available(const struct repl *repl, const struct repli
 /* Returns UNAVAILABLE if too few replicas of the token are alive, and sets `check->all_ranges`. */
 static int check_replicas(struct repl *repl, struct repl_availability *check)
 {
-    const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, check->keyspace);
+    const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, check->keyspace);
     const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
     const bool is_plain = check->consistency != BASE_CL_SERIAL;
     struct repli_requirement need;

@@ -397,7 +397,7 @@ int repl_open(const struct repl_config *config, const struct repl_ports *ports,
     base_arena_init(&repl->arena);
     repl->subsystems = subsystems;
     repl->ports = *ports;
-    repl->schema = base_schema_acquire(initial->schema);
+    repl->schema = model_schema_acquire(initial->schema);
     repl->ring = ring_state_acquire(initial->ring);
     repl->version = ring_cluster_version(repl->ring);
     repl->horizon_epoch = ring_repaired_s(repl->ring) ? repl->ring->epoch : 0;
@@ -458,7 +458,7 @@ void repl_close(struct repl *repl)
     base_hash_fini(&repl->calls);
     free(repl->routes);
     free(repl->resolved_seeds);
-    base_schema_release(repl->schema);
+    model_schema_release(repl->schema);
     ring_state_release(repl->ring);
     base_arena_fini(&repl->arena);
     free(repl);

@@ -22,9 +22,9 @@
 
 #include "replication/core/ports.h"
 
-struct base_keyspace;
-struct base_schema;
-struct base_source;
+struct model_keyspace;
+struct model_schema;
+struct model_source;
 struct ring_placement;
 struct ring_state;
 
@@ -65,7 +65,7 @@ void repl_views_each(const struct repl *repl,
                      void *ctx);
 /* Calls `each` for every row in `source`, a read of repl_views_table_id. `each` may take ownership
  * of the progress, and must then leave it zeroed. */
-BASE_MUST int repl_view_progress_read(struct base_source *source, int64_t now_s,
+BASE_MUST int repl_view_progress_read(struct model_source *source, int64_t now_s,
                                       int (*each)(void *ctx, struct base_uuid view_id,
                                                   struct repl_view_progress *progress),
                                       void *ctx, struct base_err *err);
@@ -134,8 +134,8 @@ void repl_set_resolved_seeds(struct repl *repl, const struct base_slice *address
 /* These return the node's lifecycle state, such as JOINING, and a description of it. */
 enum repl_stage repl_stage(const struct repl *repl);
 const char *repl_stage_text(const struct repl *repl);
-struct base_schema *repl_schema(const struct repl *repl); /* borrowed */
-struct ring_state *repl_ring(const struct repl *repl);    /* borrowed */
+struct model_schema *repl_schema(const struct repl *repl); /* borrowed */
+struct ring_state *repl_ring(const struct repl *repl);     /* borrowed */
 uint64_t repl_epoch(const struct repl *repl);
 /* Fills `report` with this node's degraded states (base/health/degraded.h), including those from
  * the `report_degraded` port. A coordinator-only node has none. */
@@ -154,7 +154,7 @@ bool repl_is_alive(const struct repl *repl, struct base_uuid host_id);
  * is borrowed until the next event. Returns NULL if there is no such keyspace, its replication
  * options are invalid, or memory runs out. */
 const struct ring_placement *repl_placement(struct repl *repl,
-                                            const struct base_keyspace *keyspace);
+                                            const struct model_keyspace *keyspace);
 
 /* Returns how many replicas must respond to a read at `consistency`, and in which data centre. */
 struct repl_read_requirement repl_read_requirement(const struct repl *repl,
@@ -166,8 +166,8 @@ struct repl_read_requirement repl_read_requirement(const struct repl *repl,
 /* Returns the version that all members support, or 0 if the node is not in a cluster yet. */
 unsigned repl_version(const struct repl *repl);
 /* Sets the fields of a decoded log entry that depend on the versions of the members in `ring`, the
- * state that it is applied to. Call it before base_schema_apply(). */
-void repl_change_set_features(struct base_change *change, const struct ring_state *ring);
+ * state that it is applied to. Call it before model_schema_apply(). */
+void repl_change_set_features(struct model_change *change, const struct ring_state *ring);
 /* Returns whether all members support the feature. */
 bool repl_has_feature(const struct repl *repl, enum repl_feature feature);
 /* Returns INVALID unless all members support the feature. `err` names the members that do not. */

@@ -770,7 +770,7 @@ static int make_snapshot(struct ringi_transition *step, const struct ring_member
 }
 
 int ring_state_apply(const struct ring_state *state, const struct ring_change *c, uint64_t epoch,
-                     const struct base_schema *schema, struct ring_state **out,
+                     const struct model_schema *schema, struct ring_state **out,
                      struct base_err *err)
 {
     *out = NULL;
@@ -808,7 +808,7 @@ int ring_state_apply(const struct ring_state *state, const struct ring_change *c
 }
 
 int ring_state_advance(const struct ring_state *state, uint64_t epoch,
-                       const struct base_schema *before, const struct base_schema *after,
+                       const struct model_schema *before, const struct model_schema *after,
                        struct ring_state **out, struct base_err *err)
 {
     struct ringi_transition step = {

@@ -19,8 +19,8 @@
 
 #include "base/arena.h"
 
-struct base_options;
-struct base_schema;
+struct model_options;
+struct model_schema;
 struct ring_dc_rf;
 struct ring_move;
 struct ring_moves;
@@ -210,7 +210,7 @@ bool ring_is_keyspace_stable(const struct ring_state *state, struct base_slice k
 bool ring_is_data_stale(const struct ring_state *before, const struct ring_state *after,
                         struct base_uuid host_id, struct base_slice keyspace);
 
-/* Topology changes: the payload of a log entry of kind BASE_CHANGE_TOPOLOGY. */
+/* Topology changes: the payload of a log entry of kind MODEL_CHANGE_TOPOLOGY. */
 
 enum ring_change_kind {
     /* The first log entry. Sets the cluster id and name, and adds the first member as a NORMAL
@@ -312,14 +312,15 @@ BASE_MUST int ring_change_decode(struct base_arena *arena, struct base_slice byt
  * Returns EXISTS, NOTFOUND, BUSY, INVALID, VERSION (the member's version is below the cluster's),
  * LIMIT or NOMEM, with a message for the user. */
 BASE_MUST int ring_state_apply(const struct ring_state *state, const struct ring_change *change,
-                               uint64_t epoch, const struct base_schema *schema,
+                               uint64_t epoch, const struct model_schema *schema,
                                struct ring_state **out, struct base_err *err);
 /* Sets *out to a new snapshot with the same members at `epoch`, after the schema changed from
  * `before` to `after` (either may be NULL). Starts range movements for keyspaces whose replication
  * changed. */
 BASE_MUST int ring_state_advance(const struct ring_state *state, uint64_t epoch,
-                                 const struct base_schema *before, const struct base_schema *after,
-                                 struct ring_state **out, struct base_err *err);
+                                 const struct model_schema *before,
+                                 const struct model_schema *after, struct ring_state **out,
+                                 struct base_err *err);
 
 /* Token allocation. */
 
@@ -368,14 +369,14 @@ struct ring_placement {
 /* Sets *out to a new placement with one reference. It includes the pending ranges of `keyspace`;
  * with an empty name it is the placement after all movements have finished.
  *
- * `replication` is as in base_keyspace, validated by cql/. Its class is SimpleStrategy,
+ * `replication` is as in model_keyspace, validated by cql/. Its class is SimpleStrategy,
  * NetworkTopologyStrategy, LocalStrategy (only the member `local`) or EverywhereStrategy. As in
  * Cassandra, NetworkTopologyStrategy uses every rack of a data centre before it repeats one. A data
  * centre with fewer members than its factor has one replica per member.
  *
  * Returns INVALID for an unknown class or an invalid factor, or NOMEM. */
 BASE_MUST int ring_placement_new(struct ring_state *state, struct base_slice keyspace,
-                                 const struct base_options *replication, struct base_uuid local,
+                                 const struct model_options *replication, struct base_uuid local,
                                  struct ring_placement **out, struct base_err *err);
 /* Add and drop a reference. Both are thread-safe. Dropping the last reference frees the placement;
  * NULL is ignored. */

@@ -500,8 +500,8 @@ static int compute_moves(struct move_builder *m, const struct ring_placement *ol
 }
 
 /* Computes one keyspace's moves from its placements before and after the change. */
-static int compute_keyspace_moves(struct move_builder *m, const struct base_keyspace *before,
-                                  const struct base_keyspace *after, const struct ring_span *spans,
+static int compute_keyspace_moves(struct move_builder *m, const struct model_keyspace *before,
+                                  const struct model_keyspace *after, const struct ring_span *spans,
                                   size_t span_count)
 {
     static const struct base_uuid zero_id;
@@ -550,9 +550,9 @@ static bool same_moves(const struct keyspace_moves *a, const struct keyspace_mov
     return true;
 }
 
-static bool uses_local_strategy(const struct base_keyspace *keyspace)
+static bool uses_local_strategy(const struct model_keyspace *keyspace)
 {
-    return base_slice_equal(base_options_get(&keyspace->replication, "class"),
+    return base_slice_equal(model_options_get(&keyspace->replication, "class"),
                             BASE_SLICE_LIT("LocalStrategy"));
 }
 
@@ -560,7 +560,7 @@ static bool uses_local_strategy(const struct base_keyspace *keyspace)
  * computation. */
 struct move_inputs {
     /* `before` is NULL if the keyspace is new or has no data to move */
-    const struct base_keyspace *before, *after;
+    const struct model_keyspace *before, *after;
     const struct ring_moves *old;  /* its moves in the previous snapshot, or NULL */
     const struct ring_span *spans; /* the token ranges of this keyspace that the change names */
     size_t span_count;
@@ -570,13 +570,13 @@ struct move_inputs {
 /* Collects the inputs for the moves of the keyspace `after`, and decides whether the transition can
  * affect those moves. */
 static struct move_inputs get_move_inputs(const struct ringi_transition *step,
-                                          const struct base_keyspace *after)
+                                          const struct model_keyspace *after)
 {
     struct move_inputs c = {.after = after};
     const struct ring_change *change = step->change;
     if (uses_local_strategy(after) || !step->schema_before)
         return c;
-    c.before = base_schema_keyspace(step->schema_before, after->name);
+    c.before = model_schema_keyspace(step->schema_before, after->name);
     c.old = ring_find_keyspace_moves(step->before, after->name);
     for (size_t i = 0; change && i < change->span_count; i++) {
         if (!base_slice_equal(change->spans[i].keyspace, after->name))
@@ -587,7 +587,7 @@ static struct move_inputs get_move_inputs(const struct ringi_transition *step,
     }
     c.needs_recompute =
         c.before && (step->may_change_placement || c.span_count ||
-                     !base_options_equal(&c.before->replication, &after->replication));
+                     !model_options_equal(&c.before->replication, &after->replication));
     return c;
 }
 
@@ -598,8 +598,8 @@ static bool are_inputs_equal(const struct move_inputs *a, const struct move_inpu
     return a->old == b->old && a->needs_recompute == b->needs_recompute && !a->span_count &&
            !b->span_count && !a->before == !b->before &&
            (!a->needs_recompute ||
-            (base_options_equal(&a->before->replication, &b->before->replication) &&
-             base_options_equal(&a->after->replication, &b->after->replication)));
+            (model_options_equal(&a->before->replication, &b->before->replication) &&
+             model_options_equal(&a->after->replication, &b->after->replication)));
 }
 
 /* Computes the moves of each of the `count` keyspaces into `all`, and links keyspaces with equal

@@ -201,13 +201,13 @@ static int build_ranges(struct ring_placement *p, struct walk *w)
 /* Strategies. */
 
 /* SimpleStrategy: `replication_factor` replicas per range, regardless of data centre and rack. */
-static int build_simple(struct ring_placement *p, const struct base_options *options,
+static int build_simple(struct ring_placement *p, const struct model_options *options,
                         struct base_uuid local, struct base_err *err)
 {
     struct walk w;
     unsigned rf;
     (void)local;
-    struct base_slice text = base_options_get(options, "replication_factor");
+    struct base_slice text = model_options_get(options, "replication_factor");
     if (!text.data || !parse_factor(text, &rf))
         return invalid_factor_error(err, BASE_SLICE_LIT("replication_factor"), text);
     int rc = walk_init(&w, p->state, false);
@@ -241,7 +241,7 @@ static int compare_dcs(const void *a, const void *b)
 /* Sets the factor of each data centre from the options. `replication_factor` applies to every
  * existing data centre that they do not name. */
 static int set_dc_factors(struct ring_placement *p, struct walk *w,
-                          const struct base_options *options, struct base_err *err)
+                          const struct model_options *options, struct base_err *err)
 {
     int rc = BASE_OK;
     unsigned rf, default_rf = 0;
@@ -249,7 +249,7 @@ static int set_dc_factors(struct ring_placement *p, struct walk *w,
     if (!p->dcs)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < options->count && rc == BASE_OK; i++) {
-        const struct base_option *o = &options->items[i];
+        const struct model_option *o = &options->items[i];
         if (base_slice_equal(o->key, BASE_SLICE_LIT("class")))
             continue;
         if (!parse_factor(o->value, &rf))
@@ -257,7 +257,7 @@ static int set_dc_factors(struct ring_placement *p, struct walk *w,
         if (!base_slice_equal(o->key, BASE_SLICE_LIT("replication_factor")))
             rc = add_dc_factor(p, o->key, rf);
     }
-    struct base_slice default_rf_text = base_options_get(options, "replication_factor");
+    struct base_slice default_rf_text = model_options_get(options, "replication_factor");
     bool has_default_rf = default_rf_text.data && parse_factor(default_rf_text, &default_rf);
     for (size_t d = 0; d < w->dc_count && rc == BASE_OK; d++) {
         size_t i = 0;
@@ -275,7 +275,7 @@ static int set_dc_factors(struct ring_placement *p, struct walk *w,
     return rc;
 }
 
-static int build_network_topology(struct ring_placement *p, const struct base_options *options,
+static int build_network_topology(struct ring_placement *p, const struct model_options *options,
                                   struct base_uuid local, struct base_err *err)
 {
     struct walk w;
@@ -305,7 +305,7 @@ static int build_single_range(struct ring_placement *p, const uint16_t *members,
 }
 
 /* LocalStrategy: the member `local` is the only replica. There is none if it is not a member. */
-static int build_local(struct ring_placement *p, const struct base_options *options,
+static int build_local(struct ring_placement *p, const struct model_options *options,
                        struct base_uuid local, struct base_err *err)
 {
     (void)options;
@@ -320,7 +320,7 @@ static int build_local(struct ring_placement *p, const struct base_options *opti
 }
 
 /* EverywhereStrategy: every member that owns tokens is a replica of all tokens. */
-static int build_everywhere(struct ring_placement *p, const struct base_options *options,
+static int build_everywhere(struct ring_placement *p, const struct model_options *options,
                             struct base_uuid local, struct base_err *err)
 {
     (void)options;
@@ -339,7 +339,7 @@ static int build_everywhere(struct ring_placement *p, const struct base_options 
 
 static const struct {
     const char *name;
-    int (*make)(struct ring_placement *p, const struct base_options *options,
+    int (*make)(struct ring_placement *p, const struct model_options *options,
                 struct base_uuid local, struct base_err *err);
 } strategies[] = {
     {"SimpleStrategy", build_simple},
@@ -400,12 +400,12 @@ static int overlay_moves(struct ring_placement *p, const struct ring_moves *move
 /* Placements. */
 
 int ring_placement_new(struct ring_state *state, struct base_slice keyspace,
-                       const struct base_options *replication, struct base_uuid local,
+                       const struct model_options *replication, struct base_uuid local,
                        struct ring_placement **out, struct base_err *err)
 {
     const struct ring_moves *moves =
         keyspace.len ? ring_find_keyspace_moves(state, keyspace) : NULL;
-    struct base_slice class = base_options_get(replication, "class");
+    struct base_slice class = model_options_get(replication, "class");
     size_t k = 0;
     *out = NULL;
     while (k < BASE_COUNT(strategies) &&

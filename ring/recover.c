@@ -69,7 +69,7 @@ int ringi_check_recovery(const struct ring_state *state, const struct ring_chang
 }
 
 int ringi_apply_recovery(const struct ring_state *state, const struct ring_change *c,
-                         const struct base_schema *schema, struct ring_state **out,
+                         const struct model_schema *schema, struct ring_state **out,
                          struct base_err *err)
 {
     struct ring_state *before = ring_state_acquire((struct ring_state *)state), *next = NULL;

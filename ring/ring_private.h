@@ -6,7 +6,7 @@
 
 struct base_arena;
 struct base_err;
-struct base_schema;
+struct model_schema;
 struct ring_change;
 struct ring_member;
 struct ring_owner;
@@ -63,7 +63,7 @@ BASE_MUST int ringi_check_recovery(const struct ring_state *state, const struct 
 /* Sets *out to a new snapshot at epoch `since` without the lost members. The change must have
  * passed ringi_check_recovery(). */
 BASE_MUST int ringi_apply_recovery(const struct ring_state *state, const struct ring_change *change,
-                                   const struct base_schema *schema, struct ring_state **out,
+                                   const struct model_schema *schema, struct ring_state **out,
                                    struct base_err *err);
 
 /* Pending ranges (moves.c).
@@ -81,7 +81,7 @@ struct ringi_transition { /* the transition from one snapshot to the next */
     struct ring_state *next;          /* its epoch, members and ring are already set */
     const uint16_t *map;              /* the index in `next` of each member of `before` */
     const struct ring_change *change; /* NULL for a schema change */
-    const struct base_schema *schema_before, *schema_after;
+    const struct model_schema *schema_before, *schema_after;
     /* True if the change may alter tokens or members, so that placements must be recomputed even
      * for keyspaces whose replication options are unchanged. */
     bool may_change_placement;

@@ -28,9 +28,7 @@ libserver_la_SOURCES = \
 	server/native/response.c \
 	server/native/startup.c \
 	server/server.h \
-	server/services.c
-# Libraries for a program whose node serves clients.
-SERVER_LIBS = libserver.la $(NODE_LIBS)
+	server/features.c
 # The dashboard's files, embedded as data. A module is listed after the modules that it imports.
 dashboard_modules = \
 	server/dashboard/page/dom.js \

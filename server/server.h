@@ -2,10 +2,8 @@
 #ifndef SERVER_SERVER_H
 #define SERVER_SERVER_H
 
-struct nodei_service;
-
-/* The native protocol server, the dashboard and the HTTP API, as a value for node_config.services.
- * The node's options decide which addresses they listen on. */
-extern const struct nodei_service *const server_services[];
+/* The value for node_config.features: all features, the native protocol server, the dashboard and
+ * the HTTP API. The node's options decide which addresses the servers listen on. */
+extern const struct node_features server_features;
 
 #endif

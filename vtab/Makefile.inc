@@ -69,7 +69,7 @@ ringlet_la_SOURCES =
 ringlet_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version -shared -rpath $(pkglibdir) \
 	-export-symbols-regex '^sqlite3_ringlet_init$$' \
 	-Wl,-Bsymbolic -Wl,-z,defs
-ringlet_la_LIBADD = libvtab.la $(SERVER_LIBS)
+ringlet_la_LIBADD = libvtab.la $(NODE_LIBS)
 
 # Users and tests load the extension from this path.
 ringlet.so: ringlet.la

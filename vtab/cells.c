@@ -35,14 +35,14 @@ static int32_t get_ttl(struct vtabi_write *w, int64_t expires_s)
     if (expires_s == VTABI_EXPIRY_NEVER)
         return 0;
     const int64_t left_s = expires_s - vtabi_write_get_now_s(w);
-    return left_s < 1 ? 1 : left_s > BASE_TTL_MAX ? BASE_TTL_MAX : (int32_t)left_s;
+    return left_s < 1 ? 1 : left_s > MODEL_TTL_MAX ? MODEL_TTL_MAX : (int32_t)left_s;
 }
 
-static void set_cell_expiry(struct vtabi_write *w, struct base_cell *cell, int64_t expires_s)
+static void set_cell_expiry(struct vtabi_write *w, struct model_cell *cell, int64_t expires_s)
 {
     cell->ttl = get_ttl(w, expires_s);
     cell->local_s = cell->ttl ? expires_s : 0;
-    cell->flags = cell->ttl ? BASE_CELL_EXPIRING : 0;
+    cell->flags = cell->ttl ? MODEL_CELL_EXPIRING : 0;
 }
 
 static int fail_unknown_expiry(const struct vtabi_write *w)
@@ -57,86 +57,88 @@ static int fail_unknown_expiry(const struct vtabi_write *w)
 
 /* Writes one cell per element. List positions come from the node's clock, regardless of the write's
  * timestamp, so that later appends and prepends land at the right end. */
-static int put_elements(const struct vtabi_write *w, struct base_row_builder *row,
-                        struct base_cell_splitter *it, const struct base_cell *prototype)
+static int put_elements(const struct vtabi_write *w, struct model_row_builder *row,
+                        struct model_cell_splitter *it, const struct model_cell *prototype)
 {
     enum { TICKS_PER_US = 10 };
-    bool is_list = it->type->kind == BASE_TYPE_LIST, end = false;
+    bool is_list = it->type->kind == MODEL_TYPE_LIST, end = false;
     uint8_t node[8];
     int64_t ticks = 0;
     if (is_list)
         node_random(node, sizeof node);
     for (;; ticks++) {
-        struct base_cell cell = *prototype;
+        struct model_cell cell = *prototype;
         struct base_uuid position;
         if (is_list && ticks % TICKS_PER_US == 0)
             ticks = node_timestamp(w->table->link->node) * TICKS_PER_US;
         if (is_list)
-            position = base_list_position(ticks, node);
-        int rc = base_cell_splitter_next(it, is_list ? &position : NULL, &cell, &end, w->err);
+            position = model_list_position(ticks, node);
+        int rc = model_cell_splitter_next(it, is_list ? &position : NULL, &cell, &end, w->err);
         if (rc != BASE_OK || end)
             return rc;
-        rc = base_row_put_cell(row, &cell);
+        rc = model_row_put_cell(row, &cell);
         if (rc != BASE_OK)
             return rc;
     }
 }
 
 /* Writes the tombstone that precedes the elements of a collection that is replaced. */
-static int put_collection_deletion(struct vtabi_write *w, struct base_row_builder *row,
-                                   const struct base_column *column)
+static int put_collection_deletion(struct vtabi_write *w, struct model_row_builder *row,
+                                   const struct model_column *column)
 {
-    const struct base_cell deletion = {.column = column->id,
-                                       .ts = w->ts - 1,
-                                       .flags = BASE_CELL_COMPLEX_DELETION,
-                                       .local_s = vtabi_write_get_now_s(w)};
-    return base_row_put_cell(row, &deletion);
+    const struct model_cell deletion = {.column = column->id,
+                                        .ts = w->ts - 1,
+                                        .flags = MODEL_CELL_COMPLEX_DELETION,
+                                        .local_s = vtabi_write_get_now_s(w)};
+    return model_row_put_cell(row, &deletion);
 }
 
 /* Replaces a collection with the serialized value of `whole`, which also supplies the timestamp and
  * the expiry of the elements. */
-static int put_collection(struct vtabi_write *w, struct base_row_builder *row,
-                          const struct base_column *column, struct base_cell whole)
+static int put_collection(struct vtabi_write *w, struct model_row_builder *row,
+                          const struct model_column *column, struct model_cell whole)
 {
-    struct base_cell_splitter it = {0};
+    struct model_cell_splitter it = {0};
     int rc = put_collection_deletion(w, row, column);
     if (rc == BASE_OK)
-        rc = base_cell_splitter_begin(&it, column->type, whole.value, w->err);
+        rc = model_cell_splitter_begin(&it, column->type, whole.value, w->err);
     whole.value = (struct base_slice){0};
     if (rc == BASE_OK)
         rc = put_elements(w, row, &it, &whole);
-    base_cell_splitter_fini(&it);
+    model_cell_splitter_fini(&it);
     return rc;
 }
 
 /* Copies the live cells of a column from w->old, with the write's timestamp. If the statement sets
  * ttl, the cells take the row's new expiry time, except that static cells, which other rows share,
  * never take an earlier one. Otherwise they keep theirs. Returns CORRUPT, NOMEM or LIMIT. */
-static int copy_cells(struct vtabi_write *w, struct base_row_builder *row,
-                      const struct base_column *column, bool *wrote)
+static int copy_cells(struct vtabi_write *w, struct model_row_builder *row,
+                      const struct model_column *column, bool *wrote)
 {
-    const struct base_live_row *old = &w->old->live;
-    const bool is_static = column->kind == BASE_COLUMN_STATIC;
-    bool needs_deletion = base_type_is_multicell(column->type); /* as in an assignment */
-    struct base_row head;
-    struct base_cell cell;
+    const struct model_live_row *old = &w->old->live;
+    const bool is_static = column->kind == MODEL_COLUMN_STATIC;
+    bool needs_deletion = model_type_is_multicell(column->type); /* as in an assignment */
+    struct model_row head;
+    struct model_cell cell;
     int rc = BASE_OK, n = 0;
-    if (!base_row_decode(is_static ? old->static_row : old->row, &head))
+    if (!model_row_decode(is_static ? old->static_row : old->row, &head))
         return BASE_E_CORRUPT;
-    struct base_cells it = base_cells_begin(&head);
-    while (rc == BASE_OK && (n = base_cells_next(&it, &cell)) > 0 && cell.column <= column->id) {
-        if (cell.column < column->id || cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION))
+    struct model_cells it = model_cells_begin(&head);
+    while (rc == BASE_OK && (n = model_cells_next(&it, &cell)) > 0 && cell.column <= column->id) {
+        if (cell.column < column->id ||
+            cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION))
             continue;
         if (needs_deletion)
             rc = put_collection_deletion(w, row, column);
         needs_deletion = false;
-        const bool lives_longer = !(cell.flags & BASE_CELL_EXPIRING) || cell.local_s > w->expires_s;
+        const bool lives_longer =
+            !(cell.flags & MODEL_CELL_EXPIRING) || cell.local_s > w->expires_s;
         if (is_static && old->ckey.len ? !lives_longer : w->has_ttl || lives_longer)
             set_cell_expiry(w, &cell, w->expires_s);
         cell.ts = w->ts;
         *wrote = true;
         if (rc == BASE_OK)
-            rc = base_row_put_cell(row, &cell);
+            rc = model_row_put_cell(row, &cell);
     }
     return n < 0 ? BASE_E_CORRUPT : rc;
 }
@@ -158,7 +160,7 @@ static uint64_t get_old_counter_value(const struct vtabi_write *w, int column)
  * requires the value of the last row. Does nothing for other counters. Returns NOMEM on failure. */
 static int deduct_earlier_increments(struct vtabi_write *w, int column, uint64_t *increment)
 {
-    if (w->insert || vtabi_write_get_column(w, column)->kind != BASE_COLUMN_STATIC)
+    if (w->insert || vtabi_write_get_column(w, column)->kind != MODEL_COLUMN_STATIC)
         return BASE_OK;
     uint64_t *added = vtabi_key_set_get_value(&w->table->static_increments, w->old_pkey, column);
     if (!added)
@@ -173,7 +175,7 @@ int vtabi_check_counter_insert(struct vtabi_write *w)
     const struct vtabi_table *table = w->table;
     const struct vtabi_binding *binding = w->binding;
     bool any = false;
-    if (!base_table_has_counters(binding->table))
+    if (!model_table_has_counters(binding->table))
         return BASE_OK;
     if (w->conflict != SQLITE_ABORT)
         return base_err_set(w->err, BASE_E_INVALID,
@@ -196,7 +198,7 @@ int vtabi_check_counter_insert(struct vtabi_write *w)
  * digest of what the scan read, and counts as assigned only if it differs. */
 bool vtabi_is_assigned(const struct vtabi_write *w, int column)
 {
-    struct base_sql_value value;
+    struct model_sql_value value;
     if (w->insert)
         return true;
     if (sqlite3_value_nochange(w->argv[column]))
@@ -213,7 +215,7 @@ bool vtabi_is_assigned(const struct vtabi_write *w, int column)
     return has_differed ? *has_differed : differs;
 }
 
-void vtabi_get_new_value(struct vtabi_write *w, int column, struct base_sql_value *out)
+void vtabi_get_new_value(struct vtabi_write *w, int column, struct model_sql_value *out)
 {
     const struct vtabi_declared_column *declared =
         &w->table->declared[column - w->table->first_user_column];
@@ -222,15 +224,15 @@ void vtabi_get_new_value(struct vtabi_write *w, int column, struct base_sql_valu
     else
         vtabi_value_get(w->argv[column], out);
     /* Comparisons convert a REAL to SQLite's text, so a write must store that text too. */
-    if (out->kind == BASE_SQL_REAL && vtabi_write_get_column(w, column) &&
-        base_type_is_textual(vtabi_write_get_column(w, column)->type))
-        *out = (struct base_sql_value){.kind = BASE_SQL_TEXT,
-                                       .bytes = vtabi_value_get_text(w->argv[column])};
+    if (out->kind == MODEL_SQL_REAL && vtabi_write_get_column(w, column) &&
+        model_type_is_textual(vtabi_write_get_column(w, column)->type))
+        *out = (struct model_sql_value){.kind = MODEL_SQL_TEXT,
+                                        .bytes = vtabi_value_get_text(w->argv[column])};
     /* A CSV file has an empty field for NULL, which an import passes as empty text. */
-    if (out->kind == BASE_SQL_TEXT && out->bytes.len == 0 && w->insert &&
-        !base_type_is_textual(vtabi_write_get_column(w, column)->type))
-        out->kind = BASE_SQL_NULL;
-    if (BASE_LIKELY(out->kind != BASE_SQL_NULL))
+    if (out->kind == MODEL_SQL_TEXT && out->bytes.len == 0 && w->insert &&
+        !model_type_is_textual(vtabi_write_get_column(w, column)->type))
+        out->kind = MODEL_SQL_NULL;
+    if (BASE_LIKELY(out->kind != MODEL_SQL_NULL))
         return;
     if (declared->default_value.kind != VTABI_DEFAULT_NONE &&
         (w->insert || (w->conflict == SQLITE_REPLACE && declared->is_not_null)))
@@ -240,22 +242,23 @@ void vtabi_get_new_value(struct vtabi_write *w, int column, struct base_sql_valu
 
 bool vtabi_is_new_value_null(struct vtabi_write *w, int column)
 {
-    struct base_sql_value value;
+    struct model_sql_value value;
     vtabi_get_new_value(w, column, &value);
-    return value.kind == BASE_SQL_NULL;
+    return value.kind == MODEL_SQL_NULL;
 }
 
-int vtabi_serialize_new_value(struct vtabi_write *w, int column, const struct base_sql_value *value)
+int vtabi_serialize_new_value(struct vtabi_write *w, int column,
+                              const struct model_sql_value *value)
 {
-    const struct base_type *type = vtabi_write_get_column(w, column)->type;
-    if (type->kind == BASE_TYPE_DOUBLE && value->kind == BASE_SQL_INTEGER &&
+    const struct model_type *type = vtabi_write_get_column(w, column)->type;
+    if (type->kind == MODEL_TYPE_DOUBLE && value->kind == MODEL_SQL_INTEGER &&
         w->table->declared[column - w->table->first_user_column].format == VTABI_FORMAT_NUMBER &&
         (__int128)(double)value->integer != value->integer)
         return base_err_set(w->err, BASE_E_INVALID,
                             "NUMERIC is stored as a double, which would round %lld: declare the "
                             "column as INTEGER, or as DECIMAL without a size",
                             (long long)value->integer);
-    return base_sql_to_column(type, value, &w->w->value, w->err);
+    return model_sql_to_column(type, value, &w->w->value, w->err);
 }
 
 int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc)
@@ -265,33 +268,35 @@ int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc)
 }
 
 /* Writes a tombstone for the column. */
-static int put_null(struct vtabi_write *w, struct base_row_builder *row,
-                    const struct base_column *c)
+static int put_null(struct vtabi_write *w, struct model_row_builder *row,
+                    const struct model_column *c)
 {
-    struct base_cell cell = {
-        .column = c->id, .ts = w->ts, .local_s = vtabi_write_get_now_s(w), .flags = BASE_CELL_DEAD};
-    if (base_type_is_multicell(c->type))
-        cell.flags = BASE_CELL_COMPLEX_DELETION;
-    return base_row_put_cell(row, &cell);
+    struct model_cell cell = {.column = c->id,
+                              .ts = w->ts,
+                              .local_s = vtabi_write_get_now_s(w),
+                              .flags = MODEL_CELL_DEAD};
+    if (model_type_is_multicell(c->type))
+        cell.flags = MODEL_CELL_COMPLEX_DELETION;
+    return model_row_put_cell(row, &cell);
 }
 
 /* Writes a non-NULL value with the write's timestamp and expiry time. */
-static int put_value(struct vtabi_write *w, struct base_row_builder *row,
-                     const struct base_column *c, struct base_slice value)
+static int put_value(struct vtabi_write *w, struct model_row_builder *row,
+                     const struct model_column *c, struct base_slice value)
 {
-    const int64_t expires_s = c->kind == BASE_COLUMN_STATIC ? w->static_expires_s : w->expires_s;
-    const bool is_multicell = base_type_is_multicell(c->type);
+    const int64_t expires_s = c->kind == MODEL_COLUMN_STATIC ? w->static_expires_s : w->expires_s;
+    const bool is_multicell = model_type_is_multicell(c->type);
     if (expires_s == VTABI_EXPIRY_NEVER && !is_multicell)
-        return base_row_put_value(row, c->id, value);
+        return model_row_put_value(row, c->id, value);
     if (expires_s == VTABI_EXPIRY_UNKNOWN)
         return fail_unknown_expiry(w);
-    struct base_cell cell = {.column = c->id, .ts = w->ts, .value = value};
+    struct model_cell cell = {.column = c->id, .ts = w->ts, .value = value};
     set_cell_expiry(w, &cell, expires_s);
-    return is_multicell ? put_collection(w, row, c, cell) : base_row_put_cell(row, &cell);
+    return is_multicell ? put_collection(w, row, c, cell) : model_row_put_cell(row, &cell);
 }
 
 /* Writes the increment that changes a counter from the value that the statement read to `count`. */
-static int put_counter(struct vtabi_write *w, struct base_row_builder *row, int column,
+static int put_counter(struct vtabi_write *w, struct model_row_builder *row, int column,
                        uint64_t count, bool *wrote)
 {
     struct base_buf *value = &w->w->value;
@@ -305,24 +310,24 @@ static int put_counter(struct vtabi_write *w, struct base_row_builder *row, int 
         return rc;
     node_random(host, sizeof host);
     base_buf_reset(value);
-    rc = base_counter_put(host, 1, (int64_t)increment, value);
-    const struct base_cell cell = {.column = vtabi_write_get_column(w, column)->id,
-                                   .ts = w->ts,
-                                   .flags = BASE_CELL_COUNTER,
-                                   .value = base_buf_view(value)};
+    rc = model_counter_put(host, 1, (int64_t)increment, value);
+    const struct model_cell cell = {.column = vtabi_write_get_column(w, column)->id,
+                                    .ts = w->ts,
+                                    .flags = MODEL_CELL_COUNTER,
+                                    .value = base_buf_view(value)};
     *wrote = true;
-    return rc == BASE_OK ? base_row_put_cell(row, &cell) : rc;
+    return rc == BASE_OK ? model_row_put_cell(row, &cell) : rc;
 }
 
 /* Writes one column if the statement assigns it. INSERT skips a NULL. Sets *wrote if it wrote
  * something. */
-static int put_column(struct vtabi_write *w, struct base_row_builder *row, int column, bool *wrote)
+static int put_column(struct vtabi_write *w, struct model_row_builder *row, int column, bool *wrote)
 {
-    const struct base_column *c = vtabi_write_get_column(w, column);
-    struct base_sql_value sql;
+    const struct model_column *c = vtabi_write_get_column(w, column);
+    struct model_sql_value sql;
     struct base_slice value = {0};
     uint8_t scratch[sizeof(uint64_t)];
-    const bool is_counter = c->type->kind == BASE_TYPE_COUNTER;
+    const bool is_counter = c->type->kind == MODEL_TYPE_COUNTER;
     /* In UPDATE ... FROM, a counter that is assigned its old value looks unassigned. If it is
      * static, earlier rows of the partition may have changed it, and this row must then change it
      * back. In all other cases put_counter() finds an increment of 0 and writes nothing. */
@@ -337,15 +342,15 @@ static int put_column(struct vtabi_write *w, struct base_row_builder *row, int c
     }
     base_buf_reset(&w->w->value);
     vtabi_get_new_value(w, column, &sql);
-    if (sql.kind == BASE_SQL_NULL && w->insert)
+    if (sql.kind == MODEL_SQL_NULL && w->insert)
         return BASE_OK;
-    if (sql.kind != BASE_SQL_NULL) {
+    if (sql.kind != MODEL_SQL_NULL) {
         int rc = vtabi_serialize_new_value(w, column, &sql);
         if (rc != BASE_OK)
             return vtabi_wrap_write_error(w, column, rc);
         value = base_buf_view(&w->w->value);
     }
-    if (is_counter && sql.kind != BASE_SQL_NULL)
+    if (is_counter && sql.kind != MODEL_SQL_NULL)
         return put_counter(w, row, column, base_get_be64(value.data), wrote);
     if (is_counter)
         return vtabi_wrap_write_error(
@@ -354,13 +359,13 @@ static int put_column(struct vtabi_write *w, struct base_row_builder *row, int c
                          "cannot set a counter to NULL, because it would ignore later increments: "
                          "set it to 0, or add to coalesce(counter, 0)"));
     *wrote = true;
-    int rc = sql.kind == BASE_SQL_NULL ? put_null(w, row, c) : put_value(w, row, c, value);
+    int rc = sql.kind == MODEL_SQL_NULL ? put_null(w, row, c) : put_value(w, row, c, value);
     return rc == BASE_OK ? rc : vtabi_wrap_write_error(w, column, rc);
 }
 
 /* Writes the assigned columns of one kind, regular or static. */
-static int put_columns(struct vtabi_write *w, struct base_row_builder *row,
-                       enum base_column_kind kind, bool *wrote)
+static int put_columns(struct vtabi_write *w, struct model_row_builder *row,
+                       enum model_column_kind kind, bool *wrote)
 {
     int rc = BASE_OK;
     for (int i = 0; rc == BASE_OK && i < w->binding->cell_count; i++)
@@ -371,12 +376,12 @@ static int put_columns(struct vtabi_write *w, struct base_row_builder *row,
 
 /* Writes all columns of one kind. Those that the statement does not assign are copied from w->old,
  * even if they were added after the virtual table was declared. */
-static int put_all_columns(struct vtabi_write *w, struct base_row_builder *row,
-                           enum base_column_kind kind, bool *wrote)
+static int put_all_columns(struct vtabi_write *w, struct model_row_builder *row,
+                           enum model_column_kind kind, bool *wrote)
 {
     int rc = BASE_OK;
     for (uint32_t id = 0; rc == BASE_OK && id < w->binding->id_count; id++) {
-        const struct base_column *c = base_table_column_by_id(w->schema, id);
+        const struct model_column *c = model_table_column_by_id(w->schema, id);
         const int column = w->binding->declared_by_id[id];
         if (!c || c->kind != kind)
             continue;
@@ -386,37 +391,37 @@ static int put_all_columns(struct vtabi_write *w, struct base_row_builder *row,
     return rc;
 }
 
-static int put_row_marker(struct vtabi_write *w, struct base_row_builder *row)
+static int put_row_marker(struct vtabi_write *w, struct model_row_builder *row)
 {
     if (w->expires_s == VTABI_EXPIRY_UNKNOWN)
         return base_err_wrap(w->err, fail_unknown_expiry(w), "%s", w->table->name);
-    return base_row_put_liveness(row, get_ttl(w, w->expires_s), w->expires_s);
+    return model_row_put_liveness(row, get_ttl(w, w->expires_s), w->expires_s);
 }
 
 /* Returns true if the UPDATE sets ttl and may thereby change the expiry of unassigned static
  * values. Permanent ones can change only if the partition has no rows. */
 static bool renews_static_row(const struct vtabi_write *w)
 {
-    const struct base_live_row *old = w->old && w->has_ttl ? &w->old->live : NULL;
+    const struct model_live_row *old = w->old && w->has_ttl ? &w->old->live : NULL;
     return old && old->static_row.len &&
-           (!old->ckey.len || old->static_row.data[0] & BASE_ROW_MORTAL);
+           (!old->ckey.len || old->static_row.data[0] & MODEL_ROW_MORTAL);
 }
 
 int vtabi_build_static_row(struct vtabi_write *w, bool *wrote)
 {
-    struct base_row_builder row;
+    struct model_row_builder row;
     *wrote = false;
     base_buf_reset(&w->w->static_row);
     if (!w->binding->has_static)
         return BASE_OK;
-    int rc = base_row_begin(&row, &w->w->static_row, w->ts);
+    int rc = model_row_begin(&row, &w->w->static_row, w->ts);
     if (rc == BASE_OK)
-        rc = renews_static_row(w) ? put_all_columns(w, &row, BASE_COLUMN_STATIC, wrote)
-                                  : put_columns(w, &row, BASE_COLUMN_STATIC, wrote);
+        rc = renews_static_row(w) ? put_all_columns(w, &row, MODEL_COLUMN_STATIC, wrote)
+                                  : put_columns(w, &row, MODEL_COLUMN_STATIC, wrote);
     if (rc == BASE_OK)
-        base_row_end(&row);
+        model_row_end(&row);
     if (rc == BASE_OK)
-        rc = base_index_check_row(w->schema, base_buf_view(&w->w->static_row), w->err);
+        rc = model_index_check_row(w->schema, base_buf_view(&w->w->static_row), w->err);
     if (rc != BASE_OK || !*wrote)
         base_buf_reset(&w->w->static_row);
     return rc;
@@ -425,24 +430,24 @@ int vtabi_build_static_row(struct vtabi_write *w, bool *wrote)
 int vtabi_build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrote)
 {
     const bool is_whole = extent != VTABI_ASSIGNED_COLUMNS;
-    struct base_row_builder row;
+    struct model_row_builder row;
     *wrote = is_whole;
     base_buf_reset(&w->w->row);
-    int rc = base_row_begin(&row, &w->w->row, w->ts);
-    if (rc == BASE_OK && is_whole && !base_table_has_counters(w->schema))
+    int rc = model_row_begin(&row, &w->w->row, w->ts);
+    if (rc == BASE_OK && is_whole && !model_table_has_counters(w->schema))
         rc = put_row_marker(w, &row);
     if (rc == BASE_OK && extent == VTABI_REPLACING_ROW)
-        rc = base_row_put_deletion(&row,
-                                   (struct base_deletion){w->ts - 1, vtabi_write_get_now_s(w)});
+        rc = model_row_put_deletion(&row,
+                                    (struct model_deletion){w->ts - 1, vtabi_write_get_now_s(w)});
     if (rc == BASE_OK && w->w->originals.len)
-        rc = base_row_put_originals(&row, base_buf_view(&w->w->originals));
+        rc = model_row_put_originals(&row, base_buf_view(&w->w->originals));
     if (rc == BASE_OK)
-        rc = is_whole && w->old ? put_all_columns(w, &row, BASE_COLUMN_REGULAR, wrote)
-                                : put_columns(w, &row, BASE_COLUMN_REGULAR, wrote);
+        rc = is_whole && w->old ? put_all_columns(w, &row, MODEL_COLUMN_REGULAR, wrote)
+                                : put_columns(w, &row, MODEL_COLUMN_REGULAR, wrote);
     if (rc == BASE_OK)
-        base_row_end(&row);
+        model_row_end(&row);
     if (rc == BASE_OK)
-        rc = base_index_check_row(w->schema, base_buf_view(&w->w->row), w->err);
+        rc = model_index_check_row(w->schema, base_buf_view(&w->w->row), w->err);
     if (rc != BASE_OK || !*wrote)
         base_buf_reset(&w->w->row);
     return rc;
@@ -450,29 +455,29 @@ int vtabi_build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrote
 
 int vtabi_build_row_deletion(struct vtabi_write *w)
 {
-    struct base_row_builder row;
+    struct model_row_builder row;
     base_buf_reset(&w->w->row);
     base_buf_reset(&w->w->static_row);
-    int rc = base_row_begin(&row, &w->w->row, w->ts);
+    int rc = model_row_begin(&row, &w->w->row, w->ts);
     if (rc == BASE_OK)
-        rc = base_row_put_deletion(&row, (struct base_deletion){w->ts, vtabi_write_get_now_s(w)});
+        rc = model_row_put_deletion(&row, (struct model_deletion){w->ts, vtabi_write_get_now_s(w)});
     if (rc == BASE_OK)
-        base_row_end(&row);
+        model_row_end(&row);
     return rc;
 }
 
 int vtabi_build_static_deletion(struct vtabi_write *w)
 {
-    struct base_row_builder row;
+    struct model_row_builder row;
     base_buf_reset(&w->w->row);
     base_buf_reset(&w->w->static_row);
-    int rc = base_row_begin(&row, &w->w->static_row, w->ts);
+    int rc = model_row_begin(&row, &w->w->static_row, w->ts);
     for (size_t i = 0; rc == BASE_OK && i < w->schema->column_count; i++) {
-        const struct base_column *c = &w->schema->columns[w->schema->columns_by_id[i]];
-        if (c->kind == BASE_COLUMN_STATIC)
+        const struct model_column *c = &w->schema->columns[w->schema->columns_by_id[i]];
+        if (c->kind == MODEL_COLUMN_STATIC)
             rc = put_null(w, &row, c);
     }
     if (rc == BASE_OK)
-        base_row_end(&row);
+        model_row_end(&row);
     return rc;
 }

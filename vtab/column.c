@@ -5,29 +5,30 @@
 #include "model/schema/schema.h"
 
 /* Returns the value of the hidden column ttl or writetime. */
-static int get_ttl_or_writetime(struct cursor *c, bool want_ttl, struct base_sql_value *out,
+static int get_ttl_or_writetime(struct cursor *c, bool want_ttl, struct model_sql_value *out,
                                 struct base_err *err)
 {
-    const struct base_live_row *live = &c->row.live;
+    const struct model_live_row *live = &c->row.live;
     int64_t expires_s, writetime_us;
     if (c->now_s == 0)
         c->now_s = node_now_s(c->link->node);
     if (!vtabi_get_row_times(live->ckey.len ? live->row : live->static_row, &expires_s,
                              &writetime_us))
         return base_err_set(err, BASE_E_CORRUPT, "%s: corrupt row", get_table(c)->name);
-    if (c->cmd.prefers_own_writes && writetime_us >= BASE_OWN_WRITE_SHIFT_US)
-        writetime_us -= BASE_OWN_WRITE_SHIFT_US;
+    if (c->cmd.prefers_own_writes && writetime_us >= MODEL_OWN_WRITE_SHIFT_US)
+        writetime_us -= MODEL_OWN_WRITE_SHIFT_US;
     /* A visible row has at least one second left. Assigning 0 would make it permanent. */
     const int64_t ttl_s = expires_s > c->now_s ? expires_s - c->now_s : 1;
     const bool is_known =
-        writetime_us > BASE_TS_UNKNOWN && !(want_ttl && expires_s == VTABI_EXPIRY_NEVER);
-    *out = (struct base_sql_value){.kind = is_known ? BASE_SQL_INTEGER : BASE_SQL_NULL,
-                                   .integer = want_ttl ? ttl_s : writetime_us};
+        writetime_us > MODEL_TS_UNKNOWN && !(want_ttl && expires_s == VTABI_EXPIRY_NEVER);
+    *out = (struct model_sql_value){.kind = is_known ? MODEL_SQL_INTEGER : MODEL_SQL_NULL,
+                                    .integer = want_ttl ? ttl_s : writetime_us};
     return BASE_OK;
 }
 
 /* Returns the value of a user's column, or of one of the kinds in enum vtabi_hidden_column. */
-static int get_value(struct cursor *c, int column, struct base_sql_value *out, struct base_err *err)
+static int get_value(struct cursor *c, int column, struct model_sql_value *out,
+                     struct base_err *err)
 {
     const struct vtabi_table *table = get_table(c);
     const int index = column - table->first_user_column;
@@ -41,10 +42,10 @@ static int get_value(struct cursor *c, int column, struct base_sql_value *out, s
     BASE_ASSERT(kind < VTABI_HIDDEN_KINDS);
     switch ((enum vtabi_hidden_column)kind) {
     case VTABI_ALLOW_FILTERING:
-        *out = (struct base_sql_value){.kind = BASE_SQL_INTEGER, .integer = 1};
+        *out = (struct model_sql_value){.kind = MODEL_SQL_INTEGER, .integer = 1};
         return BASE_OK;
     case VTABI_CONSISTENCY:
-        *out = (struct base_sql_value){.kind = BASE_SQL_NULL};
+        *out = (struct model_sql_value){.kind = MODEL_SQL_NULL};
         if (c->consistency_value)
             vtabi_value_get(c->consistency_value, out);
         return BASE_OK;
@@ -57,10 +58,10 @@ static int get_value(struct cursor *c, int column, struct base_sql_value *out, s
  * assumes this state if it receives none. */
 static bool has_default_state(const struct cursor *c)
 {
-    struct base_row head;
-    return !c->row.live.static_row.len && base_row_decode(c->row.live.row, &head) &&
-           base_row_liveness_ts(&head) > BASE_TS_UNKNOWN && !(head.flags & BASE_ROW_LIVENESS_TTL) &&
-           !base_table_has_counters(c->binding->table);
+    struct model_row head;
+    return !c->row.live.static_row.len && model_row_decode(c->row.live.row, &head) &&
+           model_row_liveness_ts(&head) > MODEL_TS_UNKNOWN &&
+           !(head.flags & MODEL_ROW_LIVENESS_TTL) && !model_table_has_counters(c->binding->table);
 }
 
 /* Sets SQLite's result to the row's state, which reaches xUpdate even though SET does not name this
@@ -82,7 +83,7 @@ static int result_row_image(struct cursor *c, sqlite3_context *context, struct b
     int rc = vtabi_row_put_state(&c->row, table, image, err);
     for (int column = 0; rc == BASE_OK && column < count; column++) {
         uint8_t entry[VTABI_IMAGE_ENTRY_LEN] = {0};
-        struct base_sql_value value;
+        struct model_sql_value value;
         if (c->fetched_row_numbers[column] == c->row.number &&
             (rc = get_value(c, column, &value, err)) == BASE_OK)
             vtabi_image_put_entry(&value, entry);
@@ -98,7 +99,7 @@ __attribute__((noinline)) static int result_column_slow(struct cursor *c, sqlite
                                                         int column)
 {
     const struct vtabi_table *table = get_table(c);
-    struct base_sql_value value;
+    struct model_sql_value value;
     struct base_err err;
     base_err_clear(&err);
     int rc;
@@ -128,7 +129,7 @@ __attribute__((noinline)) static int result_batch_value(struct cursor *c, sqlite
 {
     const struct vtabi_batch_column *prepared = &c->row.batch_columns[column];
     const struct base_slice value = prepared->values[c->row.batch_row];
-    if (prepared->kind != BASE_TYPE_TEXT || !base_ascii_valid(value))
+    if (prepared->kind != MODEL_TYPE_TEXT || !base_ascii_valid(value))
         return result_column_slow(c, context, column);
     sqlite3_result_text(context, (const char *)value.data, (int)value.len, SQLITE_TRANSIENT);
     return SQLITE_OK;

@@ -298,14 +298,15 @@ static int read_filters(struct cursor *c, sqlite3_value **argv, size_t first, st
     const struct vtabi_table *table = get_table(c);
     int rc = vtabi_filters_build(table, c->binding, &c->plan, argv, first, &c->filters, err);
     for (size_t i = 0; rc == BASE_OK && i < c->plan.filter_count; i++) {
-        const struct base_column *column =
+        const struct model_column *column =
             c->binding->columns[c->filters[i].column - table->first_user_column];
         if (column)
             rc = vtabi_request_check_collation(&c->request, column,
                                                c->filters[i].op == '~' ? NULL : argv[first + i],
                                                first + i, err);
         /* SQLite tests these terms on text again, under the collation that it has not reported. */
-        if (rc == BASE_E_INVALID && c->filters[i].op != '=' && base_type_is_textual(column->type)) {
+        if (rc == BASE_E_INVALID && c->filters[i].op != '=' &&
+            model_type_is_textual(column->type)) {
             c->filters[i].ignored = true;
             base_err_clear(err);
             rc = BASE_OK;
@@ -358,9 +359,9 @@ static bool select_next_list_value(struct cursor *c, struct part_read *part)
     const struct vtabi_filter *list = c->indexed_list;
     if (c->next_part == list->operand_count)
         return false;
-    part->equality = (struct base_filter){
+    part->equality = (struct model_filter){
         .column = c->binding->columns[list->column - get_table(c)->first_user_column]->id,
-        .op = BASE_FILTER_EQ,
+        .op = MODEL_FILTER_EQ,
         .operand = list->operands[c->next_part++]};
     part->cmd.filters = &part->equality;
     part->cmd.filter_count = 1;
@@ -401,7 +402,7 @@ static bool build_next_read_command(struct cursor *c, struct part_read *part)
         if (!request->whole_partitions && request->range_count == 0)
             return false;
         if (!request->whole_partitions)
-            part->cmd.slices = (struct base_slices){request->ranges, request->range_count};
+            part->cmd.slices = (struct model_slices){request->ranges, request->range_count};
         if (select_next_partitions(c, part))
             return true;
     }
@@ -410,8 +411,8 @@ static bool build_next_read_command(struct cursor *c, struct part_read *part)
     part->cmd.pkey = base_slice(key, span->pkey_len);
     if (span->len > span->pkey_len) {
         struct base_slice ckey = base_slice(key + span->pkey_len, span->len - span->pkey_len);
-        part->row_range = (struct base_range){ckey, ckey};
-        part->cmd.slices = (struct base_slices){&part->row_range, 1};
+        part->row_range = (struct model_range){ckey, ckey};
+        part->cmd.slices = (struct model_slices){&part->row_range, 1};
     }
     return true;
 }
@@ -491,7 +492,7 @@ static int open_transactional_lookups(struct cursor *c, struct base_err *err)
 /* Opens as many reads as are worth having in flight. */
 static int open_next_reads(struct cursor *c, struct base_err *err)
 {
-    const struct base_table *table = c->binding->table;
+    const struct model_table *table = c->binding->table;
     if (BASE_UNLIKELY(table->options.transactional) && c->plan.kind == VTABI_PLAN_PARTITION &&
         c->plan.prefix_count == table->clustering_count)
         return open_transactional_lookups(c, err);
@@ -516,7 +517,7 @@ static int open_next_reads(struct cursor *c, struct base_err *err)
  * appears as one row, whose ringlet_key has no clustering key. Looking up such a key reads the
  * whole partition, so any ordinary row that it yields is not the requested one. */
 static bool is_requested_row(const struct cursor *c, const struct part_read *part,
-                             const struct base_live_row *live)
+                             const struct model_live_row *live)
 {
     return c->plan.kind != VTABI_PLAN_KEY || part->cmd.slices.ranges == &part->row_range ||
            live->ckey.len == 0;
@@ -546,22 +547,22 @@ static bool looks_up_whole_keys(const struct cursor *c)
 
 /* Notes the columns that the statement uses as NULL in the rows that a lookup has not found. An
  * INSERT that follows it is then guarded like an UPDATE of a row that exists. */
-static int note_absence(struct cursor *c, const struct base_read *cmd, struct base_err *err)
+static int note_absence(struct cursor *c, const struct model_read *cmd, struct base_err *err)
 {
-    static const uint8_t only_row = BASE_KEY_AT;
-    const struct base_table *schema = c->binding->table;
+    static const uint8_t only_row = MODEL_KEY_AT;
+    const struct model_table *schema = c->binding->table;
     int rc = BASE_OK;
     if (!looks_up_whole_keys(c) || !cmd->pkey.len || cmd->filter_count)
         return BASE_OK;
     for (size_t i = 0; i < cmd->slices.count; i++) {
-        const struct base_live_row row = {
+        const struct model_live_row row = {
             .pkey = cmd->pkey,
             .ckey = schema->clustering_count ? cmd->slices.ranges[i].lo : base_slice(&only_row, 1)};
         for (int k = 0; rc == BASE_OK && k < c->binding->cell_count; k++) {
             const int column = c->binding->cells[k];
-            const struct base_column *stored =
+            const struct model_column *stored =
                 c->binding->columns[column - get_table(c)->first_user_column];
-            if (stored->kind == BASE_COLUMN_REGULAR &&
+            if (stored->kind == MODEL_COLUMN_REGULAR &&
                 c->plan.columns_used >> (column < 63 ? column : 63) & 1)
                 rc = node_txn_note_values(c->link->session, schema, &row, stored, err);
         }
@@ -598,13 +599,13 @@ static int confirm_misses(struct cursor *c, struct base_err *err)
 }
 
 /* Reads the next row, moving to the next part as needed. live->pkey is empty at the end. */
-static int next_row(struct cursor *c, struct base_live_row *live, struct base_err *err)
+static int next_row(struct cursor *c, struct model_live_row *live, struct base_err *err)
 {
     for (;;) {
         vtabi_row_invalidate(&c->row);
         int rc = c->open_count ? BASE_OK : open_next_reads(c, err);
         if (rc != BASE_OK || c->open_count == 0) {
-            *live = (struct base_live_row){0};
+            *live = (struct model_live_row){0};
             return rc == BASE_OK ? confirm_misses(c, err) : rc;
         }
         struct part_read *part = get_part(c, 0);
@@ -677,7 +678,7 @@ static int check_past_resume_key(struct cursor *c, bool *is_new, struct base_err
 
 int vtabi_cursor_note_value(struct cursor *c, int column, struct base_err *err)
 {
-    const struct base_column *stored =
+    const struct model_column *stored =
         c->binding->columns[column - get_table(c)->first_user_column];
     return stored ? node_txn_note_values(c->link->session, c->binding->table, &c->row.live, stored,
                                          err)
@@ -722,7 +723,7 @@ static int advance(struct cursor *c, struct base_err *err)
 static void choose_columns(struct cursor *c)
 {
     uint64_t used = c->plan.columns_used;
-    if (c->plan.times || used == UINT64_MAX || base_table_has_counters(c->binding->table))
+    if (c->plan.times || used == UINT64_MAX || model_table_has_counters(c->binding->table))
         return;
     if (used != c->row.projection.columns_used)
         vtabi_row_set_projection(&c->row, get_table(c), used);
@@ -761,7 +762,7 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
         rc = check_plan_permitted(c, &err);
     c->consistency = table->host->consistency;
     c->next_part = 0;
-    c->cmd = BASE_READ_INIT;
+    c->cmd = MODEL_READ_INIT;
     if (rc == BASE_OK) {
         c->cmd.table_id = c->binding->table->id;
         c->cmd.epoch = c->binding->schema->epoch;
@@ -774,7 +775,7 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
         c->cmd.precedes_deletion = is_range_of_delete(c);
         choose_columns(c);
         c->cmd.takes_batches = c->accepts_batches = can_use_batches(c);
-        c->cmd.slices = base_slices_all;
+        c->cmd.slices = model_slices_all;
         rc = parse_filter_arguments(c, argc, argv, &err);
     }
     if (rc == BASE_OK) {

@@ -9,10 +9,10 @@
  * parts. */
 struct part_read {
     struct node_read *read;
-    struct base_read cmd;
-    struct base_range row_range; /* KEY plan: the range that selects the row */
-    struct base_filter equality; /* SCAN plan: selects one value of cursor.indexed_list */
-    bool is_unread;              /* nothing has been fetched from it yet */
+    struct model_read cmd;
+    struct model_range row_range; /* KEY plan: the range that selects the row */
+    struct model_filter equality; /* SCAN plan: selects one value of cursor.indexed_list */
+    bool is_unread;               /* nothing has been fetched from it yet */
 };
 
 struct cursor {
@@ -24,7 +24,7 @@ struct cursor {
      * power of two. */
     struct part_read *reads;
     unsigned read_capacity, first_open, open_count;
-    struct base_read cmd; /* the read command that all parts share */
+    struct model_read cmd; /* the read command that all parts share */
     /* By declared column: the number of the last row for which SQLite fetched it.
      * result_row_image() uses this. */
     uint64_t *fetched_row_numbers;
@@ -32,7 +32,7 @@ struct cursor {
     struct vtabi_request request;
     size_t next_part; /* index of the next part whose read is to be opened */
     struct vtabi_filter *filters;
-    struct base_filter *index_filters; /* storage for cmd.filters: those that an index serves */
+    struct model_filter *index_filters; /* storage for cmd.filters: those that an index serves */
     const struct vtabi_filter *indexed_list; /* an IN that is read value by value, or NULL */
     struct vtabi_row row;
     int consistency;

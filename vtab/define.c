@@ -13,18 +13,18 @@
 
 /* Reconciling the definition with the schema. */
 
-bool vtabi_can_be_sql_key(const struct base_table *schema, const struct base_column *column)
+bool vtabi_can_be_sql_key(const struct model_table *schema, const struct model_column *column)
 {
-    return column && column->kind == BASE_COLUMN_PARTITION_KEY &&
+    return column && column->kind == MODEL_COLUMN_PARTITION_KEY &&
            schema->partition_key_count + schema->clustering_count == 1 &&
-           !base_table_has_counters(schema) && vtabi_can_identify_row(column->type);
+           !model_table_has_counters(schema) && vtabi_can_identify_row(column->type);
 }
 
 bool vtabi_is_declared_as(const struct vtabi_declared_column *declared,
-                          const struct base_type *type)
+                          const struct model_type *type)
 {
     if (declared->format == VTABI_FORMAT_DATETIME)
-        return type->kind == BASE_TYPE_TIMESTAMP;
+        return type->kind == MODEL_TYPE_TIMESTAMP;
     return strcmp(declared->sql_type, vtabi_sql_type(type)) == 0 &&
            strcmp(declared->collation, vtabi_collation_name(type)) == 0;
 }
@@ -32,8 +32,8 @@ bool vtabi_is_declared_as(const struct vtabi_declared_column *declared,
 /* Returns the declaration for a column of the schema. If `definition` lists the column, it supplies
  * the properties that fit the schema. If `keeps_type` is set, a listed type is kept although the
  * column has another scalar type. The result borrows from `column` and `definition`. */
-static struct vtabi_declared_column describe_column(const struct base_table *schema,
-                                                    const struct base_column *column,
+static struct vtabi_declared_column describe_column(const struct model_table *schema,
+                                                    const struct model_column *column,
                                                     const struct vtabi_definition *definition,
                                                     bool keeps_type)
 {
@@ -47,7 +47,7 @@ static struct vtabi_declared_column describe_column(const struct base_table *sch
     declared.key_position = key_position;
     /* A definition is parsed without the user types, so only its scalar types are certain. */
     if (!listed || !(vtabi_is_declared_as(listed, column->type) ||
-                     (keeps_type && column->type->kind < BASE_TYPE_LIST))) {
+                     (keeps_type && column->type->kind < MODEL_TYPE_LIST))) {
         declared.sql_type = vtabi_sql_type(column->type);
         declared.collation = vtabi_collation_name(column->type);
         declared.written_type.len = declared.source_type.len = 0;
@@ -61,7 +61,7 @@ static struct vtabi_declared_column describe_column(const struct base_table *sch
 
 int vtabi_check_definition(const struct vtabi_table *table,
                            const struct vtabi_definition *definition,
-                           const struct base_schema *schema, const struct base_table *found,
+                           const struct model_schema *schema, const struct model_table *found,
                            struct base_err *err)
 {
     const struct node_definition cql = {.columns = definition->columns, .with = definition->with};
@@ -89,10 +89,10 @@ int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding
     const int rc =
         vtabi_definition_parse_stored(&table->constraint_arena, binding->table, &stored, err);
     table->rejects_duplicates =
-        stored.rejects_duplicates && !base_table_has_counters(binding->table);
+        stored.rejects_duplicates && !model_table_has_counters(binding->table);
     table->has_not_null = false;
     for (int i = 0; i < table->column_count; i++) {
-        const struct base_column *column = binding->columns[i];
+        const struct model_column *column = binding->columns[i];
         const struct vtabi_declared_column *listed =
             column ? vtabi_definition_find_column(&stored, column->name,
                                                   vtabi_get_key_position(binding->table, column))
@@ -114,7 +114,7 @@ bool vtabi_store_definition(struct vtabi_table *table)
         return false;
     table->definition_to_store.len = 0;
     if (vtabi_table_bind_for_plan(table, &err) != BASE_OK ||
-        base_table_get_sql_definition(table->binding->table).len ||
+        model_table_get_sql_definition(table->binding->table).len ||
         vtabi_check_writable(table->link, NULL) != BASE_OK)
         return false;
     const int rc = node_store_definition(table->link->session, table->binding->table, text, &err);
@@ -259,7 +259,7 @@ static int declare_user_column(const struct vtabi_declared_column *column, struc
 {
     const struct base_slice type =
         column->written_type.len ? column->written_type : base_slice_str(column->sql_type);
-    const int rc = base_put_quoted(sql, vtabi_get_sql_name(column));
+    const int rc = model_put_quoted(sql, vtabi_get_sql_name(column));
     /* The type is quoted, because SQLite's grammar allows only numbers in its parentheses. */
     return rc == BASE_OK
                ? base_buf_printf(sql, " \"%.*s\" COLLATE %s%s, ", BASE_SLICE_ARG(type),
@@ -449,8 +449,8 @@ static bool parse_type(struct base_arena *arena, const char *text,
     column->sql_type = "TEXT";
     if (strncmp(text, TEXT_COLLATE, strlen(TEXT_COLLATE)) != 0)
         return false;
-    for (enum base_type_kind kind = 0; kind < BASE_TYPE_LIST; kind++) {
-        const struct base_type *type = base_type_scalar(kind);
+    for (enum model_type_kind kind = 0; kind < MODEL_TYPE_LIST; kind++) {
+        const struct model_type *type = model_type_scalar(kind);
         if (type && strcmp(text + strlen(TEXT_COLLATE), vtabi_collation_name(type)) == 0) {
             column->collation = vtabi_collation_name(type);
             return true;
@@ -546,29 +546,29 @@ int vtabi_shadow_drop(const struct vtabi_table *table, struct base_err *err)
 /* The columns and their order. */
 
 /* Orders columns of one table as DESCRIBE does: by kind, with multi-cell columns last in each.
- * Their addresses give the remaining order, because base_table.columns is sorted. */
+ * Their addresses give the remaining order, because model_table.columns is sorted. */
 static int compare_as_described(const void *a, const void *b)
 {
-    const struct base_column *x = *(const struct base_column *const *)a;
-    const struct base_column *y = *(const struct base_column *const *)b;
-    if (x->kind == y->kind && base_type_is_multicell(x->type) != base_type_is_multicell(y->type))
-        return base_type_is_multicell(x->type) ? 1 : -1;
+    const struct model_column *x = *(const struct model_column *const *)a;
+    const struct model_column *y = *(const struct model_column *const *)b;
+    if (x->kind == y->kind && model_type_is_multicell(x->type) != model_type_is_multicell(y->type))
+        return model_type_is_multicell(x->type) ? 1 : -1;
     return (x > y) - (x < y);
 }
 
 /* Returns the columns in their default order, or NULL if memory is exhausted. The order is that of
  * their ids, except for a table without a stored definition over cassandra://, whose ids depend on
  * the schemas that this process has seen. */
-static const struct base_column **sort_columns(struct vtabi_table *table,
-                                               const struct base_table *found)
+static const struct model_column **sort_columns(struct vtabi_table *table,
+                                                const struct model_table *found)
 {
-    const struct base_column **sorted =
+    const struct model_column **sorted =
         base_arena_alloc(&table->arena, found->column_count * sizeof *sorted);
     if (!sorted)
         return NULL;
     for (size_t i = 0; i < found->column_count; i++)
         sorted[i] = &found->columns[found->columns_by_id[i]];
-    if (node_is_foreign(table->link->node) && !base_table_get_sql_definition(found).len)
+    if (node_is_foreign(table->link->node) && !model_table_get_sql_definition(found).len)
         qsort(sorted, found->column_count, sizeof *sorted, compare_as_described);
     return sorted;
 }
@@ -614,28 +614,28 @@ static int order_as_recorded(struct vtabi_table *table, const struct vtabi_shado
 
 /* Returns true if the recorded primary key has other columns than that of `found`. A key column
  * that `found` lacks may have been renamed. */
-static bool is_other_key(const struct vtabi_shadow *recorded, const struct base_table *found)
+static bool is_other_key(const struct vtabi_shadow *recorded, const struct model_table *found)
 {
     size_t key_count = 0;
     bool has_moved_column = false;
     for (int i = 0; i < recorded->count; i++) {
-        const struct base_column *column = base_table_column(found, recorded->columns[i].name);
+        const struct model_column *column = model_table_column(found, recorded->columns[i].name);
         const bool was_key = recorded->columns[i].key_position > 0;
         key_count += was_key;
-        has_moved_column |= column && was_key != (column->kind == BASE_COLUMN_PARTITION_KEY ||
-                                                  column->kind == BASE_COLUMN_CLUSTERING);
+        has_moved_column |= column && was_key != (column->kind == MODEL_COLUMN_PARTITION_KEY ||
+                                                  column->kind == MODEL_COLUMN_CLUSTERING);
     }
     return key_count > 0 &&
            (has_moved_column || key_count != found->partition_key_count + found->clustering_count);
 }
 
 struct vtabi_declared_column *vtabi_list_columns(struct vtabi_table *table,
-                                                 const struct base_table *found,
+                                                 const struct model_table *found,
                                                  struct vtabi_definition definition,
                                                  const struct vtabi_shadow *recorded,
                                                  bool may_be_replaced)
 {
-    const struct base_column **sorted = sort_columns(table, found);
+    const struct model_column **sorted = sort_columns(table, found);
     struct vtabi_declared_column *columns =
         base_arena_alloc(&table->arena, found->column_count * sizeof *columns);
     if (!sorted || !columns)

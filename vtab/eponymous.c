@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "admin/admin.h"
 #include "base/json.h"
 #include "cql/cql.h"
 
@@ -36,38 +37,38 @@ struct listing_cursor {
 
 static int put_text(struct base_buf *rows, struct base_slice text)
 {
-    int rc = base_buf_put_u8(rows, BASE_SQL_TEXT);
+    int rc = base_buf_put_u8(rows, MODEL_SQL_TEXT);
     return rc == BASE_OK ? base_buf_put_bytes(rows, text) : rc;
 }
 
 static int put_real(struct base_buf *rows, double real)
 {
-    int rc = base_buf_put_u8(rows, BASE_SQL_REAL);
+    int rc = base_buf_put_u8(rows, MODEL_SQL_REAL);
     return rc == BASE_OK ? base_buf_put(rows, &real, sizeof real) : rc;
 }
 
-static bool get_cell(struct base_reader *reader, struct base_sql_value *out)
+static bool get_cell(struct base_reader *reader, struct model_sql_value *out)
 {
     uint8_t kind;
     struct base_slice raw;
-    *out = (struct base_sql_value){0};
+    *out = (struct model_sql_value){0};
     if (!base_get_u8(reader, &kind))
         return false;
-    out->kind = (enum base_sql_kind)kind;
-    if (kind == BASE_SQL_TEXT)
+    out->kind = (enum model_sql_kind)kind;
+    if (kind == MODEL_SQL_TEXT)
         return base_get_bytes(reader, &out->bytes);
-    if (kind == BASE_SQL_NULL)
+    if (kind == MODEL_SQL_NULL)
         return true;
     if (!base_get_raw(reader, 8, &raw))
         return false;
-    memcpy(kind == BASE_SQL_REAL ? (void *)&out->real : (void *)&out->integer, raw.data, 8);
+    memcpy(kind == MODEL_SQL_REAL ? (void *)&out->real : (void *)&out->integer, raw.data, 8);
     return true;
 }
 
 /* ringlet_tables. */
 
 /* Appends one cell with the columns' names, separated by commas. */
-static int put_column_names(struct base_buf *rows, const struct base_column *columns, size_t n)
+static int put_column_names(struct base_buf *rows, const struct model_column *columns, size_t n)
 {
     struct base_buf names;
     int rc = BASE_OK;
@@ -81,7 +82,7 @@ static int put_column_names(struct base_buf *rows, const struct base_column *col
     return rc;
 }
 
-static int put_definition(struct base_buf *rows, const struct base_table *table)
+static int put_definition(struct base_buf *rows, const struct model_table *table)
 {
     struct base_buf text;
     base_buf_init(&text, VTABI_BUF_MAX);
@@ -94,7 +95,7 @@ static int put_definition(struct base_buf *rows, const struct base_table *table)
 
 static int put_integer(struct base_buf *rows, int64_t integer)
 {
-    int rc = base_buf_put_u8(rows, BASE_SQL_INTEGER);
+    int rc = base_buf_put_u8(rows, MODEL_SQL_INTEGER);
     return rc == BASE_OK ? base_buf_put(rows, &integer, sizeof integer) : rc;
 }
 
@@ -122,7 +123,8 @@ static int64_t sum_json_members(struct base_slice json, const char *a, const cha
 }
 
 /* Appends the store's estimates of the table's row count and bytes on disk. */
-static int put_sizes(struct base_buf *rows, struct vtabi_link *link, const struct base_table *table)
+static int put_sizes(struct base_buf *rows, struct vtabi_link *link,
+                     const struct model_table *table)
 {
     struct base_buf json;
     const char *arg = NULL;
@@ -132,7 +134,7 @@ static int put_sizes(struct base_buf *rows, struct vtabi_link *link, const struc
     char *name = rc == BASE_OK ? vtabi_strdup(base_slice_str((const char *)json.data)) : NULL;
     base_buf_reset(&json);
     arg = name;
-    rc = name ? node_admin(link->node, "tablestats", &arg, 1, &json, NULL) : BASE_E_NOMEM;
+    rc = name ? admin_run(link->node, NULL, "tablestats", &arg, 1, &json, NULL) : BASE_E_NOMEM;
     struct base_slice stats = base_buf_view(&json);
     if (rc == BASE_OK) {
         rc = put_integer(rows,
@@ -140,9 +142,9 @@ static int put_sizes(struct base_buf *rows, struct vtabi_link *link, const struc
         if (rc == BASE_OK)
             rc = put_integer(rows, sum_json_members(stats, "space_used_live", NULL));
     } else if (rc != BASE_E_NOMEM) { /* coordinator-only node, or table just dropped */
-        rc = base_buf_put_u8(rows, BASE_SQL_NULL);
+        rc = base_buf_put_u8(rows, MODEL_SQL_NULL);
         if (rc == BASE_OK)
-            rc = base_buf_put_u8(rows, BASE_SQL_NULL);
+            rc = base_buf_put_u8(rows, MODEL_SQL_NULL);
     }
     sqlite3_free(name);
     base_buf_fini(&json);
@@ -151,7 +153,7 @@ static int put_sizes(struct base_buf *rows, struct vtabi_link *link, const struc
 
 /* Appends the row of ringlet_tables that describes `table`. */
 static int put_table_row(struct base_buf *rows, struct vtabi_link *link,
-                         const struct base_table *table)
+                         const struct model_table *table)
 {
     char id[37];
     size_t keys = table->partition_key_count;
@@ -176,7 +178,7 @@ static int put_table_row(struct base_buf *rows, struct vtabi_link *link,
 static int fill_tables(struct vtabi_link *link, struct base_buf *rows, size_t *count,
                        struct base_err *err)
 {
-    struct base_schema *schema = node_schema(link->node);
+    struct model_schema *schema = node_schema(link->node);
     int rc = BASE_OK;
     for (size_t k = 0; k < schema->keyspace_count; k++) {
         struct base_slice name = schema->keyspaces[k].name;
@@ -187,7 +189,7 @@ static int fill_tables(struct vtabi_link *link, struct base_buf *rows, size_t *c
             (*count)++;
         }
     }
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc == BASE_OK ? rc : base_err_set(err, rc, "ringlet_tables: %s", base_err_describe(rc));
 }
 
@@ -214,7 +216,7 @@ static int fill_metrics(struct vtabi_link *link, struct base_buf *rows, size_t *
                         struct base_err *err)
 {
     struct metrics m = {rows, count};
-    int rc = node_metrics(link->node, put_metric_row, &m);
+    int rc = admin_metrics(link->node, put_metric_row, &m);
     return rc == BASE_OK ? rc : base_err_set(err, rc, "ringlet_metrics: %s", base_err_describe(rc));
 }
 
@@ -240,7 +242,7 @@ static int put_json(struct base_buf *rows, struct base_slice value)
     char number[40] = "";
     base_json_begin(&reader, value);
     if (value.len == 0 || base_json_next(&reader, &token, NULL) != BASE_OK)
-        return base_buf_put_u8(rows, BASE_SQL_NULL);
+        return base_buf_put_u8(rows, MODEL_SQL_NULL);
     switch (token.kind) {
     case BASE_JSON_TRUE:
         return put_integer(rows, 1);
@@ -258,7 +260,7 @@ static int put_json(struct base_buf *rows, struct base_slice value)
         base_buf_fini(&text);
         return rc;
     default:
-        return base_buf_put_u8(rows, BASE_SQL_NULL);
+        return base_buf_put_u8(rows, MODEL_SQL_NULL);
     }
 }
 
@@ -272,7 +274,7 @@ static int fill_from_command(struct vtabi_link *link, const char *command, const
     struct base_buf json;
     bool more = false;
     base_buf_init(&json, VTABI_BUF_MAX);
-    int rc = node_admin(link->node, command, NULL, 0, &json, err);
+    int rc = admin_run(link->node, NULL, command, NULL, 0, &json, err);
     struct base_slice response = base_buf_view(&json);
     base_json_walk_begin(&walk, array ? base_json_member(response, array) : response);
     if (rc == BASE_OK)
@@ -425,7 +427,7 @@ static int listing_next(sqlite3_vtab_cursor *cursor)
     struct listing_cursor *c = (struct listing_cursor *)cursor;
     const struct listing *listing = ((struct listing_table *)cursor->pVtab)->listing;
     struct base_reader reader = base_reader(base_slice(c->rows.data + c->at, c->rows.len - c->at));
-    struct base_sql_value value;
+    struct model_sql_value value;
     for (int i = 0; i < listing->column_count; i++)
         if (!get_cell(&reader, &value))
             break;
@@ -444,7 +446,7 @@ static int listing_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context,
 {
     struct listing_cursor *c = (struct listing_cursor *)cursor;
     struct base_reader reader = base_reader(base_slice(c->rows.data + c->at, c->rows.len - c->at));
-    struct base_sql_value value = {.kind = BASE_SQL_NULL};
+    struct model_sql_value value = {.kind = MODEL_SQL_NULL};
     for (int i = 0; i <= column; i++)
         if (!get_cell(&reader, &value))
             return SQLITE_OK;

@@ -9,17 +9,17 @@
 
 #define PUSHED_LIST_BYTES_MAX ((size_t)4 << 20) /* a longer IN list is evaluated by a scan */
 
-int vtabi_wrap_column_error(const struct vtabi_table *table, const struct base_column *column,
+int vtabi_wrap_column_error(const struct vtabi_table *table, const struct model_column *column,
                             int rc, struct base_err *err)
 {
     return base_err_wrap(err, rc, "%s.%.*s", table->name, BASE_SLICE_ARG(column->name));
 }
 
-bool vtabi_is_zero(const struct base_type *type, struct base_slice value)
+bool vtabi_is_zero(const struct model_type *type, struct base_slice value)
 {
-    return (type->kind == BASE_TYPE_DOUBLE && value.len == 8 &&
+    return (type->kind == MODEL_TYPE_DOUBLE && value.len == 8 &&
             base_get_be64(value.data) << 1 == 0) ||
-           (type->kind == BASE_TYPE_FLOAT && value.len == 4 &&
+           (type->kind == MODEL_TYPE_FLOAT && value.len == 4 &&
             (uint32_t)(base_get_be32(value.data) << 1) == 0);
 }
 
@@ -30,49 +30,49 @@ void vtabi_set_zero_sign(struct base_buf *buf, size_t at, bool negative)
 }
 
 /* Returns the serialized 0.0 or -0.0 of a float or double. */
-static struct base_slice get_zero(const struct base_type *type, bool negative)
+static struct base_slice get_zero(const struct model_type *type, bool negative)
 {
     static const uint8_t zeros[2][8] = {{0}, {0x80}};
-    return base_slice(zeros[negative], type->kind == BASE_TYPE_FLOAT ? 4 : 8);
+    return base_slice(zeros[negative], type->kind == MODEL_TYPE_FLOAT ? 4 : 8);
 }
 
-static enum base_filter_op convert_op(char op)
+static enum model_filter_op convert_op(char op)
 {
     switch (op) {
     case '=':
-        return BASE_FILTER_EQ;
+        return MODEL_FILTER_EQ;
     case '~':
-        return BASE_FILTER_IN;
+        return MODEL_FILTER_IN;
     case '<':
-        return BASE_FILTER_LT;
+        return MODEL_FILTER_LT;
     case 'l':
-        return BASE_FILTER_LE;
+        return MODEL_FILTER_LE;
     case '>':
-        return BASE_FILTER_GT;
+        return MODEL_FILTER_GT;
     case 'g':
-        return BASE_FILTER_GE;
+        return MODEL_FILTER_GE;
     default:
-        return BASE_FILTER_NE;
+        return MODEL_FILTER_NE;
     }
 }
 
-const struct base_index *vtabi_find_index(const struct vtabi_table *table,
-                                          const struct vtabi_binding *binding,
-                                          const struct base_column *column, char op)
+const struct model_index *vtabi_find_index(const struct vtabi_table *table,
+                                           const struct vtabi_binding *binding,
+                                           const struct model_column *column, char op)
 {
-    const struct base_filter filter = {.column = column->id, .op = convert_op(op)};
+    const struct model_filter filter = {.column = column->id, .op = convert_op(op)};
     return node_find_index(table->link->node, binding->table, &filter);
 }
 
-bool vtabi_is_valid_text(const struct base_type *type, sqlite3_value *in)
+bool vtabi_is_valid_text(const struct model_type *type, sqlite3_value *in)
 {
     return sqlite3_value_type(in) == SQLITE_TEXT &&
-           base_value_validate(type, vtabi_value_get_text(in), NULL) == BASE_OK;
+           model_value_validate(type, vtabi_value_get_text(in), NULL) == BASE_OK;
 }
 
-static bool is_number_for_text(const struct base_column *column, sqlite3_value *in)
+static bool is_number_for_text(const struct model_column *column, sqlite3_value *in)
 {
-    if (!base_type_is_textual(column->type))
+    if (!model_type_is_textual(column->type))
         return false;
     const int kind = sqlite3_value_type(in);
     return kind == SQLITE_INTEGER || kind == SQLITE_FLOAT;
@@ -81,7 +81,7 @@ static bool is_number_for_text(const struct base_column *column, sqlite3_value *
 /* SQLite compares numerically if the number has numeric affinity, which it does not report. Even a
  * parameter has that affinity where SQLite substitutes it for a column, as in `t.a = l.b AND l.b =
  * ?`. */
-int vtabi_check_text_operand(const struct vtabi_table *table, const struct base_column *column,
+int vtabi_check_text_operand(const struct vtabi_table *table, const struct model_column *column,
                              sqlite3_value *in, bool is_literal, struct base_err *err)
 {
     if (is_literal || !is_number_for_text(column, in))
@@ -92,17 +92,17 @@ int vtabi_check_text_operand(const struct vtabi_table *table, const struct base_
                         table->name, BASE_SLICE_ARG(column->name));
 }
 
-bool vtabi_is_unusable_bound(const struct base_column *column, sqlite3_value *in, bool is_literal)
+bool vtabi_is_unusable_bound(const struct model_column *column, sqlite3_value *in, bool is_literal)
 {
     return (!is_literal && is_number_for_text(column, in)) ||
-           (base_type_is_textual(column->type) && sqlite3_value_type(in) == SQLITE_TEXT &&
+           (model_type_is_textual(column->type) && sqlite3_value_type(in) == SQLITE_TEXT &&
             !vtabi_is_valid_text(column->type, in));
 }
 
 static enum vtabi_format get_format(const struct vtabi_table *table,
-                                    const struct base_column *column)
+                                    const struct model_column *column)
 {
-    return column->type->kind == BASE_TYPE_TIMESTAMP || column->type->kind == BASE_TYPE_DECIMAL
+    return column->type->kind == MODEL_TYPE_TIMESTAMP || column->type->kind == MODEL_TYPE_DECIMAL
                ? vtabi_get_declaration(table, column)->format
                : VTABI_FORMAT_STANDARD;
 }
@@ -110,33 +110,34 @@ static enum vtabi_format get_format(const struct vtabi_table *table,
 /* Returns the storage class of a second SQL form that the type accepts for its values, such as TEXT
  * 'true' for a boolean or a BLOB for a UUID. Returns 0 if there is none. */
 int vtabi_alternative_storage_class(const struct vtabi_table *table,
-                                    const struct base_column *column)
+                                    const struct model_column *column)
 {
-    const struct base_type *type = column->type;
+    const struct model_type *type = column->type;
     if (get_format(table, column) == VTABI_FORMAT_DATETIME)
         return SQLITE_INTEGER; /* without TEXT affinity, milliseconds never reach the collation */
-    if (type->kind == BASE_TYPE_UUID || type->kind == BASE_TYPE_TIMEUUID)
+    if (type->kind == MODEL_TYPE_UUID || type->kind == MODEL_TYPE_TIMEUUID)
         return SQLITE_BLOB;
-    return type->kind == BASE_TYPE_BOOLEAN || type->kind == BASE_TYPE_BLOB ? SQLITE_TEXT : 0;
+    return type->kind == MODEL_TYPE_BOOLEAN || type->kind == MODEL_TYPE_BLOB ? SQLITE_TEXT : 0;
 }
 
 /* Converts the operand as SQLite does before it compares it with a column of this type. */
-static void apply_affinity(const struct base_type *type, sqlite3_value *in,
-                           struct base_sql_value *out)
+static void apply_affinity(const struct model_type *type, sqlite3_value *in,
+                           struct model_sql_value *out)
 {
-    const enum base_sql_kind affinity = base_type_traits[type->kind]->sql;
-    if (affinity == BASE_SQL_INTEGER || affinity == BASE_SQL_REAL)
+    const enum model_sql_kind affinity = model_type_traits[type->kind]->sql;
+    if (affinity == MODEL_SQL_INTEGER || affinity == MODEL_SQL_REAL)
         (void)sqlite3_value_numeric_type(in);
     vtabi_value_get(in, out);
-    if (base_type_is_textual(type) && (out->kind == BASE_SQL_INTEGER || out->kind == BASE_SQL_REAL))
-        *out = (struct base_sql_value){.kind = BASE_SQL_TEXT, .bytes = vtabi_value_get_text(in)};
+    if (model_type_is_textual(type) &&
+        (out->kind == MODEL_SQL_INTEGER || out->kind == MODEL_SQL_REAL))
+        *out = (struct model_sql_value){.kind = MODEL_SQL_TEXT, .bytes = vtabi_value_get_text(in)};
 }
 
-int vtabi_convert_operand(const struct vtabi_table *table, const struct base_column *column,
+int vtabi_convert_operand(const struct vtabi_table *table, const struct model_column *column,
                           sqlite3_value *in, enum vtabi_comparison comparison,
-                          enum base_operand *operand, struct base_buf *out, struct base_err *err)
+                          enum model_operand *operand, struct base_buf *out, struct base_err *err)
 {
-    struct base_sql_value sql;
+    struct model_sql_value sql;
     const enum vtabi_format format = get_format(table, column);
     if (format == VTABI_FORMAT_NUMBER)
         vtabi_value_get_numeric(in, &sql);
@@ -148,13 +149,13 @@ int vtabi_convert_operand(const struct vtabi_table *table, const struct base_col
 }
 
 int vtabi_convert_equality_operand(const struct vtabi_table *table,
-                                   const struct base_column *column, sqlite3_value *in,
+                                   const struct model_column *column, sqlite3_value *in,
                                    struct base_buf *out, bool *none, struct base_err *err)
 {
-    enum base_operand operand;
+    enum model_operand operand;
     size_t from = out->len;
     int rc = vtabi_convert_operand(table, column, in, VTABI_EQUALITY, &operand, out, err);
-    *none = operand != BASE_OPERAND_EXACT;
+    *none = operand != MODEL_OPERAND_EXACT;
     if (*none)
         out->len = from;
     return rc;
@@ -163,7 +164,7 @@ int vtabi_convert_equality_operand(const struct vtabi_table *table,
 /* Sets the filter's operands from an IN list, skipping those that equal no value of the column's
  * type. A zero stands for both signs. */
 static int set_in_operands(const struct vtabi_table *table, struct vtabi_filter *filter,
-                           const struct base_column *column, sqlite3_value *list,
+                           const struct model_column *column, sqlite3_value *list,
                            struct base_err *err)
 {
     sqlite3_value *value;
@@ -200,33 +201,33 @@ static int set_in_operands(const struct vtabi_table *table, struct vtabi_filter 
     for (int negative = 0; has_zero && negative < 2; negative++)
         filter->operands[count++] = get_zero(column->type, negative);
     if (rc == BASE_OK)
-        filter->operand_count = base_values_sort(column->type, filter->operands, count);
+        filter->operand_count = model_values_sort(column->type, filter->operands, count);
     free(ends);
     return rc;
 }
 
 /* Adjusts a filter whose operand is not a value of the column's type. The filter either becomes
  * constant or compares with the next lower value. */
-static void adjust_filter(struct vtabi_filter *filter, enum base_operand operand)
+static void adjust_filter(struct vtabi_filter *filter, enum model_operand operand)
 {
     bool less = filter->op == '<' || filter->op == 'l',
          greater = filter->op == '>' || filter->op == 'g';
     switch (operand) {
-    case BASE_OPERAND_EXACT:
+    case MODEL_OPERAND_EXACT:
         return;
-    case BASE_OPERAND_ROUNDED_DOWN:
+    case MODEL_OPERAND_ROUNDED_DOWN:
         if (less || greater)
             filter->op = less ? 'l' : '>';
         else
             filter->never = true;
         return;
-    case BASE_OPERAND_BELOW_ALL:
+    case MODEL_OPERAND_BELOW_ALL:
         filter->always = greater;
         break;
-    case BASE_OPERAND_ABOVE_ALL:
+    case MODEL_OPERAND_ABOVE_ALL:
         filter->always = less;
         break;
-    case BASE_OPERAND_NONE:
+    case MODEL_OPERAND_NONE:
         break;
     }
     filter->never = !filter->always;
@@ -236,10 +237,10 @@ static void adjust_filter(struct vtabi_filter *filter, enum base_operand operand
  * alternative form of a value, such as 'true' for a boolean. SQLite would find that unequal to
  * every value, so the cursor must evaluate it. */
 static int set_single_operand(const struct vtabi_table *table, struct vtabi_filter *filter,
-                              const struct base_column *column, sqlite3_value *in,
+                              const struct model_column *column, sqlite3_value *in,
                               struct base_err *err)
 {
-    enum base_operand operand;
+    enum model_operand operand;
     const enum vtabi_comparison comparison =
         filter->op == '<' || filter->op == 'g'   ? VTABI_CUT_BEFORE
         : filter->op == 'l' || filter->op == '>' ? VTABI_CUT_AFTER
@@ -248,7 +249,7 @@ static int set_single_operand(const struct vtabi_table *table, struct vtabi_filt
     if (rc != BASE_OK)
         return rc;
     if (filter->op == '!')
-        filter->ignored = operand != BASE_OPERAND_EXACT ||
+        filter->ignored = operand != MODEL_OPERAND_EXACT ||
                           sqlite3_value_type(in) != vtabi_alternative_storage_class(table, column);
     else
         adjust_filter(filter, operand);
@@ -279,7 +280,7 @@ int vtabi_filters_build(const struct vtabi_table *table, const struct vtabi_bind
         sqlite3_value *in = argv[first + i];
         filter->column = plan->filters[i].column;
         filter->op = plan->filters[i].op;
-        const struct base_column *column =
+        const struct model_column *column =
             binding->columns[filter->column - table->first_user_column];
         if (!column) {
             filter->never = true; /* the column was dropped after planning, so it is NULL */
@@ -315,10 +316,10 @@ void vtabi_filters_free(struct vtabi_filter *filters, size_t count)
 
 /* Appends the equivalent of one filter to out[*count]. The store orders -0.0 before 0.0, whereas
  * they are equal in SQL, so a zero gets the sign that includes or excludes both. */
-static int push_down_filter(struct vtabi_filter *filter, const struct base_column *column,
-                            struct base_filter *out, size_t *count)
+static int push_down_filter(struct vtabi_filter *filter, const struct model_column *column,
+                            struct model_filter *out, size_t *count)
 {
-    struct base_filter pushed = {.column = column->id, .op = convert_op(filter->op)};
+    struct model_filter pushed = {.column = column->id, .op = convert_op(filter->op)};
     if (filter->op == '~') {
         int rc = BASE_OK;
         for (size_t i = 0; rc == BASE_OK && i < filter->operand_count; i++)
@@ -329,9 +330,9 @@ static int push_down_filter(struct vtabi_filter *filter, const struct base_colum
     } else if (!vtabi_is_zero(column->type, filter->operands[0])) {
         pushed.operand = filter->operands[0];
     } else if (filter->op == '=') {
-        out[(*count)++] = (struct base_filter){
-            .column = column->id, .op = BASE_FILTER_GE, .operand = get_zero(column->type, true)};
-        pushed.op = BASE_FILTER_LE;
+        out[(*count)++] = (struct model_filter){
+            .column = column->id, .op = MODEL_FILTER_GE, .operand = get_zero(column->type, true)};
+        pushed.op = MODEL_FILTER_LE;
         pushed.operand = get_zero(column->type, false);
     } else {
         pushed.operand = get_zero(column->type, filter->op == '<' || filter->op == 'g');
@@ -341,14 +342,14 @@ static int push_down_filter(struct vtabi_filter *filter, const struct base_colum
 }
 
 int vtabi_filters_push_down(const struct vtabi_table *table, const struct vtabi_binding *binding,
-                            struct vtabi_filter *filters, size_t count, struct base_filter *out,
+                            struct vtabi_filter *filters, size_t count, struct model_filter *out,
                             size_t *out_count)
 {
     int rc = BASE_OK;
     *out_count = 0;
     for (struct vtabi_filter *filter = filters; rc == BASE_OK && filter < filters + count;
          filter++) {
-        const struct base_column *column =
+        const struct model_column *column =
             binding->columns[filter->column - table->first_user_column];
         if (column && !filter->ignored && !filter->always && !filter->never &&
             vtabi_find_index(table, binding, column, filter->op))
@@ -363,7 +364,7 @@ const struct vtabi_filter *vtabi_filters_find_indexed_list(const struct vtabi_ta
                                                            size_t count)
 {
     for (const struct vtabi_filter *filter = filters; filter < filters + count; filter++) {
-        const struct base_column *column =
+        const struct model_column *column =
             binding->columns[filter->column - table->first_user_column];
         if (column && filter->op == '~' && !filter->ignored &&
             !vtabi_find_index(table, binding, column, '~') &&
@@ -373,18 +374,18 @@ const struct vtabi_filter *vtabi_filters_find_indexed_list(const struct vtabi_ta
     return NULL;
 }
 
-const struct base_index *vtabi_find_unusable_index(const struct vtabi_table *table,
-                                                   const struct vtabi_binding *binding,
-                                                   const struct vtabi_plan *plan)
+const struct model_index *vtabi_find_unusable_index(const struct vtabi_table *table,
+                                                    const struct vtabi_binding *binding,
+                                                    const struct vtabi_plan *plan)
 {
     for (size_t i = 0; i < plan->filter_count; i++) {
         const char op = plan->filters[i].op;
-        const struct base_column *column =
+        const struct model_column *column =
             binding->columns[plan->filters[i].column - table->first_user_column];
         if (!column || vtabi_find_index(table, binding, column, op))
             continue;
-        const struct base_filter filter = {.column = column->id, .op = convert_op(op)};
-        const struct base_index *index = base_index_find(binding->table, &filter);
+        const struct model_filter filter = {.column = column->id, .op = convert_op(op)};
+        const struct model_index *index = model_index_find(binding->table, &filter);
         if (index)
             return index;
     }
@@ -392,14 +393,14 @@ const struct base_index *vtabi_find_unusable_index(const struct vtabi_table *tab
 }
 
 /* Compares as the type does, except that -0.0 equals 0.0 as in SQL. */
-static int compare_values(const struct base_type *type, struct base_slice a, struct base_slice b)
+static int compare_values(const struct model_type *type, struct base_slice a, struct base_slice b)
 {
     if (vtabi_has_signed_zeros(type) && vtabi_is_zero(type, a) && vtabi_is_zero(type, b))
         return 0;
-    return base_value_compare(type, a, b);
+    return model_value_compare(type, a, b);
 }
 
-static bool value_passes_filter(const struct vtabi_filter *filter, const struct base_type *type,
+static bool value_passes_filter(const struct vtabi_filter *filter, const struct model_type *type,
                                 struct base_slice value)
 {
     if (vtabi_reads_as_null(type, value))
@@ -407,7 +408,7 @@ static bool value_passes_filter(const struct vtabi_filter *filter, const struct 
     if (filter->always || filter->never)
         return filter->always;
     if (filter->op == '~')
-        return base_values_contain(type, filter->operands, filter->operand_count, value);
+        return model_values_contain(type, filter->operands, filter->operand_count, value);
     int c = compare_values(type, value, filter->operands[0]);
     switch (filter->op) {
     case '=':
@@ -430,7 +431,7 @@ int vtabi_filters_match(const struct vtabi_table *table, const struct vtabi_filt
 {
     *match = true;
     for (size_t i = 0; i < count && *match; i++) {
-        const struct base_column *column =
+        const struct model_column *column =
             row->binding->columns[filters[i].column - table->first_user_column];
         struct base_slice value;
         bool present;
@@ -446,7 +447,7 @@ int vtabi_filters_match(const struct vtabi_table *table, const struct vtabi_filt
 
 struct typed_filter {
     const struct vtabi_filter *filter;
-    const struct base_type *type;
+    const struct model_type *type;
 };
 
 static int test_value(const void *ctx, struct base_slice value, bool *holds)
@@ -456,12 +457,12 @@ static int test_value(const void *ctx, struct base_slice value, bool *holds)
     return BASE_OK;
 }
 
-static int select_in_vector(const struct vtabi_filter *filter, const struct base_column *column,
-                            struct base_vectors *vectors, struct base_err *err)
+static int select_in_vector(const struct vtabi_filter *filter, const struct model_column *column,
+                            struct model_vectors *vectors, struct base_err *err)
 {
     const char op = filter->op;
     const bool compares = op != '~' && !filter->always && !filter->never;
-    const struct base_predicate predicate = {
+    const struct model_predicate predicate = {
         .column = column,
         .test = test_value,
         .ctx = &(struct typed_filter){filter, column->type},
@@ -469,7 +470,7 @@ static int select_in_vector(const struct vtabi_filter *filter, const struct base
         .holds_below = op == '<' || op == 'l' || op == '!',
         .holds_above = op == '>' || op == 'g' || op == '!',
     };
-    return base_vectors_select(vectors, &predicate, err);
+    return model_vectors_select(vectors, &predicate, err);
 }
 
 int vtabi_filters_select(const struct vtabi_table *table, const struct vtabi_filter *filters,
@@ -477,11 +478,11 @@ int vtabi_filters_select(const struct vtabi_table *table, const struct vtabi_fil
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < count && row->vectors.count; i++) {
-        const struct base_column *column =
+        const struct model_column *column =
             row->binding->columns[filters[i].column - table->first_user_column];
         bool match = true;
-        if (!column || column->kind == BASE_COLUMN_PARTITION_KEY ||
-            column->kind == BASE_COLUMN_STATIC)
+        if (!column || column->kind == MODEL_COLUMN_PARTITION_KEY ||
+            column->kind == MODEL_COLUMN_STATIC)
             rc = vtabi_filters_match(table, &filters[i], 1, row, &match, err);
         else if (!filters[i].ignored)
             rc = select_in_vector(&filters[i], column, &row->vectors, err);

@@ -15,12 +15,13 @@
 
 #include "config.h"
 
+#include "admin/admin.h"
+#include "backup/local/copy.h"
 #include "base/consistency.h"
+#include "cdc/events.h"
+#include "cql/cql.h"
 #include "model/row/multicell.h"
 #include "model/type/key.h"
-#include "cql/cql.h"
-#include "cdc/events.h"
-#include "node/copy.h"
 
 /* The user data of a registered function. It holds a reference to the host. */
 struct registration {
@@ -169,7 +170,7 @@ static void open_function(sqlite3_context *context, int argc, sqlite3_value **ar
         rc = base_err_set(&err, BASE_E_INVALID, "ringlet_open: too many options (limit %d)",
                           OPTIONS_MAX);
     if (rc == BASE_OK)
-        rc = node_check_directory_name(path, dir, &err);
+        rc = backup_check_directory_name(path, dir, &err);
     int count = rc == BASE_OK ? argc - 1 : 0;
     for (int i = 0; rc == BASE_OK && i < count; i++) {
         texts[i] = vtabi_strdup(vtabi_value_get_text(argv[i + 1]));
@@ -396,19 +397,20 @@ static void timeuuid_function(sqlite3_context *context, int argc, sqlite3_value 
     }
     node_random(node, sizeof node);
     node[2] |= 1;
-    vtabi_set_uuid_result(context, base_list_position(ticks, node));
+    vtabi_set_uuid_result(context, model_list_position(ticks, node));
 }
 
 /* Returns the table named "keyspace.table", or NULL. The name is split at the first dot and both
  * parts are used as given, without unquoting or case folding. */
-static const struct base_table *find_table(const struct base_schema *schema, struct base_slice name)
+static const struct model_table *find_table(const struct model_schema *schema,
+                                            struct base_slice name)
 {
     const uint8_t *dot = name.len ? memchr(name.data, '.', name.len) : NULL;
     if (!dot)
         return NULL;
     size_t at = (size_t)(dot - name.data);
-    return base_schema_table(schema, base_slice(name.data, at),
-                             base_slice(dot + 1, name.len - at - 1));
+    return model_schema_table(schema, base_slice(name.data, at),
+                              base_slice(dot + 1, name.len - at - 1));
 }
 
 /* Implements ringlet_token('keyspace.table', key, …), which returns the token of a partition
@@ -423,12 +425,12 @@ static void token_function(sqlite3_context *context, int argc, sqlite3_value **a
                  ? vtabi_host_open_default_link(vtabi_function_host(context), true, &link, &err)
                  : base_err_set(&err, BASE_E_INVALID, "ringlet_token('keyspace.table', key, …)");
     if (rc == BASE_OK) {
-        struct base_schema *schema = node_schema(link->node);
-        const struct base_table *table = find_table(schema, name);
+        struct model_schema *schema = node_schema(link->node);
+        const struct model_table *table = find_table(schema, name);
         rc = table ? vtabi_compute_partition_token(table, argc - 1, argv + 1, &token, &err)
                    : base_err_set(&err, BASE_E_NOTFOUND, "ringlet_token: table %.*s does not exist",
                                   BASE_SLICE_ARG(name));
-        base_schema_release(schema);
+        model_schema_release(schema);
         rc = vtabi_suggest_connect(link, rc, &err);
     }
     if (rc == BASE_OK)
@@ -442,7 +444,7 @@ static void token_function(sqlite3_context *context, int argc, sqlite3_value **a
 static void json_result(sqlite3_context *context, int rc, struct base_buf *json,
                         const struct base_err *err)
 {
-    struct base_sql_value value = {.kind = BASE_SQL_JSON, .bytes = base_buf_view(json)};
+    struct model_sql_value value = {.kind = MODEL_SQL_JSON, .bytes = base_buf_view(json)};
     if (rc == BASE_OK)
         vtabi_set_result(context, &value);
     else
@@ -465,15 +467,15 @@ static void endpoints_function(sqlite3_context *context, int argc, sqlite3_value
             : base_err_set(&err, BASE_E_INVALID, "ringlet_endpoints('keyspace.table', key, …)");
     base_buf_init(&json, VTABI_BUF_MAX);
     if (rc == BASE_OK) {
-        struct base_schema *schema = node_schema(link->node);
-        const struct base_table *table = find_table(schema, name);
+        struct model_schema *schema = node_schema(link->node);
+        const struct model_table *table = find_table(schema, name);
         rc = table ? vtabi_compute_partition_token(table, argc - 1, argv + 1, &token, &err)
                    : base_err_set(&err, BASE_E_NOTFOUND,
                                   "ringlet_endpoints: table %.*s does not exist",
                                   BASE_SLICE_ARG(name));
         if (rc == BASE_OK)
-            rc = node_endpoints(link->node, schema, table->keyspace, token, &json, &err);
-        base_schema_release(schema);
+            rc = admin_endpoints(link->node, schema, table->keyspace, token, &json, &err);
+        model_schema_release(schema);
     }
     json_result(context, rc, &json, &err);
 }
@@ -497,16 +499,16 @@ static void changes_cursor_function(sqlite3_context *context, int argc, sqlite3_
     base_buf_init(&cursor, VTABI_BUF_MAX);
     int rc = open_feed_link(context, argv[0], &link, &err);
     if (rc == BASE_OK && argc == 1)
-        rc = node_events_put_current_cursor(link->session, vtabi_value_get_text(argv[0]), &cursor,
-                                            &err);
+        rc = cdc_events_put_current_cursor(link->session, vtabi_value_get_text(argv[0]), &cursor,
+                                           &err);
     else if (rc == BASE_OK)
-        rc = node_events_put_renewed_cursor(link->session, vtabi_value_get_text(argv[0]),
-                                            vtabi_value_get_text(argv[1]), &cursor, &err);
+        rc = cdc_events_put_renewed_cursor(link->session, vtabi_value_get_text(argv[0]),
+                                           vtabi_value_get_text(argv[1]), &cursor, &err);
     if (rc != BASE_OK)
         vtabi_fail_function(context, rc, &err);
     else if (cursor.len)
-        vtabi_set_result(context, &(struct base_sql_value){.kind = BASE_SQL_TEXT,
-                                                           .bytes = base_buf_view(&cursor)});
+        vtabi_set_result(context, &(struct model_sql_value){.kind = MODEL_SQL_TEXT,
+                                                            .bytes = base_buf_view(&cursor)});
     base_buf_fini(&cursor);
 }
 
@@ -522,8 +524,8 @@ static void changes_trim_function(sqlite3_context *context, int argc, sqlite3_va
                           "ringlet_changes_trim: cannot run in a transaction, because ROLLBACK "
                           "would not bring the changes back; COMMIT first");
     if (rc == BASE_OK)
-        rc = node_events_trim(link->session, vtabi_value_get_text(argv[0]),
-                              vtabi_value_get_text(argv[1]), &err);
+        rc = cdc_events_trim(link->session, vtabi_value_get_text(argv[0]),
+                             vtabi_value_get_text(argv[1]), &err);
     if (rc != BASE_OK)
         vtabi_fail_function(context, rc, &err);
 }
@@ -549,10 +551,10 @@ static void nodetool_function(sqlite3_context *context, int argc, sqlite3_value 
     }
     if (rc == BASE_OK)
         rc = vtabi_host_open_default_link(vtabi_function_host(context), true, &link, &err);
-    if (rc == BASE_OK && node_admin_changes_state(command, args, (size_t)(argc - 1)))
+    if (rc == BASE_OK && admin_changes_state(command, args, (size_t)(argc - 1)))
         rc = node_prepare_write(link->session, &err);
     if (rc == BASE_OK)
-        rc = node_session_admin(link->session, command, args, (size_t)(argc - 1), &json, &err);
+        rc = admin_run(link->node, link->session, command, args, (size_t)(argc - 1), &json, &err);
     json_result(context, rc, &json, &err);
 }
 
@@ -578,13 +580,13 @@ static int attach_memory_database(sqlite3 *db, const char *name, struct base_err
 
 /* Tests whether an imported table declares exactly the columns of `table`, in the order of ids, and
  * from the definition that it stores. */
-static bool has_same_columns(const struct vtabi_table *imported, const struct base_table *table)
+static bool has_same_columns(const struct vtabi_table *imported, const struct model_table *table)
 {
     int count = 0;
-    if (!base_slice_equal(imported->definition_declared, base_table_get_sql_definition(table)))
+    if (!base_slice_equal(imported->definition_declared, model_table_get_sql_definition(table)))
         return false;
     for (uint32_t id = 0; id < table->next_column_id; id++) {
-        const struct base_column *column = base_table_column_by_id(table, id);
+        const struct model_column *column = model_table_column_by_id(table, id);
         if (!column)
             continue;
         if (count == imported->column_count)
@@ -610,8 +612,8 @@ static const struct vtabi_table *find_imported(struct vtabi_host *host, const ch
 }
 
 /* Creates the virtual table for `table`, or recreates it if its columns have changed. */
-static int import_table(struct vtabi_host *host, const char *schema, const struct base_table *table,
-                        struct base_err *err)
+static int import_table(struct vtabi_host *host, const char *schema,
+                        const struct model_table *table, struct base_err *err)
 {
     char *name = vtabi_strdup(table->name);
     if (!name)
@@ -631,8 +633,8 @@ static int import_table(struct vtabi_host *host, const char *schema, const struc
 
 /* Drops the imported tables whose CQL tables no longer exist. */
 static int drop_obsolete_tables(sqlite3 *db, const char *schema,
-                                const struct base_keyspace *keyspace,
-                                const struct base_schema *snapshot, struct base_err *err)
+                                const struct model_keyspace *keyspace,
+                                const struct model_schema *snapshot, struct base_err *err)
 {
     sqlite3_stmt *statement = NULL;
     char *sql =
@@ -646,7 +648,7 @@ static int drop_obsolete_tables(sqlite3 *db, const char *schema,
         rc = base_err_set(err, BASE_E_INVALID, "%s", sqlite3_errmsg(db));
     while (rc == BASE_OK && sqlite3_step(statement) == SQLITE_ROW) {
         const char *name = (const char *)sqlite3_column_text(statement, 0);
-        if (base_schema_table(snapshot, keyspace->name, base_slice_str(name)))
+        if (model_schema_table(snapshot, keyspace->name, base_slice_str(name)))
             continue;
         char *drop = sqlite3_mprintf("DROP TABLE \"%w\".\"%w\";", schema, name);
         rc = drop ? base_buf_put_str(&drops, drop) : BASE_E_NOMEM;
@@ -663,7 +665,7 @@ static int drop_obsolete_tables(sqlite3 *db, const char *schema,
 }
 
 /* Appends the qualified names of the keyspace's tables, as in "lab.readings, lab.stations". */
-static int put_table_names(const struct base_keyspace *keyspace, struct base_buf *out)
+static int put_table_names(const struct model_keyspace *keyspace, struct base_buf *out)
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
@@ -675,12 +677,12 @@ static int put_table_names(const struct base_keyspace *keyspace, struct base_buf
 /* Returns true if a table of the keyspace stores no definition, like those of release 0.3.0. */
 static bool lacks_definitions(struct node *node, const char *name)
 {
-    struct base_schema *schema = node_schema(node);
-    const struct base_keyspace *keyspace = base_schema_keyspace(schema, base_slice_str(name));
+    struct model_schema *schema = node_schema(node);
+    const struct model_keyspace *keyspace = model_schema_keyspace(schema, base_slice_str(name));
     bool is_missing = false;
     for (size_t i = 0; keyspace && i < keyspace->table_count; i++)
-        is_missing |= !base_table_get_sql_definition(keyspace->tables[i]).len;
-    base_schema_release(schema);
+        is_missing |= !model_table_get_sql_definition(keyspace->tables[i]).len;
+    model_schema_release(schema);
     return is_missing;
 }
 
@@ -694,8 +696,8 @@ static int import_keyspace(struct vtabi_host *host, const char *name, struct bas
         return rc;
     if (node_is_standalone(link->node) && lacks_definitions(link->node, name))
         vtabi_store_definitions(link, "main");
-    struct base_schema *schema = node_schema(link->node);
-    const struct base_keyspace *keyspace = base_schema_keyspace(schema, base_slice_str(name));
+    struct model_schema *schema = node_schema(link->node);
+    const struct model_keyspace *keyspace = model_schema_keyspace(schema, base_slice_str(name));
     rc = keyspace
              ? attach_memory_database(host->db, name, err)
              : base_err_set(err, BASE_E_NOTFOUND,
@@ -712,7 +714,7 @@ static int import_keyspace(struct vtabi_host *host, const char *name, struct bas
                       name);
     if (rc == BASE_OK)
         rc = put_table_names(keyspace, names);
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 

@@ -9,10 +9,10 @@
  * 2. A child of fork() keeps its links, except that it must not touch a temporary node that the
  *    parent opened. Any use of that fails, and at the end it is abandoned instead of closed.
  * 3. Links live as long as the host. Only their nodes are opened and closed. */
+#include "admin/admin.h"
+#include "backup/local/copy.h"
 #include "base/consistency.h"
 #include "model/schema/schema.h"
-#include "node/copy.h"
-#include "node/topology.h"
 #include "server/server.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/vtab_private.h"
@@ -281,7 +281,7 @@ int vtabi_host_resolve_link(struct vtabi_host *host, const char *schema,
     char *path = build_path(file, node_spec);
     char *name = vtabi_strdup(node_spec);
     int rc =
-        path && name ? node_check_directory_name(name, path, err) : base_err_no_memory(err, NULL);
+        path && name ? backup_check_directory_name(name, path, err) : base_err_no_memory(err, NULL);
     if (rc == BASE_OK)
         rc = find_directory_link(host, path, out, err);
     sqlite3_free(name);
@@ -477,7 +477,7 @@ static int open_session(struct vtabi_link *link, const struct node_config *confi
     node_session_set_tracker(session, &vtabi_txn_tracker, link);
     node_session_on_write(session, check_write, link);
     node_session_use_default_keyspace(session);
-    node_session_suggest_default_keyspace(session);
+    admin_suggest_default_keyspace(session);
     rc = wait_until_ready(link, session, err);
     if (rc != BASE_OK) {
         *is_replaced = node_is_cluster_replaced(node);
@@ -520,7 +520,7 @@ int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, 
         .owner_file = is_directory ? get_database_of_store(link, file, sizeof file) : NULL,
         .untrusted = is_directory && link->origin != VTABI_ORIGIN_FUNCTION,
         .location = link->location,
-        .services = server_services,
+        .features = &server_features,
     };
     if (link->location)
         config.credentials = vtabi_get_credentials(link);
@@ -651,14 +651,14 @@ int vtabi_host_connect(struct vtabi_host *host, const struct node_location *loca
 /* Returns true if the user has created no keyspace or table in the link's store. */
 static bool is_store_empty(const struct vtabi_link *link)
 {
-    struct base_schema *schema = node_schema(link->node);
+    struct model_schema *schema = node_schema(link->node);
     bool is_empty = true;
     for (size_t i = 0; is_empty && i < schema->keyspace_count; i++) {
-        const struct base_keyspace *keyspace = &schema->keyspaces[i];
+        const struct model_keyspace *keyspace = &schema->keyspaces[i];
         is_empty = base_slice_equal(keyspace->name, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)) &&
                    keyspace->table_count == 0;
     }
-    base_schema_release(schema);
+    model_schema_release(schema);
     return is_empty;
 }
 

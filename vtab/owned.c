@@ -56,15 +56,15 @@ static const char *make_owner(const struct vtabi_link *link, const char *schema,
     return owner;
 }
 
-const struct base_table *vtabi_owned_find(const struct vtabi_table *table,
-                                          const struct vtabi_link *link,
-                                          const struct base_schema *schema)
+const struct model_table *vtabi_owned_find(const struct vtabi_table *table,
+                                           const struct vtabi_link *link,
+                                           const struct model_schema *schema)
 {
-    const struct base_table *found = node_find_by_original_id(schema, table->id);
+    const struct model_table *found = node_find_by_original_id(schema, table->id);
     if (found)
         return found;
     const struct node_cql_name name = node_make_preferred_name(table->name, table->id);
-    found = base_schema_table(schema, KEYSPACE, base_slice_str(name.text));
+    found = model_schema_table(schema, KEYSPACE, base_slice_str(name.text));
     if (!found || !node_is_standalone(link->node) || node_is_restored_table(found))
         return found;
     /* A table that this database owns belongs to a later definition, which the connection's
@@ -145,9 +145,9 @@ static struct vtabi_owned_changes *get_changes(struct vtabi_link *link, const ch
 static int read_records(const struct vtabi_link *link, const char *schema, const char *owner,
                         struct base_arena *arena, struct vtabi_records *out, struct base_err *err)
 {
-    struct base_schema *store = node_schema(link->node);
+    struct model_schema *store = node_schema(link->node);
     const int rc = vtabi_read_ownership(link->host->db, schema, store, owner, arena, out, err);
-    base_schema_release(store);
+    model_schema_release(store);
     return rc;
 }
 
@@ -189,7 +189,7 @@ static int check_name_unused(struct base_slice text, struct base_slice name, str
 /* Returns INVALID if the CQL text names `table` although that is about to be dropped or renamed, or
  * contains the name that it is about to get. */
 static int check_table_settled(const struct vtabi_owned_changes *changes,
-                               const struct vtabi_records *records, const struct base_table *table,
+                               const struct vtabi_records *records, const struct model_table *table,
                                struct base_slice text, struct base_err *err)
 {
     const struct vtabi_record *record = vtabi_find_record(records, table);
@@ -215,7 +215,7 @@ int vtabi_owned_check_cql(const struct vtabi_link *link, struct base_slice text,
          c = c->next) {
         if (sqlite3_txn_state(link->host->db, c->schema) < 0)
             continue; /* the database has been detached */
-        struct base_schema *store = node_schema(link->node);
+        struct model_schema *store = node_schema(link->node);
         struct base_arena arena;
         struct vtabi_records records;
         base_arena_init(&arena);
@@ -224,7 +224,7 @@ int vtabi_owned_check_cql(const struct vtabi_link *link, struct base_slice text,
             if (node_is_table_owner(store->tables_by_id[i], c->owner))
                 rc = check_table_settled(c, &records, store->tables_by_id[i], text, err);
         base_arena_fini(&arena);
-        base_schema_release(store);
+        model_schema_release(store);
     }
     return rc;
 }
@@ -242,12 +242,12 @@ int vtabi_owned_check_alias(const struct vtabi_table *table, struct base_err *er
 /* Returns true only if the table is known to exist and to have no rows. */
 static bool is_empty_table(const struct vtabi_link *link, struct base_uuid id)
 {
-    struct base_schema *schema = node_schema(link->node);
-    const struct base_table *table = base_schema_table_by_id(schema, id);
+    struct model_schema *schema = node_schema(link->node);
+    const struct model_table *table = model_schema_table_by_id(schema, id);
     bool is_empty = false;
     const bool is_known =
         table && node_test_table_empty(link->node, table, &is_empty, NULL) == BASE_OK;
-    base_schema_release(schema);
+    model_schema_release(schema);
     return is_known && is_empty;
 }
 
@@ -257,33 +257,33 @@ static int remove_leftovers(const struct vtabi_table *table, struct vtabi_link *
                             const struct vtabi_owned_changes *changes,
                             const struct vtabi_records *records, struct base_err *err)
 {
-    struct base_schema *schema = node_schema(link->node);
+    struct model_schema *schema = node_schema(link->node);
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < records->count; i++)
-        if (!records->items[i].name && !base_schema_table_by_id(schema, records->items[i].id))
+        if (!records->items[i].name && !model_schema_table_by_id(schema, records->items[i].id))
             rc = vtabi_registry_purge(link->host->db, table->schema, records->items[i].id,
                                       table->node_spec, err);
     for (size_t i = 0; rc == BASE_OK && i < schema->table_count; i++) {
-        const struct base_table *orphan = schema->tables_by_id[i];
+        const struct model_table *orphan = schema->tables_by_id[i];
         if (vtabi_is_orphan(orphan, records, changes->owner) && !was_created(changes, orphan->id) &&
             !vtabi_may_be_attached(link->host->db, table->schema, orphan) &&
             is_empty_table(link, orphan->id))
             rc = node_drop_owned_table(link->node, orphan->id, changes->owner, err);
     }
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 
 /* Returns true if `holder` belongs to temp and `table` to main, or the reverse. These databases may
  * share a store and have tables of the same name. */
 static bool is_owned_by_sibling(const struct vtabi_table *table, const struct vtabi_link *link,
-                                const struct base_table *holder, struct base_arena *arena)
+                                const struct model_table *holder, struct base_arena *arena)
 {
     const char *owner = make_owner(link, table->is_temporary ? "main" : "temp", arena);
     return owner && node_is_table_owner(holder, owner);
 }
 
-static int fail_name_taken(const struct vtabi_link *link, const struct base_table *holder,
+static int fail_name_taken(const struct vtabi_link *link, const struct model_table *holder,
                            const char *reason, struct base_err *err)
 {
     return base_err_set(err, BASE_E_EXISTS,
@@ -297,7 +297,7 @@ static int fail_name_taken(const struct vtabi_link *link, const struct base_tabl
 /* Returns true if the table's database may take over `stored` from another owner, or from none. A
  * database without a file may not, unless the store ends with it. */
 static bool may_take_over(const struct vtabi_table *table, const struct vtabi_link *link,
-                          const struct base_table *stored)
+                          const struct model_table *stored)
 {
     const char *file = sqlite3_db_filename(table->host->db, table->schema);
     return ((file && file[0]) || link->temporary) && !table->is_temporary && !stored->view &&
@@ -318,8 +318,8 @@ static int record_name(const struct vtabi_table *table, const char *name, struct
 /* Makes a new definition use `holder`, a table of its name that was restored or copied, or whose
  * database file was lost. A ROLLBACK removes only the record. */
 static int adopt_table(struct vtabi_table *table, const struct vtabi_definition *definition,
-                       const char *owner, const struct base_schema *schema,
-                       const struct base_table *holder, struct base_err *err)
+                       const char *owner, const struct model_schema *schema,
+                       const struct model_table *holder, struct base_err *err)
 {
     const struct vtabi_link *link = table->link;
     const bool is_own = node_is_table_owner(holder, owner);
@@ -360,7 +360,7 @@ static int claim_name(struct vtabi_table *table, struct vtabi_link *link, const 
 {
     const struct vtabi_owned_changes *changes = *find_changes(link, table->schema);
     const char *owner = changes->owner;
-    const struct base_table *holder = NULL;
+    const struct model_table *holder = NULL;
     sqlite3 *db = table->host->db;
     struct base_arena arena;
     struct vtabi_records records;
@@ -370,7 +370,7 @@ static int claim_name(struct vtabi_table *table, struct vtabi_link *link, const 
         rc = read_records(link, table->schema, owner, &arena, &records, err);
     if (rc == BASE_OK)
         rc = remove_leftovers(table, link, changes, &records, err);
-    struct base_schema *schema = node_schema(link->node);
+    struct model_schema *schema = node_schema(link->node);
     if (rc == BASE_OK)
         rc = vtabi_find_namesake(schema, &records, name, &holder, err);
     if (rc == BASE_OK && definition)
@@ -396,7 +396,7 @@ static int claim_name(struct vtabi_table *table, struct vtabi_link *link, const 
                  ? adopt_table(table, definition, owner, schema, holder, err)
                  : fail_name_taken(link, holder, "no definition in this database owns it", err);
     }
-    base_schema_release(schema);
+    model_schema_release(schema);
     base_arena_fini(&arena);
     return rc;
 }
@@ -459,13 +459,13 @@ int vtabi_owned_detach(const struct vtabi_table *table, struct base_err *err)
 
 int vtabi_owned_prepare_attach(const struct vtabi_table *table, struct base_err *err)
 {
-    if (!base_name_valid(table->cql_name))
+    if (!model_name_valid(table->cql_name))
         return base_err_set(err, BASE_E_INVALID,
                             "the name %s is not valid in CQL; add table='NAME' to the definition "
                             "(ringlet_tables lists the names of copied tables)",
                             table->name);
-    struct base_schema *schema = node_schema(table->link->node);
-    const struct base_table *stored = base_schema_table(schema, table->keyspace, table->cql_name);
+    struct model_schema *schema = node_schema(table->link->node);
+    const struct model_table *stored = model_schema_table(schema, table->keyspace, table->cql_name);
     struct base_arena arena;
     struct vtabi_records records;
     base_arena_init(&arena);
@@ -482,7 +482,7 @@ int vtabi_owned_prepare_attach(const struct vtabi_table *table, struct base_err 
         rc = vtabi_registry_check_detached(table->host->db, table->schema, &records,
                                            table->cql_name, table->node_spec, stored != NULL, err);
     base_arena_fini(&arena);
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 
@@ -501,7 +501,7 @@ void vtabi_owned_cancel_create(struct vtabi_table *table)
  * copied table must match the definition, and must not have the record of another one. The
  * definition takes over a table that no other database claims. */
 static int test_ownership(struct vtabi_table *table, const struct vtabi_link *link,
-                          const char *owner, const struct base_table *stored, bool *is_own,
+                          const char *owner, const struct model_table *stored, bool *is_own,
                           struct base_err *err)
 {
     struct base_err mismatch = {0};
@@ -532,8 +532,8 @@ static int choose_record_id(struct vtabi_table *table, const struct vtabi_link *
                             const char *owner, bool is_drop, struct base_uuid *id,
                             struct base_err *err)
 {
-    struct base_schema *schema = node_schema(link->node);
-    const struct base_table *stored = vtabi_owned_find(table, link, schema);
+    struct model_schema *schema = node_schema(link->node);
+    const struct model_table *stored = vtabi_owned_find(table, link, schema);
     bool is_own = false;
     int rc = stored ? test_ownership(table, link, owner, stored, &is_own, err) : BASE_OK;
     if (is_own && is_drop)
@@ -548,7 +548,7 @@ static int choose_record_id(struct vtabi_table *table, const struct vtabi_link *
                           "cannot rename table %s: its data in %s do not match its definition, or "
                           "belong to a database file at another path; copy the rows to a new table",
                           table->name, link->dir);
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 
@@ -679,7 +679,7 @@ static bool reads_committed_data(sqlite3 *db)
 static bool find_unfinished_changes(struct vtabi_link *link, struct vtabi_owned_changes *changes,
                                     struct vtabi_records *records)
 {
-    struct base_schema *schema = node_schema(link->node);
+    struct model_schema *schema = node_schema(link->node);
     bool owns_tables = false, lags = changes->created.len > 0;
     for (size_t i = 0; !owns_tables && i < schema->table_count; i++)
         owns_tables = node_is_table_owner(schema->tables_by_id[i], changes->owner);
@@ -687,7 +687,7 @@ static bool find_unfinished_changes(struct vtabi_link *link, struct vtabi_owned_
                                                      &changes->arena, records, NULL) == BASE_OK;
     for (size_t i = 0; is_read && !lags && i < records->count; i++)
         lags = vtabi_needs_reconciling(schema, &records->items[i], changes->owner);
-    base_schema_release(schema);
+    model_schema_release(schema);
     return is_read && lags;
 }
 

@@ -25,6 +25,7 @@
  * 6. GROUP BY and DISTINCT are consumed for the partition key and a prefix of the clustering key,
  *    if values of these columns are equal in SQL only when they are the same key. */
 #include "vtab/plan.h"
+#include "admin/admin.h"
 #include "model/row/index_terms.h"
 #include "model/schema/schema.h"
 #include "vtab/sqlite/collation.h"
@@ -92,7 +93,7 @@ static bool is_equality(unsigned char op)
 }
 
 /* Returns the column that constraint i restricts, or NULL if it is hidden or was dropped. */
-static const struct base_column *constrained_column(const struct planner *p, int i)
+static const struct model_column *constrained_column(const struct planner *p, int i)
 {
     const int index = p->info->aConstraint[i].iColumn - p->table->first_user_column;
     return index >= 0 && index < p->table->column_count ? p->binding->columns[index] : NULL;
@@ -107,12 +108,12 @@ static sqlite3_value *literal_operand(const struct planner *p, int i)
 
 /* Returns true if SQLite sorts the type's values as the store does. It sorts collections as their
  * JSON text, and text in a UTF-16 database by its UTF-16 bytes. */
-static bool sorts_as_stored(const struct planner *p, const struct base_type *type)
+static bool sorts_as_stored(const struct planner *p, const struct model_type *type)
 {
-    if (base_type_is_textual(type))
+    if (model_type_is_textual(type))
         return vtabi_host_is_utf8(p->table->host);
-    return base_type_traits[type->kind]->sql != BASE_SQL_TEXT ? type->kind < BASE_TYPE_LIST
-                                                              : vtabi_has_collation(type);
+    return model_type_traits[type->kind]->sql != MODEL_SQL_TEXT ? type->kind < MODEL_TYPE_LIST
+                                                                : vtabi_has_collation(type);
 }
 
 /* For every column of (a, b) IN (SELECT ...), SQLite reports the collation of the first. Returns
@@ -123,7 +124,7 @@ static bool has_collation_of_row_value(const struct planner *p, int i, const cha
         sqlite3_vtab_in(p->info, i, -1) || literal_operand(p, i))
         return false;
     for (int k = 0; k < i; k++) {
-        const struct base_column *first = constrained_column(p, k);
+        const struct model_column *first = constrained_column(p, k);
         if (first && p->info->aConstraint[k].op == SQLITE_INDEX_CONSTRAINT_EQ &&
             sqlite3_stricmp(vtabi_get_declaration(p->table, first)->collation, collation) == 0)
             return true;
@@ -134,7 +135,7 @@ static bool has_collation_of_row_value(const struct planner *p, int i, const cha
 /* Returns true if SQLite compares the operands of constraint i as the column's type does. */
 static bool compares_by_type(const struct planner *p, int i)
 {
-    const struct base_column *column = constrained_column(p, i);
+    const struct model_column *column = constrained_column(p, i);
     if (p->info->aConstraint[i].iColumn == p->table->hex_key_column)
         return sqlite3_stricmp(sqlite3_vtab_collation(p->info, i), "BINARY") == 0;
     if (!column)
@@ -162,10 +163,10 @@ static bool compares_by_type(const struct planner *p, int i)
  * be. */
 static bool is_evaluated_exactly(const struct planner *p, int i)
 {
-    const struct base_column *column = constrained_column(p, i);
+    const struct model_column *column = constrained_column(p, i);
     if (p->info->aConstraint[i].op == SQLITE_INDEX_CONSTRAINT_NE)
         return false;
-    if (!column || !base_type_is_textual(column->type))
+    if (!column || !model_type_is_textual(column->type))
         return true;
     sqlite3_value *literal = literal_operand(p, i);
     return literal && vtabi_is_valid_text(column->type, literal);
@@ -223,7 +224,7 @@ static void pass_operand(struct planner *p, int i)
 static bool use_constraint(struct planner *p, int i)
 {
     const bool in = i < VTABI_PLAN_FILTERS_MAX && sqlite3_vtab_in(p->info, i, 1);
-    const struct base_column *column = constrained_column(p, i);
+    const struct model_column *column = constrained_column(p, i);
     if (p->argc < 64 && column && vtabi_has_collation(column->type) &&
         is_equality(p->info->aConstraint[i].op) &&
         sqlite3_stricmp(sqlite3_vtab_collation(p->info, i), "BINARY") == 0)
@@ -291,7 +292,7 @@ static void use_range_bounds(struct planner *p, int column)
  * next one. */
 static bool try_partition_plan(struct planner *p)
 {
-    const struct base_table *schema = p->binding->table;
+    const struct model_table *schema = p->binding->table;
     for (size_t i = 0; i < schema->partition_key_count; i++)
         if (find_equality(p, p->binding->partition[i]) < 0)
             return false;
@@ -316,7 +317,7 @@ static bool try_partition_plan(struct planner *p)
             break;
         }
         bool in = use_constraint(p, i);
-        const struct base_type *type =
+        const struct model_type *type =
             schema->columns[schema->partition_key_count + p->plan.prefix_count].type;
         is_single_row &= !in && !vtabi_has_signed_zeros(type);
         append_text(p, p->plan.prefix_count ? "," : " rows ");
@@ -410,7 +411,7 @@ static bool may_repeat_rows(const struct planner *p, int i)
 }
 
 /* Returns the secondary index that serves constraint i with the operator `op`, or NULL. */
-static const struct base_index *find_index(const struct planner *p, int i, char op)
+static const struct model_index *find_index(const struct planner *p, int i, char op)
 {
     if (!op || p->binding->table->index_count == 0)
         return NULL;
@@ -423,14 +424,14 @@ static const struct base_index *find_index(const struct planner *p, int i, char 
 static char choose_filter_op(const struct planner *p, int i)
 {
     const unsigned char op = p->info->aConstraint[i].op;
-    const struct base_column *column = filter_op(op, false) ? constrained_column(p, i) : NULL;
-    if (i >= VTABI_PLAN_FILTERS_MAX || !column || column->type->kind >= BASE_TYPE_LIST ||
-        column->type->kind == BASE_TYPE_DURATION || !p->info->aConstraint[i].usable)
+    const struct model_column *column = filter_op(op, false) ? constrained_column(p, i) : NULL;
+    if (i >= VTABI_PLAN_FILTERS_MAX || !column || column->type->kind >= MODEL_TYPE_LIST ||
+        column->type->kind == MODEL_TYPE_DURATION || !p->info->aConstraint[i].usable)
         return 0;
     if (op == SQLITE_INDEX_CONSTRAINT_NE) {
         const int other = vtabi_alternative_storage_class(p->table, column);
         sqlite3_value *literal = literal_operand(p, i);
-        if (column->type->kind == BASE_TYPE_TIMEUUID)
+        if (column->type->kind == MODEL_TYPE_TIMEUUID)
             return '!'; /* xFilter refuses a time */
         return other && (!literal || sqlite3_value_type(literal) == other) ? '!' : 0;
     }
@@ -475,12 +476,12 @@ static bool choose_indexed_list(struct planner *p)
 static bool has_equality_on_unusable_index(const struct planner *p)
 {
     for (int i = 0; i < p->info->nConstraint && p->binding->table->index_count; i++) {
-        const struct base_column *column = constrained_column(p, i);
+        const struct model_column *column = constrained_column(p, i);
         if (column && p->info->aConstraint[i].op == SQLITE_INDEX_CONSTRAINT_EQ &&
             can_use_constraint(p, i) && !sqlite3_vtab_in(p->info, i, -1) &&
-            column->type->kind < BASE_TYPE_LIST && !find_index(p, i, '=') &&
-            base_index_find(p->binding->table,
-                            &(struct base_filter){.column = column->id, .op = BASE_FILTER_EQ}))
+            column->type->kind < MODEL_TYPE_LIST && !find_index(p, i, '=') &&
+            model_index_find(p->binding->table,
+                             &(struct model_filter){.column = column->id, .op = MODEL_FILTER_EQ}))
             return true;
     }
     return false;
@@ -493,7 +494,7 @@ static double estimate_selectivity(char op)
 }
 
 /* Appends the names of the distinct indexes to the description, as in " using by_score". */
-static void append_index_names(struct planner *p, const struct base_index *const *indexes,
+static void append_index_names(struct planner *p, const struct model_index *const *indexes,
                                size_t count)
 {
     for (size_t i = 0; i < count; i++) {
@@ -517,7 +518,7 @@ static bool is_over_cassandra(const struct vtabi_link *link)
  * column, the operator and the declared index, as in " filter celsius>[3]". */
 static void use_filters(struct planner *p)
 {
-    const struct base_index *indexes[VTABI_PLAN_FILTERS_MAX];
+    const struct model_index *indexes[VTABI_PLAN_FILTERS_MAX];
     size_t index_count = 0;
     for (int i = 0; i < p->info->nConstraint; i++) {
         const char op = choose_filter_op(p, i);
@@ -581,7 +582,7 @@ static void consume_order_by(struct planner *p)
         if (next == binding->table->clustering_count)
             break; /* the preceding terms make rows unique, so the rest have no effect */
         int column = binding->clustering[next];
-        const struct base_column *stored = binding->columns[column - p->table->first_user_column];
+        const struct model_column *stored = binding->columns[column - p->table->first_user_column];
         if (column != by->iColumn || !sorts_as_stored(p, stored->type))
             return;
         bool opposes_stored_order = stored->descending != (by->desc != 0);
@@ -599,21 +600,21 @@ static void consume_order_by(struct planner *p)
 
 /* Returns true if different keys always have different SQL values in this column. That excludes
  * types with several encodings of one value, such as 0.0 and -0.0, or the decimals 1.0 and 1.00. */
-static bool has_distinct_values(const struct planner *p, const struct base_column *column)
+static bool has_distinct_values(const struct planner *p, const struct model_column *column)
 {
     switch (column->type->kind) {
-    case BASE_TYPE_ASCII:
-    case BASE_TYPE_TEXT:
-    case BASE_TYPE_BLOB:
-    case BASE_TYPE_TINYINT:
-    case BASE_TYPE_SMALLINT:
-    case BASE_TYPE_INT:
-    case BASE_TYPE_BIGINT:
-    case BASE_TYPE_DATE:
-    case BASE_TYPE_TIME:
-    case BASE_TYPE_TIMESTAMP:
-    case BASE_TYPE_UUID:
-    case BASE_TYPE_TIMEUUID:
+    case MODEL_TYPE_ASCII:
+    case MODEL_TYPE_TEXT:
+    case MODEL_TYPE_BLOB:
+    case MODEL_TYPE_TINYINT:
+    case MODEL_TYPE_SMALLINT:
+    case MODEL_TYPE_INT:
+    case MODEL_TYPE_BIGINT:
+    case MODEL_TYPE_DATE:
+    case MODEL_TYPE_TIME:
+    case MODEL_TYPE_TIMESTAMP:
+    case MODEL_TYPE_UUID:
+    case MODEL_TYPE_TIMEUUID:
         return sorts_as_stored(p, column->type) &&
                (vtabi_has_collation(column->type) ||
                 sqlite3_stricmp(vtabi_get_declaration(p->table, column)->collation, "BINARY") == 0);
@@ -780,7 +781,7 @@ static void choose_access_path(struct planner *p)
  * as literals. */
 static bool compute_literal_token(const struct planner *p, int64_t *token)
 {
-    const struct base_table *schema = p->binding->table;
+    const struct model_table *schema = p->binding->table;
     sqlite3_value *values[TOKEN_COLUMNS_MAX];
     size_t count = schema->partition_key_count;
     if (p->plan.kind != VTABI_PLAN_PARTITION || count > TOKEN_COLUMNS_MAX)
@@ -805,15 +806,16 @@ static void append_replicas(struct planner *p)
     struct vtabi_binding *binding = p->table->binding;
     int64_t token;
     if (!binding->replicas_requested) {
-        const struct base_keyspace *keyspace =
-            base_schema_keyspace(binding->schema, binding->table->keyspace);
+        const struct model_keyspace *keyspace =
+            model_schema_keyspace(binding->schema, binding->table->keyspace);
         binding->replicas_requested = true;
-        if (node_replicas_open(p->table->link->node, keyspace, &binding->replicas, NULL) != BASE_OK)
+        if (admin_replicas_open(p->table->link->node, keyspace, &binding->replicas, NULL) !=
+            BASE_OK)
             return;
     }
     if (p->rc == BASE_OK && binding->replicas && !p->plan.consistency)
-        p->rc = node_replicas_describe(binding->replicas, p->table->host->consistency,
-                                       compute_literal_token(p, &token) ? &token : NULL, &p->text);
+        p->rc = admin_replicas_describe(binding->replicas, p->table->host->consistency,
+                                        compute_literal_token(p, &token) ? &token : NULL, &p->text);
 }
 
 static void estimate_cost(struct planner *p)

@@ -44,13 +44,13 @@ static int values_serialize(struct values *v, const struct node_query *query, in
     if (count > VALUES_MAX)
         return base_err_set(err, BASE_E_LIMIT, "too many values (limit %d)", VALUES_MAX);
     for (size_t i = 0; i < count; i++) {
-        struct base_sql_value value;
+        struct model_sql_value value;
         vtabi_value_get(argv[i], &value);
-        v->items[i] = (struct cql_value){.state = value.kind == BASE_SQL_NULL ? CQL_VALUE_NULL
-                                                                              : CQL_VALUE_SET};
-        int rc = value.kind == BASE_SQL_NULL
+        v->items[i] = (struct cql_value){.state = value.kind == MODEL_SQL_NULL ? CQL_VALUE_NULL
+                                                                               : CQL_VALUE_SET};
+        int rc = value.kind == MODEL_SQL_NULL
                      ? BASE_OK
-                     : base_value_from_sql(specs[i].type, &value, &v->bytes, err);
+                     : model_value_from_sql(specs[i].type, &value, &v->bytes, err);
         if (rc != BASE_OK)
             return base_err_wrap(err, rc, "value %zu (%.*s)", i + 1, BASE_SLICE_ARG(specs[i].name));
         ends[i] = v->bytes.len;
@@ -197,8 +197,8 @@ void vtabi_cql_function(sqlite3_context *context, int argc, sqlite3_value **argv
                            argv + 1, &out, &rows, &err);
     if (rc == BASE_OK)
         vtabi_set_result(context,
-                         &(struct base_sql_value){.kind = rows ? BASE_SQL_JSON : BASE_SQL_TEXT,
-                                                  .bytes = base_buf_view(&out)});
+                         &(struct model_sql_value){.kind = rows ? MODEL_SQL_JSON : MODEL_SQL_TEXT,
+                                                   .bytes = base_buf_view(&out)});
     else
         vtabi_fail_function(context, rc, &err);
     base_buf_fini(&out);
@@ -427,8 +427,8 @@ static int query_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, i
 {
     struct query_cursor *c = (struct query_cursor *)cursor;
     if (column == COLUMN_ROW)
-        vtabi_set_result(context, &(struct base_sql_value){.kind = BASE_SQL_JSON,
-                                                           .bytes = base_buf_view(&c->row)});
+        vtabi_set_result(context, &(struct model_sql_value){.kind = MODEL_SQL_JSON,
+                                                            .bytes = base_buf_view(&c->row)});
     return SQLITE_OK;
 }
 

@@ -84,8 +84,8 @@ static int add_row_key(struct vtabi_request *request, bool is_hex, sqlite3_value
     } else if (sqlite3_value_type(in) == SQLITE_BLOB) {
         key = base_slice(sqlite3_value_blob(in), (size_t)sqlite3_value_bytes(in));
     }
-    size_t pkey_len = key.len ? base_pkey_len(key) : 0;
-    if (pkey_len == 0 || (pkey_len < key.len && key.data[key.len - 1] != BASE_KEY_AT))
+    size_t pkey_len = key.len ? model_pkey_len(key) : 0;
+    if (pkey_len == 0 || (pkey_len < key.len && key.data[key.len - 1] != MODEL_KEY_AT))
         return BASE_OK;
     size_t at = request->keys.len;
     int rc = base_buf_put_slice(&request->keys, key);
@@ -125,7 +125,7 @@ static int add_span(struct vtabi_request *request, struct lists *lists, struct l
 /* Adds an equality's operand to the list, unless it equals no value of the column's type. A
  * floating-point zero adds both 0.0 and -0.0. */
 static int add_operand(struct vtabi_request *request, struct lists *lists, struct list *list,
-                       const struct base_column *column, sqlite3_value *in, bool is_literal,
+                       const struct model_column *column, sqlite3_value *in, bool is_literal,
                        struct base_err *err)
 {
     bool none = true;
@@ -166,13 +166,13 @@ static int find_constructs(const struct vtabi_request *request, unsigned constru
 }
 
 int vtabi_request_check_collation(const struct vtabi_request *request,
-                                  const struct base_column *column, sqlite3_value *in,
+                                  const struct model_column *column, sqlite3_value *in,
                                   size_t argument, struct base_err *err)
 {
     unsigned constructs = 0;
     bool is_hidden = false;
     if (vtabi_plan_is_literal(request->plan, argument) ||
-        !(base_type_is_textual(column->type) || vtabi_has_collation(column->type)))
+        !(model_type_is_textual(column->type) || vtabi_has_collation(column->type)))
         return BASE_OK;
     if (!in)
         constructs = VTABI_COLLATED_SUBQUERY;
@@ -209,11 +209,11 @@ static int check_assumed_row_value(const struct vtabi_request *request, struct b
 
 /* Fills the list of key column `index` from its argument, which is a value or an IN list. */
 static int fill_value_list(struct vtabi_request *request, struct lists *lists,
-                           const struct base_table *schema, size_t index, sqlite3_value *in,
+                           const struct model_table *schema, size_t index, sqlite3_value *in,
                            struct base_err *err)
 {
     struct list *list = &lists->lists[index];
-    const struct base_column *column = &schema->columns[index];
+    const struct model_column *column = &schema->columns[index];
     sqlite3_value *value = NULL;
     *list = (struct list){.first = lists->span_count};
     int sqlite_rc = request->plan->in ? sqlite3_vtab_in_first(in, &value) : SQLITE_ERROR;
@@ -292,18 +292,18 @@ static int build_partition_keys(struct vtabi_request *request, struct lists *lis
 {
     struct base_buf pk;
     int rc = BASE_OK;
-    base_buf_init(&pk, BASE_PKEY_LEN_MAX);
+    base_buf_init(&pk, MODEL_PKEY_LEN_MAX);
     for (bool more = tuple_first(request, lists, 0, n); more && rc == BASE_OK;
          more = tuple_next(request, lists, 0, n)) {
         size_t at = request->keys.len;
         base_buf_reset(&pk);
-        rc = base_pk_compose(lists->tuple, n, &pk, err);
+        rc = model_pk_compose(lists->tuple, n, &pk, err);
         if (rc == BASE_E_INVALID || rc == BASE_E_LIMIT) { /* no partition can have this key */
             rc = BASE_OK;
             continue;
         }
         if (rc == BASE_OK)
-            rc = base_pkey_put(base_buf_view(&pk), &request->keys);
+            rc = model_pkey_put(base_buf_view(&pk), &request->keys);
         if (rc == BASE_OK)
             rc = add_part(request, at, request->keys.len - at);
         if (rc == BASE_OK && request->part_count > PRODUCT_MAX)
@@ -367,11 +367,11 @@ struct bound {
 
 /* Converts argv[argument] to *bound. Sets *matches_nothing if no value satisfies the bound. */
 static int convert_bound(const struct vtabi_request *request, struct bound *bound, bool is_lower,
-                         bool strict, const struct base_column *column, sqlite3_value **argv,
+                         bool strict, const struct model_column *column, sqlite3_value **argv,
                          size_t argument, bool *matches_nothing, struct base_err *err)
 {
     struct base_buf value;
-    enum base_operand operand;
+    enum model_operand operand;
     if (vtabi_is_unusable_bound(column, argv[argument],
                                 vtabi_plan_is_literal(request->plan, argument)))
         return BASE_OK;
@@ -379,24 +379,24 @@ static int convert_bound(const struct vtabi_request *request, struct bound *boun
     int rc = vtabi_convert_operand(request->table, column, argv[argument],
                                    is_lower == strict ? VTABI_CUT_AFTER : VTABI_CUT_BEFORE,
                                    &operand, &value, err);
-    switch (rc == BASE_OK ? operand : BASE_OPERAND_BELOW_ALL) {
-    case BASE_OPERAND_NONE:
+    switch (rc == BASE_OK ? operand : MODEL_OPERAND_BELOW_ALL) {
+    case MODEL_OPERAND_NONE:
         *matches_nothing = true;
         break;
-    case BASE_OPERAND_BELOW_ALL:
+    case MODEL_OPERAND_BELOW_ALL:
         *matches_nothing |= !is_lower;
         break;
-    case BASE_OPERAND_ABOVE_ALL:
+    case MODEL_OPERAND_ABOVE_ALL:
         *matches_nothing |= is_lower;
         break;
-    case BASE_OPERAND_ROUNDED_DOWN:
-    case BASE_OPERAND_EXACT:
+    case MODEL_OPERAND_ROUNDED_DOWN:
+    case MODEL_OPERAND_EXACT:
         bound->is_bounded = true;
-        bound->strict = operand == BASE_OPERAND_EXACT ? strict : is_lower;
-        if (operand == BASE_OPERAND_EXACT && vtabi_is_zero(column->type, base_buf_view(&value)))
+        bound->strict = operand == MODEL_OPERAND_EXACT ? strict : is_lower;
+        if (operand == MODEL_OPERAND_EXACT && vtabi_is_zero(column->type, base_buf_view(&value)))
             vtabi_set_zero_sign(&value, 0, is_lower != strict); /* include or exclude both zeros */
-        rc = base_ckey_put_bound(column->type, column->descending, base_buf_view(&value), 0,
-                                 &bound->bytes, err);
+        rc = model_ckey_put_bound(column->type, column->descending, base_buf_view(&value), 0,
+                                  &bound->bytes, err);
         break;
     }
     base_buf_fini(&value);
@@ -405,7 +405,7 @@ static int convert_bound(const struct vtabi_request *request, struct bound *boun
 
 /* Appends a copy of the prefix, the bound's component if there is a bound, and a position byte. */
 static int put_position(struct base_buf *out, size_t prefix_at, size_t prefix_len,
-                        const struct bound *bound, enum base_key_byte position)
+                        const struct bound *bound, enum model_key_byte position)
 {
     int rc = base_buf_reserve(out, prefix_len);
     if (rc == BASE_OK && prefix_len) {
@@ -414,7 +414,7 @@ static int put_position(struct base_buf *out, size_t prefix_at, size_t prefix_le
     }
     if (rc == BASE_OK && bound)
         rc = base_buf_put_slice(out, base_buf_view(&bound->bytes));
-    return rc == BASE_OK ? base_ckey_end(position, out) : rc;
+    return rc == BASE_OK ? model_ckey_end(position, out) : rc;
 }
 
 /* The slice for one clustering prefix, as offsets and lengths in request->bounds, which may be
@@ -432,27 +432,27 @@ static int put_range(struct base_buf *out, size_t at, bool is_full_key, bool des
     size_t prefix_len = out->len - at;
     if (is_full_key) {
         *span = (struct range_span){at, prefix_len + 1, at, prefix_len + 1};
-        return base_ckey_end(BASE_KEY_AT, out);
+        return model_ckey_end(MODEL_KEY_AT, out);
     }
     const struct bound *lo = descending ? upper : lower, *hi = descending ? lower : upper;
     lo = lo->is_bounded ? lo : NULL;
     hi = hi->is_bounded ? hi : NULL;
     span->lo = out->len;
-    int rc =
-        put_position(out, at, prefix_len, lo, lo && lo->strict ? BASE_KEY_AFTER : BASE_KEY_BEFORE);
+    int rc = put_position(out, at, prefix_len, lo,
+                          lo && lo->strict ? MODEL_KEY_AFTER : MODEL_KEY_BEFORE);
     span->lo_len = out->len - span->lo;
     span->hi = out->len;
     if (rc == BASE_OK)
         rc = put_position(out, at, prefix_len, hi,
-                          hi && hi->strict ? BASE_KEY_BEFORE : BASE_KEY_AFTER);
+                          hi && hi->strict ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER);
     span->hi_len = out->len - span->hi;
     return rc;
 }
 
 static int compare_ranges(const void *a, const void *b)
 {
-    return base_slice_compare(((const struct base_range *)a)->lo,
-                              ((const struct base_range *)b)->lo);
+    return base_slice_compare(((const struct model_range *)a)->lo,
+                              ((const struct model_range *)b)->lo);
 }
 
 /* Converts the offsets to request->ranges, dropping empty ranges, sorting the rest and removing
@@ -466,8 +466,8 @@ static int finish_ranges(struct vtabi_request *request, const struct range_span 
         return BASE_E_NOMEM;
     size_t n = 0, kept = 0;
     for (size_t i = 0; i < count; i++) {
-        struct base_range range = {{data + spans[i].lo, spans[i].lo_len},
-                                   {data + spans[i].hi, spans[i].hi_len}};
+        struct model_range range = {{data + spans[i].lo, spans[i].lo_len},
+                                    {data + spans[i].hi, spans[i].hi_len}};
         if (base_slice_compare(range.lo, range.hi) <= 0)
             request->ranges[n++] = range;
     }
@@ -481,21 +481,21 @@ static int finish_ranges(struct vtabi_request *request, const struct range_span 
 }
 
 /* Appends the encoding of the first `n` clustering values to request->bounds. */
-static int put_prefix(struct vtabi_request *request, const struct base_table *schema,
+static int put_prefix(struct vtabi_request *request, const struct model_table *schema,
                       const struct base_slice *values, size_t n, struct base_err *err)
 {
-    const struct base_column *columns = schema->columns + schema->partition_key_count;
+    const struct model_column *columns = schema->columns + schema->partition_key_count;
     size_t from = request->bounds.len;
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < n; i++)
-        rc = base_ckey_put_bound(columns[i].type, columns[i].descending, values[i], from,
-                                 &request->bounds, err);
+        rc = model_ckey_put_bound(columns[i].type, columns[i].descending, values[i], from,
+                                  &request->bounds, err);
     return rc;
 }
 
 /* Builds one slice between the bounds for each combination of the clustering prefix's values. */
 static int build_slices(struct vtabi_request *request, struct lists *lists,
-                        const struct base_table *schema, const struct vtabi_plan *plan,
+                        const struct model_table *schema, const struct vtabi_plan *plan,
                         const struct bound *lower, const struct bound *upper, struct base_err *err)
 {
     size_t first = schema->partition_key_count, n = plan->prefix_count, count = 0, cap = 0;
@@ -536,14 +536,14 @@ static int build_slices(struct vtabi_request *request, struct lists *lists,
 /* Building the request. */
 
 static int convert_bounds(const struct vtabi_request *request, const struct vtabi_plan *plan,
-                          const struct base_table *schema, sqlite3_value **argv, int *used,
+                          const struct model_table *schema, sqlite3_value **argv, int *used,
                           struct bound *lower, struct bound *upper, bool *matches_nothing,
                           struct base_err *err)
 {
     int rc = BASE_OK;
     if (!plan->lower && !plan->upper)
         return rc;
-    const struct base_column *column =
+    const struct model_column *column =
         &schema->columns[schema->partition_key_count + plan->prefix_count];
     if (plan->lower)
         rc = convert_bound(request, lower, true, plan->lower == VTABI_BOUND_STRICT, column, argv,
@@ -554,17 +554,17 @@ static int convert_bounds(const struct vtabi_request *request, const struct vtab
     /* NaN is stored after infinity, but is in no range. */
     if (rc == BASE_OK && !upper->is_bounded && vtabi_has_signed_zeros(column->type)) {
         upper->is_bounded = true;
-        rc = base_ckey_put_bound(column->type, column->descending,
-                                 column->type->kind == BASE_TYPE_FLOAT
-                                     ? BASE_SLICE_LIT("\x7f\x80\0\0")
-                                     : BASE_SLICE_LIT("\x7f\xf0\0\0\0\0\0\0"),
-                                 0, &upper->bytes, err);
+        rc = model_ckey_put_bound(column->type, column->descending,
+                                  column->type->kind == MODEL_TYPE_FLOAT
+                                      ? BASE_SLICE_LIT("\x7f\x80\0\0")
+                                      : BASE_SLICE_LIT("\x7f\xf0\0\0\0\0\0\0"),
+                                  0, &upper->bytes, err);
     }
     return rc;
 }
 
 /* Builds the partition keys and slices of a PARTITION plan. */
-static int build_partition_request(struct vtabi_request *request, const struct base_table *schema,
+static int build_partition_request(struct vtabi_request *request, const struct model_table *schema,
                                    const struct vtabi_plan *plan, sqlite3_value **argv, int *used,
                                    struct base_err *err)
 {
@@ -625,7 +625,7 @@ int vtabi_fail_missing_key(const struct vtabi_table *table, const struct vtabi_b
         if (i >= 64 || !(plan->restricted_keys >> i & 1))
             at += (size_t)snprintf(names + at, sizeof names - at, "%s%.*s", at ? ", " : "",
                                    BASE_SLICE_ARG(vtabi_column_name(table, binding->partition[i])));
-    const struct base_index *index = vtabi_find_unusable_index(table, binding, plan);
+    const struct model_index *index = vtabi_find_unusable_index(table, binding, plan);
     if (index)
         return base_err_set(err, BASE_E_INVALID,
                             "%s: the server's index %.*s cannot answer this query (a range "

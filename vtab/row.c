@@ -16,10 +16,10 @@
 
 int vtabi_row_init(struct vtabi_row *row, const struct vtabi_binding *binding)
 {
-    const struct base_table *schema = binding->table;
+    const struct model_table *schema = binding->table;
     *row =
         (struct vtabi_row){.binding = binding, .projection.columns_used = UINT64_MAX, .number = 1};
-    base_vectors_init(&row->vectors, schema);
+    model_vectors_init(&row->vectors, schema);
     base_buf_init(&row->pkey, VTABI_BUF_MAX);
     base_buf_init(&row->pk, VTABI_BUF_MAX);
     base_buf_init(&row->ck, VTABI_BUF_MAX);
@@ -46,7 +46,7 @@ void vtabi_row_fini(struct vtabi_row *row)
     for (int i = 0; i < row->batch_column_count; i++)
         base_buf_fini(&row->batch_columns[i].bytes);
     sqlite3_free(row->batch_columns);
-    base_vectors_fini(&row->vectors);
+    model_vectors_fini(&row->vectors);
     sqlite3_free(row->pk_values);
     base_buf_fini(&row->pkey);
     base_buf_fini(&row->pk);
@@ -68,17 +68,17 @@ static int fail_corrupt(const struct vtabi_row *row, const char *what, struct ba
 static int get_partition_key_value(struct vtabi_row *row, uint32_t position,
                                    struct base_slice *value, struct base_err *err)
 {
-    const struct base_table *schema = row->binding->table;
+    const struct model_table *schema = row->binding->table;
     if (!row->is_pk_decoded || !base_slice_equal(base_buf_view(&row->pkey), row->live.pkey)) {
         row->is_pk_decoded = false;
         base_buf_reset(&row->pkey);
         base_buf_reset(&row->pk);
         int rc = base_buf_put_slice(&row->pkey, row->live.pkey);
         if (rc == BASE_OK)
-            rc = base_pkey_decode(row->live.pkey, &row->pk, err);
+            rc = model_pkey_decode(row->live.pkey, &row->pk, err);
         if (rc == BASE_OK)
-            rc = base_pk_split(base_buf_view(&row->pk), row->pk_values, schema->partition_key_count,
-                               err);
+            rc = model_pk_split(base_buf_view(&row->pk), row->pk_values,
+                                schema->partition_key_count, err);
         if (rc != BASE_OK)
             return rc;
         row->is_pk_decoded = true;
@@ -92,8 +92,8 @@ static int get_partition_key_value(struct vtabi_row *row, uint32_t position,
  * `originals`). */
 static int decode_next_clustering_value(struct vtabi_row *row, struct base_err *err)
 {
-    const struct base_table *schema = row->binding->table;
-    const struct base_column *column =
+    const struct model_table *schema = row->binding->table;
+    const struct model_column *column =
         &schema->columns[schema->partition_key_count + row->ck_decoded_count];
     int rc;
     if (row->ck_reads_originals) {
@@ -104,8 +104,8 @@ static int decode_next_clustering_value(struct vtabi_row *row, struct base_err *
     } else {
         uint8_t position;
         bool empty;
-        rc = base_ckey_get(column->type, column->descending, &row->ck_reader, &row->ck, &empty,
-                           &position, err);
+        rc = model_ckey_get(column->type, column->descending, &row->ck_reader, &row->ck, &empty,
+                            &position, err);
         if (rc == BASE_OK && position)
             rc = fail_corrupt(row, "clustering key", err);
     }
@@ -121,11 +121,11 @@ static int begin_clustering_decode(struct vtabi_row *row, struct base_err *err)
     row->ck_decoded_count = 0;
     row->ck_ends[0] = 0;
     base_buf_reset(&row->ck);
-    row->ck_reads_originals = row->live.row.len && (row->live.row.data[0] & BASE_ROW_ORIGINALS);
+    row->ck_reads_originals = row->live.row.len && (row->live.row.data[0] & MODEL_ROW_ORIGINALS);
     row->ck_reader = base_reader(row->live.ckey);
     if (row->ck_reads_originals) {
-        struct base_row head;
-        if (!base_row_decode(row->live.row, &head))
+        struct model_row head;
+        if (!model_row_decode(row->live.row, &head))
             return fail_corrupt(row, "row", err);
         row->ck_reader = base_reader(head.originals);
     }
@@ -160,18 +160,18 @@ static int find_cell_slot(struct vtabi_row *row, bool is_static, uint32_t id,
                           struct vtabi_cell_slot **found, struct base_err *err)
 {
     struct vtabi_cells *cells = &row->cells[is_static];
-    struct base_cells it = {.column = 0};
+    struct model_cells it = {.column = 0};
     uint32_t upto = 0;
     *found = NULL;
     if (cells->number != row->number) {
         struct base_slice encoded = is_static ? row->live.static_row : row->live.row;
-        struct base_row head;
+        struct model_row head;
         if (encoded.len == 0)
             upto = UINT32_MAX;
-        else if (!base_row_decode(encoded, &head))
+        else if (!model_row_decode(encoded, &head))
             return fail_corrupt(row, "row", err);
         else
-            it = base_cells_begin(&head);
+            it = model_cells_begin(&head);
     } else {
         it = cells->it;
         upto = cells->upto;
@@ -179,8 +179,8 @@ static int find_cell_slot(struct vtabi_row *row, bool is_static, uint32_t id,
     while (upto < id) {
         const uint8_t *at = it.reader.p;
         uint32_t column_before = it.column;
-        struct base_cell cell;
-        int n = base_cells_next(&it, &cell);
+        struct model_cell cell;
+        int n = model_cells_next(&it, &cell);
         if (n < 0)
             return fail_corrupt(row, "cells", err);
         if (n == 0) {
@@ -189,7 +189,7 @@ static int find_cell_slot(struct vtabi_row *row, bool is_static, uint32_t id,
         }
         upto = cell.column;
         if (cell.column >= row->binding->id_count ||
-            (cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION)))
+            (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)))
             continue;
         struct vtabi_cell_slot *slot = &row->slots[cell.column];
         if (slot->number != row->number) {
@@ -209,24 +209,24 @@ static int find_cell_slot(struct vtabi_row *row, bool is_static, uint32_t id,
 
 /* Assembles the cells of a multi-cell column into its serialized value. */
 static int assemble_multicell_value(struct vtabi_row *row, const struct vtabi_cell_slot *slot,
-                                    const struct base_column *column, struct base_slice *value,
+                                    const struct model_column *column, struct base_slice *value,
                                     bool *present, struct base_err *err)
 {
-    struct base_cells it = row->cells[column->kind == BASE_COLUMN_STATIC].it;
-    struct base_cell_assembler assembler;
-    struct base_cell cell;
+    struct model_cells it = row->cells[column->kind == MODEL_COLUMN_STATIC].it;
+    struct model_cell_assembler assembler;
+    struct model_cell cell;
     bool is_null = true;
     int n = 0;
     it.reader.p = slot->at;
     it.column = slot->column_before;
     base_buf_reset(&row->value);
-    int rc = base_cell_assembler_begin(&assembler, column->type, &row->value, err);
-    while (rc == BASE_OK && (n = base_cells_next(&it, &cell)) > 0 && cell.column == column->id)
-        rc = base_cell_assembler_add(&assembler, &cell, err);
+    int rc = model_cell_assembler_begin(&assembler, column->type, &row->value, err);
+    while (rc == BASE_OK && (n = model_cells_next(&it, &cell)) > 0 && cell.column == column->id)
+        rc = model_cell_assembler_add(&assembler, &cell, err);
     if (n < 0)
         return fail_corrupt(row, "cells", err);
     if (rc == BASE_OK)
-        rc = base_cell_assembler_end(&assembler, &is_null, err);
+        rc = model_cell_assembler_end(&assembler, &is_null, err);
     *present = !is_null;
     *value = base_buf_view(&row->value);
     return rc;
@@ -238,7 +238,7 @@ static int sum_counter_shards(struct vtabi_row *row, struct base_slice *value, s
 {
     uint8_t bytes[8];
     int64_t sum;
-    if (!base_counter_total(*value, &sum))
+    if (!model_counter_total(*value, &sum))
         return fail_corrupt(row, "counter", err);
     base_put_be64(bytes, (uint64_t)sum);
     base_buf_reset(&row->value);
@@ -247,31 +247,31 @@ static int sum_counter_shards(struct vtabi_row *row, struct base_slice *value, s
     return rc;
 }
 
-static int get_cell_value(struct vtabi_row *row, const struct base_column *column,
+static int get_cell_value(struct vtabi_row *row, const struct model_column *column,
                           struct base_slice *value, bool *present, struct base_err *err)
 {
     struct vtabi_cell_slot *slot;
-    int rc = find_cell_slot(row, column->kind == BASE_COLUMN_STATIC, column->id, &slot, err);
+    int rc = find_cell_slot(row, column->kind == MODEL_COLUMN_STATIC, column->id, &slot, err);
     if (rc != BASE_OK || !slot)
         return rc;
-    if (BASE_UNLIKELY(base_type_is_multicell(column->type)))
+    if (BASE_UNLIKELY(model_type_is_multicell(column->type)))
         return assemble_multicell_value(row, slot, column, value, present, err);
     *present = true;
     *value = slot->value;
-    return BASE_LIKELY(column->type->kind != BASE_TYPE_COUNTER)
+    return BASE_LIKELY(column->type->kind != MODEL_TYPE_COUNTER)
                ? BASE_OK
                : sum_counter_shards(row, value, err);
 }
 
 /* Values. */
 
-static bool is_in_vectors(const struct vtabi_row *row, const struct base_column *column)
+static bool is_in_vectors(const struct vtabi_row *row, const struct model_column *column)
 {
     return row->vectors.count &&
-           (column->kind == BASE_COLUMN_REGULAR || column->kind == BASE_COLUMN_CLUSTERING);
+           (column->kind == MODEL_COLUMN_REGULAR || column->kind == MODEL_COLUMN_CLUSTERING);
 }
 
-int vtabi_row_get_value(struct vtabi_row *row, const struct base_column *column,
+int vtabi_row_get_value(struct vtabi_row *row, const struct model_column *column,
                         struct base_slice *value, bool *present, struct base_err *err)
 {
     *value = (struct base_slice){0};
@@ -285,21 +285,21 @@ int vtabi_row_get_value(struct vtabi_row *row, const struct base_column *column,
     }
     if (is_in_vectors(row, column)) {
         const struct base_slice *values;
-        const int rc = base_vectors_get_column(&row->vectors, column, &values, err);
+        const int rc = model_vectors_get_column(&row->vectors, column, &values, err);
         if (rc == BASE_OK)
             *value = values[row->batch_row];
         *present = value->data != NULL;
         return rc;
     }
     switch (column->kind) {
-    case BASE_COLUMN_PARTITION_KEY:
+    case MODEL_COLUMN_PARTITION_KEY:
         *present = true;
         return get_partition_key_value(row, column->position, value, err);
-    case BASE_COLUMN_CLUSTERING:
+    case MODEL_COLUMN_CLUSTERING:
         *present = row->live.ckey.len > 0;
         return *present ? get_clustering_value(row, column->position, value, err) : BASE_OK;
-    case BASE_COLUMN_STATIC:
-    case BASE_COLUMN_REGULAR:
+    case MODEL_COLUMN_STATIC:
+    case MODEL_COLUMN_REGULAR:
         break;
     }
     return get_cell_value(row, column, value, present, err);
@@ -313,13 +313,13 @@ enum fast_result { FAST_UNKNOWN, FAST_NULL, FAST_FOUND };
 static inline enum fast_result find_cell_fast(const struct vtabi_row *row, uint32_t id,
                                               struct base_slice *value)
 {
-    struct base_cells it;
-    struct base_cell cell;
+    struct model_cells it;
+    struct model_cell cell;
     *value = (struct base_slice){0};
-    if (row->cells[0].number == row->number || !base_cells_begin_plain(row->live.row, &it))
+    if (row->cells[0].number == row->number || !model_cells_begin_plain(row->live.row, &it))
         return FAST_UNKNOWN;
     for (int i = 0; i < FAST_CELLS_MAX; i++) {
-        int n = base_cells_next(&it, &cell);
+        int n = model_cells_next(&it, &cell);
         if (n == 0 || (n > 0 && cell.column > id))
             return FAST_NULL;
         if (n < 0 || (cell.column == id && cell.flags))
@@ -332,10 +332,10 @@ static inline enum fast_result find_cell_fast(const struct vtabi_row *row, uint3
     return FAST_UNKNOWN;
 }
 
-bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct base_column *column,
+bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct model_column *column,
                                sqlite3_context *context)
 {
-    struct base_sql_value value;
+    struct model_sql_value value;
     struct base_slice bytes;
     if (!column)
         return false;
@@ -344,35 +344,35 @@ bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct base_column *
         if (!bytes.data)
             return true;
         base_buf_reset(&row->scratch);
-        if (!base_value_to_sql_quick(column->type, bytes, &value) &&
-            (base_value_to_sql(column->type, bytes, &value, &row->scratch, NULL) != BASE_OK ||
-             value.kind == BASE_SQL_NULL))
+        if (!model_value_to_sql_quick(column->type, bytes, &value) &&
+            (model_value_to_sql(column->type, bytes, &value, &row->scratch, NULL) != BASE_OK ||
+             value.kind == MODEL_SQL_NULL))
             return false;
         vtabi_set_result(context, &value);
         return true;
     }
-    if (column->kind == BASE_COLUMN_CLUSTERING) {
-        if (column->position || !base_ckey_first_integer(column->type, column->descending,
-                                                         row->live.ckey, &value.integer))
+    if (column->kind == MODEL_COLUMN_CLUSTERING) {
+        if (column->position || !model_ckey_first_integer(column->type, column->descending,
+                                                          row->live.ckey, &value.integer))
             return false;
         sqlite3_result_int64(context, value.integer);
         return true;
     }
     /* This case is common: SQLite retests a term on a text key for each row, and so fetches the key
      * each time. */
-    if (column->kind == BASE_COLUMN_PARTITION_KEY) {
+    if (column->kind == MODEL_COLUMN_PARTITION_KEY) {
         if (get_partition_key_value(row, column->position, &bytes, NULL) != BASE_OK ||
-            !base_value_to_sql_quick(column->type, bytes, &value))
+            !model_value_to_sql_quick(column->type, bytes, &value))
             return false;
         vtabi_set_result(context, &value);
         return true;
     }
-    if (column->kind != BASE_COLUMN_REGULAR)
+    if (column->kind != MODEL_COLUMN_REGULAR)
         return false;
     enum fast_result fast_result = find_cell_fast(row, column->id, &bytes);
     if (fast_result == FAST_UNKNOWN) {
         struct vtabi_cell_slot *slot;
-        if (column->type->kind == BASE_TYPE_COUNTER)
+        if (column->type->kind == MODEL_TYPE_COUNTER)
             return false;
         if (find_cell_slot(row, false, column->id, &slot, NULL) != BASE_OK)
             return false;
@@ -381,31 +381,31 @@ bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct base_column *
     }
     if (fast_result == FAST_NULL)
         return true; /* SQLite's result is NULL by default */
-    if (!base_value_to_sql_quick(column->type, bytes, &value))
+    if (!model_value_to_sql_quick(column->type, bytes, &value))
         return false;
-    if (value.kind == BASE_SQL_INTEGER)
+    if (value.kind == MODEL_SQL_INTEGER)
         sqlite3_result_int64(context, value.integer);
     else
         vtabi_set_result(context, &value);
     return true;
 }
 
-static int get_standard_value(struct vtabi_row *row, const struct base_column *column,
-                              struct base_sql_value *out, struct base_err *err)
+static int get_standard_value(struct vtabi_row *row, const struct model_column *column,
+                              struct model_sql_value *out, struct base_err *err)
 {
     struct base_slice value;
     bool present;
-    out->kind = BASE_SQL_NULL;
+    out->kind = MODEL_SQL_NULL;
     int rc = vtabi_row_get_value(row, column, &value, &present, err);
     if (rc != BASE_OK || !present)
         return rc;
-    if (BASE_LIKELY(base_value_to_sql_quick(column->type, value, out)))
+    if (BASE_LIKELY(model_value_to_sql_quick(column->type, value, out)))
         return BASE_OK;
     base_buf_reset(&row->scratch);
-    rc = base_value_to_sql(column->type, value, out, &row->scratch, err);
+    rc = model_value_to_sql(column->type, value, out, &row->scratch, err);
     /* As NULL, a NaN in the key would be out of order and could not identify its row. */
-    if (rc == BASE_OK && out->kind == BASE_SQL_NULL && value.len &&
-        (column->kind == BASE_COLUMN_PARTITION_KEY || column->kind == BASE_COLUMN_CLUSTERING))
+    if (rc == BASE_OK && out->kind == MODEL_SQL_NULL && value.len &&
+        (column->kind == MODEL_COLUMN_PARTITION_KEY || column->kind == MODEL_COLUMN_CLUSTERING))
         rc = base_err_set(err, BASE_E_INVALID,
                           "a key is NaN, which SQLite lacks: exclude the row with a range such as "
                           "<= 9e999, or read or delete it with ringlet_cql");
@@ -417,33 +417,33 @@ static int get_standard_value(struct vtabi_row *row, const struct base_column *c
 
 /* Replaces *value, a REAL or the text of a decimal, with the INTEGER that equals it or else with
  * the nearest REAL. */
-static int convert_to_number(struct vtabi_row *row, struct base_sql_value *value,
+static int convert_to_number(struct vtabi_row *row, struct model_sql_value *value,
                              struct base_err *err)
 {
-    const struct base_type *type = base_type_scalar(BASE_TYPE_BIGINT);
-    enum base_operand operand;
+    const struct model_type *type = model_type_scalar(MODEL_TYPE_BIGINT);
+    enum model_operand operand;
     base_buf_reset(&row->value);
-    int rc = base_operand_from_sql(type, value, &operand, &row->value, err);
-    if (rc == BASE_OK && operand != BASE_OPERAND_EXACT) {
-        type = base_type_scalar(BASE_TYPE_DOUBLE);
+    int rc = model_operand_from_sql(type, value, &operand, &row->value, err);
+    if (rc == BASE_OK && operand != MODEL_OPERAND_EXACT) {
+        type = model_type_scalar(MODEL_TYPE_DOUBLE);
         base_buf_reset(&row->value);
-        rc = base_value_from_sql(type, value, &row->value, err);
+        rc = model_value_from_sql(type, value, &row->value, err);
     }
     return rc == BASE_OK
-               ? base_value_to_sql(type, base_buf_view(&row->value), value, &row->scratch, err)
+               ? model_value_to_sql(type, base_buf_view(&row->value), value, &row->scratch, err)
                : rc;
 }
 
-int vtabi_row_get_sql_value(struct vtabi_row *row, const struct base_column *column,
-                            enum vtabi_format format, struct base_sql_value *out,
+int vtabi_row_get_sql_value(struct vtabi_row *row, const struct model_column *column,
+                            enum vtabi_format format, struct model_sql_value *out,
                             struct base_err *err)
 {
     const int rc = get_standard_value(row, column, out, err);
-    if (rc != BASE_OK || out->kind == BASE_SQL_NULL || format == VTABI_FORMAT_STANDARD)
+    if (rc != BASE_OK || out->kind == MODEL_SQL_NULL || format == VTABI_FORMAT_STANDARD)
         return rc;
     if (format == VTABI_FORMAT_NUMBER)
         return convert_to_number(row, out, err);
-    BASE_ASSERT(column->type->kind == BASE_TYPE_TIMESTAMP && out->bytes.data == row->scratch.data);
+    BASE_ASSERT(column->type->kind == MODEL_TYPE_TIMESTAMP && out->bytes.data == row->scratch.data);
     out->bytes.len = vtabi_rewrite_as_datetime(row->scratch.data, out->bytes.len);
     return BASE_OK;
 }
@@ -461,20 +461,20 @@ void vtabi_row_set_projection(struct vtabi_row *row, const struct vtabi_table *t
             continue;
         p->ids[p->count++] = id;
         p->supports_batches &=
-            base_vectors_supports(binding->columns[column - table->first_user_column]);
+            model_vectors_supports(binding->columns[column - table->first_user_column]);
     }
 }
 
 /* Converts a column that has the same value throughout a partition, once for the whole batch. */
-static int prepare_constant(struct vtabi_row *row, const struct base_column *column,
+static int prepare_constant(struct vtabi_row *row, const struct model_column *column,
                             enum vtabi_format format, struct vtabi_batch_column *out,
                             struct base_err *err)
 {
-    struct base_sql_value *value = &out->constant;
+    struct model_sql_value *value = &out->constant;
     const int rc = vtabi_row_get_sql_value(row, column, format, value, err);
     out->values = NULL;
-    if (rc != BASE_OK || value->kind == BASE_SQL_NULL || value->kind == BASE_SQL_INTEGER ||
-        value->kind == BASE_SQL_REAL)
+    if (rc != BASE_OK || value->kind == MODEL_SQL_NULL || value->kind == MODEL_SQL_INTEGER ||
+        value->kind == MODEL_SQL_REAL)
         return rc;
     base_buf_reset(&out->bytes);
     if (base_buf_put_slice(&out->bytes, value->bytes) != BASE_OK)
@@ -498,13 +498,13 @@ int vtabi_row_prepare_batch_column(struct vtabi_row *row, const struct vtabi_tab
             base_buf_init(&row->batch_columns[i].bytes, VTABI_BUF_MAX);
         }
     }
-    const struct base_column *column = row->binding->columns[index];
+    const struct model_column *column = row->binding->columns[index];
     struct vtabi_batch_column *out = &row->batch_columns[declared];
     const int rc = column && is_in_vectors(row, column)
-                       ? base_vectors_get_column(&row->vectors, column, &out->values, err)
+                       ? model_vectors_get_column(&row->vectors, column, &out->values, err)
                        : prepare_constant(row, column, table->declared[index].format, out, err);
     if (column) /* NUMERIC must not take the fast path of doubles */
-        out->kind = table->declared[index].format == VTABI_FORMAT_NUMBER ? BASE_TYPE_DECIMAL
+        out->kind = table->declared[index].format == VTABI_FORMAT_NUMBER ? MODEL_TYPE_DECIMAL
                                                                          : column->type->kind;
     out->number = rc == BASE_OK ? row->vectors.number : 0;
     return rc;
@@ -512,18 +512,18 @@ int vtabi_row_prepare_batch_column(struct vtabi_row *row, const struct vtabi_tab
 
 int vtabi_row_put_key(struct vtabi_row *row, struct base_buf *out, struct base_err *err)
 {
-    const struct base_table *table = row->binding->table;
+    const struct model_table *table = row->binding->table;
     const struct base_slice ckey =
-        row->vectors.count ? base_vectors_get_ckey(&row->vectors, row->batch_row) : row->live.ckey;
+        row->vectors.count ? model_vectors_get_ckey(&row->vectors, row->batch_row) : row->live.ckey;
     int rc = base_buf_put_slice(out, row->live.pkey);
     for (size_t i = 0; rc == BASE_OK && row->live.values && i < table->clustering_count; i++) {
-        const struct base_column *column = &table->columns[table->partition_key_count + i];
+        const struct model_column *column = &table->columns[table->partition_key_count + i];
         bool exact;
-        rc = base_ckey_put(column->type, column->descending, row->live.values[column->id], out,
-                           &exact, err);
+        rc = model_ckey_put(column->type, column->descending, row->live.values[column->id], out,
+                            &exact, err);
     }
     if (rc == BASE_OK)
-        rc = row->live.values ? base_ckey_end(BASE_KEY_AT, out) : base_buf_put_slice(out, ckey);
+        rc = row->live.values ? model_ckey_end(MODEL_KEY_AT, out) : base_buf_put_slice(out, ckey);
     return rc;
 }
 
@@ -531,7 +531,7 @@ int vtabi_row_check_past_key(struct vtabi_row *row, struct base_slice key, bool 
                              bool *is_new, struct base_err *err)
 {
     const struct base_slice pkey = row->live.pkey;
-    int order = base_slice_compare(pkey, base_slice(key.data, base_pkey_len(key)));
+    int order = base_slice_compare(pkey, base_slice(key.data, model_pkey_len(key)));
     int rc = BASE_OK;
     if (order == 0) {
         base_buf_reset(&row->scratch);
@@ -546,7 +546,7 @@ int vtabi_row_check_past_key(struct vtabi_row *row, struct base_slice key, bool 
 int vtabi_row_result_key(struct vtabi_row *row, sqlite3_context *context, bool as_hex,
                          struct base_err *err)
 {
-    struct base_live_row *live = &row->live;
+    struct model_live_row *live = &row->live;
     struct base_slice key;
     if (live->ckey.len && live->pkey.data + live->pkey.len == live->ckey.data) {
         key = base_slice(live->pkey.data, live->pkey.len + live->ckey.len); /* already contiguous */
@@ -566,28 +566,29 @@ int vtabi_row_result_key(struct vtabi_row *row, sqlite3_context *context, bool a
 
 bool vtabi_get_row_times(struct base_slice encoded, int64_t *expires_s, int64_t *writetime_us)
 {
-    struct base_row head;
-    struct base_cell cell;
+    struct model_row head;
+    struct model_cell cell;
     int n;
     *expires_s = VTABI_EXPIRY_UNKNOWN;
-    *writetime_us = BASE_TS_UNKNOWN;
-    if (encoded.len == 0 || !base_row_decode(encoded, &head))
+    *writetime_us = MODEL_TS_UNKNOWN;
+    if (encoded.len == 0 || !model_row_decode(encoded, &head))
         return encoded.len == 0;
-    if (base_row_liveness_ts(&head) > BASE_TS_UNKNOWN) {
-        *expires_s = head.flags & BASE_ROW_LIVENESS_TTL ? head.expires_s : VTABI_EXPIRY_NEVER;
+    if (model_row_liveness_ts(&head) > MODEL_TS_UNKNOWN) {
+        *expires_s = head.flags & MODEL_ROW_LIVENESS_TTL ? head.expires_s : VTABI_EXPIRY_NEVER;
         *writetime_us = head.row_ts;
-        if (head.flags == BASE_ROW_LIVENESS)
+        if (head.flags == MODEL_ROW_LIVENESS)
             return true; /* no cell expires or has another timestamp */
     }
     /* Over cassandra://, an inherited expiry can come out a second late. The next UPDATE must not
      * inherit that second. */
-    const int64_t error_s = base_row_liveness_ts(&head) == BASE_TS_UNKNOWN;
-    struct base_cells it = base_cells_begin(&head);
-    while ((n = base_cells_next(&it, &cell)) > 0) {
-        if (cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION) ||
-            cell.ts == BASE_TS_UNKNOWN)
+    const int64_t error_s = model_row_liveness_ts(&head) == MODEL_TS_UNKNOWN;
+    struct model_cells it = model_cells_begin(&head);
+    while ((n = model_cells_next(&it, &cell)) > 0) {
+        if (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION) ||
+            cell.ts == MODEL_TS_UNKNOWN)
             continue;
-        const int64_t until_s = cell.flags & BASE_CELL_EXPIRING ? cell.local_s : VTABI_EXPIRY_NEVER;
+        const int64_t until_s =
+            cell.flags & MODEL_CELL_EXPIRING ? cell.local_s : VTABI_EXPIRY_NEVER;
         if (until_s - error_s > *expires_s || until_s == *expires_s - error_s)
             *expires_s = until_s;
         *writetime_us = cell.ts > *writetime_us ? cell.ts : *writetime_us;
@@ -618,7 +619,7 @@ int vtabi_row_put_state(struct vtabi_row *row, const struct vtabi_table *table,
 {
     uint8_t state[2 * sizeof(int64_t)];
     int64_t expires_s, static_expires_s, writetime_us;
-    if (base_table_has_counters(row->binding->table))
+    if (model_table_has_counters(row->binding->table))
         return put_counter_values(row, table, out, err);
     if (!vtabi_get_row_times(row->live.row, &expires_s, &writetime_us) ||
         !vtabi_get_row_times(row->live.static_row, &static_expires_s, &writetime_us))

@@ -208,7 +208,8 @@ static int scan_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, in
 {
     struct scan_cursor *c = (struct scan_cursor *)cursor;
     if (column == COLUMN_ROW)
-        vtabi_set_result(context, &(struct base_sql_value){.kind = BASE_SQL_JSON, .bytes = c->row});
+        vtabi_set_result(context,
+                         &(struct model_sql_value){.kind = MODEL_SQL_JSON, .bytes = c->row});
     else if (column == COLUMN_DONE)
         sqlite3_result_double(context, c->done);
     else if (c->arguments[column])

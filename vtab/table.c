@@ -19,6 +19,7 @@
  * 5. SQLite does not recompile a statement when the CQL table is dropped and created again, so a
  *    plan runs only with a binding that has the key_layout for which the plan was made. A statement
  *    that fails with another plan is prepared again for its next run. */
+#include "admin/admin.h"
 #include "base/checksum.h"
 #include "model/schema/schema.h"
 #include "node/query/create_table.h"
@@ -45,18 +46,18 @@ void vtabi_binding_release(struct vtabi_binding *binding)
 {
     if (!binding || --binding->refs)
         return;
-    node_replicas_close(binding->replicas);
-    base_schema_release(binding->schema);
+    admin_replicas_close(binding->replicas);
+    model_schema_release(binding->schema);
     sqlite3_free(binding);
 }
 
-static int compare_column_ids(const struct base_column *a, const struct base_column *b)
+static int compare_column_ids(const struct model_column *a, const struct model_column *b)
 {
     return (a->id > b->id) - (a->id < b->id);
 }
 
 /* Allocates a binding and its arrays in one block. */
-static struct vtabi_binding *binding_alloc(int declared, const struct base_table *schema)
+static struct vtabi_binding *binding_alloc(int declared, const struct model_table *schema)
 {
     size_t n = (size_t)declared, ids = schema->next_column_id;
     size_t ints = schema->partition_key_count + schema->clustering_count + ids + n;
@@ -65,7 +66,7 @@ static struct vtabi_binding *binding_alloc(int declared, const struct base_table
     if (!b)
         return NULL;
     *b = (struct vtabi_binding){.refs = 1, .table = schema, .id_count = schema->next_column_id};
-    b->columns = (const struct base_column **)(b + 1);
+    b->columns = (const struct model_column **)(b + 1);
     b->partition = (int *)(b->columns + n);
     b->clustering = b->partition + schema->partition_key_count;
     b->declared_by_id = b->clustering + schema->clustering_count;
@@ -89,16 +90,16 @@ static void binding_add_cell(struct vtabi_binding *b, int first, int column)
 }
 
 /* Returns true if the virtual table finds `found` by its ID rather than by its name. */
-static bool is_found_by_id(const struct vtabi_table *table, const struct base_table *found)
+static bool is_found_by_id(const struct vtabi_table *table, const struct model_table *found)
 {
     return table->is_owned && base_uuid_equal(found->id, table->id);
 }
 
 /* Returns STALE if the column was declared to SQLite with another type or collation than its CQL
  * type needs. */
-static int check_declaration(const struct vtabi_table *table, const struct base_table *found,
+static int check_declaration(const struct vtabi_table *table, const struct model_table *found,
                              const struct vtabi_declared_column *declared,
-                             const struct base_column *column, struct base_err *err)
+                             const struct model_column *column, struct base_err *err)
 {
     if (vtabi_is_declared_as(declared, column->type))
         return BASE_OK;
@@ -124,7 +125,7 @@ static uint64_t compute_key_layout(const struct vtabi_binding *b)
                  clustering_count = b->table->clustering_count;
     uint64_t hash = 0;
     for (size_t i = 0; i < partition_count + clustering_count; i++) {
-        const struct base_column *column = &b->table->columns[i];
+        const struct model_column *column = &b->table->columns[i];
         const uint64_t parts[] = {hash, (uint64_t)b->declared_by_id[column->id], column->type->kind,
                                   column->descending};
         hash = base_checksum(parts, sizeof parts);
@@ -146,7 +147,7 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
                             table->name, BASE_SLICE_ARG(table->keyspace),
                             BASE_SLICE_ARG(table->cql_name));
     for (int i = 0; i < table->column_count; i++) {
-        const struct base_column *c = base_table_column(b->table, table->columns[i]);
+        const struct model_column *c = model_table_column(b->table, table->columns[i]);
         int column = i + table->first_user_column;
         b->columns[i] = c;
         if (!c)
@@ -156,18 +157,18 @@ static int binding_fill(struct vtabi_binding *b, const struct vtabi_table *table
             return rc;
         BASE_ASSERT(c->id < b->id_count);
         b->declared_by_id[c->id] = column;
-        b->has_static |= c->kind == BASE_COLUMN_STATIC;
+        b->has_static |= c->kind == MODEL_COLUMN_STATIC;
         switch (c->kind) {
-        case BASE_COLUMN_PARTITION_KEY:
+        case MODEL_COLUMN_PARTITION_KEY:
             b->partition[c->position] = column;
             keys++;
             break;
-        case BASE_COLUMN_CLUSTERING:
+        case MODEL_COLUMN_CLUSTERING:
             b->clustering[c->position] = column;
             keys++;
             break;
-        case BASE_COLUMN_STATIC:
-        case BASE_COLUMN_REGULAR:
+        case MODEL_COLUMN_STATIC:
+        case MODEL_COLUMN_REGULAR:
             binding_add_cell(b, table->first_user_column, column);
             break;
         }
@@ -194,17 +195,17 @@ static int fail_table_not_found(const struct vtabi_table *table, struct base_err
     return table->node_spec.len ? rc : vtabi_suggest_connect(table->link, rc, err);
 }
 
-static const struct base_table *find_in_schema(const struct vtabi_table *table,
-                                               const struct base_schema *schema)
+static const struct model_table *find_in_schema(const struct vtabi_table *table,
+                                                const struct model_schema *schema)
 {
     return table->is_owned ? vtabi_owned_find(table, table->link, schema)
-                           : base_schema_table(schema, table->keyspace, table->cql_name);
+                           : model_schema_table(schema, table->keyspace, table->cql_name);
 }
 
 /* Looks the table up in the node's current schema, and refreshes the schema from the cluster before
  * it returns NOTFOUND. The caller releases *schema in any case. */
-static int look_up_table(const struct vtabi_table *table, struct base_schema **schema,
-                         const struct base_table **found, struct base_err *err)
+static int look_up_table(const struct vtabi_table *table, struct model_schema **schema,
+                         const struct model_table **found, struct base_err *err)
 {
     *schema = node_schema(table->link->node);
     *found = find_in_schema(table, *schema);
@@ -213,7 +214,7 @@ static int look_up_table(const struct vtabi_table *table, struct base_schema **s
     int rc = node_refresh_schema(table->link->session, true, err);
     if (rc != BASE_OK)
         return rc;
-    base_schema_release(*schema);
+    model_schema_release(*schema);
     *schema = node_schema(table->link->node);
     *found = find_in_schema(table, *schema);
     return *found ? BASE_OK : fail_table_not_found(table, err);
@@ -307,12 +308,12 @@ static int bind_table(struct vtabi_table *table, bool is_planning, struct base_e
     struct vtabi_binding *old = table->binding;
     if (BASE_LIKELY(old && old->schema->epoch == node_schema_epoch(table->link->node)))
         return BASE_OK;
-    struct base_schema *schema;
-    const struct base_table *found;
+    struct model_schema *schema;
+    const struct model_table *found;
     rc = look_up_table(table, &schema, &found, err);
     struct vtabi_binding *binding = found ? binding_alloc(table->column_count, found) : NULL;
     if (!binding) {
-        base_schema_release(schema);
+        model_schema_release(schema);
         return found ? base_err_no_memory(err, NULL) : add_copy_advice(table, rc, err);
     }
     binding->schema = schema;
@@ -361,7 +362,7 @@ struct base_slice vtabi_column_name(const struct vtabi_table *table, int column)
 }
 
 const struct vtabi_declared_column *vtabi_get_declaration(const struct vtabi_table *table,
-                                                          const struct base_column *column)
+                                                          const struct model_column *column)
 {
     BASE_ASSERT(column->id < table->binding->id_count);
     const int index = table->binding->declared_by_id[column->id] - table->first_user_column;
@@ -440,9 +441,9 @@ static int translate_columns(struct vtabi_table *table, const struct vtabi_defin
     int rc = node_refresh_schema(table->link->session, false, err);
     if (rc != BASE_OK)
         return rc;
-    struct base_schema *schema = node_schema(table->link->node);
+    struct model_schema *schema = node_schema(table->link->node);
     rc = vtabi_definition_resolve_types(&table->arena, definition, schema, out, err);
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 
@@ -451,9 +452,9 @@ static int translate_columns(struct vtabi_table *table, const struct vtabi_defin
 static bool lacks_implied_keyspace(const struct vtabi_table *table,
                                    const struct vtabi_definition *definition)
 {
-    struct base_schema *schema = node_schema(table->link->node);
-    const bool exists = base_schema_keyspace(schema, table->keyspace) != NULL;
-    base_schema_release(schema);
+    struct model_schema *schema = node_schema(table->link->node);
+    const bool exists = model_schema_keyspace(schema, table->keyspace) != NULL;
+    model_schema_release(schema);
     return !exists && definition->omits_keyspace &&
            !base_slice_equal(table->keyspace, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE));
 }
@@ -483,12 +484,12 @@ static int create_or_compare(struct vtabi_table *table, const struct vtabi_defin
     int rc = node_create_table(table->link->session, &cql, &exists, err);
     if (rc != BASE_OK || !exists)
         return rc;
-    struct base_schema *schema;
-    const struct base_table *found;
+    struct model_schema *schema;
+    const struct model_table *found;
     rc = look_up_table(table, &schema, &found, err);
     if (rc == BASE_OK)
         rc = vtabi_check_definition(table, definition, schema, found, err);
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 
@@ -538,11 +539,11 @@ static int connect_to_node(struct vtabi_table *table, const struct vtabi_definit
     if (rc != BASE_OK || !table->is_owned)
         return rc;
     table->keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
-    struct base_schema *schema = node_schema(table->link->node);
-    const struct base_table *found = find_in_schema(table, schema);
+    struct model_schema *schema = node_schema(table->link->node);
+    const struct model_table *found = find_in_schema(table, schema);
     const struct node_cql_name name = node_make_preferred_name(table->name, table->id);
     const bool is_misnamed = found && !base_slice_equal(found->name, base_slice_str(name.text));
-    base_schema_release(schema);
+    model_schema_release(schema);
     if (is_misnamed || !table->link->is_recovered)
         vtabi_owned_recover(table->link, table->schema);
     return BASE_OK;
@@ -553,8 +554,8 @@ static int get_schema_columns(struct vtabi_table *table, const struct vtabi_defi
                               const struct vtabi_shadow *recorded,
                               struct vtabi_declared_column **out, int *count, struct base_err *err)
 {
-    struct base_schema *schema;
-    const struct base_table *found;
+    struct model_schema *schema;
+    const struct model_table *found;
     int rc = look_up_table(table, &schema, &found, err);
     if (rc == BASE_OK) {
         const bool may_be_replaced = !table->attached && !is_found_by_id(table, found);
@@ -562,7 +563,7 @@ static int get_schema_columns(struct vtabi_table *table, const struct vtabi_defi
         *count = (int)found->column_count;
         rc = *out ? BASE_OK : base_err_no_memory(err, NULL);
     }
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 
@@ -585,10 +586,10 @@ static void append_spelling_suggestion(const struct vtabi_table *table,
                                        const struct vtabi_definition *definition,
                                        struct base_err *err)
 {
-    struct base_schema *schema =
+    struct model_schema *schema =
         table->link && table->link->node ? node_schema(table->link->node) : NULL;
     vtabi_definition_suggest_spelling(definition, schema, err);
-    base_schema_release(schema);
+    model_schema_release(schema);
 }
 
 /* Sets the link of a table that is being created or connected, unless it has no access to it. */

@@ -261,7 +261,7 @@ int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
 
 /* Returns true if a table that takes part in the transaction stands for `schema`, or for the base
  * table of that view. */
-static bool is_written(const struct vtabi_link *link, const struct base_table *schema)
+static bool is_written(const struct vtabi_link *link, const struct model_table *schema)
 {
     const struct base_uuid id = schema->view ? schema->view->table_id : schema->id;
     for (const struct vtabi_table *table = link->host->tables; table; table = table->next)
@@ -274,7 +274,7 @@ static bool is_written(const struct vtabi_link *link, const struct base_table *s
 /* SQLite calls xBegin for all tables that a statement and its triggers write before it reads any.
  * An autocommit statement cannot be run again from here, so it locks what it reads from them. In an
  * explicit transaction any read may be followed by a write. */
-static enum node_tracking choose_tracking(void *arg, const struct base_table *schema)
+static enum node_tracking choose_tracking(void *arg, const struct model_table *schema)
 {
     struct vtabi_link *link = arg;
     struct vtabi_host *host = link->host;
@@ -286,10 +286,10 @@ static enum node_tracking choose_tracking(void *arg, const struct base_table *sc
     return NODE_TRACK_RECORDED;
 }
 
-bool vtabi_txn_must_note_values(struct vtabi_link *link, const struct base_table *schema)
+bool vtabi_txn_must_note_values(struct vtabi_link *link, const struct model_table *schema)
 {
     return !node_is_standalone(link->node) && !link->host->last_write_wins &&
-           !schema->options.transactional && !schema->view && !base_table_has_counters(schema) &&
+           !schema->options.transactional && !schema->view && !model_table_has_counters(schema) &&
            choose_tracking(link, schema) != NODE_TRACK_NONE;
 }
 

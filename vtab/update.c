@@ -112,19 +112,19 @@ static int set_consistency(struct vtabi_write *w)
  * *found. Expiry is evaluated at `now_s`, or at the current time if that is 0. The caller must call
  * close_probe_read() when it has finished with the row. */
 static int probe(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey,
-                 int64_t now_s, struct base_live_row *live, bool *found)
+                 int64_t now_s, struct model_live_row *live, bool *found)
 {
     struct vtabi_link *link = w->table->link;
-    struct base_read *cmd = &link->probe_cmd; /* the command and range must outlive this call */
-    link->probe_range = (struct base_range){ckey, ckey};
-    *cmd = BASE_READ_INIT;
+    struct model_read *cmd = &link->probe_cmd; /* the command and range must outlive this call */
+    link->probe_range = (struct model_range){ckey, ckey};
+    *cmd = MODEL_READ_INIT;
     cmd->times = true; /* if the row moves, its cells keep their expiry times */
     cmd->prefers_own_writes = vtabi_txn_must_note_values(link, w->schema);
     cmd->now_s = now_s;
     cmd->table_id = w->schema->id;
     cmd->epoch = w->binding->schema->epoch;
     cmd->pkey = pkey;
-    cmd->slices = ckey.len ? (struct base_slices){&link->probe_range, 1} : base_slices_all;
+    cmd->slices = ckey.len ? (struct model_slices){&link->probe_range, 1} : model_slices_all;
     cmd->row_limit = 1;
     int rc = node_read_open(link->session, w->schema, cmd,
                             w->consistency == BASE_CL_ANY ? BASE_CL_ONE : w->consistency,
@@ -149,8 +149,8 @@ static void close_probe_read(struct vtabi_write *w)
  * does not assign the column, the value comes from the old row. */
 static int put_key_value(struct vtabi_write *w, int column)
 {
-    const struct base_column *c = vtabi_write_get_column(w, column);
-    struct base_sql_value sql;
+    const struct model_column *c = vtabi_write_get_column(w, column);
+    struct model_sql_value sql;
     struct base_slice value;
     uint8_t scratch[sizeof(uint64_t)];
     if (w->old && !vtabi_is_assigned(w, column)) {
@@ -161,10 +161,10 @@ static int put_key_value(struct vtabi_write *w, int column)
     if (vtabi_value_serialize_quick(w->argv[column], c->type, scratch, &value))
         return base_buf_put_slice(&w->w->value, value);
     vtabi_get_new_value(w, column, &sql);
-    if (sql.kind == BASE_SQL_NULL)
+    if (sql.kind == MODEL_SQL_NULL)
         return fail_constraint(w, SQLITE_CONSTRAINT_NOTNULL,
                                fail_column(w, column,
-                                           c->kind == BASE_COLUMN_PARTITION_KEY
+                                           c->kind == MODEL_COLUMN_PARTITION_KEY
                                                ? "a partition key column cannot be NULL"
                                                : "a clustering column cannot be NULL"));
     int rc = vtabi_serialize_new_value(w, column, &sql);
@@ -196,8 +196,8 @@ static int build_pkey(struct vtabi_write *w)
     base_buf_reset(&b->pk);
     base_buf_reset(&b->pkey);
     if (rc == BASE_OK) {
-        rc = base_pk_compose(values, n, &b->pk, w->err);
-        rc = rc == BASE_OK ? base_pkey_put(base_buf_view(&b->pk), &b->pkey)
+        rc = model_pk_compose(values, n, &b->pk, w->err);
+        rc = rc == BASE_OK ? model_pkey_put(base_buf_view(&b->pk), &b->pkey)
                            : base_err_wrap(w->err, rc, "%s", w->table->name);
     }
     if (values != inline_values)
@@ -217,22 +217,22 @@ static int build_ckey(struct vtabi_write *w)
     base_buf_reset(&b->originals);
     for (size_t i = 0; rc == BASE_OK && i < w->schema->clustering_count; i++) {
         int column = w->binding->clustering[i];
-        const struct base_column *c = vtabi_write_get_column(w, column);
+        const struct model_column *c = vtabi_write_get_column(w, column);
         base_buf_reset(&b->value);
         rc = put_key_value(w, column);
         len += b->value.len;
         if (rc == BASE_OK)
-            rc = base_key_check_length(len, w->err);
+            rc = model_key_check_length(len, w->err);
         if (rc == BASE_OK) {
-            rc = base_ckey_put(c->type, c->descending, base_buf_view(&b->value), &b->ckey, &exact,
-                               w->err);
+            rc = model_ckey_put(c->type, c->descending, base_buf_view(&b->value), &b->ckey, &exact,
+                                w->err);
             rc = rc == BASE_OK ? base_buf_put_bytes(&b->originals, base_buf_view(&b->value))
                                : vtabi_wrap_write_error(w, column, rc);
         }
     }
     if (rc == BASE_OK && exact)
         base_buf_reset(&b->originals);
-    return rc == BASE_OK ? base_ckey_end(BASE_KEY_AT, &b->ckey) : rc;
+    return rc == BASE_OK ? model_ckey_end(MODEL_KEY_AT, &b->ckey) : rc;
 }
 
 /* Appends a mutation for the row and static row that have been built. */
@@ -240,11 +240,11 @@ static int put_mutation(struct vtabi_write *w, struct base_slice pkey, struct ba
 {
     struct vtabi_writer *b = w->w;
     if (b->static_row.len == 0)
-        return base_mutation_put_row(&b->mutation, w->schema->id, pkey, ckey,
-                                     base_buf_view(&b->row));
-    struct base_mutation_row_part part = {ckey, base_buf_view(&b->row)};
-    return base_mutation_put(&b->mutation, w->schema->id, pkey, BASE_DELETION_NONE,
-                             base_buf_view(&b->static_row), NULL, 0, &part, b->row.len ? 1 : 0);
+        return model_mutation_put_row(&b->mutation, w->schema->id, pkey, ckey,
+                                      base_buf_view(&b->row));
+    struct model_mutation_row_part part = {ckey, base_buf_view(&b->row)};
+    return model_mutation_put(&b->mutation, w->schema->id, pkey, MODEL_DELETION_NONE,
+                              base_buf_view(&b->static_row), NULL, 0, &part, b->row.len ? 1 : 0);
 }
 
 /* Submits the `count` mutations that have been built. The first write of an autocommit statement
@@ -255,11 +255,11 @@ static int submit_mutations(struct vtabi_write *w, size_t count)
     struct node_session *session = w->table->link->session;
     const bool standalone = !w->table->wrote && sqlite3_get_autocommit(w->table->host->db);
     w->table->wrote = true;
-    struct base_write spec = {.mutations = base_buf_view(&w->w->mutation),
-                              .mutation_count = count,
-                              .consistency = w->consistency,
-                              .local_serial = w->local_serial,
-                              .logged = count > 1};
+    struct model_write spec = {.mutations = base_buf_view(&w->w->mutation),
+                               .mutation_count = count,
+                               .consistency = w->consistency,
+                               .local_serial = w->local_serial,
+                               .logged = count > 1};
     if (standalone)
         spec.bytes = base_buf_share(&w->w->mutation);
     unsigned flags = w->guards | (w->has_writetime ? NODE_WRITE_GIVEN_TIMESTAMP : 0);
@@ -294,7 +294,7 @@ static int fail_unique_constraint(struct vtabi_write *w)
 /* Returns a constraint error if the row exists. */
 static int check_absent(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey)
 {
-    struct base_live_row live;
+    struct model_live_row live;
     bool found = false;
     int rc = probe(w, pkey, ckey, 0, &live, &found);
     close_probe_read(w);
@@ -305,10 +305,10 @@ static int check_absent(struct vtabi_write *w, struct base_slice pkey, struct ba
 static int submit_if_absent(struct vtabi_write *w)
 {
     struct vtabi_table *table = w->table;
-    const struct base_write spec = {.mutations = base_buf_view(&w->w->mutation),
-                                    .mutation_count = 1,
-                                    .consistency = w->consistency,
-                                    .local_serial = w->local_serial};
+    const struct model_write spec = {.mutations = base_buf_view(&w->w->mutation),
+                                     .mutation_count = 1,
+                                     .consistency = w->consistency,
+                                     .local_serial = w->local_serial};
     enum node_insert_scope scope;
     int rc = vtabi_txn_prepare_conditional_insert(table, &scope, w->err);
     if (rc != BASE_OK)
@@ -328,7 +328,7 @@ static bool is_static_insert(struct vtabi_write *w)
         if (!vtabi_is_new_value_null(w, w->binding->clustering[i]))
             return false;
     for (int i = 0; i < w->binding->cell_count; i++)
-        if (vtabi_write_get_column(w, w->binding->cells[i])->kind == BASE_COLUMN_REGULAR &&
+        if (vtabi_write_get_column(w, w->binding->cells[i])->kind == MODEL_COLUMN_REGULAR &&
             !vtabi_is_new_value_null(w, w->binding->cells[i]))
             return false;
     return true;
@@ -350,17 +350,17 @@ static int check_no_dropped_column_assigned(const struct vtabi_write *w)
  * connection declared the table. Even `REPLACE ... SELECT *` cannot supply such a value. */
 static int check_replaceable(struct vtabi_write *w)
 {
-    struct base_live_row live;
-    struct base_row head;
-    struct base_cell cell;
+    struct model_live_row live;
+    struct model_row head;
+    struct model_cell cell;
     bool found;
     int rc = probe(w, base_buf_view(&w->w->pkey), base_buf_view(&w->w->ckey), 0, &live, &found);
-    if (found && base_row_decode(live.row, &head))
-        for (struct base_cells it = base_cells_begin(&head);
-             rc == BASE_OK && base_cells_next(&it, &cell) > 0;) {
-            const struct base_column *c = base_table_column_by_id(w->schema, cell.column);
+    if (found && model_row_decode(live.row, &head))
+        for (struct model_cells it = model_cells_begin(&head);
+             rc == BASE_OK && model_cells_next(&it, &cell) > 0;) {
+            const struct model_column *c = model_table_column_by_id(w->schema, cell.column);
             if (c && w->binding->declared_by_id[c->id] < 0 &&
-                !(cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION)))
+                !(cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)))
                 rc = base_err_set(w->err, BASE_E_INVALID,
                                   "%s: INSERT OR REPLACE would erase the column %.*s, which was "
                                   "added after this connection opened the table; open the database "
@@ -483,13 +483,13 @@ static int fail_invalid_key(const struct vtabi_write *w)
 static int encode_sql_key(struct vtabi_write *w, sqlite3_value *key_argument)
 {
     struct vtabi_writer *b = w->w;
-    struct base_sql_value sql;
+    struct model_sql_value sql;
     vtabi_value_get(key_argument, &sql);
     base_buf_reset(&b->value);
-    int rc = base_value_from_sql(w->schema->columns[0].type, &sql, &b->value, w->err);
+    int rc = model_value_from_sql(w->schema->columns[0].type, &sql, &b->value, w->err);
     if (rc == BASE_OK)
-        rc = base_pkey_put(base_buf_view(&b->value), &b->old_key);
-    return rc == BASE_OK ? base_ckey_end(BASE_KEY_AT, &b->old_key) : rc;
+        rc = model_pkey_put(base_buf_view(&b->value), &b->old_key);
+    return rc == BASE_OK ? model_ckey_end(MODEL_KEY_AT, &b->old_key) : rc;
 }
 
 /* Returns the ringlet_key of the row that xUpdate's first argument identifies. */
@@ -512,7 +512,7 @@ static int split_key(struct vtabi_write *w, sqlite3_value *key_argument, struct 
     const int rc = get_old_key(w, key_argument, &key);
     if (rc != BASE_OK)
         return rc;
-    size_t len = key.len ? base_pkey_len(key) : 0;
+    size_t len = key.len ? model_pkey_len(key) : 0;
     if (len == 0)
         return fail_invalid_key(w);
     *pkey = base_slice(key.data, len);
@@ -523,7 +523,7 @@ static int split_key(struct vtabi_write *w, sqlite3_value *key_argument, struct 
 static int delete_row(struct vtabi_write *w, sqlite3_value *key_argument)
 {
     struct base_slice pkey, ckey;
-    if (base_table_has_counters(w->schema))
+    if (model_table_has_counters(w->schema))
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s: cannot delete counters, because later increments would give wrong "
                             "totals: set them to 0, or use ringlet_cql('DELETE …') for keys that "
@@ -557,10 +557,10 @@ static bool assigns_key_column(const struct vtabi_write *w)
 
 /* Returns true if the clustering key does not preserve the values as written: 1.50 and 1.5 have the
  * same key. Every write must then repeat the original values, or the row would lose them. */
-static bool has_lossy_clustering(const struct base_table *schema)
+static bool has_lossy_clustering(const struct model_table *schema)
 {
     for (size_t i = 0; i < schema->clustering_count; i++)
-        if (base_key_contains_decimal(schema->columns[schema->partition_key_count + i].type))
+        if (model_key_contains_decimal(schema->columns[schema->partition_key_count + i].type))
             return true;
     return false;
 }
@@ -569,7 +569,7 @@ static bool has_lossy_clustering(const struct base_table *schema)
 static int check_movable(const struct vtabi_write *w, struct base_slice old_pkey)
 {
     const char *reason = NULL;
-    if (base_table_has_counters(w->schema))
+    if (model_table_has_counters(w->schema))
         reason = "cannot change the key of a row with counters";
     else if (w->has_writetime)
         reason = "an UPDATE of the primary key cannot set writetime";
@@ -699,7 +699,7 @@ static int check_static_row_keeps_key(struct vtabi_write *w, struct base_slice p
 static int update_old_row(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey)
 {
     struct vtabi_writer *b = w->w;
-    struct base_row head;
+    struct model_row head;
     int rc = vtabi_set_write_times(w);
     if (rc == BASE_OK && !ckey.len) {
         rc = check_static_row_keeps_key(w, pkey);
@@ -716,14 +716,14 @@ static int update_old_row(struct vtabi_write *w, struct base_slice pkey, struct 
         return move_row(w, pkey, ckey);
     /* A row has the scale of its latest write, so a decimal key that goes from 1.5 to 1.50 needs a
      * write even if nothing else changes. */
-    const bool changes_scale = base_row_decode(w->old->live.row, &head) &&
+    const bool changes_scale = model_row_decode(w->old->live.row, &head) &&
                                !base_slice_equal(head.originals, base_buf_view(&b->originals));
     if (changes_scale && node_is_foreign(w->table->link->node))
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s: Cassandra cannot change only the scale of a decimal key; assign "
                             "the key as it is stored",
                             w->table->name);
-    const bool is_whole = (w->has_ttl || changes_scale) && !base_table_has_counters(w->schema);
+    const bool is_whole = (w->has_ttl || changes_scale) && !model_table_has_counters(w->schema);
     return update_in_place(w, pkey, ckey, is_whole ? VTABI_WHOLE_ROW : VTABI_ASSIGNED_COLUMNS);
 }
 
@@ -731,7 +731,7 @@ static int update_old_row(struct vtabi_write *w, struct base_slice pkey, struct 
  * since. The statement still updates such a row, as it would have a moment earlier. */
 static int64_t get_last_live_s(struct vtabi_write *w, struct base_slice ckey)
 {
-    if (base_table_has_counters(w->schema))
+    if (model_table_has_counters(w->schema))
         return 0;
     const int64_t expires_s =
         (int64_t)base_get_be64(w->state.data + (ckey.len ? 0 : sizeof(int64_t)));
@@ -770,7 +770,7 @@ static int split_row_image(struct vtabi_write *w)
     static const uint8_t default_state[2 * sizeof(int64_t)] = {0x7f, 0xff, 0xff, 0xff,
                                                                0xff, 0xff, 0xff, 0xff};
     sqlite3_value *value = w->argv[w->table->row_image_column];
-    const bool has_counters = base_table_has_counters(w->schema);
+    const bool has_counters = model_table_has_counters(w->schema);
     if (sqlite3_value_nochange(value) && !has_counters) {
         w->state = base_slice(default_state, sizeof default_state);
         return BASE_OK;
@@ -782,7 +782,7 @@ static int split_row_image(struct vtabi_write *w)
                     len == state_len + (size_t)w->table->row_image_column * VTABI_IMAGE_ENTRY_LEN;
     for (size_t at = 0; is_valid && !has_counters && at < state_len; at += sizeof(int64_t)) {
         const uint64_t expires_s = base_get_be64(data + at);
-        is_valid = expires_s <= BASE_EXPIRES_MAX || expires_s == VTABI_EXPIRY_NEVER;
+        is_valid = expires_s <= MODEL_EXPIRES_MAX || expires_s == VTABI_EXPIRY_NEVER;
     }
     if (!is_valid)
         return base_err_set(w->err, BASE_E_INVALID, "%s: cannot update ringlet_row_image",
@@ -828,7 +828,7 @@ static int prepare_update_from(struct vtabi_write *w, struct base_slice key, boo
         rc = node_txn_savepoint(table->link->session, STATEMENT_SAVEPOINT, w->err);
         table->in_update_from = rc == BASE_OK;
     }
-    if (rc == BASE_OK && (base_table_has_counters(w->schema) || assigns_key_column(w)))
+    if (rc == BASE_OK && (model_table_has_counters(w->schema) || assigns_key_column(w)))
         rc = vtabi_key_set_add(&table->updated_keys, key, &is_new);
     *is_repeated = !is_new;
     return rc;

@@ -34,9 +34,9 @@
 #include "vtab/sqlite/update_from.h"
 #include "vtab/sqlite/value.h"
 
-struct base_column;
-struct base_schema;
-struct base_table;
+struct model_column;
+struct model_schema;
+struct model_table;
 struct cursor;
 struct node;
 struct node_read;
@@ -89,8 +89,8 @@ struct vtabi_link {
     struct base_err open_error;
     int64_t open_failed_us;
     struct node_read *probe; /* xUpdate's single-row read; reused to avoid allocation */
-    struct base_read probe_cmd;
-    struct base_range probe_range;
+    struct model_read probe_cmd;
+    struct model_range probe_range;
     bool is_probe_open;    /* `probe` is open; it reads with `probe_cmd` and `probe_range` */
     unsigned cursor_count; /* cursors that hold a read of this session */
     struct node_read *spare_reads[NODE_GROUPED_READS_MAX]; /* left by closed cursors for reuse */
@@ -145,10 +145,10 @@ struct vtabi_host {
 
 struct vtabi_binding {
     unsigned refs;
-    struct base_schema *schema;     /* the snapshot; the binding holds a reference */
-    const struct base_table *table; /* the CQL table in `schema` */
+    struct model_schema *schema;     /* the snapshot; the binding holds a reference */
+    const struct model_table *table; /* the CQL table in `schema` */
     /* by declared index minus `first_user_column`; NULL if the column was dropped */
-    const struct base_column **columns;
+    const struct model_column **columns;
     int *partition;      /* declared index of each partition key column */
     int *clustering;     /* declared index of each clustering column */
     int *declared_by_id; /* column id → declared index, or -1 */
@@ -160,8 +160,9 @@ struct vtabi_binding {
     bool has_undeclared;            /* the CQL table has a regular column that is not declared */
     /* Identifies the primary key's columns, types and order; never 0. Plans depend on these. */
     uint64_t key_layout;
-    struct node_replicas *replicas; /* for EXPLAIN QUERY PLAN; NULL if not fetched or unavailable */
-    bool replicas_requested;        /* fetching `replicas` has been tried */
+    struct admin_replicas
+        *replicas;           /* for EXPLAIN QUERY PLAN; NULL if not fetched or unavailable */
+    bool replicas_requested; /* fetching `replicas` has been tried */
 };
 
 struct vtabi_row;
@@ -353,16 +354,16 @@ void vtabi_reconnect_tables(struct vtabi_host *host);
 
 /* Returns true if the column, which may be NULL, is the table's whole primary key and can identify
  * its rows in xUpdate. */
-bool vtabi_can_be_sql_key(const struct base_table *schema, const struct base_column *column);
+bool vtabi_can_be_sql_key(const struct model_table *schema, const struct model_column *column);
 /* Returns true if SQLite compares and returns values of `type` correctly under this declaration. */
 bool vtabi_is_declared_as(const struct vtabi_declared_column *declared,
-                          const struct base_type *type);
+                          const struct model_type *type);
 /* Returns EXISTS, with the difference, unless a new definition may use `found`, an existing table
  * in `schema`. The definition's columns must have been translated for that snapshot. */
 BASE_MUST int vtabi_check_definition(const struct vtabi_table *table,
                                      const struct vtabi_definition *definition,
-                                     const struct base_schema *schema,
-                                     const struct base_table *found, struct base_err *err);
+                                     const struct model_schema *schema,
+                                     const struct model_table *found, struct base_err *err);
 /* Gives a table in the attach form the constraints that the CQL table of `binding` stores. After an
  * error, which is INVALID or NOMEM, it has none. */
 BASE_MUST int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding *binding,
@@ -393,7 +394,7 @@ struct vtabi_shadow {
  * `may_be_replaced` since its definition was checked, the listed types take precedence, so that
  * binding reports any difference. */
 struct vtabi_declared_column *vtabi_list_columns(struct vtabi_table *table,
-                                                 const struct base_table *found,
+                                                 const struct model_table *found,
                                                  struct vtabi_definition definition,
                                                  const struct vtabi_shadow *recorded,
                                                  bool may_be_replaced);
@@ -434,7 +435,7 @@ struct vtabi_binding *vtabi_binding_acquire(struct vtabi_binding *binding);
 void vtabi_binding_release(struct vtabi_binding *binding);
 /* Returns the declaration of a column of the table's current binding, which must be declared. */
 const struct vtabi_declared_column *vtabi_get_declaration(const struct vtabi_table *table,
-                                                          const struct base_column *column);
+                                                          const struct model_column *column);
 /* Returns the SQL name of the user column with this declared index, without the table's name. */
 struct base_slice vtabi_column_name(const struct vtabi_table *table, int column);
 
@@ -449,9 +450,9 @@ BASE_MUST int vtabi_owned_create(struct vtabi_table *table,
                                  const struct vtabi_definition *definition, struct base_err *err);
 /* Returns the CQL table of an owned virtual table in `schema`, a snapshot of the open link, or
  * NULL. It is found by its ID, except that a copy or a restored table is found by its name. */
-const struct base_table *vtabi_owned_find(const struct vtabi_table *table,
-                                          const struct vtabi_link *link,
-                                          const struct base_schema *schema);
+const struct model_table *vtabi_owned_find(const struct vtabi_table *table,
+                                           const struct vtabi_link *link,
+                                           const struct model_schema *schema);
 /* Returns NOTFOUND, with the possible reasons why a standalone store lacks the owned table. */
 BASE_MUST int vtabi_owned_fail_not_found(const struct vtabi_table *table, struct base_err *err);
 /* Prepares for a definition without a keyspace that cannot own its table, as in a cluster. Returns
@@ -516,7 +517,7 @@ void vtabi_filters_free(struct vtabi_filter *filters, size_t count);
 BASE_MUST int vtabi_filters_push_down(const struct vtabi_table *table,
                                       const struct vtabi_binding *binding,
                                       struct vtabi_filter *filters, size_t count,
-                                      struct base_filter *out, size_t *out_count);
+                                      struct model_filter *out, size_t *out_count);
 /* Returns the first IN filter whose column has an index that serves = but not IN, or NULL. Only a
  * server behind cassandra:// has such indexes. */
 const struct vtabi_filter *vtabi_filters_find_indexed_list(const struct vtabi_table *table,
@@ -525,9 +526,9 @@ const struct vtabi_filter *vtabi_filters_find_indexed_list(const struct vtabi_ta
                                                            size_t count);
 /* Returns an index that would serve a filter of the plan if it belonged to a Ringlet node, but does
  * not serve it over cassandra://. Returns NULL if there is none. */
-const struct base_index *vtabi_find_unusable_index(const struct vtabi_table *table,
-                                                   const struct vtabi_binding *binding,
-                                                   const struct vtabi_plan *plan);
+const struct model_index *vtabi_find_unusable_index(const struct vtabi_table *table,
+                                                    const struct vtabi_binding *binding,
+                                                    const struct vtabi_plan *plan);
 /* Sets *match to whether the row satisfies all filters. Fails if a value cannot be decoded. */
 BASE_MUST int vtabi_filters_match(const struct vtabi_table *table,
                                   const struct vtabi_filter *filters, size_t count,
@@ -537,47 +538,47 @@ BASE_MUST int vtabi_filters_select(const struct vtabi_table *table,
                                    const struct vtabi_filter *filters, size_t count,
                                    struct vtabi_row *row, struct base_err *err);
 /* Prefixes the error's text with "table.column: " and returns `rc`. */
-int vtabi_wrap_column_error(const struct vtabi_table *table, const struct base_column *column,
+int vtabi_wrap_column_error(const struct vtabi_table *table, const struct model_column *column,
                             int rc, struct base_err *err);
 /* Returns true if the value is a float or double zero of either sign. SQL has a single zero,
  * whereas CQL sorts -0.0 before 0.0. */
-bool vtabi_is_zero(const struct base_type *type, struct base_slice value);
+bool vtabi_is_zero(const struct model_type *type, struct base_slice value);
 /* Returns true if the type has signed zeros, so that one equality may match two keys. */
-static inline bool vtabi_has_signed_zeros(const struct base_type *type)
+static inline bool vtabi_has_signed_zeros(const struct model_type *type)
 {
-    return type->kind == BASE_TYPE_DOUBLE || type->kind == BASE_TYPE_FLOAT;
+    return type->kind == MODEL_TYPE_DOUBLE || type->kind == MODEL_TYPE_FLOAT;
 }
 /* Sets the sign of the serialized zero that starts at offset `at` in the buffer. */
 void vtabi_set_zero_sign(struct base_buf *buf, size_t at, bool negative);
 /* Returns the secondary index that serves a filter with the operator `op` (struct vtabi_filter) on
  * the column, or NULL. */
-const struct base_index *vtabi_find_index(const struct vtabi_table *table,
-                                          const struct vtabi_binding *binding,
-                                          const struct base_column *column, char op);
+const struct model_index *vtabi_find_index(const struct vtabi_table *table,
+                                           const struct vtabi_binding *binding,
+                                           const struct model_column *column, char op);
 /* Returns true if a bound on a text column cannot be placed in the stored order: SQLite may compare
  * it as a number, or it is not valid text for the type. Such a bound is left to SQLite. */
-bool vtabi_is_unusable_bound(const struct base_column *column, sqlite3_value *in, bool is_literal);
+bool vtabi_is_unusable_bound(const struct model_column *column, sqlite3_value *in, bool is_literal);
 /* Returns true if `in` is TEXT that a column of this textual type can hold. */
-bool vtabi_is_valid_text(const struct base_type *type, sqlite3_value *in);
+bool vtabi_is_valid_text(const struct model_type *type, sqlite3_value *in);
 /* Returns INVALID if a text column is to be looked up by a number that is not a literal. SQLite may
  * compare such a number numerically, so that 5 equals '05' (docs/decisions/0086). */
 BASE_MUST int vtabi_check_text_operand(const struct vtabi_table *table,
-                                       const struct base_column *column, sqlite3_value *in,
+                                       const struct model_column *column, sqlite3_value *in,
                                        bool is_literal, struct base_err *err);
 /* Some types accept a second SQL form of their values, such as TEXT 'true' for a boolean, which is
  * normally INTEGER 1. SQLite's own comparison never finds the two forms equal. Returns the storage
  * class (SQLITE_*) of that second form, or 0 if the type has none. */
 int vtabi_alternative_storage_class(const struct vtabi_table *table,
-                                    const struct base_column *column);
+                                    const struct model_column *column);
 /* Applies the column's affinity to `in`, and then calls vtabi_locate_operand(). */
 BASE_MUST int vtabi_convert_operand(const struct vtabi_table *table,
-                                    const struct base_column *column, sqlite3_value *in,
-                                    enum vtabi_comparison comparison, enum base_operand *operand,
+                                    const struct model_column *column, sqlite3_value *in,
+                                    enum vtabi_comparison comparison, enum model_operand *operand,
                                     struct base_buf *out, struct base_err *err);
 /* Appends the serialized operand of an equality to `out`. If no value of the column's type equals
  * the operand, it sets *none and appends nothing. */
 BASE_MUST int vtabi_convert_equality_operand(const struct vtabi_table *table,
-                                             const struct base_column *column, sqlite3_value *in,
+                                             const struct model_column *column, sqlite3_value *in,
                                              struct base_buf *out, bool *none,
                                              struct base_err *err);
 
@@ -597,7 +598,7 @@ struct vtabi_request {
     struct base_buf key_lists;    /* the results of vtabi_request_list_partitions() */
     struct vtabi_key_span *parts; /* partition keys (row keys in a KEY plan), ascending */
     size_t part_count, part_cap;
-    struct base_range *ranges; /* PARTITION plan: the slices of every partition */
+    struct model_range *ranges; /* PARTITION plan: the slices of every partition */
     size_t range_count, range_cap;
     bool whole_partitions; /* PARTITION plan: read whole partitions, without slices */
 };
@@ -611,7 +612,7 @@ BASE_MUST int vtabi_request_build(struct vtabi_request *request, const struct vt
                                   const struct vtabi_plan *plan, sqlite3_value **argv, int *used,
                                   struct base_err *err);
 /* Sets *out to `count` of the request's partitions from `first` on, in the format of
- * base_read.row_keys. Each partition may be listed once. The list is valid until the request is
+ * model_read.row_keys. Each partition may be listed once. The list is valid until the request is
  * built again. Returns NOMEM or LIMIT on failure. */
 BASE_MUST int vtabi_request_list_partitions(struct vtabi_request *request, size_t first,
                                             size_t count, struct base_slice *out);
@@ -624,7 +625,7 @@ BASE_MUST int vtabi_fail_missing_key(const struct vtabi_table *table,
  * reported, so that the plan could return the wrong rows. `in` is NULL for a whole IN list, and
  * `argument` is its index in xFilter's arguments. The request must have been built. */
 BASE_MUST int vtabi_request_check_collation(const struct vtabi_request *request,
-                                            const struct base_column *column, sqlite3_value *in,
+                                            const struct model_column *column, sqlite3_value *in,
                                             size_t argument, struct base_err *err);
 
 /* cursor.c, column.c: the cursor methods of the module. They return SQLite result codes. */
@@ -650,9 +651,9 @@ struct vtabi_cell_slot {
 /* How xColumn produces a user column for the rows of a batch. */
 struct vtabi_batch_column {
     uint64_t number;                 /* of the batch for which this is valid */
-    enum base_type_kind kind;        /* of `values` */
+    enum model_type_kind kind;       /* of `values` */
     const struct base_slice *values; /* by row; NULL if all rows have the value `constant` */
-    struct base_sql_value constant;  /* its bytes are in `bytes` */
+    struct model_sql_value constant; /* its bytes are in `bytes` */
     struct base_buf bytes;
 };
 /* The stored columns that a statement uses. */
@@ -665,11 +666,11 @@ struct vtabi_projection {
 struct vtabi_row {
     const struct vtabi_binding *binding;
     struct vtabi_projection projection; /* kept, because a join repeats its reads */
-    struct base_live_row live;          /* the current row in encoded form */
+    struct model_live_row live;         /* the current row in encoded form */
     uint64_t number; /* row sequence number; data decoded under another number is stale */
     /* If vectors.count is not 0, the current row is batch_row = vectors.rows[batch_at], and `live`
      * has only its partition key and static row. */
-    struct base_vectors vectors;
+    struct model_vectors vectors;
     uint32_t batch_at, batch_row;
     struct vtabi_batch_column *batch_columns; /* by declared index; NULL until one is needed */
     int batch_column_count;
@@ -688,7 +689,7 @@ struct vtabi_row {
     uint64_t ck_number; /* number of the row for which they are valid */
     /* Progress of indexing the cells, up to the last one requested: [0] regular, [1] static. */
     struct vtabi_cells {
-        struct base_cells it;
+        struct model_cells it;
         uint32_t upto;   /* columns with an id up to this are indexed */
         uint64_t number; /* number of the row for which this is valid */
     } cells[2];
@@ -707,15 +708,15 @@ static inline void vtabi_row_invalidate(struct vtabi_row *row)
 }
 /* Returns a column's serialized value, which is valid until the next call. *present is false if the
  * value is NULL, or if `column` is NULL because the column was dropped. */
-BASE_MUST int vtabi_row_get_value(struct vtabi_row *row, const struct base_column *column,
+BASE_MUST int vtabi_row_get_value(struct vtabi_row *row, const struct model_column *column,
                                   struct base_slice *value, bool *present, struct base_err *err);
 /* Works like vtabi_row_get_value(), but converts the value to an SQL value in `format`. */
-BASE_MUST int vtabi_row_get_sql_value(struct vtabi_row *row, const struct base_column *column,
-                                      enum vtabi_format format, struct base_sql_value *out,
+BASE_MUST int vtabi_row_get_sql_value(struct vtabi_row *row, const struct model_column *column,
+                                      enum vtabi_format format, struct model_sql_value *out,
                                       struct base_err *err);
 /* Sets SQLite's result directly for the most common kinds of column. Returns false, with nothing
  * set, if the caller must use vtabi_row_get_sql_value() instead. */
-bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct base_column *column,
+bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct model_column *column,
                                sqlite3_context *context);
 /* Sets row->projection for SQLite's mask of the used columns. */
 void vtabi_row_set_projection(struct vtabi_row *row, const struct vtabi_table *table,
@@ -730,8 +731,8 @@ static inline bool vtabi_row_try_batch_result(const struct vtabi_row *row,
                                               sqlite3_context *context)
 {
     if (!column->values) {
-        const struct base_sql_value *constant = &column->constant;
-        if (constant->kind == BASE_SQL_TEXT && constant->bytes.len)
+        const struct model_sql_value *constant = &column->constant;
+        if (constant->kind == MODEL_SQL_TEXT && constant->bytes.len)
             sqlite3_result_text(context, (const char *)constant->bytes.data,
                                 (int)constant->bytes.len, SQLITE_TRANSIENT);
         else
@@ -739,8 +740,8 @@ static inline bool vtabi_row_try_batch_result(const struct vtabi_row *row,
         return true;
     }
     const struct base_slice value = column->values[row->batch_row];
-    const enum base_type_kind kind = column->kind;
-    if (kind == BASE_TYPE_DOUBLE && value.len == sizeof(double)) {
+    const enum model_type_kind kind = column->kind;
+    if (kind == MODEL_TYPE_DOUBLE && value.len == sizeof(double)) {
         const union {
             uint64_t bits;
             double real;
@@ -748,9 +749,9 @@ static inline bool vtabi_row_try_batch_result(const struct vtabi_row *row,
         if (__builtin_isnan(number.real))
             return false;
         sqlite3_result_double(context, number.real);
-    } else if (kind == BASE_TYPE_BIGINT && value.len == sizeof(int64_t)) {
+    } else if (kind == MODEL_TYPE_BIGINT && value.len == sizeof(int64_t)) {
         sqlite3_result_int64(context, (int64_t)base_get_be64(value.data));
-    } else if (kind == BASE_TYPE_INT && value.len == sizeof(int32_t)) {
+    } else if (kind == MODEL_TYPE_INT && value.len == sizeof(int32_t)) {
         sqlite3_result_int64(context, (int32_t)base_get_be32(value.data));
     } else {
         return !value.data; /* SQLite's result is NULL by default */
@@ -772,7 +773,7 @@ BASE_MUST int vtabi_row_result_key(struct vtabi_row *row, sqlite3_context *conte
 #define VTABI_EXPIRY_UNKNOWN 0
 /* Sets *expires_s to the time at which the last live part of an encoded row expires, and
  * *writetime_us to the latest timestamp among those parts. They are VTABI_EXPIRY_UNKNOWN and
- * BASE_TS_UNKNOWN if `encoded` is empty or was read without any times, as a row without values is
+ * MODEL_TS_UNKNOWN if `encoded` is empty or was read without any times, as a row without values is
  * over cassandra://. Returns false if the row is corrupt. */
 BASE_MUST bool vtabi_get_row_times(struct base_slice encoded, int64_t *expires_s,
                                    int64_t *writetime_us);
@@ -789,7 +790,7 @@ BASE_MUST int vtabi_row_put_state(struct vtabi_row *row, const struct vtabi_tabl
 struct vtabi_write {
     struct vtabi_table *table;
     const struct vtabi_binding *binding;
-    const struct base_table *schema;
+    const struct model_table *schema;
     struct vtabi_writer *w; /* the table's scratch buffers */
     sqlite3_value **argv;   /* the new row's values by declared column; NULL for DELETE */
     bool insert;
@@ -813,8 +814,8 @@ struct vtabi_write {
 };
 
 /* Returns the schema column for a declared index, or NULL if it was dropped. */
-static inline const struct base_column *vtabi_write_get_column(const struct vtabi_write *w,
-                                                               int column)
+static inline const struct model_column *vtabi_write_get_column(const struct vtabi_write *w,
+                                                                int column)
 {
     return w->binding->columns[column - w->table->first_user_column];
 }
@@ -824,13 +825,13 @@ bool vtabi_is_assigned(const struct vtabi_write *w, int column);
 /* Returns the value to write to an assigned user column that has not been dropped. This is the
  * statement's value, except that an INSERT treats empty text for a non-text type as NULL, and that
  * the column's default replaces NULL in an INSERT, and in UPDATE OR REPLACE if it is NOT NULL. */
-void vtabi_get_new_value(struct vtabi_write *w, int column, struct base_sql_value *out);
+void vtabi_get_new_value(struct vtabi_write *w, int column, struct model_sql_value *out);
 /* Returns true if that value is NULL. */
 bool vtabi_is_new_value_null(struct vtabi_write *w, int column);
 /* Appends a result of vtabi_get_new_value() other than NULL to the writer's `value`. Returns
  * INVALID if the column cannot hold it. */
 BASE_MUST int vtabi_serialize_new_value(struct vtabi_write *w, int column,
-                                        const struct base_sql_value *value);
+                                        const struct model_sql_value *value);
 /* Prefixes the error's text with "table.column: " and returns rc. */
 int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc);
 /* Returns the write's current time in seconds. The clock is read at the first call. */
@@ -890,7 +891,7 @@ BASE_MUST int vtabi_txn_prepare_access(void *link, bool writes, struct base_err 
 extern const struct node_tracker vtabi_txn_tracker;
 /* Returns true if the values that are about to be read from the CQL table must be passed to
  * node_txn_note_values(), because it is in a cluster and a write may depend on them. */
-bool vtabi_txn_must_note_values(struct vtabi_link *link, const struct base_table *schema);
+bool vtabi_txn_must_note_values(struct vtabi_link *link, const struct model_table *schema);
 /* Discards the reads that an autocommit SELECT has recorded. Call it when the statement ends. */
 void vtabi_txn_end_statement(struct vtabi_link *link);
 /* Returns true if the current SQL transaction has read a transactional table of the link. */

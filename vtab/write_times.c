@@ -37,10 +37,10 @@ int vtabi_check_time_unit(const struct vtabi_table *table, enum vtabi_hidden_col
 /* Converts a value by the rules of a bigint column. Returns false if it is not an integer. */
 static bool get_integer(sqlite3_value *value, int64_t *out)
 {
-    struct base_sql_value number;
+    struct model_sql_value number;
     vtabi_value_get_numeric(value, &number);
-    *out = number.kind == BASE_SQL_INTEGER ? number.integer : 0;
-    return number.kind == BASE_SQL_INTEGER;
+    *out = number.kind == MODEL_SQL_INTEGER ? number.integer : 0;
+    return number.kind == MODEL_SQL_INTEGER;
 }
 
 /* Returns the expiry time for a TTL in seconds, of which 0 means none. */
@@ -71,13 +71,13 @@ static int set_expiry(struct vtabi_write *w)
     sqlite3_value *value = vtabi_get_hidden_value(w, VTABI_TTL);
     int64_t ttl = value ? 0 : w->schema->options.default_time_to_live_s;
     if (value && sqlite3_value_type(value) != SQLITE_NULL &&
-        (!get_integer(value, &ttl) || ttl < 0 || ttl > BASE_TTL_MAX))
+        (!get_integer(value, &ttl) || ttl < 0 || ttl > MODEL_TTL_MAX))
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s.ttl: must be a whole number of seconds between 0 and %d",
-                            w->table->name, BASE_TTL_MAX);
+                            w->table->name, MODEL_TTL_MAX);
     const int64_t expires_s = compute_expiry(w, ttl);
     w->expires_s = w->static_expires_s = expires_s;
-    if (w->insert || base_table_has_counters(w->schema))
+    if (w->insert || model_table_has_counters(w->schema))
         return BASE_OK;
     const int rc = inherit_expiry(w);
     if (w->static_expires_s == VTABI_EXPIRY_UNKNOWN)
@@ -98,7 +98,7 @@ static int set_writetime(struct vtabi_write *w)
     w->ts = node_timestamp(w->table->link->node);
     if (!w->has_writetime)
         return BASE_OK;
-    if (!get_integer(value, &w->ts) || w->ts <= BASE_TS_UNKNOWN)
+    if (!get_integer(value, &w->ts) || w->ts <= MODEL_TS_UNKNOWN)
         return base_err_set(w->err, BASE_E_INVALID, "%s.writetime: must be microseconds since 1970",
                             w->table->name);
     const int rc = vtabi_check_time_unit(w->table, VTABI_WRITETIME, value, w->err);
@@ -113,7 +113,7 @@ int vtabi_set_write_times(struct vtabi_write *w)
     if (rc == BASE_OK)
         rc = set_expiry(w);
     if (rc == BASE_OK && (w->has_writetime || w->expires_s != VTABI_EXPIRY_NEVER) &&
-        base_table_has_counters(w->schema))
+        model_table_has_counters(w->schema))
         rc = base_err_set(w->err, BASE_E_INVALID,
                           "%s: cannot set ttl or writetime on a counter table", w->table->name);
     return rc;

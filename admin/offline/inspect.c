@@ -7,37 +7,37 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "admin/offline/offline.h"
+#include "admin/offline/offline_private.h"
 #include "base/checksum.h"
 #include "base/container/listing.h"
 #include "base/fs.h"
-#include "model/schema/schema.h"
 #include "catalog/lmdb_file.h"
 #include "lsm/inspect/inspect.h"
+#include "model/schema/schema.h"
 #include "node/os/os.h"
-#include "admin/offline/offline.h"
-#include "admin/offline/offline_private.h"
 
-int toolsi_inspect_report_corruption(struct toolsi_inspect *in, const char *where, const char *what)
+int admini_inspect_report_corruption(struct admini_inspect *in, const char *where, const char *what)
 {
-    struct toolsi_line *line = &in->rows.line;
+    struct admini_line *line = &in->rows.line;
     in->corruption_count++;
-    toolsi_line_begin(line, "DAMAGED");
+    admini_line_begin(line, "DAMAGED");
     if (where) {
-        toolsi_line_str(line, "file", in->path);
-        toolsi_line_str(line, "at", where);
+        admini_line_str(line, "file", in->path);
+        admini_line_str(line, "at", where);
     }
-    toolsi_line_str(line, "what", what);
-    return toolsi_line_end(line, in->err);
+    admini_line_str(line, "what", what);
+    return admini_line_end(line, in->err);
 }
 
-int toolsi_inspect_report_if_corrupt(struct toolsi_inspect *in, int rc, const char *where)
+int admini_inspect_report_if_corrupt(struct admini_inspect *in, int rc, const char *where)
 {
     if (rc != BASE_E_CORRUPT && rc != BASE_E_VERSION)
         return rc;
     struct base_err what = {0};
     base_err_copy(&what, in->err);
     base_err_clear(in->err);
-    return toolsi_inspect_report_corruption(in, where, what.text);
+    return admini_inspect_report_corruption(in, where, what.text);
 }
 
 /* File type detection. */
@@ -152,7 +152,7 @@ static bool is_text(const struct file_sample *s)
 
 /* Printing small text files. */
 
-static int print_lines(struct toolsi_inspect *in)
+static int print_lines(struct admini_inspect *in)
 {
     enum { TEXT_MAX = 1 << 20 };
     struct base_file *file;
@@ -165,9 +165,9 @@ static int print_lines(struct toolsi_inspect *in)
     for (size_t at = 0; at < got && rc == BASE_OK;) {
         const char *end = memchr(text + at, '\n', got - at);
         size_t len = end ? (size_t)(end - text) - at : got - at;
-        toolsi_line_begin(&in->rows.line, "line");
-        toolsi_line_text(&in->rows.line, "text", base_slice(text + at, len));
-        rc = toolsi_line_end(&in->rows.line, in->err);
+        admini_line_begin(&in->rows.line, "line");
+        admini_line_text(&in->rows.line, "text", base_slice(text + at, len));
+        rc = admini_line_end(&in->rows.line, in->err);
         at += len + 1;
     }
     base_file_close(file);
@@ -175,15 +175,15 @@ static int print_lines(struct toolsi_inspect *in)
     return rc;
 }
 
-static int print_nothing(struct toolsi_inspect *in)
+static int print_nothing(struct admini_inspect *in)
 {
     (void)in;
     return BASE_OK;
 }
 
-static int print_unknown(struct toolsi_inspect *in)
+static int print_unknown(struct admini_inspect *in)
 {
-    return toolsi_inspect_report_corruption(in, "start and end of file",
+    return admini_inspect_report_corruption(in, "start and end of file",
                                             "unrecognized file format: not a Ringlet file, or its "
                                             "header (for an SSTable, its footer) is corrupt");
 }
@@ -192,15 +192,15 @@ static int print_unknown(struct toolsi_inspect *in)
 static const struct kind {
     const char *name;
     bool (*matches)(const struct file_sample *file_sample); /* NULL matches any file */
-    int (*print)(struct toolsi_inspect *in);
+    int (*print)(struct admini_inspect *in);
 } kinds[] = {
     {"blank", is_blank, print_nothing}, /* preallocated or empty */
-    {"commitlog", is_commitlog_segment, toolsi_inspect_records},
-    {"manifest", is_manifest, toolsi_inspect_records},
+    {"commitlog", is_commitlog_segment, admini_inspect_records},
+    {"manifest", is_manifest, admini_inspect_records},
     {"saved_cache_keys", is_saved_cache_keys, print_nothing},
     {"change_log", is_change_log_file, print_nothing},
-    {"sstable", is_sstable, toolsi_inspect_sstable},
-    {"catalog", is_catalog, toolsi_inspect_catalog},
+    {"sstable", is_sstable, admini_inspect_sstable},
+    {"catalog", is_catalog, admini_inspect_catalog},
     {"catalog_readers", is_lmdb_lock_file, print_nothing},
     {"current_manifest", is_current_manifest_file, print_lines},
     {"owner", is_owner_lock_file, print_lines},
@@ -211,7 +211,7 @@ static const struct kind {
     {"unknown", NULL, print_unknown},
 };
 
-static int find_kind(struct toolsi_inspect *in, const struct kind **out, uint64_t *size)
+static int find_kind(struct admini_inspect *in, const struct kind **out, uint64_t *size)
 {
     uint8_t head[64], tail[8];
     struct file_sample file_sample = {0};
@@ -238,7 +238,7 @@ static int find_kind(struct toolsi_inspect *in, const struct kind **out, uint64_
 /* Files and directories. */
 
 /* Prints a line with the file's kind and size and, if `in_full` is set, its contents. */
-static int inspect_file(struct toolsi_inspect *in, const char *path, bool in_full)
+static int inspect_file(struct admini_inspect *in, const char *path, bool in_full)
 {
     const struct kind *kind;
     uint64_t size;
@@ -246,13 +246,13 @@ static int inspect_file(struct toolsi_inspect *in, const char *path, bool in_ful
     int rc = find_kind(in, &kind, &size);
     if (rc != BASE_OK)
         return rc;
-    toolsi_line_begin(&in->rows.line, "file");
-    toolsi_line_str(&in->rows.line, "path", path);
-    toolsi_line_str(&in->rows.line, "kind", kind->name);
-    toolsi_line_u64(&in->rows.line, "size", size);
-    rc = toolsi_line_end(&in->rows.line, in->err);
+    admini_line_begin(&in->rows.line, "file");
+    admini_line_str(&in->rows.line, "path", path);
+    admini_line_str(&in->rows.line, "kind", kind->name);
+    admini_line_u64(&in->rows.line, "size", size);
+    rc = admini_line_end(&in->rows.line, in->err);
     if (rc == BASE_OK && in_full)
-        rc = toolsi_inspect_report_if_corrupt(in, kind->print(in), "start or end of file");
+        rc = admini_inspect_report_if_corrupt(in, kind->print(in), "start or end of file");
     return rc;
 }
 
@@ -263,7 +263,7 @@ static int compare_names(const void *a, const void *b)
 
 /* Prints one line per file, sorted by name, descending at most `depth` levels. A data directory has
  * three levels, but an unrelated directory may be deeper. */
-static int inspect_directory(struct toolsi_inspect *in, const char *path, int depth)
+static int inspect_directory(struct admini_inspect *in, const char *path, int depth)
 {
     struct base_listing listing;
     int rc = base_listing_read(node_posix_fs(), path, &listing, in->err);
@@ -280,9 +280,9 @@ static int inspect_directory(struct toolsi_inspect *in, const char *path, int de
         if (snprintf(child_path, sizeof child_path, "%s/%s", path, sorted[i]) >=
             (int)sizeof child_path)
             rc = base_err_set(in->err, BASE_E_LIMIT, "%s: the path is too long", path);
-        else if (toolsi_is_socket(child_path))
+        else if (admini_is_socket(child_path))
             continue; /* the owner's socket for other processes has no contents */
-        else if (!toolsi_is_directory(child_path))
+        else if (!admini_is_directory(child_path))
             rc = inspect_file(in, child_path, false);
         else if (depth > 0)
             rc = inspect_directory(in, child_path, depth - 1);
@@ -294,23 +294,23 @@ static int inspect_directory(struct toolsi_inspect *in, const char *path, int de
     return rc;
 }
 
-int tools_inspect(const char *argument, bool json, int (*print)(void *ctx, struct base_slice text),
+int admin_inspect(const char *argument, bool json, int (*print)(void *ctx, struct base_slice text),
                   void *ctx, struct base_err *err)
 {
-    const struct toolsi_printer printer = {print, ctx};
+    const struct admini_printer printer = {print, ctx};
     char path[NODEI_PATH_LEN_MAX];
-    int rc = toolsi_resolve_argument(argument, path, err);
+    int rc = admini_resolve_argument(argument, path, err);
     if (rc != BASE_OK)
         return rc;
-    struct base_schema *schema = toolsi_load_enclosing_schema(path);
+    struct model_schema *schema = admini_load_enclosing_schema(path);
     struct base_err local_err = {0};
-    struct toolsi_inspect in = {.err = err ? err : &local_err};
-    toolsi_rows_init(&in.rows, schema, &printer, json);
+    struct admini_inspect in = {.err = err ? err : &local_err};
+    admini_rows_init(&in.rows, schema, &printer, json);
     rc =
-        toolsi_is_directory(path) ? inspect_directory(&in, path, 3) : inspect_file(&in, path, true);
-    toolsi_rows_fini(&in.rows);
+        admini_is_directory(path) ? inspect_directory(&in, path, 3) : inspect_file(&in, path, true);
+    admini_rows_fini(&in.rows);
     if (schema)
-        base_schema_release(schema);
+        model_schema_release(schema);
     if (rc == BASE_OK && in.corruption_count)
         rc = base_err_set(err, BASE_E_CORRUPT, "%s: corrupt in %zu %s", path, in.corruption_count,
                           in.corruption_count == 1 ? "place" : "places");

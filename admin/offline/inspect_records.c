@@ -3,37 +3,37 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "admin/offline/offline_private.h"
 #include "lsm/inspect/inspect.h"
 #include "node/os/os.h"
-#include "admin/offline/offline_private.h"
 
 struct records_printer {
-    struct toolsi_inspect *in;
+    struct admini_inspect *in;
     struct lsm_records_head head;
 };
 
 static int print_file_header(void *ctx, const struct lsm_records_head *head)
 {
     struct records_printer *r = ctx;
-    struct toolsi_line *line = &r->in->rows.line;
+    struct admini_line *line = &r->in->rows.line;
     r->head = *head;
     bool is_commitlog = head->kind == LSM_FILE_SEGMENT;
-    toolsi_line_begin(line, is_commitlog ? "commitlog" : "manifest");
-    toolsi_line_u64(line, "version", head->version);
-    toolsi_line_u64(line, is_commitlog ? "segment" : "number", head->number);
-    toolsi_line_u64(line, "salt", head->salt);
-    int rc = toolsi_line_end(line, r->in->err);
+    admini_line_begin(line, is_commitlog ? "commitlog" : "manifest");
+    admini_line_u64(line, "version", head->version);
+    admini_line_u64(line, is_commitlog ? "segment" : "number", head->number);
+    admini_line_u64(line, "salt", head->salt);
+    int rc = admini_line_end(line, r->in->err);
     return rc == BASE_OK && head->is_corrupt
-               ? toolsi_inspect_report_corruption(r->in, "offset 0", "corrupt header")
+               ? admini_inspect_report_corruption(r->in, "offset 0", "corrupt header")
                : rc;
 }
 
 /* Adds a commit log position as SEGMENT:OFFSET (docs/formats/commitlog.md). */
-static void put_position(struct toolsi_line *line, const char *name, uint64_t position)
+static void put_position(struct admini_line *line, const char *name, uint64_t position)
 {
     char text[40];
     snprintf(text, sizeof text, "%" PRIu64 ":%" PRIu64, position >> 32, position & UINT32_MAX);
-    toolsi_line_str(line, name, text);
+    admini_line_str(line, name, text);
 }
 
 static const char *kind_name(uint32_t kind)
@@ -56,35 +56,35 @@ static int print_edit(struct records_printer *r, struct base_slice payload)
         [LSM_EDIT_FENCE] = "fence",     [LSM_EDIT_UNFENCE] = "unfence",
         [LSM_EDIT_BOUNDS] = "bounds",
     };
-    struct toolsi_line *line = &r->in->rows.line;
+    struct admini_line *line = &r->in->rows.line;
     struct base_reader in = base_reader(payload);
     int rc = BASE_OK;
     while (base_reader_left(&in) && rc == BASE_OK) {
         struct lsm_edit edit;
         if (!lsm_edit_next(&in, &edit))
             return base_err_set(r->in->err, BASE_E_CORRUPT, "malformed manifest edit");
-        toolsi_line_begin(line, names[edit.kind]);
+        admini_line_begin(line, names[edit.kind]);
         switch (edit.kind) {
         case LSM_EDIT_ADD:
         case LSM_EDIT_REMOVE:
-            toolsi_line_u64(line, "sstable", edit.number);
+            admini_line_u64(line, "sstable", edit.number);
             break;
         case LSM_EDIT_FLUSHED:
         case LSM_EDIT_LOG_LOW:
             put_position(line, "position", edit.number);
             break;
         case LSM_EDIT_NEXT_ID:
-            toolsi_line_u64(line, "id", edit.number);
+            admini_line_u64(line, "id", edit.number);
             break;
         case LSM_EDIT_REPAIRED:
-            toolsi_line_u64(line, "sstable", edit.number);
+            admini_line_u64(line, "sstable", edit.number);
             break;
         case LSM_EDIT_FENCE:
         case LSM_EDIT_BOUNDS:
             if (edit.number)
-                toolsi_line_u64(line, "sstable", edit.number);
-            toolsi_line_i64(line, "first_token", edit.first);
-            toolsi_line_i64(line, "last_token", edit.last);
+                admini_line_u64(line, "sstable", edit.number);
+            admini_line_i64(line, "first_token", edit.first);
+            admini_line_i64(line, "last_token", edit.last);
             break;
         case LSM_EDIT_UNFENCE:
         case LSM_EDIT_UNKNOWN:
@@ -92,12 +92,12 @@ static int print_edit(struct records_printer *r, struct base_slice payload)
             break;
         }
         if (edit.kind == LSM_EDIT_ADD)
-            toolsi_line_u64(line, "size", edit.file_size);
+            admini_line_u64(line, "size", edit.file_size);
         if (edit.kind == LSM_EDIT_ADD || edit.kind == LSM_EDIT_FLUSHED ||
             edit.kind == LSM_EDIT_DROP || edit.kind == LSM_EDIT_FENCE ||
             edit.kind == LSM_EDIT_UNFENCE)
-            toolsi_rows_put_table(&r->in->rows, edit.table);
-        rc = toolsi_line_end(line, r->in->err);
+            admini_rows_put_table(&r->in->rows, edit.table);
+        rc = admini_line_end(line, r->in->err);
     }
     return rc;
 }
@@ -105,45 +105,45 @@ static int print_edit(struct records_printer *r, struct base_slice payload)
 static int print_record(void *ctx, uint64_t offset, const struct lsm_record *record)
 {
     struct records_printer *r = ctx;
-    struct toolsi_line *line = &r->in->rows.line;
+    struct admini_line *line = &r->in->rows.line;
     char where[40];
     snprintf(where, sizeof where, "offset %" PRIu64, offset);
-    toolsi_line_begin(line, kind_name(record->kind));
-    toolsi_line_u64(line, "offset", offset);
-    toolsi_line_u64(line, "size", record->payload.len);
+    admini_line_begin(line, kind_name(record->kind));
+    admini_line_u64(line, "offset", offset);
+    admini_line_u64(line, "size", record->payload.len);
     if (r->head.kind == LSM_FILE_SEGMENT)
         put_position(line, "synced", record->synced);
     else
-        toolsi_line_u64(line, "synced", record->synced);
+        admini_line_u64(line, "synced", record->synced);
     if (record->kind == LSM_RECORD_GROUP)
-        toolsi_line_u64(line, "mutations", record->count & ~LSM_GROUP_IS_COPY);
+        admini_line_u64(line, "mutations", record->count & ~LSM_GROUP_IS_COPY);
     if (record->kind == LSM_RECORD_CANCEL && record->payload.len == 8)
         put_position(line, "group", base_get_le64(record->payload.data));
-    int rc = toolsi_line_end(line, r->in->err);
+    int rc = admini_line_end(line, r->in->err);
     if (rc == BASE_OK && record->kind == LSM_RECORD_GROUP)
-        rc = toolsi_rows_print_mutations(&r->in->rows, record->payload, r->in->err);
+        rc = admini_rows_print_mutations(&r->in->rows, record->payload, r->in->err);
     if (rc == BASE_OK && record->kind == LSM_RECORD_EDIT)
         rc = print_edit(r, record->payload);
-    return toolsi_inspect_report_if_corrupt(r->in, rc, where);
+    return admini_inspect_report_if_corrupt(r->in, rc, where);
 }
 
 /* Reports bytes that hold no valid record, as corruption or as unused space. */
 static int print_gap(void *ctx, uint64_t offset, uint64_t len, bool is_corrupt)
 {
     struct records_printer *r = ctx;
-    struct toolsi_line *line = &r->in->rows.line;
+    struct admini_line *line = &r->in->rows.line;
     char where[40], what[64];
     snprintf(where, sizeof where, "offset %" PRIu64, offset);
     snprintf(what, sizeof what, "%" PRIu64 " synced bytes contain no valid record", len);
     if (is_corrupt)
-        return toolsi_inspect_report_corruption(r->in, where, what);
-    toolsi_line_begin(line, "unused");
-    toolsi_line_u64(line, "offset", offset);
-    toolsi_line_u64(line, "size", len);
-    return toolsi_line_end(line, r->in->err);
+        return admini_inspect_report_corruption(r->in, where, what);
+    admini_line_begin(line, "unused");
+    admini_line_u64(line, "offset", offset);
+    admini_line_u64(line, "size", len);
+    return admini_line_end(line, r->in->err);
 }
 
-int toolsi_inspect_records(struct toolsi_inspect *in)
+int admini_inspect_records(struct admini_inspect *in)
 {
     struct records_printer r = {.in = in};
     const struct lsm_records_visitor visitor = {print_file_header, print_record, print_gap, &r};

@@ -10,14 +10,14 @@
 
 #define LINE_SIZE_MAX (256u << 20)
 
-void toolsi_line_init(struct toolsi_line *line, const struct toolsi_printer *printer, bool is_json)
+void admini_line_init(struct admini_line *line, const struct admini_printer *printer, bool is_json)
 {
-    *line = (struct toolsi_line){.printer = printer, .is_json = is_json};
+    *line = (struct admini_line){.printer = printer, .is_json = is_json};
     base_buf_init(&line->text, LINE_SIZE_MAX);
     base_buf_init(&line->scratch, LINE_SIZE_MAX);
 }
 
-void toolsi_line_fini(struct toolsi_line *line)
+void admini_line_fini(struct admini_line *line)
 {
     base_buf_fini(&line->text);
     base_buf_fini(&line->scratch);
@@ -25,19 +25,19 @@ void toolsi_line_fini(struct toolsi_line *line)
 
 /* Text. */
 
-static void put_slice(struct toolsi_line *line, struct base_slice text)
+static void put_slice(struct admini_line *line, struct base_slice text)
 {
     if (line->json.rc == BASE_OK)
         line->json.rc = base_buf_put_slice(&line->text, text);
 }
 
-static void put_str(struct toolsi_line *line, const char *text)
+static void put_str(struct admini_line *line, const char *text)
 {
     put_slice(line, base_slice_str(text));
 }
 
 /* Writes what precedes a member's value: the separator, the name and `suffix`. */
-static void put_name(struct toolsi_line *line, const char *name, const char *suffix)
+static void put_name(struct admini_line *line, const char *name, const char *suffix)
 {
     uint64_t level = UINT64_C(1) << line->depth;
     if (!line->omits_next_name) {
@@ -53,7 +53,7 @@ static void put_name(struct toolsi_line *line, const char *name, const char *suf
 }
 
 /* Enters a nested object or list in text mode. */
-static void enter_level(struct toolsi_line *line, bool is_list, bool is_path)
+static void enter_level(struct admini_line *line, bool is_list, bool is_path)
 {
     BASE_ASSERT(line->depth < 60);
     uint64_t level = UINT64_C(1) << ++line->depth;
@@ -72,7 +72,7 @@ static bool is_printable(struct base_slice text)
 
 /* Lines. */
 
-void toolsi_line_begin(struct toolsi_line *line, const char *type)
+void admini_line_begin(struct admini_line *line, const char *type)
 {
     base_buf_reset(&line->text);
     base_json_writer_init(&line->json, &line->text);
@@ -82,13 +82,13 @@ void toolsi_line_begin(struct toolsi_line *line, const char *type)
     line->has_member = 1;
     if (line->is_json) {
         base_json_open_object(&line->json);
-        toolsi_line_str(line, "type", type);
+        admini_line_str(line, "type", type);
     } else {
         put_str(line, type);
     }
 }
 
-int toolsi_line_end(struct toolsi_line *line, struct base_err *err)
+int admini_line_end(struct admini_line *line, struct base_err *err)
 {
     int rc = line->json.rc;
     if (line->is_json) {
@@ -105,7 +105,7 @@ int toolsi_line_end(struct toolsi_line *line, struct base_err *err)
                : base_err_set(err, rc, "cannot write the output: %s", base_err_describe(rc));
 }
 
-void toolsi_line_open_object(struct toolsi_line *line, const char *name)
+void admini_line_open_object(struct admini_line *line, const char *name)
 {
     if (line->is_json) {
         if (name)
@@ -117,7 +117,7 @@ void toolsi_line_open_object(struct toolsi_line *line, const char *name)
     enter_level(line, false, false);
 }
 
-void toolsi_line_close_object(struct toolsi_line *line)
+void admini_line_close_object(struct admini_line *line)
 {
     if (line->is_json) {
         base_json_close_object(&line->json);
@@ -128,7 +128,7 @@ void toolsi_line_close_object(struct toolsi_line *line)
         put_str(line, ")");
 }
 
-void toolsi_line_open_list(struct toolsi_line *line, const char *name)
+void admini_line_open_list(struct admini_line *line, const char *name)
 {
     if (line->is_json) {
         if (name)
@@ -143,7 +143,7 @@ void toolsi_line_open_list(struct toolsi_line *line, const char *name)
     enter_level(line, true, is_path);
 }
 
-void toolsi_line_close_list(struct toolsi_line *line)
+void admini_line_close_list(struct admini_line *line)
 {
     if (line->is_json) {
         base_json_close_array(&line->json);
@@ -156,7 +156,7 @@ void toolsi_line_close_list(struct toolsi_line *line)
 /* Members. */
 
 /* Adds a scalar that is spelled the same in text and in JSON. */
-static void put_scalar(struct toolsi_line *line, const char *name, const char *text)
+static void put_scalar(struct admini_line *line, const char *name, const char *text)
 {
     if (line->is_json) {
         if (name)
@@ -168,26 +168,26 @@ static void put_scalar(struct toolsi_line *line, const char *name, const char *t
     }
 }
 
-void toolsi_line_u64(struct toolsi_line *line, const char *name, uint64_t value)
+void admini_line_u64(struct admini_line *line, const char *name, uint64_t value)
 {
     char text[32];
     snprintf(text, sizeof text, "%" PRIu64, value);
     put_scalar(line, name, text);
 }
 
-void toolsi_line_i64(struct toolsi_line *line, const char *name, int64_t value)
+void admini_line_i64(struct admini_line *line, const char *name, int64_t value)
 {
     char text[32];
     snprintf(text, sizeof text, "%" PRId64, value);
     put_scalar(line, name, text);
 }
 
-void toolsi_line_flag(struct toolsi_line *line, const char *name)
+void admini_line_flag(struct admini_line *line, const char *name)
 {
     put_scalar(line, name, "true");
 }
 
-void toolsi_line_text(struct toolsi_line *line, const char *name, struct base_slice text)
+void admini_line_text(struct admini_line *line, const char *name, struct base_slice text)
 {
     if (line->is_json) {
         if (name)
@@ -197,31 +197,31 @@ void toolsi_line_text(struct toolsi_line *line, const char *name, struct base_sl
         put_name(line, name, "=");
         put_slice(line, text);
     } else {
-        toolsi_line_hex(line, name, text);
+        admini_line_hex(line, name, text);
     }
 }
 
-void toolsi_line_str(struct toolsi_line *line, const char *name, const char *text)
+void admini_line_str(struct admini_line *line, const char *name, const char *text)
 {
-    toolsi_line_text(line, name, base_slice_str(text));
+    admini_line_text(line, name, base_slice_str(text));
 }
 
-void toolsi_line_uuid(struct toolsi_line *line, const char *name, struct base_uuid id)
+void admini_line_uuid(struct admini_line *line, const char *name, struct base_uuid id)
 {
     char text[37];
     base_uuid_print(id, text);
-    toolsi_line_str(line, name, text);
+    admini_line_str(line, name, text);
 }
 
-void toolsi_line_label(struct toolsi_line *line, const char *name, struct base_slice text)
+void admini_line_label(struct admini_line *line, const char *name, struct base_slice text)
 {
-    toolsi_line_text(line, line->is_json ? name : NULL, text);
+    admini_line_text(line, line->is_json ? name : NULL, text);
     line->is_after_label = !line->is_json;
 }
 
 /* Adds a time in ISO 8601 format, without a fraction if `us` is negative. A time that is out of
  * range, as in a corrupt file, is printed as a number of seconds. */
-static void put_time(struct toolsi_line *line, const char *name, int64_t s, int us)
+static void put_time(struct admini_line *line, const char *name, int64_t s, int us)
 {
     char text[64], fraction[16] = "";
     time_t t = (time_t)s;
@@ -233,21 +233,21 @@ static void put_time(struct toolsi_line *line, const char *name, int64_t s, int 
                  tm.tm_mon + 1, tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec, fraction);
     else
         snprintf(text, sizeof text, "%" PRId64 "%s s", s, fraction);
-    toolsi_line_str(line, name, text);
+    admini_line_str(line, name, text);
 }
 
-void toolsi_line_time_us(struct toolsi_line *line, const char *name, int64_t us)
+void admini_line_time_us(struct admini_line *line, const char *name, int64_t us)
 {
     int64_t s = us / 1000000 - (us % 1000000 < 0);
     put_time(line, name, s, (int)(us - s * 1000000));
 }
 
-void toolsi_line_time_s(struct toolsi_line *line, const char *name, int64_t s)
+void admini_line_time_s(struct admini_line *line, const char *name, int64_t s)
 {
     put_time(line, name, s, -1);
 }
 
-void toolsi_line_hex(struct toolsi_line *line, const char *name, struct base_slice bytes)
+void admini_line_hex(struct admini_line *line, const char *name, struct base_slice bytes)
 {
     static const char digits[] = "0123456789abcdef";
     base_buf_reset(&line->scratch);
@@ -264,38 +264,38 @@ void toolsi_line_hex(struct toolsi_line *line, const char *name, struct base_sli
         *at++ = (uint8_t)digits[bytes.data[i] & 15];
     }
     line->scratch.len = 2 * bytes.len + 2;
-    toolsi_line_text(line, name, base_buf_view(&line->scratch));
+    admini_line_text(line, name, base_buf_view(&line->scratch));
 }
 
 /* Appends the value as a quoted CQL literal by formatting it as a one-element tuple. The caller
  * strips the parentheses. */
-static int put_literal(const struct base_type *type, struct base_slice value, struct base_buf *out)
+static int put_literal(const struct model_type *type, struct base_slice value, struct base_buf *out)
 {
-    const struct base_type tuple = {
-        .kind = BASE_TYPE_TUPLE, .frozen = true, .param_count = 1, .params = &type};
+    const struct model_type tuple = {
+        .kind = MODEL_TYPE_TUPLE, .frozen = true, .param_count = 1, .params = &type};
     struct base_buf field;
     base_buf_init(&field, LINE_SIZE_MAX);
-    int rc = base_element_put(&tuple, type, value, false, &field);
+    int rc = model_element_put(&tuple, type, value, false, &field);
     if (rc == BASE_OK)
-        rc = base_value_to_text(&tuple, base_buf_view(&field), out, NULL);
+        rc = model_value_to_text(&tuple, base_buf_view(&field), out, NULL);
     base_buf_fini(&field);
     return rc;
 }
 
-void toolsi_line_value(struct toolsi_line *line, const char *name, const struct base_type *type,
+void admini_line_value(struct admini_line *line, const char *name, const struct model_type *type,
                        struct base_slice value)
 {
-    bool is_text = type && (type->kind == BASE_TYPE_TEXT || type->kind == BASE_TYPE_ASCII ||
-                            type->kind == BASE_TYPE_BLOB);
+    bool is_text = type && (type->kind == MODEL_TYPE_TEXT || type->kind == MODEL_TYPE_ASCII ||
+                            type->kind == MODEL_TYPE_BLOB);
     if (line->is_after_label) {
         put_str(line, "=");
         line->omits_next_name = true;
     }
     base_buf_reset(&line->scratch);
     if (type && value.len == 0 && !is_text) {
-        toolsi_line_str(line, name, line->is_json ? "" : "''");
+        admini_line_str(line, name, line->is_json ? "" : "''");
     } else if (type && line->is_json &&
-               base_value_to_json(type, value, &line->scratch, NULL) == BASE_OK) {
+               model_value_to_json(type, value, &line->scratch, NULL) == BASE_OK) {
         if (name)
             base_json_key(&line->json, name);
         base_json_raw(&line->json, base_buf_view(&line->scratch));
@@ -304,6 +304,6 @@ void toolsi_line_value(struct toolsi_line *line, const char *name, const struct 
         put_name(line, name, "=");
         put_slice(line, base_slice(line->scratch.data + 1, line->scratch.len - 2));
     } else {
-        toolsi_line_hex(line, name, value);
+        admini_line_hex(line, name, value);
     }
 }

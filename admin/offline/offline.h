@@ -1,5 +1,5 @@
-/* The public API of admin/offline/: `ringlet sstable` and `ringlet inspect`, which read the files of a data
- * directory without opening a node. */
+/* The public API of admin/offline/: `ringlet sstable` and `ringlet inspect`, which read the files
+ * of a data directory without opening a node. */
 #ifndef ADMIN_OFFLINE_OFFLINE_H
 #define ADMIN_OFFLINE_OFFLINE_H
 
@@ -8,7 +8,7 @@
 
 /* Runs the SSTable command "dump" (one JSON object per row and marker), "metadata" or "verify", and
  * passes its output to `print`. `path` is a data directory or an .sst file. */
-BASE_MUST int tools_sstable_command(const char *command, const char *path, bool json,
+BASE_MUST int admin_sstable_command(const char *command, const char *path, bool json,
                                     int (*print)(void *ctx, struct base_slice text), void *ctx,
                                     struct base_err *err);
 
@@ -16,15 +16,15 @@ BASE_MUST int tools_sstable_command(const char *command, const char *path, bool 
  * per line. For a directory it prints one line per file. It may be used while a node is running. If
  * it finds corruption, it reports that in the output, prints what is readable and returns
  * CORRUPT. */
-BASE_MUST int tools_inspect(const char *path, bool json,
+BASE_MUST int admin_inspect(const char *path, bool json,
                             int (*print)(void *ctx, struct base_slice text), void *ctx,
                             struct base_err *err);
 
 /* Returns the number of members of the cluster that a data directory belongs to, or 0 if it belongs
  * to none or its catalog cannot be read. */
-size_t tools_count_members(const char *dir);
+size_t admin_count_members(const char *dir);
 /* Opens a regular file of a data directory for reading, and returns CONFIG if any component of its
  * path is a symbolic link. The caller closes *fd, which is -1 after an error. */
-BASE_MUST int tools_open_file(const char *path, int *fd, struct base_err *err);
+BASE_MUST int admin_open_file(const char *path, int *fd, struct base_err *err);
 
 #endif

@@ -7,48 +7,48 @@
 #ifndef ADMIN_OFFLINE_ROWS_H
 #define ADMIN_OFFLINE_ROWS_H
 
-#include "model/row/merge.h"
 #include "admin/offline/line.h"
+#include "model/row/merge.h"
 
-struct base_schema;
-struct base_table;
+struct model_schema;
+struct model_table;
 
-struct toolsi_rows {
-    const struct base_schema *schema; /* NULL if unknown */
-    struct toolsi_line line;
+struct admini_rows {
+    const struct model_schema *schema; /* NULL if unknown */
+    struct admini_line line;
     struct base_buf scratch;
     struct base_uuid table_id;
-    const struct base_table *table;  /* NULL if unknown */
-    bool prints_table_name;          /* print the table name on each line */
-    struct base_partition partition; /* the current partition, borrowed */
-    bool is_in_deferred_mutation;    /* inside a hint or a batchlog entry */
+    const struct model_table *table;  /* NULL if unknown */
+    bool prints_table_name;           /* print the table name on each line */
+    struct model_partition partition; /* the current partition, borrowed */
+    bool is_in_deferred_mutation;     /* inside a hint or a batchlog entry */
 };
 
-void toolsi_rows_init(struct toolsi_rows *r, const struct base_schema *schema,
-                      const struct toolsi_printer *printer, bool is_json);
-void toolsi_rows_fini(struct toolsi_rows *r);
+void admini_rows_init(struct admini_rows *r, const struct model_schema *schema,
+                      const struct admini_printer *printer, bool is_json);
+void admini_rows_fini(struct admini_rows *r);
 
 /* Sets the table to which the following partitions belong. */
-void toolsi_rows_set_table(struct toolsi_rows *r, struct base_uuid id);
+void admini_rows_set_table(struct admini_rows *r, struct base_uuid id);
 /* Starts a partition and prints its tombstone and static row, if it has them. The partition's bytes
  * are borrowed until the next partition starts. */
-BASE_MUST int toolsi_rows_begin_partition(struct toolsi_rows *r,
-                                          const struct base_partition *partition,
+BASE_MUST int admini_rows_begin_partition(struct admini_rows *r,
+                                          const struct model_partition *partition,
                                           struct base_err *err);
 /* Prints a row or a range tombstone bound of the current partition. */
-BASE_MUST int toolsi_rows_print_item(struct toolsi_rows *r, const struct base_item *item,
+BASE_MUST int admini_rows_print_item(struct admini_rows *r, const struct model_item *item,
                                      struct base_err *err);
 /* Prints a sequence of encoded mutations (docs/formats/mutation.md), with their table names. */
-BASE_MUST int toolsi_rows_print_mutations(struct toolsi_rows *r, struct base_slice mutations,
+BASE_MUST int admini_rows_print_mutations(struct admini_rows *r, struct base_slice mutations,
                                           struct base_err *err);
 
 /* These three add members to the current line: a table's name (or its id if unknown), a partition
  * key, and clustering values. A bound may have fewer values than the table has clustering columns.
  * `originals` may be empty, or holds the clustering values as the client wrote them, which the key
  * normalizes (1.0, 1.00). */
-void toolsi_rows_put_table(struct toolsi_rows *r, struct base_uuid id);
-void toolsi_rows_put_key(struct toolsi_rows *r, struct base_slice pkey);
-void toolsi_rows_put_clustering(struct toolsi_rows *r, struct base_slice ckey,
+void admini_rows_put_table(struct admini_rows *r, struct base_uuid id);
+void admini_rows_put_key(struct admini_rows *r, struct base_slice pkey);
+void admini_rows_put_clustering(struct admini_rows *r, struct base_slice ckey,
                                 struct base_slice originals);
 
 #endif

@@ -6,32 +6,32 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "admin/offline/offline.h"
+#include "admin/offline/offline_private.h"
 #include "catalog/catalog.h"
 #include "catalog/lmdb_file.h"
 #include "node/os/os.h"
 #include "ring/members.h"
-#include "admin/offline/offline.h"
-#include "admin/offline/offline_private.h"
 
-bool toolsi_is_directory(const char *path)
+bool admini_is_directory(const char *path)
 {
     struct stat st;
     return lstat(path, &st) == 0 && S_ISDIR(st.st_mode);
 }
 
-bool toolsi_is_socket(const char *path)
+bool admini_is_socket(const char *path)
 {
     struct stat st;
     return lstat(path, &st) == 0 && S_ISSOCK(st.st_mode);
 }
 
-int toolsi_resolve_argument(const char *path, char out[NODEI_PATH_LEN_MAX], struct base_err *err)
+int admini_resolve_argument(const char *path, char out[NODEI_PATH_LEN_MAX], struct base_err *err)
 {
     struct stat st;
     const char *name;
     int parent;
     const bool is_directory = stat(path, &st) == 0 && S_ISDIR(st.st_mode);
-    if (strlen(path) >= NODEI_PATH_LEN_MAX || (is_directory && !toolsi_is_directory(path)) ||
+    if (strlen(path) >= NODEI_PATH_LEN_MAX || (is_directory && !admini_is_directory(path)) ||
         nodei_open_parent(path, &parent, &name, NULL) != BASE_OK)
         return nodei_resolve_path(path, is_directory, out, err);
     close(parent);
@@ -39,12 +39,12 @@ int toolsi_resolve_argument(const char *path, char out[NODEI_PATH_LEN_MAX], stru
     return BASE_OK;
 }
 
-int tools_open_file(const char *path, int *fd, struct base_err *err)
+int admin_open_file(const char *path, int *fd, struct base_err *err)
 {
     return nodei_open_file(path, O_RDONLY, fd, err);
 }
 
-size_t tools_count_members(const char *dir)
+size_t admin_count_members(const char *dir)
 {
     char resolved[NODEI_PATH_LEN_MAX], file[NODEI_PATH_LEN_MAX + 32];
     struct cat_catalog *catalog;
@@ -68,10 +68,10 @@ size_t tools_count_members(const char *dir)
 }
 
 /* Returns the schema in the catalog file, or NULL if it cannot be read. */
-static struct base_schema *load_schema(const char *file)
+static struct model_schema *load_schema(const char *file)
 {
     enum { TRIES = 3 }; /* the schema may change between reading the epoch and the schema */
-    struct base_schema *schema = NULL;
+    struct model_schema *schema = NULL;
     struct cat_catalog *catalog;
     if (cat_open_file(node_posix_fs(), file, &catalog, NULL) != BASE_OK)
         return NULL;
@@ -82,12 +82,12 @@ static struct base_schema *load_schema(const char *file)
     return schema;
 }
 
-struct base_schema *toolsi_load_enclosing_schema(const char *path)
+struct model_schema *admini_load_enclosing_schema(const char *path)
 {
     /* `path` may be in the data directory itself, in its store/ or catalog/, or in store/sst/. */
     static const char *const parent_suffixes[] = {"", "/..", "/../.."};
     const char *slash = strrchr(path, '/');
-    int len = toolsi_is_directory(path) ? (int)strlen(path) : slash ? (int)(slash - path) : 0;
+    int len = admini_is_directory(path) ? (int)strlen(path) : slash ? (int)(slash - path) : 0;
     for (size_t i = 0; i < BASE_COUNT(parent_suffixes); i++) {
         char file[NODEI_PATH_LEN_MAX];
         struct stat st;

@@ -6,19 +6,19 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#include "base/fs.h"
-#include "base/json.h"
-#include "model/schema/schema.h"
-#include "lsm/lsm.h"
-#include "node/os/os.h"
 #include "admin/offline/offline.h"
 #include "admin/offline/offline_private.h"
+#include "base/fs.h"
+#include "base/json.h"
+#include "lsm/lsm.h"
+#include "model/schema/schema.h"
+#include "node/os/os.h"
 
 #define OUTPUT_SIZE_MAX (1u << 20)
 
 struct tool {
-    struct base_schema *schema; /* NULL if unknown */
-    struct toolsi_printer printer;
+    struct model_schema *schema; /* NULL if unknown */
+    struct admini_printer printer;
     bool json;
     size_t file_count, corrupt_count;
     struct base_err *err;
@@ -124,10 +124,10 @@ static int process_argument(struct tool *tool, const char *argument, file_fn fn)
     struct stat st;
     if (stat(argument, &st) != 0)
         return base_err_set(tool->err, BASE_E_NOTFOUND, "%s: no such file or directory", argument);
-    int rc = toolsi_resolve_argument(argument, path, tool->err);
+    int rc = admini_resolve_argument(argument, path, tool->err);
     if (rc != BASE_OK)
         return rc;
-    tool->schema = toolsi_load_enclosing_schema(path);
+    tool->schema = admini_load_enclosing_schema(path);
     if (!S_ISDIR(st.st_mode))
         return process_file(tool, path, fn);
     for (size_t i = 0; i < BASE_COUNT(subdirectories); i++) {
@@ -147,22 +147,22 @@ static int process_argument(struct tool *tool, const char *argument, file_fn fn)
 
 /* Metadata. */
 
-static void put_statistic_json(struct base_json_writer *json, const struct toolsi_statistic *m)
+static void put_statistic_json(struct base_json_writer *json, const struct admini_statistic *m)
 {
     base_json_key(json, m->key);
-    if (m->kind == TOOLSI_U64)
+    if (m->kind == ADMINI_U64)
         base_json_u64(json, m->u64);
-    else if (m->kind == TOOLSI_I64)
+    else if (m->kind == ADMINI_I64)
         base_json_i64(json, m->i64);
     else
         base_json_str(json, m->text);
 }
 
-static int put_statistic_text(struct base_buf *out, const struct toolsi_statistic *m)
+static int put_statistic_text(struct base_buf *out, const struct admini_statistic *m)
 {
-    if (m->kind == TOOLSI_U64)
+    if (m->kind == ADMINI_U64)
         return base_buf_printf(out, "%s: %" PRIu64 "\n", m->label, m->u64);
-    if (m->kind == TOOLSI_I64)
+    if (m->kind == ADMINI_I64)
         return base_buf_printf(out, "%s: %" PRId64 "\n", m->label, m->i64);
     return base_buf_printf(out, "%s: %s\n", m->label, m->text);
 }
@@ -170,7 +170,7 @@ static int put_statistic_text(struct base_buf *out, const struct toolsi_statisti
 static int print_file_metadata(struct tool *tool, const char *path)
 {
     struct lsm_sstable_info info;
-    struct toolsi_statistic members[TOOLSI_STATISTICS_MAX];
+    struct admini_statistic members[ADMINI_STATISTICS_MAX];
     char ids[3][37];
     struct base_buf out;
     struct base_json_writer json;
@@ -180,7 +180,7 @@ static int print_file_metadata(struct tool *tool, const char *path)
         return rc;
     lsm_sstable_get_info(sst, &info);
     lsm_sstable_close(sst);
-    size_t n = toolsi_sstable_list_statistics(&info, ids, members);
+    size_t n = admini_sstable_list_statistics(&info, ids, members);
     base_buf_init(&out, OUTPUT_SIZE_MAX);
     if (tool->json) {
         base_json_writer_init(&json, &out);
@@ -264,11 +264,11 @@ static int verify_file(struct tool *tool, const char *path)
 
 static int dump_file(struct tool *tool, const char *path)
 {
-    int rc = toolsi_sstable_dump(path, tool->schema, &tool->printer, tool->err);
+    int rc = admini_sstable_dump(path, tool->schema, &tool->printer, tool->err);
     return rc == BASE_OK ? BASE_OK : base_err_wrap(tool->err, rc, "%s", path);
 }
 
-int tools_sstable_command(const char *command, const char *path, bool json,
+int admin_sstable_command(const char *command, const char *path, bool json,
                           int (*print_fn)(void *, struct base_slice), void *ctx,
                           struct base_err *err)
 {
@@ -290,7 +290,7 @@ int tools_sstable_command(const char *command, const char *path, bool json,
                             command);
     int rc = process_argument(&tool, path, fn);
     if (tool.schema)
-        base_schema_release(tool.schema);
+        model_schema_release(tool.schema);
     if (rc == BASE_OK && tool.corrupt_count)
         rc = base_err_set(err, BASE_E_CORRUPT, "%zu of %zu SSTables are corrupt",
                           tool.corrupt_count, tool.file_count);

@@ -1,11 +1,12 @@
-/* Formats the results of node_admin() as text in nodetool's layout. The only input is the JSON
+/* Formats the results of admin_run() as text in nodetool's layout. The only input is the JSON
  * document, because the command-line program receives it over HTTP. Unknown statistics are printed
  * under their JSON key, so that an older program can show the result of a newer node. */
 #include <math.h>
 #include <stdio.h>
 
-#include "base/json.h"
+#include "admin/admin.h"
 #include "admin/render/render.h"
+#include "base/json.h"
 #include "node/client.h"
 
 struct label {
@@ -40,7 +41,7 @@ static const struct label stats_labels[] = {
     {"space_used_by_secondary_indexes", "Space used by secondary indexes"},
 };
 
-void nodei_put(struct nodei_renderer *l, const char *fmt, ...)
+void admini_put(struct admini_renderer *l, const char *fmt, ...)
 {
     char line[1024];
     va_list ap;
@@ -51,7 +52,7 @@ void nodei_put(struct nodei_renderer *l, const char *fmt, ...)
         l->rc = base_buf_put_str(l->out, line);
 }
 
-bool nodei_next_member(struct nodei_renderer *l, struct base_json_walk *walk)
+bool admini_next_member(struct admini_renderer *l, struct base_json_walk *walk)
 {
     bool more = false;
     if (l->rc == BASE_OK)
@@ -59,12 +60,12 @@ bool nodei_next_member(struct nodei_renderer *l, struct base_json_walk *walk)
     return more;
 }
 
-bool nodei_is_key(const struct base_json_walk *walk, const char *name)
+bool admini_is_key(const struct base_json_walk *walk, const char *name)
 {
     return base_slice_equal(walk->key.text, base_slice_str(name));
 }
 
-void nodei_put_scalar(struct nodei_renderer *l, struct base_slice value)
+void admini_put_scalar(struct admini_renderer *l, struct base_slice value)
 {
     struct base_json_reader reader;
     struct base_json_token token;
@@ -89,17 +90,17 @@ static size_t count_characters(const uint8_t *text, size_t len)
     return width;
 }
 
-void nodei_put_column(struct nodei_renderer *l, size_t width, struct base_slice value)
+void admini_put_column(struct admini_renderer *l, size_t width, struct base_slice value)
 {
     size_t start = l->out->len;
-    nodei_put_scalar(l, value);
+    admini_put_scalar(l, value);
     for (size_t used =
              l->rc == BASE_OK ? count_characters(l->out->data + start, l->out->len - start) : width;
          used < width; used++)
-        nodei_put(l, " ");
+        admini_put(l, " ");
 }
 
-void nodei_format_address(struct base_slice json_string, char *text, size_t size)
+void admini_format_address(struct base_slice json_string, char *text, size_t size)
 {
     size_t len = json_string.len >= 2 ? json_string.len - 2 : 0;
     snprintf(text, size, "%.*s", (int)len, len ? (const char *)json_string.data + 1 : "");
@@ -116,23 +117,23 @@ static double parse_number(struct base_slice value)
     return strtod(text, NULL);
 }
 
-double nodei_get_number(struct base_slice object, const char *key)
+double admini_get_number(struct base_slice object, const char *key)
 {
     return parse_number(base_json_member(object, key));
 }
 
 /* Formats a size in `text` as a number of bytes followed by `suffix`, or with a unit if the
  * renderer uses units. Returns `text`. */
-static const char *format_bytes(const struct nodei_renderer *l, double bytes, const char *suffix,
+static const char *format_bytes(const struct admini_renderer *l, double bytes, const char *suffix,
                                 char text[32])
 {
     if (l->uses_units)
-        return nodei_format_size(bytes, text, 32);
+        return admini_format_size(bytes, text, 32);
     snprintf(text, 32, "%.0f%s", bytes, suffix);
     return text;
 }
 
-bool nodei_is_true(struct base_slice object, const char *key)
+bool admini_is_true(struct base_slice object, const char *key)
 {
     return base_slice_equal(base_json_member(object, key), BASE_SLICE_LIT("true"));
 }
@@ -149,107 +150,107 @@ static bool is_size(const struct base_json_walk *m)
                                        "compacted_partition_mean_bytes",
                                        "space_used_by_secondary_indexes"};
     for (size_t i = 0; i < BASE_COUNT(keys); i++)
-        if (nodei_is_key(m, keys[i]))
+        if (admini_is_key(m, keys[i]))
             return true;
     return false;
 }
 
 /* Prints the JSON member `m` as one "label: value" line. */
-static void put_stat(struct nodei_renderer *l, const char *indent, const struct base_json_walk *m)
+static void put_stat(struct admini_renderer *l, const char *indent, const struct base_json_walk *m)
 {
     const char *text = NULL;
     for (size_t i = 0; i < BASE_COUNT(stats_labels); i++)
-        if (nodei_is_key(m, stats_labels[i].key))
+        if (admini_is_key(m, stats_labels[i].key))
             text = stats_labels[i].text;
     if (text)
-        nodei_put(l, "%s%s: ", indent, text);
+        admini_put(l, "%s%s: ", indent, text);
     else
-        nodei_put(l, "%s%.*s: ", indent, BASE_SLICE_ARG(m->key.text));
+        admini_put(l, "%s%.*s: ", indent, BASE_SLICE_ARG(m->key.text));
     char size[32];
     if (l->uses_units && is_size(m))
-        nodei_put(l, "%s", nodei_format_size(parse_number(m->value), size, sizeof size));
+        admini_put(l, "%s", admini_format_size(parse_number(m->value), size, sizeof size));
     else
-        nodei_put_scalar(l, m->value);
-    nodei_put(l, "\n");
+        admini_put_scalar(l, m->value);
+    admini_put(l, "\n");
 }
 
 /* Prints a line that consists of `prefix` and the key of the JSON member `m`. */
-static void put_heading(struct nodei_renderer *l, const char *prefix,
+static void put_heading(struct admini_renderer *l, const char *prefix,
                         const struct base_json_walk *m)
 {
-    nodei_put(l, "%s", prefix);
+    admini_put(l, "%s", prefix);
     if (l->rc == BASE_OK)
         l->rc = base_json_unescape(&m->key, l->out);
-    nodei_put(l, "\n");
+    admini_put(l, "\n");
 }
 
-static void put_indexes(struct nodei_renderer *l, struct base_slice indexes)
+static void put_indexes(struct admini_renderer *l, struct base_slice indexes)
 {
     struct base_json_walk index;
     char size[32];
     base_json_walk_begin(&index, indexes);
-    while (nodei_next_member(l, &index)) {
-        nodei_put(l, "\t\tSecondary index ");
+    while (admini_next_member(l, &index)) {
+        admini_put(l, "\t\tSecondary index ");
         if (l->rc == BASE_OK)
             l->rc = base_json_unescape(&index.key, l->out);
-        nodei_put(l, ": %s, %s, %.0f entries\n",
-                  nodei_is_true(index.value, "built") ? "built" : "being built",
-                  format_bytes(l, nodei_get_number(index.value, "space_used"), " bytes", size),
-                  nodei_get_number(index.value, "entries"));
+        admini_put(l, ": %s, %s, %.0f entries\n",
+                   admini_is_true(index.value, "built") ? "built" : "being built",
+                   format_bytes(l, admini_get_number(index.value, "space_used"), " bytes", size),
+                   admini_get_number(index.value, "entries"));
     }
 }
 
-static void put_tables(struct nodei_renderer *l, struct base_slice tables)
+static void put_tables(struct admini_renderer *l, struct base_slice tables)
 {
     struct base_json_walk table;
     base_json_walk_begin(&table, tables);
-    while (nodei_next_member(l, &table)) {
+    while (admini_next_member(l, &table)) {
         put_heading(l, "\t\tTable: ", &table);
         struct base_json_walk stat;
         base_json_walk_begin(&stat, table.value);
-        while (nodei_next_member(l, &stat)) {
-            if (nodei_is_key(&stat, "secondary_indexes"))
+        while (admini_next_member(l, &stat)) {
+            if (admini_is_key(&stat, "secondary_indexes"))
                 put_indexes(l, stat.value);
             else
                 put_stat(l, "\t\t", &stat);
         }
-        nodei_put(l, "\n");
+        admini_put(l, "\n");
     }
 }
 
-void nodei_show_tablestats(struct nodei_renderer *l, struct base_slice json)
+void admini_show_tablestats(struct admini_renderer *l, struct base_slice json)
 {
     struct base_json_walk keyspace;
     base_json_walk_begin(&keyspace, json);
-    while (nodei_next_member(l, &keyspace)) {
-        if (nodei_is_key(&keyspace, "total_number_of_tables")) {
-            nodei_put(l, "Total number of tables: %.*s\n", BASE_SLICE_ARG(keyspace.value));
+    while (admini_next_member(l, &keyspace)) {
+        if (admini_is_key(&keyspace, "total_number_of_tables")) {
+            admini_put(l, "Total number of tables: %.*s\n", BASE_SLICE_ARG(keyspace.value));
             continue;
         }
-        nodei_put(l, "----------------\n");
+        admini_put(l, "----------------\n");
         put_heading(l, "Keyspace: ", &keyspace);
         struct base_json_walk stat;
         base_json_walk_begin(&stat, keyspace.value);
-        while (nodei_next_member(l, &stat)) {
-            if (nodei_is_key(&stat, "tables"))
+        while (admini_next_member(l, &stat)) {
+            if (admini_is_key(&stat, "tables"))
                 put_tables(l, stat.value);
             else
                 put_stat(l, "\t", &stat);
         }
     }
-    nodei_put(l, "----------------\n");
+    admini_put(l, "----------------\n");
 }
 
 /* The info command. */
 
-void nodei_put_line(struct nodei_renderer *l, const char *label, struct base_slice value)
+void admini_put_line(struct admini_renderer *l, const char *label, struct base_slice value)
 {
-    nodei_put(l, "%-23s: ", label);
-    nodei_put_scalar(l, value);
-    nodei_put(l, "\n");
+    admini_put(l, "%-23s: ", label);
+    admini_put_scalar(l, value);
+    admini_put(l, "\n");
 }
 
-const char *nodei_format_size(double bytes, char *text, size_t size)
+const char *admini_format_size(double bytes, char *text, size_t size)
 {
     static const char *const units[] = {"bytes", "KiB", "MiB", "GiB", "TiB"};
     size_t unit = 0;
@@ -263,105 +264,107 @@ const char *nodei_format_size(double bytes, char *text, size_t size)
 
 /* The commands for flushes and compactions, and version. */
 
-static void render_maintenance(struct nodei_renderer *l, const char *done, struct base_slice json)
+static void render_maintenance(struct admini_renderer *l, const char *done, struct base_slice json)
 {
-    nodei_put(l, "%s %.0f table%s: %.0f SSTable%s before, %.0f now\n", done,
-              NODEI_COUNT_ARG(json, "tables"), NODEI_COUNT_ARG(json, "sstables_before"),
-              nodei_get_number(json, "sstables_after"));
+    admini_put(l, "%s %.0f table%s: %.0f SSTable%s before, %.0f now\n", done,
+               ADMINI_COUNT_ARG(json, "tables"), ADMINI_COUNT_ARG(json, "sstables_before"),
+               admini_get_number(json, "sstables_after"));
 }
 
-void nodei_show_flush(struct nodei_renderer *l, struct base_slice json)
+void admini_show_flush(struct admini_renderer *l, struct base_slice json)
 {
     render_maintenance(l, "flushed", json);
 }
 
-void nodei_show_cleanup(struct nodei_renderer *l, struct base_slice json)
+void admini_show_cleanup(struct admini_renderer *l, struct base_slice json)
 {
     render_maintenance(l, "cleaned", json);
 }
 
-void nodei_show_compact(struct nodei_renderer *l, struct base_slice json)
+void admini_show_compact(struct admini_renderer *l, struct base_slice json)
 {
     render_maintenance(l, "compacted", json);
-    if (nodei_is_true(json, "lacked_space"))
-        nodei_put(l, "warning: the disk is too full to merge all SSTables at once; free some space "
-                     "and run compact again\n");
+    if (admini_is_true(json, "lacked_space"))
+        admini_put(l,
+                   "warning: the disk is too full to merge all SSTables at once; free some space "
+                   "and run compact again\n");
 }
 
-void nodei_show_rebuild_index(struct nodei_renderer *l, struct base_slice json)
+void admini_show_rebuild_index(struct admini_renderer *l, struct base_slice json)
 {
     char size[32];
-    const double indexes = nodei_get_number(json, "indexes");
-    nodei_put(l, "rebuilt %.0f %s of %.0f SSTable%s: %s\n", indexes,
-              indexes == 1 ? "index" : "indexes", NODEI_COUNT_ARG(json, "sstables"),
-              nodei_format_size(nodei_get_number(json, "bytes"), size, sizeof size));
+    const double indexes = admini_get_number(json, "indexes");
+    admini_put(l, "rebuilt %.0f %s of %.0f SSTable%s: %s\n", indexes,
+               indexes == 1 ? "index" : "indexes", ADMINI_COUNT_ARG(json, "sstables"),
+               admini_format_size(admini_get_number(json, "bytes"), size, sizeof size));
 }
 
-void nodei_show_rewrite(struct nodei_renderer *l, struct base_slice json)
+void admini_show_rewrite(struct admini_renderer *l, struct base_slice json)
 {
     char before[32], after[32];
-    nodei_put(l, "processed %.0f table%s: %s in %.0f SSTable%s before, %s in %.0f now\n",
-              NODEI_COUNT_ARG(json, "tables"),
-              nodei_format_size(nodei_get_number(json, "bytes_before"), before, sizeof before),
-              NODEI_COUNT_ARG(json, "sstables_before"),
-              nodei_format_size(nodei_get_number(json, "bytes_after"), after, sizeof after),
-              nodei_get_number(json, "sstables_after"));
+    admini_put(l, "processed %.0f table%s: %s in %.0f SSTable%s before, %s in %.0f now\n",
+               ADMINI_COUNT_ARG(json, "tables"),
+               admini_format_size(admini_get_number(json, "bytes_before"), before, sizeof before),
+               ADMINI_COUNT_ARG(json, "sstables_before"),
+               admini_format_size(admini_get_number(json, "bytes_after"), after, sizeof after),
+               admini_get_number(json, "sstables_after"));
 }
 
-void nodei_show_autocompaction(struct nodei_renderer *l, struct base_slice json)
+void admini_show_autocompaction(struct admini_renderer *l, struct base_slice json)
 {
     const struct base_slice tables = base_json_member(json, "tables");
     struct base_json_walk table;
     if (!tables.len) {
-        nodei_put_scalar(l, base_json_member(json, "status"));
-        nodei_put(l, "\n");
+        admini_put_scalar(l, base_json_member(json, "status"));
+        admini_put(l, "\n");
         return;
     }
-    nodei_put(l, "%-24s %-32s %s\n", "Keyspace", "Table", "Status");
+    admini_put(l, "%-24s %-32s %s\n", "Keyspace", "Table", "Status");
     base_json_walk_begin(&table, tables);
-    while (nodei_next_member(l, &table)) {
-        nodei_put_column(l, 24, base_json_member(table.value, "keyspace"));
-        nodei_put(l, " ");
-        nodei_put_column(l, 32, base_json_member(table.value, "table"));
-        nodei_put(l, " %s\n", nodei_is_true(table.value, "running") ? "running" : "not running");
+    while (admini_next_member(l, &table)) {
+        admini_put_column(l, 24, base_json_member(table.value, "keyspace"));
+        admini_put(l, " ");
+        admini_put_column(l, 32, base_json_member(table.value, "table"));
+        admini_put(l, " %s\n", admini_is_true(table.value, "running") ? "running" : "not running");
     }
 }
 
-void nodei_show_compactionthroughput(struct nodei_renderer *l, struct base_slice json)
+void admini_show_compactionthroughput(struct admini_renderer *l, struct base_slice json)
 {
-    nodei_put(l, "Current compaction throughput: %.10g MiB/s\n",
-              nodei_get_number(json, "compaction_bytes_per_second") / (1 << 20));
+    admini_put(l, "Current compaction throughput: %.10g MiB/s\n",
+               admini_get_number(json, "compaction_bytes_per_second") / (1 << 20));
 }
 
 /* Prints the tasks with the same columns as nodetool. */
-void nodei_show_compactionstats(struct nodei_renderer *l, struct base_slice json)
+void admini_show_compactionstats(struct admini_renderer *l, struct base_slice json)
 {
     struct base_json_walk task;
     char a[32], b[32];
-    nodei_put(l, "concurrent compactors %10.0f\n", nodei_get_number(json, "concurrent_tasks"));
-    nodei_put(l, "compactions completed %10.0f\n", nodei_get_number(json, "compactions_completed"));
-    nodei_put(l, "data compacted %23s\n",
-              format_bytes(l, nodei_get_number(json, "data_compacted"), " bytes", a));
+    admini_put(l, "concurrent compactors %10.0f\n", admini_get_number(json, "concurrent_tasks"));
+    admini_put(l, "compactions completed %10.0f\n",
+               admini_get_number(json, "compactions_completed"));
+    admini_put(l, "data compacted %23s\n",
+               format_bytes(l, admini_get_number(json, "data_compacted"), " bytes", a));
     base_json_walk_begin(&task, base_json_member(json, "tasks"));
-    for (bool first = true; nodei_next_member(l, &task); first = false) {
-        double completed = nodei_get_number(task.value, "completed"),
-               total = nodei_get_number(task.value, "total");
+    for (bool first = true; admini_next_member(l, &task); first = false) {
+        double completed = admini_get_number(task.value, "completed"),
+               total = admini_get_number(task.value, "total");
         if (first)
-            nodei_put(l, "%-22s %-20s %-20s %14s %14s %-6s %s\n", "compaction type", "keyspace",
-                      "table", "completed", "total", "unit", "progress");
-        nodei_put_column(l, 22, base_json_member(task.value, "kind"));
-        nodei_put(l, " ");
-        nodei_put_column(l, 20, base_json_member(task.value, "keyspace"));
-        nodei_put(l, " ");
-        nodei_put_column(l, 20, base_json_member(task.value, "table"));
-        nodei_put(l, " %14s %14s %-6s %.2f%%\n", format_bytes(l, completed, "", a),
-                  format_bytes(l, total, "", b), "bytes", total > 0 ? 100 * completed / total : 0);
+            admini_put(l, "%-22s %-20s %-20s %14s %14s %-6s %s\n", "compaction type", "keyspace",
+                       "table", "completed", "total", "unit", "progress");
+        admini_put_column(l, 22, base_json_member(task.value, "kind"));
+        admini_put(l, " ");
+        admini_put_column(l, 20, base_json_member(task.value, "keyspace"));
+        admini_put(l, " ");
+        admini_put_column(l, 20, base_json_member(task.value, "table"));
+        admini_put(l, " %14s %14s %-6s %.2f%%\n", format_bytes(l, completed, "", a),
+                   format_bytes(l, total, "", b), "bytes", total > 0 ? 100 * completed / total : 0);
     }
 }
 
-void nodei_show_version(struct nodei_renderer *l, struct base_slice json)
+void admini_show_version(struct admini_renderer *l, struct base_slice json)
 {
-    nodei_put(l, "ReleaseVersion: ");
-    nodei_put_scalar(l, base_json_member(json, "release_version"));
-    nodei_put(l, "\n");
+    admini_put(l, "ReleaseVersion: ");
+    admini_put_scalar(l, base_json_member(json, "release_version"));
+    admini_put(l, "\n");
 }

@@ -2,8 +2,8 @@
  * column widths adapt to the values. */
 #include <stdio.h>
 
-#include "base/json.h"
 #include "admin/render/render.h"
+#include "base/json.h"
 
 /* The status and ring commands. */
 
@@ -18,19 +18,19 @@ static size_t max_size(size_t a, size_t b)
 
 static void format_load(struct base_slice node, char *text, size_t size)
 {
-    nodei_format_size(nodei_get_number(node, "load_bytes"), text, size);
+    admini_format_size(admini_get_number(node, "load_bytes"), text, size);
 }
 
 /* Returns the column widths that fit the headings and all of `nodes`. */
-static struct widths measure_columns(struct nodei_renderer *l, struct base_slice nodes)
+static struct widths measure_columns(struct admini_renderer *l, struct base_slice nodes)
 {
     struct widths w = {sizeof "Address" - 1, sizeof "Rack" - 1, sizeof "Load" - 1};
     struct base_json_walk node;
     base_json_walk_begin(&node, nodes);
-    while (nodei_next_member(l, &node)) {
+    while (admini_next_member(l, &node)) {
         char address[128], load[32];
         struct base_slice rack = base_json_member(node.value, "rack");
-        nodei_format_address(base_json_member(node.value, "address"), address, sizeof address);
+        admini_format_address(base_json_member(node.value, "address"), address, sizeof address);
         format_load(node.value, load, sizeof load);
         w.address = max_size(w.address, strlen(address));
         w.load = max_size(w.load, strlen(load));
@@ -46,36 +46,37 @@ static void format_ownership(struct base_slice node, int decimals, char *text, s
     if (owns.len == 0 || owns.data[0] == 'n')
         snprintf(text, size, "?");
     else
-        snprintf(text, size, "%.*f%%", decimals, 100 * nodei_get_number(node, "owns"));
+        snprintf(text, size, "%.*f%%", decimals, 100 * admini_get_number(node, "owns"));
 }
 
 /* Calls `each` once per data centre, in order of first appearance in `nodes`. */
-static void each_datacenter(struct nodei_renderer *l, struct base_slice nodes, void *ctx,
-                            void (*each)(struct nodei_renderer *l, struct base_slice dc, void *ctx))
+static void each_datacenter(struct admini_renderer *l, struct base_slice nodes, void *ctx,
+                            void (*each)(struct admini_renderer *l, struct base_slice dc,
+                                         void *ctx))
 {
     struct base_json_walk node, before;
     base_json_walk_begin(&node, nodes);
-    while (nodei_next_member(l, &node)) {
+    while (admini_next_member(l, &node)) {
         struct base_slice dc = base_json_member(node.value, "datacenter");
         bool first = true;
         base_json_walk_begin(&before, nodes);
-        while (first && nodei_next_member(l, &before) && before.value.data != node.value.data)
+        while (first && admini_next_member(l, &before) && before.value.data != node.value.data)
             first = !base_slice_equal(dc, base_json_member(before.value, "datacenter"));
         if (first)
             each(l, dc, ctx);
     }
 }
 
-static void put_title(struct nodei_renderer *l, struct base_slice dc)
+static void put_title(struct admini_renderer *l, struct base_slice dc)
 {
     size_t start = l->out->len;
-    nodei_put(l, "Datacenter: ");
-    nodei_put_scalar(l, dc);
+    admini_put(l, "Datacenter: ");
+    admini_put_scalar(l, dc);
     size_t len = l->rc == BASE_OK ? l->out->len - start : 0;
-    nodei_put(l, "\n");
+    admini_put(l, "\n");
     for (size_t i = 0; i < len; i++)
-        nodei_put(l, "=");
-    nodei_put(l, "\n");
+        admini_put(l, "=");
+    admini_put(l, "\n");
 }
 
 /* The data from which the status and ring tables are printed. */
@@ -87,39 +88,39 @@ struct table {
     size_t row_count;
 };
 
-static void put_status_row(struct nodei_renderer *l, const struct table *t, struct base_slice node)
+static void put_status_row(struct admini_renderer *l, const struct table *t, struct base_slice node)
 {
     char address[128], load[32], owns[16];
-    nodei_format_address(base_json_member(node, "address"), address, sizeof address);
+    admini_format_address(base_json_member(node, "address"), address, sizeof address);
     format_load(node, load, sizeof load);
     format_ownership(node, 1, owns, sizeof owns);
-    nodei_put_scalar(l, base_json_member(node, "code"));
-    nodei_put(l, "  %-*s  %-*s  %-6.0f  %-*s  ", (int)t->w.address, address, (int)t->w.load, load,
-              nodei_get_number(node, "tokens"), t->effective ? 16 : 6, owns);
-    nodei_put_column(l, 36, base_json_member(node, "host_id"));
-    nodei_put(l, "  ");
-    nodei_put_scalar(l, base_json_member(node, "rack"));
-    nodei_put(l, "\n");
+    admini_put_scalar(l, base_json_member(node, "code"));
+    admini_put(l, "  %-*s  %-*s  %-6.0f  %-*s  ", (int)t->w.address, address, (int)t->w.load, load,
+               admini_get_number(node, "tokens"), t->effective ? 16 : 6, owns);
+    admini_put_column(l, 36, base_json_member(node, "host_id"));
+    admini_put(l, "  ");
+    admini_put_scalar(l, base_json_member(node, "rack"));
+    admini_put(l, "\n");
 }
 
-static void put_status_datacenter(struct nodei_renderer *l, struct base_slice dc, void *ctx)
+static void put_status_datacenter(struct admini_renderer *l, struct base_slice dc, void *ctx)
 {
     const struct table *t = ctx;
     struct base_json_walk node;
     put_title(l, dc);
-    nodei_put(l,
-              "Status=Up/Down\n|/ State=Normal/Leaving/Joining/Moving\n--  %-*s  %-*s  Tokens  "
-              "%-*s  %-36s  Rack\n",
-              (int)t->w.address, "Address", (int)t->w.load, "Load", t->effective ? 16 : 6,
-              t->effective ? "Owns (effective)" : "Owns", "Host ID");
+    admini_put(l,
+               "Status=Up/Down\n|/ State=Normal/Leaving/Joining/Moving\n--  %-*s  %-*s  Tokens  "
+               "%-*s  %-36s  Rack\n",
+               (int)t->w.address, "Address", (int)t->w.load, "Load", t->effective ? 16 : 6,
+               t->effective ? "Owns (effective)" : "Owns", "Host ID");
     base_json_walk_begin(&node, t->nodes);
-    while (nodei_next_member(l, &node))
+    while (admini_next_member(l, &node))
         if (base_slice_equal(base_json_member(node.value, "datacenter"), dc))
             put_status_row(l, t, node.value);
-    nodei_put(l, "\n");
+    admini_put(l, "\n");
 }
 
-static struct table make_table(struct nodei_renderer *l, struct base_slice json)
+static struct table make_table(struct admini_renderer *l, struct base_slice json)
 {
     struct table t = {.json = json, .nodes = base_json_member(json, "nodes")};
     if (t.nodes.len == 0 && l->rc == BASE_OK)
@@ -132,121 +133,121 @@ static struct table make_table(struct nodei_renderer *l, struct base_slice json)
 }
 
 /* Prints a note for each member that is excluded from repair. */
-static void put_excluded_members(struct nodei_renderer *l, struct base_slice nodes)
+static void put_excluded_members(struct admini_renderer *l, struct base_slice nodes)
 {
     struct base_json_walk node;
     base_json_walk_begin(&node, nodes);
-    while (nodei_next_member(l, &node)) {
+    while (admini_next_member(l, &node)) {
         char address[128];
-        if (!nodei_is_true(node.value, "left_out"))
+        if (!admini_is_true(node.value, "left_out"))
             continue;
-        nodei_format_address(base_json_member(node.value, "address"), address, sizeof address);
-        nodei_put(l,
-                  "Note: %s is excluded from repair; all its rows will be streamed again when it "
-                  "returns\n",
-                  address);
+        admini_format_address(base_json_member(node.value, "address"), address, sizeof address);
+        admini_put(l,
+                   "Note: %s is excluded from repair; all its rows will be streamed again when it "
+                   "returns\n",
+                   address);
     }
 }
 
 /* Prints a note for each member that is leaving but down, and so cannot stream its data. */
-static void put_down_leaving_members(struct nodei_renderer *l, struct base_slice nodes)
+static void put_down_leaving_members(struct admini_renderer *l, struct base_slice nodes)
 {
     struct base_json_walk node;
     base_json_walk_begin(&node, nodes);
-    while (nodei_next_member(l, &node)) {
+    while (admini_next_member(l, &node)) {
         char address[128];
         if (!base_slice_equal(base_json_member(node.value, "code"), BASE_SLICE_LIT("\"DL\"")))
             continue;
-        nodei_format_address(base_json_member(node.value, "address"), address, sizeof address);
-        nodei_put(l,
-                  "Note: %s is leaving but is down; ranges with fewer than two other replicas are "
-                  "waiting for it. If it is permanently lost, run `removenode %s`\n",
-                  address, address);
+        admini_format_address(base_json_member(node.value, "address"), address, sizeof address);
+        admini_put(l,
+                   "Note: %s is leaving but is down; ranges with fewer than two other replicas are "
+                   "waiting for it. If it is permanently lost, run `removenode %s`\n",
+                   address, address);
     }
 }
 
 /* Prints a warning for each member whose clock is skewed. */
-static void put_clock_warnings(struct nodei_renderer *l, struct base_slice nodes)
+static void put_clock_warnings(struct admini_renderer *l, struct base_slice nodes)
 {
     struct base_json_walk node;
     base_json_walk_begin(&node, nodes);
-    while (nodei_next_member(l, &node)) {
+    while (admini_next_member(l, &node)) {
         char address[128];
-        double ahead = nodei_get_number(node.value, "clock_offset_seconds");
-        if (!nodei_is_true(node.value, "clock_wrong"))
+        double ahead = admini_get_number(node.value, "clock_offset_seconds");
+        if (!admini_is_true(node.value, "clock_wrong"))
             continue;
-        nodei_format_address(base_json_member(node.value, "address"), address, sizeof address);
-        nodei_put(l, "Note: the clock of %s is %.3f s %s the cluster's\n", address,
-                  ahead < 0 ? -ahead : ahead, ahead < 0 ? "behind" : "ahead of");
+        admini_format_address(base_json_member(node.value, "address"), address, sizeof address);
+        admini_put(l, "Note: the clock of %s is %.3f s %s the cluster's\n", address,
+                   ahead < 0 ? -ahead : ahead, ahead < 0 ? "behind" : "ahead of");
     }
 }
 
 /* Prints each health problem that a member reports, with its cause and remedy. */
-static void put_degraded(struct nodei_renderer *l, struct base_slice nodes)
+static void put_degraded(struct admini_renderer *l, struct base_slice nodes)
 {
     struct base_json_walk node, state;
     base_json_walk_begin(&node, nodes);
-    while (nodei_next_member(l, &node)) {
+    while (admini_next_member(l, &node)) {
         char address[128];
         struct base_slice states = base_json_member(node.value, "degraded");
         if (states.len == 0)
             continue;
-        nodei_format_address(base_json_member(node.value, "address"), address, sizeof address);
+        admini_format_address(base_json_member(node.value, "address"), address, sizeof address);
         base_json_walk_begin(&state, states);
-        while (nodei_next_member(l, &state)) {
-            nodei_put(l, "Degraded: %s: ", address);
-            nodei_put_scalar(l, base_json_member(state.value, "state"));
-            nodei_put(l, ": ");
-            nodei_put_scalar(l, base_json_member(state.value, "cause"));
-            nodei_put(l, ". ");
-            nodei_put_scalar(l, base_json_member(state.value, "remedy"));
-            nodei_put(l, "\n");
+        while (admini_next_member(l, &state)) {
+            admini_put(l, "Degraded: %s: ", address);
+            admini_put_scalar(l, base_json_member(state.value, "state"));
+            admini_put(l, ": ");
+            admini_put_scalar(l, base_json_member(state.value, "cause"));
+            admini_put(l, ". ");
+            admini_put_scalar(l, base_json_member(state.value, "remedy"));
+            admini_put(l, "\n");
         }
     }
 }
 
-static void put_ownership_note(struct nodei_renderer *l, struct base_slice json)
+static void put_ownership_note(struct admini_renderer *l, struct base_slice json)
 {
     if (base_slice_equal(base_json_member(json, "ownership"), BASE_SLICE_LIT("\"unknown\"")))
-        nodei_put(l, "Note: effective ownership is not shown because the keyspaces have different "
-                     "replication settings; specify a keyspace\n");
+        admini_put(l, "Note: effective ownership is not shown because the keyspaces have different "
+                      "replication settings; specify a keyspace\n");
 }
 
 /* Prints a note for each member that is down and thereby prevents repair and the purging of
  * tombstones. */
-static void put_repair_blockers(struct nodei_renderer *l, struct base_slice json)
+static void put_repair_blockers(struct admini_renderer *l, struct base_slice json)
 {
     struct base_json_walk member;
     struct base_slice waits_for = base_json_member(json, "repair_waits_for");
     if (waits_for.len == 0) /* older nodes do not report this */
         return;
     base_json_walk_begin(&member, waits_for);
-    while (nodei_next_member(l, &member)) {
+    while (admini_next_member(l, &member)) {
         char address[128];
-        nodei_format_address(base_json_member(member.value, "address"), address, sizeof address);
-        nodei_put(l,
-                  "Note: tombstones are kept until %s, down for %.0f s, has been repaired. If it "
-                  "will stay down, run `repair --without %s`; if it is permanently lost, run "
-                  "`removenode` or start a node with --replace\n",
-                  address, nodei_get_number(member.value, "down_seconds"), address);
+        admini_format_address(base_json_member(member.value, "address"), address, sizeof address);
+        admini_put(l,
+                   "Note: tombstones are kept until %s, down for %.0f s, has been repaired. If it "
+                   "will stay down, run `repair --without %s`; if it is permanently lost, run "
+                   "`removenode` or start a node with --replace\n",
+                   address, admini_get_number(member.value, "down_seconds"), address);
     }
 }
 
-static void put_warnings(struct nodei_renderer *l, struct base_slice json)
+static void put_warnings(struct admini_renderer *l, struct base_slice json)
 {
     struct base_json_walk warning;
     struct base_slice warnings = base_json_member(json, "warnings");
     if (warnings.len == 0) /* older nodes do not report this */
         return;
     base_json_walk_begin(&warning, warnings);
-    while (nodei_next_member(l, &warning)) {
-        nodei_put(l, "Warning: ");
-        nodei_put_scalar(l, base_json_member(warning.value, "message"));
-        nodei_put(l, "\n");
+    while (admini_next_member(l, &warning)) {
+        admini_put(l, "Warning: ");
+        admini_put_scalar(l, base_json_member(warning.value, "message"));
+        admini_put(l, "\n");
     }
 }
 
-void nodei_show_status(struct nodei_renderer *l, struct base_slice json)
+void admini_show_status(struct admini_renderer *l, struct base_slice json)
 {
     struct table t = make_table(l, json);
     each_datacenter(l, t.nodes, &t, put_status_datacenter);
@@ -259,66 +260,66 @@ void nodei_show_status(struct nodei_renderer *l, struct base_slice json)
     put_warnings(l, json);
 }
 
-static void put_ring_row(struct nodei_renderer *l, const struct table *t, struct base_slice node,
+static void put_ring_row(struct admini_renderer *l, const struct table *t, struct base_slice node,
                          struct base_slice token)
 {
     char address[128], load[32], owns[16];
-    nodei_format_address(base_json_member(node, "address"), address, sizeof address);
+    admini_format_address(base_json_member(node, "address"), address, sizeof address);
     format_load(node, load, sizeof load);
     format_ownership(node, 2, owns, sizeof owns);
-    nodei_put(l, "%-*s  ", (int)t->w.address, address);
-    nodei_put_column(l, t->w.rack, base_json_member(node, "rack"));
-    nodei_put(l, "  ");
-    nodei_put_column(l, 6, base_json_member(node, "status"));
-    nodei_put(l, "  ");
-    nodei_put_column(l, 7, base_json_member(node, "state"));
-    nodei_put(l, "  %-*s  %-*s  %.*s\n", (int)t->w.load, load, t->effective ? 16 : 8, owns,
-              BASE_SLICE_ARG(token));
+    admini_put(l, "%-*s  ", (int)t->w.address, address);
+    admini_put_column(l, t->w.rack, base_json_member(node, "rack"));
+    admini_put(l, "  ");
+    admini_put_column(l, 6, base_json_member(node, "status"));
+    admini_put(l, "  ");
+    admini_put_column(l, 7, base_json_member(node, "state"));
+    admini_put(l, "  %-*s  %-*s  %.*s\n", (int)t->w.load, load, t->effective ? 16 : 8, owns,
+               BASE_SLICE_ARG(token));
 }
 
-static void put_ring_datacenter(struct nodei_renderer *l, struct base_slice dc, void *ctx)
+static void put_ring_datacenter(struct admini_renderer *l, struct base_slice dc, void *ctx)
 {
     const struct table *t = ctx;
     struct base_slice ring = base_json_member(t->json, "ring"), last = {0};
     struct base_json_walk entry;
     int indent = (int)(t->w.address + t->w.rack + t->w.load) + 6 + 7 + (t->effective ? 16 : 8) + 12;
     put_title(l, dc);
-    nodei_put(l, "%-*s  %-*s  Status  %-7s  %-*s  %-*s  Token\n", (int)t->w.address, "Address",
-              (int)t->w.rack, "Rack", "State", (int)t->w.load, "Load", t->effective ? 16 : 8,
-              t->effective ? "Owns (effective)" : "Owns");
+    admini_put(l, "%-*s  %-*s  Status  %-7s  %-*s  %-*s  Token\n", (int)t->w.address, "Address",
+               (int)t->w.rack, "Rack", "State", (int)t->w.load, "Load", t->effective ? 16 : 8,
+               t->effective ? "Owns (effective)" : "Owns");
     /* The first pass prints the last token, where the first range begins. The second prints the
      * rows. */
     for (int pass = 0; pass < 2; pass++) {
         base_json_walk_begin(&entry, ring);
-        while (ring.len && nodei_next_member(l, &entry)) {
+        while (ring.len && admini_next_member(l, &entry)) {
             if (!base_slice_equal(base_json_member(entry.value, "datacenter"), dc))
                 continue;
             if (pass == 0)
                 last = base_json_member(entry.value, "token");
-            double node_index = nodei_get_number(entry.value, "node");
+            double node_index = admini_get_number(entry.value, "node");
             if (pass == 1 && node_index >= 0 && node_index < (double)t->row_count)
                 put_ring_row(l, t, t->rows[(size_t)node_index],
                              base_json_member(entry.value, "token"));
         }
         if (pass == 0 && last.len)
-            nodei_put(l, "%*s%.*s\n", indent, "", BASE_SLICE_ARG(last));
+            admini_put(l, "%*s%.*s\n", indent, "", BASE_SLICE_ARG(last));
     }
-    nodei_put(l, "\n");
+    admini_put(l, "\n");
 }
 
-void nodei_show_ring(struct nodei_renderer *l, struct base_slice json)
+void admini_show_ring(struct admini_renderer *l, struct base_slice json)
 {
     struct table t = make_table(l, json);
     struct base_json_walk node;
     size_t count = 0;
-    for (base_json_walk_begin(&node, t.nodes); nodei_next_member(l, &node); count++)
+    for (base_json_walk_begin(&node, t.nodes); admini_next_member(l, &node); count++)
         continue;
     t.rows = calloc(count + 1, sizeof *t.rows);
     if (!t.rows) {
         l->rc = BASE_E_NOMEM;
         return;
     }
-    for (base_json_walk_begin(&node, t.nodes); t.row_count < count && nodei_next_member(l, &node);)
+    for (base_json_walk_begin(&node, t.nodes); t.row_count < count && admini_next_member(l, &node);)
         t.rows[t.row_count++] = node.value;
     each_datacenter(l, t.nodes, &t, put_ring_datacenter);
     put_ownership_note(l, json);
@@ -328,60 +329,60 @@ void nodei_show_ring(struct nodei_renderer *l, struct base_slice json)
 /* The describecluster, gossipinfo and getendpoints commands. */
 
 /* Prints an array of addresses as "[a, b, c]". */
-static void put_addresses(struct nodei_renderer *l, struct base_slice array)
+static void put_addresses(struct admini_renderer *l, struct base_slice array)
 {
     struct base_json_walk walk;
     const char *before = "[";
     base_json_walk_begin(&walk, array);
-    while (nodei_next_member(l, &walk)) {
+    while (admini_next_member(l, &walk)) {
         char address[128];
-        nodei_format_address(walk.value, address, sizeof address);
-        nodei_put(l, "%s%s", before, address);
+        admini_format_address(walk.value, address, sizeof address);
+        admini_put(l, "%s%s", before, address);
         before = ", ";
     }
-    nodei_put(l, "%s]\n", before[0] == '[' ? "[" : "");
+    admini_put(l, "%s]\n", before[0] == '[' ? "[" : "");
 }
 
-static void put_key(struct nodei_renderer *l, const struct base_json_walk *walk)
+static void put_key(struct admini_renderer *l, const struct base_json_walk *walk)
 {
     if (l->rc == BASE_OK)
         l->rc = base_json_unescape(&walk->key, l->out);
 }
 
-static void put_field(struct nodei_renderer *l, const char *label, struct base_slice value)
+static void put_field(struct admini_renderer *l, const char *label, struct base_slice value)
 {
-    nodei_put(l, "%s", label);
-    nodei_put_scalar(l, value);
-    nodei_put(l, "\n");
+    admini_put(l, "%s", label);
+    admini_put_scalar(l, value);
+    admini_put(l, "\n");
 }
 
-static void put_replications(struct nodei_renderer *l, struct base_slice keyspaces)
+static void put_replications(struct admini_renderer *l, struct base_slice keyspaces)
 {
     struct base_json_walk keyspace, option;
     base_json_walk_begin(&keyspace, keyspaces);
-    while (nodei_next_member(l, &keyspace)) {
+    while (admini_next_member(l, &keyspace)) {
         const char *before = " {";
-        nodei_put(l, "\t");
+        admini_put(l, "\t");
         put_key(l, &keyspace);
-        nodei_put(l, " -> Replication class: ");
-        nodei_put_scalar(l, base_json_member(keyspace.value, "class"));
+        admini_put(l, " -> Replication class: ");
+        admini_put_scalar(l, base_json_member(keyspace.value, "class"));
         base_json_walk_begin(&option, keyspace.value);
-        while (nodei_next_member(l, &option)) {
-            if (nodei_is_key(&option, "class"))
+        while (admini_next_member(l, &option)) {
+            if (admini_is_key(&option, "class"))
                 continue;
-            nodei_put(l, "%s", before);
+            admini_put(l, "%s", before);
             put_key(l, &option);
-            nodei_put(l, "=");
-            nodei_put_scalar(l, option.value);
+            admini_put(l, "=");
+            admini_put_scalar(l, option.value);
             before = ", ";
         }
-        nodei_put(l, "%s}\n", before[0] == ' ' ? " {" : "");
+        admini_put(l, "%s}\n", before[0] == ' ' ? " {" : "");
     }
 }
 
 /* Prints the cluster's messaging version. During an upgrade, also prints the members at each
  * version and the features that are waiting. */
-static void put_messaging_versions(struct nodei_renderer *l, struct base_slice json)
+static void put_messaging_versions(struct admini_renderer *l, struct base_slice json)
 {
     struct base_slice versions = base_json_member(json, "messages_versions");
     struct base_json_walk walk;
@@ -389,61 +390,61 @@ static void put_messaging_versions(struct nodei_renderer *l, struct base_slice j
     if (!versions.len) /* nodes older than 0.2.0 do not report this */
         return;
     put_field(l, "\tMessages version: ", base_json_member(json, "messages_version"));
-    for (base_json_walk_begin(&walk, versions); nodei_next_member(l, &walk); count++)
+    for (base_json_walk_begin(&walk, versions); admini_next_member(l, &walk); count++)
         continue;
     base_json_walk_begin(&walk, versions);
-    while (count > 1 && nodei_next_member(l, &walk)) {
-        nodei_put(l, "\t\t");
+    while (count > 1 && admini_next_member(l, &walk)) {
+        admini_put(l, "\t\t");
         put_key(l, &walk);
-        nodei_put(l, ": ");
+        admini_put(l, ": ");
         put_addresses(l, walk.value);
     }
     base_json_walk_begin(&walk, base_json_member(json, "features_waiting"));
-    while (nodei_next_member(l, &walk)) {
-        nodei_put(l, "\tWaiting until all members are upgraded: ");
-        nodei_put_scalar(l, base_json_member(walk.value, "name"));
-        nodei_put(l, " (lacking: ");
-        nodei_put_scalar(l, base_json_member(walk.value, "lacking"));
-        nodei_put(l, ")\n");
+    while (admini_next_member(l, &walk)) {
+        admini_put(l, "\tWaiting until all members are upgraded: ");
+        admini_put_scalar(l, base_json_member(walk.value, "name"));
+        admini_put(l, " (lacking: ");
+        admini_put_scalar(l, base_json_member(walk.value, "lacking"));
+        admini_put(l, ")\n");
     }
 }
 
-void nodei_show_describecluster(struct nodei_renderer *l, struct base_slice json)
+void admini_show_describecluster(struct admini_renderer *l, struct base_slice json)
 {
     struct base_json_walk walk;
-    nodei_put(l, "Cluster Information:\n");
+    admini_put(l, "Cluster Information:\n");
     put_field(l, "\tName: ", base_json_member(json, "name"));
     put_field(l, "\tSnitch: ", base_json_member(json, "snitch"));
-    nodei_put(l, "\tDynamicEndPointSnitch: %s\n",
-              nodei_is_true(json, "dynamic_snitch") ? "enabled" : "disabled");
+    admini_put(l, "\tDynamicEndPointSnitch: %s\n",
+               admini_is_true(json, "dynamic_snitch") ? "enabled" : "disabled");
     put_field(l, "\tPartitioner: ", base_json_member(json, "partitioner"));
     put_field(l, "\tEpoch: ", base_json_member(json, "epoch"));
     put_messaging_versions(l, json);
-    nodei_put(l, "\tSchema versions:\n");
+    admini_put(l, "\tSchema versions:\n");
     base_json_walk_begin(&walk, base_json_member(json, "schema_versions"));
-    while (nodei_next_member(l, &walk)) {
-        nodei_put(l, "\t\t");
+    while (admini_next_member(l, &walk)) {
+        admini_put(l, "\t\t");
         put_key(l, &walk);
-        nodei_put(l, ": ");
+        admini_put(l, ": ");
         put_addresses(l, walk.value);
     }
-    nodei_put(l,
-              "\nStats for all nodes:\n\tLive: %.0f\n\tJoining: %.0f\n\tMoving: 0\n\tLeaving: "
-              "%.0f\n\tUnreachable: %.0f\n\nData Centers:\n",
-              nodei_get_number(json, "live"), nodei_get_number(json, "joining"),
-              nodei_get_number(json, "leaving"), nodei_get_number(json, "unreachable"));
+    admini_put(l,
+               "\nStats for all nodes:\n\tLive: %.0f\n\tJoining: %.0f\n\tMoving: 0\n\tLeaving: "
+               "%.0f\n\tUnreachable: %.0f\n\nData Centers:\n",
+               admini_get_number(json, "live"), admini_get_number(json, "joining"),
+               admini_get_number(json, "leaving"), admini_get_number(json, "unreachable"));
     base_json_walk_begin(&walk, base_json_member(json, "datacenters"));
-    while (nodei_next_member(l, &walk)) {
-        nodei_put(l, "\t");
+    while (admini_next_member(l, &walk)) {
+        admini_put(l, "\t");
         put_key(l, &walk);
-        nodei_put(l, " #Nodes: %.0f #Down: %.0f\n", nodei_get_number(walk.value, "nodes"),
-                  nodei_get_number(walk.value, "down"));
+        admini_put(l, " #Nodes: %.0f #Down: %.0f\n", admini_get_number(walk.value, "nodes"),
+                   admini_get_number(walk.value, "down"));
     }
-    nodei_put(l, "\nKeyspaces:\n");
+    admini_put(l, "\nKeyspaces:\n");
     put_replications(l, base_json_member(json, "keyspaces"));
 }
 
-void nodei_show_gossipinfo(struct nodei_renderer *l, struct base_slice json)
+void admini_show_gossipinfo(struct admini_renderer *l, struct base_slice json)
 {
     static const char *const fields[][2] = {
         {"STATUS", "status"},
@@ -464,127 +465,129 @@ void nodei_show_gossipinfo(struct nodei_renderer *l, struct base_slice json)
     };
     struct base_json_walk node;
     base_json_walk_begin(&node, json);
-    while (nodei_next_member(l, &node)) {
+    while (admini_next_member(l, &node)) {
         char address[128];
-        nodei_format_address(base_json_member(node.value, "address"), address, sizeof address);
-        nodei_put(l, "/%s\n", address);
+        admini_format_address(base_json_member(node.value, "address"), address, sizeof address);
+        admini_put(l, "/%s\n", address);
         put_field(l, "  generation:", base_json_member(node.value, "generation"));
         put_field(l, "  heartbeat:", base_json_member(node.value, "heartbeat"));
         for (size_t i = 0; i < BASE_COUNT(fields); i++) {
-            nodei_put(l, "  %s:", fields[i][0]);
+            admini_put(l, "  %s:", fields[i][0]);
             put_field(l, "", base_json_member(node.value, fields[i][1]));
         }
     }
 }
 
-void nodei_show_getendpoints(struct nodei_renderer *l, struct base_slice json)
+void admini_show_getendpoints(struct admini_renderer *l, struct base_slice json)
 {
     struct base_json_walk walk;
     base_json_walk_begin(&walk, base_json_member(json, "endpoints"));
-    while (nodei_next_member(l, &walk)) {
+    while (admini_next_member(l, &walk)) {
         char address[128];
-        nodei_format_address(walk.value, address, sizeof address);
-        nodei_put(l, "%s\n", address);
+        admini_format_address(walk.value, address, sizeof address);
+        admini_put(l, "%s\n", address);
     }
 }
 
 /* The tpstats, netstats and proxyhistograms commands. */
 
-void nodei_show_tpstats(struct nodei_renderer *l, struct base_slice json)
+void admini_show_tpstats(struct admini_renderer *l, struct base_slice json)
 {
     struct base_json_walk walk;
-    nodei_put(l, "%-30s %10s %10s %14s %17s %8s %12s\n", "Pool Name", "Active", "Pending",
-              "Completed", "All time blocked", "Threads", "Max threads");
+    admini_put(l, "%-30s %10s %10s %14s %17s %8s %12s\n", "Pool Name", "Active", "Pending",
+               "Completed", "All time blocked", "Threads", "Max threads");
     base_json_walk_begin(&walk, base_json_member(json, "pools"));
-    while (nodei_next_member(l, &walk)) {
-        nodei_put_column(l, 30, base_json_member(walk.value, "name"));
-        nodei_put(l, " %10.0f %10.0f %14.0f %17.0f", nodei_get_number(walk.value, "active"),
-                  nodei_get_number(walk.value, "pending"),
-                  nodei_get_number(walk.value, "completed"),
-                  nodei_get_number(walk.value, "blocked"));
+    while (admini_next_member(l, &walk)) {
+        admini_put_column(l, 30, base_json_member(walk.value, "name"));
+        admini_put(l, " %10.0f %10.0f %14.0f %17.0f", admini_get_number(walk.value, "active"),
+                   admini_get_number(walk.value, "pending"),
+                   admini_get_number(walk.value, "completed"),
+                   admini_get_number(walk.value, "blocked"));
         if (base_json_member(walk.value, "threads").len) /* older releases do not report them */
-            nodei_put(l, " %8.0f %12.0f", nodei_get_number(walk.value, "threads"),
-                      nodei_get_number(walk.value, "max_threads"));
-        nodei_put(l, "\n");
+            admini_put(l, " %8.0f %12.0f", admini_get_number(walk.value, "threads"),
+                       admini_get_number(walk.value, "max_threads"));
+        admini_put(l, "\n");
     }
-    nodei_put(l, "\n%-30s %10s\n", "Messages dropped", "Count");
+    admini_put(l, "\n%-30s %10s\n", "Messages dropped", "Count");
     base_json_walk_begin(&walk, base_json_member(json, "dropped"));
-    while (nodei_next_member(l, &walk))
-        nodei_put(l, "%-30.*s %10.*s\n", BASE_SLICE_ARG(walk.key.text), BASE_SLICE_ARG(walk.value));
+    while (admini_next_member(l, &walk))
+        admini_put(l, "%-30.*s %10.*s\n", BASE_SLICE_ARG(walk.key.text),
+                   BASE_SLICE_ARG(walk.value));
 }
 
 /* Prints a stream session as nodetool does, but with the table name instead of file names. */
-static void show_stream(struct nodei_renderer *l, struct base_slice stream)
+static void show_stream(struct admini_renderer *l, struct base_slice stream)
 {
     char address[128];
     bool in = base_slice_equal(base_json_member(stream, "direction"), BASE_SLICE_LIT("\"in\""));
-    double files = nodei_get_number(stream, "files"),
-           files_done = nodei_get_number(stream, "files_done"),
-           bytes = nodei_get_number(stream, "bytes"),
-           bytes_done = nodei_get_number(stream, "bytes_done");
+    double files = admini_get_number(stream, "files"),
+           files_done = admini_get_number(stream, "files_done"),
+           bytes = admini_get_number(stream, "bytes"),
+           bytes_done = admini_get_number(stream, "bytes_done");
     struct base_slice table = base_json_member(stream, "table");
-    nodei_format_address(base_json_member(stream, "peer"), address, sizeof address);
+    admini_format_address(base_json_member(stream, "peer"), address, sizeof address);
     bytes = bytes < bytes_done ? bytes_done : bytes; /* the total is an estimate */
-    nodei_put(l,
-              "    /%s\n        %s %.0f files, %.0f bytes total. Already %s %.0f files (%.2f%%), "
-              "%.0f bytes total (%.2f%%): %.*s\n",
-              address, in ? "Receiving" : "Sending", files, bytes, in ? "received" : "sent",
-              files_done, files > 0 ? 100 * files_done / files : 100, bytes_done,
-              bytes > 0 ? 100 * bytes_done / bytes : 100, (int)(table.len > 2 ? table.len - 2 : 0),
-              (const char *)table.data + 1);
+    admini_put(l,
+               "    /%s\n        %s %.0f files, %.0f bytes total. Already %s %.0f files (%.2f%%), "
+               "%.0f bytes total (%.2f%%): %.*s\n",
+               address, in ? "Receiving" : "Sending", files, bytes, in ? "received" : "sent",
+               files_done, files > 0 ? 100 * files_done / files : 100, bytes_done,
+               bytes > 0 ? 100 * bytes_done / bytes : 100, (int)(table.len > 2 ? table.len - 2 : 0),
+               (const char *)table.data + 1);
 }
 
-void nodei_show_netstats(struct nodei_renderer *l, struct base_slice json)
+void admini_show_netstats(struct admini_renderer *l, struct base_slice json)
 {
     char sent[32], received[32], copied[32];
     struct base_json_walk walk;
     struct base_slice repair = base_json_member(json, "read_repair");
     put_field(l, "Mode: ", base_json_member(json, "mode"));
     struct base_slice streams = base_json_member(json, "streams");
-    if (nodei_get_number(streams, "ranges_left") > 0)
-        nodei_put(
-            l, "Receiving %.0f range%s; %.0f already received, %s\n",
-            NODEI_COUNT_ARG(streams, "ranges_left"), nodei_get_number(streams, "ranges_received"),
-            nodei_format_size(nodei_get_number(streams, "bytes_received"), copied, sizeof copied));
-    else if (nodei_get_number(streams, "ranges_moving") > 0)
-        nodei_put(l, "Streaming %.0f range%s between other nodes\n",
-                  NODEI_COUNT_ARG(streams, "ranges_moving"));
+    if (admini_get_number(streams, "ranges_left") > 0)
+        admini_put(l, "Receiving %.0f range%s; %.0f already received, %s\n",
+                   ADMINI_COUNT_ARG(streams, "ranges_left"),
+                   admini_get_number(streams, "ranges_received"),
+                   admini_format_size(admini_get_number(streams, "bytes_received"), copied,
+                                      sizeof copied));
+    else if (admini_get_number(streams, "ranges_moving") > 0)
+        admini_put(l, "Streaming %.0f range%s between other nodes\n",
+                   ADMINI_COUNT_ARG(streams, "ranges_moving"));
     else
-        nodei_put(l, "Not sending any streams.\n");
+        admini_put(l, "Not sending any streams.\n");
     struct base_slice files = base_json_member(streams, "files");
     base_json_walk_begin(&walk, files);
-    while (files.len && nodei_next_member(l, &walk)) /* older nodes do not report files */
+    while (files.len && admini_next_member(l, &walk)) /* older nodes do not report files */
         show_stream(l, walk.value);
-    nodei_put(l, "Read Repair Statistics:\nMismatches: %.0f\nRepaired (blocking): %.0f\n",
-              nodei_get_number(repair, "attempted"), nodei_get_number(repair, "blocking"));
-    nodei_put(l, "%-24s %10s %10s %14s %10s\n", "Pool Name", "Active", "Pending", "Completed",
-              "Dropped");
+    admini_put(l, "Read Repair Statistics:\nMismatches: %.0f\nRepaired (blocking): %.0f\n",
+               admini_get_number(repair, "attempted"), admini_get_number(repair, "blocking"));
+    admini_put(l, "%-24s %10s %10s %14s %10s\n", "Pool Name", "Active", "Pending", "Completed",
+               "Dropped");
     base_json_walk_begin(&walk, base_json_member(json, "pools"));
-    while (nodei_next_member(l, &walk)) {
-        nodei_put_column(l, 24, base_json_member(walk.value, "name"));
-        nodei_put(l, " %10s %10.0f %14.0f %10.0f\n", "n/a", nodei_get_number(walk.value, "pending"),
-                  nodei_get_number(walk.value, "completed"),
-                  nodei_get_number(walk.value, "dropped"));
+    while (admini_next_member(l, &walk)) {
+        admini_put_column(l, 24, base_json_member(walk.value, "name"));
+        admini_put(
+            l, " %10s %10.0f %14.0f %10.0f\n", "n/a", admini_get_number(walk.value, "pending"),
+            admini_get_number(walk.value, "completed"), admini_get_number(walk.value, "dropped"));
     }
-    nodei_put(
+    admini_put(
         l, "Sent: %s, %.0f messages in %.0f requests; received: %s, %.0f messages\n",
-        nodei_format_size(nodei_get_number(json, "bytes_sent"), sent, sizeof sent),
-        nodei_get_number(json, "frames_sent"), nodei_get_number(json, "posts_sent"),
-        nodei_format_size(nodei_get_number(json, "bytes_received"), received, sizeof received),
-        nodei_get_number(json, "frames_received"));
+        admini_format_size(admini_get_number(json, "bytes_sent"), sent, sizeof sent),
+        admini_get_number(json, "frames_sent"), admini_get_number(json, "posts_sent"),
+        admini_format_size(admini_get_number(json, "bytes_received"), received, sizeof received),
+        admini_get_number(json, "frames_received"));
     base_json_walk_begin(&walk, base_json_member(json, "peers"));
-    while (nodei_next_member(l, &walk)) {
+    while (admini_next_member(l, &walk)) {
         char address[128];
-        nodei_format_address(base_json_member(walk.value, "address"), address, sizeof address);
-        nodei_put(l, "/%-23s %10s %10.0f %14.0f %10.0f\n", address,
-                  nodei_is_true(walk.value, "connected") ? "connected" : "-",
-                  nodei_get_number(walk.value, "pending"),
-                  nodei_get_number(walk.value, "completed"),
-                  nodei_get_number(walk.value, "dropped"));
+        admini_format_address(base_json_member(walk.value, "address"), address, sizeof address);
+        admini_put(l, "/%-23s %10s %10.0f %14.0f %10.0f\n", address,
+                   admini_is_true(walk.value, "connected") ? "connected" : "-",
+                   admini_get_number(walk.value, "pending"),
+                   admini_get_number(walk.value, "completed"),
+                   admini_get_number(walk.value, "dropped"));
     }
 }
 
-void nodei_show_proxyhistograms(struct nodei_renderer *l, struct base_slice json)
+void admini_show_proxyhistograms(struct admini_renderer *l, struct base_slice json)
 {
     static const char *const columns[][2] = {{"read", "Read Latency"},
                                              {"write", "Write Latency"},
@@ -593,87 +596,87 @@ void nodei_show_proxyhistograms(struct nodei_renderer *l, struct base_slice json
     static const char *const rows[][2] = {{"50%", "50%"}, {"75%", "75%"},    {"95%", "95%"},
                                           {"98%", "98%"}, {"99%", "99%"},    {"Min", "min"},
                                           {"Max", "max"}, {"Count", "count"}};
-    nodei_put(l, "proxy histograms\n%-10s", "Percentile");
+    admini_put(l, "proxy histograms\n%-10s", "Percentile");
     for (size_t i = 0; i < BASE_COUNT(columns); i++)
-        nodei_put(l, " %18s", columns[i][1]);
-    nodei_put(l, "\n%-10s", "");
+        admini_put(l, " %18s", columns[i][1]);
+    admini_put(l, "\n%-10s", "");
     for (size_t i = 0; i < BASE_COUNT(columns); i++)
-        nodei_put(l, " %18s", "(micros)");
-    nodei_put(l, "\n");
+        admini_put(l, " %18s", "(micros)");
+    admini_put(l, "\n");
     for (size_t r = 0; r < BASE_COUNT(rows); r++) {
-        nodei_put(l, "%-10s", rows[r][0]);
+        admini_put(l, "%-10s", rows[r][0]);
         for (size_t i = 0; i < BASE_COUNT(columns); i++)
-            nodei_put(l, r < 7 ? " %18.2f" : " %18.0f",
-                      nodei_get_number(base_json_member(json, columns[i][0]), rows[r][1]));
-        nodei_put(l, "\n");
+            admini_put(l, r < 7 ? " %18.2f" : " %18.0f",
+                       admini_get_number(base_json_member(json, columns[i][0]), rows[r][1]));
+        admini_put(l, "\n");
     }
 }
 
 /* Membership and streaming commands. */
 
-void nodei_show_result(struct nodei_renderer *l, struct base_slice json)
+void admini_show_result(struct admini_renderer *l, struct base_slice json)
 {
-    nodei_put_scalar(l, base_json_member(json, "result"));
-    nodei_put(l, "\n");
+    admini_put_scalar(l, base_json_member(json, "result"));
+    admini_put(l, "\n");
 }
 
-void nodei_show_streamthroughput(struct nodei_renderer *l, struct base_slice json)
+void admini_show_streamthroughput(struct admini_renderer *l, struct base_slice json)
 {
     char size[32];
-    double rate = nodei_get_number(json, "stream_bytes_per_second");
-    nodei_put(l, "Current stream throughput: %s%s\n",
-              rate > 0 ? nodei_format_size(rate, size, sizeof size) : "unlimited",
-              rate > 0 ? "/s" : "");
+    double rate = admini_get_number(json, "stream_bytes_per_second");
+    admini_put(l, "Current stream throughput: %s%s\n",
+               rate > 0 ? admini_format_size(rate, size, sizeof size) : "unlimited",
+               rate > 0 ? "/s" : "");
 }
 
 /* Hinted handoff and drain commands. */
 
-void nodei_show_handoff(struct nodei_renderer *l, struct base_slice json)
+void admini_show_handoff(struct admini_renderer *l, struct base_slice json)
 {
     char size[32];
-    nodei_put(l, "Hinted handoff is %s\n",
-              !nodei_is_true(json, "running") ? "not running"
-              : nodei_is_true(json, "paused") ? "paused"
-                                              : "running");
-    const double hints = nodei_get_number(json, "hints");
+    admini_put(l, "Hinted handoff is %s\n",
+               !admini_is_true(json, "running") ? "not running"
+               : admini_is_true(json, "paused") ? "paused"
+                                                : "running");
+    const double hints = admini_get_number(json, "hints");
     if (hints > 0)
-        nodei_put(l, "%.0f %s pending (%s)\n", hints, hints == 1 ? "hint is" : "hints are",
-                  nodei_format_size(nodei_get_number(json, "hints_bytes"), size, sizeof size));
+        admini_put(l, "%.0f %s pending (%s)\n", hints, hints == 1 ? "hint is" : "hints are",
+                   admini_format_size(admini_get_number(json, "hints_bytes"), size, sizeof size));
 }
 
-void nodei_show_listpendinghints(struct nodei_renderer *l, struct base_slice json)
+void admini_show_listpendinghints(struct admini_renderer *l, struct base_slice json)
 {
     struct base_json_walk walk;
     bool any = false;
     base_json_walk_begin(&walk, json);
-    while (nodei_next_member(l, &walk)) {
+    while (admini_next_member(l, &walk)) {
         char address[128];
         if (!any)
-            nodei_put(l, "%-36s %-16s %-10s %-14s %-6s %11s %12s\n", "Host ID", "Address", "Rack",
-                      "DC", "Status", "Total hints", "Total bytes");
+            admini_put(l, "%-36s %-16s %-10s %-14s %-6s %11s %12s\n", "Host ID", "Address", "Rack",
+                       "DC", "Status", "Total hints", "Total bytes");
         any = true;
-        nodei_format_address(base_json_member(walk.value, "address"), address, sizeof address);
-        nodei_put_column(l, 36, base_json_member(walk.value, "host_id"));
-        nodei_put(l, " %-16s ", address);
-        nodei_put_column(l, 11, base_json_member(walk.value, "rack"));
-        nodei_put_column(l, 15, base_json_member(walk.value, "datacenter"));
-        nodei_put_column(l, 6, base_json_member(walk.value, "status"));
-        nodei_put(l, " %11.0f %12.0f\n", nodei_get_number(walk.value, "hints"),
-                  nodei_get_number(walk.value, "hints_bytes"));
+        admini_format_address(base_json_member(walk.value, "address"), address, sizeof address);
+        admini_put_column(l, 36, base_json_member(walk.value, "host_id"));
+        admini_put(l, " %-16s ", address);
+        admini_put_column(l, 11, base_json_member(walk.value, "rack"));
+        admini_put_column(l, 15, base_json_member(walk.value, "datacenter"));
+        admini_put_column(l, 6, base_json_member(walk.value, "status"));
+        admini_put(l, " %11.0f %12.0f\n", admini_get_number(walk.value, "hints"),
+                   admini_get_number(walk.value, "hints_bytes"));
     }
     if (!any)
-        nodei_put(l, "This node does not have any pending hints\n");
+        admini_put(l, "This node does not have any pending hints\n");
 }
 
-void nodei_show_drain(struct nodei_renderer *l, struct base_slice json)
+void admini_show_drain(struct admini_renderer *l, struct base_slice json)
 {
-    nodei_put(l, nodei_is_true(json, "idle")
-                     ? "drained: clients are rejected and memtables have been flushed\n"
-                     : "drained, but some requests did not finish: clients are rejected and "
-                       "memtables have been flushed\n");
+    admini_put(l, admini_is_true(json, "idle")
+                      ? "drained: clients are rejected and memtables have been flushed\n"
+                      : "drained, but some requests did not finish: clients are rejected and "
+                        "memtables have been flushed\n");
 }
 
-void nodei_show_truncatehints(struct nodei_renderer *l, struct base_slice json)
+void admini_show_truncatehints(struct admini_renderer *l, struct base_slice json)
 {
-    nodei_put(l, "hints for %.0f host%s are being removed\n", NODEI_COUNT_ARG(json, "hosts"));
+    admini_put(l, "hints for %.0f host%s are being removed\n", ADMINI_COUNT_ARG(json, "hosts"));
 }

@@ -1,7 +1,7 @@
 /* The audit log, which records who sent which statement, command or login to this node, and the
  * outcome. docs/operations.md describes the records, and docs/decisions/0073 the design.
  *
- * A server calls nodei_audit_admit() before it starts a request, and records the request when the
+ * A server calls auth_audit_admit() before it starts a request, and records the request when the
  * outcome is known. Records are redacted, filtered and queued in memory, and a thread writes them.
  *
  * Any thread may call these functions. None of them waits for the disk or keeps a pointer to its
@@ -18,24 +18,24 @@ struct base_fs;
 struct base_json_writer;
 struct base_log;
 struct base_random;
-struct base_table;
+struct model_table;
 struct cql_statement;
 struct node;
-struct nodei_audit;
+struct auth_audit;
 
-extern const struct nodei_service nodei_audit_service;
+extern const struct nodei_service auth_audit_service;
 /* Returns the node's audit log, or NULL if the node is not a member of a cluster. */
-struct nodei_audit *nodei_audit_get(const struct node *node);
+struct auth_audit *auth_audit_get(const struct node *node);
 
 /* Recording. These functions accept NULL for `audit`, which stands for a disabled log. */
 
-bool nodei_audit_is_enabled(const struct nodei_audit *audit);
+bool auth_audit_is_enabled(const struct auth_audit *audit);
 /* Returns OVERLOADED if a new request must be refused, because `block` is set and the queue is full
  * or the disk is failing. The log counts the refusal, so the caller need not record it. */
-BASE_MUST int nodei_audit_admit(struct nodei_audit *audit, struct base_err *err);
+BASE_MUST int auth_audit_admit(struct auth_audit *audit, struct base_err *err);
 
 /* The sender of a request. The strings are untrusted. */
-struct nodei_audit_client {
+struct auth_audit_client {
     const char *via;     /* "native" or "http" */
     const char *address; /* numeric and without a port */
     uint16_t port;       /* 0 if it is unknown */
@@ -43,72 +43,69 @@ struct nodei_audit_client {
     bool has_secret;     /* it presented the node's token or the cluster secret */
 };
 /* Cassandra's name for the clients of a node that has no authenticator. */
-#define NODEI_AUDIT_ANONYMOUS "anonymous"
+#define AUTH_AUDIT_ANONYMOUS "anonymous"
 
 /* The outcome of a request whose client disconnected before it had any effect. */
-#define NODEI_AUDIT_CANCELLED BASE_E_INTERRUPTED
+#define AUTH_AUDIT_CANCELLED BASE_E_INTERRUPTED
 
 /* One CQL statement. Its bound values are never recorded. */
-struct nodei_audit_statement {
+struct auth_audit_statement {
     struct base_slice text;     /* any bytes; empty if the text is unknown */
     struct base_slice keyspace; /* the keyspace of unqualified names; may be empty */
     /* The syntax tree of `text`. If it is NULL, the log parses the text, unless that is long. */
     const struct cql_statement *tree;
 };
 /* A request that executes or prepares one CQL statement, or that executes a BATCH message. */
-struct nodei_audit_request {
-    struct nodei_audit_client client;
+struct auth_audit_request {
+    struct auth_audit_client client;
     bool is_prepare;
-    struct nodei_audit_statement statement; /* unused in a BATCH */
+    struct auth_audit_statement statement; /* unused in a BATCH */
     /* Only a BATCH has this function, which returns its statement `index`. */
-    struct nodei_audit_statement (*get_statement)(const void *ctx, size_t index);
+    struct auth_audit_statement (*get_statement)(const void *ctx, size_t index);
     size_t statement_count;
     const void *ctx;
 };
 /* Records a request that ended with `rc`. `err` may be NULL. */
-void nodei_audit_record_request(struct nodei_audit *audit,
-                                const struct nodei_audit_request *request, int rc,
-                                const struct base_err *err);
+void auth_audit_record_request(struct auth_audit *audit, const struct auth_audit_request *request,
+                               int rc, const struct base_err *err);
 /* Records a request that was rejected before its statement could be read. `cause` must not quote a
  * statement or a password. */
-void nodei_audit_record_rejection(struct nodei_audit *audit,
-                                  const struct nodei_audit_client *client, int rc,
-                                  const char *cause);
+void auth_audit_record_rejection(struct auth_audit *audit, const struct auth_audit_client *client,
+                                 int rc, const char *cause);
 
 /* Records a login, which failed for `cause` unless that is NULL. `cause` must not contain text from
  * the client. The role's name is withheld unless `role_exists` is set, because a user may have
  * typed the password in its place. */
-void nodei_audit_record_login(struct nodei_audit *audit, const struct nodei_audit_client *client,
+void authi_audit_record_login(struct auth_audit *audit, const struct auth_audit_client *client,
                               bool role_exists, const char *cause);
 
 /* Records that a client begins to read or to trim the change logs of a table, or with an error in
  * `rc` that it may not. */
-void nodei_audit_record_change_logs(struct nodei_audit *audit,
-                                    const struct nodei_audit_client *client,
-                                    const struct base_table *table, bool trims, int rc,
-                                    const struct base_err *err);
+void auth_audit_record_change_logs(struct auth_audit *audit, const struct auth_audit_client *client,
+                                   const struct model_table *table, bool trims, int rc,
+                                   const struct base_err *err);
 
-enum nodei_audit_command_kind {
-    NODEI_AUDIT_NODETOOL, /* an administrative command with its arguments */
-    NODEI_AUDIT_SQL       /* SQL statements, which may use any table in any way */
+enum authi_audit_command_kind {
+    AUTH_AUDIT_NODETOOL, /* an administrative command with its arguments */
+    AUTH_AUDIT_SQL       /* SQL statements, which may use any table in any way */
 };
-struct nodei_audit_command {
-    struct nodei_audit_client client;
-    enum nodei_audit_command_kind kind;
+struct auth_audit_command {
+    struct auth_audit_client client;
+    enum authi_audit_command_kind kind;
     struct base_slice text;
 };
 /* A command may run for hours, or stop the node or the log, so its start is recorded too. */
-void nodei_audit_record_command_start(struct nodei_audit *audit,
-                                      const struct nodei_audit_command *command);
+void auth_audit_record_command_start(struct auth_audit *audit,
+                                     const struct auth_audit_command *command);
 /* Records a command that ended, or was refused, with `rc`. `err` may be NULL. */
-void nodei_audit_record_command_end(struct nodei_audit *audit,
-                                    const struct nodei_audit_command *command, int rc,
-                                    const struct base_err *err);
+void auth_audit_record_command_end(struct auth_audit *audit,
+                                   const struct auth_audit_command *command, int rc,
+                                   const struct base_err *err);
 
 /* Administration. */
 
 /* The environment of a log. The ports must outlive it, and the strings are copied. */
-struct nodei_audit_config {
+struct authi_audit_config {
     struct base_fs *fs;
     struct base_clock *clock;
     struct base_random *random;
@@ -119,30 +116,30 @@ struct nodei_audit_config {
     const struct nodei_audit_options *options; /* reported until the log is enabled */
 };
 /* Returns a disabled log, which has no thread and no files, or NULL if out of memory. */
-struct nodei_audit *nodei_audit_new(const struct nodei_audit_config *config);
+struct auth_audit *authi_audit_new(const struct authi_audit_config *config);
 /* Disables the log, writes the queue and frees the log. It waits for the disk. If the disk fails,
  * the number of lost records is logged as an error. No other call may be in progress. */
-void nodei_audit_free(struct nodei_audit *audit);
+void authi_audit_free(struct auth_audit *audit);
 
 /* Enables the log, or changes the options of an enabled one. options->enabled and options->dir are
  * ignored. The first call waits for the disk, and fails if no file can be created for a reason
  * other than a lack of space. */
-BASE_MUST int nodei_audit_enable(struct nodei_audit *audit,
-                                 const struct nodei_audit_options *options, struct base_err *err);
+BASE_MUST int auth_audit_enable(struct auth_audit *audit, const struct nodei_audit_options *options,
+                                struct base_err *err);
 /* Stops recording. The queued records are still written. */
-void nodei_audit_disable(struct nodei_audit *audit);
+void auth_audit_disable(struct auth_audit *audit);
 /* Copies the current options, with the directory that is in use, to *out. */
-void nodei_audit_get_options(struct nodei_audit *audit, struct nodei_audit_options *out);
+void auth_audit_get_options(struct auth_audit *audit, struct nodei_audit_options *out);
 /* Writes the options as a JSON object. */
-void nodei_audit_put_options(struct base_json_writer *w, const struct nodei_audit_options *options);
+void auth_audit_put_options(struct base_json_writer *w, const struct nodei_audit_options *options);
 
-struct nodei_audit_stats {
+struct auth_audit_stats {
     uint64_t written, dropped; /* records since the start */
     uint64_t refused;          /* requests since the start */
     uint64_t queued_bytes;
     /* Why records are not being written or not being accepted, or "" if the log is healthy. */
     char trouble[300];
 };
-void nodei_audit_get_stats(struct nodei_audit *audit, struct nodei_audit_stats *out);
+void auth_audit_get_stats(struct auth_audit *audit, struct auth_audit_stats *out);
 
 #endif

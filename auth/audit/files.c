@@ -16,24 +16,24 @@
 #define SUFFIX ".jsonl"
 enum { FILES_MIN = 8, SEQUENCE_DIGITS = 10, PATH_SIZE = NODEI_PATH_LEN_MAX + 64 };
 
-void nodei_audit_files_init(struct nodei_audit_files *files, struct base_fs *fs, const char *dir,
+void authi_audit_files_init(struct authi_audit_files *files, struct base_fs *fs, const char *dir,
                             struct base_uuid host_id)
 {
     char id[37];
     base_uuid_print(host_id, id);
-    *files = (struct nodei_audit_files){.fs = fs};
+    *files = (struct authi_audit_files){.fs = fs};
     snprintf(files->dir, sizeof files->dir, "%s", dir);
     snprintf(files->prefix, sizeof files->prefix, "audit-%.8s-", id);
 }
 
-static uint64_t get_file_size_max(const struct nodei_audit_rotation *rotation)
+static uint64_t get_file_size_max(const struct authi_audit_rotation *rotation)
 {
     const uint64_t share = rotation->size_max / FILES_MIN;
-    BASE_ASSERT(share >= NODEI_AUDIT_LINE_MAX);
+    BASE_ASSERT(share >= AUTHI_AUDIT_LINE_MAX);
     return share < FILE_SIZE_MAX ? share : FILE_SIZE_MAX;
 }
 
-static int open_file(const struct nodei_audit_files *files, const char *name, int flags,
+static int open_file(const struct authi_audit_files *files, const char *name, int flags,
                      struct base_file **out, struct base_err *err)
 {
     char path[PATH_SIZE];
@@ -41,7 +41,7 @@ static int open_file(const struct nodei_audit_files *files, const char *name, in
     return base_fs_open(files->fs, path, flags, out, err);
 }
 
-static void close_file(struct nodei_audit_files *files)
+static void close_file(struct authi_audit_files *files)
 {
     base_file_close(files->file);
     files->file = NULL;
@@ -104,7 +104,7 @@ static int truncate_after_last_line(struct base_file *file, struct base_err *err
 
 /* A file that may not be written is left as it is. The operator may have made it read-only or
  * linked it into an archive, and a symbolic link is never followed. */
-static int remove_torn_line(const struct nodei_audit_files *files, const char *name,
+static int remove_torn_line(const struct authi_audit_files *files, const char *name,
                             struct base_err *err)
 {
     struct base_file *file;
@@ -119,7 +119,7 @@ static int remove_torn_line(const struct nodei_audit_files *files, const char *n
 
 /* Keeps as many of the newest files as fit in `room` bytes, and removes the others. An entry whose
  * size cannot be read counts as empty. */
-static int remove_oldest(const struct nodei_audit_files *files, const struct old_file *old,
+static int remove_oldest(const struct authi_audit_files *files, const struct old_file *old,
                          size_t count, uint64_t room, struct base_err *err)
 {
     size_t kept = 0;
@@ -144,8 +144,8 @@ static int remove_oldest(const struct nodei_audit_files *files, const struct old
 }
 
 /* Repairs and prunes the existing files, and sets *sequence to the number of the next one. */
-static int make_room(const struct nodei_audit_files *files,
-                     const struct nodei_audit_rotation *rotation, uint64_t *sequence,
+static int make_room(const struct authi_audit_files *files,
+                     const struct authi_audit_rotation *rotation, uint64_t *sequence,
                      struct base_err *err)
 {
     struct listing listing = {.prefix = files->prefix};
@@ -170,8 +170,8 @@ static int make_room(const struct nodei_audit_files *files,
 
 /* The current file. */
 
-int nodei_audit_files_begin(struct nodei_audit_files *files,
-                            const struct nodei_audit_rotation *rotation, struct base_err *err)
+int authi_audit_files_begin(struct authi_audit_files *files,
+                            const struct authi_audit_rotation *rotation, struct base_err *err)
 {
     char name[sizeof files->name], when[20];
     const time_t now = (time_t)rotation->now_s;
@@ -201,7 +201,7 @@ int nodei_audit_files_begin(struct nodei_audit_files *files,
 
 /* Opens the current file again and removes what a failed append has left in it. Forgets the file if
  * someone else has removed, shortened, linked or protected it. */
-static int reopen(struct nodei_audit_files *files, struct base_err *err)
+static int reopen(struct authi_audit_files *files, struct base_err *err)
 {
     uint64_t size = 0;
     int rc = open_file(files, files->name, BASE_OPEN_WRITE, &files->file, err);
@@ -220,11 +220,11 @@ static int reopen(struct nodei_audit_files *files, struct base_err *err)
 }
 
 /* Returns the length of the lines at the start of `lines` that belong in the current file. */
-static size_t measure_fitting_lines(const struct nodei_audit_files *files,
-                                    const struct nodei_audit_rotation *rotation,
+static size_t measure_fitting_lines(const struct authi_audit_files *files,
+                                    const struct authi_audit_rotation *rotation,
                                     struct base_slice lines)
 {
-    const struct nodei_audit_rotation *created = &files->created;
+    const struct authi_audit_rotation *created = &files->created;
     const bool has_cycle_ended =
         rotation->now_s / rotation->cycle_s != created->now_s / rotation->cycle_s;
     if (!files->name[0] || rotation->size_max != created->size_max ||
@@ -235,22 +235,22 @@ static size_t measure_fitting_lines(const struct nodei_audit_files *files,
     return last ? (size_t)(last + 1 - lines.data) : 0;
 }
 
-bool nodei_audit_files_needs_sync(const struct nodei_audit_files *files,
-                                  const struct nodei_audit_rotation *rotation,
+bool authi_audit_files_needs_sync(const struct authi_audit_files *files,
+                                  const struct authi_audit_rotation *rotation,
                                   struct base_slice lines)
 {
     return files->is_dirty && measure_fitting_lines(files, rotation, lines) == 0;
 }
 
-int nodei_audit_files_append(struct nodei_audit_files *files,
-                             const struct nodei_audit_rotation *rotation, struct base_slice lines,
+int authi_audit_files_append(struct authi_audit_files *files,
+                             const struct authi_audit_rotation *rotation, struct base_slice lines,
                              size_t *len, struct base_err *err)
 {
     BASE_ASSERT(lines.len > 0 && lines.data[lines.len - 1] == '\n');
     *len = 0;
     int rc = files->name[0] && !files->file ? reopen(files, err) : BASE_OK;
     if (rc == BASE_OK && measure_fitting_lines(files, rotation, lines) == 0)
-        rc = nodei_audit_files_begin(files, rotation, err);
+        rc = authi_audit_files_begin(files, rotation, err);
     if (rc != BASE_OK)
         return rc;
     if (files->size == 0) /* an empty file belongs to the cycle of its first line */
@@ -268,7 +268,7 @@ int nodei_audit_files_append(struct nodei_audit_files *files,
     return BASE_OK;
 }
 
-int nodei_audit_files_sync(struct nodei_audit_files *files, struct base_err *err)
+int authi_audit_files_sync(struct authi_audit_files *files, struct base_err *err)
 {
     int rc = files->name[0] && !files->file ? reopen(files, err) : BASE_OK;
     if (rc == BASE_OK && files->is_dirty)

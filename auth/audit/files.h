@@ -10,15 +10,15 @@
 #include "node/os/os.h"
 
 /* An upper bound on the length of a line in bytes. The limits of record.c keep lines below it. */
-enum { NODEI_AUDIT_LINE_MAX = 128 << 10 };
+enum { AUTHI_AUDIT_LINE_MAX = 128 << 10 };
 
-struct nodei_audit_rotation {
+struct authi_audit_rotation {
     int64_t now_s;     /* seconds since 1970 */
     int64_t cycle_s;   /* a new file begins at every multiple of this */
-    uint64_t size_max; /* of all files together; at least 8 * NODEI_AUDIT_LINE_MAX */
+    uint64_t size_max; /* of all files together; at least 8 * AUTHI_AUDIT_LINE_MAX */
 };
 
-struct nodei_audit_files {
+struct authi_audit_files {
     struct base_fs *fs;
     char dir[NODEI_PATH_LEN_MAX];
     char prefix[16]; /* "audit-HOST-" */
@@ -27,31 +27,31 @@ struct nodei_audit_files {
     char name[64];
     struct base_file *file;
     uint64_t size; /* bytes of the lines that were appended successfully */
-    struct nodei_audit_rotation created;
+    struct authi_audit_rotation created;
     bool is_dirty; /* some of these bytes have not been synced */
 };
 
-void nodei_audit_files_init(struct nodei_audit_files *files, struct base_fs *fs, const char *dir,
+void authi_audit_files_init(struct authi_audit_files *files, struct base_fs *fs, const char *dir,
                             struct base_uuid host_id);
 /* Creates the directory if necessary, and begins a new file. It first removes a torn line from the
  * end of the previous file, and deletes the oldest files until the new one can reach its full size
  * within rotation->size_max. */
-BASE_MUST int nodei_audit_files_begin(struct nodei_audit_files *files,
-                                      const struct nodei_audit_rotation *rotation,
+BASE_MUST int authi_audit_files_begin(struct authi_audit_files *files,
+                                      const struct authi_audit_rotation *rotation,
                                       struct base_err *err);
 /* Appends one or more of the complete lines at the start of `lines`, after beginning a new file if
  * one is due, and sets *len to their length. After a failure the caller must pass the same lines
  * again; what was written of them is then replaced. */
-BASE_MUST int nodei_audit_files_append(struct nodei_audit_files *files,
-                                       const struct nodei_audit_rotation *rotation,
+BASE_MUST int authi_audit_files_append(struct authi_audit_files *files,
+                                       const struct authi_audit_rotation *rotation,
                                        struct base_slice lines, size_t *len, struct base_err *err);
 /* Returns true if the current file must be synced before `lines` are appended, because they belong
  * in a new file. */
-bool nodei_audit_files_needs_sync(const struct nodei_audit_files *files,
-                                  const struct nodei_audit_rotation *rotation,
+bool authi_audit_files_needs_sync(const struct authi_audit_files *files,
+                                  const struct authi_audit_rotation *rotation,
                                   struct base_slice lines);
 /* Makes the appended lines durable and closes the descriptor. After a failure, the lines since the
  * previous sync may be lost, and the next append begins a new file. */
-BASE_MUST int nodei_audit_files_sync(struct nodei_audit_files *files, struct base_err *err);
+BASE_MUST int authi_audit_files_sync(struct authi_audit_files *files, struct base_err *err);
 
 #endif

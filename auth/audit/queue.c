@@ -13,12 +13,12 @@
 #include <stdatomic.h>
 #include <time.h>
 
+#include "auth/audit/audit_private.h"
+#include "auth/audit/files.h"
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/fs.h"
 #include "base/log.h"
-#include "auth/audit/audit_private.h"
-#include "auth/audit/files.h"
 #include "node/core/core.h"
 
 enum {
@@ -39,7 +39,7 @@ struct chunk {
     uint8_t data[];
 };
 
-struct nodei_audit {
+struct auth_audit {
     atomic_bool is_enabled; /* changed under `mutex` */
     struct base_clock *clock;
     struct base_random *random;
@@ -50,7 +50,7 @@ struct nodei_audit {
     bool has_writer;
     pthread_t writer;
     /* Once the writer has started, only it uses these two. */
-    struct nodei_audit_files files;
+    struct authi_audit_files files;
     uint64_t sync_due_ms; /* 0 unless lines await a sync */
 
     pthread_mutex_t mutex; /* protects the fields below */
@@ -62,7 +62,7 @@ struct nodei_audit {
     bool is_full, is_writer_idle, is_closing;
     struct base_err failure; /* of the latest write or sync; clear if that succeeded */
     uint64_t io_began_ms;    /* 0 unless the writer is waiting for the disk */
-    struct nodei_audit_gap gap;
+    struct authi_audit_gap gap;
     uint64_t written, dropped, refused;
 };
 
@@ -74,7 +74,7 @@ static uint64_t get_real_ms(void)
 
 /* Queueing. The static functions from here on require the mutex. */
 
-static struct nodei_audit_gap *open_gap(struct nodei_audit *audit)
+static struct authi_audit_gap *open_gap(struct auth_audit *audit)
 {
     if (!audit->gap.since_us)
         audit->gap.since_us = base_clock_wall(audit->clock).us;
@@ -83,11 +83,11 @@ static struct nodei_audit_gap *open_gap(struct nodei_audit *audit)
 
 /* Formats the record and adds it to the queue, regardless of the limit. Returns false if out of
  * memory. */
-static bool push(struct nodei_audit *audit, const struct nodei_audit_record *record)
+static bool push(struct auth_audit *audit, const struct authi_audit_record *record)
 {
     struct base_buf *line = &audit->line;
     base_buf_reset(line);
-    if (nodei_audit_record_format(record, base_clock_wall(audit->clock).us, audit->node, line) !=
+    if (authi_audit_record_format(record, base_clock_wall(audit->clock).us, audit->node, line) !=
         BASE_OK)
         return false;
     struct chunk *tail = audit->tail;
@@ -107,9 +107,9 @@ static bool push(struct nodei_audit *audit, const struct nodei_audit_record *rec
     return true;
 }
 
-static void push_or_drop(struct nodei_audit *audit, const struct nodei_audit_record *record)
+static void push_or_drop(struct auth_audit *audit, const struct authi_audit_record *record)
 {
-    const struct nodei_audit_client *client = record->client;
+    const struct auth_audit_client *client = record->client;
     const bool is_anonymous = client && !client->role && !client->has_secret;
     const bool may_use_reserve = !is_anonymous && !record->is_expendable &&
                                  (audit->options.block || record->is_unfiltered) &&
@@ -126,31 +126,31 @@ static void push_or_drop(struct nodei_audit *audit, const struct nodei_audit_rec
 }
 
 /* Returns a record about the log itself. */
-static struct nodei_audit_record make_own_record(const char *type)
+static struct authi_audit_record make_own_record(const char *type)
 {
-    return (struct nodei_audit_record){
+    return (struct authi_audit_record){
         .category = NODEI_AUDIT_OTHER, .type = type, .is_unfiltered = true};
 }
 
-static void push_gap(struct nodei_audit *audit)
+static void push_gap(struct auth_audit *audit)
 {
-    struct nodei_audit_record record = make_own_record("AUDIT_GAP");
+    struct authi_audit_record record = make_own_record("AUDIT_GAP");
     record.category = NODEI_AUDIT_ERROR;
     record.gap = &audit->gap;
     if (audit->gap.since_us && push(audit, &record))
-        audit->gap = (struct nodei_audit_gap){0};
+        audit->gap = (struct authi_audit_gap){0};
 }
 
 /* The writer. */
 
-static void begin_io(struct nodei_audit *audit)
+static void begin_io(struct auth_audit *audit)
 {
     audit->io_began_ms = get_real_ms();
     pthread_mutex_unlock(&audit->mutex);
 }
 
 /* Logs a change between failure and success, and locks the mutex again. */
-static void end_io(struct nodei_audit *audit, int rc, const struct base_err *err)
+static void end_io(struct auth_audit *audit, int rc, const struct base_err *err)
 {
     if (rc != BASE_OK && !audit->failure.code) /* only this thread changes `failure` */
         base_log_of(BASE_LOG_OF_node, audit->log, BASE_LOG_ERROR, "cannot write the audit log: %s",
@@ -166,21 +166,21 @@ static void end_io(struct nodei_audit *audit, int rc, const struct base_err *err
         base_err_set(&audit->failure, rc, "%s", base_err_message(err, rc));
 }
 
-static struct nodei_audit_rotation get_rotation(const struct nodei_audit *audit,
+static struct authi_audit_rotation get_rotation(const struct auth_audit *audit,
                                                 const struct nodei_audit_options *options)
 {
-    return (struct nodei_audit_rotation){.now_s = base_clock_wall_s(audit->clock),
+    return (struct authi_audit_rotation){.now_s = base_clock_wall_s(audit->clock),
                                          .cycle_s = INT64_C(60) *
                                                     nodei_roll_cycle_minutes[options->roll_cycle],
                                          .size_max = options->log_size_max};
 }
 
 /* After a failure, the record of the gap gives the writer something to retry. */
-static void sync_files(struct nodei_audit *audit)
+static void sync_files(struct auth_audit *audit)
 {
     struct base_err err = {0};
     begin_io(audit);
-    const int rc = nodei_audit_files_sync(&audit->files, &err);
+    const int rc = authi_audit_files_sync(&audit->files, &err);
     if (rc == BASE_OK) /* a sync does not show that writes succeed again */
         err = audit->failure;
     end_io(audit, rc != BASE_OK ? rc : err.code, &err);
@@ -200,16 +200,16 @@ static uint64_t count_lines(struct base_slice lines)
 }
 
 /* Writes lines from the first chunk, or sets audit->failure. */
-static void write_lines(struct nodei_audit *audit)
+static void write_lines(struct auth_audit *audit)
 {
     struct chunk *chunk = audit->head;
     struct base_slice lines = base_slice(chunk->data + chunk->written, chunk->len - chunk->written);
-    const struct nodei_audit_rotation rotation = get_rotation(audit, &audit->options);
+    const struct authi_audit_rotation rotation = get_rotation(audit, &audit->options);
     struct base_err err = {0};
-    if (nodei_audit_files_needs_sync(&audit->files, &rotation, lines))
+    if (authi_audit_files_needs_sync(&audit->files, &rotation, lines))
         sync_files(audit);
     begin_io(audit);
-    const int rc = nodei_audit_files_append(&audit->files, &rotation, lines, &lines.len, &err);
+    const int rc = authi_audit_files_append(&audit->files, &rotation, lines, &lines.len, &err);
     const uint64_t count = count_lines(lines);
     end_io(audit, rc, &err);
     if (rc != BASE_OK)
@@ -228,7 +228,7 @@ static void write_lines(struct nodei_audit *audit)
     }
 }
 
-static void wait_until(struct nodei_audit *audit, uint64_t ms)
+static void wait_until(struct auth_audit *audit, uint64_t ms)
 {
     const struct timespec until = {(time_t)(ms / 1000), (long)(ms % 1000) * 1000000};
     if (!audit->is_closing)
@@ -237,7 +237,7 @@ static void wait_until(struct nodei_audit *audit, uint64_t ms)
 
 static void *run_writer(void *ctx)
 {
-    struct nodei_audit *audit = ctx;
+    struct auth_audit *audit = ctx;
     pthread_mutex_lock(&audit->mutex);
     for (bool is_last_try = false; !is_last_try || (audit->head && !audit->failure.code);) {
         is_last_try = audit->is_closing;
@@ -266,14 +266,14 @@ static void *run_writer(void *ctx)
 
 /* Recording. */
 
-bool nodei_audit_is_enabled(const struct nodei_audit *audit)
+bool auth_audit_is_enabled(const struct auth_audit *audit)
 {
     return audit && atomic_load_explicit(&audit->is_enabled, memory_order_relaxed);
 }
 
-int nodei_audit_admit(struct nodei_audit *audit, struct base_err *err)
+int auth_audit_admit(struct auth_audit *audit, struct base_err *err)
 {
-    if (!nodei_audit_is_enabled(audit))
+    if (!auth_audit_is_enabled(audit))
         return BASE_OK;
     pthread_mutex_lock(&audit->mutex);
     const int failure = audit->failure.code;
@@ -291,34 +291,34 @@ int nodei_audit_admit(struct nodei_audit *audit, struct base_err *err)
                         failure ? base_err_describe(failure) : "the queue is full");
 }
 
-bool nodei_audit_wants(struct nodei_audit *audit, const struct nodei_audit_record *record)
+bool authi_audit_wants(struct auth_audit *audit, const struct authi_audit_record *record)
 {
-    if (!nodei_audit_is_enabled(audit))
+    if (!auth_audit_is_enabled(audit))
         return false;
     pthread_mutex_lock(&audit->mutex);
-    const bool passes = nodei_audit_record_passes(record, &audit->options);
+    const bool passes = authi_audit_record_passes(record, &audit->options);
     pthread_mutex_unlock(&audit->mutex);
     return passes;
 }
 
-void nodei_audit_append(struct nodei_audit *audit, const struct nodei_audit_record *record)
+void authi_audit_append(struct auth_audit *audit, const struct authi_audit_record *record)
 {
     pthread_mutex_lock(&audit->mutex);
     push_or_drop(audit, record);
     pthread_mutex_unlock(&audit->mutex);
 }
 
-void nodei_audit_make_batch_id(struct nodei_audit *audit, char out[37])
+void authi_audit_make_batch_id(struct auth_audit *audit, char out[37])
 {
     base_uuid_print(nodei_uuid_v4(audit->random), out);
 }
 
 /* Administration. */
 
-struct nodei_audit *nodei_audit_new(const struct nodei_audit_config *config)
+struct auth_audit *authi_audit_new(const struct authi_audit_config *config)
 {
     pthread_condattr_t attributes;
-    struct nodei_audit *audit = calloc(1, sizeof *audit);
+    struct auth_audit *audit = calloc(1, sizeof *audit);
     if (!audit)
         return NULL;
     audit->clock = config->clock;
@@ -328,8 +328,8 @@ struct nodei_audit *nodei_audit_new(const struct nodei_audit_config *config)
     audit->options = *config->options;
     audit->options.enabled = false;
     snprintf(audit->options.dir, sizeof audit->options.dir, "%s", config->dir);
-    nodei_audit_files_init(&audit->files, config->fs, config->dir, config->host_id);
-    base_buf_init(&audit->line, NODEI_AUDIT_LINE_MAX);
+    authi_audit_files_init(&audit->files, config->fs, config->dir, config->host_id);
+    base_buf_init(&audit->line, AUTHI_AUDIT_LINE_MAX);
     pthread_mutex_init(&audit->start_mutex, NULL);
     pthread_mutex_init(&audit->mutex, NULL);
     pthread_condattr_init(&attributes);
@@ -340,11 +340,11 @@ struct nodei_audit *nodei_audit_new(const struct nodei_audit_config *config)
 }
 
 /* A full disk does not prevent the start, so that the operator can use the node to free space. */
-static int start_writer(struct nodei_audit *audit, const struct nodei_audit_options *options,
+static int start_writer(struct auth_audit *audit, const struct nodei_audit_options *options,
                         struct base_err *err)
 {
-    const struct nodei_audit_rotation rotation = get_rotation(audit, options);
-    int rc = nodei_audit_files_begin(&audit->files, &rotation, err);
+    const struct authi_audit_rotation rotation = get_rotation(audit, options);
+    int rc = authi_audit_files_begin(&audit->files, &rotation, err);
     if (rc != BASE_OK && rc != BASE_E_NOSPACE)
         return base_err_wrap(err, rc, "cannot create the audit log (see audit_logs_dir)");
     base_err_clear(err);
@@ -353,8 +353,8 @@ static int start_writer(struct nodei_audit *audit, const struct nodei_audit_opti
     return rc;
 }
 
-int nodei_audit_enable(struct nodei_audit *audit, const struct nodei_audit_options *options,
-                       struct base_err *err)
+int auth_audit_enable(struct auth_audit *audit, const struct nodei_audit_options *options,
+                      struct base_err *err)
 {
     pthread_mutex_lock(&audit->start_mutex);
     const int rc = audit->has_writer ? BASE_OK : start_writer(audit, options, err);
@@ -362,7 +362,7 @@ int nodei_audit_enable(struct nodei_audit *audit, const struct nodei_audit_optio
     if (rc != BASE_OK)
         return rc;
     struct nodei_audit_options changed = *options;
-    struct nodei_audit_record record = make_own_record("AUDIT_ENABLED");
+    struct authi_audit_record record = make_own_record("AUDIT_ENABLED");
     record.options = &changed;
     changed.enabled = true;
     pthread_mutex_lock(&audit->mutex);
@@ -375,9 +375,9 @@ int nodei_audit_enable(struct nodei_audit *audit, const struct nodei_audit_optio
     return BASE_OK;
 }
 
-static void disable(struct nodei_audit *audit, const char *reason)
+static void disable(struct auth_audit *audit, const char *reason)
 {
-    struct nodei_audit_record record = make_own_record("AUDIT_DISABLED");
+    struct authi_audit_record record = make_own_record("AUDIT_DISABLED");
     record.message = reason;
     pthread_mutex_lock(&audit->mutex);
     if (atomic_exchange(&audit->is_enabled, false))
@@ -386,12 +386,12 @@ static void disable(struct nodei_audit *audit, const char *reason)
     pthread_mutex_unlock(&audit->mutex);
 }
 
-void nodei_audit_disable(struct nodei_audit *audit)
+void auth_audit_disable(struct auth_audit *audit)
 {
     disable(audit, "disableauditlog was run");
 }
 
-void nodei_audit_free(struct nodei_audit *audit)
+void authi_audit_free(struct auth_audit *audit)
 {
     if (!audit)
         return;
@@ -418,20 +418,20 @@ void nodei_audit_free(struct nodei_audit *audit)
     free(audit);
 }
 
-void nodei_audit_get_options(struct nodei_audit *audit, struct nodei_audit_options *out)
+void auth_audit_get_options(struct auth_audit *audit, struct nodei_audit_options *out)
 {
     pthread_mutex_lock(&audit->mutex);
     *out = audit->options;
     pthread_mutex_unlock(&audit->mutex);
 }
 
-void nodei_audit_get_stats(struct nodei_audit *audit, struct nodei_audit_stats *out)
+void auth_audit_get_stats(struct auth_audit *audit, struct auth_audit_stats *out)
 {
     pthread_mutex_lock(&audit->mutex);
-    *out = (struct nodei_audit_stats){.written = audit->written,
-                                      .dropped = audit->dropped,
-                                      .refused = audit->refused,
-                                      .queued_bytes = audit->queued_bytes};
+    *out = (struct auth_audit_stats){.written = audit->written,
+                                     .dropped = audit->dropped,
+                                     .refused = audit->refused,
+                                     .queued_bytes = audit->queued_bytes};
     const bool is_stalled = audit->io_began_ms && get_real_ms() - audit->io_began_ms > STALLED_MS;
     const bool is_failing = audit->failure.code != BASE_OK, is_enabled = audit->options.enabled;
     const char *effect = is_enabled && audit->options.block && (is_failing || audit->is_full)

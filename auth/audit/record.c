@@ -1,13 +1,13 @@
 /* Redaction, filtering and formatting of one audit record. Every field has a maximum length, and
- * JSON needs at most six bytes for one, which keeps a line below NODEI_AUDIT_LINE_MAX. */
+ * JSON needs at most six bytes for one, which keeps a line below AUTHI_AUDIT_LINE_MAX. */
 #include <stdio.h>
 #include <time.h>
 
+#include "auth/audit/audit_private.h"
 #include "base/err.h"
 #include "base/json.h"
 #include "base/redact/redact.h"
 #include "cql/auth/permission.h"
-#include "auth/audit/audit_private.h"
 
 enum {
     NAME_MAX_BYTES = 256,
@@ -31,10 +31,10 @@ static size_t find_first_literal(struct base_slice text)
     return at;
 }
 
-void nodei_audit_record_set_text(struct nodei_audit_record *record, struct base_slice text,
+void authi_audit_record_set_text(struct authi_audit_record *record, struct base_slice text,
                                  size_t len_max, bool is_malformed)
 {
-    BASE_ASSERT(len_max <= NODEI_AUDIT_TEXT_MAX);
+    BASE_ASSERT(len_max <= AUTHI_AUDIT_TEXT_MAX);
     const struct base_slice kept = clip(text, len_max);
     record->text = clip(kept, kept.len ? base_find_secret(clip(text, len_max + LOOKAHEAD)) : 0);
     if (is_malformed)
@@ -43,10 +43,10 @@ void nodei_audit_record_set_text(struct nodei_audit_record *record, struct base_
     record->is_truncated = !record->is_redacted && kept.len < text.len;
 }
 
-void nodei_audit_record_set_outcome(struct nodei_audit_record *record, int rc,
+void authi_audit_record_set_outcome(struct authi_audit_record *record, int rc,
                                     const struct base_err *err, bool may_quote)
 {
-    if (rc == BASE_OK || rc == NODEI_AUDIT_CANCELLED) {
+    if (rc == BASE_OK || rc == AUTH_AUDIT_CANCELLED) {
         record->outcome = rc == BASE_OK ? "ok" : "cancelled";
         return;
     }
@@ -106,7 +106,7 @@ static bool name_passes(struct base_slice name, const char *included, const char
 
 /* System keyspaces are excluded by default because drivers query them all the time. That must not
  * hide a denial or a change of permissions. */
-static bool keyspace_passes(const struct nodei_audit_record *record,
+static bool keyspace_passes(const struct authi_audit_record *record,
                             const struct nodei_audit_options *options)
 {
     const char *included = options->included_keyspaces, *excluded = options->excluded_keyspaces;
@@ -118,7 +118,7 @@ static bool keyspace_passes(const struct nodei_audit_record *record,
     return name_passes(record->keyspace, included, excluded);
 }
 
-bool nodei_audit_record_passes(const struct nodei_audit_record *record,
+bool authi_audit_record_passes(const struct authi_audit_record *record,
                                const struct nodei_audit_options *options)
 {
     if (record->is_unfiltered)
@@ -172,9 +172,9 @@ static void put_time(struct base_json_writer *w, const char *key, int64_t us)
     put_text(w, key, text);
 }
 
-static void put_client(struct base_json_writer *w, const struct nodei_audit_record *record)
+static void put_client(struct base_json_writer *w, const struct authi_audit_record *record)
 {
-    const struct nodei_audit_client *client = record->client;
+    const struct auth_audit_client *client = record->client;
     put_text(w, "via", client->via);
     put_slice(w, "address", base_slice_str(client->address), NAME_MAX_BYTES);
     if (client->port)
@@ -196,7 +196,7 @@ static void put_categories(struct base_json_writer *w, const char *key, uint64_t
     base_json_str(w, list);
 }
 
-void nodei_audit_put_options(struct base_json_writer *w, const struct nodei_audit_options *options)
+void auth_audit_put_options(struct base_json_writer *w, const struct nodei_audit_options *options)
 {
     const char *const texts[][2] = {{"audit_logs_dir", options->dir},
                                     {"roll_cycle", nodei_roll_cycle_names[options->roll_cycle]},
@@ -220,7 +220,7 @@ void nodei_audit_put_options(struct base_json_writer *w, const struct nodei_audi
     base_json_close_object(w);
 }
 
-int nodei_audit_record_format(const struct nodei_audit_record *record, int64_t now_us,
+int authi_audit_record_format(const struct authi_audit_record *record, int64_t now_us,
                               const char *node, struct base_buf *line)
 {
     struct base_json_writer w;
@@ -235,7 +235,7 @@ int nodei_audit_record_format(const struct nodei_audit_record *record, int64_t n
     put_text(&w, "attempted", record->attempted);
     put_slice(&w, "keyspace", record->keyspace, NAME_MAX_BYTES);
     put_slice(&w, "table", record->table, NAME_MAX_BYTES);
-    put_slice(&w, "statement", record->text, NODEI_AUDIT_TEXT_MAX);
+    put_slice(&w, "statement", record->text, AUTHI_AUDIT_TEXT_MAX);
     put_flag(&w, "redacted", record->is_redacted);
     put_flag(&w, "truncated", record->is_truncated);
     put_flag(&w, "makes_superuser", record->makes_superuser);
@@ -251,7 +251,7 @@ int nodei_audit_record_format(const struct nodei_audit_record *record, int64_t n
     }
     if (record->options) {
         base_json_key(&w, "options");
-        nodei_audit_put_options(&w, record->options);
+        auth_audit_put_options(&w, record->options);
     }
     base_json_close_object(&w);
     const int rc = base_json_finish(&w);

@@ -2,15 +2,15 @@
  * that it records the requests that end during the shutdown. */
 #include <stdio.h>
 
-#include "base/health/degraded.h"
 #include "auth/audit/audit.h"
+#include "base/health/degraded.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/os/os.h"
 
-struct nodei_audit *nodei_audit_get(const struct node *node)
+struct auth_audit *auth_audit_get(const struct node *node)
 {
-    return node->cluster ? nodei_service_get_state(node->cluster, &nodei_audit_service) : NULL;
+    return node->cluster ? nodei_service_get_state(node->cluster, &auth_audit_service) : NULL;
 }
 
 /* The operator's own path may lead through symbolic links, but the default one may not, because the
@@ -31,8 +31,8 @@ static int open_audit(struct nodei_cluster *cluster, struct base_err *err)
     const struct nodei_audit_options *options = &node->settings.audit;
     char dir[NODEI_PATH_LEN_MAX];
     choose_directory(node, dir);
-    struct nodei_audit *audit =
-        nodei_audit_new(&(struct nodei_audit_config){.fs = node->fs,
+    struct auth_audit *audit =
+        authi_audit_new(&(struct authi_audit_config){.fs = node->fs,
                                                      .clock = node_real_clock(),
                                                      .random = node->random,
                                                      .log = node->log,
@@ -42,26 +42,26 @@ static int open_audit(struct nodei_cluster *cluster, struct base_err *err)
                                                      .options = options});
     if (!audit)
         return base_err_no_memory(err, "audit log");
-    nodei_service_set_state(cluster, &nodei_audit_service, audit);
-    return options->enabled ? nodei_audit_enable(audit, options, err) : BASE_OK;
+    nodei_service_set_state(cluster, &auth_audit_service, audit);
+    return options->enabled ? auth_audit_enable(audit, options, err) : BASE_OK;
 }
 
 static void report_degraded(struct nodei_cluster *cluster, struct base_degraded *report)
 {
-    struct nodei_audit *audit = nodei_service_get_state(cluster, &nodei_audit_service);
-    struct nodei_audit_stats stats;
+    struct auth_audit *audit = nodei_service_get_state(cluster, &auth_audit_service);
+    struct auth_audit_stats stats;
     if (!audit)
         return;
-    nodei_audit_get_stats(audit, &stats);
+    auth_audit_get_stats(audit, &stats);
     if (stats.trouble[0])
         base_degraded_add(report, BASE_DEGRADED_AUDIT_LOG_FAILING, "%s", stats.trouble);
 }
 
 static void free_audit(struct nodei_cluster *cluster)
 {
-    nodei_audit_free(nodei_service_get_state(cluster, &nodei_audit_service));
-    nodei_service_set_state(cluster, &nodei_audit_service, NULL);
+    authi_audit_free(nodei_service_get_state(cluster, &auth_audit_service));
+    nodei_service_set_state(cluster, &auth_audit_service, NULL);
 }
 
-const struct nodei_service nodei_audit_service = {
+const struct nodei_service auth_audit_service = {
     .open = open_audit, .report_degraded = report_degraded, .free = free_audit};

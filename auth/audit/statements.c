@@ -7,25 +7,25 @@
  * bytes, further statements are recorded without their texts. */
 #include <stdio.h>
 
+#include "auth/audit/audit_private.h"
 #include "base/arena.h"
 #include "base/err.h"
 #include "cql/auth/permission.h"
 #include "cql/auth/requirements.h"
 #include "cql/core/ast.h"
 #include "cql/cql.h"
-#include "auth/audit/audit_private.h"
 
 enum { TEXT_BUDGET = 1 << 20 };
 
 /* The state while one request is recorded. */
 struct recorder {
-    struct nodei_audit *audit;
-    const struct nodei_audit_request *request;
+    struct auth_audit *audit;
+    const struct auth_audit_request *request;
     int rc;
     const struct base_err *err;
     size_t text_left, parse_left; /* bytes that may still be recorded, and parsed */
     /* In a batch or a transaction, its record and text. Otherwise heading.type is NULL. */
-    struct nodei_audit_record heading;
+    struct authi_audit_record heading;
     struct base_slice heading_text;
     char batch_id[37]; /* empty until the heading has been recorded */
 };
@@ -133,17 +133,17 @@ static struct kind classify(const struct cql_statement *s)
 }
 
 /* Returns the record of `s` without its text and outcome. `tree` is NULL if it is unknown. */
-static struct nodei_audit_record describe(const struct recorder *r,
-                                          const struct nodei_audit_statement *s)
+static struct authi_audit_record describe(const struct recorder *r,
+                                          const struct auth_audit_statement *s)
 {
-    struct nodei_audit_record record = {.client = &r->request->client};
+    struct authi_audit_record record = {.client = &r->request->client};
     const struct kind kind = s->tree ? classify(s->tree) : (struct kind){.scope = NOTHING};
     const bool is_prepare = r->request->is_prepare;
     record.category = is_prepare ? NODEI_AUDIT_PREPARE : kind.category;
     record.type = is_prepare ? "PREPARE_STATEMENT" : kind.type;
     if (!s->tree) {
         record.has_unknown_keyspace = true;
-        if (r->rc == BASE_OK || r->rc == NODEI_AUDIT_CANCELLED) {
+        if (r->rc == BASE_OK || r->rc == AUTH_AUDIT_CANCELLED) {
             record.category = is_prepare ? record.category : NODEI_AUDIT_OTHER;
             record.type = is_prepare ? record.type : "UNKNOWN";
         }
@@ -164,29 +164,29 @@ static struct nodei_audit_record describe(const struct recorder *r,
     return record;
 }
 
-static void set_text(struct recorder *r, struct nodei_audit_record *record, struct base_slice text,
+static void set_text(struct recorder *r, struct authi_audit_record *record, struct base_slice text,
                      bool is_malformed)
 {
     const size_t len_max =
-        r->text_left < NODEI_AUDIT_TEXT_MAX ? r->text_left : NODEI_AUDIT_TEXT_MAX;
-    nodei_audit_record_set_text(record, text, len_max, is_malformed);
+        r->text_left < AUTHI_AUDIT_TEXT_MAX ? r->text_left : AUTHI_AUDIT_TEXT_MAX;
+    authi_audit_record_set_text(record, text, len_max, is_malformed);
     r->text_left -= text.len < len_max ? text.len : len_max;
 }
 
 static void append_heading(struct recorder *r)
 {
-    nodei_audit_make_batch_id(r->audit, r->batch_id);
+    authi_audit_make_batch_id(r->audit, r->batch_id);
     r->heading.batch_id = r->batch_id;
     set_text(r, &r->heading, r->heading_text, false);
-    nodei_audit_record_set_outcome(&r->heading, r->rc, r->err, false);
-    nodei_audit_append(r->audit, &r->heading);
+    authi_audit_record_set_outcome(&r->heading, r->rc, r->err, false);
+    authi_audit_append(r->audit, &r->heading);
 }
 
-static void record_statement(struct recorder *r, const struct nodei_audit_statement *s)
+static void record_statement(struct recorder *r, const struct auth_audit_statement *s)
 {
-    struct nodei_audit_record record = describe(r, s), probe = record;
-    nodei_audit_record_set_outcome(&probe, r->rc, NULL, false);
-    if (!nodei_audit_wants(r->audit, &probe))
+    struct authi_audit_record record = describe(r, s), probe = record;
+    authi_audit_record_set_outcome(&probe, r->rc, NULL, false);
+    if (!authi_audit_wants(r->audit, &probe))
         return;
     const bool is_child = r->heading.type != NULL;
     if (is_child && !r->batch_id[0])
@@ -196,8 +196,8 @@ static void record_statement(struct recorder *r, const struct nodei_audit_statem
     /* An error may quote a bound value, or another statement of the batch. */
     const bool may_quote =
         !is_child && (!s->tree || s->tree->bind_count == 0 || r->request->is_prepare);
-    nodei_audit_record_set_outcome(&record, r->rc, is_child ? NULL : r->err, may_quote);
-    nodei_audit_append(r->audit, &record);
+    authi_audit_record_set_outcome(&record, r->rc, is_child ? NULL : r->err, may_quote);
+    authi_audit_append(r->audit, &record);
 }
 
 /* Returns the text of a statement in a batch or transaction. It extends to the next semicolon or
@@ -206,12 +206,12 @@ static struct base_slice get_child_text(const struct recorder *r, const struct c
 {
     const uint8_t *end = child->next ? child->next->start : child->text.data + child->text.len;
     const struct base_slice text = base_slice(child->start, (size_t)(end - child->start));
-    return text.len <= NODEI_AUDIT_TEXT_MAX && r->text_left ? base_slice(text.data, cql_split(text))
+    return text.len <= AUTHI_AUDIT_TEXT_MAX && r->text_left ? base_slice(text.data, cql_split(text))
                                                             : text;
 }
 
 /* Records a statement, or the statements of which it consists. */
-static void record_tree(struct recorder *r, const struct nodei_audit_statement *s)
+static void record_tree(struct recorder *r, const struct auth_audit_statement *s)
 {
     const bool is_compound = s->tree &&
                              (s->tree->kind == CQL_BATCH || s->tree->kind == CQL_TRANSACTION) &&
@@ -227,16 +227,16 @@ static void record_tree(struct recorder *r, const struct nodei_audit_statement *
     for (const struct cql_statement *child = s->tree->modify.statements; child; child = child->next)
         if (child->target.name.len) /* the result of a transaction need not name a table */
             record_statement(
-                r, &(struct nodei_audit_statement){get_child_text(r, child), s->keyspace, child});
+                r, &(struct auth_audit_statement){get_child_text(r, child), s->keyspace, child});
 }
 
 /* A statement that failed before it was prepared comes without its syntax tree. */
-static void parse_and_record(struct recorder *r, struct nodei_audit_statement s)
+static void parse_and_record(struct recorder *r, struct auth_audit_statement s)
 {
     struct base_arena arena;
     struct cql_statement *parsed;
     base_arena_init(&arena);
-    if (!s.tree && s.text.len && s.text.len <= NODEI_AUDIT_TEXT_MAX &&
+    if (!s.tree && s.text.len && s.text.len <= AUTHI_AUDIT_TEXT_MAX &&
         s.text.len <= r->parse_left) {
         r->parse_left -= s.text.len;
         if (cql_parse(&arena, s.text, &parsed, NULL) == BASE_OK)
@@ -246,28 +246,27 @@ static void parse_and_record(struct recorder *r, struct nodei_audit_statement s)
     base_arena_fini(&arena);
 }
 
-void nodei_audit_record_request(struct nodei_audit *audit,
-                                const struct nodei_audit_request *request, int rc,
-                                const struct base_err *err)
+void auth_audit_record_request(struct auth_audit *audit, const struct auth_audit_request *request,
+                               int rc, const struct base_err *err)
 {
     char summary[48];
-    if (!nodei_audit_is_enabled(audit))
+    if (!auth_audit_is_enabled(audit))
         return;
     struct recorder r = {.audit = audit,
                          .request = request,
                          .rc = rc,
                          .err = err,
                          .text_left = TEXT_BUDGET,
-                         .parse_left = NODEI_AUDIT_TEXT_MAX};
+                         .parse_left = AUTHI_AUDIT_TEXT_MAX};
     if (!request->get_statement) {
         parse_and_record(&r, request->statement);
         return;
     }
     snprintf(summary, sizeof summary, "BATCH of %zu statements", request->statement_count);
     r.heading_text = base_slice_str(summary);
-    r.heading = (struct nodei_audit_record){
+    r.heading = (struct authi_audit_record){
         .client = &request->client, .category = NODEI_AUDIT_DML, .type = "BATCH"};
-    if (request->statement_count == 0 && nodei_audit_wants(audit, &r.heading))
+    if (request->statement_count == 0 && authi_audit_wants(audit, &r.heading))
         append_heading(&r);
     for (size_t i = 0; i < request->statement_count; i++)
         parse_and_record(&r, request->get_statement(request->ctx, i));

@@ -8,8 +8,8 @@
 /* Removes what has expired, and returns whether anything remains that will expire later. */
 static bool sweep(struct node *node)
 {
-    const bool has_checkpoints = nodei_checkpoints_sweep(node);
-    return nodei_snapshots_sweep(node) || has_checkpoints;
+    const bool has_checkpoints = backupi_checkpoints_sweep(node);
+    return backupi_snapshots_sweep(node) || has_checkpoints;
 }
 
 static enum base_step run_sweep(struct base_job *job)
@@ -28,7 +28,7 @@ static void cancel_sweep(struct base_job *job)
     (void)job; /* the next owner sweeps when it starts */
 }
 
-void nodei_backups_schedule_sweep(struct node *node)
+void backupi_schedule_sweep(struct node *node)
 {
     struct nodei_backups *b = node->backups;
     pthread_mutex_lock(&b->mutex);
@@ -38,32 +38,32 @@ void nodei_backups_schedule_sweep(struct node *node)
     pthread_mutex_unlock(&b->mutex);
 }
 
-int nodei_backups_open(struct node *node, struct base_err *err)
+int backup_local_open(struct node *node, struct base_err *err)
 {
     struct nodei_backups *b = node->backups = malloc(sizeof *b);
     if (!b)
         return base_err_no_memory(err, "open the node");
     *b = (struct nodei_backups){.node = node,
-                                .save_tables = nodei_snapshots_save_tables,
+                                .save_tables = backupi_snapshots_save_tables,
                                 .sweep_job = {.step = run_sweep,
                                               .cancelled = cancel_sweep,
                                               .name = "snapshot expiry",
-                                              .delay_ns = NODEI_SWEEP_PERIOD_NS,
+                                              .delay_ns = BACKUPI_SWEEP_PERIOD_NS,
                                               .lane = BASE_LANE_COMPACT,
                                               .is_timer = true}};
     pthread_mutex_init(&b->mutex, NULL);
     pthread_mutex_init(&b->snapshots_mutex, NULL);
     pthread_mutex_init(&b->list_mutex, NULL);
-    nodei_snapshots_recover(node);
+    backupi_snapshots_recover(node);
     int64_t last_backup_s;
-    if (cat_local_get_i64(node->catalog, NODEI_LAST_BACKUP_KEY, &last_backup_s, NULL) == BASE_OK)
+    if (cat_local_get_i64(node->catalog, BACKUPI_LAST_BACKUP_KEY, &last_backup_s, NULL) == BASE_OK)
         atomic_store(&b->last_backup_s, last_backup_s);
     if (sweep(node))
-        nodei_backups_schedule_sweep(node);
+        backupi_schedule_sweep(node);
     return BASE_OK;
 }
 
-void nodei_backups_close(struct node *node)
+void backup_local_close(struct node *node)
 {
     if (!node->backups)
         return;

@@ -6,15 +6,15 @@
 #include "node/core/backups.h"
 
 /* The interval between checks for expired snapshots and checkpoints, while there are any. */
-#define NODEI_SWEEP_PERIOD_NS UINT64_C(20000000000)
+#define BACKUPI_SWEEP_PERIOD_NS UINT64_C(20000000000)
 /* The catalog's key for the time of the last backup, in seconds since 1970. */
-#define NODEI_LAST_BACKUP_KEY "last_backup_s"
+#define BACKUPI_LAST_BACKUP_KEY "last_backup_s"
 
 /* Sets node->backups, and removes what has expired. The store and the executor must be open. */
-BASE_MUST int nodei_backups_open(struct node *node, struct base_err *err);
+BASE_MUST int backup_local_open(struct node *node, struct base_err *err);
 /* Frees node->backups, which may be NULL. The executor must be closed. */
-void nodei_backups_close(struct node *node);
+void backup_local_close(struct node *node);
 /* Starts the periodic sweep. Call it after creating something that can expire. */
-void nodei_backups_schedule_sweep(struct node *node);
+void backupi_schedule_sweep(struct node *node);
 
 #endif

@@ -10,11 +10,11 @@
 #include <fcntl.h>
 #include <stdio.h>
 
+#include "backup/local/backup.h"
 #include "base/fs.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "lsm/core/snapshot.h"
-#include "backup/local/backup.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/os/os.h"
@@ -23,9 +23,9 @@
 #define HOLD_NS UINT64_C(1000000000) /* half of the default write timeout */
 #define PENDING_NS UINT64_C(60000000000)
 
-struct nodei_checkpoint {
-    struct nodei_checkpoint *next;
-    char id[NODEI_CHECKPOINT_ID_LEN_MAX + 1];
+struct backup_checkpoint {
+    struct backup_checkpoint *next;
+    char id[BACKUPI_CHECKPOINT_ID_LEN_MAX + 1];
     struct lsm_snapshot *snapshot;
     struct base_buf catalog; /* from cat_export() */
     int64_t taken_us;        /* above all timestamps that the node had issued */
@@ -41,11 +41,11 @@ static int get_path(const struct node *node, const char *id, char path[NODEI_PAT
 {
     const size_t len =
         strspn(id, "-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz");
-    if (len == 0 || len > NODEI_CHECKPOINT_ID_LEN_MAX || id[len])
+    if (len == 0 || len > BACKUPI_CHECKPOINT_ID_LEN_MAX || id[len])
         return base_err_set(err, BASE_E_SYNTAX,
                             "invalid checkpoint ID: use 1 to %d letters, digits and hyphens",
-                            NODEI_CHECKPOINT_ID_LEN_MAX);
-    if (snprintf(path, NODEI_PATH_LEN_MAX, "%s/" NODEI_CHECKPOINTS_DIR "/%s", node->dir, id) >=
+                            BACKUPI_CHECKPOINT_ID_LEN_MAX);
+    if (snprintf(path, NODEI_PATH_LEN_MAX, "%s/" BACKUP_CHECKPOINTS_DIR "/%s", node->dir, id) >=
         NODEI_PATH_LEN_MAX - 128)
         return base_err_set(err, BASE_E_LIMIT, "the path of the data directory is too long");
     return BASE_OK;
@@ -66,16 +66,16 @@ static int report_missing(const char *id, struct base_err *err)
 
 /* Pending checkpoints. The caller holds node->backups->mutex. */
 
-static struct nodei_checkpoint **find_pending(struct node *node, const char *id)
+static struct backup_checkpoint **find_pending(struct node *node, const char *id)
 {
-    struct nodei_checkpoint **at = &node->backups->pending;
+    struct backup_checkpoint **at = &node->backups->pending;
     while (*at && strcmp((*at)->id, id) != 0)
         at = &(*at)->next;
     return at;
 }
 
 /* Ends the checkpoint's hold, and returns whether writes were held until now. */
-static bool resume_writes(struct node *node, struct nodei_checkpoint *c)
+static bool resume_writes(struct node *node, struct backup_checkpoint *c)
 {
     const bool was_held = c->holds_writes && lsm_resume_writes(node->store);
     c->holds_writes = false;
@@ -83,9 +83,9 @@ static bool resume_writes(struct node *node, struct nodei_checkpoint *c)
 }
 
 /* Removes *at from the list and returns it. *at may be NULL. */
-static struct nodei_checkpoint *take_pending(struct node *node, struct nodei_checkpoint **at)
+static struct backup_checkpoint *take_pending(struct node *node, struct backup_checkpoint **at)
 {
-    struct nodei_checkpoint *c = *at;
+    struct backup_checkpoint *c = *at;
     if (c) {
         resume_writes(node, c);
         *at = c->next;
@@ -93,7 +93,7 @@ static struct nodei_checkpoint *take_pending(struct node *node, struct nodei_che
     return c;
 }
 
-static void free_checkpoint(struct nodei_checkpoint *c)
+static void free_checkpoint(struct backup_checkpoint *c)
 {
     if (!c)
         return;
@@ -106,7 +106,7 @@ static void free_checkpoint(struct nodei_checkpoint *c)
 static bool expire_pending(struct node *node, uint64_t now_ns)
 {
     pthread_mutex_lock(&node->backups->mutex);
-    for (struct nodei_checkpoint **at = &node->backups->pending; *at;) {
+    for (struct backup_checkpoint **at = &node->backups->pending; *at;) {
         if ((*at)->expires_ns <= now_ns)
             free_checkpoint(take_pending(node, at));
         else
@@ -117,7 +117,7 @@ static bool expire_pending(struct node *node, uint64_t now_ns)
     return has_more;
 }
 
-void nodei_checkpoints_abandon(struct node *node)
+void backup_checkpoints_abandon(struct node *node)
 {
     if (node->backups)
         expire_pending(node, UINT64_MAX);
@@ -140,7 +140,7 @@ static int sweep_directory(void *ctx, const char *name)
     if (lstat(join(path, s->root, name), &st) != 0)
         return 0;
     const int64_t age_s = base_clock_wall_s(node_real_clock()) - st.st_mtime;
-    if (llabs(age_s) <= NODEI_CHECKPOINT_LEASE_S)
+    if (llabs(age_s) <= BACKUPI_CHECKPOINT_LEASE_S)
         s->remaining++;
     else if (nodei_guarded_fs_remove_tree(&s->node->guard, path, &err) != BASE_OK)
         base_logf(s->node->log, BASE_LOG_WARN, "remove an expired checkpoint: %s", err.text);
@@ -151,12 +151,12 @@ static int sweep_directory(void *ctx, const char *name)
 static size_t sweep_directories(struct node *node)
 {
     struct directory_sweep s = {.node = node};
-    (void)!base_fs_list(node->fs, join(s.root, node->dir, NODEI_CHECKPOINTS_DIR), sweep_directory,
+    (void)!base_fs_list(node->fs, join(s.root, node->dir, BACKUP_CHECKPOINTS_DIR), sweep_directory,
                         &s, NULL); /* the directory need not exist */
     return s.remaining;
 }
 
-bool nodei_checkpoints_sweep(struct node *node)
+bool backupi_checkpoints_sweep(struct node *node)
 {
     const bool has_pending = expire_pending(node, base_clock_mono(node->clock).ns);
     return sweep_directories(node) > 0 || has_pending;
@@ -171,29 +171,29 @@ static void hold_writes(void *ctx, struct repl *repl)
 }
 
 /* Checks that the checkpoint may be added, given the number of those that are written. */
-static int admit(struct node *node, const struct nodei_checkpoint *c, bool holds_writes,
+static int admit(struct node *node, const struct backup_checkpoint *c, bool holds_writes,
                  size_t count, struct base_err *err)
 {
     const uint64_t now_ns = base_clock_mono(node->clock).ns;
     if (*find_pending(node, c->id))
         return base_err_set(err, BASE_E_EXISTS, "checkpoint %s already exists", c->id);
-    for (struct nodei_checkpoint *other = node->backups->pending; other; other = other->next) {
+    for (struct backup_checkpoint *other = node->backups->pending; other; other = other->next) {
         count++;
         if (now_ns > other->expires_ns - PENDING_NS + HOLD_NS)
             resume_writes(node, other);
         if (holds_writes && other->holds_writes)
             return base_err_set(err, BASE_E_BUSY, "another backup is beginning; try again");
     }
-    if (count >= NODEI_CHECKPOINTS_MAX)
+    if (count >= BACKUPI_CHECKPOINTS_MAX)
         return base_err_set(err, BASE_E_LIMIT,
                             "%zu backups are running, or were killed in the last %d minutes; wait, "
-                            "or remove their directories from %s/" NODEI_CHECKPOINTS_DIR,
-                            count, NODEI_CHECKPOINT_LEASE_S / 60, node->dir);
+                            "or remove their directories from %s/" BACKUP_CHECKPOINTS_DIR,
+                            count, BACKUPI_CHECKPOINT_LEASE_S / 60, node->dir);
     return BASE_OK;
 }
 
 /* Pins the catalog and the store. The caller also holds ddl_mutex, so that they agree. */
-static int pin_state(struct node *node, struct nodei_checkpoint *c, bool holds_writes,
+static int pin_state(struct node *node, struct backup_checkpoint *c, bool holds_writes,
                      struct base_err *err)
 {
     int rc = cat_export(node->catalog, &c->catalog, err);
@@ -215,8 +215,8 @@ static int pin_state(struct node *node, struct nodei_checkpoint *c, bool holds_w
     return rc;
 }
 
-int nodei_checkpoint_begin(struct node *node, const char *id, bool holds_writes, uint64_t *epoch,
-                           struct base_err *err)
+int backup_checkpoint_begin(struct node *node, const char *id, bool holds_writes, uint64_t *epoch,
+                            struct base_err *err)
 {
     struct nodei_backups *b = node->backups;
     char path[NODEI_PATH_LEN_MAX];
@@ -231,7 +231,7 @@ int nodei_checkpoint_begin(struct node *node, const char *id, bool holds_writes,
     /* Other nodes may already be holding their writes, so a hold does not wait. */
     if ((holds_writes ? pthread_mutex_trylock : pthread_mutex_lock)(&node->ddl_mutex) != 0)
         return base_err_set(err, BASE_E_BUSY, "a schema change is in progress; try again");
-    struct nodei_checkpoint *c = calloc(1, sizeof *c);
+    struct backup_checkpoint *c = calloc(1, sizeof *c);
     if (!c) {
         pthread_mutex_unlock(&node->ddl_mutex);
         return base_err_no_memory(err, "begin a checkpoint");
@@ -250,16 +250,16 @@ int nodei_checkpoint_begin(struct node *node, const char *id, bool holds_writes,
     pthread_mutex_unlock(&b->mutex);
     pthread_mutex_unlock(&node->ddl_mutex);
     if (rc == BASE_OK)
-        nodei_backups_schedule_sweep(node);
+        backupi_schedule_sweep(node);
     else
         free_checkpoint(c);
     return rc;
 }
 
-int nodei_checkpoint_resume(struct node *node, const char *id, struct base_err *err)
+int backup_checkpoint_resume(struct node *node, const char *id, struct base_err *err)
 {
     pthread_mutex_lock(&node->backups->mutex);
-    struct nodei_checkpoint *c = *find_pending(node, id);
+    struct backup_checkpoint *c = *find_pending(node, id);
     const int rc = !c                       ? report_missing(id, err)
                    : resume_writes(node, c) ? BASE_OK
                                             : base_err_set(err, BASE_E_TIMEOUT,
@@ -326,7 +326,7 @@ static int put_hex(struct base_json_writer *json, const char *key, struct base_b
 static int describe_catalog(struct cat_catalog *catalog, struct base_json_writer *json,
                             struct base_err *err)
 {
-    struct base_schema *schema;
+    struct model_schema *schema;
     struct ring_state *ring = NULL;
     struct base_buf bytes;
     int rc = cat_schema_load(catalog, &schema, err);
@@ -335,7 +335,8 @@ static int describe_catalog(struct cat_catalog *catalog, struct base_json_writer
     base_buf_init(&bytes, SIZE_MAX);
     base_json_key(json, "epoch");
     base_json_u64(json, schema->epoch);
-    if (base_schema_encode(schema, &bytes) != BASE_OK || put_hex(json, "schema", &bytes) != BASE_OK)
+    if (model_schema_encode(schema, &bytes) != BASE_OK ||
+        put_hex(json, "schema", &bytes) != BASE_OK)
         rc = base_err_no_memory(err, "describe the checkpoint");
     if (rc == BASE_OK && (rc = cat_ring_load(catalog, &bytes, err)) == BASE_OK)
         rc = ring_state_decode(base_buf_view(&bytes), &ring, err);
@@ -348,12 +349,12 @@ static int describe_catalog(struct cat_catalog *catalog, struct base_json_writer
     if (rc == BASE_OK && ring && put_hex(json, "ring", &bytes) != BASE_OK)
         rc = base_err_no_memory(err, "describe the checkpoint");
     ring_state_release(ring);
-    base_schema_release(schema);
+    model_schema_release(schema);
     base_buf_fini(&bytes);
     return rc;
 }
 
-static int write_catalog(const struct nodei_checkpoint *c, const char *dir,
+static int write_catalog(const struct backup_checkpoint *c, const char *dir,
                          struct base_json_writer *json, struct base_err *err)
 {
     char path[NODEI_PATH_LEN_MAX];
@@ -381,7 +382,7 @@ static int create_lock_file(struct node *node, const char *dir, struct base_err 
     return rc;
 }
 
-static void describe_node(const struct node *node, const struct nodei_checkpoint *c,
+static void describe_node(const struct node *node, const struct backup_checkpoint *c,
                           const char *dir, struct base_json_writer *json)
 {
     char host_id[37];
@@ -396,11 +397,11 @@ static void describe_node(const struct node *node, const struct nodei_checkpoint
     base_json_i64(json, c->taken_us);
 }
 
-static int write_directory(struct node *node, const struct nodei_checkpoint *c, const char *dir,
+static int write_directory(struct node *node, const struct backup_checkpoint *c, const char *dir,
                            struct base_json_writer *json, struct base_err *err)
 {
     char path[NODEI_PATH_LEN_MAX];
-    int rc = base_fs_mkdir(node->fs, join(path, node->dir, NODEI_CHECKPOINTS_DIR), err);
+    int rc = base_fs_mkdir(node->fs, join(path, node->dir, BACKUP_CHECKPOINTS_DIR), err);
     if (rc == BASE_OK)
         rc = base_fs_mkdir(node->fs, dir, err);
     if (rc == BASE_OK)
@@ -424,15 +425,15 @@ static int write_directory(struct node *node, const struct nodei_checkpoint *c, 
     return rc;
 }
 
-int nodei_checkpoint_write(struct node *node, const char *id, struct base_json_writer *json,
-                           struct base_err *err)
+int backup_checkpoint_write(struct node *node, const char *id, struct base_json_writer *json,
+                            struct base_err *err)
 {
     char dir[NODEI_PATH_LEN_MAX];
     int rc = get_path(node, id, dir, err);
     if (rc != BASE_OK)
         return rc;
     pthread_mutex_lock(&node->backups->mutex);
-    struct nodei_checkpoint *c = take_pending(node, find_pending(node, id));
+    struct backup_checkpoint *c = take_pending(node, find_pending(node, id));
     pthread_mutex_unlock(&node->backups->mutex);
     if (!c)
         return report_missing(id, err);
@@ -441,14 +442,14 @@ int nodei_checkpoint_write(struct node *node, const char *id, struct base_json_w
     if (rc != BASE_OK)
         (void)!nodei_guarded_fs_remove_tree(&node->guard, dir,
                                             NULL); /* otherwise its lease expires */
-    nodei_backups_schedule_sweep(node);
+    backupi_schedule_sweep(node);
     return rc;
 }
 
 /* Reading. */
 
-int nodei_checkpoint_read(struct node *node, const char *id, const char *name, uint64_t offset,
-                          size_t len, struct base_buf *out, struct base_err *err)
+int backup_checkpoint_read(struct node *node, const char *id, const char *name, uint64_t offset,
+                           size_t len, struct base_buf *out, struct base_err *err)
 {
     char dir[NODEI_PATH_LEN_MAX], path[NODEI_PATH_LEN_MAX];
     int fd, rc = get_path(node, id, dir, err);
@@ -475,7 +476,7 @@ int nodei_checkpoint_read(struct node *node, const char *id, const char *name, u
 
 /* Renewing and ending. */
 
-int nodei_checkpoint_renew(struct node *node, const char *id, struct base_err *err)
+int backup_checkpoint_renew(struct node *node, const char *id, struct base_err *err)
 {
     char dir[NODEI_PATH_LEN_MAX];
     const int rc = get_path(node, id, dir, err);
@@ -486,7 +487,7 @@ int nodei_checkpoint_renew(struct node *node, const char *id, struct base_err *e
                                           "cannot set the modification time of %s", dir);
 }
 
-int nodei_checkpoint_end(struct node *node, const char *id, struct base_err *err)
+int backup_checkpoint_end(struct node *node, const char *id, struct base_err *err)
 {
     char dir[NODEI_PATH_LEN_MAX];
     int rc = get_path(node, id, dir, err);
@@ -498,15 +499,15 @@ int nodei_checkpoint_end(struct node *node, const char *id, struct base_err *err
     return nodei_guarded_fs_remove_tree(&node->guard, dir, err);
 }
 
-int nodei_set_last_backup_s(struct node *node, int64_t time_s, struct base_err *err)
+int backup_set_last_backup_s(struct node *node, int64_t time_s, struct base_err *err)
 {
-    const int rc = cat_local_put_i64(node->catalog, NODEI_LAST_BACKUP_KEY, time_s, err);
+    const int rc = cat_local_put_i64(node->catalog, BACKUPI_LAST_BACKUP_KEY, time_s, err);
     if (rc == BASE_OK)
         atomic_store(&node->backups->last_backup_s, time_s);
     return rc;
 }
 
-int64_t nodei_get_last_backup_s(struct node *node)
+int64_t backup_get_last_backup_s(struct node *node)
 {
     return node->backups ? atomic_load(&node->backups->last_backup_s) : 0;
 }

@@ -2,8 +2,9 @@
  * data directory of its own, DIR/checkpoints/ID, whose SSTables are hard links. It has the node's
  * data at one instant, and is removed unless its lease is renewed.
  *
- * The caller chooses the ID, of up to NODEI_CHECKPOINT_ID_LEN_MAX letters, digits and hyphens. The
- * functions are thread-safe. The node must own its directory, and the caller holds owner_lock. */
+ * The caller chooses the ID, of up to BACKUPI_CHECKPOINT_ID_LEN_MAX letters, digits and hyphens.
+ * The functions are thread-safe. The node must own its directory, and the caller holds
+ * owner_lock. */
 #ifndef BACKUP_LOCAL_CHECKPOINT_H
 #define BACKUP_LOCAL_CHECKPOINT_H
 
@@ -13,45 +14,45 @@ struct base_err;
 struct base_json_writer;
 struct node;
 
-#define NODEI_CHECKPOINTS_DIR "checkpoints"
+#define BACKUP_CHECKPOINTS_DIR "checkpoints"
 enum {
-    NODEI_CHECKPOINT_ID_LEN_MAX = 64,
-    NODEI_CHECKPOINTS_MAX = 16,
-    NODEI_CHECKPOINT_LEASE_S = 600,
+    BACKUPI_CHECKPOINT_ID_LEN_MAX = 64,
+    BACKUPI_CHECKPOINTS_MAX = 16,
+    BACKUPI_CHECKPOINT_LEASE_S = 600,
 };
 
 /* Fixes the checkpoint's instant, without disk I/O, and sets *epoch to its metadata epoch. With
- * `holds_writes`, writes then wait until nodei_checkpoint_resume() or for one second. Returns BUSY,
- * which is temporary, if a hold cannot begin at once. Returns CORRUPT if the node has lost data,
- * EXISTS if the ID is in use, and LIMIT if there are too many checkpoints. */
-BASE_MUST int nodei_checkpoint_begin(struct node *node, const char *id, bool holds_writes,
-                                     uint64_t *epoch, struct base_err *err);
+ * `holds_writes`, writes then wait until backup_checkpoint_resume() or for one second. Returns
+ * BUSY, which is temporary, if a hold cannot begin at once. Returns CORRUPT if the node has lost
+ * data, EXISTS if the ID is in use, and LIMIT if there are too many checkpoints. */
+BASE_MUST int backup_checkpoint_begin(struct node *node, const char *id, bool holds_writes,
+                                      uint64_t *epoch, struct base_err *err);
 /* Lets writes continue. Returns TIMEOUT if they already have. */
-BASE_MUST int nodei_checkpoint_resume(struct node *node, const char *id, struct base_err *err);
+BASE_MUST int backup_checkpoint_resume(struct node *node, const char *id, struct base_err *err);
 /* Creates the directory of a checkpoint that began within the last minute, and writes its
  * description (docs/formats/backup.md) as a JSON object. Returns NOTFOUND if there is no such
  * checkpoint. After a failure the checkpoint is gone. */
-BASE_MUST int nodei_checkpoint_write(struct node *node, const char *id,
-                                     struct base_json_writer *json, struct base_err *err);
+BASE_MUST int backup_checkpoint_write(struct node *node, const char *id,
+                                      struct base_json_writer *json, struct base_err *err);
 /* Appends a piece of a file of a written checkpoint to `out`: `len` bytes from `offset`, or fewer
  * at the end of the file. `name` is untrusted. Returns SYNTAX if it could lead out of the
  * checkpoint, and NOTFOUND if there is no such file. The caller need not hold owner_lock. */
-BASE_MUST int nodei_checkpoint_read(struct node *node, const char *id, const char *name,
-                                    uint64_t offset, size_t len, struct base_buf *out,
-                                    struct base_err *err);
-/* Extends the lease to NODEI_CHECKPOINT_LEASE_S from now. Returns NOTFOUND if it has expired. */
-BASE_MUST int nodei_checkpoint_renew(struct node *node, const char *id, struct base_err *err);
+BASE_MUST int backup_checkpoint_read(struct node *node, const char *id, const char *name,
+                                     uint64_t offset, size_t len, struct base_buf *out,
+                                     struct base_err *err);
+/* Extends the lease to BACKUPI_CHECKPOINT_LEASE_S from now. Returns NOTFOUND if it has expired. */
+BASE_MUST int backup_checkpoint_renew(struct node *node, const char *id, struct base_err *err);
 /* Removes the checkpoint, in whatever state it is. An unknown ID is not an error. */
-BASE_MUST int nodei_checkpoint_end(struct node *node, const char *id, struct base_err *err);
+BASE_MUST int backup_checkpoint_end(struct node *node, const char *id, struct base_err *err);
 /* Durably records the time of the node's last backup, in seconds since 1970. */
-BASE_MUST int nodei_set_last_backup_s(struct node *node, int64_t time_s, struct base_err *err);
+BASE_MUST int backup_set_last_backup_s(struct node *node, int64_t time_s, struct base_err *err);
 /* Returns the time of the node's last backup in seconds since 1970, or 0 if there was none. It
  * does not block. */
-int64_t nodei_get_last_backup_s(struct node *node);
+int64_t backup_get_last_backup_s(struct node *node);
 
 /* Removes the checkpoints that have expired, and returns whether any remain. */
-bool nodei_checkpoints_sweep(struct node *node);
+bool backupi_checkpoints_sweep(struct node *node);
 /* Abandons the checkpoints that are not yet written, so that the store can be closed. */
-void nodei_checkpoints_abandon(struct node *node);
+void backup_checkpoints_abandon(struct node *node);
 
 #endif

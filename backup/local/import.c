@@ -1,22 +1,23 @@
 /* Imports snapshots into a live table (snapshots.h). Their SSTables are merged and written through
- * node_load_source(), so the store never adopts a file, and the rows reach the present replicas. */
+ * backup_load_source(), so the store never adopts a file, and the rows reach the present
+ * replicas. */
 #include <stdio.h>
 
-#include "base/fs.h"
-#include "base/json.h"
-#include "model/row/merge.h"
-#include "lsm/inspect/inspect.h"
-#include "lsm/lsm.h"
 #include "backup/local/load.h"
 #include "backup/local/snapshot_files.h"
 #include "backup/local/snapshots.h"
+#include "base/fs.h"
+#include "base/json.h"
+#include "lsm/inspect/inspect.h"
+#include "lsm/lsm.h"
+#include "model/row/merge.h"
 #include "node/client.h"
 #include "node/core/core.h"
 
 /* A snapshot that has been opened. */
 struct saved_table {
     char dir[NODEI_PATH_LEN_MAX];
-    struct nodei_snapshot_schema schema;
+    struct backupi_snapshot_schema schema;
     struct lsm_sstable **sstables;
     size_t sstable_count, sstable_capacity;
 };
@@ -25,13 +26,13 @@ struct saved_table {
 
 static int count_sstable(void *count, const char *name)
 {
-    *(size_t *)count += nodei_is_sstable_name(name);
+    *(size_t *)count += backupi_is_sstable_name(name);
     return 0;
 }
 
 static bool keep_verifying(void *ctx, double fraction)
 {
-    const struct nodei_import *import = ctx;
+    const struct backup_import *import = ctx;
     (void)fraction;
     return import->keep_going(import->ctx);
 }
@@ -40,18 +41,19 @@ static bool keep_verifying(void *ctx, double fraction)
 static int open_sstable(struct base_fs *fs, struct saved_table *saved,
                         const struct base_json_token *element, struct base_err *err)
 {
-    char name[NODEI_SNAPSHOT_NAME_SIZE] = "", path[NODEI_PATH_LEN_MAX];
+    char name[BACKUPI_SNAPSHOT_NAME_SIZE] = "", path[NODEI_PATH_LEN_MAX];
     struct lsm_sstable_info info;
     if (element->kind == BASE_JSON_STRING && element->text.len < sizeof name)
         memcpy(name, element->text.data, element->text.len);
-    if (!nodei_is_sstable_name(name))
+    if (!backupi_is_sstable_name(name))
         return base_err_set(err, BASE_E_CORRUPT,
                             "the snapshot %s lists a file that is not an SSTable", saved->dir);
     if (base_array_reserve((void **)&saved->sstables, &saved->sstable_capacity,
                            saved->sstable_count + 1, sizeof(struct lsm_sstable *)) != BASE_OK)
         return base_err_no_memory(err, "open a snapshot");
     struct lsm_sstable **sstable = &saved->sstables[saved->sstable_count];
-    const int rc = lsm_sstable_open_file(fs, nodei_join_path(path, saved->dir, name), sstable, err);
+    const int rc =
+        lsm_sstable_open_file(fs, backupi_join_path(path, saved->dir, name), sstable, err);
     if (rc == BASE_E_NOTFOUND)
         return base_err_set(err, BASE_E_CORRUPT, "the snapshot is incomplete: %s is missing", path);
     if (rc != BASE_OK)
@@ -86,20 +88,20 @@ static int open_sstables(struct base_fs *fs, struct saved_table *saved, struct b
     return rc;
 }
 
-static int open_snapshot(struct base_fs *fs, struct nodei_import *import, const char *dir,
+static int open_snapshot(struct base_fs *fs, struct backup_import *import, const char *dir,
                          struct saved_table *saved, struct base_err *err)
 {
     const struct lsm_wait wait = {keep_verifying, import};
     int rc = nodei_resolve_path(dir, true, saved->dir, err);
     if (rc == BASE_OK)
-        rc = nodei_snapshot_read_schema(fs, saved->dir, &saved->schema, err);
+        rc = backupi_snapshot_read_schema(fs, saved->dir, &saved->schema, err);
     if (rc == BASE_E_NOTFOUND)
         rc = base_err_set(err, BASE_E_INVALID,
                           "the directory does not hold all files of a Ringlet snapshot (%s); "
                           "`listsnapshots --json` shows the directories",
                           base_err_text(err));
     if (rc == BASE_OK)
-        rc = node_load_check_tables(saved->schema.table, import->table, err);
+        rc = backup_load_check_tables(saved->schema.table, import->table, err);
     if (rc == BASE_OK)
         rc = open_sstables(fs, saved, err);
     for (size_t i = 0; rc == BASE_OK && !import->skips_verification && i < saved->sstable_count;
@@ -134,13 +136,13 @@ static void close_snapshot(struct saved_table *saved)
     for (size_t i = 0; i < saved->sstable_count; i++)
         lsm_sstable_close(saved->sstables[i]);
     free(saved->sstables);
-    nodei_snapshot_schema_fini(&saved->schema);
+    backupi_snapshot_schema_fini(&saved->schema);
 }
 
 /* Loading. */
 
 struct load_progress {
-    const struct nodei_import *import;
+    const struct backup_import *import;
     uint64_t row_count;
 };
 
@@ -153,24 +155,24 @@ static bool note_progress(void *ctx, uint64_t rows, uint64_t bytes)
 }
 
 /* Loads the rows in the ranges that the node owned. Its other rows may have missed deletions. */
-static int load_snapshot(struct node_session *session, struct nodei_import *import,
+static int load_snapshot(struct node_session *session, struct backup_import *import,
                          const struct saved_table *saved, struct base_err *err)
 {
     struct load_progress progress = {.import = import};
-    const struct node_load load = {.from = saved->schema.table,
-                                   .to = import->table,
-                                   .notes = &import->notes,
-                                   .progress = note_progress,
-                                   .ctx = &progress};
+    const struct backup_load load = {.from = saved->schema.table,
+                                     .to = import->table,
+                                     .notes = &import->notes,
+                                     .progress = note_progress,
+                                     .ctx = &progress};
     const int64_t *bounds = saved->schema.bounds;
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < saved->schema.range_count; i++) {
-        struct base_source *source;
+        struct model_source *source;
         rc = lsm_sstables_read(saved->sstables, saved->sstable_count, bounds[2 * i],
                                bounds[2 * i + 1], &source, err);
         if (rc != BASE_OK)
             break;
-        rc = node_load_source(session, &load, source, err);
+        rc = backup_load_source(session, &load, source, err);
         source->ops->close(source);
         import->row_count += progress.row_count;
         if (rc == BASE_OK && !import->keep_going(import->ctx))
@@ -184,8 +186,8 @@ static int load_snapshot(struct node_session *session, struct nodei_import *impo
                                         base_err_text(err));
 }
 
-int nodei_import_snapshots(struct node_session *session, struct nodei_import *import,
-                           const char *const *dirs, size_t dir_count, struct base_err *err)
+int backup_import_snapshots(struct node_session *session, struct backup_import *import,
+                            const char *const *dirs, size_t dir_count, struct base_err *err)
 {
     struct saved_table *saved = calloc(dir_count, sizeof *saved);
     if (!saved)
@@ -214,7 +216,7 @@ struct removal {
 
 static int count_snapshot_file(void *count, const char *name)
 {
-    *(size_t *)count += nodei_is_snapshot_file_name(name);
+    *(size_t *)count += backupi_is_snapshot_file_name(name);
     return 0;
 }
 
@@ -222,17 +224,17 @@ static int remove_snapshot_file(void *ctx, const char *name)
 {
     struct removal *r = ctx;
     char path[NODEI_PATH_LEN_MAX];
-    if (nodei_is_snapshot_file_name(name))
-        r->rc = base_fs_remove(r->fs, nodei_join_path(path, r->dir, name), r->err);
+    if (backupi_is_snapshot_file_name(name))
+        r->rc = base_fs_remove(r->fs, backupi_join_path(path, r->dir, name), r->err);
     return r->rc;
 }
 
-int nodei_refresh_table(struct node_session *session, struct nodei_import *import,
-                        struct base_err *err)
+int backup_refresh_table(struct node_session *session, struct backup_import *import,
+                         struct base_err *err)
 {
     char path[NODEI_PATH_LEN_MAX];
     struct removal removal = {
-        session->node->fs, nodei_table_get_path(session->node, import->table, path), BASE_OK, err};
+        session->node->fs, backup_table_get_path(session->node, import->table, path), BASE_OK, err};
     size_t count = 0;
     int rc = base_fs_list(removal.fs, path, count_snapshot_file, &count, err);
     if (rc == BASE_E_NOTFOUND || (rc == BASE_OK && count == 0)) {
@@ -240,7 +242,7 @@ int nodei_refresh_table(struct node_session *session, struct nodei_import *impor
         return BASE_OK;
     }
     if (rc == BASE_OK)
-        rc = nodei_import_snapshots(session, import, &removal.dir, 1, err);
+        rc = backup_import_snapshots(session, import, &removal.dir, 1, err);
     if (rc == BASE_OK)
         rc = base_fs_list(removal.fs, path, remove_snapshot_file, &removal, err);
     if (removal.rc != BASE_OK)

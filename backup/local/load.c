@@ -39,9 +39,9 @@ enum { ATTEMPTS_FOR_DOWN_REPLICA = 6 }; /* a client that has just connected may 
 
 /* Returns whether values of `from` mean the same as values of `to`. The names of user types do not
  * matter, and with `may_grow` neither do fields that were appended to them. */
-static bool is_same_type(const struct base_type *from, const struct base_type *to, bool may_grow)
+static bool is_same_type(const struct model_type *from, const struct model_type *to, bool may_grow)
 {
-    const bool is_udt = from->kind == BASE_TYPE_UDT;
+    const bool is_udt = from->kind == MODEL_TYPE_UDT;
     if (from->kind != to->kind || from->frozen != to->frozen || from->dimension != to->dimension ||
         from->param_count > to->param_count ||
         (from->param_count < to->param_count && !(is_udt && may_grow)))
@@ -53,18 +53,18 @@ static bool is_same_type(const struct base_type *from, const struct base_type *t
     return true;
 }
 
-static int check_type(const struct base_column *from, const struct base_column *to,
+static int check_type(const struct model_column *from, const struct model_column *to,
                       struct base_err *err)
 {
     /* Another field would change the bytes of a partition key, and so its token. */
-    if (is_same_type(from->type, to->type, from->kind != BASE_COLUMN_PARTITION_KEY))
+    if (is_same_type(from->type, to->type, from->kind != MODEL_COLUMN_PARTITION_KEY))
         return BASE_OK;
     struct base_buf text;
     base_buf_init(&text, SIZE_MAX);
-    int rc = base_type_print(from->type, &text);
+    int rc = model_type_print(from->type, &text);
     const size_t len = text.len;
     if (rc == BASE_OK)
-        rc = base_type_print(to->type, &text);
+        rc = model_type_print(to->type, &text);
     if (rc == BASE_OK) {
         const struct base_slice saved = {text.data, len}, live = {text.data + len, text.len - len};
         rc = base_err_set(err, BASE_E_INVALID,
@@ -78,12 +78,12 @@ static int check_type(const struct base_column *from, const struct base_column *
     return rc;
 }
 
-static int check_key_column(const struct base_table *from, const struct base_table *to, size_t i,
+static int check_key_column(const struct model_table *from, const struct model_table *to, size_t i,
                             struct base_err *err)
 {
-    const struct base_column *saved = &from->columns[i], *live = &to->columns[i];
+    const struct model_column *saved = &from->columns[i], *live = &to->columns[i];
     const bool is_renamed =
-        base_uuid_equal(from->id, to->id) && !base_table_column(to, saved->name);
+        base_uuid_equal(from->id, to->id) && !model_table_column(to, saved->name);
     if (!base_slice_equal(saved->name, live->name) && !is_renamed)
         return base_err_set(err, BASE_E_INVALID,
                             "column %zu of the primary key is %.*s in the saved rows, but %.*s in "
@@ -99,7 +99,7 @@ static int check_key_column(const struct base_table *from, const struct base_tab
 }
 
 /* Returns the timestamp up to which a drop hides the cells of this column, or INT64_MIN. */
-static int64_t get_dropped_us(const struct base_table *table, struct base_slice name)
+static int64_t get_dropped_us(const struct model_table *table, struct base_slice name)
 {
     int64_t dropped_us = INT64_MIN;
     for (size_t i = 0; i < table->dropped_count; i++)
@@ -109,10 +109,10 @@ static int64_t get_dropped_us(const struct base_table *table, struct base_slice 
     return dropped_us;
 }
 
-static int check_value_column(const struct base_table *from, const struct base_column *saved,
-                              const struct base_table *to, struct base_err *err)
+static int check_value_column(const struct model_table *from, const struct model_column *saved,
+                              const struct model_table *to, struct base_err *err)
 {
-    const struct base_column *live = base_table_column(to, saved->name);
+    const struct model_column *live = model_table_column(to, saved->name);
     if (!live)
         return base_err_set(err, BASE_E_INVALID,
                             "the saved rows have a column %.*s, which the table lacks",
@@ -121,7 +121,7 @@ static int check_value_column(const struct base_table *from, const struct base_c
         return base_err_set(err, BASE_E_INVALID,
                             "column %.*s is %s in the saved rows, but not in the table",
                             BASE_SLICE_ARG(saved->name),
-                            saved->kind == BASE_COLUMN_STATIC ? "static" : "a regular column");
+                            saved->kind == MODEL_COLUMN_STATIC ? "static" : "a regular column");
     if (get_dropped_us(to, saved->name) > get_dropped_us(from, saved->name))
         return base_err_set(
             err, BASE_E_INVALID,
@@ -130,8 +130,8 @@ static int check_value_column(const struct base_table *from, const struct base_c
     return check_type(saved, live, err);
 }
 
-int node_load_check_tables(const struct base_table *from, const struct base_table *to,
-                           struct base_err *err)
+int backup_load_check_tables(const struct model_table *from, const struct model_table *to,
+                             struct base_err *err)
 {
     int rc = BASE_OK;
     if (to->view)
@@ -152,10 +152,10 @@ int node_load_check_tables(const struct base_table *from, const struct base_tabl
                           from->partition_key_count, from->clustering_count,
                           to->partition_key_count, to->clustering_count);
     for (size_t i = 0; rc == BASE_OK && i < from->column_count; i++)
-        rc = base_column_is_key(&from->columns[i])
+        rc = model_column_is_key(&from->columns[i])
                  ? check_key_column(from, to, i, err)
                  : check_value_column(from, &from->columns[i], to, err);
-    if (rc == BASE_OK && base_table_has_counters(from) != base_table_has_counters(to))
+    if (rc == BASE_OK && model_table_has_counters(from) != model_table_has_counters(to))
         rc = base_err_set(err, BASE_E_INVALID, "only one of the two has counters");
     if (rc != BASE_E_INVALID)
         return rc;
@@ -183,26 +183,26 @@ struct batch {
 
 struct loader {
     struct node_session *session;
-    const struct node_load *load;
+    const struct backup_load *load;
     struct base_err *err;
     struct column_map *columns; /* ascending by from_id */
     size_t column_count;
     int64_t ts_max; /* later data gets this timestamp, and a later deletion the one before it */
     /* The cells and the encoding of a row that is being converted. */
-    struct base_cell *cells;
+    struct model_cell *cells;
     size_t cell_cap;
     struct base_buf converted;
 
     /* The parts of the mutation that is being collected. Its rows and ranges point into `arena`. */
-    struct base_partition partition;
+    struct model_partition partition;
     struct base_arena arena;
-    struct base_mutation_row_part *rows;
-    struct base_range_deletion *ranges;
+    struct model_mutation_row_part *rows;
+    struct model_range_deletion *ranges;
     size_t row_count, row_cap, range_count, range_cap, size;
     struct base_buf mutation; /* its encoding */
     /* The start of the range deletion that is open, if any. */
     struct base_buf open_bound;
-    struct base_deletion open_deletion;
+    struct model_deletion open_deletion;
 
     struct batch batches[BATCH_COUNT];
     size_t current, batch_size;
@@ -221,14 +221,14 @@ static int compare_maps(const void *a, const void *b)
 
 static int map_columns(struct loader *l)
 {
-    const struct base_table *from = l->load->from;
+    const struct model_table *from = l->load->from;
     l->columns = calloc(from->column_count + from->dropped_count, sizeof *l->columns);
     if (!l->columns)
         return BASE_E_NOMEM;
     for (size_t i = from->partition_key_count + from->clustering_count; i < from->column_count; i++)
         l->columns[l->column_count++] = (struct column_map){
-            from->columns[i].id, base_table_column(l->load->to, from->columns[i].name)->id,
-            BASE_TS_NONE};
+            from->columns[i].id, model_table_column(l->load->to, from->columns[i].name)->id,
+            MODEL_TS_NONE};
     const size_t live_count = l->column_count;
     for (size_t i = 0; i < from->dropped_count; i++) {
         size_t at = 0;
@@ -257,34 +257,34 @@ static bool lower_timestamp(const struct loader *l, int64_t *ts, bool is_deletio
 /* Orders cells as a row does. A complex deletion has an empty path, and so comes first. */
 static int compare_cells(const void *a, const void *b)
 {
-    const struct base_cell *x = a, *y = b;
+    const struct model_cell *x = a, *y = b;
     return x->column != y->column ? (x->column > y->column) - (x->column < y->column)
                                   : base_slice_compare(x->path, y->path);
 }
 
 /* Encodes the header of `row` and the first `count` of l->cells in l->converted. */
-static int encode_row(struct loader *l, const struct base_row *row, size_t count)
+static int encode_row(struct loader *l, const struct model_row *row, size_t count)
 {
-    const bool is_live = row->flags & BASE_ROW_LIVENESS;
-    struct base_row_builder b;
+    const bool is_live = row->flags & MODEL_ROW_LIVENESS;
+    struct model_row_builder b;
     if (count > 1)
         qsort(l->cells, count, sizeof *l->cells, compare_cells);
     base_buf_reset(&l->converted);
-    int rc = base_row_begin(&b, &l->converted,
-                            is_live                          ? row->row_ts
-                            : count                          ? l->cells[0].ts
-                            : row->flags & BASE_ROW_DELETION ? row->deletion.ts
-                                                             : row->row_ts);
+    int rc = model_row_begin(&b, &l->converted,
+                             is_live                           ? row->row_ts
+                             : count                           ? l->cells[0].ts
+                             : row->flags & MODEL_ROW_DELETION ? row->deletion.ts
+                                                               : row->row_ts);
     if (rc == BASE_OK && is_live)
-        rc = base_row_put_liveness(&b, row->ttl, row->expires_s);
-    if (rc == BASE_OK && row->flags & BASE_ROW_DELETION)
-        rc = base_row_put_deletion(&b, row->deletion);
+        rc = model_row_put_liveness(&b, row->ttl, row->expires_s);
+    if (rc == BASE_OK && row->flags & MODEL_ROW_DELETION)
+        rc = model_row_put_deletion(&b, row->deletion);
     if (rc == BASE_OK && row->originals.len)
-        rc = base_row_put_originals(&b, row->originals);
+        rc = model_row_put_originals(&b, row->originals);
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
-        rc = base_row_put_cell(&b, &l->cells[i]);
+        rc = model_row_put_cell(&b, &l->cells[i]);
     if (rc == BASE_OK)
-        base_row_end(&b);
+        model_row_end(&b);
     return rc;
 }
 
@@ -293,16 +293,16 @@ static int encode_row(struct loader *l, const struct base_row *row, size_t count
 static int convert_row(struct loader *l, struct base_slice encoded, struct base_slice *out)
 {
     const struct column_map *map = l->columns, *end = map + l->column_count;
-    struct base_row row;
-    struct base_cell cell;
+    struct model_row row;
+    struct model_cell cell;
     size_t count = 0;
     bool is_changed = false;
-    if (!base_row_check(encoded) || !base_row_decode(encoded, &row))
+    if (!model_row_check(encoded) || !model_row_decode(encoded, &row))
         return BASE_E_CORRUPT;
-    struct base_row head = row; /* the cells are decoded against the original row_ts */
-    is_changed |= row.flags & BASE_ROW_LIVENESS && lower_timestamp(l, &head.row_ts, false);
+    struct model_row head = row; /* the cells are decoded against the original row_ts */
+    is_changed |= row.flags & MODEL_ROW_LIVENESS && lower_timestamp(l, &head.row_ts, false);
     is_changed |= lower_timestamp(l, &head.deletion.ts, true);
-    for (struct base_cells it = base_cells_begin(&row); base_cells_next(&it, &cell) > 0;) {
+    for (struct model_cells it = model_cells_begin(&row); model_cells_next(&it, &cell) > 0;) {
         while (map < end && map->from_id < cell.column)
             map++;
         if (map == end || map->from_id != cell.column)
@@ -312,12 +312,12 @@ static int convert_row(struct loader *l, struct base_slice encoded, struct base_
             continue;
         if (base_array_reserve((void **)&l->cells, &l->cell_cap, count + 1, sizeof cell) != BASE_OK)
             return BASE_E_NOMEM;
-        is_changed |= lower_timestamp(l, &cell.ts, cell.flags & BASE_CELL_COMPLEX_DELETION);
+        is_changed |= lower_timestamp(l, &cell.ts, cell.flags & MODEL_CELL_COMPLEX_DELETION);
         cell.column = map->to_id;
         l->cells[count++] = cell;
     }
-    int rc = l->load->latest_us ? base_overwrite_renumber_lists(l->load->to, l->cells, count,
-                                                                l->ts_max, &l->arena, &is_changed)
+    int rc = l->load->latest_us ? model_overwrite_renumber_lists(l->load->to, l->cells, count,
+                                                                 l->ts_max, &l->arena, &is_changed)
                                 : BASE_OK;
     if (rc == BASE_OK && is_changed)
         rc = encode_row(l, &head, count);
@@ -333,12 +333,12 @@ static bool waits_for_all(const struct loader *l)
     return !l->load->notes->has_missed_replica && !node_is_standalone(l->session->node);
 }
 
-static struct base_write describe_batch(const struct loader *l, const struct batch *batch)
+static struct model_write describe_batch(const struct loader *l, const struct batch *batch)
 {
-    return (struct base_write){.mutations = base_buf_view(&batch->mutations),
-                               .mutation_count = batch->count,
-                               .consistency = waits_for_all(l) ? BASE_CL_ALL : BASE_CL_QUORUM,
-                               .keeps_timestamps = true};
+    return (struct model_write){.mutations = base_buf_view(&batch->mutations),
+                                .mutation_count = batch->count,
+                                .consistency = waits_for_all(l) ? BASE_CL_ALL : BASE_CL_QUORUM,
+                                .keeps_timestamps = true};
 }
 
 static bool is_transient(int rc)
@@ -350,7 +350,7 @@ static bool is_transient(int rc)
 /* Reports the progress, and returns INTERRUPTED if the caller wants the load to end. */
 static int report_progress(struct loader *l)
 {
-    const struct node_load *load = l->load;
+    const struct backup_load *load = l->load;
     l->reported_bytes = l->total_bytes;
     if (nodei_interrupted(l->session) ||
         (load->progress && !load->progress(load->ctx, l->total_rows, l->total_bytes)))
@@ -363,7 +363,7 @@ static int write_with_retries(struct loader *l, const struct batch *batch)
 {
     long pause_ms = PAUSE_MS_MIN;
     for (int attempt = 1;; attempt++) {
-        const struct base_write spec = batch ? describe_batch(l, batch) : (struct base_write){0};
+        const struct model_write spec = batch ? describe_batch(l, batch) : (struct model_write){0};
         base_err_clear(l->err);
         int rc = batch ? node_write(l->session, l->load->to, &spec, NULL, l->err)
                        : node_txn_apply(l->session, l->err);
@@ -396,7 +396,7 @@ static int commit(struct loader *l)
 
 static int add_to_transaction(struct loader *l, const struct batch *batch)
 {
-    const struct base_write spec = describe_batch(l, batch);
+    const struct model_write spec = describe_batch(l, batch);
     int rc;
     if (spec.mutations.len > l->session->txn.buf.len_max / NODEI_SPILL_DIVISOR) {
         rc = commit(l); /* a row is too large for the transaction's buffer */
@@ -486,28 +486,28 @@ static int add_mutation(void *ctx, struct base_slice mutation)
 /* Moves the collected parts to the batches as one mutation, or as several if a row is large. */
 static int end_mutation(struct loader *l)
 {
-    struct base_partition *p = &l->partition;
-    struct base_mutation m;
+    struct model_partition *p = &l->partition;
+    struct model_mutation m;
     base_buf_reset(&l->mutation);
-    int rc = base_mutation_put(&l->mutation, l->load->to->id, p->pkey, p->deletion, p->static_row,
-                               l->ranges, l->range_count, l->rows, l->row_count);
+    int rc = model_mutation_put(&l->mutation, l->load->to->id, p->pkey, p->deletion, p->static_row,
+                                l->ranges, l->range_count, l->rows, l->row_count);
     struct base_reader in = base_reader(base_buf_view(&l->mutation));
-    if (rc == BASE_OK && (!base_mutation_decode(&in, &m) || !base_mutation_check(&m)))
+    if (rc == BASE_OK && (!model_mutation_decode(&in, &m) || !model_mutation_check(&m)))
         rc = BASE_E_CORRUPT;
-    *p = (struct base_partition){.pkey = p->pkey, .deletion = BASE_DELETION_NONE};
+    *p = (struct model_partition){.pkey = p->pkey, .deletion = MODEL_DELETION_NONE};
     l->total_rows += l->row_count;
     l->row_count = l->range_count = l->size = 0;
     base_arena_reset(&l->arena);
-    if (rc != BASE_OK || base_mutation_is_empty(&m))
+    if (rc != BASE_OK || model_mutation_is_empty(&m))
         return describe_failure(l, rc);
-    return l->mutation.len > BASE_SPLIT_BYTES
-               ? base_mutation_split(&m, BASE_SPLIT_BYTES, add_mutation, l, l->err)
+    return l->mutation.len > MODEL_SPLIT_BYTES
+               ? model_mutation_split(&m, MODEL_SPLIT_BYTES, add_mutation, l, l->err)
                : add_mutation(l, base_buf_view(&l->mutation));
 }
 
-static int add_row(struct loader *l, const struct base_item *item)
+static int add_row(struct loader *l, const struct model_item *item)
 {
-    struct base_mutation_row_part part = {0};
+    struct model_mutation_row_part part = {0};
     if (l->row_count && base_slice_compare(l->rows[l->row_count - 1].ckey, item->ckey) >= 0)
         return BASE_E_CORRUPT;
     int rc = base_array_reserve((void **)&l->rows, &l->row_cap, l->row_count + 1, sizeof part);
@@ -522,10 +522,10 @@ static int add_row(struct loader *l, const struct base_item *item)
 }
 
 /* Adds the range deletion that the marker closes, and remembers the one that it opens. */
-static int add_marker(struct loader *l, const struct base_item *item)
+static int add_marker(struct loader *l, const struct model_item *item)
 {
-    if (!base_deletion_is_none(l->open_deletion)) {
-        struct base_range_deletion range = {.deletion = l->open_deletion};
+    if (!model_deletion_is_none(l->open_deletion)) {
+        struct model_range_deletion range = {.deletion = l->open_deletion};
         if (base_array_reserve((void **)&l->ranges, &l->range_cap, l->range_count + 1,
                                sizeof range) != BASE_OK ||
             base_arena_copy(&l->arena, base_buf_view(&l->open_bound), &range.lo) != BASE_OK ||
@@ -540,26 +540,26 @@ static int add_marker(struct loader *l, const struct base_item *item)
     return base_buf_put_slice(&l->open_bound, item->ckey);
 }
 
-static int load_partition(struct loader *l, struct base_source *source)
+static int load_partition(struct loader *l, struct model_source *source)
 {
     struct base_slice *static_row = &l->partition.static_row;
-    struct base_item item;
+    struct model_item item;
     lower_timestamp(l, &l->partition.deletion.ts, true);
     int rc =
         describe_failure(l, static_row->len ? convert_row(l, *static_row, static_row) : BASE_OK);
     while (rc == BASE_OK && (rc = source->ops->next(source, &item, l->err)) == BASE_OK &&
-           item.kind != BASE_ITEM_END) {
-        rc = describe_failure(l, item.kind == BASE_ITEM_ROW ? add_row(l, &item)
-                                                            : add_marker(l, &item));
+           item.kind != MODEL_ITEM_END) {
+        rc = describe_failure(l, item.kind == MODEL_ITEM_ROW ? add_row(l, &item)
+                                                             : add_marker(l, &item));
         if (rc == BASE_OK && l->size >= l->batch_size)
             rc = end_mutation(l);
     }
-    if (rc == BASE_OK && !base_deletion_is_none(l->open_deletion))
+    if (rc == BASE_OK && !model_deletion_is_none(l->open_deletion))
         rc = base_err_set(l->err, BASE_E_CORRUPT, "a saved range deletion has no end");
     return rc == BASE_OK ? end_mutation(l) : rc;
 }
 
-static int load_partitions(struct loader *l, struct base_source *source)
+static int load_partitions(struct loader *l, struct model_source *source)
 {
     int rc = describe_failure(l, map_columns(l));
     while (rc == BASE_OK &&
@@ -579,16 +579,16 @@ static int load_partitions(struct loader *l, struct base_source *source)
 
 static void init_loader(struct loader *l)
 {
-    const struct base_table *to = l->load->to;
+    const struct model_table *to = l->load->to;
     const bool is_slow = to->view_count || to->options.transactional;
     /* A batch can reach twice its nominal size. */
     const size_t size_max = l->session->txn.buf.len_max / NODEI_SPILL_DIVISOR / 4;
     l->uses_transactions =
-        node_is_standalone(l->session->node) && !is_slow && !base_table_has_counters(to);
+        node_is_standalone(l->session->node) && !is_slow && !model_table_has_counters(to);
     l->batch_size = is_slow ? SLOW_BATCH_SIZE : BATCH_SIZE;
     if (l->uses_transactions && l->batch_size > size_max)
         l->batch_size = size_max;
-    l->open_deletion = BASE_DELETION_NONE;
+    l->open_deletion = MODEL_DELETION_NONE;
     l->ts_max = l->load->latest_us;
     for (size_t i = 0; i < to->dropped_count; i++) /* a drop must not hide the lowered cells */
         if (to->dropped[i].dropped_us >= l->ts_max - 1)
@@ -622,15 +622,15 @@ static void fini_loader(struct loader *l)
     free(l->columns);
 }
 
-int node_load_source(struct node_session *session, const struct node_load *load,
-                     struct base_source *source, struct base_err *err)
+int backup_load_source(struct node_session *session, const struct backup_load *load,
+                       struct model_source *source, struct base_err *err)
 {
     BASE_ASSERT(!session->txn.open);
     if (session->node->foreign)
         return base_err_set(err, BASE_E_INVALID,
                             "cannot load saved rows over cassandra://, which cannot carry counter "
                             "shards or deletion times; connect with http://");
-    int rc = node_load_check_tables(load->from, load->to, err);
+    int rc = backup_load_check_tables(load->from, load->to, err);
     if (rc == BASE_OK)
         rc = node_prepare_write(session, err);
     if (rc != BASE_OK)

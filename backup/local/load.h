@@ -6,31 +6,31 @@
 #include "base/bytes.h"
 
 struct base_err;
-struct base_keyspace;
-struct base_source;
-struct base_table;
+struct model_keyspace;
+struct model_source;
+struct model_table;
 struct cql_resource;
 struct node_session;
 
-#define NODE_LOAD_MISSED_REPLICA_TEXT                                                              \
+#define BACKUP_LOAD_MISSED_REPLICA_TEXT                                                            \
     "a replica was down or did not respond, so it may lack rows, which reads at ONE would miss; "  \
     "run `ringlet repair` when all nodes are up"
 
 /* What loads have to tell the user. They only set the members, so several may share one. */
-struct node_load_notes {
-    bool has_missed_replica; /* see NODE_LOAD_MISSED_REPLICA_TEXT */
+struct backup_load_notes {
+    bool has_missed_replica; /* see BACKUP_LOAD_MISSED_REPLICA_TEXT */
     bool has_lowered_timestamps;
 };
 
-struct node_load {
-    const struct base_table *from; /* the table as it was when the rows were saved */
-    const struct base_table *to;
+struct backup_load {
+    const struct model_table *from; /* the table as it was when the rows were saved */
+    const struct model_table *to;
     /* If not 0, later timestamps and positions in lists are moved back to this time, so that
      * subsequent writes prevail. A repeated load must use the same time. The source must be merged
      * and hold all rows that the table is to have, because only the order of data and the
      * deletions that cover it is preserved. */
     int64_t latest_us;
-    struct node_load_notes *notes;
+    struct backup_load_notes *notes;
     /* Called with the load's totals after every mebibyte or so and at the end; may be NULL. If it
      * returns false before the end, the load fails with INTERRUPTED. */
     bool (*progress)(void *ctx, uint64_t rows, uint64_t bytes);
@@ -42,8 +42,8 @@ struct node_load {
  * type may have another name and additional fields. `to` must not have dropped one of these columns
  * later than `from` did, because that hides older cells. Neither table may be a materialized
  * view. */
-BASE_MUST int node_load_check_tables(const struct base_table *from, const struct base_table *to,
-                                     struct base_err *err);
+BASE_MUST int backup_load_check_tables(const struct model_table *from, const struct model_table *to,
+                                       struct base_err *err);
 /* Writes all of `source`, which includes tombstones, to load->to. Timestamps, expiry times and
  * counter shards stay as they are, so repeating a load changes nothing. In a cluster, the load
  * waits for all replicas until it has missed one, and then for a quorum. Columns are matched by
@@ -52,36 +52,22 @@ BASE_MUST int node_load_check_tables(const struct base_table *from, const struct
  * ownership of `source`. Timeouts and overload are retried. After a failure some of the rows may
  * have been written. Returns INVALID for a cassandra:// connection, and CORRUPT for a row that is
  * malformed or has a column that `from` never had. */
-BASE_MUST int node_load_source(struct node_session *session, const struct node_load *load,
-                               struct base_source *source, struct base_err *err);
+BASE_MUST int backup_load_source(struct node_session *session, const struct backup_load *load,
+                                 struct model_source *source, struct base_err *err);
 
-/* Creates an empty keyspace with the name, the options and the ID of `keyspace`. Returns the errors
- * of base_schema_apply(). */
-BASE_MUST int node_load_create_keyspace(struct node_session *session,
-                                        const struct base_keyspace *keyspace, struct base_err *err);
 /* Creates a table or materialized view exactly as defined, including its indexes, its column IDs
  * and any options that only older releases accepted in CQL. It gets a new ID, but keeps the SQLite
  * database that owns it. The times of its dropped columns are lowered to the clock, so that they
- * hide no later write. Returns the errors of base_schema_apply(). */
-BASE_MUST int node_load_create_table(struct node_session *session, const struct base_table *table,
-                                     struct base_err *err);
+ * hide no later write. Returns the errors of model_schema_apply(). */
+BASE_MUST int backup_load_create_table(struct node_session *session,
+                                       const struct model_table *table, struct base_err *err);
 /* Gives existing tables and views new names in one atomic schema change, which drops the tables
  * that have those names, with their views. Each of `tables` is the new definition of the table that
- * has its ID, and a view follows its base table. Returns the errors of base_schema_apply(), and
+ * has its ID, and a view follows its base table. Returns the errors of model_schema_apply(), and
  * INVALID if a guardrail or a member of an older release prevents the change. A `count` of 0 only
  * tests for the latter. */
-BASE_MUST int node_load_replace_tables(struct node_session *session,
-                                       const struct base_table *tables, size_t count,
-                                       struct base_err *err);
-/* Creates the keyspace system_auth and its tables unless they exist, so that roles can be written
- * to a store or a cluster that has not served clients yet. */
-BASE_MUST int node_create_auth_tables(struct node_session *session, struct base_err *err);
-/* Adds the columns that bind grants to IDs to those tables, unless they exist. */
-BASE_MUST int node_create_grant_columns(struct node_session *session, struct base_err *err);
-/* Sets the IDs of the keyspace or table that `resource` names, and *epoch to an epoch at which it
- * exists. With `may_give_id`, a keyspace without an ID gets one. Returns NOTFOUND, without setting
- * `err`, if it does not exist. */
-BASE_MUST int node_identify_resource(struct node_session *session, struct cql_resource *resource,
-                                     bool may_give_id, uint64_t *epoch, struct base_err *err);
+BASE_MUST int backup_load_replace_tables(struct node_session *session,
+                                         const struct model_table *tables, size_t count,
+                                         struct base_err *err);
 
 #endif

@@ -6,43 +6,43 @@
 #include "node/session/ddl.h"
 
 /* Returns EXISTS if the definition that is to own `table` uses a table of another name. */
-static int check_not_renamed(const struct base_schema *schema, const struct base_table *table,
+static int check_not_renamed(const struct model_schema *schema, const struct model_table *table,
                              struct base_err *err)
 {
-    const struct base_table *twin = node_find_by_original_id(schema, node_get_original_id(table));
+    const struct model_table *twin = node_find_by_original_id(schema, node_get_original_id(table));
     if (!twin || base_slice_equal(twin->name, table->name) || base_uuid_equal(twin->id, table->id))
         return BASE_OK;
     return base_err_set(err, BASE_E_EXISTS, "%.*s was renamed to %.*s meanwhile",
                         BASE_SLICE_ARG(table->name), BASE_SLICE_ARG(twin->name));
 }
 
-static struct base_change make_change(enum base_change_kind kind, const struct base_table *table)
+static struct model_change make_change(enum model_change_kind kind, const struct model_table *table)
 {
-    return (struct base_change){.kind = kind,
-                                .keyspace = table->keyspace,
-                                .name = table->name,
-                                .table_new = kind == BASE_CHANGE_TABLE_DROP ? NULL : table,
-                                .table_id = table->id};
+    return (struct model_change){.kind = kind,
+                                 .keyspace = table->keyspace,
+                                 .name = table->name,
+                                 .table_new = kind == MODEL_CHANGE_TABLE_DROP ? NULL : table,
+                                 .table_id = table->id};
 }
 
 /* Creating a table. */
 
 /* Implements nodei_ddl_fn for the table at `ctx`. */
 static int build_creation(struct node_session *session, struct base_arena *arena,
-                          const struct base_schema *schema, void *ctx, struct base_change *change,
+                          const struct model_schema *schema, void *ctx, struct model_change *change,
                           bool *nothing, struct base_err *err)
 {
     (void)session, (void)arena;
-    *change = make_change(BASE_CHANGE_TABLE_CREATE, ctx);
+    *change = make_change(MODEL_CHANGE_TABLE_CREATE, ctx);
     change->expected_epoch = schema->epoch;
     *nothing = false;
     return check_not_renamed(schema, ctx, err);
 }
 
 /* A load leaves out the cells that a drop hides, so the time of the drop can be lowered. */
-static int lower_drop_times(struct base_arena *arena, struct base_table *table, int64_t now_us)
+static int lower_drop_times(struct base_arena *arena, struct model_table *table, int64_t now_us)
 {
-    struct base_dropped_column *dropped =
+    struct model_dropped_column *dropped =
         base_arena_alloc(arena, (table->dropped_count + 1) * sizeof *dropped);
     if (!dropped)
         return BASE_E_NOMEM;
@@ -55,10 +55,10 @@ static int lower_drop_times(struct base_arena *arena, struct base_table *table, 
     return BASE_OK;
 }
 
-int node_load_create_table(struct node_session *session, const struct base_table *table,
-                           struct base_err *err)
+int backup_load_create_table(struct node_session *session, const struct model_table *table,
+                             struct base_err *err)
 {
-    struct base_table copy = *table;
+    struct model_table copy = *table;
     struct base_arena arena;
     base_arena_init(&arena);
     copy.truncated_us = INT64_MIN;
@@ -75,17 +75,17 @@ int node_load_create_table(struct node_session *session, const struct base_table
 /* Replacing tables. */
 
 struct replacement {
-    const struct base_table *tables;
+    const struct model_table *tables;
     size_t count;
 };
 
 /* Returns whether one of the new tables takes the name of `old`, or of its base table. */
-static bool is_replaced(const struct replacement *r, const struct base_schema *schema,
-                        const struct base_table *old)
+static bool is_replaced(const struct replacement *r, const struct model_schema *schema,
+                        const struct model_table *old)
 {
-    const struct base_table *table =
-        old->view ? base_schema_table_by_id(schema, old->view->table_id) : old;
-    for (const struct base_table *t = r->tables; t < r->tables + r->count; t++)
+    const struct model_table *table =
+        old->view ? model_schema_table_by_id(schema, old->view->table_id) : old;
+    for (const struct model_table *t = r->tables; t < r->tables + r->count; t++)
         if (!t->view && base_slice_equal(t->keyspace, old->keyspace) &&
             (base_slice_equal(t->name, old->name) || base_slice_equal(t->name, table->name)))
             return true;
@@ -94,11 +94,11 @@ static bool is_replaced(const struct replacement *r, const struct base_schema *s
 
 /* Implements nodei_ddl_fn for the replacement at `ctx`. */
 static int build_replacement(struct node_session *session, struct base_arena *arena,
-                             const struct base_schema *schema, void *ctx,
-                             struct base_change *change, bool *nothing, struct base_err *err)
+                             const struct model_schema *schema, void *ctx,
+                             struct model_change *change, bool *nothing, struct base_err *err)
 {
     const struct replacement *r = ctx;
-    struct base_change *parts =
+    struct model_change *parts =
         base_arena_alloc(arena, (schema->table_count + r->count + 1) * sizeof *parts);
     size_t count = 0;
     (void)session;
@@ -106,23 +106,23 @@ static int build_replacement(struct node_session *session, struct base_arena *ar
         return base_err_no_memory(err, NULL);
     for (size_t i = 0; i < schema->table_count; i++)
         if (is_replaced(r, schema, schema->tables_by_id[i]))
-            parts[count++] = make_change(BASE_CHANGE_TABLE_DROP, schema->tables_by_id[i]);
-    for (const struct base_table *t = r->tables; t < r->tables + r->count; t++) {
+            parts[count++] = make_change(MODEL_CHANGE_TABLE_DROP, schema->tables_by_id[i]);
+    for (const struct model_table *t = r->tables; t < r->tables + r->count; t++) {
         const int rc = check_not_renamed(schema, t, err);
         if (rc != BASE_OK)
             return rc;
-        parts[count++] = make_change(BASE_CHANGE_TABLE_ALTER, t);
+        parts[count++] = make_change(MODEL_CHANGE_TABLE_ALTER, t);
     }
-    *change = (struct base_change){.kind = BASE_CHANGE_TABLES_REPLACE,
-                                   .expected_epoch = schema->epoch,
-                                   .parts = parts,
-                                   .part_count = count};
+    *change = (struct model_change){.kind = MODEL_CHANGE_TABLES_REPLACE,
+                                    .expected_epoch = schema->epoch,
+                                    .parts = parts,
+                                    .part_count = count};
     *nothing = false;
     return BASE_OK;
 }
 
-int node_load_replace_tables(struct node_session *session, const struct base_table *tables,
-                             size_t count, struct base_err *err)
+int backup_load_replace_tables(struct node_session *session, const struct model_table *tables,
+                               size_t count, struct base_err *err)
 {
     return nodei_run_ddl(session, build_replacement, &(struct replacement){tables, count}, err);
 }

@@ -12,8 +12,8 @@ enum { DEFAULT_FACTOR = 3 };
 
 /* Topologies. */
 
-struct cql_datacenter *node_topology_find(const struct node_topology *topology,
-                                          struct base_slice dc)
+struct cql_datacenter *backup_topology_find(const struct backup_topology *topology,
+                                            struct base_slice dc)
 {
     for (size_t i = 0; i < topology->dc_count; i++)
         if (base_slice_equal(topology->dcs[i].name, dc))
@@ -21,9 +21,9 @@ struct cql_datacenter *node_topology_find(const struct node_topology *topology,
     return NULL;
 }
 
-void node_topology_add(struct node_topology *topology, struct base_slice dc, bool is_down)
+void backup_topology_add(struct backup_topology *topology, struct base_slice dc, bool is_down)
 {
-    struct cql_datacenter *found = node_topology_find(topology, dc);
+    struct cql_datacenter *found = backup_topology_find(topology, dc);
     if (!found) {
         found = &topology->dcs[topology->dc_count++];
         *found = (struct cql_datacenter){.name = dc};
@@ -32,7 +32,7 @@ void node_topology_add(struct node_topology *topology, struct base_slice dc, boo
     found->down += is_down;
 }
 
-unsigned node_topology_count_members(const struct node_topology *topology)
+unsigned backup_topology_count_members(const struct backup_topology *topology)
 {
     unsigned count = topology->dc_count == 0;
     for (size_t i = 0; i < topology->dc_count; i++)
@@ -44,42 +44,42 @@ unsigned node_topology_count_members(const struct node_topology *topology)
 
 static int compare_options(const void *a, const void *b)
 {
-    return base_slice_compare(((const struct base_option *)a)->key,
-                              ((const struct base_option *)b)->key);
+    return base_slice_compare(((const struct model_option *)a)->key,
+                              ((const struct model_option *)b)->key);
 }
 
-int node_replication_get_default(const struct node_topology *topology, struct base_arena *arena,
-                                 struct base_options *out)
+int backup_replication_get_default(const struct backup_topology *topology, struct base_arena *arena,
+                                   struct model_options *out)
 {
     static const char *const factors[DEFAULT_FACTOR] = {"1", "2", "3"};
-    struct base_option *items = base_arena_alloc(arena, (topology->dc_count + 2) * sizeof *items);
+    struct model_option *items = base_arena_alloc(arena, (topology->dc_count + 2) * sizeof *items);
     if (!items)
         return BASE_E_NOMEM;
-    if (node_topology_count_members(topology) == 1) {
-        items[0] = (struct base_option){CLASS_KEY, BASE_SLICE_LIT("SimpleStrategy")};
-        items[1] = (struct base_option){FACTOR_KEY, BASE_SLICE_LIT("1")};
-        *out = (struct base_options){items, 2};
+    if (backup_topology_count_members(topology) == 1) {
+        items[0] = (struct model_option){CLASS_KEY, BASE_SLICE_LIT("SimpleStrategy")};
+        items[1] = (struct model_option){FACTOR_KEY, BASE_SLICE_LIT("1")};
+        *out = (struct model_options){items, 2};
         return BASE_OK;
     }
-    items[0] = (struct base_option){CLASS_KEY, BASE_SLICE_LIT("NetworkTopologyStrategy")};
+    items[0] = (struct model_option){CLASS_KEY, BASE_SLICE_LIT("NetworkTopologyStrategy")};
     for (size_t i = 0; i < topology->dc_count; i++) {
         const struct cql_datacenter *dc = &topology->dcs[i];
         const unsigned factor = dc->members < DEFAULT_FACTOR ? dc->members : DEFAULT_FACTOR;
-        items[i + 1] = (struct base_option){dc->name, base_slice_str(factors[factor - 1])};
+        items[i + 1] = (struct model_option){dc->name, base_slice_str(factors[factor - 1])};
     }
     qsort(items, topology->dc_count + 1, sizeof *items, compare_options);
-    *out = (struct base_options){items, topology->dc_count + 1};
+    *out = (struct model_options){items, topology->dc_count + 1};
     return BASE_OK;
 }
 
 /* Returns true if the options ask for one replica in all. */
-static bool has_one_replica(const struct base_options *replication, size_t dc_count)
+static bool has_one_replica(const struct model_options *replication, size_t dc_count)
 {
     const bool is_simple =
-        base_slice_equal(base_options_get(replication, "class"), BASE_SLICE_LIT("SimpleStrategy"));
+        base_slice_equal(model_options_get(replication, "class"), BASE_SLICE_LIT("SimpleStrategy"));
     size_t count = 0;
     for (size_t i = 0; i < replication->count; i++) {
-        const struct base_option *o = &replication->items[i];
+        const struct model_option *o = &replication->items[i];
         if (base_slice_equal(o->key, CLASS_KEY) || base_slice_equal(o->value, BASE_SLICE_LIT("0")))
             continue;
         if (!base_slice_equal(o->value, BASE_SLICE_LIT("1")))
@@ -89,24 +89,25 @@ static bool has_one_replica(const struct base_options *replication, size_t dc_co
     return count == 1;
 }
 
-bool node_replication_is_default(const struct base_keyspace *keyspace, size_t member_count)
+bool backup_replication_is_default(const struct model_keyspace *keyspace, size_t member_count)
 {
     return keyspace->grows ||
            (member_count == 1 && has_one_replica(&keyspace->replication, 1) &&
             base_slice_equal(keyspace->name, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)));
 }
 
-int node_replication_put_warning(const struct base_keyspace *keyspace,
-                                 const struct node_topology *topology, struct base_buf *out)
+int backup_replication_put_warning(const struct model_keyspace *keyspace,
+                                   const struct backup_topology *topology, struct base_buf *out)
 {
     if (base_slice_equal(keyspace->name, BASE_SLICE_LIT("system_auth")) ||
-        base_keyspace_is_diagnostic(keyspace->name) || node_topology_count_members(topology) == 1 ||
+        model_keyspace_is_diagnostic(keyspace->name) ||
+        backup_topology_count_members(topology) == 1 ||
         !has_one_replica(&keyspace->replication, topology->dc_count))
         return BASE_OK;
     struct base_arena arena;
-    struct base_options replication;
+    struct model_options replication;
     base_arena_init(&arena);
-    int rc = node_replication_get_default(topology, &arena, &replication);
+    int rc = backup_replication_get_default(topology, &arena, &replication);
     if (rc == BASE_OK)
         rc = base_buf_printf(out,
                              "keyspace %.*s has one replica, so each node is the only holder of "

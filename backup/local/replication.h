@@ -3,42 +3,42 @@
 #ifndef BACKUP_LOCAL_REPLICATION_H
 #define BACKUP_LOCAL_REPLICATION_H
 
-#include "model/schema/schema.h"
 #include "cql/core/context.h"
+#include "model/schema/schema.h"
 
 /* The data centres of a cluster, without the members that are leaving. A standalone store has
  * none. */
-struct node_topology {
+struct backup_topology {
     struct cql_datacenter *dcs;
     size_t dc_count;
 };
 
 /* Counts a member of the data centre `dc`, which is borrowed. The array must have room for another
  * data centre. */
-void node_topology_add(struct node_topology *topology, struct base_slice dc, bool is_down);
+void backup_topology_add(struct backup_topology *topology, struct base_slice dc, bool is_down);
 /* Returns the data centre with this name, or NULL. */
-struct cql_datacenter *node_topology_find(const struct node_topology *topology,
-                                          struct base_slice dc);
+struct cql_datacenter *backup_topology_find(const struct backup_topology *topology,
+                                            struct base_slice dc);
 /* Returns the number of members, which is 1 for a standalone store. */
-unsigned node_topology_count_members(const struct node_topology *topology);
+unsigned backup_topology_count_members(const struct backup_topology *topology);
 
 /* Sets *out to options in `arena` that give each data centre one replica for each member, up to
  * three. Returns OK or NOMEM. */
-BASE_MUST int node_replication_get_default(const struct node_topology *topology,
-                                           struct base_arena *arena, struct base_options *out);
+BASE_MUST int backup_replication_get_default(const struct backup_topology *topology,
+                                             struct base_arena *arena, struct model_options *out);
 /* Returns true if no user has chosen the replication of `keyspace`, whose store or cluster has
  * `member_count` members. Release 0.3.0 did not record that, so `public` also qualifies if it has
  * one replica on a single node. */
-bool node_replication_is_default(const struct base_keyspace *keyspace, size_t member_count);
+bool backup_replication_is_default(const struct model_keyspace *keyspace, size_t member_count);
 /* Appends a warning, with the statement that remedies it, if the user keyspace has one replica
  * although `topology` has several members. Otherwise appends nothing. May fail with NOMEM or
  * LIMIT. */
-BASE_MUST int node_replication_put_warning(const struct base_keyspace *keyspace,
-                                           const struct node_topology *topology,
-                                           struct base_buf *out);
+BASE_MUST int backup_replication_put_warning(const struct model_keyspace *keyspace,
+                                             const struct backup_topology *topology,
+                                             struct base_buf *out);
 
 /* Ends a message that reports the replication of a new keyspace. */
-#define NODE_REPLICATION_ADVICE                                                                    \
+#define BACKUP_REPLICATION_ADVICE                                                                  \
     "; to choose another, run ALTER KEYSPACE, or create the keyspace beforehand"
 
 #endif

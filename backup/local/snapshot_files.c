@@ -1,13 +1,13 @@
 /* Writes and reads the files of one table's snapshot (snapshot_files.h). */
 #include "backup/local/snapshot_files.h"
 
+#include "backup/local/snapshots.h"
 #include "base/checksum.h"
 #include "base/fs.h"
 #include "base/json.h"
-#include "model/type/type.h"
 #include "cql/ddl/describe.h"
 #include "lsm/core/snapshot.h"
-#include "backup/local/snapshots.h"
+#include "model/type/type.h"
 #include "node/core/core.h"
 #include "node/query/owned_tables.h"
 #include "ring/members.h"
@@ -19,7 +19,7 @@ enum { SCHEMA_FORMAT_WITHOUT_FILES = 1, SCHEMA_FORMAT = 2, CHECKSUM_SIZE = 8, DI
 
 /* Names and whole files. */
 
-const char *nodei_join_path(char path[NODEI_PATH_LEN_MAX], const char *dir, const char *name)
+const char *backupi_join_path(char path[NODEI_PATH_LEN_MAX], const char *dir, const char *name)
 {
     const size_t dir_len = strlen(dir), name_len = strlen(name);
     if (dir_len == 0 || dir_len + 1 + name_len >= NODEI_PATH_LEN_MAX) {
@@ -46,24 +46,24 @@ static bool is_named(const char *name, const char *stem, const char *extension)
     return strncmp(name, stem, strlen(stem)) == 0 && has_extension(name + strlen(stem), extension);
 }
 
-bool nodei_is_sstable_name(const char *name)
+bool backupi_is_sstable_name(const char *name)
 {
     const size_t digits = strspn(name, "0123456789");
     return digits > 0 && has_extension(name + digits, ".sst");
 }
 
-bool nodei_is_snapshot_file_name(const char *name)
+bool backupi_is_snapshot_file_name(const char *name)
 {
-    return strcmp(name, NODEI_SNAPSHOT_MANIFEST) == 0 || strcmp(name, SCHEMA_CQL) == 0 ||
+    return strcmp(name, BACKUPI_SNAPSHOT_MANIFEST) == 0 || strcmp(name, SCHEMA_CQL) == 0 ||
            is_named(name, "keyspace", ".cql") || is_named(name, "schema", ".bin") ||
-           nodei_is_sstable_name(name);
+           backupi_is_sstable_name(name);
 }
 
 /* Writes the name of a file that has the contents `bytes` to `name`, and returns it. */
-static const char *name_by_contents(char name[NODEI_SNAPSHOT_NAME_SIZE], const char *stem,
+static const char *name_by_contents(char name[BACKUPI_SNAPSHOT_NAME_SIZE], const char *stem,
                                     const struct base_buf *bytes, const char *extension)
 {
-    snprintf(name, NODEI_SNAPSHOT_NAME_SIZE, "%s" DIGEST_FORMAT "%s", stem,
+    snprintf(name, BACKUPI_SNAPSHOT_NAME_SIZE, "%s" DIGEST_FORMAT "%s", stem,
              (unsigned long long)base_checksum(bytes->data, bytes->len), extension);
     return name;
 }
@@ -78,7 +78,7 @@ static int write_file(struct base_fs *fs, const char *dir, const char *name, int
     if (encode_rc != BASE_OK)
         return base_err_set(err, encode_rc, "cannot encode %s: %s", name,
                             base_err_describe(encode_rc));
-    int rc = base_fs_open(fs, nodei_join_path(path, dir, name),
+    int rc = base_fs_open(fs, backupi_join_path(path, dir, name),
                           BASE_OPEN_WRITE | BASE_OPEN_CREATE | BASE_OPEN_EXCLUSIVE, &file, err);
     if (rc == BASE_OK)
         rc = base_file_write(file, 0, bytes->data, bytes->len, err);
@@ -112,8 +112,8 @@ static int read_file(struct base_fs *fs, const char *path, struct base_buf *byte
 /* The schema file. */
 
 /* Appends the token ranges for which the node serves reads in the keyspace. */
-static int encode_owned_ranges(const struct nodei_snapshot_origin *origin,
-                               const struct base_keyspace *keyspace, struct base_buf *out)
+static int encode_owned_ranges(const struct backupi_snapshot_origin *origin,
+                               const struct model_keyspace *keyspace, struct base_buf *out)
 {
     const struct base_uuid host_id = origin->node->identity.host_id;
     struct ring_placement *placement = NULL;
@@ -139,27 +139,28 @@ static int encode_owned_ranges(const struct nodei_snapshot_origin *origin,
 }
 
 /* Appends a schema that has only the table, the base table of a view, and the keyspace's types. */
-static int encode_definition(const struct base_schema *schema, const struct base_keyspace *keyspace,
-                             const struct base_table *table, struct base_buf *out)
+static int encode_definition(const struct model_schema *schema,
+                             const struct model_keyspace *keyspace, const struct model_table *table,
+                             struct base_buf *out)
 {
-    const struct base_table *tables[2];
-    struct base_keyspace reduced = *keyspace;
+    const struct model_table *tables[2];
+    struct model_keyspace reduced = *keyspace;
     reduced.tables = tables;
     reduced.table_count = 0;
     for (size_t i = 0; i < keyspace->table_count; i++)
         if (keyspace->tables[i] == table ||
             (table->view && base_uuid_equal(keyspace->tables[i]->id, table->view->table_id)))
             tables[reduced.table_count++] = keyspace->tables[i];
-    return base_schema_encode(&(struct base_schema){.epoch = schema->epoch,
-                                                    .keyspaces = &reduced,
-                                                    .keyspace_count = 1,
-                                                    .tables_by_id = tables,
-                                                    .table_count = reduced.table_count},
-                              out);
+    return model_schema_encode(&(struct model_schema){.epoch = schema->epoch,
+                                                      .keyspaces = &reduced,
+                                                      .keyspace_count = 1,
+                                                      .tables_by_id = tables,
+                                                      .table_count = reduced.table_count},
+                               out);
 }
 
-static int encode_schema(const struct nodei_snapshot_origin *origin,
-                         const struct base_keyspace *keyspace, const struct base_table *table,
+static int encode_schema(const struct backupi_snapshot_origin *origin,
+                         const struct model_keyspace *keyspace, const struct model_table *table,
                          struct base_slice files, struct base_buf *out)
 {
     int rc = base_buf_put_u8(out, SCHEMA_FORMAT);
@@ -174,7 +175,7 @@ static int encode_schema(const struct nodei_snapshot_origin *origin,
     return rc == BASE_OK ? base_buf_put_le64(out, base_checksum(out->data, out->len)) : rc;
 }
 
-static int decode_owned_ranges(struct base_reader *in, struct nodei_snapshot_schema *out)
+static int decode_owned_ranges(struct base_reader *in, struct backupi_snapshot_schema *out)
 {
     uint64_t count, bound;
     if (!base_get_varint(in, &count) || count > base_reader_left(in) / (2 * sizeof bound))
@@ -196,7 +197,7 @@ static bool is_json_array(struct base_slice value)
     return value.len > 0 && value.data[0] == '[';
 }
 
-static int decode_schema(struct base_slice bytes, struct nodei_snapshot_schema *out)
+static int decode_schema(struct base_slice bytes, struct backupi_snapshot_schema *out)
 {
     struct base_slice id_bytes;
     struct base_uuid id;
@@ -218,14 +219,14 @@ static int decode_schema(struct base_slice bytes, struct nodei_snapshot_schema *
         (!base_get_bytes(&in, &out->files) || !is_json_array(out->files)))
         rc = BASE_E_CORRUPT;
     if (rc == BASE_OK)
-        rc = base_schema_decode(base_slice(in.p, base_reader_left(&in)), &out->schema, NULL);
-    if (rc == BASE_OK && !(out->table = base_schema_table_by_id(out->schema, id)))
+        rc = model_schema_decode(base_slice(in.p, base_reader_left(&in)), &out->schema, NULL);
+    if (rc == BASE_OK && !(out->table = model_schema_table_by_id(out->schema, id)))
         rc = BASE_E_CORRUPT;
     return rc;
 }
 
 struct schema_search {
-    char name[NODEI_SNAPSHOT_NAME_SIZE];
+    char name[BACKUPI_SNAPSHOT_NAME_SIZE];
     size_t count;
 };
 
@@ -240,28 +241,28 @@ static int note_schema_file(void *ctx, const char *name)
 /* Takes the list of SSTables from the manifest, because the schema file of release 0.3.0 has
  * none. */
 static int read_files_from_manifest(struct base_fs *fs, const char *dir,
-                                    struct nodei_snapshot_schema *out, struct base_err *err)
+                                    struct backupi_snapshot_schema *out, struct base_err *err)
 {
-    struct nodei_snapshot_manifest manifest;
-    const int rc = nodei_snapshot_read_manifest(fs, dir, &manifest, err);
+    struct backupi_snapshot_manifest manifest;
+    const int rc = backupi_snapshot_read_manifest(fs, dir, &manifest, err);
     base_buf_fini(&out->bytes);
     out->bytes = manifest.text;
     out->files = manifest.files;
     if (rc != BASE_E_NOTFOUND)
         return rc;
     return base_err_set(err, BASE_E_INVALID,
-                        "%s is a snapshot of release 0.3.0 without " NODEI_SNAPSHOT_MANIFEST
+                        "%s is a snapshot of release 0.3.0 without " BACKUPI_SNAPSHOT_MANIFEST
                         "; if no SSTable is missing, create that file with their names: "
                         "{\"files\": [...], \"created_at\": null, \"expires_at\": null}",
                         dir);
 }
 
-int nodei_snapshot_read_schema(struct base_fs *fs, const char *dir,
-                               struct nodei_snapshot_schema *out, struct base_err *err)
+int backupi_snapshot_read_schema(struct base_fs *fs, const char *dir,
+                                 struct backupi_snapshot_schema *out, struct base_err *err)
 {
     char path[NODEI_PATH_LEN_MAX];
     struct schema_search search = {0};
-    *out = (struct nodei_snapshot_schema){0};
+    *out = (struct backupi_snapshot_schema){0};
     int rc = base_fs_list(fs, dir, note_schema_file, &search, err);
     if (rc == BASE_OK && search.count == 0)
         rc = base_err_set(err, BASE_E_NOTFOUND, "%s has no schema-*.bin", dir);
@@ -271,7 +272,7 @@ int nodei_snapshot_read_schema(struct base_fs *fs, const char *dir,
                           "its own",
                           dir, search.count);
     if (rc == BASE_OK)
-        rc = read_file(fs, nodei_join_path(path, dir, search.name), &out->bytes, err);
+        rc = read_file(fs, backupi_join_path(path, dir, search.name), &out->bytes, err);
     if (rc == BASE_OK && (rc = decode_schema(base_buf_view(&out->bytes), out)) != BASE_OK)
         base_err_set(err, rc, "cannot decode %s: %s", path,
                      rc == BASE_E_VERSION ? "a newer release has written it"
@@ -279,25 +280,25 @@ int nodei_snapshot_read_schema(struct base_fs *fs, const char *dir,
     return rc == BASE_OK && !out->files.len ? read_files_from_manifest(fs, dir, out, err) : rc;
 }
 
-void nodei_snapshot_schema_fini(struct nodei_snapshot_schema *schema)
+void backupi_snapshot_schema_fini(struct backupi_snapshot_schema *schema)
 {
     if (schema->schema)
-        base_schema_release(schema->schema);
+        model_schema_release(schema->schema);
     free(schema->bounds);
     base_buf_fini(&schema->bytes);
 }
 
 /* manifest.json. */
 
-void nodei_put_json_time(struct base_json_writer *json, const char *key, int64_t ms)
+void backup_put_json_time(struct base_json_writer *json, const char *key, int64_t ms)
 {
     uint8_t value[8];
     struct base_buf text;
     base_put_be64(value, (uint64_t)ms);
     base_buf_init(&text, 64);
     base_json_key(json, key);
-    const int rc = base_value_to_text(base_type_scalar(BASE_TYPE_TIMESTAMP),
-                                      base_slice(value, sizeof value), &text, NULL);
+    const int rc = model_value_to_text(model_type_scalar(MODEL_TYPE_TIMESTAMP),
+                                       base_slice(value, sizeof value), &text, NULL);
     if (json->rc == BASE_OK)
         json->rc = rc;
     if (ms)
@@ -307,12 +308,12 @@ void nodei_put_json_time(struct base_json_writer *json, const char *key, int64_t
     base_buf_fini(&text);
 }
 
-bool nodei_parse_time(struct base_slice text, int64_t *ms)
+bool backup_parse_time(struct base_slice text, int64_t *ms)
 {
     struct base_buf value;
     base_buf_init(&value, 64);
     const bool is_valid =
-        base_scalar_from_text(base_type_scalar(BASE_TYPE_TIMESTAMP), text, &value) == BASE_OK &&
+        model_scalar_from_text(model_type_scalar(MODEL_TYPE_TIMESTAMP), text, &value) == BASE_OK &&
         value.len == sizeof *ms;
     *ms = is_valid ? (int64_t)base_get_be64(value.data) : 0;
     base_buf_fini(&value);
@@ -325,16 +326,16 @@ static bool get_json_time(struct base_slice object, const char *key, int64_t *ms
     *ms = 0;
     return base_slice_equal(value, BASE_SLICE_LIT("null")) ||
            (value.len > 2 && value.data[0] == '"' &&
-            nodei_parse_time(base_slice(value.data + 1, value.len - 2), ms));
+            backup_parse_time(base_slice(value.data + 1, value.len - 2), ms));
 }
 
-int nodei_snapshot_read_manifest(struct base_fs *fs, const char *dir,
-                                 struct nodei_snapshot_manifest *out, struct base_err *err)
+int backupi_snapshot_read_manifest(struct base_fs *fs, const char *dir,
+                                   struct backupi_snapshot_manifest *out, struct base_err *err)
 {
     char path[NODEI_PATH_LEN_MAX];
-    *out = (struct nodei_snapshot_manifest){0};
+    *out = (struct backupi_snapshot_manifest){0};
     const int rc =
-        read_file(fs, nodei_join_path(path, dir, NODEI_SNAPSHOT_MANIFEST), &out->text, err);
+        read_file(fs, backupi_join_path(path, dir, BACKUPI_SNAPSHOT_MANIFEST), &out->text, err);
     if (rc != BASE_OK)
         return rc;
     const struct base_slice text = base_buf_view(&out->text);
@@ -358,9 +359,9 @@ struct sstable_list {
 static int add_sstable(void *ctx, const char *store_name)
 {
     const struct sstable_list *list = ctx;
-    char name[NODEI_SNAPSHOT_NAME_SIZE], from[NODEI_PATH_LEN_MAX], to[NODEI_PATH_LEN_MAX];
+    char name[BACKUPI_SNAPSHOT_NAME_SIZE], from[NODEI_PATH_LEN_MAX], to[NODEI_PATH_LEN_MAX];
     struct stat st;
-    if (lstat(nodei_join_path(from, list->dir, store_name), &st) != 0)
+    if (lstat(backupi_join_path(from, list->dir, store_name), &st) != 0)
         return base_err_errno(list->err, "examine", from);
     const struct base_uuid *host_id = &list->node->identity.host_id;
     const uint64_t identity[] = {base_checksum(host_id->b, sizeof host_id->b), st.st_ino,
@@ -369,12 +370,12 @@ static int add_sstable(void *ctx, const char *store_name)
     snprintf(name, sizeof name, "%.*s" DIGEST_FORMAT ".sst", (int)strcspn(store_name, "."),
              store_name, (unsigned long long)base_checksum(identity, sizeof identity));
     base_json_str(list->json, name);
-    return base_fs_rename(list->node->fs, from, nodei_join_path(to, list->dir, name), list->err);
+    return base_fs_rename(list->node->fs, from, backupi_join_path(to, list->dir, name), list->err);
 }
 
 /* Links the SSTables into `dir`, and fills `text` with the manifest that names them. The rows of a
  * view cannot be imported, so they are not saved. */
-static int save_rows(const struct nodei_snapshot_origin *origin, const struct base_table *table,
+static int save_rows(const struct backupi_snapshot_origin *origin, const struct model_table *table,
                      const char *dir, struct base_buf *text, struct base_err *err)
 {
     struct base_json_writer json;
@@ -389,23 +390,23 @@ static int save_rows(const struct nodei_snapshot_origin *origin, const struct ba
     if (rc != BASE_OK)
         return rc;
     base_json_close_array(&json);
-    nodei_put_json_time(&json, "created_at", origin->created_ms);
-    nodei_put_json_time(&json, "expires_at", origin->expires_ms);
+    backup_put_json_time(&json, "created_at", origin->created_ms);
+    backup_put_json_time(&json, "expires_at", origin->expires_ms);
     base_json_key(&json, "ephemeral");
     base_json_bool(&json, false);
     base_json_close_object(&json);
     rc = base_json_finish(&json);
     return rc == BASE_OK ? rc
-                         : base_err_set(err, rc, "cannot encode " NODEI_SNAPSHOT_MANIFEST ": %s",
+                         : base_err_set(err, rc, "cannot encode " BACKUPI_SNAPSHOT_MANIFEST ": %s",
                                         base_err_describe(rc));
 }
 
 /* The script keeps the table's ID, so it must not name an owner: a database file that has dropped
  * that ID would drop the recreated table too. */
-static int describe_table(const struct base_schema *schema, const struct base_table *table,
+static int describe_table(const struct model_schema *schema, const struct model_table *table,
                           struct base_buf *out)
 {
-    struct base_table unowned = *table;
+    struct model_table unowned = *table;
     struct base_arena arena;
     base_arena_init(&arena);
     int rc = node_remove_table_owner(&arena, &unowned);
@@ -415,14 +416,14 @@ static int describe_table(const struct base_schema *schema, const struct base_ta
     return rc;
 }
 
-int nodei_snapshot_write_files(const struct nodei_snapshot_origin *origin,
-                               const struct base_table *table, const char *dir,
-                               struct base_err *err)
+int backupi_snapshot_write_files(const struct backupi_snapshot_origin *origin,
+                                 const struct model_table *table, const char *dir,
+                                 struct base_err *err)
 {
-    const struct base_keyspace *keyspace = base_schema_keyspace(origin->schema, table->keyspace);
+    const struct model_keyspace *keyspace = model_schema_keyspace(origin->schema, table->keyspace);
     struct base_fs *fs = origin->node->fs;
     struct base_buf manifest, bytes;
-    char name[NODEI_SNAPSHOT_NAME_SIZE];
+    char name[BACKUPI_SNAPSHOT_NAME_SIZE];
     base_buf_init(&manifest, FILE_SIZE_MAX);
     base_buf_init(&bytes, FILE_SIZE_MAX);
     int rc = save_rows(origin, table, dir, &manifest, err);
@@ -440,7 +441,7 @@ int nodei_snapshot_write_files(const struct nodei_snapshot_origin *origin,
         rc = write_file(fs, dir, SCHEMA_CQL, describe_table(origin->schema, table, &bytes), &bytes,
                         err);
     if (rc == BASE_OK)
-        rc = write_file(fs, dir, NODEI_SNAPSHOT_MANIFEST, BASE_OK, &manifest, err);
+        rc = write_file(fs, dir, BACKUPI_SNAPSHOT_MANIFEST, BASE_OK, &manifest, err);
     base_buf_fini(&manifest);
     base_buf_fini(&bytes);
     return rc == BASE_OK ? base_fs_sync_dir(fs, dir, err) : rc;

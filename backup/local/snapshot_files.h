@@ -10,55 +10,56 @@ struct lsm_snapshot;
 struct node;
 struct ring_state;
 
-#define NODEI_SNAPSHOT_MANIFEST "manifest.json"
-#define NODEI_SNAPSHOT_NAME_SIZE 48 /* holds the name of any file of a snapshot */
+#define BACKUPI_SNAPSHOT_MANIFEST "manifest.json"
+#define BACKUPI_SNAPSHOT_NAME_SIZE 48 /* holds the name of any file of a snapshot */
 
 /* Writes DIR/NAME to `path`, which may be `dir`, and returns it. The result is the empty string,
  * which names no file, if it is too long or `dir` is empty. */
-const char *nodei_join_path(char path[NODEI_PATH_LEN_MAX], const char *dir, const char *name);
-bool nodei_is_sstable_name(const char *name);
+const char *backupi_join_path(char path[NODEI_PATH_LEN_MAX], const char *dir, const char *name);
+bool backupi_is_sstable_name(const char *name);
 /* Returns true for the names of all files that a snapshot has. */
-bool nodei_is_snapshot_file_name(const char *name);
+bool backupi_is_snapshot_file_name(const char *name);
 
 /* The state of a node from which the snapshots of several tables are written. */
-struct nodei_snapshot_origin {
+struct backupi_snapshot_origin {
     struct node *node;
-    const struct base_schema *schema;
+    const struct model_schema *schema;
     struct ring_state *ring; /* NULL if the node owns all tokens */
     struct lsm_snapshot *pinned;
     bool skips_memtables;
     int64_t created_ms, expires_ms; /* since 1970; an expiry of 0 means none */
 };
 /* Durably writes the snapshot of `table` into the empty directory `dir`. */
-BASE_MUST int nodei_snapshot_write_files(const struct nodei_snapshot_origin *origin,
-                                         const struct base_table *table, const char *dir,
-                                         struct base_err *err);
+BASE_MUST int backupi_snapshot_write_files(const struct backupi_snapshot_origin *origin,
+                                           const struct model_table *table, const char *dir,
+                                           struct base_err *err);
 
-struct nodei_snapshot_manifest {
+struct backupi_snapshot_manifest {
     struct base_buf text;
     struct base_slice files; /* the JSON array of the SSTables' names; points into `text` */
     int64_t created_ms, expires_ms;
 };
 /* Reads manifest.json. The caller frees out->text, also after a failure. Returns NOTFOUND if the
  * file is missing, and CORRUPT if it is malformed. */
-BASE_MUST int nodei_snapshot_read_manifest(struct base_fs *fs, const char *dir,
-                                           struct nodei_snapshot_manifest *out,
-                                           struct base_err *err);
+BASE_MUST int backupi_snapshot_read_manifest(struct base_fs *fs, const char *dir,
+                                             struct backupi_snapshot_manifest *out,
+                                             struct base_err *err);
 
 /* What is needed to interpret a snapshot's SSTables. */
-struct nodei_snapshot_schema {
-    struct base_schema *schema;
-    const struct base_table *table; /* part of `schema` */
+struct backupi_snapshot_schema {
+    struct model_schema *schema;
+    const struct model_table *table; /* part of `schema` */
     int64_t *bounds; /* the ascending token ranges (after, upto] that the node owned, as pairs */
     size_t range_count;
     struct base_slice files; /* the JSON array of the SSTables' names; points into `bytes` */
     struct base_buf bytes;
 };
-/* Reads the schema file. The caller calls nodei_snapshot_schema_fini(), also after a failure.
+/* Reads the schema file. The caller calls backupi_snapshot_schema_fini(), also after a failure.
  * Returns NOTFOUND if the file is missing, CORRUPT if it is malformed, and VERSION if it is too
  * new. Returns INVALID if there are several, or if one of release 0.3.0 lacks its manifest. */
-BASE_MUST int nodei_snapshot_read_schema(struct base_fs *fs, const char *dir,
-                                         struct nodei_snapshot_schema *out, struct base_err *err);
-void nodei_snapshot_schema_fini(struct nodei_snapshot_schema *schema);
+BASE_MUST int backupi_snapshot_read_schema(struct base_fs *fs, const char *dir,
+                                           struct backupi_snapshot_schema *out,
+                                           struct base_err *err);
+void backupi_snapshot_schema_fini(struct backupi_snapshot_schema *schema);
 
 #endif

@@ -12,13 +12,13 @@
 
 #include <stdio.h>
 
+#include "backup/local/backup.h"
+#include "backup/local/snapshot_files.h"
 #include "base/container/listing.h"
 #include "base/fs.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "lsm/core/snapshot.h"
-#include "backup/local/backup.h"
-#include "backup/local/snapshot_files.h"
 #include "node/core/core.h"
 #include "ring/members.h"
 
@@ -39,7 +39,7 @@ static bool is_valid_tag(const char *tag)
            strlen(tag) <= NODEI_TAG_LEN_MAX && base_utf8_valid(base_slice_str(tag));
 }
 
-static struct nodei_table_snapshot name_snapshot(const struct base_table *table, const char *tag)
+static struct nodei_table_snapshot name_snapshot(const struct model_table *table, const char *tag)
 {
     struct nodei_table_snapshot s = {0};
     snprintf(s.tag, sizeof s.tag, "%s", tag);
@@ -57,7 +57,7 @@ static bool parse_names(struct base_slice keyspace, struct base_slice table_dir,
     if (table_dir.len <= NODEI_TABLE_ID_DIGITS + 1)
         return false;
     const struct base_slice table = {table_dir.data, table_dir.len - NODEI_TABLE_ID_DIGITS - 1};
-    if (!base_name_valid(keyspace) || !base_name_valid(table) || table.data[table.len] != '-' ||
+    if (!model_name_valid(keyspace) || !model_name_valid(table) || table.data[table.len] != '-' ||
         !is_valid_tag(tag))
         return false;
     *s = (struct nodei_table_snapshot){0};
@@ -79,18 +79,18 @@ static const char *get_path_prefix(const struct node *node, const struct nodei_t
                                             s->tag};
     const char *prefix = node->dir;
     for (size_t i = 0; i < levels; i++)
-        prefix = nodei_join_path(path, prefix, names[i]);
+        prefix = backupi_join_path(path, prefix, names[i]);
     return prefix;
 }
 
-const char *nodei_snapshot_get_path(const struct node *node, const struct nodei_table_snapshot *s,
-                                    char path[NODEI_PATH_LEN_MAX])
+const char *backup_snapshot_get_path(const struct node *node, const struct nodei_table_snapshot *s,
+                                     char path[NODEI_PATH_LEN_MAX])
 {
     return get_path_prefix(node, s, PATH_LEVELS, path);
 }
 
-const char *nodei_table_get_path(const struct node *node, const struct base_table *table,
-                                 char path[NODEI_PATH_LEN_MAX])
+const char *backup_table_get_path(const struct node *node, const struct model_table *table,
+                                  char path[NODEI_PATH_LEN_MAX])
 {
     const struct nodei_table_snapshot s = name_snapshot(table, "");
     return get_path_prefix(node, &s, PATH_LEVELS - 2, path);
@@ -103,7 +103,7 @@ static const char *get_entry_path(const struct node *node, const char *dir,
 {
     char name[ENTRY_NAME_SIZE];
     snprintf(name, sizeof name, "%s.%s-%s.%s", s->keyspace, s->table, s->table_id, s->tag);
-    return nodei_join_path(path, nodei_join_path(path, node->dir, dir), name);
+    return backupi_join_path(path, backupi_join_path(path, node->dir, dir), name);
 }
 
 /* Directories. */
@@ -123,18 +123,19 @@ static int make_directory(const struct node *node, const char *path, struct base
 static int remove_scratch(const struct node *node, struct base_err *err)
 {
     char path[NODEI_PATH_LEN_MAX];
-    return nodei_guarded_fs_remove_tree(&node->guard, nodei_join_path(path, node->dir, SCRATCH_DIR),
-                                        err);
+    return nodei_guarded_fs_remove_tree(&node->guard,
+                                        backupi_join_path(path, node->dir, SCRATCH_DIR), err);
 }
 
 static int make_scratch(const struct node *node, struct base_err *err)
 {
     char path[NODEI_PATH_LEN_MAX];
-    int rc = make_directory(node, nodei_join_path(path, node->dir, DATA_DIR), err);
+    int rc = make_directory(node, backupi_join_path(path, node->dir, DATA_DIR), err);
     if (rc == BASE_OK)
         rc = remove_scratch(node, err);
-    return rc == BASE_OK ? make_directory(node, nodei_join_path(path, node->dir, SCRATCH_DIR), err)
-                         : rc;
+    return rc == BASE_OK
+               ? make_directory(node, backupi_join_path(path, node->dir, SCRATCH_DIR), err)
+               : rc;
 }
 
 /* Lists `path`. If that is no directory, it has no names. */
@@ -172,11 +173,11 @@ static int measure_file(struct scan *scan, const char *dir, const char *name,
 {
     char path[NODEI_PATH_LEN_MAX], live_name[ENTRY_NAME_SIZE];
     struct stat st, live;
-    if (lstat(nodei_join_path(path, dir, name), &st) != 0)
+    if (lstat(backupi_join_path(path, dir, name), &st) != 0)
         return BASE_OK;
     s->size_bytes += (uint64_t)st.st_size;
     snprintf(live_name, sizeof live_name, "store/sst/%.*s.sst", (int)strcspn(name, "-."), name);
-    nodei_join_path(path, scan->node->dir, live_name);
+    backupi_join_path(path, scan->node->dir, live_name);
     if (lstat(path, &live) == 0 && live.st_ino == st.st_ino)
         return BASE_OK;
     s->true_size_bytes += (uint64_t)st.st_size;
@@ -202,10 +203,10 @@ static int append_snapshot(struct nodei_snapshot_list *list, const struct nodei_
 static int examine_snapshot(struct scan *scan, struct nodei_table_snapshot *s)
 {
     char dir[NODEI_PATH_LEN_MAX];
-    struct nodei_snapshot_manifest manifest;
+    struct backupi_snapshot_manifest manifest;
     struct base_listing files;
-    nodei_snapshot_get_path(scan->node, s, dir);
-    if (nodei_snapshot_read_manifest(scan->node->fs, dir, &manifest, NULL) == BASE_OK) {
+    backup_snapshot_get_path(scan->node, s, dir);
+    if (backupi_snapshot_read_manifest(scan->node->fs, dir, &manifest, NULL) == BASE_OK) {
         s->created_ms = manifest.created_ms;
         s->expires_ms = manifest.expires_ms;
     }
@@ -223,7 +224,7 @@ static int scan_table(struct scan *scan, const char *keyspace_path, const char *
     char path[NODEI_PATH_LEN_MAX];
     struct nodei_table_snapshot s;
     struct base_listing tags;
-    nodei_join_path(path, nodei_join_path(path, keyspace_path, table_dir), SNAPSHOTS_DIR);
+    backupi_join_path(path, backupi_join_path(path, keyspace_path, table_dir), SNAPSHOTS_DIR);
     int rc = list_directory(scan->node, path, &tags, scan->err);
     for (const char *tag; rc == BASE_OK && (tag = base_listing_next(&tags));)
         if (parse_names(base_slice_str(keyspace), base_slice_str(table_dir), tag, &s) &&
@@ -237,7 +238,8 @@ static int scan_keyspace(struct scan *scan, const char *root, const char *keyspa
 {
     char path[NODEI_PATH_LEN_MAX];
     struct base_listing tables;
-    int rc = list_directory(scan->node, nodei_join_path(path, root, keyspace), &tables, scan->err);
+    int rc =
+        list_directory(scan->node, backupi_join_path(path, root, keyspace), &tables, scan->err);
     for (const char *name; rc == BASE_OK && (name = base_listing_next(&tables));)
         rc = scan->visit_table(scan, path, keyspace, name);
     base_listing_fini(&tables);
@@ -248,7 +250,7 @@ static int scan_keyspaces(struct scan *scan)
 {
     char root[NODEI_PATH_LEN_MAX];
     struct base_listing keyspaces;
-    nodei_join_path(root, scan->node->dir, DATA_DIR);
+    backupi_join_path(root, scan->node->dir, DATA_DIR);
     int rc = list_directory(scan->node, root, &keyspaces, scan->err);
     for (const char *name; rc == BASE_OK && (name = base_listing_next(&keyspaces));)
         rc = name[0] == '.' ? BASE_OK : scan_keyspace(scan, root, name);
@@ -262,10 +264,10 @@ static int refuse_copied_files(struct scan *scan, const char *keyspace_path, con
     char path[NODEI_PATH_LEN_MAX];
     struct base_listing files;
     (void)keyspace;
-    nodei_join_path(path, keyspace_path, table_dir);
+    backupi_join_path(path, keyspace_path, table_dir);
     int rc = list_directory(scan->node, path, &files, scan->err);
     for (const char *name; rc == BASE_OK && (name = base_listing_next(&files));)
-        if (nodei_is_snapshot_file_name(name))
+        if (backupi_is_snapshot_file_name(name))
             rc = base_err_set(scan->err, BASE_E_CONFIG,
                               "a node does not load the files of a snapshot when it starts; move "
                               "them out of the data directory, start the node, and run `ringlet "
@@ -275,7 +277,7 @@ static int refuse_copied_files(struct scan *scan, const char *keyspace_path, con
     return rc;
 }
 
-int nodei_snapshots_check_none_copied(const struct node *node, struct base_err *err)
+int backup_snapshots_check_none_copied(const struct node *node, struct base_err *err)
 {
     struct scan scan = {.node = node, .visit_table = refuse_copied_files, .err = err};
     /* A directory that cannot be listed is no reason to stay down. */
@@ -300,7 +302,7 @@ static int compare_inodes(const void *a, const void *b)
     return (x->inode > y->inode) - (x->inode < y->inode);
 }
 
-/* Implements nodei_snapshots_list() without locks. */
+/* Implements backup_snapshots_list() without locks. */
 static int scan_snapshots(const struct node *node, struct nodei_snapshot_list *out,
                           uint64_t *true_size_bytes, struct base_err *err)
 {
@@ -336,8 +338,8 @@ static int reload_list(struct node *node, uint64_t *true_size_bytes, struct base
     return BASE_OK;
 }
 
-int nodei_snapshots_list(struct node *node, struct nodei_snapshot_list *out,
-                         uint64_t *true_size_bytes, struct base_err *err)
+int backup_snapshots_list(struct node *node, struct nodei_snapshot_list *out,
+                          uint64_t *true_size_bytes, struct base_err *err)
 {
     struct nodei_backups *b = node->backups;
     bool has_ttl = false;
@@ -352,7 +354,7 @@ int nodei_snapshots_list(struct node *node, struct nodei_snapshot_list *out,
     }
     pthread_mutex_unlock(&b->snapshots_mutex);
     if (has_ttl) /* somebody may have copied the snapshot here */
-        nodei_backups_schedule_sweep(node);
+        backupi_schedule_sweep(node);
     return rc;
 }
 
@@ -370,7 +372,7 @@ static int publish_snapshot(struct node *node, struct nodei_table_snapshot *s, s
         rc = base_fs_sync_dir(node->fs, get_path_prefix(node, s, levels, to), err);
     if (rc == BASE_OK)
         rc = base_fs_rename(node->fs, get_entry_path(node, READY_DIR, s, from),
-                            nodei_snapshot_get_path(node, s, to), err);
+                            backup_snapshot_get_path(node, s, to), err);
     if (rc == BASE_OK)
         rc = base_fs_sync_dir(node->fs, get_path_prefix(node, s, PATH_LEVELS - 1, to), err);
     if (rc == BASE_OK)
@@ -389,7 +391,7 @@ static int publish_ready_snapshots(struct node *node, struct base_err *err)
     char path[NODEI_PATH_LEN_MAX];
     struct base_listing entries;
     struct nodei_table_snapshot s;
-    int rc = list_directory(node, nodei_join_path(path, node->dir, READY_DIR), &entries, err);
+    int rc = list_directory(node, backupi_join_path(path, node->dir, READY_DIR), &entries, err);
     for (const char *name; rc == BASE_OK && (name = base_listing_next(&entries));) {
         const char *first = strchr(name, '.'), *second = first ? strchr(first + 1, '.') : NULL;
         if (second &&
@@ -403,16 +405,16 @@ static int publish_ready_snapshots(struct node *node, struct base_err *err)
 
 /* One table of a new snapshot. */
 struct new_snapshot {
-    const struct base_table *table;
+    const struct model_table *table;
     struct nodei_table_snapshot names;
 };
 
-static int stage_snapshot(const struct nodei_snapshot_origin *origin, const struct new_snapshot *s,
-                          struct base_err *err)
+static int stage_snapshot(const struct backupi_snapshot_origin *origin,
+                          const struct new_snapshot *s, struct base_err *err)
 {
     char path[NODEI_PATH_LEN_MAX];
     struct stat st;
-    if (lstat(nodei_snapshot_get_path(origin->node, &s->names, path), &st) == 0)
+    if (lstat(backup_snapshot_get_path(origin->node, &s->names, path), &st) == 0)
         return base_err_set(err, BASE_E_EXISTS,
                             "Snapshot %s already exists for table %s.%s; choose another tag, or "
                             "remove it with clearsnapshot",
@@ -421,15 +423,15 @@ static int stage_snapshot(const struct nodei_snapshot_origin *origin, const stru
         return base_err_set(err, BASE_E_LIMIT, "the path of the data directory is too long");
     const int rc = make_directory(origin->node,
                                   get_entry_path(origin->node, SCRATCH_DIR, &s->names, path), err);
-    return rc == BASE_OK ? nodei_snapshot_write_files(origin, s->table, path, err) : rc;
+    return rc == BASE_OK ? backupi_snapshot_write_files(origin, s->table, path, err) : rc;
 }
 
-static int write_snapshots(const struct nodei_snapshot_origin *origin,
+static int write_snapshots(const struct backupi_snapshot_origin *origin,
                            const struct new_snapshot *snapshots, size_t count, struct base_err *err)
 {
     struct node *node = origin->node;
     char scratch[NODEI_PATH_LEN_MAX], ready[NODEI_PATH_LEN_MAX];
-    nodei_join_path(scratch, node->dir, SCRATCH_DIR);
+    backupi_join_path(scratch, node->dir, SCRATCH_DIR);
     pthread_mutex_lock(&node->backups->snapshots_mutex);
     int rc = make_scratch(node, err);
     if (rc == BASE_OK)
@@ -439,29 +441,29 @@ static int write_snapshots(const struct nodei_snapshot_origin *origin,
     if (rc == BASE_OK)
         rc = base_fs_sync_dir(node->fs, scratch, err);
     if (rc == BASE_OK)
-        rc = base_fs_rename(node->fs, scratch, nodei_join_path(ready, node->dir, READY_DIR), err);
+        rc = base_fs_rename(node->fs, scratch, backupi_join_path(ready, node->dir, READY_DIR), err);
     if (rc == BASE_OK)
         rc = publish_ready_snapshots(node, err);
     else
         (void)!remove_scratch(node, NULL); /* otherwise the next snapshot or start does */
     pthread_mutex_unlock(&node->backups->snapshots_mutex);
     if (origin->expires_ms)
-        nodei_backups_schedule_sweep(node);
+        backupi_schedule_sweep(node);
     return rc;
 }
 
-static struct nodei_snapshot_origin make_origin(struct node *node, uint64_t ttl_ns)
+static struct backupi_snapshot_origin make_origin(struct node *node, uint64_t ttl_ns)
 {
     const int64_t now_ms = base_clock_wall(node->clock).us / 1000;
-    return (struct nodei_snapshot_origin){.node = node,
-                                          .created_ms = now_ms,
-                                          .expires_ms =
-                                              ttl_ns ? now_ms + (int64_t)(ttl_ns / 1000000) : 0};
+    return (struct backupi_snapshot_origin){.node = node,
+                                            .created_ms = now_ms,
+                                            .expires_ms =
+                                                ttl_ns ? now_ms + (int64_t)(ttl_ns / 1000000) : 0};
 }
 
 /* Fixes the rows and the owned ranges of the snapshots. The caller holds ddl_mutex, so that they
  * agree with the schema, and calls unpin_tables() afterwards in any case. */
-static int pin_tables(struct nodei_snapshot_origin *origin, const struct new_snapshot *snapshots,
+static int pin_tables(struct backupi_snapshot_origin *origin, const struct new_snapshot *snapshots,
                       size_t count, struct base_err *err)
 {
     struct node *node = origin->node;
@@ -477,21 +479,22 @@ static int pin_tables(struct nodei_snapshot_origin *origin, const struct new_sna
     return rc;
 }
 
-static void unpin_tables(struct nodei_snapshot_origin *origin)
+static void unpin_tables(struct backupi_snapshot_origin *origin)
 {
     lsm_snapshot_close(origin->pinned);
     ring_state_release(origin->ring);
 }
 
-static void warn_if_incomplete(const struct nodei_snapshot_origin *origin, struct base_err *warning)
+static void warn_if_incomplete(const struct backupi_snapshot_origin *origin,
+                               struct base_err *warning)
 {
     if (lsm_snapshot_check_complete(origin->pinned, warning) != BASE_OK)
         base_logf(origin->node->log, BASE_LOG_WARN, "a new snapshot may lack rows: %s",
                   base_err_text(warning));
 }
 
-int nodei_snapshots_create(struct node *node, const struct nodei_snapshot_request *request,
-                           struct base_err *warning, struct base_err *err)
+int backup_snapshots_create(struct node *node, const struct backup_snapshot_request *request,
+                            struct base_err *warning, struct base_err *err)
 {
     if (!is_valid_tag(request->tag))
         return base_err_set(err, BASE_E_SYNTAX,
@@ -503,12 +506,12 @@ int nodei_snapshots_create(struct node *node, const struct nodei_snapshot_reques
         return base_err_no_memory(err, "take a snapshot");
     int rc = BASE_OK;
     pthread_mutex_lock(&node->ddl_mutex);
-    struct base_schema *schema = base_schema_acquire(node->schema);
-    struct nodei_snapshot_origin origin = make_origin(node, request->ttl_ns);
+    struct model_schema *schema = model_schema_acquire(node->schema);
+    struct backupi_snapshot_origin origin = make_origin(node, request->ttl_ns);
     origin.schema = schema;
     origin.skips_memtables = request->skips_memtables;
     for (size_t i = 0; rc == BASE_OK && i < request->table_count; i++) {
-        const struct base_table *table = base_schema_table_by_id(schema, request->table_ids[i]);
+        const struct model_table *table = model_schema_table_by_id(schema, request->table_ids[i]);
         if (table)
             snapshots[i] = (struct new_snapshot){table, name_snapshot(table, request->tag)};
         else
@@ -522,7 +525,7 @@ int nodei_snapshots_create(struct node *node, const struct nodei_snapshot_reques
     if (rc == BASE_OK)
         warn_if_incomplete(&origin, warning);
     unpin_tables(&origin);
-    base_schema_release(schema);
+    model_schema_release(schema);
     free(snapshots);
     return rc;
 }
@@ -530,7 +533,7 @@ int nodei_snapshots_create(struct node *node, const struct nodei_snapshot_reques
 /* Returns the names of a table's automatic snapshot. The number in the tag is the time, or the next
  * higher number that the table has not used. */
 static struct nodei_table_snapshot name_auto_snapshot(const struct node *node,
-                                                      const struct base_table *table,
+                                                      const struct model_table *table,
                                                       bool is_dropped, int64_t ms)
 {
     char tag[NODEI_TAG_LEN_MAX + 1], path[NODEI_PATH_LEN_MAX];
@@ -538,23 +541,24 @@ static struct nodei_table_snapshot name_auto_snapshot(const struct node *node,
         snprintf(tag, sizeof tag, "%s-%lld-%.*s", is_dropped ? "dropped" : "truncated",
                  (long long)ms, BASE_SLICE_ARG(table->name));
         const struct nodei_table_snapshot s = name_snapshot(table, tag);
-        if (lstat(nodei_snapshot_get_path(node, &s, path), &st) != 0)
+        if (lstat(backup_snapshot_get_path(node, &s, path), &st) != 0)
             return s;
     }
 }
 
-int nodei_snapshots_save_tables(struct node *node, const struct base_table *const *tables,
-                                size_t count, const struct base_schema *after, struct base_err *err)
+int backupi_snapshots_save_tables(struct node *node, const struct model_table *const *tables,
+                                  size_t count, const struct model_schema *after,
+                                  struct base_err *err)
 {
     char path[NODEI_PATH_LEN_MAX];
     struct base_err warning = {0};
-    struct nodei_snapshot_origin origin = make_origin(node, node->settings.auto_snapshot_ttl_ns);
+    struct backupi_snapshot_origin origin = make_origin(node, node->settings.auto_snapshot_ttl_ns);
     struct new_snapshot *snapshots = calloc(count, sizeof *snapshots);
     if (!snapshots)
         return base_err_no_memory(err, NULL);
     origin.schema = node->schema;
     for (size_t i = 0; i < count; i++) {
-        const bool is_dropped = !base_schema_table_by_id(after, tables[i]->id);
+        const bool is_dropped = !model_schema_table_by_id(after, tables[i]->id);
         snapshots[i] = (struct new_snapshot){
             tables[i], name_auto_snapshot(node, tables[i], is_dropped, origin.created_ms)};
     }
@@ -566,7 +570,7 @@ int nodei_snapshots_save_tables(struct node *node, const struct base_table *cons
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
         base_logf(node->log, BASE_LOG_INFO, "saved table %s.%s in the snapshot %s",
                   snapshots[i].names.keyspace, snapshots[i].names.table,
-                  nodei_snapshot_get_path(node, &snapshots[i].names, path));
+                  backup_snapshot_get_path(node, &snapshots[i].names, path));
     unpin_tables(&origin);
     free(snapshots);
     return rc;
@@ -582,8 +586,8 @@ static int remove_snapshot(const struct node *node, const struct nodei_table_sna
     char path[NODEI_PATH_LEN_MAX], scratch[NODEI_PATH_LEN_MAX];
     int rc = remove_scratch(node, err);
     if (rc == BASE_OK)
-        rc = base_fs_rename(node->fs, nodei_snapshot_get_path(node, s, path),
-                            nodei_join_path(scratch, node->dir, SCRATCH_DIR), err);
+        rc = base_fs_rename(node->fs, backup_snapshot_get_path(node, s, path),
+                            backupi_join_path(scratch, node->dir, SCRATCH_DIR), err);
     if (rc == BASE_OK)
         rc = base_fs_sync_dir(node->fs, get_path_prefix(node, s, PATH_LEVELS - 1, path), err);
     if (rc == BASE_OK)
@@ -594,9 +598,9 @@ static int remove_snapshot(const struct node *node, const struct nodei_table_sna
     return rc;
 }
 
-int nodei_snapshots_clear(struct node *node,
-                          bool (*selects)(void *ctx, const struct nodei_table_snapshot *),
-                          void *ctx, size_t *count, struct base_err *err)
+int backup_snapshots_clear(struct node *node,
+                           bool (*selects)(void *ctx, const struct nodei_table_snapshot *),
+                           void *ctx, size_t *count, struct base_err *err)
 {
     struct nodei_backups *b = node->backups;
     struct nodei_snapshot_list *list = &b->snapshots;
@@ -622,7 +626,7 @@ static bool has_expired(void *now_ms, const struct nodei_table_snapshot *s)
     return s->expires_ms > 0 && s->expires_ms <= *(const int64_t *)now_ms;
 }
 
-bool nodei_snapshots_sweep(struct node *node)
+bool backupi_snapshots_sweep(struct node *node)
 {
     struct nodei_backups *b = node->backups;
     struct base_err err = {0};
@@ -636,20 +640,20 @@ bool nodei_snapshots_sweep(struct node *node)
     }
     pthread_mutex_unlock(&b->list_mutex);
     if (expired_count &&
-        nodei_snapshots_clear(node, has_expired, &now_ms, &removed_count, &err) != BASE_OK)
+        backup_snapshots_clear(node, has_expired, &now_ms, &removed_count, &err) != BASE_OK)
         base_logf(node->log, BASE_LOG_WARN, "cannot remove an expired snapshot: %s", err.text);
     if (removed_count)
         base_logf(node->log, BASE_LOG_INFO, "removed expired snapshots: %zu", removed_count);
     return ttl_count > 0;
 }
 
-void nodei_snapshots_recover(struct node *node)
+void backupi_snapshots_recover(struct node *node)
 {
     char root[NODEI_PATH_LEN_MAX];
     struct base_err err = {0};
     struct stat st;
     uint64_t true_size_bytes;
-    if (lstat(nodei_join_path(root, node->dir, DATA_DIR), &st) != 0)
+    if (lstat(backupi_join_path(root, node->dir, DATA_DIR), &st) != 0)
         return;
     pthread_mutex_lock(&node->backups->snapshots_mutex);
     if (remove_scratch(node, &err) != BASE_OK || publish_ready_snapshots(node, &err) != BASE_OK)

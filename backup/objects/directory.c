@@ -8,9 +8,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "backup/objects/objects.h"
 #include "base/clock.h"
 #include "node/os/os.h"
-#include "backup/objects/objects.h"
 
 #define PARTIAL_DIR "partial~" /* not a valid key */
 enum {
@@ -20,20 +20,20 @@ enum {
 };
 
 struct directory {
-    struct tools_objects base;
+    struct backup_objects base;
     char root[NODEI_PATH_LEN_MAX];
 };
 
-static const char *get_root(struct tools_objects *store)
+static const char *get_root(struct backup_objects *store)
 {
     return BASE_CONTAINER(store, struct directory, base)->root;
 }
 
-static int get_path(struct tools_objects *store, const char *key, char path[PATH_SIZE],
+static int get_path(struct backup_objects *store, const char *key, char path[PATH_SIZE],
                     struct base_err *err)
 {
     snprintf(path, PATH_SIZE, "%s/%s", get_root(store), key);
-    return toolsi_objects_check_key(key, err);
+    return backupi_objects_check_key(key, err);
 }
 
 /* Syncs the directory that contains `path`. */
@@ -85,7 +85,7 @@ static bool write_back(int fd, off_t end)
     return true;
 }
 
-static int write_contents(int fd, const char *path, const struct tools_object_input *input,
+static int write_contents(int fd, const char *path, const struct backup_object_input *input,
                           struct base_err *err)
 {
     uint8_t *chunk = malloc(CHUNK_SIZE);
@@ -95,7 +95,7 @@ static int write_contents(int fd, const char *path, const struct tools_object_in
         const size_t len = left < CHUNK_SIZE ? (size_t)left : CHUNK_SIZE;
         rc = input->read(input->ctx, chunk, len, err);
         done += len;
-        if (rc == BASE_OK && (!toolsi_write_fully(fd, base_slice(chunk, len)) ||
+        if (rc == BASE_OK && (!backupi_write_fully(fd, base_slice(chunk, len)) ||
                               (done % WINDOW_SIZE == 0 && !write_back(fd, (off_t)done))))
             rc = base_err_errno(err, "write", path);
     }
@@ -105,8 +105,8 @@ static int write_contents(int fd, const char *path, const struct tools_object_in
     return rc;
 }
 
-static int put_object(struct tools_objects *store, const char *key,
-                      const struct tools_object_input *input, struct base_err *err)
+static int put_object(struct backup_objects *store, const char *key,
+                      const struct backup_object_input *input, struct base_err *err)
 {
     char path[PATH_SIZE], partial[PATH_SIZE];
     const size_t root_len = strlen(get_root(store));
@@ -132,7 +132,7 @@ static int put_object(struct tools_objects *store, const char *key,
     return rc == BASE_OK ? sync_parent(path, err) : rc;
 }
 
-static int get_object(struct tools_objects *store, const char *key,
+static int get_object(struct backup_objects *store, const char *key,
                       int (*write)(void *ctx, struct base_slice bytes, struct base_err *err),
                       void *ctx, struct base_err *err)
 {
@@ -164,7 +164,7 @@ static int get_object(struct tools_objects *store, const char *key,
 struct listing {
     char path[PATH_SIZE]; /* of the directory being read, with a final slash */
     size_t key_offset;    /* where a key begins in `path` */
-    int (*visit)(void *ctx, const struct tools_object_info *info);
+    int (*visit)(void *ctx, const struct backup_object_info *info);
     void *ctx;
 };
 
@@ -180,7 +180,7 @@ static int list_directory(struct listing *l, struct base_err *err)
         struct stat st;
         snprintf(l->path + len, sizeof l->path - len, "%s", entry->d_name);
         const char *key = l->path + l->key_offset;
-        if (!tools_objects_is_valid_key(key))
+        if (!backup_objects_is_valid_key(key))
             continue;
         if (fstatat(dirfd(dir), entry->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
             rc = errno == ENOENT ? BASE_OK : base_err_errno(err, "examine", l->path);
@@ -189,7 +189,7 @@ static int list_directory(struct listing *l, struct base_err *err)
             rc = list_directory(l, err);
         } else {
             rc = l->visit(l->ctx,
-                          &(struct tools_object_info){key, (uint64_t)st.st_size, st.st_mtime});
+                          &(struct backup_object_info){key, (uint64_t)st.st_size, st.st_mtime});
         }
     }
     l->path[len] = 0;
@@ -199,16 +199,16 @@ static int list_directory(struct listing *l, struct base_err *err)
     return rc;
 }
 
-static int list_objects(struct tools_objects *store, const char *prefix,
-                        int (*visit)(void *ctx, const struct tools_object_info *info), void *ctx,
+static int list_objects(struct backup_objects *store, const char *prefix,
+                        int (*visit)(void *ctx, const struct backup_object_info *info), void *ctx,
                         struct base_err *err)
 {
     struct listing l = {.key_offset = strlen(get_root(store)) + 1, .visit = visit, .ctx = ctx};
-    snprintf(l.path, sizeof l.path, "%s/%.*s", get_root(store), TOOLS_OBJECTS_KEY_LEN_MAX, prefix);
+    snprintf(l.path, sizeof l.path, "%s/%.*s", get_root(store), BACKUP_OBJECTS_KEY_LEN_MAX, prefix);
     return list_directory(&l, err);
 }
 
-static int remove_object(struct tools_objects *store, const char *key, struct base_err *err)
+static int remove_object(struct backup_objects *store, const char *key, struct base_err *err)
 {
     char path[PATH_SIZE];
     const int rc = get_path(store, key, path, err);
@@ -220,7 +220,7 @@ static int remove_object(struct tools_objects *store, const char *key, struct ba
 }
 
 /* The directory itself stays, because a full disk might have no room to create it again. */
-static int remove_partial(struct tools_objects *store, const char *prefix, struct base_err *err)
+static int remove_partial(struct backup_objects *store, const char *prefix, struct base_err *err)
 {
     char path[PATH_SIZE];
     (void)prefix; /* all partial files are in one directory, which only this store uses */
@@ -238,20 +238,20 @@ static int remove_partial(struct tools_objects *store, const char *prefix, struc
     return rc;
 }
 
-static void close_directory(struct tools_objects *store)
+static void close_directory(struct backup_objects *store)
 {
     free(BASE_CONTAINER(store, struct directory, base));
 }
 
-int tools_objects_open_directory(const char *path, bool creates, struct tools_objects **out,
-                                 struct base_err *err)
+int backup_objects_open_directory(const char *path, bool creates, struct backup_objects **out,
+                                  struct base_err *err)
 {
-    static const struct tools_objects_ops ops = {put_object,    get_object,     list_objects,
-                                                 remove_object, remove_partial, close_directory};
+    static const struct backup_objects_ops ops = {put_object,    get_object,     list_objects,
+                                                  remove_object, remove_partial, close_directory};
     char with_slash[PATH_SIZE];
     struct stat st;
     *out = NULL;
-    if (!path[0] || strlen(path) >= NODEI_PATH_LEN_MAX - TOOLS_OBJECTS_KEY_LEN_MAX)
+    if (!path[0] || strlen(path) >= NODEI_PATH_LEN_MAX - BACKUP_OBJECTS_KEY_LEN_MAX)
         return base_err_set(err, BASE_E_INVALID, "the path of the backups is empty or too long");
     snprintf(with_slash, sizeof with_slash, "%s/", path);
     const int rc = creates && stat(path, &st) != 0 ? create_parents(with_slash, 0, err) : BASE_OK;

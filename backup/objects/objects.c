@@ -4,9 +4,9 @@
 #include <errno.h>
 #include <unistd.h>
 
-bool tools_objects_is_valid_key(const char *key)
+bool backup_objects_is_valid_key(const char *key)
 {
-    if (strlen(key) > TOOLS_OBJECTS_KEY_LEN_MAX)
+    if (strlen(key) > BACKUP_OBJECTS_KEY_LEN_MAX)
         return false;
     for (;; key++) {
         const size_t len =
@@ -19,19 +19,20 @@ bool tools_objects_is_valid_key(const char *key)
     }
 }
 
-int toolsi_objects_check_key(const char *key, struct base_err *err)
+int backupi_objects_check_key(const char *key, struct base_err *err)
 {
-    return tools_objects_is_valid_key(key)
+    return backup_objects_is_valid_key(key)
                ? BASE_OK
                : base_err_set(err, BASE_E_INVALID, "invalid object name \"%.200s\"", key);
 }
 
-int tools_objects_open(const char *name, bool creates, int (*check_cancelled)(struct base_err *err),
-                       struct tools_objects **out, struct base_err *err)
+int backup_objects_open(const char *name, bool creates,
+                        int (*check_cancelled)(struct base_err *err), struct backup_objects **out,
+                        struct base_err *err)
 {
     *out = NULL;
     if (strncmp(name, "s3://", 5) == 0)
-        return tools_objects_open_s3(name, check_cancelled, out, err);
+        return backup_objects_open_s3(name, check_cancelled, out, err);
     if (strncmp(name, "s3:", 3) == 0)
         return base_err_set(err, BASE_E_CONFIG,
                             "invalid S3 URL: expected s3://BUCKET/PREFIX; to name a directory "
@@ -39,10 +40,10 @@ int tools_objects_open(const char *name, bool creates, int (*check_cancelled)(st
     if (strstr(name, "://"))
         return base_err_set(err, BASE_E_CONFIG,
                             "backups must be in a directory or at s3://BUCKET/PREFIX");
-    return tools_objects_open_directory(name, creates, out, err);
+    return backup_objects_open_directory(name, creates, out, err);
 }
 
-void tools_objects_close(struct tools_objects *store)
+void backup_objects_close(struct backup_objects *store)
 {
     if (store)
         store->ops->close(store);
@@ -59,14 +60,14 @@ static int read_from_slice(void *ctx, void *buf, size_t len, struct base_err *er
     return BASE_OK;
 }
 
-int tools_objects_put_bytes(struct tools_objects *store, const char *key, struct base_slice bytes,
-                            struct base_err *err)
+int backup_objects_put_bytes(struct backup_objects *store, const char *key, struct base_slice bytes,
+                             struct base_err *err)
 {
-    const struct tools_object_input input = {bytes.len, read_from_slice, &bytes};
+    const struct backup_object_input input = {bytes.len, read_from_slice, &bytes};
     return store->ops->put(store, key, &input, err);
 }
 
-bool toolsi_write_fully(int fd, struct base_slice bytes)
+bool backupi_write_fully(int fd, struct base_slice bytes)
 {
     for (size_t done = 0; done < bytes.len;) {
         const ssize_t n = write(fd, bytes.data + done, bytes.len - done);

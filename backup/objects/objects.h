@@ -9,18 +9,18 @@
 #include "base/bytes.h"
 
 struct base_err;
-struct tools_objects;
+struct backup_objects;
 
-enum { TOOLS_OBJECTS_KEY_LEN_MAX = 400 };
+enum { BACKUP_OBJECTS_KEY_LEN_MAX = 400 };
 
-struct tools_object_info {
+struct backup_object_info {
     const char *key;
     uint64_t size_bytes;
     int64_t modified_s; /* by the store's clock, in seconds since 1970 */
 };
 
 /* The contents of an object that is being stored. */
-struct tools_object_input {
+struct backup_object_input {
     uint64_t size_bytes;
     /* Fills `buf` with the next `len` bytes. Each byte is requested once, in order. An error ends
      * the operation and is returned. */
@@ -28,57 +28,57 @@ struct tools_object_input {
     void *ctx;
 };
 
-struct tools_objects_ops {
+struct backup_objects_ops {
     /* Creates or replaces an object. After a failure the key has its old contents or the new
      * ones. Returns NOSPACE if the destination is full. */
-    int (*put)(struct tools_objects *store, const char *key, const struct tools_object_input *input,
-               struct base_err *err);
+    int (*put)(struct backup_objects *store, const char *key,
+               const struct backup_object_input *input, struct base_err *err);
     /* Passes the object's bytes to `write`, each once and in order. Returns NOTFOUND if there is no
      * such object, or the error of `write`. */
-    int (*get)(struct tools_objects *store, const char *key,
+    int (*get)(struct backup_objects *store, const char *key,
                int (*write)(void *ctx, struct base_slice bytes, struct base_err *err), void *ctx,
                struct base_err *err);
     /* Calls `visit`, in no particular order, for each object at any depth below `prefix`, which
      * ends in a slash. A result other than OK ends the call and is returned. */
-    int (*list)(struct tools_objects *store, const char *prefix,
-                int (*visit)(void *ctx, const struct tools_object_info *info), void *ctx,
+    int (*list)(struct backup_objects *store, const char *prefix,
+                int (*visit)(void *ctx, const struct backup_object_info *info), void *ctx,
                 struct base_err *err);
     /* Removes an object. A missing one is not an error. */
-    int (*remove)(struct tools_objects *store, const char *key, struct base_err *err);
+    int (*remove)(struct backup_objects *store, const char *key, struct base_err *err);
     /* Frees the space that interrupted calls of `put` have left, at least for the keys below
      * `prefix`. Other programs' uploads elsewhere in a bucket are kept. No `put` may be running in
      * any process. */
-    int (*remove_partial)(struct tools_objects *store, const char *prefix, struct base_err *err);
-    void (*close)(struct tools_objects *store);
+    int (*remove_partial)(struct backup_objects *store, const char *prefix, struct base_err *err);
+    void (*close)(struct backup_objects *store);
 };
-struct tools_objects {
-    const struct tools_objects_ops *ops;
+struct backup_objects {
+    const struct backup_objects_ops *ops;
     bool is_remote; /* operations mostly wait for the network */
 };
 
 /* Opens the store that a user names by a path or an s3:// URL. `creates` applies to a directory,
  * and `check_cancelled` (such as cli_backup_check_cancelled) to S3. */
-BASE_MUST int tools_objects_open(const char *name, bool creates,
-                                 int (*check_cancelled)(struct base_err *err),
-                                 struct tools_objects **out, struct base_err *err);
-void tools_objects_close(struct tools_objects *store); /* accepts NULL */
+BASE_MUST int backup_objects_open(const char *name, bool creates,
+                                  int (*check_cancelled)(struct base_err *err),
+                                  struct backup_objects **out, struct base_err *err);
+void backup_objects_close(struct backup_objects *store); /* accepts NULL */
 /* Creates or replaces an object whose contents are in memory. */
-BASE_MUST int tools_objects_put_bytes(struct tools_objects *store, const char *key,
-                                      struct base_slice bytes, struct base_err *err);
-bool tools_objects_is_valid_key(const char *key);
+BASE_MUST int backup_objects_put_bytes(struct backup_objects *store, const char *key,
+                                       struct base_slice bytes, struct base_err *err);
+bool backup_objects_is_valid_key(const char *key);
 /* Returns INVALID unless the key is valid. */
-BASE_MUST int toolsi_objects_check_key(const char *key, struct base_err *err);
+BASE_MUST int backupi_objects_check_key(const char *key, struct base_err *err);
 /* Writes all of `bytes` to a file descriptor, or returns false with errno set. */
-bool toolsi_write_fully(int fd, struct base_slice bytes);
+bool backupi_write_fully(int fd, struct base_slice bytes);
 
 /* Opens the store in a directory. With `creates`, a missing directory is created with mode 0700. */
-BASE_MUST int tools_objects_open_directory(const char *path, bool creates,
-                                           struct tools_objects **out, struct base_err *err);
+BASE_MUST int backup_objects_open_directory(const char *path, bool creates,
+                                            struct backup_objects **out, struct base_err *err);
 /* Opens the store at s3://BUCKET/PREFIX. The credentials, the region and the endpoint come from the
  * AWS environment variables. Returns CONFIG if the URL is invalid or a variable is missing.
  * An error of `check_cancelled`, which any thread may call, ends a wait for the server. `remove`
  * still works afterwards, without retries. */
-BASE_MUST int tools_objects_open_s3(const char *url, int (*check_cancelled)(struct base_err *err),
-                                    struct tools_objects **out, struct base_err *err);
+BASE_MUST int backup_objects_open_s3(const char *url, int (*check_cancelled)(struct base_err *err),
+                                     struct backup_objects **out, struct base_err *err);
 
 #endif

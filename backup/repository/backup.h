@@ -6,16 +6,16 @@
 #ifndef BACKUP_REPOSITORY_BACKUP_H
 #define BACKUP_REPOSITORY_BACKUP_H
 
-#include "base/arena.h"
 #include "backup/objects/objects.h"
+#include "base/arena.h"
 
-struct base_keyspace;
-struct base_schema;
+struct model_keyspace;
+struct model_schema;
 struct ring_state;
 
-enum { TOOLS_BACKUP_ID_SIZE = 33 };
+enum { BACKUP_ID_SIZE = 33 };
 
-struct tools_backup_file {
+struct backup_file {
     /* Relative to the data directory, such as "store/sst/12.sst". It is a valid object key, so it
      * cannot lead out of a directory. */
     const char *path;
@@ -25,69 +25,68 @@ struct tools_backup_file {
 };
 
 /* One node's checkpoint. Its files form a data directory, in which "LOCK" is created last. */
-struct tools_backup_node {
+struct backup_node {
     struct base_uuid host_id;
     const char *name; /* HOST:PORT or the data directory, for messages */
     int64_t taken_us; /* by the node's clock; known only while the backup is being created */
-    struct tools_backup_file *files;
+    struct backup_file *files;
     size_t file_count;
 };
 
-struct tools_backup {
+struct backup_set {
     struct base_arena arena; /* owns the strings and arrays */
-    char id[TOOLS_BACKUP_ID_SIZE];
+    char id[BACKUP_ID_SIZE];
     const char *source; /* the cluster's URL or the absolute path of the data directory */
     uint64_t source_id; /* equal for the backups of one cluster or one data directory */
     const char *cluster_name;
     int64_t taken_us; /* the instant of its checkpoints, in microseconds since 1970 */
-    struct base_schema *schema;
+    struct model_schema *schema;
     struct ring_state *ring; /* NULL if the store was never in a cluster */
     /* The members of the source; 1 for a standalone store. If it is 1, the only node has all the
      * data, and a copy of its files is a complete restore. */
     size_t member_count;
-    struct tools_backup_node *nodes; /* the members that are in the backup; at least one */
+    struct backup_node *nodes; /* the members that are in the backup; at least one */
     size_t node_count;
 };
 
 /* Returns NOTFOUND unless the store has a manifest, a file of a backup, or the lock of a `create`.
  * It writes nothing. */
-BASE_MUST int tools_backup_check_repository(struct tools_objects *store, struct base_err *err);
+BASE_MUST int backup_check_repository(struct backup_objects *store, struct base_err *err);
 /* Loads and validates the manifest of the backup `id`. Returns NOTFOUND, CORRUPT, or VERSION if a
  * newer release wrote it. */
-BASE_MUST int tools_backup_load(struct tools_objects *store, const char *id,
-                                struct tools_backup **out, struct base_err *err);
+BASE_MUST int backup_load(struct backup_objects *store, const char *id, struct backup_set **out,
+                          struct base_err *err);
 /* Loads the newest backup. Returns NOTFOUND if there is none, and INVALID if the repository has
  * backups of several sources, or if a wrong clock leaves the order in doubt. If the newest manifest
  * is unusable, it returns that error and does not fall back to an older backup. */
-BASE_MUST int tools_backup_load_newest(struct tools_objects *store, struct tools_backup **out,
-                                       struct base_err *err);
-void tools_backup_free(struct tools_backup *backup); /* accepts NULL */
+BASE_MUST int backup_load_newest(struct backup_objects *store, struct backup_set **out,
+                                 struct base_err *err);
+void backup_free(struct backup_set *backup); /* accepts NULL */
 /* Returns the total size of the backup's files. */
-uint64_t tools_backup_get_size(const struct tools_backup *backup);
+uint64_t backup_get_size(const struct backup_set *backup);
 
-struct tools_backup_summary {
-    char id[TOOLS_BACKUP_ID_SIZE];
+struct backup_summary {
+    char id[BACKUP_ID_SIZE];
     /* NULL, or why the manifest is unusable. In that case the members below are zero. */
     const char *error;
     const char *source, *cluster_name;
     uint64_t source_id, size_bytes;
     int64_t taken_us;
-    int64_t stored_s; /* from tools_backup_list(): the manifest's time by the store's clock */
+    int64_t stored_s; /* from backup_list(): the manifest's time by the store's clock */
     size_t member_count, node_count;
 };
 /* Returns the summary of a backup, whose strings it borrows. */
-struct tools_backup_summary tools_backup_summarize(const struct tools_backup *backup);
+struct backup_summary backup_summarize(const struct backup_set *backup);
 /* Reads all manifests, and sets *out to their summaries, oldest first, allocated in `arena`. */
-BASE_MUST int tools_backup_list(struct tools_objects *store, struct base_arena *arena,
-                                struct tools_backup_summary **out, size_t *count,
-                                struct base_err *err);
+BASE_MUST int backup_list(struct backup_objects *store, struct base_arena *arena,
+                          struct backup_summary **out, size_t *count, struct base_err *err);
 
 /* Observes a transfer. `advance` is called after every mebibyte or less, possibly by several
  * threads at once. It may sleep to limit the rate. An error from it ends the transfer. */
-struct tools_backup_meter {
-    int (*advance)(struct tools_backup_meter *meter, uint64_t bytes, struct base_err *err);
-    /* Announces the size of the transfer in advance. tools_backup_fetch() does not call it. */
-    void (*expect)(struct tools_backup_meter *meter, uint64_t total_bytes);
+struct backup_meter {
+    int (*advance)(struct backup_meter *meter, uint64_t bytes, struct base_err *err);
+    /* Announces the size of the transfer in advance. backup_fetch() does not call it. */
+    void (*expect)(struct backup_meter *meter, uint64_t total_bytes);
 };
 
 /* Reads a file of a node of the backup, and checks its size and checksum. Unless `dir` is NULL, it
@@ -95,24 +94,22 @@ struct tools_backup_meter {
  * Writeback is started but nothing is synced, so the caller syncs what it wants to keep. Returns
  * CORRUPT, naming the file, the node and the object, if the object is missing or differs. After a
  * failure the local file does not exist. `meter` may be NULL. */
-BASE_MUST int tools_backup_fetch(struct tools_objects *store, const struct tools_backup *backup,
-                                 const struct tools_backup_node *node,
-                                 const struct tools_backup_file *file, const char *dir,
-                                 struct tools_backup_meter *meter, struct base_err *err);
+BASE_MUST int backup_fetch(struct backup_objects *store, const struct backup_set *backup,
+                           const struct backup_node *node, const struct backup_file *file,
+                           const char *dir, struct backup_meter *meter, struct base_err *err);
 
 /* Finds the token ranges of a keyspace of backup->schema in which the node's rows may be used:
  * those that it served reads for. Sets *bounds to *count ascending (after, upto] pairs, which the
  * caller frees. The only member of its source owns (INT64_MIN, INT64_MAX]. */
-BASE_MUST int tools_backup_get_ranges(const struct tools_backup *backup,
-                                      const struct tools_backup_node *node,
-                                      const struct base_keyspace *keyspace, int64_t **bounds,
-                                      size_t *count, struct base_err *err);
+BASE_MUST int backup_get_ranges(const struct backup_set *backup, const struct backup_node *node,
+                                const struct model_keyspace *keyspace, int64_t **bounds,
+                                size_t *count, struct base_err *err);
 /* Checks that in every token range of every keyspace, the backup has a replica of each possible
  * QUORUM. Otherwise it returns UNAVAILABLE, naming the keyspace and the missing nodes. `warn`,
  * which may be NULL, receives a message for each keyspace and data centre in which this is not true
  * of LOCAL_QUORUM. */
-BASE_MUST int tools_backup_check_coverage(const struct tools_backup *backup,
-                                          void (*warn)(void *ctx, const char *text), void *ctx,
-                                          struct base_err *err);
+BASE_MUST int backup_check_coverage(const struct backup_set *backup,
+                                    void (*warn)(void *ctx, const char *text), void *ctx,
+                                    struct base_err *err);
 
 #endif

@@ -6,68 +6,67 @@
 
 #include "backup/repository/backup.h"
 
-struct tools_backup_lock;
+struct backup_lock;
 
-#define TOOLSI_MANIFESTS_PREFIX "backups/"
-#define TOOLSI_FILES_PREFIX "files/"
-#define TOOLSI_LOCKS_PREFIX "locks/"
+#define BACKUPI_MANIFESTS_PREFIX "backups/"
+#define BACKUPI_FILES_PREFIX "files/"
+#define BACKUPI_LOCKS_PREFIX "locks/"
 enum {
-    TOOLSI_KEY_SIZE = TOOLS_OBJECTS_KEY_LEN_MAX + 1,
-    TOOLSI_MANIFEST_SIZE_MAX = 256 << 20, /* about two million files */
+    BACKUPI_KEY_SIZE = BACKUP_OBJECTS_KEY_LEN_MAX + 1,
+    BACKUPI_MANIFEST_SIZE_MAX = 256 << 20, /* about two million files */
 };
 
 /* Keys (repository.c). */
 
 /* Returns whether `text` consists of 1 to 32 letters, digits and hyphens, as IDs and tags do. */
-bool toolsi_backup_is_valid_id(const char *text);
+bool backupi_is_valid_id(const char *text);
 /* Returns NOTFOUND, saying that the backup does not exist. */
-int toolsi_backup_report_missing(const char *id, struct base_err *err);
+int backupi_report_missing(const char *id, struct base_err *err);
 /* Returns whether `key` is that of a manifest, and if so sets `id`. */
-bool toolsi_backup_parse_manifest_key(const char *key, char id[TOOLS_BACKUP_ID_SIZE]);
-void toolsi_backup_get_manifest_key(const char *id, char key[TOOLSI_KEY_SIZE]);
-void toolsi_backup_get_file_key(const struct tools_backup *backup,
-                                const struct tools_backup_node *node,
-                                const struct tools_backup_file *file, char key[TOOLSI_KEY_SIZE]);
+bool backupi_parse_manifest_key(const char *key, char id[BACKUP_ID_SIZE]);
+void backupi_get_manifest_key(const char *id, char key[BACKUPI_KEY_SIZE]);
+void backupi_get_file_key(const struct backup_set *backup, const struct backup_node *node,
+                          const struct backup_file *file, char key[BACKUPI_KEY_SIZE]);
 
-/* Returns whether a key below TOOLSI_FILES_PREFIX belongs to a backup and not another program. */
-bool toolsi_backup_is_file_key(const char *key);
+/* Returns whether a key below BACKUPI_FILES_PREFIX belongs to a backup and not another program. */
+bool backupi_is_file_key(const char *key);
 
 /* The objects below a prefix, sorted by key. */
-struct toolsi_listing {
+struct backupi_listing {
     struct base_arena arena;
-    struct tools_object_info *objects;
+    struct backup_object_info *objects;
     size_t count, capacity;
 };
 /* Initializes and fills `listing`, which the caller finalizes even after a failure. */
-BASE_MUST int toolsi_listing_read(struct toolsi_listing *listing, struct tools_objects *store,
-                                  const char *prefix, struct base_err *err);
-void toolsi_listing_fini(struct toolsi_listing *listing);
+BASE_MUST int backupi_listing_read(struct backupi_listing *listing, struct backup_objects *store,
+                                   const char *prefix, struct base_err *err);
+void backupi_listing_fini(struct backupi_listing *listing);
 /* Returns the object with this key, or NULL. */
-const struct tools_object_info *toolsi_listing_find(const struct toolsi_listing *listing,
-                                                    const char *key);
+const struct backup_object_info *backupi_listing_find(const struct backupi_listing *listing,
+                                                      const char *key);
 /* Returns the checksum marker of the file with this key and sets *checksum, or returns NULL. */
-const struct tools_object_info *toolsi_listing_find_marker(const struct toolsi_listing *listing,
-                                                           const char *key, uint64_t *checksum);
+const struct backup_object_info *backupi_listing_find_marker(const struct backupi_listing *listing,
+                                                             const char *key, uint64_t *checksum);
 
 /* Manifests (manifest.c). */
 
-BASE_MUST int toolsi_manifest_encode(const struct tools_backup *backup, struct base_buf *out,
-                                     struct base_err *err);
+BASE_MUST int backupi_manifest_encode(const struct backup_set *backup, struct base_buf *out,
+                                      struct base_err *err);
 /* Fills a zeroed backup with an initialized arena. Returns CORRUPT, VERSION or NOMEM. */
-BASE_MUST int toolsi_manifest_decode(struct base_slice text, struct tools_backup *backup,
-                                     struct base_err *err);
+BASE_MUST int backupi_manifest_decode(struct base_slice text, struct backup_set *backup,
+                                      struct base_err *err);
 /* Decodes the description of a checkpoint into `node`, and into the backup's cluster name,
  * schema and ring. Returns STALE if an earlier call has seen another metadata epoch. */
-BASE_MUST int toolsi_checkpoint_decode(struct base_slice text, struct tools_backup *backup,
-                                       struct tools_backup_node *node, struct base_err *err);
+BASE_MUST int backupi_checkpoint_decode(struct base_slice text, struct backup_set *backup,
+                                        struct backup_node *node, struct base_err *err);
 
 /* Locks and threads (lock.c). */
 
 /* Returns TIMEOUT if another process could soon consider the lock expired, or ever could have. */
-BASE_MUST int toolsi_lock_check(struct tools_backup_lock *lock, struct base_err *err);
+BASE_MUST int backupi_lock_check(struct backup_lock *lock, struct base_err *err);
 /* Initializes a condition variable whose timeouts refer to CLOCK_MONOTONIC. */
-void toolsi_init_monotonic_cond(pthread_cond_t *cond);
-BASE_MUST int toolsi_start_thread(pthread_t *thread, void *(*run)(void *ctx), void *ctx,
-                                  struct base_err *err);
+void backupi_init_monotonic_cond(pthread_cond_t *cond);
+BASE_MUST int backupi_start_thread(pthread_t *thread, void *(*run)(void *ctx), void *ctx,
+                                   struct base_err *err);
 
 #endif

@@ -4,13 +4,13 @@
  * even while the range is moving (ring/members.h). The read sets therefore decide. */
 #include <stdio.h>
 
+#include "backup/repository/backup.h"
 #include "model/schema/schema.h"
 #include "ring/members.h"
-#include "backup/repository/backup.h"
 
-int tools_backup_get_ranges(const struct tools_backup *backup, const struct tools_backup_node *node,
-                            const struct base_keyspace *keyspace, int64_t **bounds, size_t *count,
-                            struct base_err *err)
+int backup_get_ranges(const struct backup_set *backup, const struct backup_node *node,
+                      const struct model_keyspace *keyspace, int64_t **bounds, size_t *count,
+                      struct base_err *err)
 {
     struct ring_placement *placement = NULL;
     *bounds = NULL;
@@ -67,7 +67,7 @@ static bool find_missing_quorum(const struct ring_placement *placement, const bo
     return false;
 }
 
-static int check_keyspace(const struct tools_backup *backup, const struct base_keyspace *keyspace,
+static int check_keyspace(const struct backup_set *backup, const struct model_keyspace *keyspace,
                           const bool *is_present, void (*warn)(void *ctx, const char *text),
                           void *ctx, struct base_err *err)
 {
@@ -95,9 +95,9 @@ static int check_keyspace(const struct tools_backup *backup, const struct base_k
     return rc;
 }
 
-int tools_backup_check_coverage(const struct tools_backup *backup,
-                                void (*warn)(void *ctx, const char *text), void *ctx,
-                                struct base_err *err)
+int backup_check_coverage(const struct backup_set *backup,
+                          void (*warn)(void *ctx, const char *text), void *ctx,
+                          struct base_err *err)
 {
     bool is_present[RING_MEMBERS_MAX] = {false};
     if (backup->node_count == 0)
@@ -111,8 +111,8 @@ int tools_backup_check_coverage(const struct tools_backup *backup,
     }
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < backup->schema->keyspace_count; i++) {
-        const struct base_keyspace *keyspace = &backup->schema->keyspaces[i];
-        if (keyspace->table_count > 0 && !base_keyspace_is_diagnostic(keyspace->name))
+        const struct model_keyspace *keyspace = &backup->schema->keyspaces[i];
+        if (keyspace->table_count > 0 && !model_keyspace_is_diagnostic(keyspace->name))
             rc = check_keyspace(backup, keyspace, is_present, warn, ctx, err);
     }
     return rc;

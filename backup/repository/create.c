@@ -13,13 +13,13 @@
 #include <time.h>
 #include <xxhash.h>
 
+#include "backup/repository/backup_private.h"
+#include "backup/repository/write.h"
 #include "base/checksum.h"
 #include "base/clock.h"
 #include "lsm/inspect/checksums.h"
 #include "node/os/os.h"
 #include "ring/members.h"
-#include "backup/repository/backup_private.h"
-#include "backup/repository/write.h"
 
 #define ID_TIME_FORMAT "%Y%m%d-%H%M%S-"
 enum { WORKER_NICENESS = 10, READ_SIZE_MAX = 1 << 20 };
@@ -27,13 +27,13 @@ enum { WORKER_NICENESS = 10, READ_SIZE_MAX = 1 << 20 };
 /* Describing the backup. */
 
 /* Raises the milliseconds at `ctx` above the time in the ID of a manifest. */
-static int follow_manifest(void *ctx, const struct tools_object_info *info)
+static int follow_manifest(void *ctx, const struct backup_object_info *info)
 {
     int64_t *id_ms = ctx;
-    char id[TOOLS_BACKUP_ID_SIZE];
+    char id[BACKUP_ID_SIZE];
     struct tm tm = {0};
     unsigned ms;
-    if (!toolsi_backup_parse_manifest_key(info->key, id))
+    if (!backupi_parse_manifest_key(info->key, id))
         return BASE_OK;
     const char *rest = strptime(id, ID_TIME_FORMAT, &tm);
     if (rest && isdigit((unsigned char)*rest) && sscanf(rest, "%3u", &ms) == 1) {
@@ -43,23 +43,23 @@ static int follow_manifest(void *ctx, const struct tools_object_info *info)
     return BASE_OK;
 }
 
-int tools_backup_new(struct tools_objects *store, const char *source, struct tools_backup **out,
-                     struct base_err *err)
+int backup_new(struct backup_objects *store, const char *source, struct backup_set **out,
+               struct base_err *err)
 {
     int64_t id_ms = base_clock_wall(node_real_clock()).us / 1000;
     *out = NULL;
-    const int rc = store->ops->list(store, TOOLSI_MANIFESTS_PREFIX, follow_manifest, &id_ms, err);
+    const int rc = store->ops->list(store, BACKUPI_MANIFESTS_PREFIX, follow_manifest, &id_ms, err);
     if (rc != BASE_OK)
         return rc;
     const time_t id_s = (time_t)(id_ms / 1000);
     struct tm tm;
-    struct tools_backup *b = calloc(1, sizeof *b);
+    struct backup_set *b = calloc(1, sizeof *b);
     if (b) {
         base_arena_init(&b->arena);
         b->source = base_arena_strdup(&b->arena, base_slice_str(source));
     }
     if (!b || !b->source) {
-        tools_backup_free(b);
+        backup_free(b);
         return base_err_no_memory(err, "begin a backup");
     }
     const size_t len = strftime(b->id, sizeof b->id, ID_TIME_FORMAT, gmtime_r(&id_s, &tm));
@@ -70,7 +70,7 @@ int tools_backup_new(struct tools_objects *store, const char *source, struct too
 }
 
 /* Copies of a data directory have the same host ID, so its path is part of its identity. */
-static uint64_t identify_source(const struct tools_backup *b, struct base_uuid host_id)
+static uint64_t identify_source(const struct backup_set *b, struct base_uuid host_id)
 {
     if (b->ring && b->source[0] != '/')
         return base_checksum(&b->ring->cluster_id, sizeof b->ring->cluster_id);
@@ -80,7 +80,7 @@ static uint64_t identify_source(const struct tools_backup *b, struct base_uuid h
 
 /* Returns the median of the nodes' clocks, so that a wrong one does not date the backup. This
  * machine's clock breaks a tie, and overrules a single node. */
-static int64_t choose_time(const struct tools_backup *b)
+static int64_t choose_time(const struct backup_set *b)
 {
     const int64_t own_us = base_clock_wall(node_real_clock()).us;
     int64_t low_us = INT64_MAX, high_us = INT64_MIN; /* of the one or two clocks in the middle */
@@ -101,12 +101,11 @@ static int64_t choose_time(const struct tools_backup *b)
     return own_us < low_us ? low_us : own_us > high_us ? high_us : own_us;
 }
 
-int tools_backup_add_node(struct tools_backup *backup, const char *name,
-                          struct base_slice description, struct base_err *err)
+int backup_add_node(struct backup_set *backup, const char *name, struct base_slice description,
+                    struct base_err *err)
 {
-    struct tools_backup_node node = {.name =
-                                         base_arena_strdup(&backup->arena, base_slice_str(name))};
-    const int rc = toolsi_checkpoint_decode(description, backup, &node, err);
+    struct backup_node node = {.name = base_arena_strdup(&backup->arena, base_slice_str(name))};
+    const int rc = backupi_checkpoint_decode(description, backup, &node, err);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "read the checkpoint of %s", name);
     if (!backup->nodes) {
@@ -129,7 +128,7 @@ int tools_backup_add_node(struct tools_backup *backup, const char *name,
 
 struct transfer {
     size_t node;
-    struct tools_backup_file *file;
+    struct backup_file *file;
     bool has_marker; /* file->checksum is already known */
 };
 
@@ -140,9 +139,9 @@ struct node_state {
 };
 
 struct copier {
-    struct tools_objects *store;
-    struct tools_backup *backup;
-    struct tools_backup_copy *copy;
+    struct backup_objects *store;
+    struct backup_set *backup;
+    struct backup_copy *copy;
     struct node_state *nodes;
     struct transfer *transfers;
     size_t transfer_count, transfer_capacity;
@@ -151,7 +150,7 @@ struct copier {
     pthread_mutex_t mutex; /* protects the members below, and the dropping of nodes */
     pthread_cond_t finished;
     size_t running_count;
-    struct tools_backup remaining; /* a shallow copy of the backup without the dropped nodes */
+    struct backup_set remaining; /* a shallow copy of the backup without the dropped nodes */
     struct base_err err;
 };
 
@@ -169,17 +168,17 @@ struct worker {
 /* Finds the files of a node that must be sent, and adds their size to *bytes. */
 static int plan_node(struct copier *c, size_t index, uint64_t *bytes, struct base_err *err)
 {
-    const struct tools_backup_node *node = &c->backup->nodes[index];
-    char key[TOOLSI_KEY_SIZE], host_id[37];
-    struct toolsi_listing stored;
+    const struct backup_node *node = &c->backup->nodes[index];
+    char key[BACKUPI_KEY_SIZE], host_id[37];
+    struct backupi_listing stored;
     base_uuid_print(node->host_id, host_id);
-    snprintf(key, sizeof key, TOOLSI_FILES_PREFIX "%s/", host_id);
-    int rc = toolsi_listing_read(&stored, c->store, key, err);
+    snprintf(key, sizeof key, BACKUPI_FILES_PREFIX "%s/", host_id);
+    int rc = backupi_listing_read(&stored, c->store, key, err);
     for (size_t i = 0; rc == BASE_OK && i < node->file_count; i++) {
-        struct tools_backup_file *file = &node->files[i];
-        toolsi_backup_get_file_key(c->backup, node, file, key);
-        const struct tools_object_info *object = toolsi_listing_find(&stored, key);
-        const bool has_marker = toolsi_listing_find_marker(&stored, key, &file->checksum) != NULL;
+        struct backup_file *file = &node->files[i];
+        backupi_get_file_key(c->backup, node, file, key);
+        const struct backup_object_info *object = backupi_listing_find(&stored, key);
+        const bool has_marker = backupi_listing_find_marker(&stored, key, &file->checksum) != NULL;
         if (has_marker && object && object->size_bytes == file->size_bytes && !c->copy->is_full) {
             c->nodes[index].reused_bytes += file->size_bytes;
         } else if (base_array_reserve((void **)&c->transfers, &c->transfer_capacity,
@@ -190,7 +189,7 @@ static int plan_node(struct copier *c, size_t index, uint64_t *bytes, struct bas
             rc = base_err_no_memory(err, "plan the backup");
         }
     }
-    toolsi_listing_fini(&stored);
+    backupi_listing_fini(&stored);
     return rc;
 }
 
@@ -245,10 +244,10 @@ static int read_source(void *worker, void *buf, size_t len, struct base_err *err
 static int send_file(struct worker *w, const struct transfer *t, struct base_err *err)
 {
     struct copier *c = w->copier;
-    const struct tools_backup_node *node = &c->backup->nodes[t->node];
-    const struct tools_object_input input = {t->file->size_bytes, read_source, w};
-    char key[TOOLSI_KEY_SIZE];
-    toolsi_backup_get_file_key(c->backup, node, t->file, key);
+    const struct backup_node *node = &c->backup->nodes[t->node];
+    const struct backup_object_input input = {t->file->size_bytes, read_source, w};
+    char key[BACKUPI_KEY_SIZE];
+    backupi_get_file_key(c->backup, node, t->file, key);
     w->transfer = t;
     w->offset = 0;
     w->verifier = NULL;
@@ -266,7 +265,7 @@ static int send_file(struct worker *w, const struct transfer *t, struct base_err
     if (rc == BASE_OK && t->file->tag && !t->has_marker) {
         const size_t len = strlen(key);
         snprintf(key + len, sizeof key - len, ".%016" PRIx64, t->file->checksum);
-        rc = tools_objects_put_bytes(c->store, key, BASE_SLICE_LIT(""), err);
+        rc = backup_objects_put_bytes(c->store, key, BASE_SLICE_LIT(""), err);
     }
     return rc;
 }
@@ -284,7 +283,7 @@ static bool drop_node(struct copier *c, size_t index, struct base_err *cause)
     for (size_t i = 0; i < c->backup->node_count; i++)
         if (!c->nodes[i].is_dropped)
             c->remaining.nodes[c->remaining.node_count++] = c->backup->nodes[i];
-    const int rc = tools_backup_check_coverage(&c->remaining, NULL, NULL, &coverage);
+    const int rc = backup_check_coverage(&c->remaining, NULL, NULL, &coverage);
     if (rc != BASE_OK)
         base_err_set(cause, rc, "%s; %s", base_err_text(cause), coverage.text);
     return rc == BASE_OK;
@@ -317,18 +316,18 @@ static void *run_worker(void *ctx)
 
 /* Copying to a directory keeps a CPU busy for each worker. One CPU is left free, because a lower
  * priority alone still lets the workers delay the source's writers by milliseconds. */
-static size_t choose_worker_count(const struct tools_objects *store)
+static size_t choose_worker_count(const struct backup_objects *store)
 {
     const size_t cpu_count = nodei_count_cpus();
-    if (store->is_remote || cpu_count > TOOLS_BACKUP_WORKERS)
-        return TOOLS_BACKUP_WORKERS;
+    if (store->is_remote || cpu_count > BACKUP_WORKERS)
+        return BACKUP_WORKERS;
     return cpu_count > 1 ? cpu_count - 1 : 1;
 }
 
 /* Fewer workers suffice if there are no resources for all of them. */
 static int run_workers(struct copier *c, struct base_err *err)
 {
-    struct worker workers[TOOLS_BACKUP_WORKERS];
+    struct worker workers[BACKUP_WORKERS];
     const size_t wanted_count = choose_worker_count(c->store);
     size_t count = 0;
     int rc = BASE_OK;
@@ -336,7 +335,7 @@ static int run_workers(struct copier *c, struct base_err *err)
     while (rc == BASE_OK && count < wanted_count) {
         struct worker *w = &workers[count];
         *w = (struct worker){.copier = c, .index = count, .hash = XXH3_createState()};
-        rc = w->hash ? toolsi_start_thread(&w->thread, run_worker, w, err)
+        rc = w->hash ? backupi_start_thread(&w->thread, run_worker, w, err)
                      : base_err_no_memory(err, "copy the files");
         if (rc == BASE_OK)
             count++;
@@ -366,7 +365,7 @@ static int run_workers(struct copier *c, struct base_err *err)
 /* Reports the dropped nodes, removes them from the backup, and computes the totals. */
 static void finish_copy(struct copier *c)
 {
-    struct tools_backup *b = c->backup;
+    struct backup_set *b = c->backup;
     c->copy->reused_bytes = 0;
     for (size_t i = 0; i < b->node_count; i++) {
         if (c->nodes[i].is_dropped)
@@ -376,14 +375,14 @@ static void finish_copy(struct copier *c)
     }
     b->nodes = c->remaining.nodes;
     b->node_count = c->remaining.node_count;
-    c->copy->sent_bytes = tools_backup_get_size(b) - c->copy->reused_bytes;
+    c->copy->sent_bytes = backup_get_size(b) - c->copy->reused_bytes;
 }
 
 static int copy_files(struct copier *c, struct base_err *err)
 {
-    struct tools_backup *b = c->backup;
+    struct backup_set *b = c->backup;
     uint64_t bytes = 0;
-    struct tools_backup_node *nodes = base_arena_alloc(&b->arena, b->node_count * sizeof *nodes);
+    struct backup_node *nodes = base_arena_alloc(&b->arena, b->node_count * sizeof *nodes);
     c->nodes = base_arena_zalloc(&b->arena, b->node_count * sizeof *c->nodes);
     if (!nodes || !c->nodes)
         return base_err_no_memory(err, "plan the backup");
@@ -402,34 +401,33 @@ static int copy_files(struct copier *c, struct base_err *err)
     return rc;
 }
 
-static int write_manifest(struct tools_objects *store, struct tools_backup_lock *lock,
-                          const struct tools_backup *backup, struct base_err *err)
+static int write_manifest(struct backup_objects *store, struct backup_lock *lock,
+                          const struct backup_set *backup, struct base_err *err)
 {
-    char key[TOOLSI_KEY_SIZE];
+    char key[BACKUPI_KEY_SIZE];
     struct base_buf text;
-    base_buf_init(&text, TOOLSI_MANIFEST_SIZE_MAX);
-    toolsi_backup_get_manifest_key(backup->id, key);
-    int rc = toolsi_manifest_encode(backup, &text, err);
+    base_buf_init(&text, BACKUPI_MANIFEST_SIZE_MAX);
+    backupi_get_manifest_key(backup->id, key);
+    int rc = backupi_manifest_encode(backup, &text, err);
     if (rc == BASE_OK)
-        rc = toolsi_lock_check(lock, err);
+        rc = backupi_lock_check(lock, err);
     if (rc == BASE_OK)
-        rc = tools_objects_put_bytes(store, key, base_buf_view(&text), err);
+        rc = backup_objects_put_bytes(store, key, base_buf_view(&text), err);
     /* The process may have been suspended in between. */
-    if (rc == BASE_OK && (rc = toolsi_lock_check(lock, err)) != BASE_OK)
+    if (rc == BASE_OK && (rc = backupi_lock_check(lock, err)) != BASE_OK)
         (void)store->ops->remove(store, key, NULL);
     base_buf_fini(&text);
     return rc;
 }
 
-int tools_backup_write(struct tools_objects *store, struct tools_backup_lock *lock,
-                       struct tools_backup *backup, struct tools_backup_copy *copy,
-                       struct base_err *err)
+int backup_write(struct backup_objects *store, struct backup_lock *lock, struct backup_set *backup,
+                 struct backup_copy *copy, struct base_err *err)
 {
     struct copier c = {.store = store, .backup = backup, .copy = copy};
     backup->taken_us = choose_time(backup);
     pthread_mutex_init(&c.mutex, NULL);
-    toolsi_init_monotonic_cond(&c.finished);
-    int rc = tools_backup_check_coverage(backup, NULL, NULL, err);
+    backupi_init_monotonic_cond(&c.finished);
+    int rc = backup_check_coverage(backup, NULL, NULL, err);
     if (rc == BASE_OK)
         rc = copy_files(&c, err);
     if (rc == BASE_OK)

@@ -8,21 +8,20 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "backup/repository/backup_private.h"
+#include "backup/repository/write.h"
 #include "base/checksum.h"
 #include "base/clock.h"
 #include "node/os/os.h"
-#include "backup/repository/backup_private.h"
-#include "backup/repository/write.h"
 
 enum { LEASE_S = 600, TRUSTED_S = LEASE_S / 2, RENEW_S = 60 };
 
-static const char *const kind_names[] = {[TOOLS_BACKUP_LOCK_CREATE] = "create",
-                                         [TOOLS_BACKUP_LOCK_READ] = "read",
-                                         [TOOLS_BACKUP_LOCK_PRUNE] = "prune"};
+static const char *const kind_names[] = {
+    [BACKUP_LOCK_CREATE] = "create", [BACKUP_LOCK_READ] = "read", [BACKUP_LOCK_PRUNE] = "prune"};
 
-struct tools_backup_lock {
-    struct tools_objects *store;
-    enum tools_backup_lock_kind kind;
+struct backup_lock {
+    struct backup_objects *store;
+    enum backup_lock_kind kind;
     uint64_t machine;
     char key[96];
     _Atomic int64_t renewed_s; /* when the last successful write began, by read_clock_s() */
@@ -50,18 +49,18 @@ static uint64_t identify_machine(void)
     return base_checksum_seeded(boot_id, strlen(boot_id), st.st_ino);
 }
 
-static int write_lock(struct tools_backup_lock *lock, struct base_err *err)
+static int write_lock(struct backup_lock *lock, struct base_err *err)
 {
     const int64_t now_s = read_clock_s();
-    int rc = tools_objects_put_bytes(lock->store, lock->key, BASE_SLICE_LIT(""), err);
+    int rc = backup_objects_put_bytes(lock->store, lock->key, BASE_SLICE_LIT(""), err);
     if (rc == BASE_E_NOTFOUND) /* a prune has removed the partial object */
-        rc = tools_objects_put_bytes(lock->store, lock->key, BASE_SLICE_LIT(""), err);
-    if (rc == BASE_OK && toolsi_lock_check(lock, NULL) == BASE_OK)
+        rc = backup_objects_put_bytes(lock->store, lock->key, BASE_SLICE_LIT(""), err);
+    if (rc == BASE_OK && backupi_lock_check(lock, NULL) == BASE_OK)
         lock->renewed_s = now_s;
     return rc;
 }
 
-int toolsi_lock_check(struct tools_backup_lock *lock, struct base_err *err)
+int backupi_lock_check(struct backup_lock *lock, struct base_err *err)
 {
     if (read_clock_s() - lock->renewed_s <= TRUSTED_S)
         return BASE_OK;
@@ -73,26 +72,25 @@ int toolsi_lock_check(struct tools_backup_lock *lock, struct base_err *err)
 
 static void *renew_lock(void *ctx)
 {
-    struct tools_backup_lock *lock = ctx;
+    struct backup_lock *lock = ctx;
     pthread_mutex_lock(&lock->mutex);
     while (!lock->is_released) {
         struct timespec until;
         clock_gettime(CLOCK_MONOTONIC, &until);
         until.tv_sec += RENEW_S;
         if (pthread_cond_timedwait(&lock->released, &lock->mutex, &until) == ETIMEDOUT)
-            (void)write_lock(lock, NULL); /* toolsi_lock_check() reports lasting failures */
+            (void)write_lock(lock, NULL); /* backupi_lock_check() reports lasting failures */
     }
     pthread_mutex_unlock(&lock->mutex);
     return NULL;
 }
 
 /* Returns BUSY if `other` conflicts with the lock, and removes it if it is no longer live. */
-static int check_other_lock(const struct tools_backup_lock *lock,
-                            const struct tools_object_info *other, int64_t store_now_s,
-                            struct base_err *err)
+static int check_other_lock(const struct backup_lock *lock, const struct backup_object_info *other,
+                            int64_t store_now_s, struct base_err *err)
 {
     char kind[8], machine[17], pid_text[10];
-    if (sscanf(other->key, TOOLSI_LOCKS_PREFIX "%7[a-z].%16[0-9a-f].%9[0-9]", kind, machine,
+    if (sscanf(other->key, BACKUPI_LOCKS_PREFIX "%7[a-z].%16[0-9a-f].%9[0-9]", kind, machine,
                pid_text) != 3)
         return BASE_OK; /* not a lock */
     const pid_t pid = (pid_t)strtol(pid_text, NULL, 10);
@@ -102,9 +100,9 @@ static int check_other_lock(const struct tools_backup_lock *lock,
         (void)lock->store->ops->remove(lock->store, other->key, NULL);
         return BASE_OK;
     }
-    const bool is_read = strcmp(kind, kind_names[TOOLS_BACKUP_LOCK_READ]) == 0;
-    if (lock->kind != TOOLS_BACKUP_LOCK_PRUNE &&
-        (is_read || strcmp(kind, kind_names[TOOLS_BACKUP_LOCK_CREATE]) == 0))
+    const bool is_read = strcmp(kind, kind_names[BACKUP_LOCK_READ]) == 0;
+    if (lock->kind != BACKUP_LOCK_PRUNE &&
+        (is_read || strcmp(kind, kind_names[BACKUP_LOCK_CREATE]) == 0))
         return BASE_OK;
     const char *command = is_read ? "verify` or `ringlet restore" : kind;
     if (is_local)
@@ -117,11 +115,11 @@ static int check_other_lock(const struct tools_backup_lock *lock,
                         command, other->key, LEASE_S / 60);
 }
 
-static int check_other_locks(const struct tools_backup_lock *lock, struct base_err *err)
+static int check_other_locks(const struct backup_lock *lock, struct base_err *err)
 {
-    struct toolsi_listing locks;
-    int rc = toolsi_listing_read(&locks, lock->store, TOOLSI_LOCKS_PREFIX, err);
-    const struct tools_object_info *own = toolsi_listing_find(&locks, lock->key);
+    struct backupi_listing locks;
+    int rc = backupi_listing_read(&locks, lock->store, BACKUPI_LOCKS_PREFIX, err);
+    const struct backup_object_info *own = backupi_listing_find(&locks, lock->key);
     if (rc == BASE_OK && !own)
         rc = base_err_set(err, BASE_E_IO,
                           "the destination does not list the new object %s; backups require "
@@ -130,11 +128,11 @@ static int check_other_locks(const struct tools_backup_lock *lock, struct base_e
     for (size_t i = 0; own && rc == BASE_OK && i < locks.count; i++)
         if (&locks.objects[i] != own)
             rc = check_other_lock(lock, &locks.objects[i], own->modified_s, err);
-    toolsi_listing_fini(&locks);
+    backupi_listing_fini(&locks);
     return rc;
 }
 
-static void free_lock(struct tools_backup_lock *lock)
+static void free_lock(struct backup_lock *lock)
 {
     (void)lock->store->ops->remove(lock->store, lock->key, NULL); /* otherwise it expires */
     pthread_cond_destroy(&lock->released);
@@ -142,10 +140,10 @@ static void free_lock(struct tools_backup_lock *lock)
     free(lock);
 }
 
-int tools_backup_lock_acquire(struct tools_objects *store, enum tools_backup_lock_kind kind,
-                              struct tools_backup_lock **out, struct base_err *err)
+int backup_lock_acquire(struct backup_objects *store, enum backup_lock_kind kind,
+                        struct backup_lock **out, struct base_err *err)
 {
-    struct tools_backup_lock *lock = calloc(1, sizeof *lock);
+    struct backup_lock *lock = calloc(1, sizeof *lock);
     *out = NULL;
     if (!lock)
         return base_err_no_memory(err, "lock the destination");
@@ -153,15 +151,15 @@ int tools_backup_lock_acquire(struct tools_objects *store, enum tools_backup_loc
     lock->kind = kind;
     lock->machine = identify_machine();
     lock->renewed_s = read_clock_s();
-    snprintf(lock->key, sizeof lock->key, TOOLSI_LOCKS_PREFIX "%s.%016" PRIx64 ".%d.%016" PRIx64,
+    snprintf(lock->key, sizeof lock->key, BACKUPI_LOCKS_PREFIX "%s.%016" PRIx64 ".%d.%016" PRIx64,
              kind_names[kind], lock->machine, (int)getpid(), base_random_u64(node_real_random()));
     pthread_mutex_init(&lock->mutex, NULL);
-    toolsi_init_monotonic_cond(&lock->released);
+    backupi_init_monotonic_cond(&lock->released);
     int rc = write_lock(lock, err);
     if (rc == BASE_OK)
         rc = check_other_locks(lock, err);
     if (rc == BASE_OK)
-        rc = toolsi_start_thread(&lock->renewer, renew_lock, lock, err);
+        rc = backupi_start_thread(&lock->renewer, renew_lock, lock, err);
     if (rc == BASE_OK)
         *out = lock;
     else
@@ -169,7 +167,7 @@ int tools_backup_lock_acquire(struct tools_objects *store, enum tools_backup_loc
     return rc;
 }
 
-void tools_backup_lock_release(struct tools_backup_lock *lock)
+void backup_lock_release(struct backup_lock *lock)
 {
     if (!lock)
         return;
@@ -183,7 +181,7 @@ void tools_backup_lock_release(struct tools_backup_lock *lock)
 
 /* Threads. */
 
-void toolsi_init_monotonic_cond(pthread_cond_t *cond)
+void backupi_init_monotonic_cond(pthread_cond_t *cond)
 {
     pthread_condattr_t attributes;
     pthread_condattr_init(&attributes);
@@ -192,7 +190,8 @@ void toolsi_init_monotonic_cond(pthread_cond_t *cond)
     pthread_condattr_destroy(&attributes);
 }
 
-int toolsi_start_thread(pthread_t *thread, void *(*run)(void *ctx), void *ctx, struct base_err *err)
+int backupi_start_thread(pthread_t *thread, void *(*run)(void *ctx), void *ctx,
+                         struct base_err *err)
 {
     return nodei_thread_start(thread, "ringlet-backup", 2 << 20, run, ctx, err);
 }

@@ -2,11 +2,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "backup/repository/backup_private.h"
 #include "base/checksum.h"
 #include "base/json.h"
 #include "model/schema/schema.h"
 #include "ring/members.h"
-#include "backup/repository/backup_private.h"
 
 #define FORMAT_VERSION 1
 /* With the limit on a manifest's size, this keeps the sum of all sizes from overflowing. */
@@ -16,7 +16,7 @@ enum { PATH_LEN_MAX = 200, TEXT_LEN_MAX = 4096 };
 /* Decoding. After the first error, the functions return zero values and change nothing. */
 
 struct decoder {
-    struct tools_backup *backup;
+    struct backup_set *backup;
     int rc;
     struct base_err *err;
 };
@@ -119,27 +119,27 @@ static size_t begin_array(struct decoder *d, struct base_slice object, const cha
 /* A manifest must not be able to put options or a token into a restored data directory. */
 static bool is_valid_path(const char *path)
 {
-    return strlen(path) <= PATH_LEN_MAX && tools_objects_is_valid_key(path) &&
+    return strlen(path) <= PATH_LEN_MAX && backup_objects_is_valid_key(path) &&
            (strncmp(path, "store/", strlen("store/")) == 0 ||
             strcmp(path, "catalog/data.mdb") == 0 || strcmp(path, "LOCK") == 0);
 }
 
 static void decode_node(struct decoder *d, struct base_slice object, bool has_checksums,
-                        struct tools_backup_node *node)
+                        struct backup_node *node)
 {
     struct base_json_walk walk;
     check_member(d, base_uuid_parse(base_slice_str(get_text(d, object, "host_id")), &node->host_id),
                  "host_id");
-    node->file_count = begin_array(d, object, "files", TOOLSI_MANIFEST_SIZE_MAX / 64, &walk);
+    node->file_count = begin_array(d, object, "files", BACKUPI_MANIFEST_SIZE_MAX / 64, &walk);
     node->files = allocate(d, node->file_count * sizeof *node->files);
     for (size_t i = 0; i < node->file_count && get_next_object(d, &walk, "files"); i++) {
-        struct tools_backup_file *file = &node->files[i];
+        struct backup_file *file = &node->files[i];
         file->path = get_text(d, walk.value, "path");
         check_member(d, is_valid_path(file->path), "path");
         file->size_bytes = get_number(d, walk.value, "size", FILE_SIZE_MAX);
         if (base_json_member(walk.value, "tag").len > 0) {
             file->tag = get_text(d, walk.value, "tag");
-            check_member(d, toolsi_backup_is_valid_id(file->tag), "tag");
+            check_member(d, backupi_is_valid_id(file->tag), "tag");
         }
         if (has_checksums)
             file->checksum = get_hash(d, walk.value, "checksum");
@@ -149,11 +149,11 @@ static void decode_node(struct decoder *d, struct base_slice object, bool has_ch
 /* Decodes the members that a manifest takes from its first checkpoint. */
 static void decode_metadata(struct decoder *d, struct base_slice object)
 {
-    struct tools_backup *b = d->backup;
+    struct backup_set *b = d->backup;
     b->cluster_name = get_text(d, object, "cluster_name");
     const struct base_slice schema = get_bytes(d, object, "schema");
     if (d->rc == BASE_OK)
-        d->rc = base_schema_decode(schema, &b->schema, d->err);
+        d->rc = model_schema_decode(schema, &b->schema, d->err);
     if (base_json_member(object, "ring").len > 0) {
         const struct base_slice ring = get_bytes(d, object, "ring");
         if (d->rc == BASE_OK)
@@ -162,8 +162,8 @@ static void decode_metadata(struct decoder *d, struct base_slice object)
     b->member_count = b->ring && b->ring->member_count > 0 ? b->ring->member_count : 1;
 }
 
-int toolsi_checkpoint_decode(struct base_slice text, struct tools_backup *backup,
-                             struct tools_backup_node *node, struct base_err *err)
+int backupi_checkpoint_decode(struct base_slice text, struct backup_set *backup,
+                              struct backup_node *node, struct base_err *err)
 {
     struct decoder d = {backup, BASE_OK, err};
     const uint64_t epoch = get_number(&d, text, "epoch", INT64_MAX);
@@ -178,10 +178,10 @@ int toolsi_checkpoint_decode(struct base_slice text, struct tools_backup *backup
 
 static void decode_backup(struct decoder *d, struct base_slice object)
 {
-    struct tools_backup *b = d->backup;
+    struct backup_set *b = d->backup;
     struct base_json_walk walk;
     const char *id = get_text(d, object, "id");
-    check_member(d, toolsi_backup_is_valid_id(id), "id");
+    check_member(d, backupi_is_valid_id(id), "id");
     snprintf(b->id, sizeof b->id, "%s", id);
     b->source = get_text(d, object, "source");
     b->source_id = get_hash(d, object, "source_id");
@@ -197,8 +197,7 @@ static void decode_backup(struct decoder *d, struct base_slice object)
     }
 }
 
-int toolsi_manifest_decode(struct base_slice text, struct tools_backup *backup,
-                           struct base_err *err)
+int backupi_manifest_decode(struct base_slice text, struct backup_set *backup, struct base_err *err)
 {
     struct decoder d = {backup, BASE_OK, err};
     const uint64_t version = get_number(&d, text, "format", UINT32_MAX);
@@ -244,7 +243,7 @@ static int put_bytes(struct base_json_writer *w, const char *key, struct base_bu
     return rc;
 }
 
-static void put_node(struct base_json_writer *w, const struct tools_backup_node *node)
+static void put_node(struct base_json_writer *w, const struct backup_node *node)
 {
     char host_id[37];
     base_uuid_print(node->host_id, host_id);
@@ -254,7 +253,7 @@ static void put_node(struct base_json_writer *w, const struct tools_backup_node 
     base_json_key(w, "files");
     base_json_open_array(w);
     for (size_t i = 0; i < node->file_count; i++) {
-        const struct tools_backup_file *file = &node->files[i];
+        const struct backup_file *file = &node->files[i];
         base_json_open_object(w);
         put_text(w, "path", file->path);
         base_json_key(w, "size");
@@ -268,11 +267,11 @@ static void put_node(struct base_json_writer *w, const struct tools_backup_node 
     base_json_close_object(w);
 }
 
-static int encode_backup(const struct tools_backup *b, struct base_buf *out)
+static int encode_backup(const struct backup_set *b, struct base_buf *out)
 {
     struct base_json_writer w;
     struct base_buf bytes;
-    base_buf_init(&bytes, TOOLSI_MANIFEST_SIZE_MAX);
+    base_buf_init(&bytes, BACKUPI_MANIFEST_SIZE_MAX);
     base_json_writer_init(&w, out);
     base_json_open_object(&w);
     put_text(&w, "id", b->id);
@@ -281,7 +280,7 @@ static int encode_backup(const struct tools_backup *b, struct base_buf *out)
     put_text(&w, "cluster_name", b->cluster_name);
     base_json_key(&w, "taken_us");
     base_json_i64(&w, b->taken_us);
-    int rc = base_schema_encode(b->schema, &bytes);
+    int rc = model_schema_encode(b->schema, &bytes);
     if (rc == BASE_OK)
         rc = put_bytes(&w, "schema", &bytes);
     if (rc == BASE_OK && b->ring && (rc = ring_state_encode(b->ring, &bytes)) == BASE_OK)
@@ -296,11 +295,11 @@ static int encode_backup(const struct tools_backup *b, struct base_buf *out)
     return rc == BASE_OK ? base_json_finish(&w) : rc;
 }
 
-int toolsi_manifest_encode(const struct tools_backup *backup, struct base_buf *out,
-                           struct base_err *err)
+int backupi_manifest_encode(const struct backup_set *backup, struct base_buf *out,
+                            struct base_err *err)
 {
     struct base_buf body;
-    base_buf_init(&body, TOOLSI_MANIFEST_SIZE_MAX);
+    base_buf_init(&body, BACKUPI_MANIFEST_SIZE_MAX);
     int rc = encode_backup(backup, &body);
     if (rc == BASE_OK)
         rc = base_buf_printf(

@@ -1,24 +1,23 @@
 /* Pruning backups (write.h). All decisions are made first. The manifests are then removed before
  * any file, so that no backup is ever incomplete. */
-#include "base/clock.h"
-#include "node/os/os.h"
 #include "backup/repository/backup_private.h"
 #include "backup/repository/write.h"
+#include "base/clock.h"
+#include "node/os/os.h"
 
 struct pruner {
-    struct tools_objects *store;
-    struct tools_backup_prune *prune;
-    struct tools_backup_lock *lock; /* NULL in a dry run */
-    struct tools_backup_summary *backups;
+    struct backup_objects *store;
+    struct backup_prune *prune;
+    struct backup_lock *lock; /* NULL in a dry run */
+    struct backup_summary *backups;
     size_t backup_count;
     bool *is_removed; /* for each backup */
-    struct toolsi_listing files;
+    struct backupi_listing files;
     bool *is_used; /* for each entry of `files` */
 };
 
 /* Counts the backups from index `first` on that stay and have the source of `backup`. */
-static size_t count_kept(const struct pruner *p, const struct tools_backup_summary *backup,
-                         size_t first)
+static size_t count_kept(const struct pruner *p, const struct backup_summary *backup, size_t first)
 {
     size_t count = 0;
     for (size_t i = first; i < p->backup_count; i++)
@@ -34,8 +33,8 @@ static int select_by_id(struct pruner *p, struct base_err *err)
         while (at < p->backup_count && strcmp(p->backups[at].id, p->prune->ids[i]) != 0)
             at++;
         if (at == p->backup_count)
-            return toolsi_backup_report_missing(p->prune->ids[i], err);
-        const struct tools_backup_summary *b = &p->backups[at];
+            return backupi_report_missing(p->prune->ids[i], err);
+        const struct backup_summary *b = &p->backups[at];
         p->is_removed[at] = true;
         if (!p->prune->is_forced && !b->error && count_kept(p, b, 0) == 0)
             return base_err_set(err, BASE_E_INVALID,
@@ -47,9 +46,9 @@ static int select_by_id(struct pruner *p, struct base_err *err)
 
 /* Returns whether `backup` was stored after all others of its source. Release 0.3.0 took IDs from
  * the clock alone, so such a backup need not have the greatest ID. */
-static bool is_last_stored(const struct pruner *p, const struct tools_backup_summary *backup)
+static bool is_last_stored(const struct pruner *p, const struct backup_summary *backup)
 {
-    for (const struct tools_backup_summary *b = p->backups; b < p->backups + p->backup_count; b++)
+    for (const struct backup_summary *b = p->backups; b < p->backups + p->backup_count; b++)
         if (!b->error && b->source_id == backup->source_id &&
             (b > backup ? b->stored_s >= backup->stored_s : b->stored_s > backup->stored_s))
             return false;
@@ -58,12 +57,12 @@ static bool is_last_stored(const struct pruner *p, const struct tools_backup_sum
 
 static void select_by_policy(struct pruner *p)
 {
-    const struct tools_backup_prune *prune = p->prune;
+    const struct backup_prune *prune = p->prune;
     const int64_t now_s = base_clock_wall_s(node_real_clock());
     if (prune->keep == 0 && prune->older_than_s == 0)
         return;
     for (size_t i = p->backup_count; i-- > 0;) {
-        const struct tools_backup_summary *b = &p->backups[i];
+        const struct backup_summary *b = &p->backups[i];
         if (!b->error && count_kept(p, b, i + 1) >= (prune->keep ? prune->keep : 1) &&
             !is_last_stored(p, b) &&
             (prune->older_than_s == 0 || now_s - b->taken_us / 1000000 > prune->older_than_s))
@@ -71,17 +70,16 @@ static void select_by_policy(struct pruner *p)
     }
 }
 
-static void mark_object(struct pruner *p, const struct tools_object_info *object)
+static void mark_object(struct pruner *p, const struct backup_object_info *object)
 {
     if (object)
         p->is_used[object - p->files.objects] = true;
 }
 
-static int mark_files(struct pruner *p, const struct tools_backup_summary *summary,
-                      struct base_err *err)
+static int mark_files(struct pruner *p, const struct backup_summary *summary, struct base_err *err)
 {
-    char key[TOOLSI_KEY_SIZE];
-    struct tools_backup *b;
+    char key[BACKUPI_KEY_SIZE];
+    struct backup_set *b;
     uint64_t checksum;
     if (summary->error)
         return base_err_set(
@@ -89,23 +87,23 @@ static int mark_files(struct pruner *p, const struct tools_backup_summary *summa
             "cannot determine which files backup %s uses: %s; to remove that backup, "
             "give its ID",
             summary->id, summary->error);
-    const int rc = tools_backup_load(p->store, summary->id, &b, err);
+    const int rc = backup_load(p->store, summary->id, &b, err);
     for (size_t i = 0; rc == BASE_OK && i < b->node_count; i++) {
         for (size_t k = 0; k < b->nodes[i].file_count; k++) {
-            toolsi_backup_get_file_key(b, &b->nodes[i], &b->nodes[i].files[k], key);
-            mark_object(p, toolsi_listing_find(&p->files, key));
-            mark_object(p, toolsi_listing_find_marker(&p->files, key, &checksum));
+            backupi_get_file_key(b, &b->nodes[i], &b->nodes[i].files[k], key);
+            mark_object(p, backupi_listing_find(&p->files, key));
+            mark_object(p, backupi_listing_find_marker(&p->files, key, &checksum));
         }
     }
-    tools_backup_free(b);
+    backup_free(b);
     return rc;
 }
 
 static int plan_removals(struct pruner *p, struct base_err *err)
 {
-    int rc = toolsi_listing_read(&p->files, p->store, TOOLSI_FILES_PREFIX, err);
+    int rc = backupi_listing_read(&p->files, p->store, BACKUPI_FILES_PREFIX, err);
     if (rc == BASE_OK)
-        rc = tools_backup_list(p->store, &p->files.arena, &p->backups, &p->backup_count, err);
+        rc = backup_list(p->store, &p->files.arena, &p->backups, &p->backup_count, err);
     if (rc != BASE_OK)
         return rc;
     p->is_removed = base_arena_zalloc(&p->files.arena, p->backup_count + 1);
@@ -122,7 +120,7 @@ static int plan_removals(struct pruner *p, struct base_err *err)
     }
     /* The destination may be a directory that other programs use too. */
     for (size_t i = 0; i < p->files.count; i++)
-        if (!toolsi_backup_is_file_key(p->files.objects[i].key))
+        if (!backupi_is_file_key(p->files.objects[i].key))
             p->is_used[i] = true;
     return rc;
 }
@@ -131,7 +129,7 @@ static int remove_object(struct pruner *p, const char *key, uint64_t size_bytes,
                          struct base_err *err)
 {
     int rc = p->prune->meter->advance(p->prune->meter, size_bytes, err);
-    if (rc == BASE_OK && p->lock && (rc = toolsi_lock_check(p->lock, err)) == BASE_OK)
+    if (rc == BASE_OK && p->lock && (rc = backupi_lock_check(p->lock, err)) == BASE_OK)
         rc = p->store->ops->remove(p->store, key, err);
     p->prune->freed_bytes += rc == BASE_OK ? size_bytes : 0;
     return rc;
@@ -139,37 +137,36 @@ static int remove_object(struct pruner *p, const char *key, uint64_t size_bytes,
 
 static int remove_selected(struct pruner *p, struct base_err *err)
 {
-    char key[TOOLSI_KEY_SIZE];
+    char key[BACKUPI_KEY_SIZE];
     uint64_t bytes = 0;
     int rc = BASE_OK;
     for (size_t i = 0; i < p->files.count; i++)
         bytes += p->is_used[i] ? 0 : p->files.objects[i].size_bytes;
     p->prune->meter->expect(p->prune->meter, bytes);
     for (size_t i = 0; rc == BASE_OK && i < p->backup_count; i++) {
-        toolsi_backup_get_manifest_key(p->backups[i].id, key);
+        backupi_get_manifest_key(p->backups[i].id, key);
         if (p->is_removed[i] && (rc = remove_object(p, key, 0, err)) == BASE_OK)
             p->prune->report(p->prune->ctx, &p->backups[i]);
     }
     for (size_t i = 0; rc == BASE_OK && i < p->files.count; i++)
         if (!p->is_used[i])
             rc = remove_object(p, p->files.objects[i].key, p->files.objects[i].size_bytes, err);
-    if (rc == BASE_OK && p->lock && (rc = toolsi_lock_check(p->lock, err)) == BASE_OK)
-        rc = p->store->ops->remove_partial(p->store, TOOLSI_FILES_PREFIX, err);
+    if (rc == BASE_OK && p->lock && (rc = backupi_lock_check(p->lock, err)) == BASE_OK)
+        rc = p->store->ops->remove_partial(p->store, BACKUPI_FILES_PREFIX, err);
     return rc;
 }
 
-int tools_backup_prune(struct tools_objects *store, struct tools_backup_prune *prune,
-                       struct base_err *err)
+int backup_prune(struct backup_objects *store, struct backup_prune *prune, struct base_err *err)
 {
     struct pruner p = {.store = store, .prune = prune};
-    int rc = tools_backup_check_repository(store, err);
+    int rc = backup_check_repository(store, err);
     if (rc == BASE_OK && !prune->is_dry_run)
-        rc = tools_backup_lock_acquire(store, TOOLS_BACKUP_LOCK_PRUNE, &p.lock, err);
+        rc = backup_lock_acquire(store, BACKUP_LOCK_PRUNE, &p.lock, err);
     if (rc != BASE_OK)
         return rc;
     if ((rc = plan_removals(&p, err)) == BASE_OK)
         rc = remove_selected(&p, err);
-    toolsi_listing_fini(&p.files);
-    tools_backup_lock_release(p.lock);
+    backupi_listing_fini(&p.files);
+    backup_lock_release(p.lock);
     return rc;
 }

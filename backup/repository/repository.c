@@ -6,47 +6,46 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "backup/repository/backup_private.h"
 #include "model/schema/schema.h"
 #include "node/os/os.h"
 #include "ring/members.h"
-#include "backup/repository/backup_private.h"
 
 #define MANIFEST_SUFFIX ".json"
 enum { LISTING_COUNT_MAX = 20 * 1000 * 1000, WRITEBACK_SIZE = 4 << 20 };
 
 /* Keys. */
 
-bool toolsi_backup_is_valid_id(const char *text)
+bool backupi_is_valid_id(const char *text)
 {
     const size_t len =
         strspn(text, "-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz");
-    return len > 0 && len < TOOLS_BACKUP_ID_SIZE && !text[len];
+    return len > 0 && len < BACKUP_ID_SIZE && !text[len];
 }
 
-int toolsi_backup_report_missing(const char *id, struct base_err *err)
+int backupi_report_missing(const char *id, struct base_err *err)
 {
     return base_err_set(err, BASE_E_NOTFOUND,
                         "backup %.64s does not exist; see `ringlet backup list`", id);
 }
 
-void toolsi_backup_get_manifest_key(const char *id, char key[TOOLSI_KEY_SIZE])
+void backupi_get_manifest_key(const char *id, char key[BACKUPI_KEY_SIZE])
 {
-    snprintf(key, TOOLSI_KEY_SIZE, TOOLSI_MANIFESTS_PREFIX "%.32s" MANIFEST_SUFFIX, id);
+    snprintf(key, BACKUPI_KEY_SIZE, BACKUPI_MANIFESTS_PREFIX "%.32s" MANIFEST_SUFFIX, id);
 }
 
-void toolsi_backup_get_file_key(const struct tools_backup *backup,
-                                const struct tools_backup_node *node,
-                                const struct tools_backup_file *file, char key[TOOLSI_KEY_SIZE])
+void backupi_get_file_key(const struct backup_set *backup, const struct backup_node *node,
+                          const struct backup_file *file, char key[BACKUPI_KEY_SIZE])
 {
     char host_id[37];
     base_uuid_print(node->host_id, host_id);
-    snprintf(key, TOOLSI_KEY_SIZE, TOOLSI_FILES_PREFIX "%s/%s.%" PRIu64 ".%s", host_id, file->path,
-             file->size_bytes, file->tag ? file->tag : backup->id);
+    snprintf(key, BACKUPI_KEY_SIZE, BACKUPI_FILES_PREFIX "%s/%s.%" PRIu64 ".%s", host_id,
+             file->path, file->size_bytes, file->tag ? file->tag : backup->id);
 }
 
-bool toolsi_backup_is_file_key(const char *key)
+bool backupi_is_file_key(const char *key)
 {
-    const char *host_id = key + strlen(TOOLSI_FILES_PREFIX);
+    const char *host_id = key + strlen(BACKUPI_FILES_PREFIX);
     const size_t len = strcspn(host_id, "/");
     struct base_uuid id;
     return host_id[len] && base_uuid_parse(base_slice(host_id, len), &id);
@@ -54,30 +53,30 @@ bool toolsi_backup_is_file_key(const char *key)
 
 /* Listings. */
 
-static int add_object(void *ctx, const struct tools_object_info *info)
+static int add_object(void *ctx, const struct backup_object_info *info)
 {
-    struct toolsi_listing *l = ctx;
+    struct backupi_listing *l = ctx;
     if (l->count == LISTING_COUNT_MAX)
         return BASE_E_LIMIT;
     const char *key = base_arena_strdup(&l->arena, base_slice_str(info->key));
     if (!key || base_array_reserve((void **)&l->objects, &l->capacity, l->count + 1,
                                    sizeof *l->objects) != BASE_OK)
         return BASE_E_NOMEM;
-    l->objects[l->count++] = (struct tools_object_info){key, info->size_bytes, info->modified_s};
+    l->objects[l->count++] = (struct backup_object_info){key, info->size_bytes, info->modified_s};
     return BASE_OK;
 }
 
 static int compare_keys(const void *a, const void *b)
 {
-    return strcmp(((const struct tools_object_info *)a)->key,
-                  ((const struct tools_object_info *)b)->key);
+    return strcmp(((const struct backup_object_info *)a)->key,
+                  ((const struct backup_object_info *)b)->key);
 }
 
-int toolsi_listing_read(struct toolsi_listing *listing, struct tools_objects *store,
-                        const char *prefix, struct base_err *err)
+int backupi_listing_read(struct backupi_listing *listing, struct backup_objects *store,
+                         const char *prefix, struct base_err *err)
 {
     struct base_err cause = {0};
-    *listing = (struct toolsi_listing){0};
+    *listing = (struct backupi_listing){0};
     base_arena_init(&listing->arena);
     const int rc = store->ops->list(store, prefix, add_object, listing, &cause);
     if (rc != BASE_OK)
@@ -88,15 +87,15 @@ int toolsi_listing_read(struct toolsi_listing *listing, struct tools_objects *st
     return BASE_OK;
 }
 
-void toolsi_listing_fini(struct toolsi_listing *listing)
+void backupi_listing_fini(struct backupi_listing *listing)
 {
     free(listing->objects);
     base_arena_fini(&listing->arena);
 }
 
 /* Returns the first object whose key begins with `prefix`, or NULL. */
-static const struct tools_object_info *find_prefix(const struct toolsi_listing *listing,
-                                                   const char *prefix)
+static const struct backup_object_info *find_prefix(const struct backupi_listing *listing,
+                                                    const char *prefix)
 {
     size_t low = 0;
     for (size_t high = listing->count; low < high;) {
@@ -111,19 +110,19 @@ static const struct tools_object_info *find_prefix(const struct toolsi_listing *
                : NULL;
 }
 
-const struct tools_object_info *toolsi_listing_find(const struct toolsi_listing *listing,
-                                                    const char *key)
+const struct backup_object_info *backupi_listing_find(const struct backupi_listing *listing,
+                                                      const char *key)
 {
-    const struct tools_object_info *object = find_prefix(listing, key);
+    const struct backup_object_info *object = find_prefix(listing, key);
     return object && strcmp(object->key, key) == 0 ? object : NULL;
 }
 
-const struct tools_object_info *toolsi_listing_find_marker(const struct toolsi_listing *listing,
-                                                           const char *key, uint64_t *checksum)
+const struct backup_object_info *backupi_listing_find_marker(const struct backupi_listing *listing,
+                                                             const char *key, uint64_t *checksum)
 {
-    char prefix[TOOLSI_KEY_SIZE + 1];
+    char prefix[BACKUPI_KEY_SIZE + 1];
     snprintf(prefix, sizeof prefix, "%s.", key);
-    const struct tools_object_info *marker = find_prefix(listing, prefix);
+    const struct backup_object_info *marker = find_prefix(listing, prefix);
     const char *digits = marker ? marker->key + strlen(prefix) : "";
     if (strspn(digits, "0123456789abcdef") != 16 || digits[16])
         return NULL;
@@ -133,17 +132,17 @@ const struct tools_object_info *toolsi_listing_find_marker(const struct toolsi_l
 
 /* Manifests. */
 
-void tools_backup_free(struct tools_backup *backup)
+void backup_free(struct backup_set *backup)
 {
     if (!backup)
         return;
-    base_schema_release(backup->schema);
+    model_schema_release(backup->schema);
     ring_state_release(backup->ring);
     base_arena_fini(&backup->arena);
     free(backup);
 }
 
-uint64_t tools_backup_get_size(const struct tools_backup *backup)
+uint64_t backup_get_size(const struct backup_set *backup)
 {
     uint64_t size = 0;
     for (size_t i = 0; i < backup->node_count; i++)
@@ -160,23 +159,22 @@ static int append_to_manifest(void *text, struct base_slice bytes, struct base_e
                               : BASE_OK;
 }
 
-int tools_backup_load(struct tools_objects *store, const char *id, struct tools_backup **out,
-                      struct base_err *err)
+int backup_load(struct backup_objects *store, const char *id, struct backup_set **out,
+                struct base_err *err)
 {
-    char key[TOOLSI_KEY_SIZE];
+    char key[BACKUPI_KEY_SIZE];
     struct base_buf text;
-    struct tools_backup *backup = calloc(1, sizeof *backup);
+    struct backup_set *backup = calloc(1, sizeof *backup);
     *out = NULL;
     if (!backup)
         return base_err_no_memory(err, "read a manifest");
     base_arena_init(&backup->arena);
-    base_buf_init(&text, TOOLSI_MANIFEST_SIZE_MAX);
-    toolsi_backup_get_manifest_key(id, key);
-    int rc = toolsi_backup_is_valid_id(id)
-                 ? store->ops->get(store, key, append_to_manifest, &text, err)
-                 : BASE_E_NOTFOUND;
+    base_buf_init(&text, BACKUPI_MANIFEST_SIZE_MAX);
+    backupi_get_manifest_key(id, key);
+    int rc = backupi_is_valid_id(id) ? store->ops->get(store, key, append_to_manifest, &text, err)
+                                     : BASE_E_NOTFOUND;
     if (rc == BASE_OK)
-        rc = text.len > 0 ? toolsi_manifest_decode(base_buf_view(&text), backup, err)
+        rc = text.len > 0 ? backupi_manifest_decode(base_buf_view(&text), backup, err)
                           : base_err_set(err, BASE_E_CORRUPT, "it is empty");
     if (rc == BASE_OK && strcmp(backup->id, id) != 0)
         rc = base_err_set(err, BASE_E_CORRUPT, "it belongs to backup %s", backup->id);
@@ -185,21 +183,21 @@ int tools_backup_load(struct tools_objects *store, const char *id, struct tools_
         *out = backup;
         return BASE_OK;
     }
-    tools_backup_free(backup);
+    backup_free(backup);
     if (rc == BASE_E_NOTFOUND)
-        return toolsi_backup_report_missing(id, err);
+        return backupi_report_missing(id, err);
     return base_err_wrap(err, rc, "read the manifest %s", key);
 }
 
-bool toolsi_backup_parse_manifest_key(const char *key, char id[TOOLS_BACKUP_ID_SIZE])
+bool backupi_parse_manifest_key(const char *key, char id[BACKUP_ID_SIZE])
 {
-    const char *name = key + strlen(TOOLSI_MANIFESTS_PREFIX);
+    const char *name = key + strlen(BACKUPI_MANIFESTS_PREFIX);
     const size_t len = strcspn(name, ".");
-    if (len >= TOOLS_BACKUP_ID_SIZE || strcmp(name + len, MANIFEST_SUFFIX) != 0)
+    if (len >= BACKUP_ID_SIZE || strcmp(name + len, MANIFEST_SUFFIX) != 0)
         return false;
     memcpy(id, name, len);
     id[len] = 0;
-    return toolsi_backup_is_valid_id(id);
+    return backupi_is_valid_id(id);
 }
 
 static bool has_prefix(const char *key, const char *prefix)
@@ -208,22 +206,22 @@ static bool has_prefix(const char *key, const char *prefix)
 }
 
 /* Ends a listing with EXISTS at the first object that `create` has written. */
-static int stop_at_own_object(void *ctx, const struct tools_object_info *info)
+static int stop_at_own_object(void *ctx, const struct backup_object_info *info)
 {
-    char id[TOOLS_BACKUP_ID_SIZE];
+    char id[BACKUP_ID_SIZE];
     const char *key = info->key;
     (void)ctx;
-    if (has_prefix(key, TOOLSI_MANIFESTS_PREFIX))
-        return toolsi_backup_parse_manifest_key(key, id) ? BASE_E_EXISTS : BASE_OK;
-    if (has_prefix(key, TOOLSI_FILES_PREFIX))
-        return toolsi_backup_is_file_key(key) ? BASE_E_EXISTS : BASE_OK;
-    return has_prefix(key, TOOLSI_LOCKS_PREFIX "create.") ? BASE_E_EXISTS : BASE_OK;
+    if (has_prefix(key, BACKUPI_MANIFESTS_PREFIX))
+        return backupi_parse_manifest_key(key, id) ? BASE_E_EXISTS : BASE_OK;
+    if (has_prefix(key, BACKUPI_FILES_PREFIX))
+        return backupi_is_file_key(key) ? BASE_E_EXISTS : BASE_OK;
+    return has_prefix(key, BACKUPI_LOCKS_PREFIX "create.") ? BASE_E_EXISTS : BASE_OK;
 }
 
-int tools_backup_check_repository(struct tools_objects *store, struct base_err *err)
+int backup_check_repository(struct backup_objects *store, struct base_err *err)
 {
-    static const char *const prefixes[] = {TOOLSI_MANIFESTS_PREFIX, TOOLSI_FILES_PREFIX,
-                                           TOOLSI_LOCKS_PREFIX};
+    static const char *const prefixes[] = {BACKUPI_MANIFESTS_PREFIX, BACKUPI_FILES_PREFIX,
+                                           BACKUPI_LOCKS_PREFIX};
     struct base_err cause = {0};
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(prefixes); i++)
@@ -238,26 +236,26 @@ int tools_backup_check_repository(struct tools_objects *store, struct base_err *
     return rc;
 }
 
-struct tools_backup_summary tools_backup_summarize(const struct tools_backup *backup)
+struct backup_summary backup_summarize(const struct backup_set *backup)
 {
-    struct tools_backup_summary summary = {.source = backup->source,
-                                           .cluster_name = backup->cluster_name,
-                                           .source_id = backup->source_id,
-                                           .size_bytes = tools_backup_get_size(backup),
-                                           .taken_us = backup->taken_us,
-                                           .member_count = backup->member_count,
-                                           .node_count = backup->node_count};
+    struct backup_summary summary = {.source = backup->source,
+                                     .cluster_name = backup->cluster_name,
+                                     .source_id = backup->source_id,
+                                     .size_bytes = backup_get_size(backup),
+                                     .taken_us = backup->taken_us,
+                                     .member_count = backup->member_count,
+                                     .node_count = backup->node_count};
     memcpy(summary.id, backup->id, sizeof summary.id);
     return summary;
 }
 
 /* Fills a zeroed summary that has its ID. An unusable manifest is not an error. */
-static int summarize(struct tools_objects *store, struct base_arena *arena,
-                     struct tools_backup_summary *s, struct base_err *err)
+static int summarize(struct backup_objects *store, struct base_arena *arena,
+                     struct backup_summary *s, struct base_err *err)
 {
-    struct tools_backup *b;
+    struct backup_set *b;
     struct base_err cause = {0};
-    const int rc = tools_backup_load(store, s->id, &b, &cause);
+    const int rc = backup_load(store, s->id, &b, &cause);
     if (rc == BASE_E_CORRUPT || rc == BASE_E_VERSION) {
         s->error = base_arena_strdup(arena, base_slice_str(cause.text));
         return s->error ? BASE_OK : base_err_no_memory(err, "list the backups");
@@ -266,25 +264,25 @@ static int summarize(struct tools_objects *store, struct base_arena *arena,
         base_err_copy(err, &cause);
         return rc;
     }
-    *s = tools_backup_summarize(b);
+    *s = backup_summarize(b);
     s->source = base_arena_strdup(arena, base_slice_str(b->source));
     s->cluster_name = base_arena_strdup(arena, base_slice_str(b->cluster_name));
-    tools_backup_free(b);
+    backup_free(b);
     return s->source && s->cluster_name ? BASE_OK : base_err_no_memory(err, "list the backups");
 }
 
-int tools_backup_list(struct tools_objects *store, struct base_arena *arena,
-                      struct tools_backup_summary **out, size_t *count, struct base_err *err)
+int backup_list(struct backup_objects *store, struct base_arena *arena, struct backup_summary **out,
+                size_t *count, struct base_err *err)
 {
-    struct toolsi_listing listing;
+    struct backupi_listing listing;
     *out = NULL;
     *count = 0;
-    int rc = toolsi_listing_read(&listing, store, TOOLSI_MANIFESTS_PREFIX, err);
+    int rc = backupi_listing_read(&listing, store, BACKUPI_MANIFESTS_PREFIX, err);
     if (rc == BASE_OK && !(*out = base_arena_zalloc(arena, (listing.count + 1) * sizeof **out)))
         rc = base_err_no_memory(err, "list the backups");
     for (size_t i = 0; rc == BASE_OK && i < listing.count; i++) {
-        struct tools_backup_summary *summary = &(*out)[*count];
-        if (!toolsi_backup_parse_manifest_key(listing.objects[i].key, summary->id))
+        struct backup_summary *summary = &(*out)[*count];
+        if (!backupi_parse_manifest_key(listing.objects[i].key, summary->id))
             continue;
         rc = summarize(store, arena, summary, err);
         summary->stored_s = listing.objects[i].modified_s;
@@ -292,29 +290,27 @@ int tools_backup_list(struct tools_objects *store, struct base_arena *arena,
         if (rc == BASE_E_NOTFOUND) /* it was pruned after the listing */
             rc = BASE_OK;
     }
-    toolsi_listing_fini(&listing);
+    backupi_listing_fini(&listing);
     return rc;
 }
 
 /* Returns whether `last` sorts after `other` only because the clock that named it was ahead.
  * Release 0.3.0 did not make the IDs of later backups follow such an ID. */
-static bool is_misdated(const struct tools_backup_summary *last,
-                        const struct tools_backup_summary *other)
+static bool is_misdated(const struct backup_summary *last, const struct backup_summary *other)
 {
     enum { SKEW_MAX_S = 600 };
     return last->taken_us / 1000000 > last->stored_s + SKEW_MAX_S &&
            other->stored_s > last->stored_s;
 }
 
-int tools_backup_load_newest(struct tools_objects *store, struct tools_backup **out,
-                             struct base_err *err)
+int backup_load_newest(struct backup_objects *store, struct backup_set **out, struct base_err *err)
 {
     struct base_arena arena;
-    struct tools_backup_summary *all;
+    struct backup_summary *all;
     size_t count;
     *out = NULL;
     base_arena_init(&arena);
-    int rc = tools_backup_list(store, &arena, &all, &count, err);
+    int rc = backup_list(store, &arena, &all, &count, err);
     if (rc == BASE_OK && count == 0)
         rc = base_err_set(err, BASE_E_NOTFOUND, "the destination has no complete backup");
     for (size_t i = 0; rc == BASE_OK && i < count && !all[count - 1].error; i++)
@@ -329,7 +325,7 @@ int tools_backup_load_newest(struct tools_objects *store, struct tools_backup **
                               "later; choose one of `ringlet backup list` with --backup ID",
                               all[count - 1].id, all[i].id);
     if (rc == BASE_OK)
-        rc = tools_backup_load(store, all[count - 1].id, out, err);
+        rc = backup_load(store, all[count - 1].id, out, err);
     base_arena_fini(&arena);
     return rc;
 }
@@ -337,8 +333,8 @@ int tools_backup_load_newest(struct tools_objects *store, struct tools_backup **
 /* Files. */
 
 struct fetch {
-    const struct tools_backup_file *file;
-    struct tools_backup_meter *meter;
+    const struct backup_file *file;
+    struct backup_meter *meter;
     XXH3_state_t *hash;
     uint64_t done_bytes, written_back_bytes;
     int fd; /* -1 if the file is only checked */
@@ -369,7 +365,7 @@ static int receive_bytes(void *ctx, struct base_slice bytes, struct base_err *er
                             f->file->size_bytes);
     XXH3_64bits_update(f->hash, bytes.data, bytes.len);
     f->done_bytes += bytes.len;
-    if (f->fd >= 0 && !toolsi_write_fully(f->fd, bytes))
+    if (f->fd >= 0 && !backupi_write_fully(f->fd, bytes))
         rc = base_err_errno(err, "write", f->path);
     if (f->fd >= 0 && f->done_bytes - f->written_back_bytes >= WRITEBACK_SIZE) {
         (void)sync_file_range(f->fd, (off_t)f->written_back_bytes, WRITEBACK_SIZE,
@@ -382,7 +378,7 @@ static int receive_bytes(void *ctx, struct base_slice bytes, struct base_err *er
     return rc;
 }
 
-static int receive_object(struct tools_objects *store, const char *key, struct fetch *f,
+static int receive_object(struct backup_objects *store, const char *key, struct fetch *f,
                           struct base_err *err)
 {
     XXH3_64bits_reset(f->hash);
@@ -397,13 +393,13 @@ static int receive_object(struct tools_objects *store, const char *key, struct f
     return rc;
 }
 
-int tools_backup_fetch(struct tools_objects *store, const struct tools_backup *backup,
-                       const struct tools_backup_node *node, const struct tools_backup_file *file,
-                       const char *dir, struct tools_backup_meter *meter, struct base_err *err)
+int backup_fetch(struct backup_objects *store, const struct backup_set *backup,
+                 const struct backup_node *node, const struct backup_file *file, const char *dir,
+                 struct backup_meter *meter, struct base_err *err)
 {
-    char key[TOOLSI_KEY_SIZE];
+    char key[BACKUPI_KEY_SIZE];
     struct fetch f = {.file = file, .meter = meter, .hash = XXH3_createState(), .fd = -1};
-    toolsi_backup_get_file_key(backup, node, file, key);
+    backupi_get_file_key(backup, node, file, key);
     int rc = !f.hash ? base_err_no_memory(err, file->path)
              : dir   ? create_local_file(&f, dir, err)
                      : BASE_OK;

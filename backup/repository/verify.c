@@ -3,26 +3,26 @@
 #include "backup/repository/write.h"
 
 struct verifier {
-    struct tools_objects *store;
-    struct tools_backup_verify *verify;
-    struct toolsi_listing files;
+    struct backup_objects *store;
+    struct backup_verify *verify;
+    struct backupi_listing files;
     struct {
         bool is_known;
         uint64_t checksum;
     } * read; /* for each entry of `files`, what reading it has shown */
 };
 
-static int verify_file(struct verifier *v, const struct tools_backup *backup,
-                       const struct tools_backup_node *node, const struct tools_backup_file *file,
+static int verify_file(struct verifier *v, const struct backup_set *backup,
+                       const struct backup_node *node, const struct backup_file *file,
                        struct base_err *err)
 {
-    char key[TOOLSI_KEY_SIZE];
-    toolsi_backup_get_file_key(backup, node, file, key);
-    const struct tools_object_info *object = toolsi_listing_find(&v->files, key);
+    char key[BACKUPI_KEY_SIZE];
+    backupi_get_file_key(backup, node, file, key);
+    const struct backup_object_info *object = backupi_listing_find(&v->files, key);
     const size_t index = object ? (size_t)(object - v->files.objects) : 0;
     if (object && v->read[index].is_known && v->read[index].checksum == file->checksum)
         return BASE_OK;
-    const int rc = tools_backup_fetch(v->store, backup, node, file, NULL, v->verify->meter, err);
+    const int rc = backup_fetch(v->store, backup, node, file, NULL, v->verify->meter, err);
     if (rc == BASE_OK && object) {
         v->read[index].is_known = true;
         v->read[index].checksum = file->checksum;
@@ -37,28 +37,28 @@ static bool is_problem(int rc)
     return rc == BASE_E_CORRUPT || rc == BASE_E_VERSION || rc == BASE_E_IO;
 }
 
-static bool has_been_pruned(struct tools_objects *store, const char *id)
+static bool has_been_pruned(struct backup_objects *store, const char *id)
 {
-    struct tools_backup *backup;
-    const int rc = tools_backup_load(store, id, &backup, NULL);
-    tools_backup_free(backup);
+    struct backup_set *backup;
+    const int rc = backup_load(store, id, &backup, NULL);
+    backup_free(backup);
     return rc == BASE_E_NOTFOUND;
 }
 
 /* Returns NOTFOUND if the backup does not exist, or is pruned meanwhile. */
 static int verify_backup(struct verifier *v, const char *id, struct base_err *err)
 {
-    struct tools_backup_verify *verify = v->verify;
-    struct tools_backup *backup;
+    struct backup_verify *verify = v->verify;
+    struct backup_set *backup;
     struct base_err cause = {0};
-    int rc = tools_backup_load(v->store, id, &backup, &cause);
+    int rc = backup_load(v->store, id, &backup, &cause);
     bool is_bad = is_problem(rc);
     if (is_bad) {
         verify->report(verify->ctx, id, cause.text);
         rc = BASE_OK;
     }
     for (size_t i = 0; backup && i < backup->node_count; i++) {
-        const struct tools_backup_node *node = &backup->nodes[i];
+        const struct backup_node *node = &backup->nodes[i];
         for (size_t k = 0; rc == BASE_OK && k < node->file_count; k++) {
             if (!is_problem(rc = verify_file(v, backup, node, &node->files[k], &cause)))
                 continue;
@@ -71,7 +71,7 @@ static int verify_backup(struct verifier *v, const char *id, struct base_err *er
             }
         }
     }
-    tools_backup_free(backup);
+    backup_free(backup);
     if (rc != BASE_OK)
         base_err_copy(err, &cause);
     verify->backup_count += rc == BASE_OK;
@@ -80,7 +80,7 @@ static int verify_backup(struct verifier *v, const char *id, struct base_err *er
 }
 
 /* Returns an estimate of the bytes to read. */
-static uint64_t estimate_size(const struct verifier *v, const struct tools_backup_summary *all,
+static uint64_t estimate_size(const struct verifier *v, const struct backup_summary *all,
                               size_t count, const char *id)
 {
     uint64_t listed = 0, stored = 0;
@@ -91,15 +91,15 @@ static uint64_t estimate_size(const struct verifier *v, const struct tools_backu
     return listed < stored ? listed : stored;
 }
 
-int tools_backup_verify(struct tools_objects *store, const char *id,
-                        struct tools_backup_verify *verify, struct base_err *err)
+int backup_verify(struct backup_objects *store, const char *id, struct backup_verify *verify,
+                  struct base_err *err)
 {
     struct verifier v = {.store = store, .verify = verify};
-    struct tools_backup_summary *all = NULL;
+    struct backup_summary *all = NULL;
     size_t count = 0;
-    int rc = toolsi_listing_read(&v.files, store, TOOLSI_FILES_PREFIX, err);
+    int rc = backupi_listing_read(&v.files, store, BACKUPI_FILES_PREFIX, err);
     if (rc == BASE_OK)
-        rc = tools_backup_list(store, &v.files.arena, &all, &count, err);
+        rc = backup_list(store, &v.files.arena, &all, &count, err);
     if (rc == BASE_OK && !(v.read = calloc(v.files.count + 1, sizeof *v.read)))
         rc = base_err_no_memory(err, "verify the backups");
     if (rc == BASE_OK)
@@ -112,6 +112,6 @@ int tools_backup_verify(struct tools_objects *store, const char *id,
     if (rc == BASE_OK && verify->backup_count == 0)
         rc = base_err_set(err, BASE_E_NOTFOUND, "the destination has no complete backup");
     free(v.read);
-    toolsi_listing_fini(&v.files);
+    backupi_listing_fini(&v.files);
     return rc;
 }

@@ -7,9 +7,9 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
+#include "backup/restore/restore_private.h"
 #include "lsm/inspect/inspect.h"
 #include "lsm/lsm.h"
-#include "backup/restore/restore_private.h"
 
 #define STORE_PREFIX "store/"
 #define SSTABLE_PREFIX STORE_PREFIX "sst/"
@@ -18,27 +18,27 @@ enum { WORKER_COUNT = 4, WORKER_STACK_SIZE = 2 << 20 };
 
 struct job {
     size_t node;
-    const struct tools_backup_file *file;
+    const struct backup_file *file;
 };
 
 struct fetcher {
-    struct tools_restore *restore;
+    struct backup_restore *restore;
     struct job *jobs;
     size_t job_count, job_capacity;
     atomic_size_t next_job;
-    struct tools_backup_meter meter; /* the restore's meter, which also stops after a failure */
-    atomic_int rc;                   /* the first failure, whose thread sets *err */
+    struct backup_meter meter; /* the restore's meter, which also stops after a failure */
+    atomic_int rc;             /* the first failure, whose thread sets *err */
     struct base_err *err;
 };
 
-static bool has_prefix(const struct tools_backup_file *file, const char *prefix)
+static bool has_prefix(const struct backup_file *file, const char *prefix)
 {
     return strncmp(file->path, prefix, strlen(prefix)) == 0;
 }
 
 /* Choosing the files. */
 
-static int add_job(struct fetcher *f, size_t node, const struct tools_backup_file *file)
+static int add_job(struct fetcher *f, size_t node, const struct backup_file *file)
 {
     if (base_array_reserve((void **)&f->jobs, &f->job_capacity, f->job_count + 1,
                            sizeof *f->jobs) != BASE_OK)
@@ -49,7 +49,7 @@ static int add_job(struct fetcher *f, size_t node, const struct tools_backup_fil
 
 /* The numbers of the needed SSTables of one store. */
 struct needed {
-    const struct tools_restore *restore;
+    const struct backup_restore *restore;
     uint64_t *numbers;
     size_t count, capacity;
 };
@@ -63,9 +63,9 @@ static int note_edits(void *ctx, uint64_t offset, const struct lsm_record *recor
          base_reader_left(&in) > 0 && lsm_edit_next(&in, &edit);) {
         if (edit.kind != LSM_EDIT_ADD)
             continue;
-        bool is_needed = toolsi_restore_is_selected(needed->restore, edit.table);
-        for (size_t i = 0; i < BASE_COUNT(toolsi_internal_tables); i++)
-            is_needed |= base_uuid_equal(edit.table, *toolsi_internal_tables[i].id);
+        bool is_needed = backupi_restore_is_selected(needed->restore, edit.table);
+        for (size_t i = 0; i < BASE_COUNT(backupi_internal_tables); i++)
+            is_needed |= base_uuid_equal(edit.table, *backupi_internal_tables[i].id);
         if (!is_needed)
             continue;
         if (base_array_reserve((void **)&needed->numbers, &needed->capacity, needed->count + 1,
@@ -95,7 +95,7 @@ static int compare_numbers(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-static bool is_needed_sstable(const struct needed *needed, const struct tools_backup_file *file)
+static bool is_needed_sstable(const struct needed *needed, const struct backup_file *file)
 {
     char *suffix;
     if (needed->count == 0 || !has_prefix(file, SSTABLE_PREFIX))
@@ -108,7 +108,7 @@ static bool is_needed_sstable(const struct needed *needed, const struct tools_ba
 /* Adds the needed SSTables of a node, whose manifest has been fetched. */
 static int add_sstables(struct fetcher *f, size_t index)
 {
-    const struct tools_backup_node *node = &f->restore->input.backup->nodes[index];
+    const struct backup_node *node = &f->restore->input.backup->nodes[index];
     struct needed needed = {.restore = f->restore};
     const struct lsm_records_visitor visitor = {ignore_head, note_edits, ignore_gap, &needed};
     char path[NODEI_PATH_LEN_MAX];
@@ -117,7 +117,7 @@ static int add_sstables(struct fetcher *f, size_t index)
         if (has_prefix(&node->files[i], MANIFEST_PREFIX))
             rc = lsm_records_visit(
                 node_posix_fs(),
-                toolsi_restore_join(path, f->restore->nodes[index].dir, node->files[i].path),
+                backupi_restore_join(path, f->restore->nodes[index].dir, node->files[i].path),
                 &visitor, f->err);
     if (rc != BASE_OK)
         base_err_set(f->err, rc, "read the list of SSTables of %s: %s", node->name,
@@ -133,10 +133,10 @@ static int add_sstables(struct fetcher *f, size_t index)
 
 /* Fetching. */
 
-static int advance(struct tools_backup_meter *meter, uint64_t bytes, struct base_err *err)
+static int advance(struct backup_meter *meter, uint64_t bytes, struct base_err *err)
 {
     struct fetcher *f = BASE_CONTAINER(meter, struct fetcher, meter);
-    struct tools_backup_meter *outer = f->restore->input.meter;
+    struct backup_meter *outer = f->restore->input.meter;
     return f->rc == BASE_OK ? outer->advance(outer, bytes, err) : BASE_E_INTERRUPTED;
 }
 
@@ -159,15 +159,14 @@ static int verify_sstable(struct fetcher *f, const char *path, struct base_err *
 
 static int run_job(struct fetcher *f, const struct job *job, struct base_err *err)
 {
-    const struct tools_restore *r = f->restore;
-    const struct tools_backup_node *node = &r->input.backup->nodes[job->node];
+    const struct backup_restore *r = f->restore;
+    const struct backup_node *node = &r->input.backup->nodes[job->node];
     const char *dir = r->nodes[job->node].dir;
     char path[NODEI_PATH_LEN_MAX];
-    int rc =
-        tools_backup_fetch(r->input.store, r->input.backup, node, job->file, dir, &f->meter, err);
+    int rc = backup_fetch(r->input.store, r->input.backup, node, job->file, dir, &f->meter, err);
     if (rc != BASE_OK || r->target[0] || !has_prefix(job->file, SSTABLE_PREFIX))
         return rc;
-    rc = verify_sstable(f, toolsi_restore_join(path, dir, job->file->path), err);
+    rc = verify_sstable(f, backupi_restore_join(path, dir, job->file->path), err);
     return rc == BASE_OK ? rc
                          : base_err_wrap(err, rc, "backup %s: file %s of %s", r->input.backup->id,
                                          job->file->path, node->name);
@@ -194,7 +193,7 @@ static int compare_sizes(const void *a, const void *b)
 /* Runs and removes the jobs. The largest files come first, so that the workers end together. */
 static int run_jobs(struct fetcher *f)
 {
-    struct tools_backup_meter *meter = f->restore->input.meter;
+    struct backup_meter *meter = f->restore->input.meter;
     pthread_t threads[WORKER_COUNT - 1];
     size_t thread_count = 0;
     uint64_t total_bytes = 0;
@@ -215,15 +214,15 @@ static int run_jobs(struct fetcher *f)
     return f->rc;
 }
 
-int tools_restore_fetch(struct tools_restore *r, struct base_err *err)
+int backup_restore_fetch(struct backup_restore *r, struct base_err *err)
 {
-    const struct tools_backup *backup = r->input.backup;
+    const struct backup_set *backup = r->input.backup;
     const bool is_copy = r->target[0];
     struct fetcher f = {.restore = r, .meter = {.advance = advance}, .err = err};
     int rc = BASE_OK;
     for (size_t n = 0; n < backup->node_count; n++)
         for (size_t i = 0; rc == BASE_OK && i < backup->nodes[n].file_count; i++) {
-            const struct tools_backup_file *file = &backup->nodes[n].files[i];
+            const struct backup_file *file = &backup->nodes[n].files[i];
             if (is_copy || !has_prefix(file, SSTABLE_PREFIX))
                 rc = add_job(&f, n, file);
         }
@@ -237,25 +236,25 @@ int tools_restore_fetch(struct tools_restore *r, struct base_err *err)
     return rc;
 }
 
-int tools_restore_find_newest_write(const struct tools_restore *r, int64_t *out,
-                                    struct base_err *err)
+int backup_restore_find_newest_write(const struct backup_restore *r, int64_t *out,
+                                     struct base_err *err)
 {
-    const struct tools_backup_node *node = r->input.backup->nodes;
+    const struct backup_node *node = r->input.backup->nodes;
     *out = INT64_MIN;
-    for (const struct tools_backup_file *file = node->files; file < node->files + node->file_count;
+    for (const struct backup_file *file = node->files; file < node->files + node->file_count;
          file++) {
         char path[NODEI_PATH_LEN_MAX];
         struct lsm_sstable *sst;
         struct lsm_sstable_info info;
         if (!has_prefix(file, SSTABLE_PREFIX) || !strstr(file->path, ".sst"))
             continue;
-        toolsi_restore_join(path, r->nodes->dir, file->path);
+        backupi_restore_join(path, r->nodes->dir, file->path);
         const int rc = lsm_sstable_open_file(node_posix_fs(), path, &sst, err);
         if (rc != BASE_OK)
             return rc;
         lsm_sstable_get_info(sst, &info);
         lsm_sstable_close(sst);
-        if (toolsi_restore_is_selected(r, info.table_id) && info.ts_max > *out)
+        if (backupi_restore_is_selected(r, info.table_id) && info.ts_max > *out)
             *out = info.ts_max;
     }
     return BASE_OK;

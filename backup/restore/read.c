@@ -5,21 +5,21 @@
  * be wrong: it may purge an old tombstone before the rows that it covers arrive. */
 #include <stdio.h>
 
+#include "backup/restore/restore_private.h"
 #include "base/clock.h"
+#include "lsm/lsm.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
-#include "lsm/lsm.h"
 #include "replication/core/offline.h"
 #include "replication/replication.h"
 #include "ring/members.h"
-#include "backup/restore/restore_private.h"
 
 #define WRITE_TIMEOUT_NS UINT64_C(600000000000)
 enum { CACHE_SIZE = 2 << 20, MEMTABLE_SIZE = 32 << 20, SEGMENT_SIZE = 1 << 20 };
 enum { PARTITIONS_PER_REPORT = 256 };
 
-const struct toolsi_internal_table toolsi_internal_tables[] = {
+const struct backupi_internal_table backupi_internal_tables[] = {
     {&repl_batches_table_id, "system.batches"},
     {&repl_hints_table_id, "system.hints"},
     {&repl_paxos_table_id, "system.paxos"},
@@ -28,14 +28,15 @@ const struct toolsi_internal_table toolsi_internal_tables[] = {
 
 /* Owned ranges. */
 
-static const struct toolsi_ranges *get_owned(const struct tools_restore *r, size_t node,
-                                             const struct base_table *table)
+static const struct backupi_ranges *get_owned(const struct backup_restore *r, size_t node,
+                                              const struct model_table *table)
 {
-    const struct base_schema *schema = r->input.backup->schema;
-    return &r->nodes[node].owned[base_schema_keyspace(schema, table->keyspace) - schema->keyspaces];
+    const struct model_schema *schema = r->input.backup->schema;
+    return &r->nodes[node]
+                .owned[model_schema_keyspace(schema, table->keyspace) - schema->keyspaces];
 }
 
-static bool contains_token(const struct toolsi_ranges *ranges, int64_t token)
+static bool contains_token(const struct backupi_ranges *ranges, int64_t token)
 {
     size_t low = 0;
     for (size_t high = ranges->count; low < high;) {
@@ -48,15 +49,15 @@ static bool contains_token(const struct toolsi_ranges *ranges, int64_t token)
     return low < ranges->count && ranges->bounds[2 * low] < token;
 }
 
-static int find_owned_ranges(struct tools_restore *r, size_t node, struct base_err *err)
+static int find_owned_ranges(struct backup_restore *r, size_t node, struct base_err *err)
 {
-    const struct tools_backup *backup = r->input.backup;
-    struct toolsi_ranges *owned = calloc(backup->schema->keyspace_count + 1, sizeof *owned);
+    const struct backup_set *backup = r->input.backup;
+    struct backupi_ranges *owned = calloc(backup->schema->keyspace_count + 1, sizeof *owned);
     int rc = owned ? BASE_OK : base_err_no_memory(err, "compute token ranges");
     r->nodes[node].owned = owned;
     for (size_t k = 0; rc == BASE_OK && k < backup->schema->keyspace_count; k++)
-        rc = tools_backup_get_ranges(backup, &backup->nodes[node], &backup->schema->keyspaces[k],
-                                     &owned[k].bounds, &owned[k].count, err);
+        rc = backup_get_ranges(backup, &backup->nodes[node], &backup->schema->keyspaces[k],
+                               &owned[k].bounds, &owned[k].count, err);
     return rc;
 }
 
@@ -73,16 +74,16 @@ static int open_table(struct lsm_store *store, struct base_uuid id, const char *
     return lsm_table_open(store, &desc, &table, err);
 }
 
-static int open_user_table(struct lsm_store *store, const struct base_table *table,
+static int open_user_table(struct lsm_store *store, const struct model_table *table,
                            struct base_err *err)
 {
-    char name[2 * BASE_NAME_LEN_MAX + 2];
+    char name[2 * MODEL_NAME_LEN_MAX + 2];
     snprintf(name, sizeof name, "%.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
              BASE_SLICE_ARG(table->name));
     return open_table(store, table->id, name, err);
 }
 
-static int open_store(const struct tools_restore *r, const char *dir, bool is_read_only,
+static int open_store(const struct backup_restore *r, const char *dir, bool is_read_only,
                       struct lsm_store **out, struct base_err *err)
 {
     struct lsm_options options;
@@ -102,14 +103,14 @@ static int open_store(const struct tools_restore *r, const char *dir, bool is_re
 }
 
 /* Opens the store of a node. A copy has its rows already, so it reads only the internal tables. */
-static int open_node(struct tools_restore *r, size_t index, struct base_err *err)
+static int open_node(struct backup_restore *r, size_t index, struct base_err *err)
 {
-    struct toolsi_staged_node *node = &r->nodes[index];
+    struct backupi_staged_node *node = &r->nodes[index];
     char path[NODEI_PATH_LEN_MAX];
-    int rc = open_store(r, toolsi_restore_join(path, node->dir, "store"), true, &node->store, err);
-    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(toolsi_internal_tables); i++)
-        rc = open_table(node->store, *toolsi_internal_tables[i].id, toolsi_internal_tables[i].name,
-                        err);
+    int rc = open_store(r, backupi_restore_join(path, node->dir, "store"), true, &node->store, err);
+    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(backupi_internal_tables); i++)
+        rc = open_table(node->store, *backupi_internal_tables[i].id,
+                        backupi_internal_tables[i].name, err);
     for (size_t i = 0; rc == BASE_OK && !r->target[0] && i < r->input.table_count; i++)
         rc = open_user_table(node->store, r->input.tables[i], err);
     if (rc == BASE_OK)
@@ -128,10 +129,10 @@ static void close_store(struct lsm_store **store)
     *store = NULL;
 }
 
-void toolsi_restore_close_stores(struct tools_restore *r)
+void backupi_restore_close_stores(struct backup_restore *r)
 {
     for (size_t i = 0; r->nodes && i < r->input.backup->node_count; i++) {
-        struct toolsi_staged_node *node = &r->nodes[i];
+        struct backupi_staged_node *node = &r->nodes[i];
         close_store(&node->store);
         for (size_t k = 0; node->owned && k < r->input.backup->schema->keyspace_count; k++)
             free(node->owned[k].bounds);
@@ -146,28 +147,28 @@ void toolsi_restore_close_stores(struct tools_restore *r)
 
 /* Recovery. These three functions implement struct repl_offline. */
 
-static int read_internal(void *restore, size_t node, const struct base_read *cmd,
-                         struct base_source **out, struct base_err *err)
+static int read_internal(void *restore, size_t node, const struct model_read *cmd,
+                         struct model_source **out, struct base_err *err)
 {
-    const struct tools_restore *r = restore;
+    const struct backup_restore *r = restore;
     return lsm_read(lsm_table_find(r->nodes[node].store, cmd->table_id), cmd, false, NULL, 0, NULL,
                     out, err);
 }
 
-static bool is_replica(void *restore, size_t node, const struct base_table *table, int64_t token)
+static bool is_replica(void *restore, size_t node, const struct model_table *table, int64_t token)
 {
     return contains_token(get_owned(restore, node, table), token);
 }
 
-static int store_mutation(void *restore, const struct base_table *table, struct base_slice mutation,
-                          struct base_err *err)
+static int store_mutation(void *restore, const struct model_table *table,
+                          struct base_slice mutation, struct base_err *err)
 {
-    struct tools_restore *r = restore;
+    struct backup_restore *r = restore;
     char path[NODEI_PATH_LEN_MAX];
     int rc = r->input.meter->advance(r->input.meter, 0, err);
-    if (rc != BASE_OK || !toolsi_restore_is_selected(r, table->id))
+    if (rc != BASE_OK || !backupi_restore_is_selected(r, table->id))
         return rc;
-    if (!r->recovered && (rc = open_store(r, toolsi_restore_join(path, r->staging, "recovered"),
+    if (!r->recovered && (rc = open_store(r, backupi_restore_join(path, r->staging, "recovered"),
                                           false, &r->recovered, err)) == BASE_OK)
         rc = lsm_replay(r->recovered, err);
     if (rc == BASE_OK && !lsm_table_find(r->recovered, table->id))
@@ -179,7 +180,7 @@ static int store_mutation(void *restore, const struct base_table *table, struct 
 }
 
 /* Fills the arrays that struct repl_offline refers to. */
-static int describe_ring(const struct tools_backup *backup, int64_t *repaired_s,
+static int describe_ring(const struct backup_set *backup, int64_t *repaired_s,
                          struct base_slice *dcs, struct base_err *err)
 {
     for (size_t i = 0; i < backup->node_count; i++) {
@@ -188,7 +189,7 @@ static int describe_ring(const struct tools_backup *backup, int64_t *repaired_s,
             dcs[i] = backup->ring->members[member].dc;
     }
     for (size_t k = 0; k < backup->schema->keyspace_count; k++) {
-        const struct base_keyspace *keyspace = &backup->schema->keyspaces[k];
+        const struct model_keyspace *keyspace = &backup->schema->keyspaces[k];
         struct ring_placement *placement;
         const int rc = ring_placement_new(backup->ring, keyspace->name, &keyspace->replication,
                                           backup->nodes[0].host_id, &placement, err);
@@ -200,9 +201,9 @@ static int describe_ring(const struct tools_backup *backup, int64_t *repaired_s,
     return BASE_OK;
 }
 
-static int recover_mutations(struct tools_restore *r, struct base_err *err)
+static int recover_mutations(struct backup_restore *r, struct base_err *err)
 {
-    const struct tools_backup *backup = r->input.backup;
+    const struct backup_set *backup = r->input.backup;
     int64_t *repaired_s = calloc(backup->schema->keyspace_count + 1, sizeof *repaired_s);
     struct base_slice *dcs = calloc(backup->node_count, sizeof *dcs);
     const struct repl_offline cluster = {.schema = backup->schema,
@@ -226,7 +227,7 @@ static int recover_mutations(struct tools_restore *r, struct base_err *err)
                          : base_err_wrap(err, rc, "backup %s: complete its writes", backup->id);
 }
 
-int tools_restore_recover(struct tools_restore *r, uint64_t *count, struct base_err *err)
+int backup_restore_recover(struct backup_restore *r, uint64_t *count, struct base_err *err)
 {
     int rc = node_executor_open(&r->executor, err);
     for (size_t i = 0; rc == BASE_OK && i < r->input.backup->node_count; i++)
@@ -240,23 +241,23 @@ int tools_restore_recover(struct tools_restore *r, uint64_t *count, struct base_
 /* The source of one store. It skips the partitions outside `owned`, and reports its progress. */
 
 struct store_source {
-    struct base_source source, *rows;
-    struct base_read cmd;
-    const struct toolsi_ranges *owned; /* NULL for all tokens */
-    struct tools_backup_meter *meter;
+    struct model_source source, *rows;
+    struct model_read cmd;
+    const struct backupi_ranges *owned; /* NULL for all tokens */
+    struct backup_meter *meter;
     uint64_t size_bytes, reported_bytes, partition_count;
 };
 
 /* Reports the share of the table's size that the tokens up to `pkey` stand for. */
 static int report_position(struct store_source *s, struct base_slice pkey, struct base_err *err)
 {
-    const double share = pkey.len ? (double)base_token_get(pkey.data) / 0x1p64 + 0.5 : 1;
+    const double share = pkey.len ? (double)model_token_get(pkey.data) / 0x1p64 + 0.5 : 1;
     const uint64_t before = s->reported_bytes;
     s->reported_bytes = (uint64_t)(share * (double)s->size_bytes);
     return s->meter->advance(s->meter, s->reported_bytes - before, err);
 }
 
-static int read_partition(struct base_source *source, struct base_partition *out,
+static int read_partition(struct model_source *source, struct model_partition *out,
                           struct base_err *err)
 {
     struct store_source *s = BASE_CONTAINER(source, struct store_source, source);
@@ -266,17 +267,17 @@ static int read_partition(struct base_source *source, struct base_partition *out
         if (rc == BASE_OK && (!out->pkey.len || ++s->partition_count % PARTITIONS_PER_REPORT == 0))
             rc = report_position(s, out->pkey, err);
     } while (rc == BASE_OK && out->pkey.len && s->owned &&
-             !contains_token(s->owned, base_token_get(out->pkey.data)));
+             !contains_token(s->owned, model_token_get(out->pkey.data)));
     return rc;
 }
 
-static int read_item(struct base_source *source, struct base_item *out, struct base_err *err)
+static int read_item(struct model_source *source, struct model_item *out, struct base_err *err)
 {
-    struct base_source *rows = BASE_CONTAINER(source, struct store_source, source)->rows;
+    struct model_source *rows = BASE_CONTAINER(source, struct store_source, source)->rows;
     return rows->ops->next(rows, out, err);
 }
 
-static void close_source(struct base_source *source)
+static void close_source(struct model_source *source)
 {
     struct store_source *s = BASE_CONTAINER(source, struct store_source, source);
     s->rows->ops->close(s->rows);
@@ -292,22 +293,22 @@ static uint64_t get_disk_size(struct lsm_store *store, struct base_uuid table_id
     return stats.disk_bytes;
 }
 
-static int open_source(const struct tools_restore *r, struct lsm_store *store,
-                       struct base_uuid table_id, const struct toolsi_ranges *owned,
-                       struct base_source **out, struct base_err *err)
+static int open_source(const struct backup_restore *r, struct lsm_store *store,
+                       struct base_uuid table_id, const struct backupi_ranges *owned,
+                       struct model_source **out, struct base_err *err)
 {
-    static const struct base_source_ops ops = {
+    static const struct model_source_ops ops = {
         .partition = read_partition, .next = read_item, .close = close_source};
     struct store_source *s = malloc(sizeof *s);
     if (!s)
         return base_err_no_memory(err, "read the backup");
     *s = (struct store_source){.source = {&ops},
-                               .cmd = BASE_READ_INIT,
+                               .cmd = MODEL_READ_INIT,
                                .owned = owned,
                                .meter = r->input.meter,
                                .size_bytes = owned ? get_disk_size(store, table_id) : 0};
     s->cmd.table_id = table_id;
-    s->cmd.slices = base_slices_all;
+    s->cmd.slices = model_slices_all;
     s->cmd.spares_cache = true; /* now_s is 0, so that expiring cells stay as they are */
     const int rc =
         lsm_read(lsm_table_find(store, table_id), &s->cmd, true, NULL, 0, NULL, &s->rows, err);
@@ -320,7 +321,7 @@ static int open_source(const struct tools_restore *r, struct lsm_store *store,
 
 /* Tables. */
 
-uint64_t tools_restore_get_size(const struct tools_restore *r, const struct base_table *table)
+uint64_t backup_restore_get_size(const struct backup_restore *r, const struct model_table *table)
 {
     uint64_t size_bytes = 0;
     for (size_t i = 0; i < r->input.backup->node_count; i++)
@@ -328,18 +329,19 @@ uint64_t tools_restore_get_size(const struct tools_restore *r, const struct base
     return size_bytes;
 }
 
-int tools_restore_read(struct tools_restore *r, const struct base_table *table,
-                       enum tools_restore_rows rows, struct base_source **out, struct base_err *err)
+int backup_restore_read(struct backup_restore *r, const struct model_table *table,
+                        enum backup_restore_rows rows, struct model_source **out,
+                        struct base_err *err)
 {
-    const struct tools_backup *backup = r->input.backup;
-    const size_t node_count = rows == TOOLS_RESTORE_RECOVERED ? 0 : backup->node_count;
+    const struct backup_set *backup = r->input.backup;
+    const size_t node_count = rows == BACKUP_RESTORE_RECOVERED ? 0 : backup->node_count;
     BASE_ASSERT(node_count == 0 || !r->target[0]);
     *out = NULL;
-    if (!toolsi_restore_is_selected(r, table->id))
+    if (!backupi_restore_is_selected(r, table->id))
         return base_err_set(err, BASE_E_NOTFOUND,
                             "the files of table %.*s.%.*s were not fetched; repeat the restore",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
-    struct base_source **sources = calloc(node_count + 1, sizeof *sources);
+    struct model_source **sources = calloc(node_count + 1, sizeof *sources);
     size_t count = 0;
     int rc = sources ? BASE_OK : base_err_no_memory(err, "read the backup");
     for (size_t i = 0; rc == BASE_OK && i < node_count; i++) {
@@ -351,14 +353,14 @@ int tools_restore_read(struct tools_restore *r, const struct base_table *table,
         rc = open_source(r, r->recovered, table->id, NULL, &sources[count], err);
         count += rc == BASE_OK;
     }
-    const bool is_live = rows == TOOLS_RESTORE_LIVE;
-    const struct base_merge_options options = {
+    const bool is_live = rows == BACKUP_RESTORE_LIVE;
+    const struct model_merge_options options = {
         .keep_tombstones = !is_live,
         .purge = {.now_s = is_live ? base_clock_wall_s(node_real_clock()) : 0,
                   .gc_before_s = INT64_MIN,
                   .purgeable_ts = INT64_MIN}};
     if (rc == BASE_OK)
-        rc = base_merge_open(sources, count, &options, out, err);
+        rc = model_merge_open(sources, count, &options, out, err);
     else
         while (count > 0)
             close_source(sources[--count]);

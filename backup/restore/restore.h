@@ -1,75 +1,75 @@
 /* The reading side of a restore (docs/decisions/0065): it fetches files of a backup into a staging
  * directory, verifies them, and presents the nodes' data as one source for each table.
  *
- * Open a restore, fetch its files, and call tools_restore_recover() before reading. One thread at a
- * time may use it. After a failure it can only be closed. */
+ * Open a restore, fetch its files, and call backup_restore_recover() before reading. One thread at
+ * a time may use it. After a failure it can only be closed. */
 #ifndef BACKUP_RESTORE_RESTORE_H
 #define BACKUP_RESTORE_RESTORE_H
 
 #include "backup/repository/backup.h"
 
-struct base_source;
-struct base_table;
-struct tools_restore;
+struct model_source;
+struct model_table;
+struct backup_restore;
 
 /* Everything is borrowed until the restore is closed. */
-struct tools_restore_input {
-    struct tools_objects *store;
-    const struct tools_backup *backup;
+struct backup_restore_input {
+    struct backup_objects *store;
+    const struct backup_set *backup;
     /* The tables of backup->schema that will be read, of which none is a materialized view. */
-    const struct base_table *const *tables;
+    const struct model_table *const *tables;
     size_t table_count;
     /* Observes the fetching and the reading, and can end both. */
-    struct tools_backup_meter *meter;
+    struct backup_meter *meter;
 };
 
-/* Returns whether tools_restore_open_copy() accepts `dir`: it is missing, holds only a node's
+/* Returns whether backup_restore_open_copy() accepts `dir`: it is missing, holds only a node's
  * configuration, or was left by an interrupted copy. */
-bool tools_restore_can_copy_to(const char *dir);
+bool backup_restore_can_copy_to(const char *dir);
 /* Opens a restore that copies all files of the backup's only node to the data directory `dir`. No
- * node can open that directory before tools_restore_publish(). Returns BUSY if another restore is
+ * node can open that directory before backup_restore_publish(). Returns BUSY if another restore is
  * writing to it, and EXISTS if it has become a data directory. */
-BASE_MUST int tools_restore_open_copy(const struct tools_restore_input *input, const char *dir,
-                                      struct tools_restore **out, struct base_err *err);
+BASE_MUST int backup_restore_open_copy(const struct backup_restore_input *input, const char *dir,
+                                       struct backup_restore **out, struct base_err *err);
 /* Opens a restore that needs only the files of input->tables. It stages them in a private directory
  * below `work_dir`, whose name depends on `target`, and removes what a killed process has left
  * there. Returns BUSY if another restore is using that directory. */
-BASE_MUST int tools_restore_open(const struct tools_restore_input *input, const char *work_dir,
-                                 const char *target, struct tools_restore **out,
-                                 struct base_err *err);
+BASE_MUST int backup_restore_open(const struct backup_restore_input *input, const char *work_dir,
+                                  const char *target, struct backup_restore **out,
+                                  struct base_err *err);
 /* Removes the staged files, and a directory that an unpublished copy has created. All sources must
  * be closed. Accepts NULL. */
-void tools_restore_close(struct tools_restore *restore);
+void backup_restore_close(struct backup_restore *restore);
 
 /* Fetches the files in parallel. Returns CORRUPT, naming a file that is missing or damaged. */
-BASE_MUST int tools_restore_fetch(struct tools_restore *restore, struct base_err *err);
+BASE_MUST int backup_restore_fetch(struct backup_restore *restore, struct base_err *err);
 /* Finds the mutations of the tables that were pending in batchlog entries, hints and Paxos rounds
  * (replication/core/offline.h), and sets *count to their number. */
-BASE_MUST int tools_restore_recover(struct tools_restore *restore, uint64_t *count,
-                                    struct base_err *err);
+BASE_MUST int backup_restore_recover(struct backup_restore *restore, uint64_t *count,
+                                     struct base_err *err);
 
 /* Returns the bytes that reading the table reports to the meter. */
-uint64_t tools_restore_get_size(const struct tools_restore *restore,
-                                const struct base_table *table);
-enum tools_restore_rows {
-    TOOLS_RESTORE_ALL,       /* the nodes' rows and the recovered mutations, with tombstones */
-    TOOLS_RESTORE_LIVE,      /* the same without tombstones and expired data */
-    TOOLS_RESTORE_RECOVERED, /* only the recovered mutations, with tombstones */
+uint64_t backup_restore_get_size(const struct backup_restore *restore,
+                                 const struct model_table *table);
+enum backup_restore_rows {
+    BACKUP_RESTORE_ALL,       /* the nodes' rows and the recovered mutations, with tombstones */
+    BACKUP_RESTORE_LIVE,      /* the same without tombstones and expired data */
+    BACKUP_RESTORE_RECOVERED, /* only the recovered mutations, with tombstones */
 };
 /* Opens a source of a table, which the caller closes. Each node contributes only the token ranges
  * that it owned. Returns NOTFOUND if the table is not one of input->tables. */
-BASE_MUST int tools_restore_read(struct tools_restore *restore, const struct base_table *table,
-                                 enum tools_restore_rows rows, struct base_source **out,
-                                 struct base_err *err);
+BASE_MUST int backup_restore_read(struct backup_restore *restore, const struct model_table *table,
+                                  enum backup_restore_rows rows, struct model_source **out,
+                                  struct base_err *err);
 
-/* Returns the staged data directory of a copy. After tools_restore_recover(), the caller may open
+/* Returns the staged data directory of a copy. After backup_restore_recover(), the caller may open
  * it as a node in order to write the recovered mutations. */
-const char *tools_restore_get_staged_dir(const struct tools_restore *restore);
+const char *backup_restore_get_staged_dir(const struct backup_restore *restore);
 /* Sets *out to the greatest write timestamp in the fetched SSTables of a copy's input->tables, or
  * to INT64_MIN if there are none. Call it before the staged directory is opened as a node. */
-BASE_MUST int tools_restore_find_newest_write(const struct tools_restore *restore, int64_t *out,
-                                              struct base_err *err);
+BASE_MUST int backup_restore_find_newest_write(const struct backup_restore *restore, int64_t *out,
+                                               struct base_err *err);
 /* Durably turns the directory of a copy into a data directory. */
-BASE_MUST int tools_restore_publish(struct tools_restore *restore, struct base_err *err);
+BASE_MUST int backup_restore_publish(struct backup_restore *restore, struct base_err *err);
 
 #endif

@@ -5,29 +5,29 @@
 #ifndef BACKUP_RESTORE_RESTORE_PRIVATE_H
 #define BACKUP_RESTORE_RESTORE_PRIVATE_H
 
-#include "node/os/os.h"
 #include "backup/restore/restore.h"
+#include "node/os/os.h"
 
 struct lsm_store;
 
-/* Token ranges, as tools_backup_get_ranges() returns them. */
-struct toolsi_ranges {
+/* Token ranges, as backup_get_ranges() returns them. */
+struct backupi_ranges {
     int64_t *bounds;
     size_t count;
 };
 
-struct toolsi_staged_node {
+struct backupi_staged_node {
     char *dir;
-    struct lsm_store *store;     /* read-only; NULL until the recovery */
-    struct toolsi_ranges *owned; /* for each keyspace of the backup's schema */
+    struct lsm_store *store;      /* read-only; NULL until the recovery */
+    struct backupi_ranges *owned; /* for each keyspace of the backup's schema */
 };
 
-struct tools_restore {
-    struct tools_restore_input input;
+struct backup_restore {
+    struct backup_restore_input input;
     bool *is_selected; /* for each entry of tables_by_id in the backup's schema */
     char staging[NODEI_PATH_LEN_MAX];
-    int staging_fd;                   /* holds a lock on `staging`, or is -1 */
-    struct toolsi_staged_node *nodes; /* of input.backup->nodes */
+    int staging_fd;                    /* holds a lock on `staging`, or is -1 */
+    struct backupi_staged_node *nodes; /* of input.backup->nodes */
 
     /* For a copy only; otherwise `target` is empty. */
     char target[NODEI_PATH_LEN_MAX];
@@ -40,22 +40,22 @@ struct tools_restore {
 };
 
 /* Writes DIR/NAME to `out` and returns it. The length of `staging` leaves space for all names. */
-const char *toolsi_restore_join(char out[NODEI_PATH_LEN_MAX], const char *dir, const char *name);
+const char *backupi_restore_join(char out[NODEI_PATH_LEN_MAX], const char *dir, const char *name);
 /* Returns whether the table with this ID is one of input.tables. */
-bool toolsi_restore_is_selected(const struct tools_restore *restore, struct base_uuid table_id);
+bool backupi_restore_is_selected(const struct backup_restore *restore, struct base_uuid table_id);
 /* Syncs a file or directory of a copy. If the caller is root, it first gives it to the owner of the
  * target. */
-BASE_MUST int toolsi_restore_sync(const struct tools_restore *restore, const char *path,
-                                  struct base_err *err);
+BASE_MUST int backupi_restore_sync(const struct backup_restore *restore, const char *path,
+                                   struct base_err *err);
 
 /* The tables that the recovery reads (read.c). */
-struct toolsi_internal_table {
+struct backupi_internal_table {
     const struct base_uuid *id;
     const char *name;
 };
-enum { TOOLSI_INTERNAL_TABLE_COUNT = 4 };
-extern const struct toolsi_internal_table toolsi_internal_tables[TOOLSI_INTERNAL_TABLE_COUNT];
+enum { BACKUPI_INTERNAL_TABLE_COUNT = 4 };
+extern const struct backupi_internal_table backupi_internal_tables[BACKUPI_INTERNAL_TABLE_COUNT];
 /* Closes the stores that the recovery has opened. It may be called again. */
-void toolsi_restore_close_stores(struct tools_restore *restore);
+void backupi_restore_close_stores(struct backup_restore *restore);
 
 #endif

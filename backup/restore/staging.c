@@ -10,10 +10,10 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "backup/restore/restore_private.h"
 #include "base/checksum.h"
 #include "base/fs.h"
 #include "model/schema/schema.h"
-#include "backup/restore/restore_private.h"
 
 #define STAGING_NAME "restore-in-progress"
 enum { DIR_LEN_MAX = NODEI_PATH_LEN_MAX - 512 };
@@ -21,7 +21,7 @@ enum { DIR_LEN_MAX = NODEI_PATH_LEN_MAX - 512 };
 /* The entries that publishing moves. A store without its catalog cannot be opened. */
 static const char *const moved_names[] = {"store", "catalog"};
 
-const char *toolsi_restore_join(char out[NODEI_PATH_LEN_MAX], const char *dir, const char *name)
+const char *backupi_restore_join(char out[NODEI_PATH_LEN_MAX], const char *dir, const char *name)
 {
     snprintf(out, NODEI_PATH_LEN_MAX, "%.*s/%.250s", NODEI_PATH_LEN_MAX - 256, dir, name);
     return out;
@@ -31,21 +31,21 @@ const char *toolsi_restore_join(char out[NODEI_PATH_LEN_MAX], const char *dir, c
 
 static int compare_id_with_table(const void *id, const void *table)
 {
-    return memcmp(id, &(*(const struct base_table *const *)table)->id, sizeof(struct base_uuid));
+    return memcmp(id, &(*(const struct model_table *const *)table)->id, sizeof(struct base_uuid));
 }
 
 /* Returns the flag of the table, or NULL if the schema does not have it. */
-static bool *find_selection(const struct tools_restore *r, struct base_uuid table_id)
+static bool *find_selection(const struct backup_restore *r, struct base_uuid table_id)
 {
-    const struct base_schema *schema = r->input.backup->schema;
-    const struct base_table *const *found =
+    const struct model_schema *schema = r->input.backup->schema;
+    const struct model_table *const *found =
         schema->table_count ? bsearch(&table_id, schema->tables_by_id, schema->table_count,
                                       sizeof *schema->tables_by_id, compare_id_with_table)
                             : NULL;
     return found ? &r->is_selected[found - schema->tables_by_id] : NULL;
 }
 
-bool toolsi_restore_is_selected(const struct tools_restore *r, struct base_uuid table_id)
+bool backupi_restore_is_selected(const struct backup_restore *r, struct base_uuid table_id)
 {
     const bool *is_selected = find_selection(r, table_id);
     return is_selected && *is_selected;
@@ -69,7 +69,7 @@ static int classify_entry(void *ctx, const char *name)
     return 0;
 }
 
-bool tools_restore_can_copy_to(const char *dir)
+bool backup_restore_can_copy_to(const char *dir)
 {
     char path[NODEI_PATH_LEN_MAX];
     struct contents c = {0};
@@ -99,12 +99,12 @@ static int remove_entry(void *ctx, const char *name)
 {
     const struct removal *removal = ctx;
     char path[NODEI_PATH_LEN_MAX];
-    return nodei_remove_tree(toolsi_restore_join(path, removal->dir, name), removal->err);
+    return nodei_remove_tree(backupi_restore_join(path, removal->dir, name), removal->err);
 }
 
 /* Creates, locks and empties r->staging. Its name is predictable, and its parent may be writable
  * for everyone, so it must belong to this user alone. */
-static int claim_staging(struct tools_restore *r, struct base_err *err)
+static int claim_staging(struct backup_restore *r, struct base_err *err)
 {
     struct stat st;
     int fd;
@@ -129,24 +129,24 @@ static int claim_staging(struct tools_restore *r, struct base_err *err)
                         &(struct removal){r->staging, err}, err);
 }
 
-static int create_node_directories(struct tools_restore *r, struct base_err *err)
+static int create_node_directories(struct backup_restore *r, struct base_err *err)
 {
     static const char *const names[] = {"", "catalog", "store", "store/sst", "store/commitlog"};
     char path[NODEI_PATH_LEN_MAX], index[24];
     for (size_t i = 0; i < r->input.backup->node_count; i++) {
         snprintf(index, sizeof index, "%zu", i);
-        if (!(r->nodes[i].dir = strdup(toolsi_restore_join(path, r->staging, index))))
+        if (!(r->nodes[i].dir = strdup(backupi_restore_join(path, r->staging, index))))
             return base_err_no_memory(err, "begin the restore");
         for (size_t k = 0; k < BASE_COUNT(names); k++)
-            if (mkdir(toolsi_restore_join(path, r->nodes[i].dir, names[k]), 0700) != 0)
+            if (mkdir(backupi_restore_join(path, r->nodes[i].dir, names[k]), 0700) != 0)
                 return base_err_errno(err, "create directory", path);
     }
     return BASE_OK;
 }
 
-static struct tools_restore *allocate_restore(const struct tools_restore_input *input)
+static struct backup_restore *allocate_restore(const struct backup_restore_input *input)
 {
-    struct tools_restore *r = calloc(1, sizeof *r);
+    struct backup_restore *r = calloc(1, sizeof *r);
     if (!r)
         return NULL;
     r->input = *input;
@@ -154,7 +154,7 @@ static struct tools_restore *allocate_restore(const struct tools_restore_input *
     r->nodes = calloc(input->backup->node_count, sizeof *r->nodes);
     r->is_selected = calloc(input->backup->schema->table_count + 1, sizeof *r->is_selected);
     if (!r->nodes || !r->is_selected) {
-        tools_restore_close(r);
+        backup_restore_close(r);
         return NULL;
     }
     for (size_t i = 0; i < input->table_count; i++) {
@@ -166,7 +166,7 @@ static struct tools_restore *allocate_restore(const struct tools_restore_input *
 }
 
 /* Completes the opening of `r`, which has succeeded so far if `rc` is OK. */
-static int finish_opening(struct tools_restore *r, int rc, struct tools_restore **out,
+static int finish_opening(struct backup_restore *r, int rc, struct backup_restore **out,
                           struct base_err *err)
 {
     if (rc == BASE_OK)
@@ -174,15 +174,15 @@ static int finish_opening(struct tools_restore *r, int rc, struct tools_restore 
     if (rc == BASE_OK)
         *out = r;
     else
-        tools_restore_close(r);
+        backup_restore_close(r);
     return rc;
 }
 
-int tools_restore_open(const struct tools_restore_input *input, const char *work_dir,
-                       const char *target, struct tools_restore **out, struct base_err *err)
+int backup_restore_open(const struct backup_restore_input *input, const char *work_dir,
+                        const char *target, struct backup_restore **out, struct base_err *err)
 {
     char parent[NODEI_PATH_LEN_MAX], path[NODEI_PATH_LEN_MAX], name[48];
-    struct tools_restore *r = allocate_restore(input);
+    struct backup_restore *r = allocate_restore(input);
     *out = NULL;
     if (!r)
         return base_err_no_memory(err, "begin the restore");
@@ -192,13 +192,13 @@ int tools_restore_open(const struct tools_restore_input *input, const char *work
              base_checksum_seeded(target, strlen(target), geteuid()));
     int rc = resolve_directory(work_dir, parent, err);
     if (rc == BASE_OK) {
-        toolsi_restore_join(r->staging, parent, name);
+        backupi_restore_join(r->staging, parent, name);
         rc = claim_staging(r, err);
     }
     return finish_opening(r, rc, out, err);
 }
 
-static int remove_moved_entries(const struct tools_restore *r, struct base_err *err)
+static int remove_moved_entries(const struct backup_restore *r, struct base_err *err)
 {
     int rc = BASE_OK;
     for (size_t i = BASE_COUNT(moved_names); rc == BASE_OK && i-- > 0;)
@@ -206,22 +206,22 @@ static int remove_moved_entries(const struct tools_restore *r, struct base_err *
     return rc;
 }
 
-static int check_target_is_new(const struct tools_restore *r, struct base_err *err)
+static int check_target_is_new(const struct backup_restore *r, struct base_err *err)
 {
-    return tools_restore_can_copy_to(r->target)
+    return backup_restore_can_copy_to(r->target)
                ? BASE_OK
                : base_err_set(err, BASE_E_EXISTS,
                               "another process has begun to use %s; repeat the restore", r->target);
 }
 
-static int claim_target(struct tools_restore *r, struct base_err *err)
+static int claim_target(struct backup_restore *r, struct base_err *err)
 {
     r->has_created_target = mkdir(r->target, 0700) == 0;
     if (!r->has_created_target && errno != EEXIST)
         return base_err_errno(err, "create directory", r->target);
     if (stat(r->target, &r->target_stat) != 0)
         return base_err_errno(err, "examine", r->target);
-    toolsi_restore_join(r->staging, r->target, STAGING_NAME);
+    backupi_restore_join(r->staging, r->target, STAGING_NAME);
     int rc = check_target_is_new(r, err);
     if (rc == BASE_OK)
         rc = claim_staging(r, err);
@@ -229,14 +229,14 @@ static int claim_target(struct tools_restore *r, struct base_err *err)
         rc = check_target_is_new(r, err);
     if (rc == BASE_OK)
         rc = remove_moved_entries(r, err);
-    return rc == BASE_OK ? toolsi_restore_sync(r, r->target, err) : rc;
+    return rc == BASE_OK ? backupi_restore_sync(r, r->target, err) : rc;
 }
 
-int tools_restore_open_copy(const struct tools_restore_input *input, const char *dir,
-                            struct tools_restore **out, struct base_err *err)
+int backup_restore_open_copy(const struct backup_restore_input *input, const char *dir,
+                             struct backup_restore **out, struct base_err *err)
 {
     BASE_ASSERT(input->backup->node_count == 1);
-    struct tools_restore *r = allocate_restore(input);
+    struct backup_restore *r = allocate_restore(input);
     *out = NULL;
     if (!r)
         return base_err_no_memory(err, "begin the restore");
@@ -246,14 +246,14 @@ int tools_restore_open_copy(const struct tools_restore_input *input, const char 
     return finish_opening(r, rc, out, err);
 }
 
-void tools_restore_close(struct tools_restore *r)
+void backup_restore_close(struct backup_restore *r)
 {
     if (!r)
         return;
-    toolsi_restore_close_stores(r);
+    backupi_restore_close_stores(r);
     const bool is_failed_copy = r->target[0] && !r->is_published;
     if (r->staging_fd >= 0) {
-        if (!r->is_published && (!is_failed_copy || !tools_restore_can_copy_to(r->target) ||
+        if (!r->is_published && (!is_failed_copy || !backup_restore_can_copy_to(r->target) ||
                                  remove_moved_entries(r, NULL) == BASE_OK))
             (void)!nodei_remove_tree(r->staging, NULL); /* otherwise the next restore does */
         close(r->staging_fd);
@@ -269,12 +269,12 @@ void tools_restore_close(struct tools_restore *r)
 
 /* Publishing a copy. */
 
-const char *tools_restore_get_staged_dir(const struct tools_restore *r)
+const char *backup_restore_get_staged_dir(const struct backup_restore *r)
 {
     return r->nodes[0].dir;
 }
 
-int toolsi_restore_sync(const struct tools_restore *r, const char *path, struct base_err *err)
+int backupi_restore_sync(const struct backup_restore *r, const char *path, struct base_err *err)
 {
     const struct stat *owner = &r->target_stat;
     const int fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
@@ -289,36 +289,36 @@ int toolsi_restore_sync(const struct tools_restore *r, const char *path, struct 
 }
 
 struct tree {
-    const struct tools_restore *restore;
+    const struct backup_restore *restore;
     const char *dir;
     struct base_err *err;
 };
 
-/* Applies toolsi_restore_sync() to an entry and to everything below it. */
+/* Applies backupi_restore_sync() to an entry and to everything below it. */
 static int sync_entry(void *ctx, const char *name)
 {
     const struct tree *tree = ctx;
     char path[NODEI_PATH_LEN_MAX];
     struct stat st;
-    if (lstat(toolsi_restore_join(path, tree->dir, name), &st) != 0)
+    if (lstat(backupi_restore_join(path, tree->dir, name), &st) != 0)
         return base_err_errno(tree->err, "examine", path);
     const int rc = S_ISDIR(st.st_mode)
                        ? base_fs_list(node_posix_fs(), path, sync_entry,
                                       &(struct tree){tree->restore, path, tree->err}, tree->err)
                        : BASE_OK;
-    return rc == BASE_OK ? toolsi_restore_sync(tree->restore, path, tree->err) : rc;
+    return rc == BASE_OK ? backupi_restore_sync(tree->restore, path, tree->err) : rc;
 }
 
 /* Creates the LOCK file, which marks a data directory, and makes the target's name durable. */
-static int mark_data_directory(const struct tools_restore *r, struct base_err *err)
+static int mark_data_directory(const struct backup_restore *r, struct base_err *err)
 {
     char path[NODEI_PATH_LEN_MAX];
     struct base_file *file;
-    int rc = base_fs_open(node_posix_fs(), toolsi_restore_join(path, r->target, "LOCK"),
+    int rc = base_fs_open(node_posix_fs(), backupi_restore_join(path, r->target, "LOCK"),
                           BASE_OPEN_WRITE | BASE_OPEN_CREATE, &file, err);
     base_file_close(file);
     if (rc == BASE_OK)
-        rc = toolsi_restore_sync(r, r->target, err);
+        rc = backupi_restore_sync(r, r->target, err);
     if (rc != BASE_OK || !r->has_created_target)
         return rc;
     const int parent_len = (int)(strrchr(r->target, '/') - r->target);
@@ -326,21 +326,21 @@ static int mark_data_directory(const struct tools_restore *r, struct base_err *e
     return base_fs_sync_dir(node_posix_fs(), path, err);
 }
 
-int tools_restore_publish(struct tools_restore *r, struct base_err *err)
+int backup_restore_publish(struct backup_restore *r, struct base_err *err)
 {
     char from[NODEI_PATH_LEN_MAX], to[NODEI_PATH_LEN_MAX];
     BASE_ASSERT(r->target[0]);
-    toolsi_restore_close_stores(r);
+    backupi_restore_close_stores(r);
     int rc = check_target_is_new(r, err);
     if (rc == BASE_OK && chmod(r->target, 0700) != 0)
         rc = base_err_errno(err, "restrict the permissions of", r->target);
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(moved_names); i++)
         if ((rc = sync_entry(&(struct tree){r, r->nodes[0].dir, err}, moved_names[i])) == BASE_OK)
             rc = base_fs_rename(node_posix_fs(),
-                                toolsi_restore_join(from, r->nodes[0].dir, moved_names[i]),
-                                toolsi_restore_join(to, r->target, moved_names[i]), err);
+                                backupi_restore_join(from, r->nodes[0].dir, moved_names[i]),
+                                backupi_restore_join(to, r->target, moved_names[i]), err);
     if (rc == BASE_OK)
-        rc = toolsi_restore_sync(r, r->target, err);
+        rc = backupi_restore_sync(r, r->target, err);
     if (rc == BASE_OK)
         rc = nodei_remove_tree(r->staging, err);
     r->is_published = rc == BASE_OK;

@@ -1,8 +1,8 @@
 /* Opens and closes an S3 client, whose settings are its URL and the AWS environment variables. */
 #include <stdio.h>
 
-#include "base/json.h"
 #include "backup/s3/s3_private.h"
+#include "base/json.h"
 
 #define LOWER_CASE_NAME "abcdefghijklmnopqrstuvwxyz0123456789-"
 #define ANY_NAME LOWER_CASE_NAME "ABCDEFGHIJKLMNOPQRSTUVWXYZ_"
@@ -57,7 +57,7 @@ static bool is_valid_prefix(const char *prefix)
 }
 
 /* The messages do not quote the URL, in case it has credentials. */
-static int parse_url(struct net_s3 *s3, const char *url, struct base_err *err)
+static int parse_url(struct backup_s3 *s3, const char *url, struct base_err *err)
 {
     const char *bucket = strncmp(url, "s3://", 5) == 0 ? url + 5 : "";
     const size_t bucket_len = strspn(bucket, ANY_NAME ".");
@@ -88,14 +88,14 @@ static int read_credential(const char *name, char **out, struct base_err *err)
     const char *value = get_variable(name);
     if (!value)
         return BASE_OK;
-    if (!neti_s3_is_printable(value) || strchr(value, ' ') || strlen(value) > VARIABLE_LEN_MAX)
+    if (!backupi_s3_is_printable(value) || strchr(value, ' ') || strlen(value) > VARIABLE_LEN_MAX)
         return base_err_set(err, BASE_E_CONFIG,
                             "%s is invalid: it must be printable ASCII without spaces or line ends",
                             name);
     return (*out = strdup(value)) ? BASE_OK : base_err_no_memory(err, name);
 }
 
-static int read_credentials(struct net_s3 *s3, struct base_err *err)
+static int read_credentials(struct backup_s3 *s3, struct base_err *err)
 {
     int rc = read_credential("AWS_ACCESS_KEY_ID", &s3->access_key, err);
     if (rc == BASE_OK)
@@ -109,7 +109,7 @@ static int read_credentials(struct net_s3 *s3, struct base_err *err)
     return rc;
 }
 
-static int read_region(struct net_s3 *s3, struct base_err *err)
+static int read_region(struct backup_s3 *s3, struct base_err *err)
 {
     const char *name = choose_variable("AWS_REGION", "AWS_DEFAULT_REGION");
     const char *region = get_variable(name) ? get_variable(name) : "us-east-1";
@@ -129,7 +129,7 @@ static bool is_valid_endpoint(const char *url)
 }
 
 /* The bucket is part of the host name only at AWS, and only if AWS's certificate covers it. */
-static int read_endpoint(struct net_s3 *s3, struct base_err *err)
+static int read_endpoint(struct backup_s3 *s3, struct base_err *err)
 {
     const char *name = choose_variable("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL");
     const char *endpoint = get_variable(name);
@@ -152,7 +152,7 @@ static int read_endpoint(struct net_s3 *s3, struct base_err *err)
     return BASE_OK;
 }
 
-static int read_ca_bundle(struct net_s3 *s3, struct base_err *err)
+static int read_ca_bundle(struct backup_s3 *s3, struct base_err *err)
 {
     const char *path = get_variable("AWS_CA_BUNDLE");
     if (path && !(s3->tls.ca = s3->ca_file = strdup(path)))
@@ -160,7 +160,7 @@ static int read_ca_bundle(struct net_s3 *s3, struct base_err *err)
     return BASE_OK;
 }
 
-static int read_attempts(struct net_s3 *s3, struct base_err *err)
+static int read_attempts(struct backup_s3 *s3, struct base_err *err)
 {
     const char *text = get_variable("AWS_MAX_ATTEMPTS");
     const unsigned long count = text ? strtoul(text, NULL, 10) : ATTEMPTS_DEFAULT;
@@ -172,10 +172,10 @@ static int read_attempts(struct net_s3 *s3, struct base_err *err)
     return BASE_OK;
 }
 
-int net_s3_open(const char *url, int (*check_cancelled)(struct base_err *err), struct net_s3 **out,
-                struct base_err *err)
+int backup_s3_open(const char *url, int (*check_cancelled)(struct base_err *err),
+                   struct backup_s3 **out, struct base_err *err)
 {
-    struct net_s3 *s3 = calloc(1, sizeof *s3);
+    struct backup_s3 *s3 = calloc(1, sizeof *s3);
     *out = NULL;
     if (!s3)
         return base_err_no_memory(err, "open the bucket");
@@ -195,11 +195,11 @@ int net_s3_open(const char *url, int (*check_cancelled)(struct base_err *err), s
     if (rc == BASE_OK)
         *out = s3;
     else
-        net_s3_close(s3);
+        backup_s3_close(s3);
     return rc;
 }
 
-void net_s3_close(struct net_s3 *s3)
+void backup_s3_close(struct backup_s3 *s3)
 {
     if (!s3)
         return;

@@ -57,9 +57,9 @@ static struct cause find_cause(const char *code, long status)
 }
 
 /* Empties text from the server that is unsafe to print. */
-static void censor(const struct net_s3 *s3, char *text)
+static void censor(const struct backup_s3 *s3, char *text)
 {
-    if (!neti_s3_is_printable(text) || strstr(text, s3->secret_key) ||
+    if (!backupi_s3_is_printable(text) || strstr(text, s3->secret_key) ||
         (s3->session_token && strstr(text, s3->session_token)))
         text[0] = 0;
 }
@@ -69,29 +69,29 @@ static void censor(const struct net_s3 *s3, char *text)
 static int64_t measure_clock_skew(CURL *easy)
 {
     char date[64];
-    neti_s3_copy_header(easy, "Date", date, sizeof date);
+    backupi_s3_copy_header(easy, "Date", date, sizeof date);
     const time_t server_s = curl_getdate(date, NULL);
     return server_s < 0 ? 0 : (int64_t)time(NULL) - server_s;
 }
 
-int neti_s3_check_response(const struct net_s3 *s3, CURL *easy, struct base_slice body,
-                           bool *is_temporary, struct base_err *err)
+int backupi_s3_check_response(const struct backup_s3 *s3, CURL *easy, struct base_slice body,
+                              bool *is_temporary, struct base_err *err)
 {
-    char code[NETI_S3_CODE_SIZE], message[2048], region[NETI_S3_CODE_SIZE], remedy[200];
-    const struct neti_s3_field fields[] = {{"Code", code, sizeof code},
-                                           {"Region", region, sizeof region},
-                                           {"Message", message, sizeof message}};
-    const struct neti_s3_document document = {
+    char code[BACKUPI_S3_CODE_SIZE], message[2048], region[BACKUPI_S3_CODE_SIZE], remedy[200];
+    const struct backupi_s3_field fields[] = {{"Code", code, sizeof code},
+                                              {"Region", region, sizeof region},
+                                              {"Message", message, sizeof message}};
+    const struct backupi_s3_document document = {
         .root = "Error", .fields = fields, .field_count = BASE_COUNT(fields)};
     long status = 0;
     curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &status);
     /* CompleteMultipartUpload sends the status 200 before it knows the outcome. */
-    const bool is_error = neti_s3_parse_xml(body, &document, NULL) == BASE_OK;
+    const bool is_error = backupi_s3_parse_xml(body, &document, NULL) == BASE_OK;
     if (status / 100 == 2 && !is_error && !code[0])
         return BASE_OK;
 
     if (!region[0])
-        neti_s3_copy_header(easy, "x-amz-bucket-region", region, sizeof region);
+        backupi_s3_copy_header(easy, "x-amz-bucket-region", region, sizeof region);
     for (size_t i = 0; i < BASE_COUNT(fields); i++)
         censor(s3, fields[i].value);
     struct cause cause = find_cause(code, status);
@@ -113,11 +113,12 @@ int neti_s3_check_response(const struct net_s3 *s3, CURL *easy, struct base_slic
                         remedy[0] ? "; " : "", remedy);
 }
 
-int neti_s3_explain_transfer(const struct net_s3 *s3, CURLcode code, const char *detail,
-                             bool *is_temporary, struct base_err *err)
+int backupi_s3_explain_transfer(const struct backup_s3 *s3, CURLcode code, const char *detail,
+                                bool *is_temporary, struct base_err *err)
 {
     const char *url = s3->bucket_url;
-    const char *why = detail[0] && neti_s3_is_printable(detail) ? detail : curl_easy_strerror(code);
+    const char *why =
+        detail[0] && backupi_s3_is_printable(detail) ? detail : curl_easy_strerror(code);
     *is_temporary = false;
     if (neti_transfer_explain_tls_files(code, url, &s3->tls, err))
         return base_err_wrap(err, BASE_E_CONFIG, "AWS_CA_BUNDLE");

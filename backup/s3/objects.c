@@ -7,44 +7,44 @@
 
 enum { PAGES_MAX = 100000 }; /* ends the listing of a server whose pages form a cycle */
 
-int net_s3_get(struct net_s3 *s3, const char *key, net_s3_write_fn *write, void *ctx,
-               struct base_err *err)
+int backup_s3_get(struct backup_s3 *s3, const char *key, backup_s3_write_fn *write, void *ctx,
+                  struct base_err *err)
 {
-    const struct neti_s3_request request = {
+    const struct backupi_s3_request request = {
         .method = "GET", .key = key, .write = write, .ctx = ctx};
-    struct neti_s3_response response;
-    const int rc = neti_s3_send(s3, &request, &response, err);
+    struct backupi_s3_response response;
+    const int rc = backupi_s3_send(s3, &request, &response, err);
     base_buf_fini(&response.body);
-    return neti_s3_wrap_error(s3, rc, "download", key, err);
+    return backupi_s3_wrap_error(s3, rc, "download", key, err);
 }
 
-int net_s3_delete(struct net_s3 *s3, const char *key, struct base_err *err)
+int backup_s3_delete(struct backup_s3 *s3, const char *key, struct base_err *err)
 {
-    const struct neti_s3_request request = {
+    const struct backupi_s3_request request = {
         .method = "DELETE", .key = key, .is_cleanup = s3->check_cancelled(NULL) != BASE_OK};
-    return neti_s3_wrap_error(s3, neti_s3_send_delete(s3, &request, err), "delete", key, err);
+    return backupi_s3_wrap_error(s3, backupi_s3_send_delete(s3, &request, err), "delete", key, err);
 }
 
 /* Listings. */
 
 /* The place at which a listing continues. Empty strings stand for its beginning. */
 struct position {
-    char token[NETI_S3_TOKEN_SIZE]; /* a continuation token or an upload ID */
-    char key[NETI_S3_TOKEN_SIZE];   /* uploads only */
+    char token[BACKUPI_S3_TOKEN_SIZE]; /* a continuation token or an upload ID */
+    char key[BACKUPI_S3_TOKEN_SIZE];   /* uploads only */
 };
 
 struct listing {
-    struct net_s3 *s3;
-    char prefix[NETI_S3_KEY_SIZE]; /* including the client's */
+    struct backup_s3 *s3;
+    char prefix[BACKUPI_S3_KEY_SIZE]; /* including the client's */
     struct position current, next;
     char is_truncated[8];
-    net_s3_visit_fn *visit;
+    backup_s3_visit_fn *visit;
     void *ctx;
 
     /* The current record. */
-    char key[NETI_S3_KEY_SIZE];
+    char key[BACKUPI_S3_KEY_SIZE];
     char size[24], modified[48];
-    char upload_id[NETI_S3_TOKEN_SIZE];
+    char upload_id[BACKUPI_S3_TOKEN_SIZE];
 };
 
 static const char *unless_empty(const char *text)
@@ -101,53 +101,53 @@ static int abort_listed_upload(void *ctx, struct base_err *err)
         return rc;
     if (!l->upload_id[0])
         return base_err_set(err, BASE_E_IO, "invalid response: an upload has no ID");
-    return neti_s3_abort_upload(l->s3, key, l->upload_id, false, err);
+    return backupi_s3_abort_upload(l->s3, key, l->upload_id, false, err);
 }
 
-static int read_page(struct listing *l, const struct neti_s3_request *request,
-                     const struct neti_s3_document *document, struct base_err *err)
+static int read_page(struct listing *l, const struct backupi_s3_request *request,
+                     const struct backupi_s3_document *document, struct base_err *err)
 {
-    struct neti_s3_response response;
-    int rc = neti_s3_send(l->s3, request, &response, err);
+    struct backupi_s3_response response;
+    int rc = backupi_s3_send(l->s3, request, &response, err);
     if (rc == BASE_OK)
-        rc = neti_s3_parse_xml(base_buf_view(&response.body), document, err);
+        rc = backupi_s3_parse_xml(base_buf_view(&response.body), document, err);
     base_buf_fini(&response.body);
     return rc;
 }
 
 static int read_object_page(struct listing *l, struct base_err *err)
 {
-    const struct neti_s3_request request = {
+    const struct backupi_s3_request request = {
         .method = "GET",
         .query = {{"continuation-token", unless_empty(l->current.token)},
                   {"list-type", "2"},
                   {"prefix", l->prefix}}};
-    const struct neti_s3_field fields[] = {
+    const struct backupi_s3_field fields[] = {
         {"IsTruncated", l->is_truncated, sizeof l->is_truncated},
         {"NextContinuationToken", l->next.token, sizeof l->next.token},
         {"Contents/Key", l->key, sizeof l->key},
         {"Contents/Size", l->size, sizeof l->size},
         {"Contents/LastModified", l->modified, sizeof l->modified}};
-    const struct neti_s3_document document = {"ListBucketResult", fields,       BASE_COUNT(fields),
-                                              "Contents",         visit_object, l};
+    const struct backupi_s3_document document = {
+        "ListBucketResult", fields, BASE_COUNT(fields), "Contents", visit_object, l};
     return read_page(l, &request, &document, err);
 }
 
 static int read_upload_page(struct listing *l, struct base_err *err)
 {
-    const struct neti_s3_request request = {
+    const struct backupi_s3_request request = {
         .method = "GET",
         .query = {{"key-marker", unless_empty(l->current.key)},
                   {"prefix", l->prefix},
                   {"upload-id-marker", unless_empty(l->current.token)},
                   {"uploads", ""}}};
-    const struct neti_s3_field fields[] = {
+    const struct backupi_s3_field fields[] = {
         {"IsTruncated", l->is_truncated, sizeof l->is_truncated},
         {"NextKeyMarker", l->next.key, sizeof l->next.key},
         {"NextUploadIdMarker", l->next.token, sizeof l->next.token},
         {"Upload/Key", l->key, sizeof l->key},
         {"Upload/UploadId", l->upload_id, sizeof l->upload_id}};
-    const struct neti_s3_document document = {
+    const struct backupi_s3_document document = {
         "ListMultipartUploadsResult", fields, BASE_COUNT(fields), "Upload", abort_listed_upload, l};
     return read_page(l, &request, &document, err);
 }
@@ -157,7 +157,7 @@ static int read_pages(struct listing *l, const char *prefix,
                       int (*read_next)(struct listing *l, struct base_err *err),
                       struct base_err *err)
 {
-    if (snprintf(l->prefix, sizeof l->prefix, "%s%s", l->s3->prefix, prefix) >= NETI_S3_KEY_SIZE)
+    if (snprintf(l->prefix, sizeof l->prefix, "%s%s", l->s3->prefix, prefix) >= BACKUPI_S3_KEY_SIZE)
         return base_err_set(err, BASE_E_LIMIT, "the prefix is too long");
     for (unsigned page = 0; page < PAGES_MAX; page++) {
         const int rc = read_next(l, err);
@@ -173,17 +173,17 @@ static int read_pages(struct listing *l, const char *prefix,
     return base_err_set(err, BASE_E_LIMIT, "the listing has more than %d pages", PAGES_MAX);
 }
 
-int net_s3_list(struct net_s3 *s3, const char *prefix, net_s3_visit_fn *visit, void *ctx,
-                struct base_err *err)
+int backup_s3_list(struct backup_s3 *s3, const char *prefix, backup_s3_visit_fn *visit, void *ctx,
+                   struct base_err *err)
 {
     struct listing l = {.s3 = s3, .visit = visit, .ctx = ctx};
-    return neti_s3_wrap_error(s3, read_pages(&l, prefix, read_object_page, err), "list", prefix,
-                              err);
+    return backupi_s3_wrap_error(s3, read_pages(&l, prefix, read_object_page, err), "list", prefix,
+                                 err);
 }
 
-int net_s3_abort_uploads(struct net_s3 *s3, const char *prefix, struct base_err *err)
+int backup_s3_abort_uploads(struct backup_s3 *s3, const char *prefix, struct base_err *err)
 {
     struct listing l = {.s3 = s3};
-    return neti_s3_wrap_error(s3, read_pages(&l, prefix, read_upload_page, err),
-                              "abort the unfinished uploads in", prefix, err);
+    return backupi_s3_wrap_error(s3, read_pages(&l, prefix, read_upload_page, err),
+                                 "abort the unfinished uploads in", prefix, err);
 }

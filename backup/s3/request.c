@@ -11,8 +11,8 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "config.h"
 #include "backup/s3/s3_private.h"
+#include "config.h"
 #include "net/transfer.h"
 
 #define MARK_HEADER "x-amz-meta-ringlet-upload"
@@ -31,16 +31,16 @@ enum {
 
 /* The state of a request across its attempts. */
 struct exchange {
-    struct net_s3 *s3;
-    const struct neti_s3_request *request;
-    struct neti_s3_response *response;
+    struct backup_s3 *s3;
+    const struct backupi_s3_request *request;
+    struct backupi_s3_response *response;
     struct base_err *err;
     CURL *easy;
     struct base_buf url;
-    char payload_sha256[65];                /* in hexadecimal */
-    char payload_md5[25];                   /* in Base64; empty if it is not sent */
-    uint64_t delivered_bytes;               /* passed to request->write */
-    char delivered_etag[NETI_S3_ETAG_SIZE]; /* the version of the object that they are from */
+    char payload_sha256[65];                   /* in hexadecimal */
+    char payload_md5[25];                      /* in Base64; empty if it is not sent */
+    uint64_t delivered_bytes;                  /* passed to request->write */
+    char delivered_etag[BACKUPI_S3_ETAG_SIZE]; /* the version of the object that they are from */
 
     /* The current attempt. */
     size_t sent_bytes;
@@ -63,24 +63,24 @@ static int check_cancelled(const struct exchange *x)
     return x->request->is_cleanup ? BASE_OK : x->s3->check_cancelled(x->err);
 }
 
-bool neti_s3_is_printable(const char *text)
+bool backupi_s3_is_printable(const char *text)
 {
     while (*text >= ' ' && *text <= '~')
         text++;
     return *text == 0;
 }
 
-void neti_s3_copy_header(CURL *easy, const char *name, char *out, size_t size)
+void backupi_s3_copy_header(CURL *easy, const char *name, char *out, size_t size)
 {
     struct curl_header *header;
     const bool is_usable =
         curl_easy_header(easy, name, 0, CURLH_HEADER, -1, &header) == CURLHE_OK &&
-        strlen(header->value) < size && neti_s3_is_printable(header->value);
+        strlen(header->value) < size && backupi_s3_is_printable(header->value);
     snprintf(out, size, "%s", is_usable ? header->value : "");
 }
 
-int neti_s3_wrap_error(const struct net_s3 *s3, int rc, const char *operation, const char *key,
-                       struct base_err *err)
+int backupi_s3_wrap_error(const struct backup_s3 *s3, int rc, const char *operation,
+                          const char *key, struct base_err *err)
 {
     if (rc == BASE_OK)
         return rc;
@@ -104,13 +104,13 @@ static int put_encoded(struct base_buf *out, const char *text, const char *kept)
 
 static int build_url(struct exchange *x)
 {
-    const struct neti_s3_request *request = x->request;
+    const struct backupi_s3_request *request = x->request;
     int rc = base_buf_printf(&x->url, "%s/", x->s3->bucket_url);
     if (rc == BASE_OK && request->key && (rc = put_encoded(&x->url, x->s3->prefix, "/")) == BASE_OK)
         rc = put_encoded(&x->url, request->key, "/");
     char separator = '?';
-    for (size_t i = 0; rc == BASE_OK && i < NETI_S3_PARAMETERS_MAX; i++) {
-        const struct neti_s3_parameter *p = &request->query[i];
+    for (size_t i = 0; rc == BASE_OK && i < BACKUPI_S3_PARAMETERS_MAX; i++) {
+        const struct backupi_s3_parameter *p = &request->query[i];
         if (!p->value)
             continue;
         BASE_ASSERT(i == 0 || strcmp(p[-1].name, p->name) < 0);
@@ -198,9 +198,9 @@ static int on_rewind(void *ctx, curl_off_t offset, int origin)
 /* Checks that a successful response continues the download where it stopped. */
 static int accept_download(struct exchange *x, long status)
 {
-    char etag[NETI_S3_ETAG_SIZE], range[80], expected[40];
-    neti_s3_copy_header(x->easy, "ETag", etag, sizeof etag);
-    neti_s3_copy_header(x->easy, "Content-Range", range, sizeof range);
+    char etag[BACKUPI_S3_ETAG_SIZE], range[80], expected[40];
+    backupi_s3_copy_header(x->easy, "ETag", etag, sizeof etag);
+    backupi_s3_copy_header(x->easy, "Content-Range", range, sizeof range);
     snprintf(expected, sizeof expected, "bytes %" PRIu64 "-", x->delivered_bytes);
     if (x->delivered_bytes && strcmp(etag, x->delivered_etag) != 0)
         return base_err_set(x->err, BASE_E_STALE, "the object was replaced during the download");
@@ -288,7 +288,7 @@ static void set_transfer_options(struct exchange *x)
 /* Sets the options that can fail. */
 static CURLcode set_request_options(struct exchange *x)
 {
-    const struct net_s3 *s3 = x->s3;
+    const struct backup_s3 *s3 = x->s3;
     char scope[100];
     snprintf(scope, sizeof scope, "aws:amz:%s:s3", s3->region);
     const struct {
@@ -310,7 +310,7 @@ static CURLcode set_request_options(struct exchange *x)
 
 static int run_attempt(struct exchange *x, bool *is_temporary)
 {
-    struct neti_s3_response *response = x->response;
+    struct backupi_s3_response *response = x->response;
     struct curl_slist *headers = NULL;
     char detail[CURL_ERROR_SIZE] = "";
     x->sent_bytes = 0;
@@ -332,15 +332,15 @@ static int run_attempt(struct exchange *x, bool *is_temporary)
         snprintf(detail, sizeof detail, "no data for %d seconds", STALL_TIMEOUT_MS / 1000);
     }
     if (rc == BASE_OK && code != CURLE_OK)
-        rc = neti_s3_explain_transfer(x->s3, code, detail, is_temporary, x->err);
+        rc = backupi_s3_explain_transfer(x->s3, code, detail, is_temporary, x->err);
     if (rc == BASE_OK)
-        rc = neti_s3_check_response(x->s3, x->easy, base_buf_view(&response->body), is_temporary,
-                                    x->err);
+        rc = backupi_s3_check_response(x->s3, x->easy, base_buf_view(&response->body), is_temporary,
+                                       x->err);
     if (rc == BASE_OK && x->delivered_bytes && !x->is_delivering)
         rc = base_err_set(x->err, BASE_E_IO, "the server did not send the rest of the object");
     if (rc == BASE_OK) {
-        neti_s3_copy_header(x->easy, "ETag", response->etag, sizeof response->etag);
-        neti_s3_copy_header(x->easy, MARK_HEADER, response->mark, sizeof response->mark);
+        backupi_s3_copy_header(x->easy, "ETag", response->etag, sizeof response->etag);
+        backupi_s3_copy_header(x->easy, MARK_HEADER, response->mark, sizeof response->mark);
     }
     curl_easy_reset(x->easy);
     curl_slist_free_all(headers);
@@ -379,7 +379,7 @@ static int run_attempts(struct exchange *x)
     }
 }
 
-static CURL *acquire_handle(struct net_s3 *s3)
+static CURL *acquire_handle(struct backup_s3 *s3)
 {
     pthread_mutex_lock(&s3->mutex);
     CURL *easy = s3->idle_count ? s3->idle[--s3->idle_count] : curl_easy_init();
@@ -387,10 +387,10 @@ static CURL *acquire_handle(struct net_s3 *s3)
     return easy;
 }
 
-static void release_handle(struct net_s3 *s3, CURL *easy)
+static void release_handle(struct backup_s3 *s3, CURL *easy)
 {
     pthread_mutex_lock(&s3->mutex);
-    const bool is_kept = s3->idle_count < NETI_S3_IDLE_HANDLES_MAX;
+    const bool is_kept = s3->idle_count < BACKUPI_S3_IDLE_HANDLES_MAX;
     if (is_kept)
         s3->idle[s3->idle_count++] = easy;
     pthread_mutex_unlock(&s3->mutex);
@@ -398,11 +398,11 @@ static void release_handle(struct net_s3 *s3, CURL *easy)
         curl_easy_cleanup(easy);
 }
 
-int neti_s3_send(struct net_s3 *s3, const struct neti_s3_request *request,
-                 struct neti_s3_response *response, struct base_err *err)
+int backupi_s3_send(struct backup_s3 *s3, const struct backupi_s3_request *request,
+                    struct backupi_s3_response *response, struct base_err *err)
 {
     struct exchange x = {.s3 = s3, .request = request, .response = response, .err = err};
-    *response = (struct neti_s3_response){0};
+    *response = (struct backupi_s3_response){0};
     base_buf_init(&response->body, RESPONSE_BYTES_MAX);
     base_buf_init(&x.url, URL_LEN_MAX);
     int rc = check_cancelled(&x);
@@ -420,11 +420,11 @@ int neti_s3_send(struct net_s3 *s3, const struct neti_s3_request *request,
     return rc;
 }
 
-int neti_s3_send_delete(struct net_s3 *s3, const struct neti_s3_request *request,
-                        struct base_err *err)
+int backupi_s3_send_delete(struct backup_s3 *s3, const struct backupi_s3_request *request,
+                           struct base_err *err)
 {
-    struct neti_s3_response response;
-    const int rc = neti_s3_send(s3, request, &response, err);
+    struct backupi_s3_response response;
+    const int rc = backupi_s3_send(s3, request, &response, err);
     base_buf_fini(&response.body);
     if (rc != BASE_E_NOTFOUND)
         return rc;

@@ -5,21 +5,21 @@
 #include <curl/curl.h>
 #include <pthread.h>
 
-#include "net/net.h"
 #include "backup/s3/s3.h"
+#include "net/net.h"
 
 /* The sizes of strings include the NUL. */
 enum {
-    NETI_S3_KEY_SIZE = 1025,   /* S3's limit */
-    NETI_S3_TOKEN_SIZE = 4096, /* an upload ID or a continuation token */
-    NETI_S3_ETAG_SIZE = 256,
-    NETI_S3_CODE_SIZE = 64,
-    NETI_S3_PARAMETERS_MAX = 4,
-    NETI_S3_IDLE_HANDLES_MAX = 16,
+    BACKUPI_S3_KEY_SIZE = 1025,   /* S3's limit */
+    BACKUPI_S3_TOKEN_SIZE = 4096, /* an upload ID or a continuation token */
+    BACKUPI_S3_ETAG_SIZE = 256,
+    BACKUPI_S3_CODE_SIZE = 64,
+    BACKUPI_S3_PARAMETERS_MAX = 4,
+    BACKUPI_S3_IDLE_HANDLES_MAX = 16,
 };
 
 /* The members above `mutex` are constant, and the client owns the strings. */
-struct net_s3 {
+struct backup_s3 {
     char *bucket;
     char *prefix;     /* empty, or ends in a slash */
     char *bucket_url; /* without a final slash */
@@ -32,76 +32,78 @@ struct net_s3 {
     int (*check_cancelled)(struct base_err *err);
 
     pthread_mutex_t mutex;
-    CURL *idle[NETI_S3_IDLE_HANDLES_MAX]; /* each keeps its connection open */
+    CURL *idle[BACKUPI_S3_IDLE_HANDLES_MAX]; /* each keeps its connection open */
     size_t idle_count;
 };
 
 /* Requests (request.c). */
 
-struct neti_s3_parameter {
+struct backupi_s3_parameter {
     const char *name;
     const char *value; /* not encoded; if it is NULL, the parameter is omitted */
 };
 
-struct neti_s3_request {
+struct backupi_s3_request {
     const char *method;
     const char *key; /* relative to the prefix; NULL for a request to the bucket */
     /* Sorted by name, because libcurl 7.88 signs the query as it is. */
-    struct neti_s3_parameter query[NETI_S3_PARAMETERS_MAX];
+    struct backupi_s3_parameter query[BACKUPI_S3_PARAMETERS_MAX];
     struct base_slice body; /* for PUT and POST */
     /* If set, it is stored with the object that this request begins. A HEAD request returns it in
      * the response. */
     const char *mark;
     /* If set, it receives the body of a successful response, and a retry resumes the download. */
-    net_s3_write_fn *write;
+    backup_s3_write_fn *write;
     void *ctx;
     /* The request cleans up after a failure. It ignores cancellation and is tried once, briefly. */
     bool is_cleanup;
 };
 
-struct neti_s3_response {
+struct backupi_s3_response {
     struct base_buf body;
     /* These strings are empty if the response does not have them. */
-    char etag[NETI_S3_ETAG_SIZE];
-    char mark[NETI_S3_CODE_SIZE];
+    char etag[BACKUPI_S3_ETAG_SIZE];
+    char mark[BACKUPI_S3_CODE_SIZE];
 };
 
 /* Sends a request, with retries. Whatever the result, it initializes `response`, whose body the
  * caller frees. Returns NOTFOUND only for a missing object or upload. */
-BASE_MUST int neti_s3_send(struct net_s3 *s3, const struct neti_s3_request *request,
-                           struct neti_s3_response *response, struct base_err *err);
+BASE_MUST int backupi_s3_send(struct backup_s3 *s3, const struct backupi_s3_request *request,
+                              struct backupi_s3_response *response, struct base_err *err);
 /* Sends a DELETE request, for which a missing object or upload is not an error. */
-BASE_MUST int neti_s3_send_delete(struct net_s3 *s3, const struct neti_s3_request *request,
-                                  struct base_err *err);
+BASE_MUST int backupi_s3_send_delete(struct backup_s3 *s3, const struct backupi_s3_request *request,
+                                     struct base_err *err);
 /* Prepends "OPERATION s3://BUCKET/PREFIX/KEY" to the message unless `rc` is OK. Returns `rc`. */
-int neti_s3_wrap_error(const struct net_s3 *s3, int rc, const char *operation, const char *key,
-                       struct base_err *err);
+int backupi_s3_wrap_error(const struct backup_s3 *s3, int rc, const char *operation,
+                          const char *key, struct base_err *err);
 /* Copies a header of the current response. `out` is empty if the header is missing, too long or not
  * printable ASCII. */
-void neti_s3_copy_header(CURL *easy, const char *name, char *out, size_t size);
+void backupi_s3_copy_header(CURL *easy, const char *name, char *out, size_t size);
 /* Returns whether all characters are printable ASCII. */
-bool neti_s3_is_printable(const char *text);
+bool backupi_s3_is_printable(const char *text);
 
 /* Errors (errors.c). Both functions set *is_temporary to whether a retry may succeed. */
 
 /* Returns OK if the HTTP response reports success. Otherwise it explains the failure. */
-BASE_MUST int neti_s3_check_response(const struct net_s3 *s3, CURL *easy, struct base_slice body,
-                                     bool *is_temporary, struct base_err *err);
+BASE_MUST int backupi_s3_check_response(const struct backup_s3 *s3, CURL *easy,
+                                        struct base_slice body, bool *is_temporary,
+                                        struct base_err *err);
 /* Explains a failure of libcurl. `detail` is its error buffer. */
-BASE_MUST int neti_s3_explain_transfer(const struct net_s3 *s3, CURLcode code, const char *detail,
-                                       bool *is_temporary, struct base_err *err);
+BASE_MUST int backupi_s3_explain_transfer(const struct backup_s3 *s3, CURLcode code,
+                                          const char *detail, bool *is_temporary,
+                                          struct base_err *err);
 
 /* XML (xml.c). Paths are relative to the root element, such as "Contents/Key". */
 
-struct neti_s3_field {
+struct backupi_s3_field {
     const char *path;
     char *value; /* receives the element's text; empty if there is no such element */
     size_t size;
 };
 
-struct neti_s3_document {
+struct backupi_s3_document {
     const char *root;
-    const struct neti_s3_field *fields;
+    const struct backupi_s3_field *fields;
     size_t field_count;
     /* An optional element that repeats. The fields inside it are cleared at its start, and
      * `on_record` is called at its end. */
@@ -112,11 +114,12 @@ struct neti_s3_document {
 
 /* Extracts the fields of `document`. Returns the error of on_record, or IO if the text is
  * malformed, has another root or has a value that does not fit. */
-BASE_MUST int neti_s3_parse_xml(struct base_slice text, const struct neti_s3_document *document,
-                                struct base_err *err);
+BASE_MUST int backupi_s3_parse_xml(struct base_slice text,
+                                   const struct backupi_s3_document *document,
+                                   struct base_err *err);
 
 /* Aborts a multipart upload (upload.c). A missing one is not an error. */
-BASE_MUST int neti_s3_abort_upload(struct net_s3 *s3, const char *key, const char *upload_id,
-                                   bool is_cleanup, struct base_err *err);
+BASE_MUST int backupi_s3_abort_upload(struct backup_s3 *s3, const char *key, const char *upload_id,
+                                      bool is_cleanup, struct base_err *err);
 
 #endif

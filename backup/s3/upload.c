@@ -12,16 +12,16 @@
 enum { PART_BYTES_MIN = 8 << 20, PARTS_MAX = 10000, PART_LIST_BYTES_MAX = 16 << 20 };
 
 struct upload {
-    struct net_s3 *s3;
+    struct backup_s3 *s3;
     const char *key;
-    net_s3_read_fn *read;
+    backup_s3_read_fn *read;
     void *ctx;
     uint64_t left_bytes; /* not yet read */
     uint8_t *part;
     size_t part_bytes;
 
     /* Multipart uploads only. */
-    char id[NETI_S3_TOKEN_SIZE];
+    char id[BACKUPI_S3_TOKEN_SIZE];
     char mark[33];             /* a random value that identifies the resulting object */
     struct base_buf part_list; /* the body of CompleteMultipartUpload */
 };
@@ -33,8 +33,8 @@ static size_t choose_part_bytes(uint64_t size_bytes)
 }
 
 /* Reads the next part and sends it as the body of `request`. The response has no body to free. */
-static int send_part(struct upload *u, struct neti_s3_request request,
-                     struct neti_s3_response *response, struct base_err *err)
+static int send_part(struct upload *u, struct backupi_s3_request request,
+                     struct backupi_s3_response *response, struct base_err *err)
 {
     const size_t len = u->left_bytes < u->part_bytes ? (size_t)u->left_bytes : u->part_bytes;
     int rc = len ? u->read(u->ctx, u->part, len, err) : BASE_OK;
@@ -42,7 +42,7 @@ static int send_part(struct upload *u, struct neti_s3_request request,
         return rc;
     u->left_bytes -= len;
     request.body = base_slice(u->part, len);
-    rc = neti_s3_send(u->s3, &request, response, err);
+    rc = backupi_s3_send(u->s3, &request, response, err);
     base_buf_fini(&response->body);
     return rc;
 }
@@ -53,15 +53,15 @@ static int begin_multipart(struct upload *u, struct base_err *err)
     if (gnutls_rnd(GNUTLS_RND_NONCE, random, sizeof random) != 0)
         return base_err_set(err, BASE_E_INTERNAL, "cannot generate a random number");
     snprintf(u->mark, sizeof u->mark, "%016" PRIx64 "%016" PRIx64, random[0], random[1]);
-    const struct neti_s3_request request = {
+    const struct backupi_s3_request request = {
         .method = "POST", .key = u->key, .query = {{"uploads", ""}}, .mark = u->mark};
-    const struct neti_s3_field id = {"UploadId", u->id, sizeof u->id};
-    const struct neti_s3_document document = {
+    const struct backupi_s3_field id = {"UploadId", u->id, sizeof u->id};
+    const struct backupi_s3_document document = {
         .root = "InitiateMultipartUploadResult", .fields = &id, .field_count = 1};
-    struct neti_s3_response response;
-    int rc = neti_s3_send(u->s3, &request, &response, err);
+    struct backupi_s3_response response;
+    int rc = backupi_s3_send(u->s3, &request, &response, err);
     if (rc == BASE_OK)
-        rc = neti_s3_parse_xml(base_buf_view(&response.body), &document, err);
+        rc = backupi_s3_parse_xml(base_buf_view(&response.body), &document, err);
     if (rc == BASE_OK && !u->id[0])
         rc = base_err_set(err, BASE_E_IO, "invalid response: it has no upload ID");
     base_buf_fini(&response.body);
@@ -72,9 +72,9 @@ static int upload_part(struct upload *u, unsigned number, struct base_err *err)
 {
     char text[16];
     snprintf(text, sizeof text, "%u", number);
-    const struct neti_s3_request request = {
+    const struct backupi_s3_request request = {
         .method = "PUT", .key = u->key, .query = {{"partNumber", text}, {"uploadId", u->id}}};
-    struct neti_s3_response response;
+    struct backupi_s3_response response;
     const int rc = send_part(u, request, &response, err);
     if (rc != BASE_OK)
         return rc;
@@ -89,9 +89,9 @@ static int upload_part(struct upload *u, unsigned number, struct base_err *err)
 /* Returns whether the key now has the object of this upload. */
 static bool is_complete(const struct upload *u)
 {
-    const struct neti_s3_request request = {.method = "HEAD", .key = u->key};
-    struct neti_s3_response response;
-    const int rc = neti_s3_send(u->s3, &request, &response, NULL);
+    const struct backupi_s3_request request = {.method = "HEAD", .key = u->key};
+    struct backupi_s3_response response;
+    const int rc = backupi_s3_send(u->s3, &request, &response, NULL);
     base_buf_fini(&response.body);
     return rc == BASE_OK && strcmp(response.mark, u->mark) == 0;
 }
@@ -100,15 +100,15 @@ static int complete_multipart(struct upload *u, struct base_err *err)
 {
     if (base_buf_put_str(&u->part_list, "</CompleteMultipartUpload>") != BASE_OK)
         return base_err_no_memory(err, "list the parts");
-    const struct neti_s3_request request = {.method = "POST",
-                                            .key = u->key,
-                                            .query = {{"uploadId", u->id}},
-                                            .body = base_buf_view(&u->part_list)};
-    const struct neti_s3_document document = {.root = "CompleteMultipartUploadResult"};
-    struct neti_s3_response response;
-    int rc = neti_s3_send(u->s3, &request, &response, err);
+    const struct backupi_s3_request request = {.method = "POST",
+                                               .key = u->key,
+                                               .query = {{"uploadId", u->id}},
+                                               .body = base_buf_view(&u->part_list)};
+    const struct backupi_s3_document document = {.root = "CompleteMultipartUploadResult"};
+    struct backupi_s3_response response;
+    int rc = backupi_s3_send(u->s3, &request, &response, err);
     if (rc == BASE_OK)
-        rc = neti_s3_parse_xml(base_buf_view(&response.body), &document, err);
+        rc = backupi_s3_parse_xml(base_buf_view(&response.body), &document, err);
     base_buf_fini(&response.body);
     /* If the response to a successful attempt was lost, the next attempt finds no upload. */
     if ((rc == BASE_E_NOTFOUND || rc == BASE_E_IO) && is_complete(u)) {
@@ -131,14 +131,14 @@ static int upload_multipart(struct upload *u, struct base_err *err)
         rc = upload_part(u, number, err);
     if (rc == BASE_OK)
         rc = complete_multipart(u, err);
-    if (rc != BASE_OK) /* if this fails too, net_s3_abort_uploads() frees the parts later */
-        (void)!neti_s3_abort_upload(u->s3, u->key, u->id, true, NULL);
+    if (rc != BASE_OK) /* if this fails too, backup_s3_abort_uploads() frees the parts later */
+        (void)!backupi_s3_abort_upload(u->s3, u->key, u->id, true, NULL);
     base_buf_fini(&u->part_list);
     return rc;
 }
 
-int net_s3_put(struct net_s3 *s3, const char *key, uint64_t size_bytes, net_s3_read_fn *read,
-               void *ctx, struct base_err *err)
+int backup_s3_put(struct backup_s3 *s3, const char *key, uint64_t size_bytes,
+                  backup_s3_read_fn *read, void *ctx, struct base_err *err)
 {
     struct upload u = {.s3 = s3,
                        .key = key,
@@ -147,7 +147,7 @@ int net_s3_put(struct net_s3 *s3, const char *key, uint64_t size_bytes, net_s3_r
                        .left_bytes = size_bytes,
                        .part_bytes = choose_part_bytes(size_bytes)};
     const bool is_multipart = size_bytes > u.part_bytes;
-    struct neti_s3_response response;
+    struct backupi_s3_response response;
     int rc;
     if (size_bytes > OBJECT_BYTES_MAX)
         rc = base_err_set(err, BASE_E_LIMIT, "the object is larger than S3's limit of 5 TiB");
@@ -156,19 +156,20 @@ int net_s3_put(struct net_s3 *s3, const char *key, uint64_t size_bytes, net_s3_r
     else if (is_multipart)
         rc = upload_multipart(&u, err);
     else
-        rc = send_part(&u, (struct neti_s3_request){.method = "PUT", .key = key}, &response, err);
+        rc =
+            send_part(&u, (struct backupi_s3_request){.method = "PUT", .key = key}, &response, err);
     free(u.part);
-    return neti_s3_wrap_error(s3, rc, "upload", key, err);
+    return backupi_s3_wrap_error(s3, rc, "upload", key, err);
 }
 
-int neti_s3_abort_upload(struct net_s3 *s3, const char *key, const char *upload_id, bool is_cleanup,
-                         struct base_err *err)
+int backupi_s3_abort_upload(struct backup_s3 *s3, const char *key, const char *upload_id,
+                            bool is_cleanup, struct base_err *err)
 {
     /* Without an ID, the request would delete the object. */
     BASE_ASSERT(upload_id[0]);
-    const struct neti_s3_request request = {.method = "DELETE",
-                                            .key = key,
-                                            .query = {{"uploadId", upload_id}},
-                                            .is_cleanup = is_cleanup};
-    return neti_s3_send_delete(s3, &request, err);
+    const struct backupi_s3_request request = {.method = "DELETE",
+                                               .key = key,
+                                               .query = {{"uploadId", upload_id}},
+                                               .is_cleanup = is_cleanup};
+    return backupi_s3_send_delete(s3, &request, err);
 }

@@ -8,12 +8,12 @@
 
 struct parse {
     XML_Parser parser;
-    const struct neti_s3_document *document;
+    const struct backupi_s3_document *document;
     struct base_err *err;
     int rc;
     bool is_in_root;
-    char path[256];                    /* of the current element, each name preceded by a slash */
-    const struct neti_s3_field *field; /* the one that receives text now, or NULL */
+    char path[256]; /* of the current element, each name preceded by a slash */
+    const struct backupi_s3_field *field; /* the one that receives text now, or NULL */
     size_t value_len;
 };
 
@@ -35,7 +35,7 @@ static bool is_at(const struct parse *p, const char *path)
 }
 
 /* Clears the fields whose paths begin with `prefix`. */
-static void clear_fields(const struct neti_s3_document *document, const char *prefix)
+static void clear_fields(const struct backupi_s3_document *document, const char *prefix)
 {
     for (size_t i = 0; i < document->field_count; i++)
         if (strncmp(document->fields[i].path, prefix, strlen(prefix)) == 0)
@@ -45,7 +45,7 @@ static void clear_fields(const struct neti_s3_document *document, const char *pr
 static void on_start(void *ctx, const char *name, const char **attributes)
 {
     struct parse *p = ctx;
-    const struct neti_s3_document *document = p->document;
+    const struct backupi_s3_document *document = p->document;
     const size_t len = strlen(p->path);
     (void)attributes;
     p->field = NULL;
@@ -107,8 +107,8 @@ static void on_doctype(void *ctx, const char *name, const char *system_id, const
     reject(ctx, "it is not an S3 document; check AWS_ENDPOINT_URL");
 }
 
-int neti_s3_parse_xml(struct base_slice text, const struct neti_s3_document *document,
-                      struct base_err *err)
+int backupi_s3_parse_xml(struct base_slice text, const struct backupi_s3_document *document,
+                         struct base_err *err)
 {
     struct parse p = {.document = document, .err = err};
     BASE_ASSERT(text.len <= INT_MAX);

@@ -31,7 +31,7 @@ static int64_t now_ms(void)
     return (int64_t)t.tv_sec * 1000 + t.tv_nsec / 1000000;
 }
 
-bool driver_is_flagged(void *flag)
+bool cass_is_flagged(void *flag)
 {
     return *(volatile sig_atomic_t *)flag != 0;
 }
@@ -41,7 +41,7 @@ bool driver_is_flagged(void *flag)
 enum { WAIT_MAX = 4 };
 
 /* Waits until one of `fds` is ready. Fails with TIMEOUT at `until_ms`, or with INTERRUPTED. */
-static int wait_any(const struct driver_connection *c, struct pollfd *fds, size_t count,
+static int wait_any(const struct cass_connection *c, struct pollfd *fds, size_t count,
                     int64_t until_ms, struct base_err *err)
 {
     for (;;) {
@@ -59,15 +59,15 @@ static int wait_any(const struct driver_connection *c, struct pollfd *fds, size_
     }
 }
 
-static int wait_for(struct driver_connection *c, int fd, short events, int64_t until_ms,
+static int wait_for(struct cass_connection *c, int fd, short events, int64_t until_ms,
                     struct base_err *err)
 {
     struct pollfd p = {.fd = fd, .events = events};
     return wait_any(c, &p, 1, until_ms, err);
 }
 
-int driver_wait(struct driver_connection *const *cql, size_t count, int timeout_ms, size_t *first,
-                struct base_err *err)
+int cass_wait(struct cass_connection *const *cql, size_t count, int timeout_ms, size_t *first,
+              struct base_err *err)
 {
     struct pollfd fds[WAIT_MAX];
     BASE_ASSERT(count > 0 && count <= WAIT_MAX);
@@ -83,8 +83,8 @@ int driver_wait(struct driver_connection *const *cql, size_t count, int timeout_
     return rc;
 }
 
-static int connect_one(struct driver_connection *c, const struct addrinfo *address,
-                       int64_t until_ms, struct base_err *err)
+static int connect_one(struct cass_connection *c, const struct addrinfo *address, int64_t until_ms,
+                       struct base_err *err)
 {
     int error_code = 0, one = 1;
     socklen_t len = sizeof error_code;
@@ -113,7 +113,7 @@ static int connect_one(struct driver_connection *c, const struct addrinfo *addre
 }
 
 /* Tries each address of the host in turn until one accepts the connection. */
-static int connect_any(struct driver_connection *c, int64_t until_ms, struct base_err *err)
+static int connect_any(struct cass_connection *c, int64_t until_ms, struct base_err *err)
 {
     char port[8];
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list;
@@ -130,7 +130,7 @@ static int connect_any(struct driver_connection *c, int64_t until_ms, struct bas
     return rc;
 }
 
-int driver_write(struct driver_connection *c, struct base_err *err)
+int cass_write(struct cass_connection *c, struct base_err *err)
 {
     int rc = cql_wire_flush(&c->out);
     if (rc != BASE_OK)
@@ -162,7 +162,7 @@ int driver_write(struct driver_connection *c, struct base_err *err)
 }
 
 /* Makes space in c->received and performs one read. Returns BUSY if no data is available. */
-static int read_once(struct driver_connection *c, struct base_err *err)
+static int read_once(struct cass_connection *c, struct base_err *err)
 {
     size_t left = c->received.len - c->read_at;
     size_t required_size =
@@ -193,7 +193,7 @@ static int read_once(struct driver_connection *c, struct base_err *err)
     if (errno == EAGAIN || errno == EWOULDBLOCK)
         return BASE_E_BUSY;
     if (c->tls && errno == EACCES) {
-        c->denial = DRIVER_DENIAL_CLIENT_CERTIFICATE;
+        c->denial = CASS_DENIAL_CLIENT_CERTIFICATE;
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "%s:%u: TLS: the server requires a trusted client certificate",
                             c->config.host, c->config.port);
@@ -202,7 +202,7 @@ static int read_once(struct driver_connection *c, struct base_err *err)
                         c->config.port, strerror(errno));
 }
 
-int driver_read(struct driver_connection *c, struct base_err *err)
+int cass_read(struct cass_connection *c, struct base_err *err)
 {
     int rc = read_once(c, err), more = rc;
     while (c->tls && more == BASE_OK) /* buffered TLS data does not make the socket readable */
@@ -210,8 +210,8 @@ int driver_read(struct driver_connection *c, struct base_err *err)
     return rc;
 }
 
-enum cql_wire_step driver_next_message(struct driver_connection *c, struct cql_message *message,
-                                       struct base_err *err)
+enum cql_wire_step cass_next_message(struct cass_connection *c, struct cql_message *message,
+                                     struct base_err *err)
 {
     size_t used = 0;
     struct base_slice rest =
@@ -228,10 +228,10 @@ enum cql_wire_step driver_next_message(struct driver_connection *c, struct cql_m
 
 /* Blocking calls. */
 
-static int send_all(struct driver_connection *c, int64_t until_ms, struct base_err *err)
+static int send_all(struct cass_connection *c, int64_t until_ms, struct base_err *err)
 {
     int rc;
-    while ((rc = driver_write(c, err)) == BASE_E_BUSY) {
+    while ((rc = cass_write(c, err)) == BASE_E_BUSY) {
         rc = wait_for(c, c->fd, POLLOUT, until_ms, err);
         if (rc != BASE_OK)
             return rc;
@@ -241,11 +241,11 @@ static int send_all(struct driver_connection *c, int64_t until_ms, struct base_e
 
 /* Waits for the response on the last call's stream. Skips events and responses to abandoned
  * calls. */
-static int receive(struct driver_connection *c, int64_t until_ms, struct cql_message *message,
+static int receive(struct cass_connection *c, int64_t until_ms, struct cql_message *message,
                    struct base_err *err)
 {
     for (;;) {
-        enum cql_wire_step step = driver_next_message(c, message, err);
+        enum cql_wire_step step = cass_next_message(c, message, err);
         if (step == CQL_WIRE_BAD)
             return base_err_wrap(err, BASE_E_INVALID, "%s:%u", c->config.host, c->config.port);
         if (step == CQL_WIRE_MESSAGE) {
@@ -257,7 +257,7 @@ static int receive(struct driver_connection *c, int64_t until_ms, struct cql_mes
                                 "timed out: %s:%u sent only unsolicited messages", c->config.host,
                                 c->config.port);
         }
-        int rc = driver_read(c, err);
+        int rc = cass_read(c, err);
         if (rc == BASE_E_BUSY)
             rc = wait_for(c, c->fd, POLLIN, until_ms, err);
         if (rc != BASE_OK)
@@ -265,15 +265,15 @@ static int receive(struct driver_connection *c, int64_t until_ms, struct cql_mes
     }
 }
 
-static int begin_request(struct driver_connection *c, enum cql_opcode opcode, uint8_t flags)
+static int begin_request(struct cass_connection *c, enum cql_opcode opcode, uint8_t flags)
 {
-    c->stream = (int16_t)(c->stream >= DRIVER_CALL_STREAM_MAX ? 1 : c->stream + 1);
+    c->stream = (int16_t)(c->stream >= CASS_CALL_STREAM_MAX ? 1 : c->stream + 1);
     return cql_wire_begin(&c->out, opcode, c->stream, flags);
 }
 
 /* Finishes and sends the request being built. `rc` is the result of encoding its body; on an error
  * the request is discarded. */
-static int send_request(struct driver_connection *c, int rc, int64_t until_ms, struct base_err *err)
+static int send_request(struct cass_connection *c, int rc, int64_t until_ms, struct base_err *err)
 {
     if (rc == BASE_OK)
         rc = cql_wire_end(&c->out);
@@ -284,7 +284,7 @@ static int send_request(struct driver_connection *c, int rc, int64_t until_ms, s
     return send_all(c, until_ms, err);
 }
 
-static int send_and_receive(struct driver_connection *c, int rc, int timeout_ms,
+static int send_and_receive(struct cass_connection *c, int rc, int timeout_ms,
                             struct cql_message *message, struct base_err *err)
 {
     int64_t until_ms = now_ms() + timeout_ms;
@@ -293,7 +293,7 @@ static int send_and_receive(struct driver_connection *c, int rc, int timeout_ms,
 }
 
 /* Rejects a result that decodes but that no correct server sends (README.md, invariant 4). */
-static int check_result(const struct driver_connection *c, const struct cql_result_info *result,
+static int check_result(const struct cass_connection *c, const struct cql_result_info *result,
                         bool may_skip_metadata, struct base_err *err)
 {
     const char *problem = NULL;
@@ -308,9 +308,9 @@ static int check_result(const struct driver_connection *c, const struct cql_resu
                    : BASE_OK;
 }
 
-static int decode_reply(struct driver_connection *c, struct base_arena *arena,
+static int decode_reply(struct cass_connection *c, struct base_arena *arena,
                         struct cql_message *message, bool may_skip_metadata,
-                        struct driver_reply *reply, struct base_err *err)
+                        struct cass_reply *reply, struct base_err *err)
 {
     int rc = base_arena_copy(arena, message->body, &message->body);
     if (rc != BASE_OK)
@@ -331,27 +331,25 @@ static int decode_reply(struct driver_connection *c, struct base_arena *arena,
     }
 }
 
-int driver_decode_reply(struct driver_connection *c, struct base_arena *arena,
-                        struct cql_message *message, struct driver_reply *reply,
-                        struct base_err *err)
+int cass_decode_reply(struct cass_connection *c, struct base_arena *arena,
+                      struct cql_message *message, struct cass_reply *reply, struct base_err *err)
 {
     return decode_reply(c, arena, message, false, reply, err);
 }
 
 /* Sends the request being built and decodes its response. `rc` is the result of encoding its
  * body. */
-static int complete_call(struct driver_connection *c, struct base_arena *arena, int rc,
-                         struct driver_reply *reply, struct base_err *err)
+static int complete_call(struct cass_connection *c, struct base_arena *arena, int rc,
+                         struct cass_reply *reply, struct base_err *err)
 {
     struct cql_message message;
     memset(reply, 0, sizeof *reply);
     rc = send_and_receive(c, rc, c->config.request_timeout_ms, &message, err);
-    return rc == BASE_OK ? driver_decode_reply(c, arena, &message, reply, err) : rc;
+    return rc == BASE_OK ? cass_decode_reply(c, arena, &message, reply, err) : rc;
 }
 
-int driver_query(struct driver_connection *c, struct base_arena *arena,
-                 const struct cql_query *query, bool tracing, struct driver_reply *reply,
-                 struct base_err *err)
+int cass_query(struct cass_connection *c, struct base_arena *arena, const struct cql_query *query,
+               bool tracing, struct cass_reply *reply, struct base_err *err)
 {
     int rc = begin_request(c, CQL_OPCODE_QUERY, tracing ? CQL_FLAG_TRACING : 0);
     if (rc != BASE_OK)
@@ -359,8 +357,8 @@ int driver_query(struct driver_connection *c, struct base_arena *arena,
     return complete_call(c, arena, cql_put_query(&c->out.bytes, c->version, query), reply, err);
 }
 
-int driver_prepare(struct driver_connection *c, struct base_arena *arena, struct base_slice text,
-                   struct driver_reply *reply, struct base_err *err)
+int cass_prepare(struct cass_connection *c, struct base_arena *arena, struct base_slice text,
+                 struct cass_reply *reply, struct base_err *err)
 {
     struct cql_prepare_request request = {.text = text};
     int rc = begin_request(c, CQL_OPCODE_PREPARE, 0);
@@ -374,8 +372,8 @@ int driver_prepare(struct driver_connection *c, struct base_arena *arena, struct
     return rc;
 }
 
-int driver_execute_begin(struct driver_connection *c, const struct cql_execute *execute,
-                         struct base_err *err)
+int cass_execute_begin(struct cass_connection *c, const struct cql_execute *execute,
+                       struct base_err *err)
 {
     int rc = begin_request(c, CQL_OPCODE_EXECUTE, 0);
     if (rc != BASE_OK)
@@ -384,8 +382,8 @@ int driver_execute_begin(struct driver_connection *c, const struct cql_execute *
                         now_ms() + c->config.request_timeout_ms, err);
 }
 
-int driver_execute_end(struct driver_connection *c, struct base_arena *arena,
-                       struct driver_reply *reply, struct base_err *err)
+int cass_execute_end(struct cass_connection *c, struct base_arena *arena, struct cass_reply *reply,
+                     struct base_err *err)
 {
     struct cql_message message;
     memset(reply, 0, sizeof *reply);
@@ -393,9 +391,9 @@ int driver_execute_end(struct driver_connection *c, struct base_arena *arena,
     return rc == BASE_OK ? decode_reply(c, arena, &message, true, reply, err) : rc;
 }
 
-int driver_batch(struct driver_connection *c, struct base_arena *arena,
-                 const struct cql_batch_request *batch, struct driver_reply *reply,
-                 struct base_err *err)
+int cass_batch(struct cass_connection *c, struct base_arena *arena,
+               const struct cql_batch_request *batch, struct cass_reply *reply,
+               struct base_err *err)
 {
     int rc = begin_request(c, CQL_OPCODE_BATCH, 0);
     if (rc != BASE_OK)
@@ -403,19 +401,19 @@ int driver_batch(struct driver_connection *c, struct base_arena *arena,
     return complete_call(c, arena, cql_put_batch(&c->out.bytes, c->version, batch), reply, err);
 }
 
-int driver_simple_query(struct driver_connection *c, struct base_arena *arena, const char *text,
-                        struct driver_reply *reply, struct base_err *err)
+int cass_simple_query(struct cass_connection *c, struct base_arena *arena, const char *text,
+                      struct cass_reply *reply, struct base_err *err)
 {
     struct cql_query query = {
         .text = base_slice_str(text),
         .options = {.consistency = 1, .serial_consistency = CQL_SERIAL_DEFAULT}};
-    int rc = driver_query(c, arena, &query, false, reply, err);
+    int rc = cass_query(c, arena, &query, false, reply, err);
     if (rc == BASE_OK && reply->is_error)
         rc = base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(reply->error.message));
     return rc;
 }
 
-const char *driver_error_description(int32_t code)
+const char *cass_error_description(int32_t code)
 {
     switch ((enum cql_error_number)code) {
     case CQL_ERROR_SERVER:
@@ -465,7 +463,7 @@ const char *driver_error_description(int32_t code)
 /* Connection setup. */
 
 /* Resets the codec and the buffers for a new connection attempt with `version`. */
-static void wire_init(struct driver_connection *c, uint8_t version)
+static void wire_init(struct cass_connection *c, uint8_t version)
 {
     cql_wire_in_init(&c->in, true, CQL_WIRE_FRAME_SIZE_MAX_DEFAULT * 16);
     cql_wire_out_init(&c->out, true, BUFFER_SIZE_MAX);
@@ -477,7 +475,7 @@ static void wire_init(struct driver_connection *c, uint8_t version)
     c->stream = 0;
 }
 
-void driver_close(struct driver_connection *c)
+void cass_close(struct cass_connection *c)
 {
     if (c->fd < 0)
         return;
@@ -490,7 +488,7 @@ void driver_close(struct driver_connection *c)
     base_buf_fini(&c->received);
 }
 
-static int decode_setup_error(struct driver_connection *c, struct base_arena *arena,
+static int decode_setup_error(struct cass_connection *c, struct base_arena *arena,
                               const struct cql_message *message, struct base_err *err)
 {
     struct cql_error error;
@@ -504,7 +502,7 @@ static int decode_setup_error(struct driver_connection *c, struct base_arena *ar
                         BASE_SLICE_ARG(error.message));
 }
 
-static int unexpected_response_error(const struct driver_connection *c,
+static int unexpected_response_error(const struct cass_connection *c,
                                      const struct cql_message *message, struct base_err *err)
 {
     return base_err_set(err, BASE_E_INVALID,
@@ -514,7 +512,7 @@ static int unexpected_response_error(const struct driver_connection *c,
 
 /* Sends OPTIONS to find out whether the node supports our protocol version and LZ4. A node that
  * does not support the version responds with an error in its own version. */
-static int request_options(struct driver_connection *c, struct base_arena *arena, bool *lz4,
+static int request_options(struct cass_connection *c, struct base_arena *arena, bool *lz4,
                            struct base_err *err)
 {
     struct cql_message message = {0};
@@ -553,7 +551,7 @@ static int request_options(struct driver_connection *c, struct base_arena *arena
 }
 
 /* Authenticates with SASL PLAIN. */
-static int authenticate(struct driver_connection *c, struct base_arena *arena, struct base_err *err)
+static int authenticate(struct cass_connection *c, struct base_arena *arena, struct base_err *err)
 {
     struct cql_message message;
     struct base_buf token;
@@ -589,7 +587,7 @@ static int authenticate(struct driver_connection *c, struct base_arena *arena, s
 
 /* Sends STARTUP, switches to the negotiated framing and compression, and authenticates if the node
  * requires it. */
-static int send_startup(struct driver_connection *c, struct base_arena *arena, bool lz4,
+static int send_startup(struct cass_connection *c, struct base_arena *arena, bool lz4,
                         struct base_err *err)
 {
     struct cql_message message;
@@ -619,7 +617,7 @@ static int send_startup(struct driver_connection *c, struct base_arena *arena, b
     return message.opcode == CQL_OPCODE_READY ? BASE_OK : authenticate(c, arena, err);
 }
 
-static int start_tls(struct driver_connection *c, int64_t until_ms, struct base_err *err)
+static int start_tls(struct cass_connection *c, int64_t until_ms, struct base_err *err)
 {
     int rc = net_tls_client_open(c->fd, c->config.host, &c->config.tls, &c->tls, err);
     const bool is_configured = rc == BASE_OK;
@@ -627,9 +625,9 @@ static int start_tls(struct driver_connection *c, int64_t until_ms, struct base_
         rc = wait_for(c, c->fd, net_tls_client_wants_write(c->tls) ? POLLOUT : POLLIN, until_ms,
                       err);
     if (rc == BASE_E_UNAUTHORIZED) {
-        c->denial = DRIVER_DENIAL_CLIENT_CERTIFICATE;
+        c->denial = CASS_DENIAL_CLIENT_CERTIFICATE;
     } else if (rc == BASE_E_CONFIG && is_configured) {
-        c->denial = DRIVER_DENIAL_SERVER_CERTIFICATE;
+        c->denial = CASS_DENIAL_SERVER_CERTIFICATE;
         rc = BASE_E_UNAUTHORIZED;
     }
     return rc == BASE_OK     ? rc
@@ -640,7 +638,7 @@ static int start_tls(struct driver_connection *c, int64_t until_ms, struct base_
 
 /* Connects and performs the handshake with one protocol version. Returns VERSION if the node
  * rejects it. */
-static int try_version(struct driver_connection *c, uint8_t version, struct base_err *err)
+static int try_version(struct cass_connection *c, uint8_t version, struct base_err *err)
 {
     struct base_arena arena;
     bool lz4 = false;
@@ -658,12 +656,11 @@ static int try_version(struct driver_connection *c, uint8_t version, struct base
         rc = send_startup(c, &arena, lz4 && c->config.lz4, err);
     base_arena_fini(&arena);
     if (rc != BASE_OK)
-        driver_close(c);
+        cass_close(c);
     return rc;
 }
 
-int driver_open(struct driver_connection *c, const struct driver_config *config,
-                struct base_err *err)
+int cass_open(struct cass_connection *c, const struct cass_config *config, struct base_err *err)
 {
     memset(c, 0, sizeof *c);
     c->config = *config;

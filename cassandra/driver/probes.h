@@ -6,30 +6,30 @@
 
 #include "base/bytes.h"
 
-enum { DRIVER_PROBES_MAX = 16 };
+enum { CASS_PROBES_MAX = 16 };
 
 /* The probes in flight, one per address. In each, `until_ms` is the deadline, and `is_options_sent`
  * is set once the connection is established and the response to OPTIONS is awaited. */
-struct driver_probes {
-    struct driver_probe {
+struct cass_probes {
+    struct cass_probe {
         int fd;
         uint16_t host; /* the caller's host index */
         bool is_options_sent;
         uint64_t until_ms;
-    } items[DRIVER_PROBES_MAX];
+    } items[CASS_PROBES_MAX];
     size_t count;
     bool is_tls;
 };
 
 /* Starts probing all addresses of `name`. Returns false if every attempt failed immediately or too
  * many probes are in flight. Name resolution may block. */
-bool driver_probes_begin(struct driver_probes *probes, uint16_t host, const char *name,
-                         uint16_t port, uint64_t until_ms);
+bool cass_probes_begin(struct cass_probes *probes, uint16_t host, const char *name, uint16_t port,
+                       uint64_t until_ms);
 /* Waits at most `wait_ms` for a probe result. Returns false if there is none yet. Otherwise sets
  * *host, and sets *error to 0 if the host is reachable or to an errno if it is not. */
-bool driver_probes_next(struct driver_probes *probes, uint64_t now_ms, int wait_ms, uint16_t *host,
-                        int *error);
+bool cass_probes_next(struct cass_probes *probes, uint64_t now_ms, int wait_ms, uint16_t *host,
+                      int *error);
 /* Cancels all probes in flight. */
-void driver_probes_end(struct driver_probes *probes);
+void cass_probes_end(struct cass_probes *probes);
 
 #endif

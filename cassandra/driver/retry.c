@@ -6,27 +6,27 @@
 
 #include "cql/wire/wire.h"
 
-enum driver_retry driver_retry(const struct cql_error *error, bool is_idempotent, unsigned retries)
+enum cass_retry cass_retry(const struct cql_error *error, bool is_idempotent, unsigned retries)
 {
     const struct cql_outcome *outcome = &error->outcome;
-    enum driver_retry once = retries == 0 ? DRIVER_RETRY_SAME : DRIVER_RETRY_NONE;
+    enum cass_retry once = retries == 0 ? CASS_RETRY_SAME : CASS_RETRY_NONE;
     switch ((enum cql_error_number)error->code) {
     case CQL_ERROR_BOOTSTRAPPING: /* the request was not executed */
-        return DRIVER_RETRY_NEXT;
+        return CASS_RETRY_NEXT;
     case CQL_ERROR_UNAVAILABLE: /* not executed; the coordinator may be partitioned */
-        return retries == 0 ? DRIVER_RETRY_NEXT : DRIVER_RETRY_NONE;
+        return retries == 0 ? CASS_RETRY_NEXT : CASS_RETRY_NONE;
     case CQL_ERROR_OVERLOADED:
     case CQL_ERROR_SERVER:
     case CQL_ERROR_TRUNCATE:
-        return is_idempotent ? DRIVER_RETRY_NEXT : DRIVER_RETRY_NONE;
+        return is_idempotent ? CASS_RETRY_NEXT : CASS_RETRY_NONE;
     case CQL_ERROR_READ_TIMEOUT: /* the data replica was dead and is marked down by now */
         return is_idempotent && outcome->received >= outcome->required && !outcome->data_present
                    ? once
-                   : DRIVER_RETRY_NONE;
+                   : CASS_RETRY_NONE;
     case CQL_ERROR_WRITE_TIMEOUT: /* the same applies to the batchlog endpoints */
         return is_idempotent && strcmp(cql_write_type_name(outcome->write_type), "BATCH_LOG") == 0
                    ? once
-                   : DRIVER_RETRY_NONE;
+                   : CASS_RETRY_NONE;
     case CQL_ERROR_PROTOCOL:
     case CQL_ERROR_CREDENTIALS:
     case CQL_ERROR_READ_FAILURE:
@@ -42,5 +42,5 @@ enum driver_retry driver_retry(const struct cql_error *error, bool is_idempotent
     case CQL_ERROR_UNPREPARED:
         break;
     }
-    return DRIVER_RETRY_NONE;
+    return CASS_RETRY_NONE;
 }

@@ -6,13 +6,13 @@
 
 struct cql_error;
 
-enum driver_retry {
-    DRIVER_RETRY_NONE, /* return the error to the caller */
-    DRIVER_RETRY_SAME, /* retry on the same node */
-    DRIVER_RETRY_NEXT  /* retry on another node */
+enum cass_retry {
+    CASS_RETRY_NONE, /* return the error to the caller */
+    CASS_RETRY_SAME, /* retry on the same node */
+    CASS_RETRY_NEXT  /* retry on another node */
 };
 /* Decides whether and where to retry after `error`. `retries` is the number of retries so far. A
  * request is idempotent if executing it twice has the same effect as executing it once. */
-enum driver_retry driver_retry(const struct cql_error *error, bool is_idempotent, unsigned retries);
+enum cass_retry cass_retry(const struct cql_error *error, bool is_idempotent, unsigned retries);
 
 #endif

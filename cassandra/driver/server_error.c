@@ -8,17 +8,17 @@
 
 static const struct {
     const char *text;
-    enum driver_server_error error;
+    enum cass_server_error error;
 } messages[] = {
-    {"Batch too large", DRIVER_ERROR_BATCH_SIZE},
-    {"Cannot use selection function", DRIVER_ERROR_ELEMENT_TIMES},
-    {"Guardrail allow_filtering violated", DRIVER_ERROR_FILTERING},
-    {"Guardrail in_select_cartesian_product violated", DRIVER_ERROR_IN_VALUES},
-    {"Guardrail page_size violated", DRIVER_ERROR_PAGE_SIZE},
-    {"Guardrail partition_keys_in_select violated", DRIVER_ERROR_IN_VALUES},
+    {"Batch too large", CASS_ERROR_BATCH_SIZE},
+    {"Cannot use selection function", CASS_ERROR_ELEMENT_TIMES},
+    {"Guardrail allow_filtering violated", CASS_ERROR_FILTERING},
+    {"Guardrail in_select_cartesian_product violated", CASS_ERROR_IN_VALUES},
+    {"Guardrail page_size violated", CASS_ERROR_PAGE_SIZE},
+    {"Guardrail partition_keys_in_select violated", CASS_ERROR_IN_VALUES},
 };
 
-enum driver_server_error driver_classify_error(const char *message, uint32_t *limit)
+enum cass_server_error cass_classify_error(const char *message, uint32_t *limit)
 {
     const char *at = strstr(message, THRESHOLD_PREFIX);
     const long threshold = at ? strtol(at + strlen(THRESHOLD_PREFIX), NULL, 10) : 0;
@@ -27,5 +27,5 @@ enum driver_server_error driver_classify_error(const char *message, uint32_t *li
     for (size_t i = 0; i < sizeof messages / sizeof messages[0]; i++)
         if (strstr(message, messages[i].text))
             return messages[i].error;
-    return DRIVER_ERROR_OTHER;
+    return CASS_ERROR_OTHER;
 }

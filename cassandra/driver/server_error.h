@@ -6,17 +6,17 @@
 
 #include <stdint.h>
 
-enum driver_server_error {
-    DRIVER_ERROR_OTHER,
-    DRIVER_ERROR_BATCH_SIZE,    /* a batch exceeds batch_size_fail_threshold */
-    DRIVER_ERROR_ELEMENT_TIMES, /* the server has no WRITETIME or TTL of a collection */
-    DRIVER_ERROR_FILTERING,     /* a guardrail forbids ALLOW FILTERING */
-    DRIVER_ERROR_IN_VALUES,     /* a guardrail limits the number of values of IN */
-    DRIVER_ERROR_PAGE_SIZE,     /* a guardrail limits the rows of a page */
+enum cass_server_error {
+    CASS_ERROR_OTHER,
+    CASS_ERROR_BATCH_SIZE,    /* a batch exceeds batch_size_fail_threshold */
+    CASS_ERROR_ELEMENT_TIMES, /* the server has no WRITETIME or TTL of a collection */
+    CASS_ERROR_FILTERING,     /* a guardrail forbids ALLOW FILTERING */
+    CASS_ERROR_IN_VALUES,     /* a guardrail limits the number of values of IN */
+    CASS_ERROR_PAGE_SIZE,     /* a guardrail limits the rows of a page */
 };
 
 /* Classifies the untrusted `message` of an INVALID error. Unless `limit` is NULL, sets *limit to
  * the failure threshold that the message states, from 1 to INT32_MAX, or else to UINT32_MAX. */
-enum driver_server_error driver_classify_error(const char *message, uint32_t *limit);
+enum cass_server_error cass_classify_error(const char *message, uint32_t *limit);
 
 #endif

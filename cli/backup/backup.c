@@ -5,8 +5,8 @@
 #include <limits.h>
 #include <stdio.h>
 
-#include "cli/backup/backup_private.h"
 #include "backup/repository/write.h"
+#include "cli/backup/backup_private.h"
 
 enum { JSON_SIZE_MAX = 256 << 20, KEEP_MAX = 1000000, AGE_MAX = 1000000000 };
 
@@ -24,7 +24,7 @@ static void put_text(struct base_json_writer *json, const char *key, const char 
     base_json_str(json, text);
 }
 
-void cli_backup_put_summary(struct base_json_writer *json, const struct tools_backup_summary *b)
+void cli_backup_put_summary(struct base_json_writer *json, const struct backup_summary *b)
 {
     char time[32];
     put_text(json, "id", b->id);
@@ -40,12 +40,12 @@ void cli_backup_put_summary(struct base_json_writer *json, const struct tools_ba
     put_number(json, "total_bytes", b->size_bytes);
 }
 
-static void print_table(const struct tools_backup_summary *all, size_t count)
+static void print_table(const struct backup_summary *all, size_t count)
 {
     static const char format[] = "%-24s  %-20s  %5s  %10s  %s\n";
     char time[32], nodes[48], size[16];
     printf(format, "ID", "Taken", "Nodes", "Size", "Source");
-    for (const struct tools_backup_summary *b = all; b < all + count; b++) {
+    for (const struct backup_summary *b = all; b < all + count; b++) {
         snprintf(nodes, sizeof nodes, "%zu/%zu", b->node_count, b->member_count);
         if (b->error)
             printf("%-24s  unusable: %s\n", b->id, b->error);
@@ -55,14 +55,14 @@ static void print_table(const struct tools_backup_summary *all, size_t count)
     }
 }
 
-static int list_backups(const struct cli_backup_request *request, struct tools_objects *dest,
+static int list_backups(const struct cli_backup_request *request, struct backup_objects *dest,
                         struct base_json_writer *json, struct base_err *err)
 {
     struct base_arena arena;
-    struct tools_backup_summary *all;
+    struct backup_summary *all;
     size_t count, bad_count = 0;
     base_arena_init(&arena);
-    int rc = tools_backup_list(dest, &arena, &all, &count, err);
+    int rc = backup_list(dest, &arena, &all, &count, err);
     if (rc == BASE_OK) {
         base_json_key(json, "backups");
         base_json_open_array(json);
@@ -101,23 +101,22 @@ static void report_problem(void *ctx, const char *id, const char *text)
     base_json_close_object(out->json);
 }
 
-static int verify_backups(const struct cli_backup_request *request, struct tools_objects *dest,
+static int verify_backups(const struct cli_backup_request *request, struct backup_objects *dest,
                           struct base_json_writer *json, struct base_err *err)
 {
     char size[16];
     struct cli_progress progress;
     struct output out = {request, json};
-    struct tools_backup_verify verify = {
-        .report = report_problem, .ctx = &out, .meter = &progress.meter};
+    struct backup_verify verify = {.report = report_problem, .ctx = &out, .meter = &progress.meter};
     base_json_key(json, "problems");
     base_json_open_array(json);
-    struct tools_backup_lock *lock;
+    struct backup_lock *lock;
     int rc = cli_backup_lock_for_reading(dest, &lock, err);
     cli_progress_begin(&progress, "verifying", 0, request->bytes_per_s);
     if (rc == BASE_OK)
-        rc = tools_backup_verify(dest, request->id_count ? request->ids[0] : NULL, &verify, err);
+        rc = backup_verify(dest, request->id_count ? request->ids[0] : NULL, &verify, err);
     cli_progress_end(&progress);
-    tools_backup_lock_release(lock);
+    backup_lock_release(lock);
     base_json_close_array(json);
     if (rc != BASE_OK)
         return rc;
@@ -136,7 +135,7 @@ static int verify_backups(const struct cli_backup_request *request, struct tools
     return BASE_OK;
 }
 
-static void report_removal(void *ctx, const struct tools_backup_summary *backup)
+static void report_removal(void *ctx, const struct backup_summary *backup)
 {
     const struct output *out = ctx;
     base_json_str(out->json, backup->id);
@@ -144,25 +143,25 @@ static void report_removal(void *ctx, const struct tools_backup_summary *backup)
         printf("%s backup %s\n", out->request->is_dry_run ? "would remove" : "removed", backup->id);
 }
 
-static int prune_backups(const struct cli_backup_request *request, struct tools_objects *dest,
+static int prune_backups(const struct cli_backup_request *request, struct backup_objects *dest,
                          struct base_json_writer *json, struct base_err *err)
 {
     char size[16];
     struct cli_progress progress;
     struct output out = {request, json};
-    struct tools_backup_prune prune = {.keep = request->keep,
-                                       .older_than_s = request->older_than_s,
-                                       .ids = request->ids,
-                                       .id_count = request->id_count,
-                                       .is_forced = request->is_forced,
-                                       .is_dry_run = request->is_dry_run,
-                                       .report = report_removal,
-                                       .ctx = &out,
-                                       .meter = &progress.meter};
+    struct backup_prune prune = {.keep = request->keep,
+                                 .older_than_s = request->older_than_s,
+                                 .ids = request->ids,
+                                 .id_count = request->id_count,
+                                 .is_forced = request->is_forced,
+                                 .is_dry_run = request->is_dry_run,
+                                 .report = report_removal,
+                                 .ctx = &out,
+                                 .meter = &progress.meter};
     base_json_key(json, "removed");
     base_json_open_array(json);
     cli_progress_begin(&progress, "removing", 0, 0);
-    const int rc = tools_backup_prune(dest, &prune, err);
+    const int rc = backup_prune(dest, &prune, err);
     cli_progress_end(&progress);
     base_json_close_array(json);
     if (rc != BASE_OK)
@@ -184,7 +183,7 @@ static const struct subcommand {
     const char *options; /* the values of its entries in `long_options` */
     int operand_count_min, operand_count_max;
     /* NULL for create, which opens the destination only when the source has proved usable. */
-    int (*run)(const struct cli_backup_request *request, struct tools_objects *dest,
+    int (*run)(const struct cli_backup_request *request, struct backup_objects *dest,
                struct base_json_writer *json, struct base_err *err);
 } subcommands[] = {
     {"create", "Ft", 2, 2, NULL},
@@ -262,19 +261,19 @@ static int run_subcommand(const struct subcommand *subcommand,
                           const struct cli_backup_request *request)
 {
     struct base_err err = {0};
-    struct tools_objects *dest = NULL;
+    struct backup_objects *dest = NULL;
     struct base_json_writer json;
     struct base_buf text;
     base_buf_init(&text, JSON_SIZE_MAX);
     base_json_writer_init(&json, &text);
     base_json_open_object(&json);
     cli_backup_catch_signals(request->options);
-    int rc = subcommand->run
-                 ? tools_objects_open(request->dest, false, cli_backup_check_cancelled, &dest, &err)
-                 : cli_backup_create(request, &json, &err);
+    int rc = subcommand->run ? backup_objects_open(request->dest, false, cli_backup_check_cancelled,
+                                                   &dest, &err)
+                             : cli_backup_create(request, &json, &err);
     if (dest)
         rc = subcommand->run(request, dest, &json, &err);
-    tools_objects_close(dest);
+    backup_objects_close(dest);
     if (rc != BASE_OK)
         put_text(&json, "error", base_err_message(&err, rc));
     base_json_close_object(&json);

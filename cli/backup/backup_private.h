@@ -5,10 +5,10 @@
 
 #include <pthread.h>
 
+#include "backup/repository/write.h"
 #include "base/json.h"
 #include "cli/core/command.h"
 #include "node/client.h"
-#include "backup/repository/write.h"
 
 /* Cancellation (progress.c). */
 
@@ -27,7 +27,7 @@ uint64_t cli_backup_now_ns(void);
 /* One phase of a command. Its meter counts bytes, limits their rate, returns INTERRUPTED once the
  * command is cancelled, and shows a progress line on stderr if that is a terminal. */
 struct cli_progress {
-    struct tools_backup_meter meter; /* thread-safe */
+    struct backup_meter meter; /* thread-safe */
     const char *verb;
     uint64_t total_bytes, bytes_per_s;
     pthread_mutex_t mutex; /* protects the members below */
@@ -58,12 +58,12 @@ BASE_MUST int cli_backup_print_json(struct base_json_writer *json, struct base_e
 /* DEST, and the SOURCE of a backup or the TARGET of a restore (store.c). */
 
 /* Locks the repository, and waits while a prune is running. */
-BASE_MUST int cli_backup_lock(struct tools_objects *dest, enum tools_backup_lock_kind kind,
-                              struct tools_backup_lock **out, struct base_err *err);
+BASE_MUST int cli_backup_lock(struct backup_objects *dest, enum backup_lock_kind kind,
+                              struct backup_lock **out, struct base_err *err);
 /* Keeps prune from running while the command reads. If the lock cannot be written, as with
  * read-only credentials, it prints a notice and sets *out to NULL. */
-BASE_MUST int cli_backup_lock_for_reading(struct tools_objects *dest,
-                                          struct tools_backup_lock **out, struct base_err *err);
+BASE_MUST int cli_backup_lock_for_reading(struct backup_objects *dest, struct backup_lock **out,
+                                          struct base_err *err);
 
 #define CLI_STORE_SUFFIX "-ringlet"
 
@@ -101,7 +101,6 @@ struct cli_backup_request {
 BASE_MUST int cli_backup_create(const struct cli_backup_request *request,
                                 struct base_json_writer *json, struct base_err *err);
 /* Adds the members that describe a backup to the open object of `json`. */
-void cli_backup_put_summary(struct base_json_writer *json,
-                            const struct tools_backup_summary *backup);
+void cli_backup_put_summary(struct base_json_writer *json, const struct backup_summary *backup);
 
 #endif

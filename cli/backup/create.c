@@ -2,10 +2,10 @@
  * (docs/decisions/0065). A checkpoint has the ID of its backup. */
 #include <stdio.h>
 
+#include "backup/local/copy.h"
+#include "backup/repository/write.h"
 #include "cli/backup/restore_private.h"
 #include "cli/backup/source.h"
-#include "node/copy.h"
-#include "backup/repository/write.h"
 
 #define MILLISECOND_NS UINT64_C(1000000)
 #define RENEW_NS (60000 * MILLISECOND_NS)
@@ -23,10 +23,10 @@ enum {
 struct job {
     const struct cli_store *store;
     struct cli_source *source;
-    struct tools_objects *dest;
+    struct backup_objects *dest;
     struct cli_member *members;
     size_t member_count;
-    struct tools_backup *backup;
+    struct backup_set *backup;
     uint64_t renewed_ns;
     struct base_json_writer *warnings; /* an open array */
 };
@@ -130,7 +130,7 @@ static int try_checkpoints(struct job *job, struct base_err *err)
     for (size_t i = 0; rc == BASE_OK && i < job->member_count; i++) {
         const struct cli_member *m = &job->members[i];
         if (!m->is_left_out)
-            rc = tools_backup_add_node(job->backup, m->name, base_buf_view(&m->response), err);
+            rc = backup_add_node(job->backup, m->name, base_buf_view(&m->response), err);
     }
     return rc == BASE_E_STALE ? BASE_E_BUSY : rc;
 }
@@ -138,8 +138,8 @@ static int try_checkpoints(struct job *job, struct base_err *err)
 /* Replaces job->backup with one that has a new ID. */
 static int begin_backup(struct job *job, struct base_err *err)
 {
-    tools_backup_free(job->backup);
-    return tools_backup_new(job->dest, cli_source_get_name(job->source), &job->backup, err);
+    backup_free(job->backup);
+    return backup_new(job->dest, cli_source_get_name(job->source), &job->backup, err);
 }
 
 static int take_checkpoints(struct job *job, struct base_err *err)
@@ -234,8 +234,8 @@ static void end_checkpoints(struct job *job, bool is_backed_up)
 
 /* Copying. */
 
-static int read_file(void *ctx, size_t worker, const struct tools_backup_node *node,
-                     const struct tools_backup_file *file, uint64_t offset, void *buf, size_t len,
+static int read_file(void *ctx, size_t worker, const struct backup_node *node,
+                     const struct backup_file *file, uint64_t offset, void *buf, size_t len,
                      struct base_err *err)
 {
     const struct job *job = ctx;
@@ -253,8 +253,7 @@ static void renew_checkpoints(void *ctx)
     (void)run_step(job, "renew", NULL, PROBE_TIMEOUT_MS, NULL);
 }
 
-static void drop_member(void *ctx, const struct tools_backup_node *node,
-                        const struct base_err *cause)
+static void drop_member(void *ctx, const struct backup_node *node, const struct base_err *cause)
 {
     struct job *job = ctx;
     for (struct cli_member *m = job->members; m < job->members + job->member_count; m++) {
@@ -267,13 +266,13 @@ static void drop_member(void *ctx, const struct tools_backup_node *node,
 }
 
 static int write_backup(struct job *job, const struct cli_backup_request *request,
-                        struct tools_backup_copy *copy, struct base_err *err)
+                        struct backup_copy *copy, struct base_err *err)
 {
-    struct tools_backup_lock *lock = NULL;
+    struct backup_lock *lock = NULL;
     struct cli_progress progress;
-    int rc = tools_objects_open(request->dest, true, cli_backup_check_cancelled, &job->dest, err);
+    int rc = backup_objects_open(request->dest, true, cli_backup_check_cancelled, &job->dest, err);
     if (rc == BASE_OK)
-        rc = cli_backup_lock(job->dest, TOOLS_BACKUP_LOCK_CREATE, &lock, err);
+        rc = cli_backup_lock(job->dest, BACKUP_LOCK_CREATE, &lock, err);
     if (rc == BASE_OK)
         rc = take_checkpoints(job, err);
     if (rc == BASE_OK) {
@@ -283,29 +282,29 @@ static int write_backup(struct job *job, const struct cli_backup_request *reques
         cli_restore_warn_of_uncommitted(job->store, job->backup, warn, job);
         cli_progress_begin(&progress, "copying", 0, request->bytes_per_s);
         copy->meter = &progress.meter;
-        rc = tools_backup_write(job->dest, lock, job->backup, copy, err);
+        rc = backup_write(job->dest, lock, job->backup, copy, err);
         copy->meter = NULL;
         cli_progress_end(&progress);
     }
     if (rc == BASE_OK) /* the backup exists, so only the warnings matter */
-        (void)!tools_backup_check_coverage(job->backup, warn, job, NULL);
+        (void)!backup_check_coverage(job->backup, warn, job, NULL);
     for (size_t i = 0; rc == BASE_OK && i < job->backup->schema->table_count; i++)
         if (!job->backup->schema->tables_by_id[i]->view)
             cli_restore_warn_if_incomplete(job->backup->schema->tables_by_id[i], warn, job);
     if (job->backup)
         end_checkpoints(job, rc == BASE_OK);
-    tools_backup_lock_release(lock);
-    tools_objects_close(job->dest);
+    backup_lock_release(lock);
+    backup_objects_close(job->dest);
     return rc;
 }
 
 /* The command. */
 
 static void put_result(struct base_json_writer *json, const struct job *job,
-                       const struct tools_backup_copy *copy)
+                       const struct backup_copy *copy)
 {
-    const struct tools_backup *b = job->backup;
-    const struct tools_backup_summary summary = tools_backup_summarize(b);
+    const struct backup_set *b = job->backup;
+    const struct backup_summary summary = backup_summarize(b);
     cli_backup_put_summary(json, &summary);
     base_json_key(json, "sent_bytes");
     base_json_u64(json, copy->sent_bytes);
@@ -319,14 +318,14 @@ static void put_result(struct base_json_writer *json, const struct job *job,
     base_json_close_array(json);
 }
 
-static void print_result(const struct tools_backup *b, const struct tools_backup_copy *copy)
+static void print_result(const struct backup_set *b, const struct backup_copy *copy)
 {
     char total[16], sent[16], reused[16];
     printf("created backup %s of ", b->id);
     if (b->member_count > 1)
         printf("%zu of the %zu nodes of ", b->node_count, b->member_count);
     printf("%s: %s, of which %s were sent and %s reused\n", b->source,
-           cli_backup_format_size(tools_backup_get_size(b), total),
+           cli_backup_format_size(backup_get_size(b), total),
            cli_backup_format_size(copy->sent_bytes, sent),
            cli_backup_format_size(copy->reused_bytes, reused));
 }
@@ -336,17 +335,17 @@ int cli_backup_create(const struct cli_backup_request *request, struct base_json
 {
     struct cli_store store;
     struct job job = {.store = &store, .warnings = json};
-    struct tools_backup_copy copy = {.read = read_file,
-                                     .tick = renew_checkpoints,
-                                     .drop = drop_member,
-                                     .ctx = &job,
-                                     .is_full = request->is_full};
+    struct backup_copy copy = {.read = read_file,
+                               .tick = renew_checkpoints,
+                               .drop = drop_member,
+                               .ctx = &job,
+                               .is_full = request->is_full};
     int rc = cli_store_parse(request->source, &store, err);
     if (rc == BASE_OK && !node_is_url(base_slice_str(request->dest)) &&
         strncmp(request->dest, "s3:", 3) != 0) {
-        rc = node_check_directory_name(request->dest, request->dest, err);
+        rc = backup_check_directory_name(request->dest, request->dest, err);
         if (rc == BASE_OK)
-            rc = node_check_backup_path(request->dest, err);
+            rc = backup_check_path(request->dest, err);
     }
     if (rc == BASE_OK)
         rc = cli_source_open(&store, request->options, &job.source, err);
@@ -364,7 +363,7 @@ int cli_backup_create(const struct cli_backup_request *request, struct base_json
         put_result(json, &job, &copy);
     else if (rc == BASE_OK)
         print_result(job.backup, &copy);
-    tools_backup_free(job.backup);
+    backup_free(job.backup);
     cli_source_close(job.source);
     return rc;
 }

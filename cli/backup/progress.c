@@ -73,7 +73,7 @@ static void show_progress(const struct cli_progress *p, uint64_t now_ns)
             cli_backup_format_size((uint64_t)((double)p->done_bytes / elapsed_s), rate));
 }
 
-static int advance(struct tools_backup_meter *meter, uint64_t bytes, struct base_err *err)
+static int advance(struct backup_meter *meter, uint64_t bytes, struct base_err *err)
 {
     struct cli_progress *p = BASE_CONTAINER(meter, struct cli_progress, meter);
     pthread_mutex_lock(&p->mutex);
@@ -94,7 +94,7 @@ static int advance(struct tools_backup_meter *meter, uint64_t bytes, struct base
     return cli_backup_sleep(wait_ns, err);
 }
 
-static void expect(struct tools_backup_meter *meter, uint64_t total_bytes)
+static void expect(struct backup_meter *meter, uint64_t total_bytes)
 {
     BASE_CONTAINER(meter, struct cli_progress, meter)->total_bytes = total_bytes;
 }

@@ -6,10 +6,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "model/row/merge.h"
+#include "admin/admin.h"
+#include "backup/local/load.h"
 #include "cli/backup/backup.h"
 #include "cli/backup/restore_private.h"
-#include "backup/local/load.h"
+#include "model/row/merge.h"
 
 enum { JSON_SIZE_MAX = 64 << 20 };
 
@@ -25,18 +26,18 @@ struct request {
 struct restore {
     struct request request;
     struct cli_store target;
-    struct tools_objects *dest;
-    struct tools_backup_lock *lock; /* NULL if DEST cannot be written */
-    struct tools_backup *backup;
+    struct backup_objects *dest;
+    struct backup_lock *lock; /* NULL if DEST cannot be written */
+    struct backup_set *backup;
     struct cli_restore_selection selection;
-    struct tools_restore *files;
+    struct backup_restore *files;
     struct node_session *session;
     struct cli_progress progress;
     struct base_arena arena;
     struct base_json_writer json; /* in the array `warnings` while the restore runs */
     bool is_copy;
     bool is_changed; /* the target has a part of the backup */
-    struct node_load_notes notes;
+    struct backup_load_notes notes;
     uint64_t recovered_count, role_count;
 };
 
@@ -61,9 +62,9 @@ static void report_warning(void *restore, const char *text)
 static int fetch_files(struct restore *r, struct base_err *err)
 {
     const struct cli_restore_selection *s = &r->selection;
-    const struct base_table **tables =
+    const struct model_table **tables =
         base_arena_alloc(&r->arena, (s->table_count + 2) * sizeof *tables);
-    struct tools_restore_input input = {r->dest, r->backup, tables, 0, &r->progress.meter};
+    struct backup_restore_input input = {r->dest, r->backup, tables, 0, &r->progress.meter};
     if (!tables)
         return base_err_no_memory(err, "select the tables");
     for (size_t i = 0; i < s->table_count; i++)
@@ -73,17 +74,17 @@ static int fetch_files(struct restore *r, struct base_err *err)
         tables[input.table_count++] = s->roles;
     if (s->grants)
         tables[input.table_count++] = s->grants;
-    int rc = r->is_copy
-                 ? tools_restore_open_copy(&input, r->target.dir, &r->files, err)
-                 : tools_restore_open(&input, r->request.work_dir,
-                                      r->target.is_cluster ? r->target.location.url : r->target.dir,
-                                      &r->files, err);
+    int rc = r->is_copy ? backup_restore_open_copy(&input, r->target.dir, &r->files, err)
+                        : backup_restore_open(&input, r->request.work_dir,
+                                              r->target.is_cluster ? r->target.location.url
+                                                                   : r->target.dir,
+                                              &r->files, err);
     begin_phase(r, "fetching", 0, r->request.bytes_per_s);
     if (rc == BASE_OK)
-        rc = tools_restore_fetch(r->files, err);
+        rc = backup_restore_fetch(r->files, err);
     if (rc == BASE_E_NOSPACE && !r->is_copy)
         base_err_set(err, rc, "%s; choose a larger disk with --work-dir", base_err_text(err));
-    return rc == BASE_OK ? tools_restore_recover(r->files, &r->recovered_count, err) : rc;
+    return rc == BASE_OK ? backup_restore_recover(r->files, &r->recovered_count, err) : rc;
 }
 
 static bool count_rows(void *table, uint64_t rows, uint64_t bytes)
@@ -95,7 +96,7 @@ static bool count_rows(void *table, uint64_t rows, uint64_t bytes)
 
 static void warn_of_timestamps(struct restore *r, const struct cli_restore_table *t)
 {
-    char text[256 + 2 * BASE_NAME_LEN_MAX];
+    char text[256 + 2 * MODEL_NAME_LEN_MAX];
     snprintf(text, sizeof text,
              "write times in " CLI_RESTORE_NAME_FMT
              " were ahead of the clock and have been lowered "
@@ -107,28 +108,29 @@ static void warn_of_timestamps(struct restore *r, const struct cli_restore_table
 
 static int load_table(struct restore *r, struct cli_restore_table *t, struct base_err *err)
 {
-    struct base_schema *schema = node_schema(node_session_node(r->session));
-    const struct base_table *to = cli_restore_find_table(schema, &r->selection, t);
+    struct model_schema *schema = node_schema(node_session_node(r->session));
+    const struct model_table *to = cli_restore_find_table(schema, &r->selection, t);
     const bool lowers_timestamps = !r->is_copy && !r->request.keeps_timestamps;
-    const struct node_load load = {
+    const struct backup_load load = {
         .from = t->from,
         .to = to,
         .latest_us = lowers_timestamps ? cli_restore_get_start_us(r->session, to) : 0,
         .notes = &r->notes,
         .progress = count_rows,
         .ctx = t};
-    struct base_source *source = NULL;
-    int rc = load.to ? tools_restore_read(r->files, t->from,
-                                          r->is_copy ? TOOLS_RESTORE_RECOVERED : TOOLS_RESTORE_ALL,
-                                          &source, err)
-                     : base_err_set(err, BASE_E_NOTFOUND,
-                                    "table " CLI_RESTORE_NAME_FMT " was dropped during the restore",
-                                    CLI_RESTORE_NAME_ARG(t));
+    struct model_source *source = NULL;
+    int rc = load.to
+                 ? backup_restore_read(r->files, t->from,
+                                       r->is_copy ? BACKUP_RESTORE_RECOVERED : BACKUP_RESTORE_ALL,
+                                       &source, err)
+                 : base_err_set(err, BASE_E_NOTFOUND,
+                                "table " CLI_RESTORE_NAME_FMT " was dropped during the restore",
+                                CLI_RESTORE_NAME_ARG(t));
     if (rc == BASE_OK) {
         t->loaded_id = load.to->id;
         t->loaded_truncated_us = load.to->truncated_us;
         r->notes.has_lowered_timestamps = false;
-        rc = node_load_source(r->session, &load, source, err);
+        rc = backup_load_source(r->session, &load, source, err);
         source->ops->close(source);
     }
     if (rc == BASE_OK && r->notes.has_lowered_timestamps)
@@ -142,7 +144,7 @@ static int load_table(struct restore *r, struct cli_restore_table *t, struct bas
                      "false in the target's "
                      "ringlet.yaml, and restart the processes that use the target",
                      base_err_message(err, rc), CLI_RESTORE_NAME_ARG(t));
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 
@@ -151,9 +153,9 @@ static int flush_target(struct restore *r, struct base_err *err)
 {
     struct base_buf result;
     base_buf_init(&result, JSON_SIZE_MAX);
-    const int rc = r->target.is_cluster
-                       ? BASE_OK
-                       : node_session_admin(r->session, "flush", NULL, 0, &result, err);
+    const int rc = r->target.is_cluster ? BASE_OK
+                                        : admin_run(node_session_node(r->session), r->session,
+                                                    "flush", NULL, 0, &result, err);
     base_buf_fini(&result);
     return rc;
 }
@@ -170,7 +172,7 @@ static void close_target(struct restore *r)
 static int open_copy(struct restore *r, struct base_err *err)
 {
     struct cli_store staged;
-    const int rc = cli_store_parse(tools_restore_get_staged_dir(r->files), &staged, err);
+    const int rc = cli_store_parse(backup_restore_get_staged_dir(r->files), &staged, err);
     return rc == BASE_OK ? cli_store_open(&staged, r->request.options, &r->session, err) : rc;
 }
 
@@ -179,7 +181,7 @@ static int open_copy(struct restore *r, struct base_err *err)
 static int check_copied_timestamps(struct restore *r, struct base_err *err)
 {
     int64_t newest_us, now_us = node_wall_us();
-    int rc = tools_restore_find_newest_write(r->files, &newest_us, err);
+    int rc = backup_restore_find_newest_write(r->files, &newest_us, err);
     if (rc != BASE_OK || newest_us <= now_us)
         return rc;
     const bool continues = !r->backup->ring && (rc = open_copy(r, err)) == BASE_OK &&
@@ -204,7 +206,7 @@ static int check_copied_timestamps(struct restore *r, struct base_err *err)
  * otherwise lack them for as long as it is used as an embedded store. */
 static int complete_copy(struct restore *r, struct base_err *err)
 {
-    const struct base_table *roles = r->selection.roles;
+    const struct model_table *roles = r->selection.roles;
     int rc = open_copy(r, err);
     for (size_t i = 0; rc == BASE_OK && i < r->selection.table_count; i++)
         rc = load_table(r, &r->selection.tables[i], err);
@@ -226,7 +228,7 @@ static int restore_by_copy(struct restore *r, struct base_err *err)
         rc = check_copied_timestamps(r, err);
     if (rc == BASE_OK && r->recovered_count > 0)
         rc = complete_copy(r, err);
-    return rc == BASE_OK ? tools_restore_publish(r->files, err) : rc;
+    return rc == BASE_OK ? backup_restore_publish(r->files, err) : rc;
 }
 
 /* Loading. */
@@ -268,11 +270,11 @@ static int abandon_staging(struct restore *r, int rc, bool was_replacing, struct
     const struct cli_restore_table *first = r->selection.tables;
     const bool is_disturbed = rc == BASE_E_CONFLICT || rc == BASE_E_NOTFOUND || rc == BASE_E_STALE;
     const bool is_clean = cli_restore_drop_staged(r->session, &r->selection, NULL) == BASE_OK;
-    struct base_schema *schema = node_schema(node_session_node(r->session));
-    const struct base_table *table = base_schema_table(schema, first->keyspace, first->name);
+    struct model_schema *schema = node_schema(node_session_node(r->session));
+    const struct model_table *table = model_schema_table(schema, first->keyspace, first->name);
     const bool is_replaced = table && base_uuid_equal(table->id, first->loaded_id);
     const bool has_remains = cli_restore_has_marks(schema, &r->selection);
-    base_schema_release(schema);
+    model_schema_release(schema);
     if (is_replaced) {
         base_err_clear(err);
         return BASE_OK;
@@ -290,10 +292,10 @@ static int abandon_staging(struct restore *r, int rc, bool was_replacing, struct
 static int write_target(struct restore *r, struct base_err *err)
 {
     struct cli_restore_selection *s = &r->selection;
-    uint64_t total_bytes = s->roles ? tools_restore_get_size(r->files, s->roles) : 0;
-    total_bytes += s->grants ? tools_restore_get_size(r->files, s->grants) : 0;
+    uint64_t total_bytes = s->roles ? backup_restore_get_size(r->files, s->roles) : 0;
+    total_bytes += s->grants ? backup_restore_get_size(r->files, s->grants) : 0;
     for (size_t i = 0; i < s->table_count; i++)
-        total_bytes += tools_restore_get_size(r->files, s->tables[i].from);
+        total_bytes += backup_restore_get_size(r->files, s->tables[i].from);
     int rc = cli_restore_create_schema(r->session, s, report_warning, r, err);
     begin_phase(r, "loading", total_bytes, r->request.bytes_per_s);
     if (rc == BASE_OK && !s->may_overwrite)
@@ -307,9 +309,9 @@ static int write_target(struct restore *r, struct base_err *err)
         return rc;
     if (rc == BASE_OK && s->may_overwrite)
         rc = write_roles(r, err);
-    struct base_schema *schema = node_schema(node_session_node(r->session));
+    struct model_schema *schema = node_schema(node_session_node(r->session));
     r->is_changed |= cli_restore_has_marks(schema, s);
-    base_schema_release(schema);
+    model_schema_release(schema);
     if (rc == BASE_OK || !r->is_changed)
         return rc;
     return base_err_set(err, rc,
@@ -324,7 +326,7 @@ static int restore_by_load(struct restore *r, struct base_err *err)
     int rc = cli_restore_follow_renames(&r->selection, report_warning, r, err);
     /* The first check spares the fetching if the target is unsuitable. Opening would create a new
      * directory, so that waits until the backup is verified. */
-    if (rc == BASE_OK && (r->target.is_cluster || !tools_restore_can_copy_to(r->target.dir)))
+    if (rc == BASE_OK && (r->target.is_cluster || !backup_restore_can_copy_to(r->target.dir)))
         rc = check_target(r, err);
     if (rc == BASE_OK)
         rc = fetch_files(r, err);
@@ -333,7 +335,7 @@ static int restore_by_load(struct restore *r, struct base_err *err)
     if (rc == BASE_OK && s->roles && !s->may_overwrite)
         rc = cli_restore_check_roles(r->session, r->files, s, err);
     if (rc == BASE_OK && (rc = write_target(r, err)) == BASE_OK && r->notes.has_missed_replica)
-        report_warning(r, NODE_LOAD_MISSED_REPLICA_TEXT);
+        report_warning(r, BACKUP_LOAD_MISSED_REPLICA_TEXT);
     return rc;
 }
 
@@ -344,14 +346,14 @@ static int run_restore(struct restore *r, struct base_err *err)
     const struct request *q = &r->request;
     int rc = cli_store_parse(q->target, &r->target, err);
     if (rc == BASE_OK)
-        rc = tools_objects_open(q->dest, false, cli_backup_check_cancelled, &r->dest, err);
+        rc = backup_objects_open(q->dest, false, cli_backup_check_cancelled, &r->dest, err);
     if (rc == BASE_OK)
         rc = cli_backup_lock_for_reading(r->dest, &r->lock, err);
     if (rc == BASE_OK)
-        rc = q->backup_id ? tools_backup_load(r->dest, q->backup_id, &r->backup, err)
-                          : tools_backup_load_newest(r->dest, &r->backup, err);
+        rc = q->backup_id ? backup_load(r->dest, q->backup_id, &r->backup, err)
+                          : backup_load_newest(r->dest, &r->backup, err);
     if (rc == BASE_OK)
-        rc = tools_backup_check_coverage(r->backup, report_warning, r, err);
+        rc = backup_check_coverage(r->backup, report_warning, r, err);
     if (rc == BASE_OK)
         rc = cli_restore_select(r->backup, q->names, q->name_count, q->new_name, &r->arena,
                                 &r->selection, err);
@@ -363,14 +365,14 @@ static int run_restore(struct restore *r, struct base_err *err)
         cli_restore_warn_if_incomplete(r->selection.tables[i].from, report_warning, r);
     r->selection.may_overwrite = q->may_overwrite;
     r->is_copy = r->backup->member_count == 1 && q->name_count == 0 && !r->target.is_cluster &&
-                 tools_restore_can_copy_to(r->target.dir) && !r->selection.may_repeat_drop;
+                 backup_restore_can_copy_to(r->target.dir) && !r->selection.may_repeat_drop;
     return r->is_copy ? restore_by_copy(r, err) : restore_by_load(r, err);
 }
 
 static void put_result(struct restore *r)
 {
     struct base_json_writer *json = &r->json;
-    char text[2 * BASE_NAME_LEN_MAX + 2];
+    char text[2 * MODEL_NAME_LEN_MAX + 2];
     base_json_key(json, "id");
     base_json_str(json, r->backup->id);
     base_json_key(json, "taken_at");
@@ -476,7 +478,7 @@ int cli_restore(const struct cli_options *options, const struct cli_command *com
     cli_progress_begin(&r.progress, "starting", 0, 0);
     rc = run_restore(&r, &err);
     close_target(&r);
-    tools_restore_close(r.files);
+    backup_restore_close(r.files);
     cli_progress_end(&r.progress);
     base_json_close_array(&r.json);
     if (rc == BASE_OK) {
@@ -494,8 +496,8 @@ int cli_restore(const struct cli_options *options, const struct cli_command *com
     }
     base_buf_fini(&text);
     base_arena_fini(&r.arena);
-    tools_backup_free(r.backup);
-    tools_backup_lock_release(r.lock);
-    tools_objects_close(r.dest);
+    backup_free(r.backup);
+    backup_lock_release(r.lock);
+    backup_objects_close(r.dest);
     return rc == BASE_OK ? CLI_OK : cli_fail(&err);
 }

@@ -9,8 +9,8 @@
 #include <sys/stat.h>
 
 #include "base/checksum.h"
-#include "model/schema/sql_definition.h"
 #include "cli/backup/restore_private.h"
+#include "model/schema/sql_definition.h"
 #include "node/query/owned_tables.h"
 
 enum { BUSY_TIMEOUT_MS = 5000, RECORDS_SIZE_MAX = 16 << 20 };
@@ -38,7 +38,7 @@ static bool find_database(const char *dir, char path[PATH_MAX])
 
 /* Returns the last record that has the original ID of `table`, or NULL. */
 static const struct cli_restore_record *find_record(const struct cli_restore_selection *s,
-                                                    const struct base_table *table)
+                                                    const struct model_table *table)
 {
     const struct base_uuid id = node_get_original_id(table);
     for (size_t i = s->record_count; node_has_table_owner(table) && i-- > 0;)
@@ -67,7 +67,7 @@ static int read_records(sqlite3_stmt *query, struct base_buf *records)
 static int read_database(const char *path, struct base_buf *records,
                          struct cli_restore_selection *s, struct base_err *err)
 {
-    const struct base_schema *schema = s->backup->schema;
+    const struct model_schema *schema = s->backup->schema;
     const size_t first = s->record_count;
     sqlite3 *db = NULL;
     sqlite3_stmt *query = NULL;
@@ -138,7 +138,7 @@ int cli_restore_read_registry(const struct cli_store *target, struct base_arena 
 }
 
 void cli_restore_warn_of_uncommitted(const struct cli_store *source,
-                                     const struct tools_backup *backup,
+                                     const struct backup_set *backup,
                                      void (*warn)(void *ctx, const char *text), void *ctx)
 {
     struct cli_restore_selection s = {.backup = backup};
@@ -146,8 +146,8 @@ void cli_restore_warn_of_uncommitted(const struct cli_store *source,
     base_arena_init(&arena);
     const bool is_read = read_registry(source, &arena, &s, NULL) == BASE_OK && s.has_database;
     for (size_t i = 0; is_read && i < backup->schema->table_count; i++) {
-        const struct base_table *table = backup->schema->tables_by_id[i];
-        char text[256 + 2 * BASE_NAME_LEN_MAX];
+        const struct model_table *table = backup->schema->tables_by_id[i];
+        char text[256 + 2 * MODEL_NAME_LEN_MAX];
         /* A restored table lacks a record if its definition was dropped before the restore. */
         if (!node_has_table_owner(table) || node_is_restored_table(table) || find_record(&s, table))
             continue;
@@ -179,7 +179,7 @@ void cli_restore_warn_if_unused(const struct cli_restore_selection *s,
                                 const struct cli_restore_table *t,
                                 void (*warn)(void *ctx, const char *text), void *ctx)
 {
-    char text[256 + 4 * BASE_NAME_LEN_MAX];
+    char text[256 + 4 * MODEL_NAME_LEN_MAX];
     if (!s->has_database || !node_has_table_owner(t->from) || find_definition(s, t))
         return;
     snprintf(text, sizeof text,
@@ -195,7 +195,7 @@ void cli_restore_warn_if_unused(const struct cli_restore_selection *s,
 static int check_taker(const struct cli_restore_selection *s, const struct cli_restore_table *t,
                        struct base_uuid id, struct base_err *err)
 {
-    const struct base_table *taker = node_find_by_original_id(s->backup->schema, id);
+    const struct model_table *taker = node_find_by_original_id(s->backup->schema, id);
     if (!taker || taker == t->from || !node_has_table_owner(taker))
         return BASE_OK;
     return base_err_set(
@@ -219,7 +219,7 @@ int cli_restore_follow_renames(struct cli_restore_selection *s,
         struct cli_restore_table *t = &s->tables[i];
         const struct cli_restore_record *record = find_record(s, t->from);
         const struct base_slice name = record ? base_slice_str(record->name.text) : t->name;
-        char text[128 + 4 * BASE_NAME_LEN_MAX];
+        char text[128 + 4 * MODEL_NAME_LEN_MAX];
         t->was_renamed = !base_slice_equal(name, t->name);
         if (t->was_renamed) {
             t->name = name;
@@ -242,10 +242,10 @@ int cli_restore_follow_renames(struct cli_restore_selection *s,
 
 /* Returns CONFLICT if the target has the table with the original ID `id` under another name than
  * `t` is to get. `is_recorded` tells whether the registry gives it the name of `t`. */
-static int check_same_name(const struct cli_restore_table *t, const struct base_schema *target,
+static int check_same_name(const struct cli_restore_table *t, const struct model_schema *target,
                            struct base_uuid id, bool is_recorded, struct base_err *err)
 {
-    const struct base_table *table = node_find_by_original_id(target, id);
+    const struct model_table *table = node_find_by_original_id(target, id);
     if (!table || base_slice_equal(table->name, t->name))
         return BASE_OK;
     if (is_recorded)
@@ -263,10 +263,10 @@ static int check_same_name(const struct cli_restore_table *t, const struct base_
 }
 
 int cli_restore_identify_table(const struct cli_restore_selection *s, struct cli_restore_table *t,
-                               const struct base_schema *target, struct base_err *err)
+                               const struct model_schema *target, struct base_err *err)
 {
     const struct cli_restore_record *record = find_definition(s, t);
-    const struct base_table *holder = base_schema_table(target, t->keyspace, t->name);
+    const struct model_table *holder = model_schema_table(target, t->keyspace, t->name);
     const bool is_owned = node_has_table_owner(t->from);
     const bool replaces_owned = holder && node_has_table_owner(holder);
     /* The table belongs to the definition that gets its rows, even if that is not the one that it
@@ -283,18 +283,18 @@ int cli_restore_identify_table(const struct cli_restore_selection *s, struct cli
 
 void cli_restore_warn_of_successors(const struct cli_restore_selection *selection,
                                     const struct cli_restore_table *t,
-                                    const struct base_schema *target,
+                                    const struct model_schema *target,
                                     void (*warn)(void *ctx, const char *text), void *ctx)
 {
     const struct base_slice stem = node_get_name_stem(t->from);
     if (!stem.len || !base_slice_equal(t->name, t->from->name))
         return;
     for (size_t i = 0; i < target->table_count; i++) {
-        const struct base_table *other = target->tables_by_id[i];
-        char text[512 + 8 * BASE_NAME_LEN_MAX];
+        const struct model_table *other = target->tables_by_id[i];
+        char text[512 + 8 * MODEL_NAME_LEN_MAX];
         if (!base_slice_equal(other->keyspace, t->keyspace) ||
             !base_slice_equal(node_get_name_stem(other), stem) ||
-            base_schema_table(selection->backup->schema, other->keyspace, other->name))
+            model_schema_table(selection->backup->schema, other->keyspace, other->name))
             continue;
         snprintf(text, sizeof text,
                  "the rows go to " CLI_RESTORE_NAME_FMT ", but a virtual table that was created "
@@ -307,15 +307,15 @@ void cli_restore_warn_of_successors(const struct cli_restore_selection *selectio
 }
 
 void cli_restore_warn_of_migrations(const struct cli_restore_table *t,
-                                    const struct base_schema *target,
+                                    const struct model_schema *target,
                                     void (*warn)(void *ctx, const char *text), void *ctx)
 {
-    const struct base_table *old = base_schema_table(target, t->keyspace, t->name);
-    char text[256 + 2 * BASE_NAME_LEN_MAX];
+    const struct model_table *old = model_schema_table(target, t->keyspace, t->name);
+    char text[256 + 2 * MODEL_NAME_LEN_MAX];
     if (!old || t->state != CLI_RESTORE_REPLACED ||
         (old->options.default_time_to_live_s == t->from->options.default_time_to_live_s &&
-         base_slice_equal(base_table_get_sql_definition(old),
-                          base_table_get_sql_definition(t->from))))
+         base_slice_equal(model_table_get_sql_definition(old),
+                          model_table_get_sql_definition(t->from))))
         return;
     snprintf(
         text, sizeof text,

@@ -2,12 +2,12 @@
 #ifndef CLI_BACKUP_RESTORE_PRIVATE_H
 #define CLI_BACKUP_RESTORE_PRIVATE_H
 
-#include "model/schema/schema.h"
+#include "admin/admin.h"
+#include "backup/local/load.h"
+#include "backup/restore/restore.h"
 #include "cli/backup/backup_private.h"
 #include "cql/core/context.h"
-#include "backup/local/load.h"
-#include "node/topology.h"
-#include "backup/restore/restore.h"
+#include "model/schema/schema.h"
 
 #define CLI_RESTORE_AUTH_KEYSPACE BASE_SLICE_LIT("system_auth")
 #define CLI_RESTORE_NAME_FMT "%.*s.%.*s"
@@ -25,7 +25,7 @@ enum cli_restore_state {
 };
 
 struct cli_restore_table {
-    const struct base_table *from;
+    const struct model_table *from;
     struct base_slice keyspace, name; /* in the target */
     bool was_renamed; /* `name` follows a rename in SQL, which indexes and views do not */
     /* The original ID that the loaded table gets (node/query/owned_tables.h), if any. */
@@ -39,18 +39,18 @@ struct cli_restore_table {
 };
 
 struct cli_restore_keyspace {
-    const struct base_keyspace *from;
+    const struct model_keyspace *from;
     struct base_slice name; /* in the target */
     bool is_whole;          /* its unused user types are restored too */
 };
 
 struct cli_restore_selection {
-    const struct tools_backup *backup;
+    const struct backup_set *backup;
     struct cli_restore_keyspace *keyspaces;
     struct cli_restore_table *tables; /* without materialized views and system tables */
     size_t keyspace_count, table_count;
-    const struct base_table *roles;  /* system_auth.roles of the backup, or NULL */
-    const struct base_table *grants; /* its role_permissions if that has had grants, or NULL */
+    const struct model_table *roles;  /* system_auth.roles of the backup, or NULL */
+    const struct model_table *grants; /* its role_permissions if that has had grants, or NULL */
     bool may_overwrite;
     /* A table is REPLACED, so all tables are loaded under other names until they are complete. */
     bool is_staged;
@@ -66,7 +66,7 @@ struct cli_restore_selection {
 };
 /* Selects the keyspaces and tables in `names`, or everything if there are none. `new_name` is NULL,
  * or the value of --as if there is one name. *out borrows from the arguments and from `arena`. */
-BASE_MUST int cli_restore_select(const struct tools_backup *backup, char *const *names,
+BASE_MUST int cli_restore_select(const struct backup_set *backup, char *const *names,
                                  size_t name_count, const char *new_name, struct base_arena *arena,
                                  struct cli_restore_selection *out, struct base_err *err);
 
@@ -88,7 +88,7 @@ BASE_MUST int cli_restore_follow_renames(struct cli_restore_selection *selection
  * another name than it is to get, and EXISTS if another table of the backup has that name there. */
 BASE_MUST int cli_restore_identify_table(const struct cli_restore_selection *selection,
                                          struct cli_restore_table *table,
-                                         const struct base_schema *target, struct base_err *err);
+                                         const struct model_schema *target, struct base_err *err);
 /* Calls `warn` if an owned table gets a name that no definition in the database file has. */
 void cli_restore_warn_if_unused(const struct cli_restore_selection *selection,
                                 const struct cli_restore_table *table,
@@ -97,34 +97,35 @@ void cli_restore_warn_if_unused(const struct cli_restore_selection *selection,
  * of another name. Different names in SQL can have the same stem, so the user has to decide. */
 void cli_restore_warn_of_successors(const struct cli_restore_selection *selection,
                                     const struct cli_restore_table *t,
-                                    const struct base_schema *target,
+                                    const struct model_schema *target,
                                     void (*warn)(void *ctx, const char *text), void *ctx);
 /* Warns if the table replaces one with another SQL definition or default TTL. */
 void cli_restore_warn_of_migrations(const struct cli_restore_table *t,
-                                    const struct base_schema *target,
+                                    const struct model_schema *target,
                                     void (*warn)(void *ctx, const char *text), void *ctx);
 /* For `ringlet backup create`, calls `warn` for each owned table of `backup` of which the database
  * file beside `source` has no committed record. It does nothing if the file cannot be read. */
 void cli_restore_warn_of_uncommitted(const struct cli_store *source,
-                                     const struct tools_backup *backup,
+                                     const struct backup_set *backup,
                                      void (*warn)(void *ctx, const char *text), void *ctx);
 
 /* Replication (restore_replication.c). */
 
 /* Sets *out to the replication options that come closest to `from` and that the target can satisfy.
  * Returns OK or NOMEM. */
-BASE_MUST int cli_restore_fit_replication(const struct base_options *from,
-                                          const struct node_topology *topology,
-                                          struct base_arena *arena, struct base_options *out);
+BASE_MUST int cli_restore_fit_replication(const struct model_options *from,
+                                          const struct backup_topology *topology,
+                                          struct base_arena *arena, struct model_options *out);
 /* Calls `warn` if the replication of the new keyspace `to` differs from that of `from`, and if it
  * has a single replica. */
-void cli_restore_report_replication(const struct base_keyspace *from,
-                                    const struct base_keyspace *to,
-                                    const struct node_topology *topology,
+void cli_restore_report_replication(const struct model_keyspace *from,
+                                    const struct model_keyspace *to,
+                                    const struct backup_topology *topology,
                                     void (*warn)(void *ctx, const char *text), void *ctx);
 /* Returns UNAVAILABLE if the members that are down may keep a token range from its quorum. */
-BASE_MUST int cli_restore_check_quorum(const struct base_options *replication,
-                                       const struct node_topology *topology, struct base_err *err);
+BASE_MUST int cli_restore_check_quorum(const struct model_options *replication,
+                                       const struct backup_topology *topology,
+                                       struct base_err *err);
 
 /* The schema of the target (restore_schema.c). */
 
@@ -141,9 +142,9 @@ BASE_MUST int cli_restore_create_schema(struct node_session *session,
                                         void (*warn)(void *ctx, const char *text), void *ctx,
                                         struct base_err *err);
 /* Returns the table of `schema` that is to receive the rows of `table`, or NULL. */
-const struct base_table *cli_restore_find_table(const struct base_schema *schema,
-                                                const struct cli_restore_selection *selection,
-                                                const struct cli_restore_table *table);
+const struct model_table *cli_restore_find_table(const struct model_schema *schema,
+                                                 const struct cli_restore_selection *selection,
+                                                 const struct cli_restore_table *table);
 /* Records that the table has all its rows. Call it in the order of the selection. */
 BASE_MUST int cli_restore_mark_loaded(struct node_session *session,
                                       const struct cli_restore_selection *selection,
@@ -159,34 +160,34 @@ BASE_MUST int cli_restore_drop_staged(struct node_session *session,
                                       struct base_err *err);
 /* Returns the time at which the first run of the restore began to load `table`, in microseconds
  * since 1970, or the present time if that is unknown. Accepts NULL. */
-int64_t cli_restore_get_start_us(struct node_session *session, const struct base_table *table);
+int64_t cli_restore_get_start_us(struct node_session *session, const struct model_table *table);
 /* Returns true if a restore has staged this table, and has not finished. */
-bool cli_restore_is_staged(const struct base_table *table);
+bool cli_restore_is_staged(const struct model_table *table);
 /* Returns true if one of the tables has the mark of an unfinished restore in `schema`. */
-bool cli_restore_has_marks(const struct base_schema *schema,
+bool cli_restore_has_marks(const struct model_schema *schema,
                            const struct cli_restore_selection *selection);
 
 /* Returns true if `id` is that of a keyspace that a restore with grants has created from `from`. */
-bool cli_restore_is_successor(struct base_uuid id, const struct base_keyspace *from);
+bool cli_restore_is_successor(struct base_uuid id, const struct model_keyspace *from);
 
 /* Calls `warn` if a restore was still loading this table of a backup when the backup was taken.
  * `ringlet backup create` uses it too. */
-void cli_restore_warn_if_incomplete(const struct base_table *table,
+void cli_restore_warn_if_incomplete(const struct model_table *table,
                                     void (*warn)(void *ctx, const char *text), void *ctx);
 
 /* Roles (restore_roles.c). */
 
 /* Returns EXISTS if the target has a role of the backup with other attributes. */
-BASE_MUST int cli_restore_check_roles(struct node_session *session, struct tools_restore *restore,
+BASE_MUST int cli_restore_check_roles(struct node_session *session, struct backup_restore *restore,
                                       const struct cli_restore_selection *selection,
                                       struct base_err *err);
 /* Writes the roles that the target lacks, or with --overwrite all roles, and their grants. The
  * schema must have been restored. Sets *role_count to the number of roles in the backup. `warn`
  * receives a message for each grant or membership that is left out. Replicas are treated as in
- * node_load_source(). */
-BASE_MUST int cli_restore_write_roles(struct node_session *session, struct tools_restore *restore,
+ * backup_load_source(). */
+BASE_MUST int cli_restore_write_roles(struct node_session *session, struct backup_restore *restore,
                                       const struct cli_restore_selection *selection,
-                                      uint64_t *role_count, struct node_load_notes *notes,
+                                      uint64_t *role_count, struct backup_load_notes *notes,
                                       void (*warn)(void *ctx, const char *text), void *ctx,
                                       struct base_err *err);
 

@@ -18,7 +18,7 @@ static unsigned parse_factor(struct base_slice text)
 
 /* Sets *out to an option with the smaller of the two numbers. */
 static int put_factor(struct base_slice key, unsigned factor, unsigned member_count,
-                      struct base_arena *arena, struct base_option *out)
+                      struct base_arena *arena, struct model_option *out)
 {
     char digits[16];
     snprintf(digits, sizeof digits, "%u", factor < member_count ? factor : member_count);
@@ -28,16 +28,16 @@ static int put_factor(struct base_slice key, unsigned factor, unsigned member_co
 
 static int compare_options(const void *a, const void *b)
 {
-    return base_slice_compare(((const struct base_option *)a)->key,
-                              ((const struct base_option *)b)->key);
+    return base_slice_compare(((const struct model_option *)a)->key,
+                              ((const struct model_option *)b)->key);
 }
 
-int cli_restore_fit_replication(const struct base_options *from,
-                                const struct node_topology *topology, struct base_arena *arena,
-                                struct base_options *out)
+int cli_restore_fit_replication(const struct model_options *from,
+                                const struct backup_topology *topology, struct base_arena *arena,
+                                struct model_options *out)
 {
-    struct base_option *items = base_arena_alloc(arena, (topology->dc_count + 2) * sizeof *items);
-    const struct base_slice class = base_options_get(from, "class");
+    struct model_option *items = base_arena_alloc(arena, (topology->dc_count + 2) * sizeof *items);
+    const struct base_slice class = model_options_get(from, "class");
     const bool is_simple =
         topology->dc_count == 0 || base_slice_equal(class, BASE_SLICE_LIT("SimpleStrategy"));
     unsigned factor_max = 1, member_count = topology->dc_count == 0;
@@ -45,13 +45,13 @@ int cli_restore_fit_replication(const struct base_options *from,
     size_t count = 0;
     if (!items)
         return BASE_E_NOMEM;
-    for (const struct base_option *o = from->items; o < from->items + from->count; o++) {
+    for (const struct model_option *o = from->items; o < from->items + from->count; o++) {
         const unsigned factor = base_slice_equal(o->key, CLASS_KEY) ? 0 : parse_factor(o->value);
         factor_max = factor > factor_max ? factor : factor_max;
-        has_all_dcs &= factor == 0 || node_topology_find(topology, o->key);
+        has_all_dcs &= factor == 0 || backup_topology_find(topology, o->key);
     }
     items[count++] =
-        (struct base_option){CLASS_KEY, is_simple ? BASE_SLICE_LIT("SimpleStrategy") : class};
+        (struct model_option){CLASS_KEY, is_simple ? BASE_SLICE_LIT("SimpleStrategy") : class};
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < topology->dc_count; i++) {
         const struct cql_datacenter *dc = &topology->dcs[i];
@@ -66,34 +66,34 @@ int cli_restore_fit_replication(const struct base_options *from,
     if (rc == BASE_OK && is_simple)
         rc = put_factor(FACTOR_KEY, factor_max, member_count, arena, &items[count++]);
     qsort(items, count, sizeof *items, compare_options);
-    *out = (struct base_options){items, count};
+    *out = (struct model_options){items, count};
     return rc;
 }
 
-void cli_restore_report_replication(const struct base_keyspace *from,
-                                    const struct base_keyspace *to,
-                                    const struct node_topology *topology,
+void cli_restore_report_replication(const struct model_keyspace *from,
+                                    const struct model_keyspace *to,
+                                    const struct backup_topology *topology,
                                     void (*warn)(void *ctx, const char *text), void *ctx)
 {
     struct base_buf text;
     base_buf_init(&text, TEXT_SIZE_MAX);
-    if (!base_options_equal(&to->replication, &from->replication) &&
+    if (!model_options_equal(&to->replication, &from->replication) &&
         base_buf_printf(&text, "keyspace %.*s has the replication ", BASE_SLICE_ARG(to->name)) ==
             BASE_OK &&
         cql_describe_map(&to->replication, &text) == BASE_OK &&
         base_buf_printf(&text, " instead of ") == BASE_OK &&
         cql_describe_map(&from->replication, &text) == BASE_OK &&
-        base_buf_put(&text, NODE_REPLICATION_ADVICE, sizeof NODE_REPLICATION_ADVICE) == BASE_OK)
+        base_buf_put(&text, BACKUP_REPLICATION_ADVICE, sizeof BACKUP_REPLICATION_ADVICE) == BASE_OK)
         warn(ctx, (const char *)text.data);
     base_buf_reset(&text);
-    if (node_replication_put_warning(to, topology, &text) == BASE_OK && text.len &&
+    if (backup_replication_put_warning(to, topology, &text) == BASE_OK && text.len &&
         base_buf_put(&text, "", 1) == BASE_OK)
         warn(ctx, (const char *)text.data);
     base_buf_fini(&text);
 }
 
-int cli_restore_check_quorum(const struct base_options *replication,
-                             const struct node_topology *topology, struct base_err *err)
+int cli_restore_check_quorum(const struct model_options *replication,
+                             const struct backup_topology *topology, struct base_err *err)
 {
     unsigned replica_count = 0, down_count = 0; /* of the token range that is affected most */
     for (size_t k = 0; k < replication->count; k++) {

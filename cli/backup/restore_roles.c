@@ -9,15 +9,16 @@
  * failure makes the same decisions. */
 #include <stdlib.h>
 
+#include "auth/auth.h"
+#include "backup/local/load.h"
 #include "base/consistency.h"
-#include "model/row/multicell.h"
-#include "model/row/read.h"
-#include "model/type/key.h"
 #include "cli/backup/restore_private.h"
 #include "cql/auth/permission.h"
 #include "cql/core/execution.h"
 #include "cql/cql.h"
-#include "backup/local/load.h"
+#include "model/row/multicell.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 
 #define ATTRIBUTES "can_login, is_superuser, salted_hash"
 #define SELECT_ROLE(more) "SELECT role, " ATTRIBUTES more " FROM system_auth.roles WHERE role = ?"
@@ -63,14 +64,14 @@ struct row {
 
 struct auth_restore {
     struct node_session *session;
-    struct tools_restore *files;
+    struct backup_restore *files;
     const struct cli_restore_selection *selection;
     struct base_arena arena; /* holds the values */
     struct base_buf roles;   /* an array of struct row, sorted by name */
     /* Arrays of struct row: the grants that this run has written, and the target's rows that
      * were read last. */
     struct base_buf written_grants, found;
-    struct node_load_notes *notes;
+    struct backup_load_notes *notes;
     void (*warn)(void *ctx, const char *text);
     void *ctx;
     struct base_err *err;
@@ -115,48 +116,48 @@ static bool set_contains(const struct cql_value *set, const struct cql_value *wa
 
 /* Reading the backup. */
 
-static int decode_value(const struct base_live_row *row, const struct base_column *column,
+static int decode_value(const struct model_live_row *row, const struct model_column *column,
                         struct base_buf *scratch, struct cql_value *out, struct base_err *err)
 {
     bool is_null = false;
     int rc;
     base_buf_reset(scratch);
-    if (column->kind == BASE_COLUMN_PARTITION_KEY) {
-        rc = base_pkey_decode(row->pkey, scratch, err);
-    } else if (column->kind == BASE_COLUMN_CLUSTERING) {
+    if (column->kind == MODEL_COLUMN_PARTITION_KEY) {
+        rc = model_pkey_decode(row->pkey, scratch, err);
+    } else if (column->kind == MODEL_COLUMN_CLUSTERING) {
         struct base_reader in = base_reader(row->ckey);
         uint8_t position;
-        rc =
-            base_ckey_get(column->type, column->descending, &in, scratch, &is_null, &position, err);
+        rc = model_ckey_get(column->type, column->descending, &in, scratch, &is_null, &position,
+                            err);
     } else {
-        rc = base_row_get_column(row->row, column->id, column->type, scratch, &out->bytes, &is_null,
-                                 err);
+        rc = model_row_get_column(row->row, column->id, column->type, scratch, &out->bytes,
+                                  &is_null, err);
     }
-    if (base_column_is_key(column))
+    if (model_column_is_key(column))
         out->bytes = base_buf_view(scratch);
     out->state = is_null ? CQL_VALUE_NULL : CQL_VALUE_SET;
     return rc;
 }
 
 /* Decodes the columns `names` of a live row. One that the table does not have is null. */
-static int decode_row(struct auth_restore *r, const struct base_table *table,
-                      const struct base_live_row *row, const char *const *names, size_t count,
+static int decode_row(struct auth_restore *r, const struct model_table *table,
+                      const struct model_live_row *row, const char *const *names, size_t count,
                       struct row *out)
 {
-    struct base_row head;
-    struct base_cell cell;
+    struct model_row head;
+    struct model_cell cell;
     struct base_buf scratch;
     const int64_t now_s = node_now_s(node_session_node(r->session));
     int rc = BASE_OK;
     *out = (struct row){0};
-    if (!base_row_check(row->row) || !base_row_decode(row->row, &head))
+    if (!model_row_check(row->row) || !model_row_decode(row->row, &head))
         return base_err_set(r->err, BASE_E_CORRUPT, "a role or grant in the backup is malformed");
-    for (struct base_cells it = base_cells_begin(&head); base_cells_next(&it, &cell) > 0;)
-        if (cell.flags & BASE_CELL_EXPIRING && (!out->ttl_s || cell.local_s - now_s < out->ttl_s))
+    for (struct model_cells it = model_cells_begin(&head); model_cells_next(&it, &cell) > 0;)
+        if (cell.flags & MODEL_CELL_EXPIRING && (!out->ttl_s || cell.local_s - now_s < out->ttl_s))
             out->ttl_s = cell.local_s > now_s ? cell.local_s - now_s : 1;
     base_buf_init(&scratch, SIZE_MAX);
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
-        const struct base_column *column = base_table_column(table, base_slice_str(names[i]));
+        const struct model_column *column = model_table_column(table, base_slice_str(names[i]));
         struct cql_value *value = &out->values[i];
         value->state = CQL_VALUE_NULL;
         if (column)
@@ -172,25 +173,26 @@ static int decode_row(struct auth_restore *r, const struct base_table *table,
 }
 
 /* Appends a struct row to `out` for each row of `table`. */
-static int read_rows(struct auth_restore *r, const struct base_table *table,
+static int read_rows(struct auth_restore *r, const struct model_table *table,
                      const char *const *names, size_t count, struct base_buf *out)
 {
-    struct base_source *source;
-    struct base_rows rows = {0};
-    struct base_live_row live;
+    struct model_source *source;
+    struct model_rows rows = {0};
+    struct model_live_row live;
     struct row row;
-    struct base_read cmd = BASE_READ_INIT;
-    cmd.slices = base_slices_all;
+    struct model_read cmd = MODEL_READ_INIT;
+    cmd.slices = model_slices_all;
     cmd.now_s = node_now_s(node_session_node(r->session));
-    int rc = tools_restore_read(r->files, table, TOOLS_RESTORE_LIVE, &source, r->err);
+    int rc = backup_restore_read(r->files, table, BACKUP_RESTORE_LIVE, &source, r->err);
     if (rc != BASE_OK)
         return rc;
-    base_rows_open(&rows, &cmd, table, source);
-    while (rc == BASE_OK && (rc = base_rows_next(&rows, &live, r->err)) == BASE_OK && live.pkey.len)
+    model_rows_open(&rows, &cmd, table, source);
+    while (rc == BASE_OK && (rc = model_rows_next(&rows, &live, r->err)) == BASE_OK &&
+           live.pkey.len)
         if ((rc = decode_row(r, table, &live, names, count, &row)) == BASE_OK &&
             base_buf_put(out, &row, sizeof row) != BASE_OK)
             rc = base_err_no_memory(r->err, "restore roles");
-    base_rows_close(&rows);
+    model_rows_close(&rows);
     return rc;
 }
 
@@ -199,11 +201,11 @@ static int read_rows(struct auth_restore *r, const struct base_table *table,
 /* Returns true if the target's system_auth.roles exists and has this column. */
 static bool target_has_column(const struct auth_restore *r, const char *name)
 {
-    struct base_schema *schema = node_schema(node_session_node(r->session));
-    const struct base_table *roles = r->selection->roles;
-    roles = base_schema_table(schema, roles->keyspace, roles->name);
-    const bool has_column = roles && base_table_column(roles, base_slice_str(name));
-    base_schema_release(schema);
+    struct model_schema *schema = node_schema(node_session_node(r->session));
+    const struct model_table *roles = r->selection->roles;
+    roles = model_schema_table(schema, roles->keyspace, roles->name);
+    const bool has_column = roles && model_table_column(roles, base_slice_str(name));
+    model_schema_release(schema);
     return has_column;
 }
 
@@ -444,7 +446,7 @@ static bool is_in_schema(const struct cql_resource *resource)
 
 /* Returns true if each table of the target's `keyspace` is being restored. */
 static bool has_only_restored_tables(const struct cli_restore_selection *s,
-                                     const struct base_keyspace *keyspace)
+                                     const struct model_keyspace *keyspace)
 {
     size_t count = 0, restored_count = 0;
     for (size_t i = 0; i < keyspace->table_count; i++)
@@ -462,12 +464,12 @@ static enum fate get_keyspace_fate(const struct auth_restore *r, struct base_sli
         k++;
     if (k == end)
         return FATE_UNSELECTED;
-    struct base_schema *schema = node_schema(node_session_node(r->session));
-    const struct base_keyspace *keyspace = base_schema_keyspace(schema, name);
+    struct model_schema *schema = node_schema(node_session_node(r->session));
+    const struct model_keyspace *keyspace = model_schema_keyspace(schema, name);
     const bool is_created =
         keyspace && (cli_restore_is_successor(keyspace->id, k->from) ||
                      (s->may_overwrite && has_only_restored_tables(s, keyspace)));
-    base_schema_release(schema);
+    model_schema_release(schema);
     return is_created ? FATE_CREATED : FATE_FILLED;
 }
 
@@ -478,7 +480,7 @@ static enum fate follow_restore(const struct auth_restore *r, struct cql_resourc
     const struct cli_restore_selection *s = r->selection;
     if (resource->kind != CQL_RESOURCE_TABLE)
         return get_keyspace_fate(r, resource->keyspace);
-    const struct base_table *from = base_schema_table_by_id(s->backup->schema, resource->id);
+    const struct model_table *from = model_schema_table_by_id(s->backup->schema, resource->id);
     const struct base_uuid base_id = from->view ? from->view->table_id : from->id;
     for (size_t i = 0; i < s->table_count; i++) {
         if (base_uuid_equal(s->tables[i].from->id, base_id)) {
@@ -493,7 +495,7 @@ static enum fate follow_restore(const struct auth_restore *r, struct cql_resourc
  * keyspace that had no ID in the backup is recognized by its name. */
 static bool is_beyond_backup(const struct auth_restore *r, const struct row *grant)
 {
-    const struct base_schema *schema = r->selection->backup->schema;
+    const struct model_schema *schema = r->selection->backup->schema;
     const struct cql_value *id = &grant->values[RESOURCE_ID_AT];
     struct cql_resource resource;
     if (!cql_resource_decode(grant->values[RESOURCE_AT].bytes, &resource) ||
@@ -501,9 +503,9 @@ static bool is_beyond_backup(const struct auth_restore *r, const struct row *gra
         return false;
     memcpy(resource.id.b, id->bytes.data, sizeof resource.id.b);
     if (resource.kind == CQL_RESOURCE_TABLE)
-        return !base_schema_table_by_id(schema, resource.id);
-    const struct base_keyspace *from = base_schema_keyspace(schema, resource.keyspace);
-    return !from || !(base_uuid_is_zero(from->id) || has_id(id, from->id) ||
+        return !model_schema_table_by_id(schema, resource.id);
+    const struct model_keyspace *from = model_schema_keyspace(schema, resource.keyspace);
+    return !from || !(model_uuid_is_zero(from->id) || has_id(id, from->id) ||
                       get_keyspace_fate(r, from->name) == FATE_CREATED);
 }
 
@@ -590,7 +592,7 @@ static int restore_grant(struct auth_restore *r, struct row grant)
     if (!is_in_schema(&resource))
         return write_grant(r, &grant, 0);
     const int rc =
-        node_identify_resource(r->session, &resource, fate == FATE_CREATED, &epoch, r->err);
+        auth_identify_resource(r->session, &resource, fate == FATE_CREATED, &epoch, r->err);
     if (rc == BASE_E_NOTFOUND)
         return warn_of_omission(r, holder, &values[PERMISSIONS_AT], &resource, false);
     if (rc != BASE_OK)
@@ -613,7 +615,7 @@ static int restore_grants(struct auth_restore *r)
     int rc = read_rows(r, r->selection->grants, grant_columns, GRANT_COLUMN_COUNT, &rows);
     struct row *grants = get_rows(&rows, &count);
     if (rc == BASE_OK)
-        rc = node_create_grant_columns(r->session, r->err);
+        rc = auth_create_grant_columns(r->session, r->err);
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
         rc = restore_grant(r, grants[i]);
     base_buf_fini(&rows);
@@ -652,7 +654,7 @@ static int restore_role(struct auth_restore *r, const struct row *role)
 
 /* Entry points. */
 
-int cli_restore_check_roles(struct node_session *session, struct tools_restore *restore,
+int cli_restore_check_roles(struct node_session *session, struct backup_restore *restore,
                             const struct cli_restore_selection *selection, struct base_err *err)
 {
     struct auth_restore r = {
@@ -671,9 +673,9 @@ int cli_restore_check_roles(struct node_session *session, struct tools_restore *
     return rc;
 }
 
-int cli_restore_write_roles(struct node_session *session, struct tools_restore *restore,
+int cli_restore_write_roles(struct node_session *session, struct backup_restore *restore,
                             const struct cli_restore_selection *selection, uint64_t *role_count,
-                            struct node_load_notes *notes,
+                            struct backup_load_notes *notes,
                             void (*warn)(void *ctx, const char *text), void *ctx,
                             struct base_err *err)
 {

@@ -20,15 +20,16 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "auth/auth.h"
+#include "backup/local/load.h"
 #include "base/checksum.h"
 #include "base/consistency.h"
-#include "model/row/read.h"
-#include "model/schema/sql_definition.h"
-#include "model/type/type.h"
 #include "cli/backup/restore_private.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
-#include "backup/local/load.h"
+#include "model/row/read.h"
+#include "model/schema/sql_definition.h"
+#include "model/type/type.h"
 #include "node/query/owned_tables.h"
 
 #define MARK_KEY "restore"
@@ -37,7 +38,7 @@
 #define LOADED "loaded"
 #define SINCE " since "
 #define STAGED_PREFIX "restore_"
-enum { MARK_SIZE = TOOLS_BACKUP_ID_SIZE + 64, TEXT_SIZE_MAX = 16 << 20 };
+enum { MARK_SIZE = BACKUP_ID_SIZE + 64, TEXT_SIZE_MAX = 16 << 20 };
 
 struct editor {
     struct node_session *session;
@@ -45,8 +46,8 @@ struct editor {
     bool is_dry_run;
     bool is_staging; /* never in a dry run, which checks the final state */
     bool ignores_cancellation;
-    struct base_schema *schema; /* of the target; each statement replaces it */
-    struct node_topology topology;
+    struct model_schema *schema; /* of the target; each statement replaces it */
+    struct backup_topology topology;
     struct base_arena arena;
     struct base_buf text;                      /* the next statement */
     void (*warn)(void *ctx, const char *text); /* may be NULL */
@@ -68,45 +69,45 @@ static void init_editor(struct editor *e, struct node_session *session,
 
 static void fini_editor(struct editor *e)
 {
-    base_schema_release(e->schema);
+    model_schema_release(e->schema);
     base_arena_fini(&e->arena);
     base_buf_fini(&e->text);
 }
 
 /* Writes the name that a table, index or view has while it is staged. It does not depend on the
  * run, so the next one finds what a killed one has left. */
-static struct base_slice make_staged_name(struct base_slice name, char text[BASE_NAME_LEN_MAX + 1])
+static struct base_slice make_staged_name(struct base_slice name, char text[MODEL_NAME_LEN_MAX + 1])
 {
-    const int len = snprintf(text, BASE_NAME_LEN_MAX + 1, STAGED_PREFIX "%08" PRIx32 "_",
+    const int len = snprintf(text, MODEL_NAME_LEN_MAX + 1, STAGED_PREFIX "%08" PRIx32 "_",
                              (uint32_t)base_checksum(name.data, name.len));
-    const size_t room = BASE_NAME_LEN_MAX - (size_t)len, kept = name.len < room ? name.len : room;
+    const size_t room = MODEL_NAME_LEN_MAX - (size_t)len, kept = name.len < room ? name.len : room;
     memcpy(text + len, name.data, kept);
     return base_slice(text, (size_t)len + kept);
 }
 
-static const struct base_table *find_staged(const struct base_schema *schema,
-                                            struct base_slice keyspace, struct base_slice name)
+static const struct model_table *find_staged(const struct model_schema *schema,
+                                             struct base_slice keyspace, struct base_slice name)
 {
-    char text[BASE_NAME_LEN_MAX + 1];
-    return base_schema_table(schema, keyspace, make_staged_name(name, text));
+    char text[MODEL_NAME_LEN_MAX + 1];
+    return model_schema_table(schema, keyspace, make_staged_name(name, text));
 }
 
-const struct base_table *cli_restore_find_table(const struct base_schema *schema,
-                                                const struct cli_restore_selection *selection,
-                                                const struct cli_restore_table *t)
+const struct model_table *cli_restore_find_table(const struct model_schema *schema,
+                                                 const struct cli_restore_selection *selection,
+                                                 const struct cli_restore_table *t)
 {
-    return (selection->is_staged ? find_staged : base_schema_table)(schema, t->keyspace, t->name);
+    return (selection->is_staged ? find_staged : model_schema_table)(schema, t->keyspace, t->name);
 }
 
 /* Returns the target's table, which is valid until the next statement, or NULL. */
-static const struct base_table *find_table(const struct editor *e,
-                                           const struct cli_restore_table *t)
+static const struct model_table *find_table(const struct editor *e,
+                                            const struct cli_restore_table *t)
 {
-    return (e->is_staging ? find_staged : base_schema_table)(e->schema, t->keyspace, t->name);
+    return (e->is_staging ? find_staged : model_schema_table)(e->schema, t->keyspace, t->name);
 }
 
 static int get_table(const struct editor *e, const struct cli_restore_table *t,
-                     const struct base_table **out)
+                     const struct model_table **out)
 {
     *out = find_table(e, t);
     return *out ? BASE_OK : base_err_set(e->err, BASE_E_NOTFOUND, "it was dropped meanwhile");
@@ -114,7 +115,7 @@ static int get_table(const struct editor *e, const struct cli_restore_table *t,
 
 /* Changing the schema. */
 
-static int simulate_statement(struct editor *e, struct base_schema **after)
+static int simulate_statement(struct editor *e, struct model_schema **after)
 {
     struct cql_context context = {.schema = e->schema,
                                   .now_us = node_wall_us(),
@@ -129,14 +130,14 @@ static int simulate_statement(struct editor *e, struct base_schema **after)
     if (rc == BASE_OK)
         rc = cql_analyze_ddl(&arena, statement, &context, &ddl, e->err);
     if (rc == BASE_OK && ddl.nothing)
-        *after = base_schema_acquire(e->schema);
+        *after = model_schema_acquire(e->schema);
     else if (rc == BASE_OK)
-        rc = base_schema_apply(e->schema, &ddl.change, after, e->err);
+        rc = model_schema_apply(e->schema, &ddl.change, after, e->err);
     base_arena_fini(&arena);
     return rc;
 }
 
-static int execute_statement(struct editor *e, struct base_schema **after)
+static int execute_statement(struct editor *e, struct model_schema **after)
 {
     struct base_buf result;
     base_buf_init(&result, TEXT_SIZE_MAX);
@@ -148,10 +149,10 @@ static int execute_statement(struct editor *e, struct base_schema **after)
 }
 
 /* Makes `after` the target's schema if `rc` is OK, and returns `rc`. */
-static int adopt_schema(struct editor *e, struct base_schema *after, int rc)
+static int adopt_schema(struct editor *e, struct model_schema *after, int rc)
 {
     if (rc == BASE_OK) {
-        base_schema_release(e->schema);
+        model_schema_release(e->schema);
         e->schema = after;
     }
     return rc;
@@ -160,7 +161,7 @@ static int adopt_schema(struct editor *e, struct base_schema *after, int rc)
 /* Runs and clears e->text. `rc` is the result of composing it. */
 static int run_statement(struct editor *e, int rc)
 {
-    struct base_schema *after = NULL;
+    struct model_schema *after = NULL;
     if (rc != BASE_OK)
         return base_err_set(e->err, rc, "compose a statement: %s", base_err_describe(rc));
     rc = e->ignores_cancellation ? BASE_OK : cli_backup_check_cancelled(e->err);
@@ -171,18 +172,18 @@ static int run_statement(struct editor *e, int rc)
 }
 
 /* Returns `type` with its user types moved to `keyspace`, or NULL if memory runs out. */
-static const struct base_type *move_type(struct editor *e, const struct base_type *type,
-                                         struct base_slice keyspace)
+static const struct model_type *move_type(struct editor *e, const struct model_type *type,
+                                          struct base_slice keyspace)
 {
     if (type->param_count == 0)
         return type;
-    struct base_type *moved = base_arena_alloc(&e->arena, sizeof *moved);
-    const struct base_type **params =
+    struct model_type *moved = base_arena_alloc(&e->arena, sizeof *moved);
+    const struct model_type **params =
         base_arena_alloc(&e->arena, type->param_count * sizeof *params);
     if (!moved || !params)
         return NULL;
     *moved = *type;
-    if (type->kind == BASE_TYPE_UDT) { /* its fields are resolved by its name */
+    if (type->kind == MODEL_TYPE_UDT) { /* its fields are resolved by its name */
         moved->keyspace = keyspace;
         return moved;
     }
@@ -195,14 +196,14 @@ static const struct base_type *move_type(struct editor *e, const struct base_typ
 
 static int compare_indexes(const void *a, const void *b)
 {
-    return base_slice_compare(((const struct base_index *)a)->name,
-                              ((const struct base_index *)b)->name);
+    return base_slice_compare(((const struct model_index *)a)->name,
+                              ((const struct model_index *)b)->name);
 }
 
 /* Gives `table` a copy of its indexes and returns that, or NULL if memory runs out. */
-static struct base_index *copy_indexes(struct editor *e, struct base_table *table)
+static struct model_index *copy_indexes(struct editor *e, struct model_table *table)
 {
-    struct base_index *indexes =
+    struct model_index *indexes =
         base_arena_alloc(&e->arena, (table->index_count + 1) * sizeof *indexes);
     for (size_t i = 0; indexes && i < table->index_count; i++)
         indexes[i] = table->indexes[i];
@@ -211,10 +212,10 @@ static struct base_index *copy_indexes(struct editor *e, struct base_table *tabl
 }
 
 /* Turns a definition into that of its staged table. Dropping that leaves no snapshot. */
-static int stage_definition(struct editor *e, struct base_table *table)
+static int stage_definition(struct editor *e, struct model_table *table)
 {
-    char text[BASE_NAME_LEN_MAX + 1];
-    struct base_index *indexes = copy_indexes(e, table);
+    char text[MODEL_NAME_LEN_MAX + 1];
+    struct model_index *indexes = copy_indexes(e, table);
     int rc = indexes ? base_arena_copy(&e->arena, make_staged_name(table->name, text), &table->name)
                      : BASE_E_NOMEM;
     for (size_t i = 0; rc == BASE_OK && i < table->index_count; i++)
@@ -227,10 +228,11 @@ static int stage_definition(struct editor *e, struct base_table *table)
 }
 
 /* Creates a table or view of the backup, which already has its name in the target. */
-static int add_definition(struct editor *e, struct base_table table)
+static int add_definition(struct editor *e, struct model_table table)
 {
-    struct base_schema *after = NULL;
-    struct base_column *columns = base_arena_alloc(&e->arena, table.column_count * sizeof *columns);
+    struct model_schema *after = NULL;
+    struct model_column *columns =
+        base_arena_alloc(&e->arena, table.column_count * sizeof *columns);
     bool has_memory = columns != NULL;
     for (size_t i = 0; has_memory && i < table.column_count; i++) {
         columns[i] = table.columns[i];
@@ -240,23 +242,23 @@ static int add_definition(struct editor *e, struct base_table table)
     has_memory = has_memory && (!e->is_staging || stage_definition(e, &table) == BASE_OK);
     int rc = has_memory ? cli_backup_check_cancelled(e->err) : base_err_no_memory(e->err, NULL);
     if (rc == BASE_OK && e->is_dry_run) {
-        const struct base_change change = {.kind = BASE_CHANGE_TABLE_CREATE,
-                                           .expected_epoch = e->schema->epoch,
-                                           .keyspace = table.keyspace,
-                                           .name = table.name,
-                                           .table_new = &table};
+        const struct model_change change = {.kind = MODEL_CHANGE_TABLE_CREATE,
+                                            .expected_epoch = e->schema->epoch,
+                                            .keyspace = table.keyspace,
+                                            .name = table.name,
+                                            .table_new = &table};
         node_random(&table.id, sizeof table.id);
         table.truncated_epoch = 0;
-        rc = base_schema_apply(e->schema, &change, &after, e->err);
+        rc = model_schema_apply(e->schema, &change, &after, e->err);
     } else if (rc == BASE_OK &&
-               (rc = node_load_create_table(e->session, &table, e->err)) == BASE_OK) {
+               (rc = backup_load_create_table(e->session, &table, e->err)) == BASE_OK) {
         after = node_schema(node_session_node(e->session));
     }
     return adopt_schema(e, after, rc);
 }
 
 /* Begins a statement such as DROP TABLE. Names of tables need no escaping. */
-static int put_command(struct editor *e, const char *command, const struct base_table *table)
+static int put_command(struct editor *e, const char *command, const struct model_table *table)
 {
     return base_buf_printf(&e->text, "%s \"%.*s\".\"%.*s\"", command, CLI_RESTORE_NAME_ARG(table));
 }
@@ -272,7 +274,7 @@ static struct base_slice format_mark(const struct editor *e, const char *stage,
 }
 
 /* This mark includes the time of the table's last TRUNCATE, so that a later one invalidates it. */
-static struct base_slice format_loaded_mark(const struct editor *e, const struct base_table *table,
+static struct base_slice format_loaded_mark(const struct editor *e, const struct model_table *table,
                                             char text[MARK_SIZE])
 {
     char stage[32];
@@ -280,19 +282,19 @@ static struct base_slice format_loaded_mark(const struct editor *e, const struct
     return format_mark(e, stage, text);
 }
 
-static struct base_slice get_mark(const struct base_table *table)
+static struct base_slice get_mark(const struct model_table *table)
 {
-    return table ? base_options_get(&table->options.extensions, MARK_KEY) : (struct base_slice){0};
+    return table ? model_options_get(&table->options.extensions, MARK_KEY) : (struct base_slice){0};
 }
 
-static bool has_mark(const struct editor *e, const struct base_table *table, const char *stage)
+static bool has_mark(const struct editor *e, const struct model_table *table, const char *stage)
 {
     char text[MARK_SIZE];
     const struct base_slice mark = get_mark(table), start = format_mark(e, stage, text);
     return mark.len >= start.len && memcmp(mark.data, start.data, start.len) == 0;
 }
 
-int64_t cli_restore_get_start_us(struct node_session *session, const struct base_table *table)
+int64_t cli_restore_get_start_us(struct node_session *session, const struct model_table *table)
 {
     const struct base_slice mark = get_mark(table);
     const int64_t now_us = node_cluster_timestamp(node_session_node(session));
@@ -304,18 +306,18 @@ int64_t cli_restore_get_start_us(struct node_session *session, const struct base
     return start_us > 0 && start_us < now_us ? start_us : now_us;
 }
 
-static bool is_loading(const struct editor *e, const struct base_table *table)
+static bool is_loading(const struct editor *e, const struct model_table *table)
 {
     return has_mark(e, table, CREATED) || has_mark(e, table, EMPTIED);
 }
 
-static bool is_loaded(const struct editor *e, const struct base_table *table)
+static bool is_loaded(const struct editor *e, const struct model_table *table)
 {
     char text[MARK_SIZE];
     return table && base_slice_equal(get_mark(table), format_loaded_mark(e, table, text));
 }
 
-bool cli_restore_is_staged(const struct base_table *table)
+bool cli_restore_is_staged(const struct model_table *table)
 {
     const size_t len = strlen(STAGED_PREFIX), digit_count = 8;
     return get_mark(table).len && table->name.len > len + digit_count &&
@@ -323,7 +325,7 @@ bool cli_restore_is_staged(const struct base_table *table)
            table->name.data[len + digit_count] == '_';
 }
 
-bool cli_restore_has_marks(const struct base_schema *schema, const struct cli_restore_selection *s)
+bool cli_restore_has_marks(const struct model_schema *schema, const struct cli_restore_selection *s)
 {
     for (size_t i = 0; i < s->table_count; i++)
         if (get_mark(cli_restore_find_table(schema, s, &s->tables[i])).len)
@@ -331,11 +333,11 @@ bool cli_restore_has_marks(const struct base_schema *schema, const struct cli_re
     return false;
 }
 
-void cli_restore_warn_if_incomplete(const struct base_table *table,
+void cli_restore_warn_if_incomplete(const struct model_table *table,
                                     void (*warn)(void *ctx, const char *text), void *ctx)
 {
     const struct base_slice mark = get_mark(table);
-    char text[256 + 2 * BASE_NAME_LEN_MAX];
+    char text[256 + 2 * MODEL_NAME_LEN_MAX];
     if (!mark.len || memmem(mark.data, mark.len, LOADED, strlen(LOADED)) ||
         cli_restore_is_staged(table))
         return;
@@ -347,22 +349,22 @@ void cli_restore_warn_if_incomplete(const struct base_table *table,
 }
 
 /* Replaces the mark in *extensions, or removes it if `mark` is empty. */
-static int replace_mark(struct editor *e, struct base_options *extensions, struct base_slice mark)
+static int replace_mark(struct editor *e, struct model_options *extensions, struct base_slice mark)
 {
     return node_set_extension(&e->arena, extensions, BASE_SLICE_LIT(MARK_KEY), mark);
 }
 
 static int write_mark(struct editor *e, const struct cli_restore_table *t, struct base_slice mark)
 {
-    const struct base_table *table;
+    const struct model_table *table;
     int rc = get_table(e, t, &table);
     if (rc != BASE_OK || base_slice_equal(get_mark(table), mark))
         return rc;
-    struct base_options extensions = table->options.extensions;
+    struct model_options extensions = table->options.extensions;
     rc = replace_mark(e, &extensions, mark);
-    if (rc == BASE_OK && !base_table_get_sql_definition(table).len)
-        rc = node_set_extension(&e->arena, &extensions, BASE_SLICE_LIT(BASE_SQL_DEFINITION_KEY),
-                                base_table_get_sql_definition(t->from));
+    if (rc == BASE_OK && !model_table_get_sql_definition(table).len)
+        rc = node_set_extension(&e->arena, &extensions, BASE_SLICE_LIT(MODEL_SQL_DEFINITION_KEY),
+                                model_table_get_sql_definition(t->from));
     if (rc == BASE_OK)
         rc = put_command(e, "ALTER TABLE", table);
     const bool becomes_transactional =
@@ -392,7 +394,7 @@ int cli_restore_mark_loaded(struct node_session *session,
     init_editor(&e, session, selection, err);
     /* A table that was replaced or truncated meanwhile lacks the rows. The last change of a killed
      * run may have taken effect only now, so the table can be marked as loaded already. */
-    const struct base_table *table = find_table(&e, t);
+    const struct model_table *table = find_table(&e, t);
     const bool is_same = table && base_uuid_equal(table->id, t->loaded_id) &&
                          table->truncated_us == t->loaded_truncated_us;
     rc = name_table(
@@ -407,29 +409,29 @@ int cli_restore_mark_loaded(struct node_session *session,
 /* Keyspaces and user types. */
 
 /* Creates the user types that `type` is or contains, innermost first, unless they exist. */
-static int create_types(struct editor *e, struct base_slice keyspace, const struct base_type *type)
+static int create_types(struct editor *e, struct base_slice keyspace, const struct model_type *type)
 {
-    const bool is_udt = type->kind == BASE_TYPE_UDT;
+    const bool is_udt = type->kind == MODEL_TYPE_UDT;
     int rc = BASE_OK;
-    if (is_udt && base_schema_type(e->schema, keyspace, type->name))
+    if (is_udt && model_schema_type(e->schema, keyspace, type->name))
         return BASE_OK;
     for (uint32_t i = 0; rc == BASE_OK && i < type->param_count; i++)
         rc = create_types(e, keyspace, type->params[i]);
     if (rc != BASE_OK || !is_udt)
         return rc;
     return run_statement(
-        e, cql_describe_type(&(struct base_user_type){keyspace, type->name, type}, &e->text));
+        e, cql_describe_type(&(struct model_user_type){keyspace, type->name, type}, &e->text));
 }
 
 /* Replaces the second half of `id` by a checksum of its first half and of the ID of `from`. */
-static struct base_uuid make_successor_id(struct base_uuid id, const struct base_keyspace *from)
+static struct base_uuid make_successor_id(struct base_uuid id, const struct model_keyspace *from)
 {
     base_put_be64(id.b + 8,
                   base_checksum_seeded(from->id.b, sizeof from->id.b, base_get_be64(id.b)));
     return id;
 }
 
-bool cli_restore_is_successor(struct base_uuid id, const struct base_keyspace *from)
+bool cli_restore_is_successor(struct base_uuid id, const struct model_keyspace *from)
 {
     return base_uuid_equal(id, make_successor_id(id, from));
 }
@@ -437,28 +439,28 @@ bool cli_restore_is_successor(struct base_uuid id, const struct base_keyspace *f
 /* Creates `keyspace` for `k`. If grants may follow, it gets an ID by which a repeated run
  * recognizes it. The backup's own ID would revive the grants that a DROP has left behind. */
 static int add_keyspace(struct editor *e, const struct cli_restore_keyspace *k,
-                        struct base_keyspace keyspace)
+                        struct model_keyspace keyspace)
 {
-    const bool needs_id = e->selection->grants && k->is_whole && !base_uuid_is_zero(k->from->id);
+    const bool needs_id = e->selection->grants && k->is_whole && !model_uuid_is_zero(k->from->id);
     if (e->is_dry_run || (!needs_id && !keyspace.grows)) /* CQL can express neither. */
         return run_statement(e, cql_describe_keyspace(&keyspace, &e->text));
     node_random(&keyspace.id, sizeof keyspace.id);
     keyspace.id = needs_id ? make_successor_id(keyspace.id, k->from) : (struct base_uuid){{0}};
     int rc = cli_backup_check_cancelled(e->err);
     if (rc == BASE_OK)
-        rc = node_load_create_keyspace(e->session, &keyspace, e->err);
+        rc = auth_create_keyspace(e->session, &keyspace, e->err);
     return adopt_schema(e, rc == BASE_OK ? node_schema(node_session_node(e->session)) : NULL, rc);
 }
 
 static int create_keyspace(struct editor *e, const struct cli_restore_keyspace *k)
 {
     int rc = BASE_OK;
-    if (!base_schema_keyspace(e->schema, k->name)) {
-        struct base_keyspace keyspace = *k->from;
+    if (!model_schema_keyspace(e->schema, k->name)) {
+        struct model_keyspace keyspace = *k->from;
         keyspace.name = k->name;
-        keyspace.grows = node_replication_is_default(k->from, e->selection->backup->member_count);
+        keyspace.grows = backup_replication_is_default(k->from, e->selection->backup->member_count);
         rc = keyspace.grows
-                 ? node_replication_get_default(&e->topology, &e->arena, &keyspace.replication)
+                 ? backup_replication_get_default(&e->topology, &e->arena, &keyspace.replication)
                  : cli_restore_fit_replication(&k->from->replication, &e->topology, &e->arena,
                                                &keyspace.replication);
         rc = rc == BASE_OK ? add_keyspace(e, k, keyspace) : base_err_no_memory(e->err, NULL);
@@ -466,7 +468,7 @@ static int create_keyspace(struct editor *e, const struct cli_restore_keyspace *
             cli_restore_report_replication(k->from, &keyspace, &e->topology, e->warn, e->ctx);
     }
     if (rc == BASE_OK && e->is_dry_run)
-        rc = cli_restore_check_quorum(&base_schema_keyspace(e->schema, k->name)->replication,
+        rc = cli_restore_check_quorum(&model_schema_keyspace(e->schema, k->name)->replication,
                                       &e->topology, e->err);
     for (size_t i = 0; rc == BASE_OK && k->is_whole && i < k->from->type_count; i++)
         rc = create_types(e, k->name, k->from->types[i].type);
@@ -480,7 +482,7 @@ static int create_keyspace(struct editor *e, const struct cli_restore_keyspace *
 /* Writes the name of an index or view in the target. These names are unique in a keyspace, so they
  * follow the name from --as: t_v_idx becomes new_v_idx, and by_v becomes new_by_v. */
 static struct base_slice derive_name(const struct cli_restore_table *t, struct base_slice name,
-                                     char text[2 * BASE_INDEX_NAME_LEN_MAX])
+                                     char text[2 * MODEL_INDEX_NAME_LEN_MAX])
 {
     const struct base_slice old = t->from->name;
     if (t->was_renamed || base_slice_equal(t->name, old))
@@ -488,17 +490,17 @@ static struct base_slice derive_name(const struct cli_restore_table *t, struct b
     if (name.len > old.len && memcmp(name.data, old.data, old.len) == 0 &&
         name.data[old.len] == '_')
         name = base_slice(name.data + old.len + 1, name.len - old.len - 1);
-    snprintf(text, 2 * BASE_INDEX_NAME_LEN_MAX, "%.*s_%.*s", BASE_SLICE_ARG(t->name),
+    snprintf(text, 2 * MODEL_INDEX_NAME_LEN_MAX, "%.*s_%.*s", BASE_SLICE_ARG(t->name),
              BASE_SLICE_ARG(name));
     return base_slice_str(text);
 }
 
-static bool has_equivalent_index(const struct base_table *table, const struct base_table *from,
-                                 const struct base_index *index)
+static bool has_equivalent_index(const struct model_table *table, const struct model_table *from,
+                                 const struct model_index *index)
 {
-    const struct base_column *column =
-        base_table_column(table, base_table_column_by_id(from, index->column)->name);
-    for (const struct base_index *i = table->indexes; i < table->indexes + table->index_count; i++)
+    const struct model_column *column =
+        model_table_column(table, model_table_column_by_id(from, index->column)->name);
+    for (const struct model_index *i = table->indexes; i < table->indexes + table->index_count; i++)
         if (column && i->column == column->id && i->target == index->target &&
             base_slice_equal(i->index_class, index->index_class) && i->analysis == index->analysis)
             return true;
@@ -506,13 +508,14 @@ static bool has_equivalent_index(const struct base_table *table, const struct ba
 }
 
 /* Sets *out to t->from with the names that it and its indexes have in the target. */
-static int rename_table(struct editor *e, const struct cli_restore_table *t, struct base_table *out)
+static int rename_table(struct editor *e, const struct cli_restore_table *t,
+                        struct model_table *out)
 {
-    char text[2 * BASE_INDEX_NAME_LEN_MAX];
+    char text[2 * MODEL_INDEX_NAME_LEN_MAX];
     *out = *t->from;
     out->keyspace = t->keyspace;
     out->name = t->name;
-    struct base_index *indexes = copy_indexes(e, out);
+    struct model_index *indexes = copy_indexes(e, out);
     int rc = indexes ? BASE_OK : BASE_E_NOMEM;
     for (size_t i = 0; rc == BASE_OK && i < out->index_count; i++)
         rc = base_arena_copy(&e->arena, derive_name(t, indexes[i].name, text), &indexes[i].name);
@@ -523,7 +526,7 @@ static int rename_table(struct editor *e, const struct cli_restore_table *t, str
 }
 
 /* Returns whether the columns have the same names and IDs, to which a stored view refers. */
-static bool has_same_columns(const struct base_table *a, const struct base_table *b)
+static bool has_same_columns(const struct model_table *a, const struct model_table *b)
 {
     bool is_same = a->column_count == b->column_count;
     for (size_t i = 0; is_same && i < a->column_count; i++)
@@ -536,9 +539,9 @@ static bool has_same_columns(const struct base_table *a, const struct base_table
 static int check_index_name(const struct editor *e, const struct cli_restore_table *t,
                             struct base_slice name)
 {
-    const struct base_keyspace *keyspace = base_schema_keyspace(e->schema, t->keyspace);
+    const struct model_keyspace *keyspace = model_schema_keyspace(e->schema, t->keyspace);
     for (size_t i = 0; keyspace && i < keyspace->table_count; i++) {
-        const struct base_table *table = keyspace->tables[i];
+        const struct model_table *table = keyspace->tables[i];
         for (size_t j = 0; j < table->index_count; j++)
             if (base_slice_equal(table->indexes[j].name, name))
                 return base_err_set(
@@ -552,13 +555,13 @@ static int check_index_name(const struct editor *e, const struct cli_restore_tab
 }
 
 /* Returns EXISTS if the target has a table or view with the name of `view`. */
-static int check_view_name(const struct editor *e, const struct base_table *view)
+static int check_view_name(const struct editor *e, const struct model_table *view)
 {
-    const struct base_table *holder = base_schema_table(e->schema, view->keyspace, view->name);
+    const struct model_table *holder = model_schema_table(e->schema, view->keyspace, view->name);
     if (!holder)
         return BASE_OK;
-    const struct base_table *table =
-        holder->view ? base_schema_table_by_id(e->schema, holder->view->table_id) : holder;
+    const struct model_table *table =
+        holder->view ? model_schema_table_by_id(e->schema, holder->view->table_id) : holder;
     return base_err_set(e->err, BASE_E_EXISTS,
                         "the name of its view %.*s is taken by %s " CLI_RESTORE_NAME_FMT "; drop "
                         "that %s, or choose another name for the restored table with --as",
@@ -569,9 +572,9 @@ static int check_view_name(const struct editor *e, const struct base_table *view
 /* The next two functions create an index or view of `renamed`, unless the target's table has it. */
 
 static int create_index(struct editor *e, const struct cli_restore_table *t,
-                        const struct base_table *renamed, const struct base_index *index)
+                        const struct model_table *renamed, const struct model_index *index)
 {
-    const struct base_table *table;
+    const struct model_table *table;
     int rc = get_table(e, t, &table);
     if (rc != BASE_OK || has_equivalent_index(table, t->from, index))
         return rc;
@@ -580,14 +583,14 @@ static int create_index(struct editor *e, const struct cli_restore_table *t,
 }
 
 static int create_view(struct editor *e, const struct cli_restore_table *t,
-                       const struct base_table *renamed, struct base_table view)
+                       const struct model_table *renamed, struct model_table view)
 {
-    char text[2 * BASE_INDEX_NAME_LEN_MAX];
-    const struct base_table *table;
+    char text[2 * MODEL_INDEX_NAME_LEN_MAX];
+    const struct model_table *table;
     int rc = get_table(e, t, &table);
     view.keyspace = t->keyspace;
     view.name = derive_name(t, view.name, text);
-    if (rc == BASE_OK && view.name.len > BASE_NAME_LEN_MAX)
+    if (rc == BASE_OK && view.name.len > MODEL_NAME_LEN_MAX)
         return base_err_set(e->err, BASE_E_INVALID,
                             "the name of its view %.*s is too long; give --as a shorter name",
                             BASE_SLICE_ARG(view.name));
@@ -598,7 +601,7 @@ static int create_view(struct editor *e, const struct cli_restore_table *t,
         return rc;
     if (!has_same_columns(table, renamed))
         return run_statement(e, cql_describe_view(&view, renamed, &e->text));
-    struct base_view definition = *view.view;
+    struct model_view definition = *view.view;
     definition.table_id = table->id;
     view.view = &definition;
     return add_definition(e, view);
@@ -609,8 +612,8 @@ static int create_view(struct editor *e, const struct cli_restore_table *t,
 static int drop_table(struct editor *e, const struct cli_restore_table *t)
 {
     int rc = BASE_OK;
-    for (const struct base_table *table; rc == BASE_OK && (table = find_table(e, t)) != NULL;) {
-        const struct base_table *next = table->view_count ? table->views[0] : table;
+    for (const struct model_table *table; rc == BASE_OK && (table = find_table(e, t)) != NULL;) {
+        const struct model_table *next = table->view_count ? table->views[0] : table;
         rc = run_statement(
             e, put_command(e, next->view ? "DROP MATERIALIZED VIEW" : "DROP TABLE", next));
     }
@@ -618,9 +621,9 @@ static int drop_table(struct editor *e, const struct cli_restore_table *t)
 }
 
 static int check_rows_fit(const struct editor *e, const struct cli_restore_table *t,
-                          const struct base_table *table)
+                          const struct model_table *table)
 {
-    const int rc = node_load_check_tables(t->from, table, e->err);
+    const int rc = backup_load_check_tables(t->from, table, e->err);
     /* A new table can differ from the backup only in the user types, which it shares. */
     if (rc != BASE_OK && (t->state == CLI_RESTORE_MISSING || t->state == CLI_RESTORE_REPLACED))
         base_err_set(e->err, rc,
@@ -633,7 +636,7 @@ static int check_rows_fit(const struct editor *e, const struct cli_restore_table
 
 /* Creates the table or makes it ready for loading, and marks it. */
 static int prepare_table(struct editor *e, const struct cli_restore_table *t,
-                         struct base_table renamed)
+                         struct model_table renamed)
 {
     char text[MARK_SIZE], stage[40];
     snprintf(stage, sizeof stage, "%s" SINCE "%" PRId64,
@@ -658,7 +661,7 @@ static int prepare_table(struct editor *e, const struct cli_restore_table *t,
 
 static void warn_of_removal(const struct editor *e, const char *kind, struct base_slice name)
 {
-    char text[128 + BASE_INDEX_NAME_LEN_MAX];
+    char text[128 + MODEL_INDEX_NAME_LEN_MAX];
     snprintf(text, sizeof text, "the %s %.*s is not in the backup, so --overwrite drops it", kind,
              BASE_SLICE_ARG(name));
     e->warn(e->ctx, text);
@@ -666,10 +669,10 @@ static void warn_of_removal(const struct editor *e, const char *kind, struct bas
 
 /* Warns of the indexes and views of the table that `renamed` replaces, unless it has them too. */
 static void warn_of_later_objects(const struct editor *e, const struct cli_restore_table *t,
-                                  const struct base_table *renamed)
+                                  const struct model_table *renamed)
 {
-    const struct base_table *old = base_schema_table(e->schema, t->keyspace, t->name);
-    char text[2 * BASE_INDEX_NAME_LEN_MAX];
+    const struct model_table *old = model_schema_table(e->schema, t->keyspace, t->name);
+    char text[2 * MODEL_INDEX_NAME_LEN_MAX];
     for (size_t i = 0, at; old && i < old->index_count; i++) {
         for (at = 0; at < renamed->index_count; at++)
             if (base_slice_equal(renamed->indexes[at].name, old->indexes[i].name))
@@ -689,8 +692,8 @@ static void warn_of_later_objects(const struct editor *e, const struct cli_resto
 
 static int create_table(struct editor *e, const struct cli_restore_table *t)
 {
-    struct base_table renamed;
-    const struct base_table *table;
+    struct model_table renamed;
+    const struct model_table *table;
     if (t->state == CLI_RESTORE_LOADED)
         return BASE_OK;
     if (e->warn) {
@@ -720,7 +723,7 @@ static int clear_tables(struct editor *e)
     int rc = BASE_OK;
     for (const struct cli_restore_table *t = s->tables;
          rc == BASE_OK && t < s->tables + s->table_count; t++) {
-        const struct base_table *table = find_table(e, t);
+        const struct model_table *table = find_table(e, t);
         if (e->is_staging && table && !get_mark(table).len)
             rc = base_err_set(e->err, BASE_E_EXISTS,
                               "the restore needs the name of the table " CLI_RESTORE_NAME_FMT
@@ -738,11 +741,11 @@ static int clear_tables(struct editor *e)
 static int create_schema(struct editor *e)
 {
     const struct cli_restore_selection *s = e->selection;
-    int rc = node_topology_get(e->session, &e->arena, &e->topology, e->err);
+    int rc = admin_get_topology(e->session, &e->arena, &e->topology, e->err);
     /* What a guardrail can refuse comes first. So do all drops, because one table's index may have
      * the name of another's. */
     if (rc == BASE_OK && e->is_staging)
-        rc = node_load_replace_tables(e->session, &(struct base_table){0}, 0, e->err);
+        rc = backup_load_replace_tables(e->session, &(struct model_table){0}, 0, e->err);
     if (rc == BASE_OK)
         rc = clear_tables(e);
     for (size_t i = 0; rc == BASE_OK && i < s->keyspace_count; i++)
@@ -770,14 +773,14 @@ int cli_restore_create_schema(struct node_session *session,
 
 /* Turns `table`, a definition of the backup with its name in the target, into the final definition
  * of its staged table. */
-static int make_final_definition(struct editor *e, const struct base_table *staged,
-                                 struct base_table *table)
+static int make_final_definition(struct editor *e, const struct model_table *staged,
+                                 struct model_table *table)
 {
-    const struct base_table wanted = *table;
+    const struct model_table wanted = *table;
     if (node_assign_restored_id(&e->arena, table, staged->id) != BASE_OK ||
         replace_mark(e, &table->options.extensions, (struct base_slice){0}) != BASE_OK)
         return base_err_no_memory(e->err, NULL);
-    const struct base_table_options options = table->options;
+    const struct model_table_options options = table->options;
     *table = *staged;
     table->name = wanted.name;
     table->indexes = wanted.indexes;
@@ -788,10 +791,10 @@ static int make_final_definition(struct editor *e, const struct base_table *stag
 
 /* Writes the final definitions of `t` and its views to `out`. */
 static int describe_replacement(struct editor *e, const struct cli_restore_table *t,
-                                struct base_table *out)
+                                struct model_table *out)
 {
-    char text[2 * BASE_INDEX_NAME_LEN_MAX];
-    const struct base_table *staged = find_table(e, t);
+    char text[2 * MODEL_INDEX_NAME_LEN_MAX];
+    const struct model_table *staged = find_table(e, t);
     if (!is_loaded(e, staged) || !base_uuid_equal(staged->id, t->loaded_id))
         return base_err_set(e->err, BASE_E_CONFLICT, "it was changed meanwhile");
     int rc = rename_table(e, t, out);
@@ -802,7 +805,7 @@ static int describe_replacement(struct editor *e, const struct cli_restore_table
     if (rc == BASE_OK)
         rc = make_final_definition(e, staged, out);
     for (size_t i = 0; rc == BASE_OK && i < t->from->view_count; i++) {
-        struct base_table *view = &out[1 + i];
+        struct model_table *view = &out[1 + i];
         *view = *t->from->views[i];
         if (base_arena_copy(&e->arena, derive_name(t, view->name, text), &view->name) != BASE_OK)
             return base_err_no_memory(e->err, NULL);
@@ -816,7 +819,7 @@ static int describe_replacement(struct editor *e, const struct cli_restore_table
 static int replace_tables(struct editor *e)
 {
     const struct cli_restore_selection *s = e->selection;
-    struct base_table *tables =
+    struct model_table *tables =
         base_arena_alloc(&e->arena, s->backup->schema->table_count * sizeof *tables);
     size_t count = 0;
     int rc = tables ? cli_backup_check_cancelled(e->err) : base_err_no_memory(e->err, NULL);
@@ -824,7 +827,7 @@ static int replace_tables(struct editor *e)
         rc = name_table(e, &s->tables[i], describe_replacement(e, &s->tables[i], tables + count));
         count += 1 + s->tables[i].from->view_count;
     }
-    return rc == BASE_OK ? node_load_replace_tables(e->session, tables, count, e->err) : rc;
+    return rc == BASE_OK ? backup_load_replace_tables(e->session, tables, count, e->err) : rc;
 }
 
 int cli_restore_finish_tables(struct node_session *session,
@@ -857,13 +860,13 @@ int cli_restore_drop_staged(struct node_session *session,
 
 /* The check. */
 
-static int check_is_empty(struct editor *e, const struct base_table *table)
+static int check_is_empty(struct editor *e, const struct model_table *table)
 {
     struct node_read *read = NULL;
-    struct base_live_row row;
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_live_row row;
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.table_id = table->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.row_limit = 1;
     int rc = node_read_open(e->session, table, &cmd, BASE_CL_QUORUM, &read, e->err);
     const bool has_rows =
@@ -886,7 +889,7 @@ static int check_is_empty(struct editor *e, const struct base_table *table)
 static int find_state(struct editor *e, struct cli_restore_table *t)
 {
     const struct cli_restore_selection *s = e->selection;
-    const struct base_table *table = find_table(e, t);
+    const struct model_table *table = find_table(e, t);
     const bool is_finishing = is_loaded(e, find_table(e, &s->tables[s->table_count - 1]));
     if (!table)
         t->state = CLI_RESTORE_MISSING;

@@ -12,7 +12,7 @@ static struct base_slice split_name(const char *text, struct base_slice *table)
     return dot ? base_slice(text, (size_t)(dot - text)) : base_slice_str(text);
 }
 
-static void add_table(struct cli_restore_selection *s, const struct base_table *table)
+static void add_table(struct cli_restore_selection *s, const struct model_table *table)
 {
     for (size_t i = 0; i < s->table_count; i++)
         if (s->tables[i].from == table)
@@ -22,14 +22,14 @@ static void add_table(struct cli_restore_selection *s, const struct base_table *
 }
 
 /* Adds one table of the keyspace, or all of them if `table` is NULL. */
-static void add_keyspace(struct cli_restore_selection *s, const struct base_keyspace *keyspace,
-                         const struct base_table *table)
+static void add_keyspace(struct cli_restore_selection *s, const struct model_keyspace *keyspace,
+                         const struct model_table *table)
 {
     if (base_slice_equal(keyspace->name, CLI_RESTORE_AUTH_KEYSPACE)) {
-        s->roles = base_schema_table(s->backup->schema, keyspace->name, BASE_SLICE_LIT("roles"));
-        if (s->roles && base_table_column(s->roles, BASE_SLICE_LIT("id")))
-            s->grants = base_schema_table(s->backup->schema, keyspace->name,
-                                          BASE_SLICE_LIT("role_permissions"));
+        s->roles = model_schema_table(s->backup->schema, keyspace->name, BASE_SLICE_LIT("roles"));
+        if (s->roles && model_table_column(s->roles, BASE_SLICE_LIT("id")))
+            s->grants = model_schema_table(s->backup->schema, keyspace->name,
+                                           BASE_SLICE_LIT("role_permissions"));
         return;
     }
     struct cli_restore_keyspace *k = s->keyspaces;
@@ -47,13 +47,13 @@ static void add_keyspace(struct cli_restore_selection *s, const struct base_keys
 
 /* Reports that the backup lacks the table `text`, and lists the first tables of its keyspace. */
 static int report_missing_table(const struct cli_restore_selection *s,
-                                const struct base_keyspace *keyspace, const char *text,
+                                const struct model_keyspace *keyspace, const char *text,
                                 struct base_err *err)
 {
     char names[200] = "no tables", rest[32] = "";
     size_t len = 0, omitted_count = 0;
     for (size_t i = 0; i < keyspace->table_count; i++) {
-        const struct base_table *table = keyspace->tables[i];
+        const struct model_table *table = keyspace->tables[i];
         if (table->view)
             continue;
         if (omitted_count > 0 || len + strlen(", ") + table->name.len >= sizeof names)
@@ -72,12 +72,12 @@ static int report_missing_table(const struct cli_restore_selection *s,
 
 static int add_name(struct cli_restore_selection *s, const char *text, struct base_err *err)
 {
-    const struct base_schema *schema = s->backup->schema;
+    const struct model_schema *schema = s->backup->schema;
     struct base_slice name;
     const struct base_slice keyspace_name = split_name(text, &name);
-    const struct base_keyspace *keyspace = base_schema_keyspace(schema, keyspace_name);
-    const struct base_table *table =
-        keyspace && name.data ? base_schema_table(schema, keyspace->name, name) : NULL;
+    const struct model_keyspace *keyspace = model_schema_keyspace(schema, keyspace_name);
+    const struct model_table *table =
+        keyspace && name.data ? model_schema_table(schema, keyspace->name, name) : NULL;
     if (keyspace && name.data && !table)
         return report_missing_table(s, keyspace, text, err);
     if (!keyspace)
@@ -85,7 +85,7 @@ static int add_name(struct cli_restore_selection *s, const char *text, struct ba
                             "backup %s has no keyspace %.*s; check the name, or choose an older "
                             "backup with --backup",
                             s->backup->id, BASE_SLICE_ARG(keyspace_name));
-    if (base_keyspace_is_diagnostic(keyspace->name))
+    if (model_keyspace_is_diagnostic(keyspace->name))
         return base_err_set(err, BASE_E_INVALID,
                             "%s describes the activity of its cluster and cannot be restored",
                             text);
@@ -94,7 +94,7 @@ static int add_name(struct cli_restore_selection *s, const char *text, struct ba
             err, BASE_E_INVALID,
             "%s is a materialized view; restore its base table " CLI_RESTORE_NAME_FMT
             ", which brings the view back",
-            text, CLI_RESTORE_NAME_ARG(base_schema_table_by_id(schema, table->view->table_id)));
+            text, CLI_RESTORE_NAME_ARG(model_schema_table_by_id(schema, table->view->table_id)));
     add_keyspace(s, keyspace, table);
     return BASE_OK;
 }
@@ -109,13 +109,15 @@ static int apply_new_name(struct cli_restore_selection *s, const char *text, str
         table = keyspace;
         keyspace = k->name;
     }
-    if (!base_name_valid(keyspace) || (k->is_whole ? table.data != NULL : !base_name_valid(table)))
+    if (!model_name_valid(keyspace) ||
+        (k->is_whole ? table.data != NULL : !model_name_valid(table)))
         return base_err_set(err, BASE_E_INVALID,
                             "--as must be %s, with 1 to %d letters, digits and underscores in a "
                             "name, not \"%s\"",
-                            k->is_whole ? "KEYSPACE" : "[KEYSPACE.]TABLE", BASE_NAME_LEN_MAX, text);
+                            k->is_whole ? "KEYSPACE" : "[KEYSPACE.]TABLE", MODEL_NAME_LEN_MAX,
+                            text);
     if (base_slice_equal(keyspace, CLI_RESTORE_AUTH_KEYSPACE) ||
-        base_keyspace_is_diagnostic(keyspace))
+        model_keyspace_is_diagnostic(keyspace))
         return base_err_set(err, BASE_E_INVALID, "--as cannot name a system keyspace");
     k->name = keyspace;
     for (size_t i = 0; i < s->table_count; i++) {
@@ -125,11 +127,11 @@ static int apply_new_name(struct cli_restore_selection *s, const char *text, str
     return BASE_OK;
 }
 
-int cli_restore_select(const struct tools_backup *backup, char *const *names, size_t name_count,
+int cli_restore_select(const struct backup_set *backup, char *const *names, size_t name_count,
                        const char *new_name, struct base_arena *arena,
                        struct cli_restore_selection *s, struct base_err *err)
 {
-    const struct base_schema *schema = backup->schema;
+    const struct model_schema *schema = backup->schema;
     *s = (struct cli_restore_selection){
         .backup = backup,
         .has_new_name = new_name != NULL,
@@ -137,7 +139,7 @@ int cli_restore_select(const struct tools_backup *backup, char *const *names, si
         .tables = base_arena_alloc(arena, (schema->table_count + 1) * sizeof *s->tables)};
     int rc = s->keyspaces && s->tables ? BASE_OK : base_err_no_memory(err, "select the tables");
     for (size_t i = 0; rc == BASE_OK && name_count == 0 && i < schema->keyspace_count; i++)
-        if (!base_keyspace_is_diagnostic(schema->keyspaces[i].name))
+        if (!model_keyspace_is_diagnostic(schema->keyspaces[i].name))
             add_keyspace(s, &schema->keyspaces[i], NULL);
     for (size_t i = 0; rc == BASE_OK && i < name_count; i++)
         rc = add_name(s, names[i], err);

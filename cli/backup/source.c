@@ -7,10 +7,11 @@
 #include <limits.h>
 #include <stdio.h>
 
+#include "admin/admin.h"
+#include "admin/offline/offline.h"
+#include "backup/repository/write.h"
 #include "cli/core/http.h"
 #include "net/net.h"
-#include "backup/repository/write.h"
-#include "admin/offline/offline.h"
 
 enum {
     RESPONSE_SIZE_MAX = 64 << 20,
@@ -43,10 +44,10 @@ struct endpoint {
     struct request request;
 };
 
-/* The state of one worker of tools_backup_write(). */
+/* The state of one worker of backup_write(). */
 struct reader {
-    const struct tools_backup_file *file; /* to which `fd` or the piece belongs; may be NULL */
-    int fd;                               /* for a directory: the file that is being read, or -1 */
+    const struct backup_file *file; /* to which `fd` or the piece belongs; may be NULL */
+    int fd;                         /* for a directory: the file that is being read, or -1 */
     struct http http;
     struct request request; /* for a cluster: its response is the current piece of the file */
     uint64_t piece_offset;
@@ -60,7 +61,7 @@ struct cli_source {
     struct cli_member *members;
     struct endpoint *endpoints; /* of `members` */
     size_t member_count;
-    struct reader readers[TOOLS_BACKUP_WORKERS];
+    struct reader readers[BACKUP_WORKERS];
 };
 
 /* HTTP. */
@@ -302,7 +303,7 @@ static int open_directory(struct cli_source *s, struct base_err *err)
         return errno == ENOENT
                    ? base_err_set(err, BASE_E_NOTFOUND, "%s is not a data directory", dir)
                    : base_err_errno(err, "open", path);
-    const size_t member_count = tools_count_members(dir);
+    const size_t member_count = admin_count_members(dir);
     if (member_count > 1)
         return base_err_set(err, BASE_E_INVALID,
                             "%s belongs to one of the %zu members of a cluster; back up the whole "
@@ -385,10 +386,10 @@ static void run_on_directory(struct cli_source *s, const struct cli_source_comma
         count++;
     base_buf_reset(&m->response);
     m->rc = command->ignores_cancellation
-                ? node_admin(node_session_node(s->session), command->name, command->args, count,
-                             &m->response, &m->err)
-                : node_session_admin(s->session, command->name, command->args, count, &m->response,
-                                     &m->err);
+                ? admin_run(node_session_node(s->session), NULL, command->name, command->args,
+                            count, &m->response, &m->err)
+                : admin_run(node_session_node(s->session), s->session, command->name, command->args,
+                            count, &m->response, &m->err);
 }
 
 static int run_on_cluster(struct cli_source *s, const struct cli_source_command *command,
@@ -438,7 +439,7 @@ int cli_source_run(struct cli_source *source, const struct cli_source_command *c
 /* Files. */
 
 static int read_from_directory(struct cli_source *s, struct reader *reader, const char *id,
-                               const struct tools_backup_file *file, uint64_t offset, uint8_t *buf,
+                               const struct backup_file *file, uint64_t offset, uint8_t *buf,
                                size_t len, struct base_err *err)
 {
     if (reader->file != file) {
@@ -448,7 +449,7 @@ static int read_from_directory(struct cli_source *s, struct reader *reader, cons
             close(reader->fd);
         reader->fd = -1;
         reader->file = NULL;
-        const int rc = tools_open_file(path, &reader->fd, err);
+        const int rc = admin_open_file(path, &reader->fd, err);
         if (rc != BASE_OK)
             return rc;
         reader->file = file;
@@ -465,7 +466,7 @@ static int read_from_directory(struct cli_source *s, struct reader *reader, cons
 
 /* Fetches the piece that begins at `offset`. A timeout is not retried, because the node hangs. */
 static int fetch_piece(struct cli_source *s, struct reader *reader, const char *member_name,
-                       const char *id, const struct tools_backup_file *file, uint64_t offset,
+                       const char *id, const struct backup_file *file, uint64_t offset,
                        struct base_err *err)
 {
     struct request *r = &reader->request;
@@ -487,8 +488,8 @@ static int fetch_piece(struct cli_source *s, struct reader *reader, const char *
 }
 
 int cli_source_read(struct cli_source *source, size_t worker, const char *member_name,
-                    const char *id, const struct tools_backup_file *file, uint64_t offset,
-                    void *buf, size_t len, struct base_err *err)
+                    const char *id, const struct backup_file *file, uint64_t offset, void *buf,
+                    size_t len, struct base_err *err)
 {
     struct reader *reader = &source->readers[worker];
     const struct base_buf *piece = &reader->request.call.response_body;

@@ -39,10 +39,10 @@ struct cli_source_command {
  * their outcomes. Connections stay open between commands. Returns INTERRUPTED or a local error. */
 BASE_MUST int cli_source_run(struct cli_source *source, const struct cli_source_command *command,
                              struct base_err *err);
-/* Reads part of a file of a member's checkpoint `id`, as tools_backup_copy.read does. Calls with
+/* Reads part of a file of a member's checkpoint `id`, as backup_copy.read does. Calls with
  * different values of `worker` may overlap with each other and with cli_source_run(). */
 BASE_MUST int cli_source_read(struct cli_source *source, size_t worker, const char *member_name,
-                              const char *id, const struct tools_backup_file *file, uint64_t offset,
+                              const char *id, const struct backup_file *file, uint64_t offset,
                               void *buf, size_t len, struct base_err *err);
 
 #endif

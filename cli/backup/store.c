@@ -2,18 +2,18 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "backup/local/copy.h"
 #include "cli/backup/backup_private.h"
-#include "node/copy.h"
 #include "server/server.h"
 
 #define LOCK_RETRY_NS UINT64_C(500000000)
 
-int cli_backup_lock(struct tools_objects *dest, enum tools_backup_lock_kind kind,
-                    struct tools_backup_lock **out, struct base_err *err)
+int cli_backup_lock(struct backup_objects *dest, enum backup_lock_kind kind,
+                    struct backup_lock **out, struct base_err *err)
 {
     struct base_err cause = {0};
     for (bool is_first = true;; is_first = false) {
-        int rc = tools_backup_lock_acquire(dest, kind, out, &cause);
+        int rc = backup_lock_acquire(dest, kind, out, &cause);
         if (rc == BASE_E_BUSY && is_first)
             cli_backup_print_notice("waiting, because %s", cause.text);
         if (rc != BASE_E_BUSY || (rc = cli_backup_sleep(LOCK_RETRY_NS, &cause)) != BASE_OK) {
@@ -23,19 +23,19 @@ int cli_backup_lock(struct tools_objects *dest, enum tools_backup_lock_kind kind
     }
 }
 
-int cli_backup_lock_for_reading(struct tools_objects *dest, struct tools_backup_lock **out,
+int cli_backup_lock_for_reading(struct backup_objects *dest, struct backup_lock **out,
                                 struct base_err *err)
 {
     struct base_err cause = {0};
     *out = NULL;
-    int rc = tools_backup_check_repository(dest, &cause);
+    int rc = backup_check_repository(dest, &cause);
     if (rc == BASE_E_NOTFOUND) /* the caller reports which backup is missing */
         return BASE_OK;
     if (rc != BASE_OK) {
         base_err_copy(err, &cause);
         return rc;
     }
-    rc = cli_backup_lock(dest, TOOLS_BACKUP_LOCK_READ, out, &cause);
+    rc = cli_backup_lock(dest, BACKUP_LOCK_READ, out, &cause);
     if (rc != BASE_OK && (rc = cli_backup_check_cancelled(err)) == BASE_OK)
         cli_backup_print_notice("reading without a lock, so do not run prune meanwhile: %s",
                                 cause.text);
@@ -62,7 +62,7 @@ int cli_store_parse(const char *name, struct cli_store *out, struct base_err *er
                              out->is_database ? CLI_STORE_SUFFIX : "") >= (int)sizeof out->dir)
         return base_err_set(err, BASE_E_INVALID,
                             "the path of the data directory is empty or too long");
-    return node_check_directory_name(name, out->dir, err);
+    return backup_check_directory_name(name, out->dir, err);
 }
 
 static bool is_cancelled(void *ctx)
@@ -74,7 +74,7 @@ static bool is_cancelled(void *ctx)
 int cli_store_open(const struct cli_store *store, const struct cli_options *options,
                    struct node_session **out, struct base_err *err)
 {
-    struct node_config config = {.dir = store->dir, .services = server_services};
+    struct node_config config = {.dir = store->dir, .features = &server_features};
     struct node *node;
     *out = NULL;
     if (store->is_cluster) {

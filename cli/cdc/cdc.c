@@ -14,8 +14,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "cli/core/command.h"
 #include "cdc/events.h"
+#include "cli/core/command.h"
 #include "node/client.h"
 #include "server/server.h"
 
@@ -51,7 +51,7 @@ static bool test_stopping(void *ctx)
 
 static int open_directory(struct job *job, struct base_err *err)
 {
-    const struct node_config config = {.dir = job->dir, .services = server_services};
+    const struct node_config config = {.dir = job->dir, .features = &server_features};
     char store[PATH_MAX];
     snprintf(store, sizeof store, "%s/store", job->dir);
     if (access(store, F_OK) != 0) /* node_open would create it */
@@ -64,7 +64,7 @@ static int open_cluster(struct job *job, struct base_err *err)
     struct node_location location;
     const struct node_config config = {
         .location = &location,
-        .services = server_services,
+        .features = &server_features,
         .credentials = {.secret_file = cli_get_client_secret_file(job->options),
                         .ca = job->options->cacert,
                         .certificate = job->options->cert,
@@ -114,12 +114,12 @@ static int write_output(struct base_slice text, struct base_err *err)
     return BASE_OK;
 }
 
-static int print_event(struct job *job, struct node_events *feed, struct base_err *err)
+static int print_event(struct job *job, struct cdc_events *feed, struct base_err *err)
 {
     const bool is_json = job->options->json;
     base_buf_reset(&job->line);
-    int rc = node_events_format(feed, is_json ? BASE_EVENT_ENVELOPE : BASE_EVENT_SUMMARY,
-                                &job->line, err);
+    int rc = cdc_events_format(feed, is_json ? MODEL_EVENT_ENVELOPE : MODEL_EVENT_SUMMARY,
+                               &job->line, err);
     if (rc == BASE_OK && base_buf_put_u8(&job->line, '\n') != BASE_OK)
         rc = base_err_no_memory(err, "print event");
     if (rc == BASE_OK)
@@ -127,7 +127,7 @@ static int print_event(struct job *job, struct node_events *feed, struct base_er
     if (rc != BASE_OK || is_json)
         return rc;
     base_buf_reset(&job->resume);
-    return node_events_put_cursor(feed, &job->resume, err);
+    return cdc_events_put_cursor(feed, &job->resume, err);
 }
 
 /* Sleeps, unless a signal arrives or the reader of standard output goes away. */
@@ -143,12 +143,12 @@ static bool is_transient(int rc)
            rc == BASE_E_UNKNOWN;
 }
 
-static int print_events(struct job *job, struct node_events *feed, struct base_err *err)
+static int print_events(struct job *job, struct cdc_events *feed, struct base_err *err)
 {
     bool is_waiting = false;
     while (!is_stopping) {
-        const struct base_event *event;
-        int rc = node_events_next(feed, &event, err);
+        const struct model_event *event;
+        int rc = cdc_events_next(feed, &event, err);
         if (is_transient(rc) && !job->stops_at_end) {
             if (!is_waiting)
                 fprintf(stderr, "ringlet: %s; retrying\n", base_err_message(err, rc));
@@ -171,18 +171,18 @@ static int print_events(struct job *job, struct node_events *feed, struct base_e
 
 static int tail_feed(struct job *job, struct base_err *err)
 {
-    struct node_events *feed = NULL;
+    struct cdc_events *feed = NULL;
     struct base_slice cursor = job->cursor;
     int rc = BASE_OK;
     if (base_slice_equal(cursor, BASE_SLICE_LIT("now"))) {
-        rc = node_events_put_current_cursor(job->session, job->table, &job->resume, err);
+        rc = cdc_events_put_current_cursor(job->session, job->table, &job->resume, err);
         cursor = base_buf_view(&job->resume);
     }
     if (rc == BASE_OK)
-        rc = node_events_open(job->session, job->table, cursor, &feed, err);
+        rc = cdc_events_open(job->session, job->table, cursor, &feed, err);
     if (rc == BASE_OK)
         rc = print_events(job, feed, err);
-    node_events_close(feed);
+    cdc_events_close(feed);
     if (job->resume.len && !job->options->json)
         fprintf(stderr, "ringlet: to continue, use --from %.*s\n",
                 BASE_SLICE_ARG(base_buf_view(&job->resume)));
@@ -207,7 +207,7 @@ static int run_trim(struct job *job, struct base_err *err)
 {
     int rc = open_session(job, err);
     if (rc == BASE_OK)
-        rc = node_events_trim(job->session, job->table, job->cursor, err);
+        rc = cdc_events_trim(job->session, job->table, job->cursor, err);
     if (rc == BASE_OK && job->options->json)
         puts("{\"trimmed\": true}");
     else if (rc == BASE_OK)

@@ -7,20 +7,20 @@
  *
  * The row's "floor" is the latest write time at which target data yields to the source. Anything
  * later was written by another client during the copy. README.md explains the timestamps. */
+#include "cli/copy/copy_private.h"
 #include "model/row/cell_path.h"
 #include "model/row/multicell.h"
 #include "model/type/type.h"
-#include "cli/copy/copy_private.h"
 #include "node/client.h"
 
-#define TICKS_PER_US 10 /* resolution of base_list_position() */
+#define TICKS_PER_US 10 /* resolution of model_list_position() */
 
 /* Iterates over the cells of a span. The row has been validated when the span was made. */
 struct cursor {
-    struct base_cells cells;
+    struct model_cells cells;
     uint32_t left;
     bool valid;
-    struct base_cell cell;
+    struct model_cell cell;
 };
 
 struct column_copy {
@@ -28,12 +28,12 @@ struct column_copy {
     const struct cli_column_pair *pair;
     const struct cli_cell_span *source, *target;
     struct cli_row_overwrite *overwrite; /* NULL if the target was not read */
-    struct base_row_builder *out;
+    struct model_row_builder *out;
 };
 
 static void advance(struct cursor *c)
 {
-    c->valid = c->left > 0 && base_cells_next(&c->cells, &c->cell) > 0;
+    c->valid = c->left > 0 && model_cells_next(&c->cells, &c->cell) > 0;
     c->left -= c->valid;
 }
 
@@ -47,22 +47,22 @@ static struct cursor open_cursor(const struct cli_cell_span *span)
 /* Comparing cells. */
 
 /* Returns true if both write times are known. A cassandra:// side does not report all of them. */
-static bool are_write_times_known(const struct base_cell *a, const struct base_cell *b)
+static bool are_write_times_known(const struct model_cell *a, const struct model_cell *b)
 {
-    return a->ts != BASE_TS_UNKNOWN && b->ts != BASE_TS_UNKNOWN;
+    return a->ts != MODEL_TS_UNKNOWN && b->ts != MODEL_TS_UNKNOWN;
 }
 
 /* Returns true if neither cell expires, or both do within CLI_COPY_EXPIRY_SLACK_S of each other. */
-static bool have_same_expiry(const struct base_cell *a, const struct base_cell *b)
+static bool have_same_expiry(const struct model_cell *a, const struct model_cell *b)
 {
-    if (!(a->flags & b->flags & BASE_CELL_EXPIRING))
-        return !((a->flags | b->flags) & BASE_CELL_EXPIRING);
+    if (!(a->flags & b->flags & MODEL_CELL_EXPIRING))
+        return !((a->flags | b->flags) & MODEL_CELL_EXPIRING);
     return a->local_s - b->local_s <= CLI_COPY_EXPIRY_SLACK_S &&
            b->local_s - a->local_s <= CLI_COPY_EXPIRY_SLACK_S;
 }
 
 /* Returns true if the target's cell has the source's value and expiry, and is not older. */
-static bool is_copy_of(const struct base_cell *target, const struct base_cell *source)
+static bool is_copy_of(const struct model_cell *target, const struct model_cell *source)
 {
     return base_slice_equal(source->value, target->value) &&
            base_slice_equal(source->path_original, target->path_original) &&
@@ -71,18 +71,18 @@ static bool is_copy_of(const struct base_cell *target, const struct base_cell *s
 }
 
 /* Sets over->retimed if the write times of two otherwise equal cells differ. */
-static void note_write_time(const struct base_cell *source, const struct base_cell *target,
+static void note_write_time(const struct model_cell *source, const struct model_cell *target,
                             struct cli_row_overwrite *overwrite)
 {
     overwrite->has_later_time |= are_write_times_known(source, target) && source->ts != target->ts;
 }
 
-static bool expires_by(const struct base_cell *cell, int64_t time_s)
+static bool expires_by(const struct model_cell *cell, int64_t time_s)
 {
-    return cell->flags & BASE_CELL_EXPIRING && cell->local_s <= time_s;
+    return cell->flags & MODEL_CELL_EXPIRING && cell->local_s <= time_s;
 }
 
-bool cli_cell_needs_write(const struct base_cell *source, const struct base_cell *target,
+bool cli_cell_needs_write(const struct model_cell *source, const struct model_cell *target,
                           struct cli_row_overwrite *overwrite)
 {
     if (!target) /* It may have expired between the two reads. */
@@ -96,7 +96,7 @@ bool cli_cell_needs_write(const struct base_cell *source, const struct base_cell
     return !keeps_target;
 }
 
-bool cli_cell_needs_delete(const struct base_cell *target, struct cli_row_overwrite *overwrite)
+bool cli_cell_needs_delete(const struct model_cell *target, struct cli_row_overwrite *overwrite)
 {
     if (!overwrite->deletes || expires_by(target, overwrite->now_s + CLI_COPY_EXPIRY_SLACK_S))
         return false;
@@ -109,31 +109,31 @@ bool cli_cell_needs_delete(const struct base_cell *target, struct cli_row_overwr
 int64_t cli_row_write_time(const struct cli_row_copy *copy,
                            const struct cli_row_overwrite *overwrite, int64_t ts)
 {
-    ts = ts == BASE_TS_UNKNOWN ? copy->default_us : ts;
+    ts = ts == MODEL_TS_UNKNOWN ? copy->default_us : ts;
     return overwrite && overwrite->raises_timestamps && ts <= overwrite->floor
                ? overwrite->floor + 1
                : ts;
 }
 
 /* Appends the cell under the target's column id, and records its write time in copy->written_us. */
-static int put_cell(const struct column_copy *c, struct base_cell cell)
+static int put_cell(const struct column_copy *c, struct model_cell cell)
 {
     cell.column = c->pair->to;
     c->copy->written_us = cell.ts > c->copy->written_us ? cell.ts : c->copy->written_us;
-    return base_row_put_cell(c->out, &cell);
+    return model_row_put_cell(c->out, &cell);
 }
 
 /* Appends a cell of the source. A list element gets a new path after all earlier ones, because CQL
  * neither reports nor accepts the paths of a list. */
-static int put_value(const struct column_copy *c, struct base_cell cell)
+static int put_value(const struct column_copy *c, struct model_cell cell)
 {
     struct cli_row_copy *copy = c->copy;
     cell.ts = cli_row_write_time(copy, c->overwrite, cell.ts);
     if (c->pair->is_list) {
-        const struct base_uuid position = base_list_position(++copy->list_ticks, copy->list_node);
+        const struct base_uuid position = model_list_position(++copy->list_ticks, copy->list_node);
         base_buf_reset(&copy->scratch);
-        int rc = base_path_put(c->pair->type, base_slice(position.b, sizeof position.b),
-                               &copy->scratch, NULL, NULL);
+        int rc = model_path_put(c->pair->type, base_slice(position.b, sizeof position.b),
+                                &copy->scratch, NULL, NULL);
         if (rc != BASE_OK)
             return rc;
         cell.path = base_buf_view(&copy->scratch);
@@ -143,15 +143,15 @@ static int put_value(const struct column_copy *c, struct base_cell cell)
 }
 
 /* Appends a tombstone for one element, or for the whole column if `element` is NULL. */
-static int put_tombstone(const struct column_copy *c, const struct base_cell *element, int64_t ts)
+static int put_tombstone(const struct column_copy *c, const struct model_cell *element, int64_t ts)
 {
-    struct base_cell cell = {
-        .ts = ts, .local_s = c->copy->now_us / 1000000, .flags = BASE_CELL_DEAD};
+    struct model_cell cell = {
+        .ts = ts, .local_s = c->copy->now_us / 1000000, .flags = MODEL_CELL_DEAD};
     if (element) {
         cell.path = element->path;
         cell.path_original = element->path_original;
     } else if (c->pair->is_multicell) {
-        cell.flags = BASE_CELL_COMPLEX_DELETION;
+        cell.flags = MODEL_CELL_COMPLEX_DELETION;
     }
     return put_cell(c, cell);
 }
@@ -228,7 +228,7 @@ static bool find_surplus_element(struct cursor *s, struct cursor *t,
 static bool must_keep_list(const struct column_copy *c)
 {
     struct cursor s = open_cursor(c->source), t = open_cursor(c->target);
-    int64_t newest = BASE_TS_UNKNOWN; /* latest write time of the surplus elements */
+    int64_t newest = MODEL_TS_UNKNOWN; /* latest write time of the surplus elements */
     for (; find_surplus_element(&s, &t, c->overwrite); advance(&t))
         newest = t.cell.ts > newest ? t.cell.ts : newest;
     if (!c->overwrite->deletes)
@@ -239,17 +239,17 @@ static bool must_keep_list(const struct column_copy *c)
 }
 
 /* Makes the next new list element sort after `element` of the target. */
-static int skip_past_element(const struct column_copy *c, const struct base_cell *element)
+static int skip_past_element(const struct column_copy *c, const struct model_cell *element)
 {
     struct cli_row_copy *copy = c->copy;
     struct base_slice bytes;
     struct base_uuid position;
     base_buf_reset(&copy->scratch);
-    int rc = base_path_get(c->pair->type, element, &copy->scratch, &bytes, NULL);
+    int rc = model_path_get(c->pair->type, element, &copy->scratch, &bytes, NULL);
     if (rc != BASE_OK || bytes.len != sizeof position.b)
         return rc == BASE_OK ? BASE_E_CORRUPT : rc;
     memcpy(position.b, bytes.data, sizeof position.b);
-    const int64_t ticks = base_list_position_ticks(position);
+    const int64_t ticks = model_list_position_ticks(position);
     copy->list_ticks = ticks > copy->list_ticks ? ticks : copy->list_ticks;
     return BASE_OK;
 }
@@ -275,7 +275,7 @@ static int merge_list(const struct column_copy *c)
 }
 
 int cli_column_copy(struct cli_row_copy *copy, const struct cli_column_pair *pair,
-                    struct cli_row_overwrite *overwrite, struct base_row_builder *out)
+                    struct cli_row_overwrite *overwrite, struct model_row_builder *out)
 {
     const struct column_copy c = {
         copy, pair, &copy->spans[pair->from], &copy->target_spans[pair->to], overwrite, out};
@@ -286,7 +286,7 @@ int cli_column_copy(struct cli_row_copy *copy, const struct cli_column_pair *pai
         copy->list_ticks = now_ticks > copy->list_ticks ? now_ticks : copy->list_ticks;
     }
     if (!c.target->count ||
-        (c.target->newest != BASE_TS_UNKNOWN && c.target->newest < c.source->oldest))
+        (c.target->newest != MODEL_TS_UNKNOWN && c.target->newest < c.source->oldest))
         return replace_column(&c);
     return pair->is_list ? merge_list(&c) : merge_by_path(&c);
 }

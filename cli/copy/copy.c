@@ -10,15 +10,15 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "backup/local/copy.h"
 #include "base/checksum.h"
 #include "base/consistency.h"
-#include "model/type/type.h"
 #include "cli/copy/copy.h"
 #include "cli/copy/copy_private.h"
 #include "cli/core/command.h"
 #include "cli/core/wait.h"
+#include "model/type/type.h"
 #include "node/client.h"
-#include "node/copy.h"
 #include "server/server.h"
 
 #define PAUSE_US 200000 /* between two passes */
@@ -28,7 +28,7 @@ struct job {
     const struct cli_options *options;
     struct cli_side from, to;
     struct cli_names names;
-    struct base_schema *initial_target_schema; /* the target's schema at the start of this run */
+    struct model_schema *initial_target_schema; /* the target's schema at the start of this run */
     const char *from_secret, *to_secret;
     unsigned jobs; /* number of worker threads */
     int consistency;
@@ -57,7 +57,7 @@ static void handle_interrupt(int signal)
 static int check_directory(const char *name, bool must_exist, struct base_err *err)
 {
     char store[PATH_MAX];
-    const int rc = node_check_directory_name(name, name, err);
+    const int rc = backup_check_directory_name(name, name, err);
     if (rc != BASE_OK)
         return rc;
     if (cli_is_database_file(name))
@@ -78,7 +78,7 @@ static int open_side(const struct job *job, struct cli_side *side, const char *s
     struct node_location location;
     struct node_config config = {
         .dir = side->name,
-        .services = server_services,
+        .features = &server_features,
         .credentials = {.secret_file = secret,
                         .ca = job->options->cacert,
                         .certificate = job->options->cert,
@@ -136,7 +136,7 @@ static void read_progress_file(const struct job *job, struct cli_table_copy *cop
     char line[256];
     size_t len = strlen(copy->name);
     if (!job->state ||
-        !base_schema_table(job->initial_target_schema, copy->source->keyspace, copy->source->name))
+        !model_schema_table(job->initial_target_schema, copy->source->keyspace, copy->source->name))
         return; /* A newly created table is empty, whatever an earlier run recorded. */
     rewind(job->state);
     while (fgets(line, sizeof line, job->state)) {
@@ -246,21 +246,21 @@ static int verify_table(const struct job *job, struct cli_table_copy *copy, stru
 
 /* Returns true if the target must be read before it is written. Counters and list elements are not
  * idempotent: writing them a second time adds them again. */
-static bool needs_comparison(const struct job *job, const struct base_table *source)
+static bool needs_comparison(const struct job *job, const struct model_table *source)
 {
     bool has_lists = false;
     for (size_t i = 0; i < source->column_count; i++) {
-        const struct base_type *type = source->columns[i].type;
-        has_lists |= type->kind == BASE_TYPE_LIST && base_type_is_multicell(type);
+        const struct model_type *type = source->columns[i].type;
+        has_lists |= type->kind == MODEL_TYPE_LIST && model_type_is_multicell(type);
     }
-    return job->follows || has_lists || base_table_has_counters(source);
+    return job->follows || has_lists || model_table_has_counters(source);
 }
 
 /* Copies one table, creates its indexes and views, verifies it, and adds its counts to `pass`. */
-static int copy_table(struct job *job, const struct base_table *source, struct pass *pass,
+static int copy_table(struct job *job, const struct model_table *source, struct pass *pass,
                       struct base_err *err)
 {
-    char name[2 * BASE_NAME_LEN_MAX + 2];
+    char name[2 * MODEL_NAME_LEN_MAX + 2];
     struct cli_table_copy copy = {
         .from = &job->from,
         .to = &job->to,
@@ -278,10 +278,10 @@ static int copy_table(struct job *job, const struct base_table *source, struct p
     };
     snprintf(name, sizeof name, "%.*s.%.*s", BASE_SLICE_ARG(source->keyspace),
              BASE_SLICE_ARG(source->name));
-    struct base_schema *schema = node_schema(job->to.node);
-    if (base_table_has_counters(source) &&
-        !base_schema_table(schema, source->keyspace, source->name)) {
-        base_schema_release(schema);
+    struct model_schema *schema = node_schema(job->to.node);
+    if (model_table_has_counters(source) &&
+        !model_schema_table(schema, source->keyspace, source->name)) {
+        model_schema_release(schema);
         if (pass->number == 1)
             fprintf(stderr, "skipping %s: %s does not support counter tables\n", name,
                     job->to.name);
@@ -306,7 +306,7 @@ static int copy_table(struct job *job, const struct base_table *source, struct p
         rc = verify_table(job, &copy, err);
     if (rc == BASE_OK)
         rc = collect_caveats(job, &copy, err);
-    base_schema_release(schema);
+    model_schema_release(schema);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "%s", name);
     print_table_result(job, &copy, pass);
@@ -324,17 +324,17 @@ static int copy_table(struct job *job, const struct base_table *source, struct p
 /* Performs one pass: copies the schema and then every selected table. */
 static int run_pass(struct job *job, struct pass *pass, struct base_err *err)
 {
-    struct base_schema *schema = node_schema(job->from.node);
+    struct model_schema *schema = node_schema(job->from.node);
     int rc = cli_copy_schema(&job->from, &job->to, &job->names, err);
     job->different = 0;
     base_buf_reset(&job->caveats);
     for (size_t k = 0; rc == BASE_OK && k < schema->keyspace_count; k++) {
-        const struct base_keyspace *keyspace = &schema->keyspaces[k];
+        const struct model_keyspace *keyspace = &schema->keyspaces[k];
         for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
             if (cli_copy_is_table_selected(&job->names, keyspace->tables[i]))
                 rc = copy_table(job, keyspace->tables[i], pass, err);
     }
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 
@@ -411,7 +411,7 @@ static int run(struct job *job, struct base_err *err)
     if (rc == BASE_OK) {
         job->initial_target_schema = node_schema(job->to.node);
         rc = job->follows ? follow_source(job, err) : copy_once(job, err);
-        base_schema_release(job->initial_target_schema);
+        model_schema_release(job->initial_target_schema);
     }
     cli_written_free(job->written);
     cli_written_free(job->attempts);

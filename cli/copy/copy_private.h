@@ -14,8 +14,8 @@
 #include "model/row/row.h"
 #include "model/schema/schema.h"
 
-struct base_live_row;
-struct base_read;
+struct model_live_row;
+struct model_read;
 struct node;
 struct node_read;
 struct node_session;
@@ -38,31 +38,31 @@ struct cli_names {
  *
  * Returns true if `names` selects the table. Materialized views are never selected, because the
  * target rebuilds their rows from the base table. */
-bool cli_copy_is_table_selected(const struct cli_names *names, const struct base_table *table);
+bool cli_copy_is_table_selected(const struct cli_names *names, const struct model_table *table);
 /* Creates the selected keyspaces, types and tables that the target lacks. Returns NOTFOUND if a
  * name does not exist at the source. */
 BASE_MUST int cli_copy_schema(const struct cli_side *from, const struct cli_side *to,
                               const struct cli_names *names, struct base_err *err);
 /* Creates the indexes and materialized views of `table` that the target lacks. One that cannot be
  * created is reported on stderr and skipped. */
-void cli_copy_indexes(const struct cli_side *to, const struct base_table *table);
+void cli_copy_indexes(const struct cli_side *to, const struct model_table *table);
 /* Finds the table in `schema` that has the same name as `table`. Returns EXISTS if it is missing or
  * has different columns. */
-BASE_MUST int cli_copy_find_target_table(const struct base_schema *schema,
-                                         const struct base_table *table,
-                                         const struct base_table **out, struct base_err *err);
+BASE_MUST int cli_copy_find_target_table(const struct model_schema *schema,
+                                         const struct model_table *table,
+                                         const struct model_table **out, struct base_err *err);
 /* Prints a warning if SQL sees the columns of the two tables in different orders. */
-void cli_copy_check_column_order(const struct cli_side *to, const struct base_table *source,
-                                 const struct base_table *target);
+void cli_copy_check_column_order(const struct cli_side *to, const struct model_table *source,
+                                 const struct model_table *target);
 /* Stores the SQL definition of `source` with a target that has none. Prints a warning if the target
  * cannot store it or has another. */
-void cli_copy_definition(const struct cli_side *to, const struct base_table *source,
-                         const struct base_table *target);
+void cli_copy_definition(const struct cli_side *to, const struct model_table *source,
+                         const struct model_table *target);
 /* Prints a warning if `target` has a table that may belong to the same SQL name as `source`. */
-void cli_copy_check_namesakes(const struct base_schema *target, const struct base_table *source);
+void cli_copy_check_namesakes(const struct model_schema *target, const struct model_table *source);
 /* Prints a warning if the two tables have different default TTLs. */
-void cli_copy_check_default_ttl(const struct cli_side *to, const struct base_table *source,
-                                const struct base_table *target);
+void cli_copy_check_default_ttl(const struct cli_side *to, const struct model_table *source,
+                                const struct model_table *target);
 
 /* CQL conveys an expiry as the remaining TTL in whole seconds, so a copy can expire later than its
  * original by the rounding and the latency. Expiries within this many seconds count as equal. */
@@ -83,19 +83,19 @@ enum cli_copy_caveat {
 
 /* Row conversion (row.c). */
 struct cli_column_pair { /* a non-key column and its ids at the source and the target */
-    const struct base_type *type;
+    const struct model_type *type;
     uint32_t from, to;
     bool is_multicell;
     bool is_list; /* a multi-cell list */
 };
 struct cli_cell_span { /* the cells of one column in the current row, starting at `at` */
-    struct base_cells at;
+    struct model_cells at;
     uint32_t count;
-    int64_t oldest, newest; /* write times; BASE_TS_UNKNOWN if not reported */
+    int64_t oldest, newest; /* write times; MODEL_TS_UNKNOWN if not reported */
 };
 /* The state of converting rows of the source table to mutations of the target table `to`. */
 struct cli_row_copy {
-    const struct base_table *to;
+    const struct model_table *to;
     int64_t now_us;
     struct cli_column_pair *pairs; /* sorted by `to` */
     size_t pair_count;
@@ -107,14 +107,14 @@ struct cli_row_copy {
     struct base_buf row, scratch; /* `row` holds the row being built. */
     int64_t written_us;           /* the latest write time in the last row appended */
     int64_t default_us;           /* the write time for cells of the current row that have none */
-    int64_t list_ticks;   /* the position of the last list element written (base_list_position) */
+    int64_t list_ticks;   /* the position of the last list element written (model_list_position) */
     uint8_t list_node[8]; /* random node bytes for the timeuuid paths of new list elements */
     uint64_t caveats[CLI_CAVEAT_COUNT]; /* numbers of affected rows */
 };
 /* Prepares the conversion of rows of `from` to rows of `to`. The tables must have the same column
  * names. Call cli_row_copy_fini() afterwards, even if this returns NOMEM. */
-BASE_MUST int cli_row_copy_init(struct cli_row_copy *copy, const struct base_table *from,
-                                const struct base_table *to, int64_t now_us, struct base_err *err);
+BASE_MUST int cli_row_copy_init(struct cli_row_copy *copy, const struct model_table *from,
+                                const struct model_table *to, int64_t now_us, struct base_err *err);
 void cli_row_copy_fini(struct cli_row_copy *copy);
 /* The existing row at the target and the rules for overwriting it (see README.md). */
 struct cli_row_overwrite {
@@ -140,17 +140,17 @@ BASE_MUST int cli_row_copy_delete(struct cli_row_copy *copy, struct base_slice p
                                   struct base_buf *out, bool *put, struct base_err *err);
 /* Adds a checksum of the row's key and values to *sum. Write times are ignored, so rows with equal
  * values have equal checksums on both sides. `statics` includes the static columns. */
-BASE_MUST int cli_row_add_checksum(const struct base_table *table, const struct base_live_row *live,
-                                   bool statics, struct base_buf *scratch, uint64_t *sum,
-                                   struct base_err *err);
+BASE_MUST int cli_row_add_checksum(const struct model_table *table,
+                                   const struct model_live_row *live, bool statics,
+                                   struct base_buf *scratch, uint64_t *sum, struct base_err *err);
 
 /* Cells of one column (column.c). */
 /* Returns true if `source` must be written. `target` is the cell with the same path, or NULL.
  * Sets over->kept or over->retimed if a difference remains. */
-bool cli_cell_needs_write(const struct base_cell *source, const struct base_cell *target,
+bool cli_cell_needs_write(const struct model_cell *source, const struct model_cell *target,
                           struct cli_row_overwrite *overwrite);
 /* Returns true if `target`, which the source lacks, must be deleted. May set over->kept. */
-bool cli_cell_needs_delete(const struct base_cell *target, struct cli_row_overwrite *overwrite);
+bool cli_cell_needs_delete(const struct model_cell *target, struct cli_row_overwrite *overwrite);
 /* Returns the timestamp for the copy of a cell that was written at `ts`. `overwrite` may be
  * NULL. */
 int64_t cli_row_write_time(const struct cli_row_copy *copy,
@@ -159,7 +159,7 @@ int64_t cli_row_write_time(const struct cli_row_copy *copy,
  * copy->spans and copy->there describe them. The column must not be a counter. Can fail with
  * CORRUPT, NOMEM or LIMIT. */
 BASE_MUST int cli_column_copy(struct cli_row_copy *copy, const struct cli_column_pair *pair,
-                              struct cli_row_overwrite *overwrite, struct base_row_builder *out);
+                              struct cli_row_overwrite *overwrite, struct model_row_builder *out);
 
 /* The set of rows that this run wrote to the target with a timestamp at or after its start, and the
  * latest such timestamp of each (written.c). An entry takes 16 bytes. Thread-safe. */
@@ -170,17 +170,17 @@ void cli_written_free(struct cli_written *written);
 /* Returns the row's floor: the latest timestamp recorded for it, or else the microsecond before the
  * run started. Target data up to the floor yields to the source. An empty `ckey` denotes the static
  * row. */
-int64_t cli_written_floor(struct cli_written *written, const struct base_table *table,
+int64_t cli_written_floor(struct cli_written *written, const struct model_table *table,
                           struct base_slice pkey, struct base_slice ckey);
 /* Records that the row is written with timestamp `ts`, unless `ts` precedes the run. Call this
  * before sending the write. Can fail with LIMIT or NOMEM. */
-BASE_MUST int cli_written_record(struct cli_written *written, const struct base_table *table,
+BASE_MUST int cli_written_record(struct cli_written *written, const struct model_table *table,
                                  struct base_slice pkey, struct base_slice ckey, int64_t ts,
                                  struct base_err *err);
 /* Records that the row was found different, and returns in *repeated whether it had been recorded
  * before. `attempts` must be a separate set that is used only for this function. Can fail with
  * LIMIT or NOMEM. */
-BASE_MUST int cli_written_add_attempt(struct cli_written *attempts, const struct base_table *table,
+BASE_MUST int cli_written_add_attempt(struct cli_written *attempts, const struct model_table *table,
                                       struct base_slice pkey, struct base_slice ckey,
                                       bool *repeated, struct base_err *err);
 
@@ -194,7 +194,7 @@ enum cli_copy_mode {
 /* The options and the progress of copying one table, shared by the worker threads. */
 struct cli_table_copy {
     const struct cli_side *from, *to;
-    const struct base_table *source, *target;
+    const struct model_table *source, *target;
     const char *name; /* KEYSPACE.TABLE */
     unsigned jobs;    /* number of worker threads */
     int consistency;
@@ -247,7 +247,7 @@ BASE_MUST int cli_copy_count_mutation(struct cli_copy_worker *w, struct base_err
 
 /* Compares the token range that the reads `from` and `to` select, and queues mutations for the
  * differences. With CLI_COPY_CHECK it only counts them (difference.c). */
-BASE_MUST int cli_copy_differences(struct cli_copy_worker *w, const struct base_read *from,
-                                   const struct base_read *to, struct base_err *err);
+BASE_MUST int cli_copy_differences(struct cli_copy_worker *w, const struct model_read *from,
+                                   const struct model_read *to, struct base_err *err);
 
 #endif

@@ -3,15 +3,15 @@
  *
  * A row's "floor" is the latest write time at which target data yields to the source. It is just
  * before the start of the copy, unless the copy has since written the row (README.md). */
+#include "cli/copy/copy_private.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
-#include "cli/copy/copy_private.h"
 #include "node/client.h"
 
 struct side {
     struct node_read *read;
-    struct base_live_row live; /* the next row; pkey is empty at the end */
+    struct model_live_row live; /* the next row; pkey is empty at the end */
 };
 
 /* Consecutive target rows to be deleted. They get one range tombstone instead of one tombstone
@@ -34,7 +34,7 @@ struct comparison {
     struct base_err *err;
 };
 
-static int compare_keys(const struct base_live_row *a, const struct base_live_row *b)
+static int compare_keys(const struct model_live_row *a, const struct model_live_row *b)
 {
     if (!a->pkey.len || !b->pkey.len) /* the end sorts after every row */
         return (a->pkey.len == 0) - (b->pkey.len == 0);
@@ -43,10 +43,10 @@ static int compare_keys(const struct base_live_row *a, const struct base_live_ro
 }
 
 /* Computes the checksum of the values of a row, or of the static row if `ckey` is empty. */
-static int checksum_row(struct comparison *c, const struct base_table *table,
+static int checksum_row(struct comparison *c, const struct model_table *table,
                         struct base_slice ckey, struct base_slice row, uint64_t *sum)
 {
-    struct base_live_row live = {.pkey = c->pkey, .ckey = ckey};
+    struct model_live_row live = {.pkey = c->pkey, .ckey = ckey};
     *(ckey.len ? &live.row : &live.static_row) = row;
     *sum = 0;
     return cli_row_add_checksum(table, &live, !ckey.len, &c->values, sum, c->err);
@@ -54,7 +54,7 @@ static int checksum_row(struct comparison *c, const struct base_table *table,
 
 /* Counts a differing row and adds it to the pass's checksum, which shows whether two passes found
  * the same differences. */
-static int count_difference(struct comparison *c, const struct base_table *table,
+static int count_difference(struct comparison *c, const struct model_table *table,
                             struct base_slice ckey, struct base_slice row)
 {
     uint64_t sum;
@@ -157,15 +157,15 @@ static int end_deletion_run(struct comparison *c)
     if (deletion_run->count == 0)
         return rc;
     if (deletion_run->count > 1) {
-        deletion_run->first.data[deletion_run->first.len - 1] = BASE_KEY_BEFORE;
-        deletion_run->last.data[deletion_run->last.len - 1] = BASE_KEY_AFTER;
-        const struct base_range_deletion range = {
+        deletion_run->first.data[deletion_run->first.len - 1] = MODEL_KEY_BEFORE;
+        deletion_run->last.data[deletion_run->last.len - 1] = MODEL_KEY_AFTER;
+        const struct model_range_deletion range = {
             .lo = base_buf_view(&deletion_run->first),
             .hi = base_buf_view(&deletion_run->last),
             .deletion = {w->copy->began_us - 1, w->copy->now_us / 1000000}};
         w->mutations.len = deletion_run->at;
-        rc = base_mutation_put(&w->mutations, w->copy->target->id, c->pkey, BASE_DELETION_NONE,
-                               (struct base_slice){0}, &range, 1, NULL, 0);
+        rc = model_mutation_put(&w->mutations, w->copy->target->id, c->pkey, MODEL_DELETION_NONE,
+                                (struct base_slice){0}, &range, 1, NULL, 0);
     }
     deletion_run->count = 0;
     return rc == BASE_OK ? cli_copy_count_mutation(w, c->err)
@@ -194,17 +194,17 @@ static int extend_deletion_run(struct comparison *c, struct base_slice ckey, siz
 static int delete_partition(struct comparison *c)
 {
     struct cli_copy_worker *w = c->w;
-    const struct base_deletion before = {w->copy->began_us - 1, w->copy->now_us / 1000000};
+    const struct model_deletion before = {w->copy->began_us - 1, w->copy->now_us / 1000000};
     c->is_partition_deleted = true;
-    int rc = base_mutation_put(&w->mutations, w->copy->target->id, c->pkey, before,
-                               (struct base_slice){0}, NULL, 0, NULL, 0);
+    int rc = model_mutation_put(&w->mutations, w->copy->target->id, c->pkey, before,
+                                (struct base_slice){0}, NULL, 0, NULL, 0);
     return rc == BASE_OK ? cli_copy_count_mutation(w, c->err)
                          : base_err_set(c->err, rc, "delete partition: %s", base_err_describe(rc));
 }
 
 /* Deletes a row that only the target has, as part of a range or partition tombstone where possible.
  * With CLI_COPY_CHECK it only counts the difference. */
-static int delete_row(struct comparison *c, const struct base_live_row *live)
+static int delete_row(struct comparison *c, const struct model_live_row *live)
 {
     struct cli_copy_worker *w = c->w;
     struct cli_table_copy *copy = w->copy;
@@ -239,8 +239,8 @@ static int delete_row(struct comparison *c, const struct base_live_row *live)
 
 /* Starts the next partition of either side and copies its static row. Does nothing if the current
  * partition continues. */
-static int enter_partition(struct comparison *c, const struct base_live_row *from,
-                           const struct base_live_row *to)
+static int enter_partition(struct comparison *c, const struct model_live_row *from,
+                           const struct model_live_row *to)
 {
     const bool is_at_source =
         from->pkey.len && (!to->pkey.len || base_slice_compare(from->pkey, to->pkey) <= 0);
@@ -267,7 +267,7 @@ static int enter_partition(struct comparison *c, const struct base_live_row *fro
 /* Reads both sides in step, and handles each row that either of them has. */
 static int compare_all(struct comparison *c)
 {
-    struct base_live_row *from = &c->from.live, *to = &c->to.live;
+    struct model_live_row *from = &c->from.live, *to = &c->to.live;
     int rc = node_read_next(c->from.read, from, c->err);
     if (rc == BASE_OK)
         rc = node_read_next(c->to.read, to, c->err);
@@ -291,17 +291,17 @@ static int compare_all(struct comparison *c)
 }
 
 /* Returns true if the table has clustering columns and they all sort in the same direction. */
-static bool can_delete_ranges(const struct base_table *table)
+static bool can_delete_ranges(const struct model_table *table)
 {
-    const struct base_column *clustering = &table->columns[table->partition_key_count];
+    const struct model_column *clustering = &table->columns[table->partition_key_count];
     bool same = table->clustering_count > 0;
     for (size_t i = 1; i < table->clustering_count && same; i++)
         same = clustering[i].descending == clustering[0].descending;
     return same;
 }
 
-int cli_copy_differences(struct cli_copy_worker *w, const struct base_read *from,
-                         const struct base_read *to, struct base_err *err)
+int cli_copy_differences(struct cli_copy_worker *w, const struct model_read *from,
+                         const struct model_read *to, struct base_err *err)
 {
     const struct cli_table_copy *copy = w->copy;
     struct comparison c = {

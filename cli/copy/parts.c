@@ -8,10 +8,10 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "cli/copy/copy_private.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
-#include "cli/copy/copy_private.h"
 #include "node/client.h"
 
 #define WRITE_BYTES ((size_t)256 << 10) /* flush above this many bytes */
@@ -35,13 +35,13 @@ bool cli_copy_is_interrupted(void *ctx)
     return cli_copy_interrupted != 0;
 }
 
-static struct base_read make_part_read(const struct base_table *table, unsigned part)
+static struct model_read make_part_read(const struct model_table *table, unsigned part)
 {
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.table_id = table->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.times = true;
-    base_token_get_subrange(part, CLI_COPY_PARTS, &cmd.token_after, &cmd.token_upto);
+    model_token_get_subrange(part, CLI_COPY_PARTS, &cmd.token_after, &cmd.token_upto);
     return cmd;
 }
 
@@ -58,27 +58,27 @@ static int write_mutations(void *ctx, struct base_slice mutations)
 {
     const struct target_write *write = ctx;
     const struct cli_table_copy *copy = write->worker->copy;
-    const struct base_write spec = {.mutations = mutations,
-                                    .mutation_count = write->count,
-                                    .consistency = copy->consistency,
-                                    /* counters are copied as increments */
-                                    .keeps_timestamps = !base_table_has_counters(copy->target)};
+    const struct model_write spec = {.mutations = mutations,
+                                     .mutation_count = write->count,
+                                     .consistency = copy->consistency,
+                                     /* counters are copied as increments */
+                                     .keeps_timestamps = !model_table_has_counters(copy->target)};
     return node_write(write->worker->to, copy->target, &spec, NULL, write->err);
 }
 
 /* Writes the buffered mutations to the target, in parts if one has a large row. */
 static int flush(struct cli_copy_worker *w, struct base_err *err)
 {
-    const bool is_large = w->mutations.len > BASE_SPLIT_BYTES;
+    const bool is_large = w->mutations.len > MODEL_SPLIT_BYTES;
     struct target_write write = {w, is_large ? 1 : w->count, err};
     struct base_reader in = base_reader(base_buf_view(&w->mutations));
-    struct base_mutation m;
+    struct model_mutation m;
     int rc =
         w->count && !is_large ? write_mutations(&write, base_buf_view(&w->mutations)) : BASE_OK;
     for (size_t i = 0; is_large && rc == BASE_OK && i < w->count; i++) {
-        const bool is_decoded = base_mutation_decode(&in, &m);
+        const bool is_decoded = model_mutation_decode(&in, &m);
         BASE_ASSERT(is_decoded);
-        rc = base_mutation_split(&m, BASE_SPLIT_BYTES, write_mutations, &write, err);
+        rc = model_mutation_split(&m, MODEL_SPLIT_BYTES, write_mutations, &write, err);
     }
     base_buf_reset(&w->mutations);
     w->count = 0;
@@ -114,8 +114,8 @@ static int add_row(struct cli_copy_worker *w, struct base_slice pkey, struct bas
 static int copy_part(struct cli_copy_worker *w, unsigned part, struct base_err *err)
 {
     struct cli_table_copy *copy = w->copy;
-    struct base_read cmd = make_part_read(copy->source, part);
-    struct base_live_row live = {0};
+    struct model_read cmd = make_part_read(copy->source, part);
+    struct model_live_row live = {0};
     struct base_buf *last = &w->scratch; /* key of the last partition whose static row was copied */
     int rc = node_read_open(w->from, copy->source, &cmd, copy->consistency, &w->read_from, err);
     base_buf_reset(last);
@@ -137,8 +137,8 @@ static int copy_part(struct cli_copy_worker *w, unsigned part, struct base_err *
 
 static int copy_differences(struct cli_copy_worker *w, unsigned part, struct base_err *err)
 {
-    const struct base_read from = make_part_read(w->copy->source, part);
-    const struct base_read to = make_part_read(w->copy->target, part);
+    const struct model_read from = make_part_read(w->copy->source, part);
+    const struct model_read to = make_part_read(w->copy->target, part);
     const uint64_t before = w->different;
     int rc = cli_copy_differences(w, &from, &to, err);
     w->copy->different += rc == BASE_OK && w->different != before;

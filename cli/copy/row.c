@@ -10,28 +10,28 @@
 #include <stdlib.h>
 
 #include "base/checksum.h"
+#include "cli/copy/copy_private.h"
 #include "model/row/multicell.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/type/type.h"
-#include "cli/copy/copy_private.h"
 #include "node/client.h"
 
 /* A summary of the cells of a row. */
 struct row_times {
-    int64_t oldest, newest; /* known write times; INT64_MAX and BASE_TS_UNKNOWN if there is none */
+    int64_t oldest, newest; /* known write times; INT64_MAX and MODEL_TS_UNKNOWN if there is none */
     bool has_cells;
-    bool has_untimed;                /* some element has no write time */
-    bool has_permanent;              /* some cell has no TTL */
-    struct base_cell last_to_expire; /* zero if no cell expires */
+    bool has_untimed;                 /* some element has no write time */
+    bool has_permanent;               /* some cell has no TTL */
+    struct model_cell last_to_expire; /* zero if no cell expires */
 };
 
-int cli_row_copy_init(struct cli_row_copy *copy, const struct base_table *from,
-                      const struct base_table *to, int64_t now_us, struct base_err *err)
+int cli_row_copy_init(struct cli_row_copy *copy, const struct model_table *from,
+                      const struct model_table *to, int64_t now_us, struct base_err *err)
 {
     *copy = (struct cli_row_copy){.to = to,
                                   .now_us = now_us,
-                                  .has_counters = base_table_has_counters(to),
+                                  .has_counters = model_table_has_counters(to),
                                   .span_count = from->next_column_id,
                                   .target_span_count = to->next_column_id,
                                   .pairs = calloc(to->column_count, sizeof *copy->pairs),
@@ -44,16 +44,16 @@ int cli_row_copy_init(struct cli_row_copy *copy, const struct base_table *from,
     if (!copy->pairs || !copy->spans || !copy->target_spans)
         return base_err_no_memory(err, "copy");
     for (size_t i = 0; i < to->column_count; i++) {
-        const struct base_column *column = &to->columns[to->columns_by_id[i]];
-        if (column->kind != BASE_COLUMN_STATIC && column->kind != BASE_COLUMN_REGULAR)
+        const struct model_column *column = &to->columns[to->columns_by_id[i]];
+        if (column->kind != MODEL_COLUMN_STATIC && column->kind != MODEL_COLUMN_REGULAR)
             continue;
-        const bool is_multicell = base_type_is_multicell(column->type);
+        const bool is_multicell = model_type_is_multicell(column->type);
         copy->pairs[copy->pair_count++] = (struct cli_column_pair){
             .type = column->type,
-            .from = base_table_column(from, column->name)->id,
+            .from = model_table_column(from, column->name)->id,
             .to = column->id,
             .is_multicell = is_multicell,
-            .is_list = is_multicell && column->type->kind == BASE_TYPE_LIST};
+            .is_list = is_multicell && column->type->kind == MODEL_TYPE_LIST};
     }
     return BASE_OK;
 }
@@ -69,20 +69,20 @@ void cli_row_copy_fini(struct cli_row_copy *copy)
 
 /* Decodes a row, which may be empty, and finds each column's cells and their times. Returns false
  * if the row is corrupt. */
-static bool scan_row(struct base_slice encoded, struct base_row *row, struct cli_cell_span *spans,
+static bool scan_row(struct base_slice encoded, struct model_row *row, struct cli_cell_span *spans,
                      uint32_t span_count, struct row_times *times)
 {
-    *row = (struct base_row){.deletion = BASE_DELETION_NONE, .row_ts = BASE_TS_UNKNOWN};
-    *times = (struct row_times){.oldest = INT64_MAX, .newest = BASE_TS_UNKNOWN};
+    *row = (struct model_row){.deletion = MODEL_DELETION_NONE, .row_ts = MODEL_TS_UNKNOWN};
+    *times = (struct row_times){.oldest = INT64_MAX, .newest = MODEL_TS_UNKNOWN};
     memset(spans, 0, span_count * sizeof *spans);
     if (!encoded.len)
         return true;
-    if (!base_row_decode(encoded, row))
+    if (!model_row_decode(encoded, row))
         return false;
-    struct base_cells it = base_cells_begin(row), before = it;
-    struct base_cell cell;
+    struct model_cells it = model_cells_begin(row), before = it;
+    struct model_cell cell;
     int more;
-    for (; (more = base_cells_next(&it, &cell)) > 0; before = it) {
+    for (; (more = model_cells_next(&it, &cell)) > 0; before = it) {
         if (cell.column >= span_count)
             return false;
         struct cli_cell_span *span = &spans[cell.column];
@@ -93,12 +93,12 @@ static bool scan_row(struct base_slice encoded, struct base_row *row, struct cli
         span->oldest = cell.ts < span->oldest ? cell.ts : span->oldest;
         span->newest = cell.ts > span->newest ? cell.ts : span->newest;
         times->has_cells = true;
-        if (!(cell.flags & BASE_CELL_EXPIRING))
+        if (!(cell.flags & MODEL_CELL_EXPIRING))
             times->has_permanent = true;
         else if (cell.local_s > times->last_to_expire.local_s)
             times->last_to_expire = cell;
-        times->has_untimed |= cell.ts == BASE_TS_UNKNOWN && cell.path.len;
-        if (cell.ts == BASE_TS_UNKNOWN)
+        times->has_untimed |= cell.ts == MODEL_TS_UNKNOWN && cell.path.len;
+        if (cell.ts == MODEL_TS_UNKNOWN)
             continue;
         times->oldest = cell.ts < times->oldest ? cell.ts : times->oldest;
         times->newest = cell.ts > times->newest ? cell.ts : times->newest;
@@ -108,30 +108,30 @@ static bool scan_row(struct base_slice encoded, struct base_row *row, struct cli
 
 /* Row markers. */
 
-static bool has_marker(const struct cli_row_copy *copy, const struct base_row *row)
+static bool has_marker(const struct cli_row_copy *copy, const struct model_row *row)
 {
-    return row->flags & BASE_ROW_LIVENESS && !copy->has_counters;
+    return row->flags & MODEL_ROW_LIVENESS && !copy->has_counters;
 }
 
 /* Returns the row marker as a cell without a value. If its timestamp is unknown, its expiry is
  * inferred from the row's cells. */
-static struct base_cell get_marker(const struct base_row *row, const struct row_times *times)
+static struct model_cell get_marker(const struct model_row *row, const struct row_times *times)
 {
-    struct base_cell marker = {.ts = row->row_ts};
-    if (row->row_ts == BASE_TS_UNKNOWN && !times->has_permanent) {
+    struct model_cell marker = {.ts = row->row_ts};
+    if (row->row_ts == MODEL_TS_UNKNOWN && !times->has_permanent) {
         marker.ttl = times->last_to_expire.ttl;
         marker.local_s = times->last_to_expire.local_s;
-    } else if (row->flags & BASE_ROW_LIVENESS_TTL) {
+    } else if (row->flags & MODEL_ROW_LIVENESS_TTL) {
         marker.ttl = row->ttl;
         marker.local_s = row->expires_s;
     }
-    marker.flags = marker.ttl ? BASE_CELL_EXPIRING : 0;
+    marker.flags = marker.ttl ? MODEL_CELL_EXPIRING : 0;
     return marker;
 }
 
 /* A row at the source and the same row at the target. Either may be empty. */
 struct both_rows {
-    struct base_row source, target;
+    struct model_row source, target;
     struct row_times source_times, target_times;
 };
 
@@ -139,31 +139,31 @@ struct both_rows {
  * row must be written even when no cell differs. A marker that cannot be compared is written along
  * with any cell. */
 static int put_marker(struct cli_row_copy *copy, const struct both_rows *rows,
-                      struct cli_row_overwrite *overwrite, struct base_row_builder *out,
+                      struct cli_row_overwrite *overwrite, struct model_row_builder *out,
                       bool *differs)
 {
-    const struct base_cell source = get_marker(&rows->source, &rows->source_times);
-    const struct base_cell target = get_marker(&rows->target, &rows->target_times);
+    const struct model_cell source = get_marker(&rows->source, &rows->source_times);
+    const struct model_cell target = get_marker(&rows->target, &rows->target_times);
     const bool at_target = has_marker(copy, &rows->target);
     const int64_t ts = cli_row_write_time(copy, overwrite, source.ts);
-    int rc = base_row_begin(out, &copy->row, ts);
+    int rc = model_row_begin(out, &copy->row, ts);
     *differs = false;
     if (rc == BASE_OK && has_marker(copy, &rows->source)) {
         *differs =
             !overwrite || cli_cell_needs_write(&source, at_target ? &target : NULL, overwrite);
-        if (!*differs && source.ts != BASE_TS_UNKNOWN && target.ts != BASE_TS_UNKNOWN)
+        if (!*differs && source.ts != MODEL_TS_UNKNOWN && target.ts != MODEL_TS_UNKNOWN)
             return BASE_OK;
         copy->written_us = ts;
-        return base_row_put_liveness(out, source.ttl, source.local_s);
+        return model_row_put_liveness(out, source.ttl, source.local_s);
     }
-    if (rc != BASE_OK || !at_target || target.ts == BASE_TS_UNKNOWN ||
+    if (rc != BASE_OK || !at_target || target.ts == MODEL_TS_UNKNOWN ||
         !cli_cell_needs_delete(&target, overwrite))
         return rc;
     /* Only a row deletion removes a marker, and it must not shadow the cells that stay. */
     *differs = target.ts < rows->source_times.oldest;
     overwrite->has_later_time |= !*differs;
-    const struct base_deletion deletion = {target.ts, copy->now_us / 1000000};
-    return *differs ? base_row_put_deletion(out, deletion) : BASE_OK;
+    const struct model_deletion deletion = {target.ts, copy->now_us / 1000000};
+    return *differs ? model_row_put_deletion(out, deletion) : BASE_OK;
 }
 
 /* Counts the ways in which this row cannot be copied or compared exactly. */
@@ -175,10 +175,10 @@ static void count_caveats(struct cli_row_copy *copy, const struct both_rows *row
     if (!has_marker(copy, &rows->source))
         return;
     if (times->has_permanent)
-        copy->caveats[CLI_CAVEAT_MARKER_ASSUMED] += rows->source.row_ts == BASE_TS_UNKNOWN;
-    else if (rows->source.row_ts == BASE_TS_UNKNOWN)
+        copy->caveats[CLI_CAVEAT_MARKER_ASSUMED] += rows->source.row_ts == MODEL_TS_UNKNOWN;
+    else if (rows->source.row_ts == MODEL_TS_UNKNOWN)
         copy->caveats[times->has_cells ? CLI_CAVEAT_ALL_EXPIRE : CLI_CAVEAT_KEY_ONLY]++;
-    else if (has_marker(copy, &rows->target) && rows->target.row_ts == BASE_TS_UNKNOWN)
+    else if (has_marker(copy, &rows->target) && rows->target.row_ts == MODEL_TS_UNKNOWN)
         copy->caveats[CLI_CAVEAT_TARGET_MARKER]++;
 }
 
@@ -186,12 +186,12 @@ static void count_caveats(struct cli_row_copy *copy, const struct both_rows *row
 
 /* Sets *total to the value of a counter column in `row`, or to 0 if it has none. */
 static int read_counter(struct cli_row_copy *copy, struct base_slice row, uint32_t column,
-                        const struct base_type *type, uint64_t *total)
+                        const struct model_type *type, uint64_t *total)
 {
     struct base_slice value;
     bool is_null;
     base_buf_reset(&copy->scratch);
-    int rc = base_row_get_column(row, column, type, &copy->scratch, &value, &is_null, NULL);
+    int rc = model_row_get_column(row, column, type, &copy->scratch, &value, &is_null, NULL);
     *total = rc == BASE_OK && value.len == 8 ? base_get_be64(value.data) : 0;
     return rc;
 }
@@ -199,7 +199,7 @@ static int read_counter(struct cli_row_copy *copy, struct base_slice row, uint32
 /* Appends an increment by the difference between the two sides, because a counter cannot be set. */
 static int put_counter(struct cli_row_copy *copy, const struct cli_column_pair *pair,
                        struct base_slice row, const struct cli_row_overwrite *overwrite,
-                       struct base_row_builder *out)
+                       struct model_row_builder *out)
 {
     const bool is_new = copy->spans[pair->from].count && !copy->target_spans[pair->to].count;
     uint64_t source, target;
@@ -211,12 +211,12 @@ static int put_counter(struct cli_row_copy *copy, const struct cli_column_pair *
         return rc;
     node_random(host, sizeof host);
     base_buf_reset(&copy->scratch);
-    rc = base_counter_put(host, 1, (int64_t)(source - target), &copy->scratch);
-    const struct base_cell cell = {.column = pair->to,
-                                   .ts = overwrite->floor, /* counters have no write time */
-                                   .flags = BASE_CELL_COUNTER,
-                                   .value = base_buf_view(&copy->scratch)};
-    return rc == BASE_OK ? base_row_put_cell(out, &cell) : rc;
+    rc = model_counter_put(host, 1, (int64_t)(source - target), &copy->scratch);
+    const struct model_cell cell = {.column = pair->to,
+                                    .ts = overwrite->floor, /* counters have no write time */
+                                    .flags = MODEL_CELL_COUNTER,
+                                    .value = base_buf_view(&copy->scratch)};
+    return rc == BASE_OK ? model_row_put_cell(out, &cell) : rc;
 }
 
 /* Mutations. */
@@ -225,22 +225,22 @@ static int put_counter(struct cli_row_copy *copy, const struct cli_column_pair *
 static int put_row(struct cli_row_copy *copy, struct base_slice encoded,
                    const struct both_rows *rows, struct cli_row_overwrite *overwrite, bool *differs)
 {
-    struct base_row_builder out;
+    struct model_row_builder out;
     base_buf_reset(&copy->row);
-    copy->written_us = BASE_TS_NONE;
+    copy->written_us = MODEL_TS_NONE;
     int rc = put_marker(copy, rows, overwrite, &out, differs);
     if (rc == BASE_OK)
-        rc = base_row_put_originals(&out, rows->source.originals);
+        rc = model_row_put_originals(&out, rows->source.originals);
     const size_t head_len = copy->row.len;
     for (size_t i = 0; rc == BASE_OK && i < copy->pair_count; i++) {
         const struct cli_column_pair *pair = &copy->pairs[i];
-        rc = pair->type->kind == BASE_TYPE_COUNTER
+        rc = pair->type->kind == MODEL_TYPE_COUNTER
                  ? put_counter(copy, pair, encoded, overwrite, &out)
                  : cli_column_copy(copy, pair, overwrite, &out);
     }
     *differs |= copy->row.len > head_len;
     if (rc == BASE_OK)
-        base_row_end(&out);
+        model_row_end(&out);
     return rc;
 }
 
@@ -248,9 +248,9 @@ static int put_mutation(const struct cli_row_copy *copy, struct base_slice pkey,
                         struct base_slice ckey, struct base_buf *out)
 {
     struct base_slice row = base_buf_view(&copy->row);
-    return ckey.len ? base_mutation_put_row(out, copy->to->id, pkey, ckey, row)
-                    : base_mutation_put(out, copy->to->id, pkey, BASE_DELETION_NONE, row, NULL, 0,
-                                        NULL, 0);
+    return ckey.len ? model_mutation_put_row(out, copy->to->id, pkey, ckey, row)
+                    : model_mutation_put(out, copy->to->id, pkey, MODEL_DELETION_NONE, row, NULL, 0,
+                                         NULL, 0);
 }
 
 int cli_row_copy_put(struct cli_row_copy *copy, struct base_slice pkey, struct base_slice ckey,
@@ -264,7 +264,7 @@ int cli_row_copy_put(struct cli_row_copy *copy, struct base_slice pkey, struct b
                   copy->target_spans, copy->target_span_count, &rows.target_times))
         return base_err_set(err, BASE_E_CORRUPT, "corrupt row");
     copy->default_us = rows.source_times.newest;
-    if (copy->default_us == BASE_TS_UNKNOWN)
+    if (copy->default_us == MODEL_TS_UNKNOWN)
         copy->default_us = overwrite ? overwrite->floor : copy->now_us;
     count_caveats(copy, &rows);
     int rc = put_row(copy, encoded, &rows, overwrite, put);
@@ -274,11 +274,11 @@ int cli_row_copy_put(struct cli_row_copy *copy, struct base_slice pkey, struct b
 }
 
 /* Returns true if the target's row is about to expire. Its original may have expired already. */
-static bool expires_soon(const struct cli_row_copy *copy, const struct base_row *row,
+static bool expires_soon(const struct cli_row_copy *copy, const struct model_row *row,
                          const struct row_times *times, const struct cli_row_overwrite *overwrite)
 {
     const int64_t soon_s = overwrite->now_s + CLI_COPY_EXPIRY_SLACK_S;
-    const struct base_cell marker = get_marker(row, times);
+    const struct model_cell marker = get_marker(row, times);
     return !times->has_permanent && times->last_to_expire.local_s <= soon_s &&
            (!has_marker(copy, row) || (marker.ttl && marker.local_s <= soon_s));
 }
@@ -287,15 +287,15 @@ int cli_row_copy_delete(struct cli_row_copy *copy, struct base_slice pkey, struc
                         struct cli_row_overwrite *overwrite, struct base_buf *out, bool *put,
                         struct base_err *err)
 {
-    struct base_row row;
-    struct base_row_builder builder;
+    struct model_row row;
+    struct model_row_builder builder;
     struct row_times times;
     *put = false;
     if (!scan_row(overwrite->row, &row, copy->target_spans, copy->target_span_count, &times))
         return base_err_set(err, BASE_E_CORRUPT, "corrupt row");
     if (expires_soon(copy, &row, &times, overwrite))
         return BASE_OK;
-    if (row.flags & BASE_ROW_LIVENESS && row.row_ts != BASE_TS_UNKNOWN) {
+    if (row.flags & MODEL_ROW_LIVENESS && row.row_ts != MODEL_TS_UNKNOWN) {
         times.oldest = row.row_ts < times.oldest ? row.row_ts : times.oldest;
         times.newest = row.row_ts > times.newest ? row.row_ts : times.newest;
     }
@@ -304,31 +304,32 @@ int cli_row_copy_delete(struct cli_row_copy *copy, struct base_slice pkey, struc
     if (!*put)
         return BASE_OK;
     base_buf_reset(&copy->row);
-    int rc = base_row_begin(&builder, &copy->row, overwrite->floor);
+    int rc = model_row_begin(&builder, &copy->row, overwrite->floor);
     if (rc == BASE_OK)
-        rc = base_row_put_deletion(
-            &builder, (struct base_deletion){overwrite->floor, copy->now_us / 1000000});
+        rc = model_row_put_deletion(
+            &builder, (struct model_deletion){overwrite->floor, copy->now_us / 1000000});
     if (rc == BASE_OK) {
-        base_row_end(&builder);
+        model_row_end(&builder);
         rc = put_mutation(copy, pkey, ckey, out);
     }
     return rc == BASE_OK ? rc : base_err_set(err, rc, "delete row: %s", base_err_describe(rc));
 }
 
-int cli_row_add_checksum(const struct base_table *table, const struct base_live_row *live,
+int cli_row_add_checksum(const struct model_table *table, const struct model_live_row *live,
                          bool statics, struct base_buf *scratch, uint64_t *sum,
                          struct base_err *err)
 {
     int rc = BASE_OK;
     for (uint32_t i = 0; rc == BASE_OK && i < table->column_count; i++) {
-        const struct base_column *column = &table->columns[i];
-        bool is_static = column->kind == BASE_COLUMN_STATIC;
+        const struct model_column *column = &table->columns[i];
+        bool is_static = column->kind == MODEL_COLUMN_STATIC;
         struct base_slice value, encoded = is_static ? live->static_row : live->row;
         bool is_null;
-        if (column->kind < BASE_COLUMN_STATIC || (is_static && !statics) || !encoded.len)
+        if (column->kind < MODEL_COLUMN_STATIC || (is_static && !statics) || !encoded.len)
             continue;
         base_buf_reset(scratch);
-        rc = base_row_get_column(encoded, column->id, column->type, scratch, &value, &is_null, err);
+        rc =
+            model_row_get_column(encoded, column->id, column->type, scratch, &value, &is_null, err);
         if (rc == BASE_OK && !is_null)
             *sum += base_checksum(value.data, value.len) * (2 * i + 3);
     }

@@ -1,15 +1,16 @@
 /* Schema copy. Creates the objects that the target lacks by executing the statements that DESCRIBE
  * prints for the source. */
-#include "model/schema/sql_definition.h"
-#include "model/type/type.h"
+#include "admin/admin.h"
+#include "auth/auth.h"
+#include "backup/local/load.h"
 #include "cli/copy/copy_private.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
-#include "backup/local/load.h"
+#include "model/schema/sql_definition.h"
+#include "model/type/type.h"
 #include "node/client.h"
 #include "node/query/create_table.h"
 #include "node/query/owned_tables.h"
-#include "node/topology.h"
 
 /* a cassandra:// client refreshes its schema once a second (cassandra/schema.c) */
 #define SCHEMA_REFRESH_US 1100000
@@ -42,19 +43,19 @@ static bool is_selected(const struct cli_names *names, struct base_slice keyspac
     return wanted;
 }
 
-bool cli_copy_is_table_selected(const struct cli_names *names, const struct base_table *table)
+bool cli_copy_is_table_selected(const struct cli_names *names, const struct model_table *table)
 {
     return !table->view && is_selected(names, table->keyspace, table->name);
 }
 
 /* Returns NOTFOUND unless every name is a keyspace or table of the source. */
-static int check_names(const struct cli_side *from, const struct base_schema *schema,
+static int check_names(const struct cli_side *from, const struct model_schema *schema,
                        const struct cli_names *names, struct base_err *err)
 {
     for (size_t i = 0; i < names->count; i++) {
         bool found = false;
         for (size_t k = 0; k < schema->keyspace_count; k++) {
-            const struct base_keyspace *keyspace = &schema->keyspaces[k];
+            const struct model_keyspace *keyspace = &schema->keyspaces[k];
             found |= strcmp(names->items[i], "") != 0 &&
                      base_slice_equal(base_slice_str(names->items[i]), keyspace->name);
             for (size_t t = 0; t < keyspace->table_count; t++)
@@ -88,17 +89,17 @@ static int execute_ddl(const struct cli_side *to, int describe_rc, struct base_b
     return rc;
 }
 
-static bool has_type(const struct cli_side *to, const struct base_user_type *type)
+static bool has_type(const struct cli_side *to, const struct model_user_type *type)
 {
-    struct base_schema *schema = node_schema(to->node);
-    bool found = base_schema_type(schema, type->keyspace, type->name) != NULL;
-    base_schema_release(schema);
+    struct model_schema *schema = node_schema(to->node);
+    bool found = model_schema_type(schema, type->keyspace, type->name) != NULL;
+    model_schema_release(schema);
     return found;
 }
 
 /* Creates the missing user-defined types. Types can depend on each other, so the loop retries the
  * failed ones as long as it makes progress. */
-static int create_types(const struct cli_side *to, const struct base_keyspace *keyspace,
+static int create_types(const struct cli_side *to, const struct model_keyspace *keyspace,
                         struct base_buf *text, struct base_err *err)
 {
     int rc = BASE_OK;
@@ -122,15 +123,15 @@ static int create_types(const struct cli_side *to, const struct base_keyspace *k
 }
 
 /* Tells the user which replication a new keyspace of a cluster has. */
-static void report_replication(const struct base_keyspace *keyspace,
-                               const struct node_topology *topology, struct base_buf *text)
+static void report_replication(const struct model_keyspace *keyspace,
+                               const struct backup_topology *topology, struct base_buf *text)
 {
     if (topology->dc_count && cql_describe_map(&keyspace->replication, text) == BASE_OK)
         fprintf(stderr,
-                "created keyspace %.*s with the replication %.*s" NODE_REPLICATION_ADVICE "\n",
+                "created keyspace %.*s with the replication %.*s" BACKUP_REPLICATION_ADVICE "\n",
                 BASE_SLICE_ARG(keyspace->name), BASE_SLICE_ARG(base_buf_view(text)));
     base_buf_reset(text);
-    if (node_replication_put_warning(keyspace, topology, text) == BASE_OK && text->len)
+    if (backup_replication_put_warning(keyspace, topology, text) == BASE_OK && text->len)
         fprintf(stderr, "warning: %.*s\n", BASE_SLICE_ARG(base_buf_view(text)));
     base_buf_reset(text);
 }
@@ -138,24 +139,24 @@ static void report_replication(const struct base_keyspace *keyspace,
 /* Creates an empty keyspace like `source`. It keeps a replication that a user has chosen, and
  * otherwise gets the target's default. */
 static int add_keyspace(const struct cli_side *from, const struct cli_side *to,
-                        const struct base_keyspace *source, struct base_buf *text,
+                        const struct model_keyspace *source, struct base_buf *text,
                         struct base_err *err)
 {
-    struct base_keyspace keyspace = *source;
-    struct node_topology origin, topology;
+    struct model_keyspace keyspace = *source;
+    struct backup_topology origin, topology;
     struct base_arena arena;
     base_arena_init(&arena);
-    int rc = node_topology_get(from->session, &arena, &origin, err);
+    int rc = admin_get_topology(from->session, &arena, &origin, err);
     if (rc == BASE_OK)
-        rc = node_topology_get(to->session, &arena, &topology, err);
+        rc = admin_get_topology(to->session, &arena, &topology, err);
     keyspace.id = (struct base_uuid){{0}};
-    keyspace.grows = node_replication_is_default(source, node_topology_count_members(&origin));
+    keyspace.grows = backup_replication_is_default(source, backup_topology_count_members(&origin));
     if (rc == BASE_OK && keyspace.grows &&
-        node_replication_get_default(&topology, &arena, &keyspace.replication) != BASE_OK)
+        backup_replication_get_default(&topology, &arena, &keyspace.replication) != BASE_OK)
         rc = base_err_no_memory(err, NULL);
     if (rc == BASE_OK) /* CQL cannot create a keyspace that grows. */
         rc = keyspace.grows && !node_is_foreign(to->node)
-                 ? node_load_create_keyspace(to->session, &keyspace, err)
+                 ? auth_create_keyspace(to->session, &keyspace, err)
                  : execute_ddl(to, cql_describe_keyspace(&keyspace, text), text, err);
     if (rc == BASE_OK)
         report_replication(&keyspace, &topology, text);
@@ -165,11 +166,11 @@ static int add_keyspace(const struct cli_side *from, const struct cli_side *to,
 
 /* Creates the keyspace, its types and its selected tables, where the target lacks them. */
 static int create_keyspace(const struct cli_side *from, const struct cli_side *to,
-                           const struct base_keyspace *keyspace, const struct cli_names *names,
+                           const struct model_keyspace *keyspace, const struct cli_names *names,
                            struct base_buf *text, struct base_err *err)
 {
-    struct base_schema *existing = node_schema(to->node);
-    const struct base_keyspace *found = base_schema_keyspace(existing, keyspace->name);
+    struct model_schema *existing = node_schema(to->node);
+    const struct model_keyspace *found = model_schema_keyspace(existing, keyspace->name);
     int rc = BASE_OK;
     if (!found) {
         rc = add_keyspace(from, to, keyspace, text, err);
@@ -182,21 +183,21 @@ static int create_keyspace(const struct cli_side *from, const struct cli_side *t
     if (rc == BASE_OK)
         rc = create_types(to, keyspace, text, err);
     for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++) {
-        const struct base_table *table = keyspace->tables[i];
+        const struct model_table *table = keyspace->tables[i];
         if (cli_copy_is_table_selected(names, table) &&
-            !base_schema_table(existing, table->keyspace, table->name))
+            !model_schema_table(existing, table->keyspace, table->name))
             rc = execute_ddl(to, cql_describe_table_as_declared(table, text), text, err);
-        if (rc == BASE_E_INVALID && base_table_has_counters(table))
+        if (rc == BASE_E_INVALID && model_table_has_counters(table))
             rc = BASE_OK; /* some member does not support counters; copy_table() reports it */
     }
-    base_schema_release(existing);
+    model_schema_release(existing);
     return rc;
 }
 
 int cli_copy_schema(const struct cli_side *from, const struct cli_side *to,
                     const struct cli_names *names, struct base_err *err)
 {
-    struct base_schema *schema = node_schema(from->node);
+    struct model_schema *schema = node_schema(from->node);
     struct base_buf text;
     base_buf_init(&text, 64u << 20);
     int rc = check_names(from, schema, names, err);
@@ -204,18 +205,18 @@ int cli_copy_schema(const struct cli_side *from, const struct cli_side *to,
         if (is_selected(names, schema->keyspaces[i].name, (struct base_slice){0}))
             rc = create_keyspace(from, to, &schema->keyspaces[i], names, &text, err);
     base_buf_fini(&text);
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 
-void cli_copy_indexes(const struct cli_side *to, const struct base_table *table)
+void cli_copy_indexes(const struct cli_side *to, const struct model_table *table)
 {
-    struct base_schema *existing = node_schema(to->node);
-    const struct base_table *target = base_schema_table(existing, table->keyspace, table->name);
+    struct model_schema *existing = node_schema(to->node);
+    const struct model_table *target = model_schema_table(existing, table->keyspace, table->name);
     struct base_buf text;
     base_buf_init(&text, 1u << 20);
     for (size_t i = 0; target && i < table->index_count; i++) {
-        const struct base_index *index = &table->indexes[i];
+        const struct model_index *index = &table->indexes[i];
         struct base_err err = {0};
         bool found = false;
         for (size_t k = 0; k < target->index_count && !found; k++)
@@ -226,26 +227,26 @@ void cli_copy_indexes(const struct cli_side *to, const struct base_table *table)
                     to->name, err.text);
     }
     for (size_t i = 0; target && i < table->view_count; i++) {
-        const struct base_table *view = table->views[i];
+        const struct model_table *view = table->views[i];
         struct base_err err = {0};
-        if (!base_schema_table(existing, view->keyspace, view->name) &&
+        if (!model_schema_table(existing, view->keyspace, view->name) &&
             execute_ddl(to, cql_describe_view(view, table, &text), &text, &err) != BASE_OK)
             fprintf(stderr, "cannot create materialized view %.*s in %s: %s\n",
                     BASE_SLICE_ARG(view->name), to->name, err.text);
     }
     base_buf_fini(&text);
-    base_schema_release(existing);
+    model_schema_release(existing);
 }
 
-int cli_copy_find_target_table(const struct base_schema *schema, const struct base_table *table,
-                               const struct base_table **out, struct base_err *err)
+int cli_copy_find_target_table(const struct model_schema *schema, const struct model_table *table,
+                               const struct model_table **out, struct base_err *err)
 {
-    const struct base_table *existing = base_schema_table(schema, table->keyspace, table->name);
+    const struct model_table *existing = model_schema_table(schema, table->keyspace, table->name);
     bool same = existing && existing->column_count == table->column_count;
     for (size_t i = 0; same && i < table->column_count; i++) {
-        const struct base_column *a = &table->columns[i], *b = &existing->columns[i];
+        const struct model_column *a = &table->columns[i], *b = &existing->columns[i];
         same = a->kind == b->kind && a->descending == b->descending &&
-               base_slice_equal(a->name, b->name) && base_type_equal(a->type, b->type);
+               base_slice_equal(a->name, b->name) && model_type_equal(a->type, b->type);
     }
     *out = existing;
     return same ? BASE_OK
@@ -256,19 +257,19 @@ int cli_copy_find_target_table(const struct base_schema *schema, const struct ba
 }
 
 /* Returns the name of the column at `position` in the order of declaration. */
-static struct base_slice get_declared_name(const struct base_table *table, size_t position)
+static struct base_slice get_declared_name(const struct model_table *table, size_t position)
 {
     return table->columns[table->columns_by_id[position]].name;
 }
 
-static void print_declared_order(const struct base_table *table)
+static void print_declared_order(const struct model_table *table)
 {
     for (size_t i = 0; i < table->column_count; i++)
         fprintf(stderr, "%s%.*s", i ? ", " : "", BASE_SLICE_ARG(get_declared_name(table, i)));
 }
 
-void cli_copy_check_column_order(const struct cli_side *to, const struct base_table *source,
-                                 const struct base_table *target)
+void cli_copy_check_column_order(const struct cli_side *to, const struct model_table *source,
+                                 const struct model_table *target)
 {
     bool same = true;
     for (size_t i = 0; i < source->column_count && same; i++)
@@ -283,11 +284,11 @@ void cli_copy_check_column_order(const struct cli_side *to, const struct base_ta
     fputs("); name the columns in every SQL INSERT and SELECT\n", stderr);
 }
 
-void cli_copy_definition(const struct cli_side *to, const struct base_table *source,
-                         const struct base_table *target)
+void cli_copy_definition(const struct cli_side *to, const struct model_table *source,
+                         const struct model_table *target)
 {
-    const struct base_slice wanted = base_table_get_sql_definition(source),
-                            found = base_table_get_sql_definition(target);
+    const struct base_slice wanted = model_table_get_sql_definition(source),
+                            found = model_table_get_sql_definition(target);
     struct base_err err = {0};
     if (!wanted.len && !found.len && node_has_table_owner(source))
         fprintf(stderr,
@@ -306,11 +307,11 @@ void cli_copy_definition(const struct cli_side *to, const struct base_table *sou
                 base_err_message(&err, rc), BASE_SLICE_ARG(wanted));
 }
 
-void cli_copy_check_namesakes(const struct base_schema *target, const struct base_table *source)
+void cli_copy_check_namesakes(const struct model_schema *target, const struct model_table *source)
 {
     const struct base_slice stem = node_get_name_stem(source);
     for (size_t i = 0; stem.len && i < target->table_count; i++) {
-        const struct base_table *other = target->tables_by_id[i];
+        const struct model_table *other = target->tables_by_id[i];
         if (base_slice_equal(node_get_name_stem(other), stem) &&
             !base_slice_equal(other->name, source->name))
             fprintf(stderr,
@@ -320,8 +321,8 @@ void cli_copy_check_namesakes(const struct base_schema *target, const struct bas
     }
 }
 
-void cli_copy_check_default_ttl(const struct cli_side *to, const struct base_table *source,
-                                const struct base_table *target)
+void cli_copy_check_default_ttl(const struct cli_side *to, const struct model_table *source,
+                                const struct model_table *target)
 {
     const long wanted = source->options.default_time_to_live_s,
                found = target->options.default_time_to_live_s;

@@ -47,7 +47,7 @@ void cli_written_free(struct cli_written *w)
 }
 
 /* Returns a nonzero checksum of the table id and the row's key. */
-static uint64_t hash_row_key(const struct base_table *table, struct base_slice pkey,
+static uint64_t hash_row_key(const struct model_table *table, struct base_slice pkey,
                              struct base_slice ckey)
 {
     uint64_t key = base_checksum(table->id.b, sizeof table->id.b);
@@ -85,7 +85,7 @@ static int grow(struct cli_written *w, struct base_err *err)
     return BASE_OK;
 }
 
-int64_t cli_written_floor(struct cli_written *w, const struct base_table *table,
+int64_t cli_written_floor(struct cli_written *w, const struct model_table *table,
                           struct base_slice pkey, struct base_slice ckey)
 {
     if (!atomic_load(&w->count)) /* the common case */
@@ -118,7 +118,7 @@ static int insert(struct cli_written *w, uint64_t key, int64_t ts, bool *found,
     return rc;
 }
 
-int cli_written_record(struct cli_written *w, const struct base_table *table,
+int cli_written_record(struct cli_written *w, const struct model_table *table,
                        struct base_slice pkey, struct base_slice ckey, int64_t ts,
                        struct base_err *err)
 {
@@ -126,7 +126,7 @@ int cli_written_record(struct cli_written *w, const struct base_table *table,
     return ts < w->began_us ? BASE_OK : insert(w, hash_row_key(table, pkey, ckey), ts, &found, err);
 }
 
-int cli_written_add_attempt(struct cli_written *attempts, const struct base_table *table,
+int cli_written_add_attempt(struct cli_written *attempts, const struct model_table *table,
                             struct base_slice pkey, struct base_slice ckey, bool *repeated,
                             struct base_err *err)
 {

@@ -71,11 +71,11 @@ static void offer_name(struct context *c, struct base_slice name, const char *su
 static void offer_query(struct context *c, const char *query, const char *suffix)
 {
     struct base_arena arena;
-    struct driver_reply reply;
+    struct cass_reply reply;
     struct cql_value cell;
     base_arena_init(&arena);
     if (!c->shell->lost &&
-        driver_simple_query(&c->shell->cql, &arena, query, &reply, NULL) == BASE_OK &&
+        cass_simple_query(&c->shell->cql, &arena, query, &reply, NULL) == BASE_OK &&
         reply.result.column_count == 1) {
         struct base_reader rows = base_reader(reply.result.rows);
         while (cql_next_row(&rows, &cell, 1))

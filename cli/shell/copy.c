@@ -1,9 +1,9 @@
 /* cqlsh's COPY command: parses the statement and its options, resolves the table's columns and
  * reports progress. See copy_private.h. */
-#include "model/type/type.h"
 #include "cli/shell/copy_private.h"
 #include "cli/shell/shell_private.h"
 #include "cli/text/statement.h"
+#include "model/type/type.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -274,7 +274,7 @@ static const char *quote_name(struct cli_copy *c, const char *name)
 {
     struct base_buf text;
     base_buf_init(&text, 65536);
-    int rc = base_put_quoted(&text, base_slice_str(name));
+    int rc = model_put_quoted(&text, base_slice_str(name));
     const char *quoted = rc == BASE_OK ? base_arena_strdup(&c->arena, base_buf_view(&text)) : NULL;
     base_buf_fini(&text);
     return quoted ? quoted : "\"\"";
@@ -293,7 +293,7 @@ static int compare_columns(const void *a, const void *b)
 static bool load_columns(struct cli_copy *c, struct cli_copy_column *all, size_t *count)
 {
     char text[1024];
-    struct driver_reply reply;
+    struct cass_reply reply;
     struct cql_value cells[4];
     struct base_err err = {0};
     if (strchr(c->keyspace, '\'') || strchr(c->table, '\''))
@@ -302,7 +302,7 @@ static bool load_columns(struct cli_copy *c, struct cli_copy_column *all, size_t
              "SELECT column_name, kind, position, type FROM system_schema.columns WHERE "
              "keyspace_name = '%s' AND table_name = '%s'",
              c->keyspace, c->table);
-    int rc = driver_simple_query(&c->shell->cql, &c->arena, text, &reply, &err);
+    int rc = cass_simple_query(&c->shell->cql, &c->arena, text, &reply, &err);
     if (rc != BASE_OK) {
         cli_shell_fail(c->shell, "%s", err.text);
         return false;

@@ -180,7 +180,7 @@ static int prepare_insert(struct import *im, struct base_err *err)
 {
     struct cli_copy *c = im->copy;
     struct base_buf text;
-    struct driver_reply reply;
+    struct cass_reply reply;
     for (size_t i = 0; i < c->column_count; i++)
         im->has_counter = im->has_counter || c->columns[i].is_counter;
     im->bind_columns = base_arena_zalloc(&im->arena, c->column_count * sizeof *im->bind_columns);
@@ -189,7 +189,7 @@ static int prepare_insert(struct import *im, struct base_err *err)
     base_buf_init(&text, 1 << 20);
     int rc = make_statement(im, &text);
     if (rc == BASE_OK)
-        rc = driver_prepare(&c->shell->cql, &im->arena, base_buf_view(&text), &reply, err);
+        rc = cass_prepare(&c->shell->cql, &im->arena, base_buf_view(&text), &reply, err);
     base_buf_fini(&text);
     if (rc == BASE_OK && reply.is_error)
         rc = base_err_set(err, BASE_E_INVALID, "%.*s", BASE_SLICE_ARG(reply.error.message));
@@ -393,7 +393,7 @@ static int convert_field(struct import *im, struct row_slot *f, size_t bind, str
 static int send_row(struct import *im, int16_t index, struct base_err *err)
 {
     struct row_slot *f = &im->slots[index];
-    struct driver_connection *cql = &im->copy->shell->cql;
+    struct cass_connection *cql = &im->copy->shell->cql;
     struct cql_value values[CLI_COPY_COLUMNS_MAX];
     size_t at = 0;
     for (size_t i = 0; i < im->bind_count; i++) {
@@ -410,7 +410,7 @@ static int send_row(struct import *im, int16_t index, struct base_err *err)
                                               .value_count = im->bind_count,
                                               .serial_consistency = CQL_SERIAL_DEFAULT}};
     int rc = cql_wire_begin(&cql->out, CQL_OPCODE_EXECUTE,
-                            (int16_t)(DRIVER_CALL_STREAM_MAX + 1 + index), 0);
+                            (int16_t)(CASS_CALL_STREAM_MAX + 1 + index), 0);
     if (rc == BASE_OK) {
         rc = cql_put_execute(&cql->out.bytes, cql->version, &execute);
         if (rc == BASE_OK)
@@ -473,7 +473,7 @@ static int handle_response(struct import *im, struct cql_message *m, struct base
 {
     struct cql_prefix prefix;
     struct cql_error error;
-    int index = m->stream - (DRIVER_CALL_STREAM_MAX + 1);
+    int index = m->stream - (CASS_CALL_STREAM_MAX + 1);
     if (index < 0 || (size_t)index >= im->slot_count || !im->slots[index].busy)
         return BASE_OK; /* an event, or a late response to an abandoned request */
     struct row_slot *f = &im->slots[index];
@@ -498,7 +498,7 @@ static int handle_response(struct import *im, struct cql_message *m, struct base
         return BASE_OK;
     }
     char why[512];
-    snprintf(why, sizeof why, "%s: %.*s", driver_error_description(error.code),
+    snprintf(why, sizeof why, "%s: %.*s", cass_error_description(error.code),
              BASE_SLICE_ARG(error.message));
     count_insert_error(im, "Error", why, base_buf_view(&f->raw));
     release_slot(im, (int16_t)index);
@@ -551,8 +551,8 @@ static int poll_connection(struct import *im, struct base_err *err)
     int resend_rc = resend_due_rows(im, err);
     if (resend_rc != BASE_OK)
         return resend_rc;
-    struct driver_connection *cql = &im->copy->shell->cql;
-    int rc = driver_write(cql, err);
+    struct cass_connection *cql = &im->copy->shell->cql;
+    int rc = cass_write(cql, err);
     if (rc != BASE_OK && rc != BASE_E_BUSY)
         return rc;
     struct pollfd p = {.fd = cql->fd,
@@ -562,10 +562,10 @@ static int poll_connection(struct import *im, struct base_err *err)
         return base_err_set(err, BASE_E_IO, "poll: %s", strerror(errno));
     if (!(p.revents & ~POLLOUT))
         return BASE_OK;
-    rc = driver_read(cql, err);
+    rc = cass_read(cql, err);
     while (rc == BASE_OK) {
         struct cql_message message;
-        enum cql_wire_step step = driver_next_message(cql, &message, err);
+        enum cql_wire_step step = cass_next_message(cql, &message, err);
         if (step == CQL_WIRE_MORE)
             return BASE_OK;
         rc = step == CQL_WIRE_BAD ? BASE_E_INVALID : handle_response(im, &message, err);

@@ -123,12 +123,12 @@ static int make_query(const struct cli_copy *c, struct base_buf *text)
 
 /* Fetches one page. Retries transient errors, for up to MAXATTEMPTS attempts in total. */
 static int fetch_page(struct cli_copy *c, struct base_arena *arena, const struct cql_query *query,
-                      struct driver_reply *reply, struct base_err *err)
+                      struct cass_reply *reply, struct base_err *err)
 {
     for (int64_t attempt = 1;; attempt++) {
         base_arena_reset(arena);
         base_err_clear(err);
-        int rc = driver_query(&c->shell->cql, arena, query, false, reply, err);
+        int rc = cass_query(&c->shell->cql, arena, query, false, reply, err);
         if (rc == BASE_OK && !reply->is_error)
             return BASE_OK;
         if (rc == BASE_OK)
@@ -152,7 +152,7 @@ static int copy_pages(struct cli_copy *c, struct output *out, struct base_err *e
 {
     struct base_arena arena;
     struct base_buf text, paging_state_copy;
-    struct driver_reply reply;
+    struct cass_reply reply;
     struct cli_format format = cli_format_copy;
     format.float_digits = (unsigned)c->float_digits;
     format.double_digits = (unsigned)c->double_digits;

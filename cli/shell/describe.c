@@ -1,9 +1,9 @@
 /* DESCRIBE. The server executes the statement, as Cassandra 4 and later do, and this file formats
  * the result like cqlsh. */
 #include "base/consistency.h"
-#include "model/type/type.h"
 #include "cli/shell/shell_private.h"
 #include "cli/text/statement.h"
+#include "model/type/type.h"
 
 enum { WIDTH = 80 };
 
@@ -49,27 +49,27 @@ static void describe_keyspaces(const struct cql_value *cells, size_t columns, si
 
 /* Prints the result of DESCRIBE CLUSTER. Its columns are cluster, partitioner and snitch, followed
  * by range_ownership (map<text, list<text>>) if a keyspace is in use. */
-static void describe_cluster(const struct driver_reply *reply, const struct cql_value *cells)
+static void describe_cluster(const struct cass_reply *reply, const struct cql_value *cells)
 {
-    struct base_elements owners, hosts;
+    struct model_elements owners, hosts;
     struct base_slice token, list, host;
     bool is_null;
     printf("\nCluster: %.*s\nPartitioner: %.*s\nSnitch: %.*s\n\n", BASE_SLICE_ARG(cells[0].bytes),
            BASE_SLICE_ARG(cells[1].bytes), BASE_SLICE_ARG(cells[2].bytes));
     if (reply->result.column_count < 4 || cells[3].state != CQL_VALUE_SET ||
-        reply->result.columns[3].type->kind != BASE_TYPE_MAP)
+        reply->result.columns[3].type->kind != MODEL_TYPE_MAP)
         return;
-    const struct base_type *type = reply->result.columns[3].type;
-    if (!base_elements_begin(&owners, type, cells[3].bytes))
+    const struct model_type *type = reply->result.columns[3].type;
+    if (!model_elements_begin(&owners, type, cells[3].bytes))
         return;
     puts("Range ownership:");
-    while (owners.left && base_elements_next(&owners, &token, &is_null) &&
-           base_elements_next(&owners, &list, &is_null)) {
+    while (owners.left && model_elements_next(&owners, &token, &is_null) &&
+           model_elements_next(&owners, &list, &is_null)) {
         printf(" %39.*s  [", BASE_SLICE_ARG(token));
         bool first = true;
-        for (bool good = base_elements_begin(&hosts, type->params[1], list); good && hosts.left;
+        for (bool good = model_elements_begin(&hosts, type->params[1], list); good && hosts.left;
              first = false) {
-            good = base_elements_next(&hosts, &host, &is_null);
+            good = model_elements_next(&hosts, &host, &is_null);
             if (good)
                 printf("%s%.*s", first ? "" : ", ", BASE_SLICE_ARG(host));
         }
@@ -80,7 +80,7 @@ static void describe_cluster(const struct driver_reply *reply, const struct cql_
 
 /* Prints the result in the layout for `object_kind`, the word that follows DESCRIBE. */
 static void show_rows(struct cli_shell *shell, struct base_arena *arena,
-                      const struct cli_token *object_kind, const struct driver_reply *reply)
+                      const struct cli_token *object_kind, const struct cass_reply *reply)
 {
     const struct cql_result_info *r = &reply->result;
     size_t columns = r->column_count, count = 0;
@@ -116,7 +116,7 @@ static void show_rows(struct cli_shell *shell, struct base_arena *arena,
 void cli_shell_describe(struct cli_shell *shell, struct base_slice statement)
 {
     struct base_arena arena;
-    struct driver_reply reply;
+    struct cass_reply reply;
     struct base_err err = {0};
     struct base_slice rest = statement;
     cli_token_next(&rest);
@@ -129,7 +129,7 @@ void cli_shell_describe(struct cli_shell *shell, struct base_slice statement)
     query.options.consistency = BASE_CL_LOCAL_ONE;
     query.options.has_page_size = false; /* fetch the whole result without paging */
     base_arena_init(&arena);
-    int rc = driver_query(&shell->cql, &arena, &query, false, &reply, &err);
+    int rc = cass_query(&shell->cql, &arena, &query, false, &reply, &err);
     if (rc != BASE_OK)
         cli_shell_report_request_failure(shell, rc, &err);
     else if (reply.is_error)

@@ -130,7 +130,7 @@ void cli_shell_report_server_error(struct cli_shell *shell, const struct cql_err
     else
         cli_shell_fail(shell, "%s: Error from server: code=%04x [%s] message=\"%.*s\"%s",
                        error_class_name(error->code), (unsigned)error->code,
-                       driver_error_description(error->code), BASE_SLICE_ARG(error->message), info);
+                       cass_error_description(error->code), BASE_SLICE_ARG(error->message), info);
     if (cli_shell_is_page_too_large(error))
         cli_shell_fail(shell,
                        "Run PAGING n, where n is at most the threshold, and repeat the query.");
@@ -160,14 +160,14 @@ static struct base_reader query_column_kinds(struct cli_shell *shell, struct bas
                                              const struct cql_column_spec *spec)
 {
     char text[256];
-    struct driver_reply reply;
+    struct cass_reply reply;
     if (!shell->colours || spec->table.len == 0 || memchr(spec->table.data, '\'', spec->table.len))
         return base_reader((struct base_slice){0});
     snprintf(text, sizeof text,
              "SELECT column_name, kind FROM system_schema.columns WHERE keyspace_name = '%.*s' AND "
              "table_name = '%.*s'",
              BASE_SLICE_ARG(spec->keyspace), BASE_SLICE_ARG(spec->table));
-    if (driver_simple_query(&shell->cql, arena, text, &reply, NULL) != BASE_OK ||
+    if (cass_simple_query(&shell->cql, arena, text, &reply, NULL) != BASE_OK ||
         reply.result.column_count != 2)
         return base_reader((struct base_slice){0});
     return base_reader(reply.result.rows);
@@ -230,7 +230,7 @@ static bool prompt_next_page(struct cli_shell *shell)
 
 /* Prints all pages of a result. `reply` holds the first page on entry. */
 static void show_rows(struct cli_shell *shell, struct base_arena *arena, struct cql_query *query,
-                      struct driver_reply *reply)
+                      struct cass_reply *reply)
 {
     size_t rows = 0;
     bool first = true;
@@ -250,7 +250,7 @@ static void show_rows(struct cli_shell *shell, struct base_arena *arena, struct 
         memcpy(state, reply->result.paging_state.data, reply->result.paging_state.len);
         query->options.paging_state = base_slice(state, reply->result.paging_state.len);
         base_arena_reset(arena);
-        int rc = driver_query(&shell->cql, arena, query, false, reply, &err);
+        int rc = cass_query(&shell->cql, arena, query, false, reply, &err);
         free(state);
         if (rc != BASE_OK) {
             cli_shell_report_request_failure(shell, rc, &err);
@@ -275,14 +275,14 @@ static bool begins_with(struct base_slice s, const char *word)
 void cli_shell_query(struct cli_shell *shell, struct base_slice statement)
 {
     struct base_arena arena;
-    struct driver_reply reply;
+    struct cass_reply reply;
     struct base_err err = {0};
     struct cql_query query = cli_shell_make_query(shell, statement);
     bool in_traces = shell->keyspace && strcmp(shell->keyspace, "system_traces") == 0;
     base_arena_init(&arena);
     bool tracing =
         shell->tracing && !in_traces && !memmem(statement.data, statement.len, "system_traces", 13);
-    int rc = driver_query(&shell->cql, &arena, &query, tracing, &reply, &err);
+    int rc = cass_query(&shell->cql, &arena, &query, tracing, &reply, &err);
     if (rc != BASE_OK) {
         cli_shell_report_request_failure(shell, rc, &err);
     } else if (reply.is_error) {

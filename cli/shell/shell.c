@@ -111,10 +111,10 @@ char *cli_shell_prompt_password(const char *prompt)
 static int query_versions(struct cli_shell *shell, struct base_err *err)
 {
     struct base_arena arena;
-    struct driver_reply reply;
+    struct cass_reply reply;
     struct cql_value cells[3];
     base_arena_init(&arena);
-    int rc = driver_simple_query(
+    int rc = cass_simple_query(
         &shell->cql, &arena,
         "SELECT cluster_name, release_version, cql_version FROM system.local WHERE key = 'local'",
         &reply, err);
@@ -137,13 +137,13 @@ static int query_versions(struct cli_shell *shell, struct base_err *err)
 static int use_keyspace(struct cli_shell *shell, struct base_err *err)
 {
     struct base_arena arena;
-    struct driver_reply reply;
+    struct cass_reply reply;
     struct base_buf text;
     base_arena_init(&arena);
     base_buf_init(&text, 65536);
     int rc = base_buf_printf(&text, "USE \"%s\"%c", shell->keyspace, 0);
     if (rc == BASE_OK)
-        rc = driver_simple_query(&shell->cql, &arena, (const char *)text.data, &reply, err);
+        rc = cass_simple_query(&shell->cql, &arena, (const char *)text.data, &reply, err);
     base_buf_fini(&text);
     base_arena_fini(&arena);
     return rc;
@@ -151,10 +151,10 @@ static int use_keyspace(struct cli_shell *shell, struct base_err *err)
 
 int cli_shell_connect(struct cli_shell *shell, struct base_err *err)
 {
-    driver_close(&shell->cql);
+    cass_close(&shell->cql);
     shell->config.user = shell->user;
     shell->config.password = shell->password;
-    int rc = driver_open(&shell->cql, &shell->config, err);
+    int rc = cass_open(&shell->cql, &shell->config, err);
     if (rc == BASE_E_UNAUTHORIZED && !shell->config.user && !shell->config.ssl)
         return base_err_wrap(err, rc, "log in with -u and -p");
     if (rc != BASE_OK)
@@ -163,7 +163,7 @@ int cli_shell_connect(struct cli_shell *shell, struct base_err *err)
     if (rc == BASE_OK && shell->keyspace)
         rc = use_keyspace(shell, err);
     if (rc != BASE_OK)
-        driver_close(&shell->cql);
+        cass_close(&shell->cql);
     shell->lost = rc != BASE_OK;
     return rc;
 }
@@ -584,7 +584,7 @@ int cli_shell(const struct cli_options *options, const struct cli_command *comma
                                          .port = 9042,
                                          .connect_timeout_ms = 5000,
                                          .request_timeout_ms = 10000,
-                                         .interrupted = driver_is_flagged,
+                                         .interrupted = cass_is_flagged,
                                          .interrupted_ctx = (void *)&interrupted,
                                          .ssl = options->ssl,
                                          .tls = {.certificate = options->cert,
@@ -622,7 +622,7 @@ int cli_shell(const struct cli_options *options, const struct cli_command *comma
         rc = failed != BASE_OK ? cli_fail(&err) : shell.failed && !shell.editor ? 2 : CLI_OK;
     }
     cli_editor_close(shell.editor);
-    driver_close(&shell.cql);
+    cass_close(&shell.cql);
     if (shell.capture && !cli_shell_end_capture(&shell) && rc == CLI_OK)
         rc = 2;
     free(a.execute);

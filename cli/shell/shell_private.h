@@ -6,8 +6,8 @@
 #include <stdio.h>
 
 #include "base/arena.h"
-#include "cli/text/table.h"
 #include "cassandra/driver/client.h"
+#include "cli/text/table.h"
 
 #define CLI_SHELL_PAGE_SIZE 100 /* cqlsh's default, in rows */
 
@@ -24,8 +24,8 @@ struct cli_shell_input {
 };
 
 struct cli_shell {
-    struct driver_config config;
-    struct driver_connection cql;
+    struct cass_config config;
+    struct cass_connection cql;
     struct cli_shell_input *input; /* the innermost input being read */
     struct cli_editor *editor;     /* NULL if the shell is not interactive */
     bool tty, colours;     /* `tty` selects terminal behaviour, such as the ---MORE--- prompt. */

@@ -1,8 +1,8 @@
 /* Query tracing for TRACING and SHOW SESSION. Reads a session and its events from system_traces and
  * prints them as a table. */
-#include "model/type/type.h"
 #include "cli/shell/shell_private.h"
 #include "cli/text/format.h"
+#include "model/type/type.h"
 
 #include <time.h>
 #include <unistd.h>
@@ -20,14 +20,14 @@ struct session {
 
 /* Selects `columns` from system_traces.`table` for session `id`. */
 static int query_trace_table(struct cli_shell *shell, struct base_arena *arena, const char *columns,
-                             const char *table, struct base_uuid id, struct driver_reply *reply,
+                             const char *table, struct base_uuid id, struct cass_reply *reply,
                              struct base_err *err)
 {
     char text[256], name[37];
     base_uuid_print(id, name);
     snprintf(text, sizeof text, "SELECT %s FROM system_traces.%s WHERE session_id = %s", columns,
              table, name);
-    return driver_simple_query(&shell->cql, arena, text, reply, err);
+    return cass_simple_query(&shell->cql, arena, text, reply, err);
 }
 
 static void format_inet(struct base_slice value, char out[64])
@@ -35,7 +35,7 @@ static void format_inet(struct base_slice value, char out[64])
     struct base_buf text;
     base_buf_init(&text, 256);
     out[0] = 0;
-    if (base_value_to_text(base_type_scalar(BASE_TYPE_INET), value, &text, NULL) == BASE_OK)
+    if (model_value_to_text(model_type_scalar(MODEL_TYPE_INET), value, &text, NULL) == BASE_OK)
         snprintf(out, 64, "%.*s", BASE_SLICE_ARG(base_buf_view(&text)));
     base_buf_fini(&text);
 }
@@ -43,7 +43,7 @@ static void format_inet(struct base_slice value, char out[64])
 static int load_session(struct cli_shell *shell, struct base_arena *arena, struct base_uuid id,
                         struct session *s, struct base_err *err)
 {
-    struct driver_reply reply;
+    struct cass_reply reply;
     struct cql_value cells[5];
     int rc = query_trace_table(shell, arena, "client, coordinator, duration, request, started_at",
                                "sessions", id, &reply, err);
@@ -105,7 +105,7 @@ static int add_events(struct cli_shell *shell, struct base_arena *arena, struct 
                       struct base_uuid id, const struct session *s, size_t *count,
                       struct base_err *err)
 {
-    struct driver_reply reply;
+    struct cass_reply reply;
     struct cql_value cells[5];
     int rc = query_trace_table(shell, arena, "activity, event_id, source, source_elapsed, thread",
                                "events", id, &reply, err);

@@ -6,23 +6,23 @@
  * 2. Bind markers in a user's statement are identified by name. A column's marker gets that
  *    column's value, and [limit], [ttl] and [timestamp] get values of their own. */
 #include "cli/text/statement.h"
-#include "cli/stress/stress_private.h"
 #include "cassandra/driver/client.h"
+#include "cli/stress/stress_private.h"
 
 #include <errno.h>
 #include <strings.h>
 
-static int execute_cql(struct driver_connection *cql, const char *text, struct base_err *err)
+static int execute_cql(struct cass_connection *cql, const char *text, struct base_err *err)
 {
     struct base_arena arena;
-    struct driver_reply reply;
+    struct cass_reply reply;
     base_arena_init(&arena);
-    int rc = driver_simple_query(cql, &arena, text, &reply, err);
+    int rc = cass_simple_query(cql, &arena, text, &reply, err);
     base_arena_fini(&arena);
     return rc;
 }
 
-static int make_default_table(const struct cli_stress_options *o, struct driver_connection *cql,
+static int make_default_table(const struct cli_stress_options *o, struct cass_connection *cql,
                               struct base_err *err)
 {
     struct base_buf text;
@@ -74,7 +74,7 @@ static int read_file(const char *path, struct base_buf *text, struct base_err *e
 }
 
 /* Executes one statement of the schema file, and prefixes any error with `path`. */
-static int execute_schema_statement(struct driver_connection *cql, const char *path,
+static int execute_schema_statement(struct cass_connection *cql, const char *path,
                                     struct base_slice statement, struct base_err *err)
 {
     struct base_arena arena;
@@ -86,7 +86,7 @@ static int execute_schema_statement(struct driver_connection *cql, const char *p
 }
 
 /* Executes a file of statements separated by semicolons. The final semicolon is optional. */
-static int run_schema_file(const char *path, struct driver_connection *cql, struct base_err *err)
+static int run_schema_file(const char *path, struct cass_connection *cql, struct base_err *err)
 {
     struct base_buf text;
     struct base_slice statement;
@@ -113,17 +113,17 @@ struct columns {
     size_t count;
 };
 
-static int load_columns(const struct cli_stress_options *o, struct driver_connection *cql,
+static int load_columns(const struct cli_stress_options *o, struct cass_connection *cql,
                         struct base_arena *arena, struct columns *columns, struct base_err *err)
 {
     char text[512];
-    struct driver_reply reply;
+    struct cass_reply reply;
     struct cql_value cells[2];
     snprintf(text, sizeof text,
              "SELECT column_name, kind FROM system_schema.columns WHERE keyspace_name = '%s' AND "
              "table_name = '%s'",
              o->keyspace, o->table);
-    int rc = driver_simple_query(cql, arena, text, &reply, err);
+    int rc = cass_simple_query(cql, arena, text, &reply, err);
     if (rc != BASE_OK)
         return rc;
     if (reply.result.row_count == 0 || reply.result.column_count != 2)
@@ -285,11 +285,11 @@ static void set_routing_key(const struct cli_stress_workload *w, struct cli_stre
 }
 
 static int prepare_statement(struct cli_stress_workload *w, struct cli_stress_statement *s,
-                             const struct columns *columns, struct driver_connection *cql,
+                             const struct columns *columns, struct cass_connection *cql,
                              struct base_err *err)
 {
-    struct driver_reply reply;
-    int rc = driver_prepare(cql, &w->arena, base_slice_str(s->text), &reply, err);
+    struct cass_reply reply;
+    int rc = cass_prepare(cql, &w->arena, base_slice_str(s->text), &reply, err);
     if (rc != BASE_OK)
         return rc;
     if (reply.is_error)
@@ -308,16 +308,16 @@ static int prepare_statement(struct cli_stress_workload *w, struct cli_stress_st
     return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", s->name);
 }
 
-int cli_stress_workload_prepare(const struct cli_stress_workload *w, struct driver_connection *cql,
+int cli_stress_workload_prepare(const struct cli_stress_workload *w, struct cass_connection *cql,
                                 struct base_err *err)
 {
     struct base_arena arena;
-    struct driver_reply reply;
+    struct cass_reply reply;
     int rc = BASE_OK;
     base_arena_init(&arena);
     for (size_t i = 0; rc == BASE_OK && i < w->statement_count; i++) {
         const struct cli_stress_statement *s = &w->statements[i];
-        rc = driver_prepare(cql, &arena, base_slice_str(s->text), &reply, err);
+        rc = cass_prepare(cql, &arena, base_slice_str(s->text), &reply, err);
         if (rc == BASE_OK && reply.is_error)
             rc = base_err_set(err, BASE_E_INVALID, "%s: %.*s", s->name,
                               BASE_SLICE_ARG(reply.error.message));
@@ -356,7 +356,7 @@ static int add_statements(struct cli_stress_workload *w, const struct columns *c
 }
 
 int cli_stress_workload_init(struct cli_stress_workload *w, const struct cli_stress_options *o,
-                             struct driver_connection *cql, struct base_err *err)
+                             struct cass_connection *cql, struct base_err *err)
 {
     struct base_arena arena;
     struct columns *columns = NULL;

@@ -5,11 +5,11 @@
 #include <unistd.h>
 
 #include "base/json.h"
+#include "cassandra/driver/client.h"
 #include "cli/core/command.h"
 #include "cli/core/wait.h"
 #include "cli/stress/stress.h"
 #include "cli/stress/stress_private.h"
-#include "cassandra/driver/client.h"
 
 static volatile sig_atomic_t interrupted;
 
@@ -361,7 +361,7 @@ static int prepare_run(const struct cli_stress_options *o, struct cli_stress_wor
                        struct cli_stress_cluster *cluster, struct result *result,
                        struct base_err *err)
 {
-    struct driver_connection contact;
+    struct cass_connection contact;
     int rc = cli_stress_open_contact_node(o, &contact, err);
     if (rc != BASE_OK)
         return rc;
@@ -372,7 +372,7 @@ static int prepare_run(const struct cli_stress_options *o, struct cli_stress_wor
         if (rc != BASE_OK)
             cli_stress_workload_fini(workload);
     }
-    driver_close(&contact);
+    cass_close(&contact);
     return rc;
 }
 

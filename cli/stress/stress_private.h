@@ -7,13 +7,13 @@
 #include <stdatomic.h>
 
 #include "base/arena.h"
-#include "cli/stress/histogram.h"
 #include "cassandra/driver/token_map.h"
+#include "cli/stress/histogram.h"
 #include "net/net.h"
 
-struct base_type;
+struct model_type;
 struct cli_command;
-struct driver_connection;
+struct cass_connection;
 struct cli_options;
 
 enum {
@@ -107,7 +107,7 @@ enum cli_stress_role {
 
 /* A bind marker or result column. Its role determines how its values are generated. */
 struct cli_stress_column {
-    const struct base_type *type;
+    const struct model_type *type;
     enum cli_stress_role role;
     uint64_t salt; /* hash of the name, so that the columns of a row get different values */
 };
@@ -136,17 +136,17 @@ struct cli_stress_workload {
  * table if requested, and prepares the statements. On failure there is nothing to free. */
 BASE_MUST int cli_stress_workload_init(struct cli_stress_workload *w,
                                        const struct cli_stress_options *o,
-                                       struct driver_connection *cql, struct base_err *err);
+                                       struct cass_connection *cql, struct base_err *err);
 void cli_stress_workload_fini(struct cli_stress_workload *w);
 /* Prepares all statements on another connection. Returns INVALID if the node rejects one or returns
  * a different statement id. */
 BASE_MUST int cli_stress_workload_prepare(const struct cli_stress_workload *w,
-                                          struct driver_connection *cql, struct base_err *err);
+                                          struct cass_connection *cql, struct base_err *err);
 
 uint64_t cli_stress_mix(uint64_t x); /* pseudo-random bijection (splitmix64) */
 /* Appends a serialized value of `type` that is derived from `seed`. Equal arguments give equal
  * values. `size` is the length of texts and blobs in bytes. Returns INVALID for a custom type. */
-BASE_MUST int cli_stress_generate_value(const struct base_type *type, uint64_t seed, size_t size,
+BASE_MUST int cli_stress_generate_value(const struct model_type *type, uint64_t seed, size_t size,
                                         struct base_buf *out);
 /* Returns the seed for the column's value in row `row` of partition `partition`. */
 uint64_t cli_stress_value_seed(const struct cli_stress_column *column, uint64_t partition,
@@ -169,7 +169,7 @@ struct cli_stress_cluster {
     struct base_arena arena;
     struct cli_stress_node *nodes; /* the nodes that receive requests */
     size_t node_count;
-    struct driver_ring ring;
+    struct cass_ring ring;
     /* The replicas of each token of the ring, as `route_len` indexes into `nodes`, padded with
      * CLI_STRESS_NO_NODE. */
     uint16_t *routes;
@@ -180,18 +180,18 @@ struct cli_stress_cluster {
 /* Opens a connection with the credentials, TLS and compression of the options. Setting *interrupted
  * cancels its waits; `interrupted` may be NULL. */
 BASE_MUST int cli_stress_open(const struct cli_stress_options *o, const char *host, uint16_t port,
-                              volatile sig_atomic_t *interrupted, struct driver_connection *cql,
+                              volatile sig_atomic_t *interrupted, struct cass_connection *cql,
                               struct base_err *err);
 /* Opens a connection to the first reachable node of -node. Earlier failures are reported on
  * stderr. */
 BASE_MUST int cli_stress_open_contact_node(const struct cli_stress_options *o,
-                                           struct driver_connection *cql, struct base_err *err);
+                                           struct cass_connection *cql, struct base_err *err);
 /* Selects the nodes that receive requests (those of the contact's data centre, or of -node
  * whitelist) and computes the keyspace's replicas for each token. If the ring cannot be read, the
  * function still succeeds, and the nodes of -node are used in rotation. */
 BASE_MUST int cli_stress_cluster_init(struct cli_stress_cluster *cluster,
                                       const struct cli_stress_options *o,
-                                      struct driver_connection *contact, struct base_err *err);
+                                      struct cass_connection *contact, struct base_err *err);
 void cli_stress_cluster_fini(struct cli_stress_cluster *cluster);
 /* Returns the `route_len` replicas of a token, or NULL if they are unknown. */
 const uint16_t *cli_stress_find_replicas(const struct cli_stress_cluster *cluster, int64_t token);

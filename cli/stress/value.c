@@ -5,8 +5,8 @@
  * 2. Different partitions have different partition keys, and different rows have different
  *    clustering keys, provided that the key is a text, an integer or a blob of at least 8 bytes and
  *    has enough values. A letter carries 4 bits, so a text of n bytes has 16^n values. */
-#include "model/type/type.h"
 #include "cli/stress/stress_private.h"
+#include "model/type/type.h"
 
 uint64_t cli_stress_mix(uint64_t x)
 {
@@ -47,19 +47,19 @@ static int put_number(uint64_t seed, size_t size, struct base_buf *out)
  * elements. */
 enum prefix { PREFIX_INT, PREFIX_NONE, PREFIX_VINT };
 
-static enum prefix prefix_of(const struct base_type *type)
+static enum prefix prefix_of(const struct model_type *type)
 {
-    struct base_elements it = {0};
-    if (type->kind != BASE_TYPE_VECTOR)
+    struct model_elements it = {0};
+    if (type->kind != MODEL_TYPE_VECTOR)
         return PREFIX_INT;
     /* The iterator accepts a zero-length value only if the elements have a variable size. */
-    bool accepts_empty_value = base_elements_begin(&it, type, (struct base_slice){0});
+    bool accepts_empty_value = model_elements_begin(&it, type, (struct base_slice){0});
     return !accepts_empty_value || it.fixed_size ? PREFIX_NONE : PREFIX_VINT;
 }
 
 /* Appends one generated element with its length prefix. */
-static int put_element(const struct base_type *type, uint64_t seed, size_t size, enum prefix prefix,
-                       struct base_buf *out)
+static int put_element(const struct model_type *type, uint64_t seed, size_t size,
+                       enum prefix prefix, struct base_buf *out)
 {
     size_t prefix_len = prefix == PREFIX_INT ? 4 : prefix == PREFIX_VINT ? 2 : 0, at = out->len;
     int rc = base_buf_put(out, "\0\0\0", prefix_len);
@@ -84,39 +84,39 @@ static int put_element(const struct base_type *type, uint64_t seed, size_t size,
 
 /* Appends a generated collection, vector, tuple or UDT. A list has one to four elements, and a set
  * or map has one. */
-static int put_elements(const struct base_type *type, uint64_t seed, size_t size,
+static int put_elements(const struct model_type *type, uint64_t seed, size_t size,
                         struct base_buf *out)
 {
-    uint32_t count = base_type_has_fields(type)       ? type->param_count
-                     : type->kind == BASE_TYPE_VECTOR ? type->dimension
-                                                      : 1 + (uint32_t)(seed & 3);
-    bool collection = base_type_is_collection(type);
+    uint32_t count = model_type_has_fields(type)       ? type->param_count
+                     : type->kind == MODEL_TYPE_VECTOR ? type->dimension
+                                                       : 1 + (uint32_t)(seed & 3);
+    bool collection = model_type_is_collection(type);
     int rc =
         collection
-            ? put_number(type->kind == BASE_TYPE_SET || type->kind == BASE_TYPE_MAP ? 1 : count, 4,
-                         out)
+            ? put_number(type->kind == MODEL_TYPE_SET || type->kind == MODEL_TYPE_MAP ? 1 : count,
+                         4, out)
             : BASE_OK;
-    if (type->kind == BASE_TYPE_SET || type->kind == BASE_TYPE_MAP)
+    if (type->kind == MODEL_TYPE_SET || type->kind == MODEL_TYPE_MAP)
         count = 1; /* Several elements would have to be sorted to match what is read back. */
     for (uint32_t i = 0; rc == BASE_OK && i < count; i++) {
-        bool by_field = base_type_has_fields(type);
+        bool by_field = model_type_has_fields(type);
         seed = cli_stress_mix(seed);
         rc = put_element(type->params[by_field ? i : 0], seed, size, prefix_of(type), out);
-        if (rc == BASE_OK && type->kind == BASE_TYPE_MAP)
+        if (rc == BASE_OK && type->kind == MODEL_TYPE_MAP)
             rc = put_element(type->params[1], cli_stress_mix(seed), size, PREFIX_INT, out);
     }
     return rc;
 }
 
-int cli_stress_generate_value(const struct base_type *type, uint64_t seed, size_t size,
+int cli_stress_generate_value(const struct model_type *type, uint64_t seed, size_t size,
                               struct base_buf *out)
 {
-    if (type->kind == BASE_TYPE_CUSTOM)
+    if (type->kind == MODEL_TYPE_CUSTOM)
         return BASE_E_INVALID;
-    if (base_type_is_string(type))
-        return put_random_bytes(seed, size, base_type_is_textual(type), out);
-    return type->kind < BASE_TYPE_LIST ? base_scalar_sample(type, seed, cli_stress_mix(seed), out)
-                                       : put_elements(type, seed, size, out);
+    if (model_type_is_string(type))
+        return put_random_bytes(seed, size, model_type_is_textual(type), out);
+    return type->kind < MODEL_TYPE_LIST ? model_scalar_sample(type, seed, cli_stress_mix(seed), out)
+                                        : put_elements(type, seed, size, out);
 }
 
 /* Returns the seed of the key with the given number. Short texts and small integers hold only the
@@ -124,9 +124,9 @@ int cli_stress_generate_value(const struct base_type *type, uint64_t seed, size_
  * constant instead, which permutes the low k bits for every k. */
 static uint64_t make_key_seed(const struct cli_stress_column *column, uint64_t number)
 {
-    const enum base_type_kind kind = column->type->kind;
-    const bool uses_low_bits = base_type_is_textual(column->type) || kind == BASE_TYPE_INT ||
-                               kind == BASE_TYPE_SMALLINT || kind == BASE_TYPE_TINYINT;
+    const enum model_type_kind kind = column->type->kind;
+    const bool uses_low_bits = model_type_is_textual(column->type) || kind == MODEL_TYPE_INT ||
+                               kind == MODEL_TYPE_SMALLINT || kind == MODEL_TYPE_TINYINT;
     number ^= column->salt;
     return uses_low_bits ? number * 0x9e3779b97f4a7c15u : cli_stress_mix(number);
 }

@@ -16,8 +16,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "model/type/key.h"
 #include "cli/stress/worker.h"
+#include "model/type/key.h"
 #include "node/client.h"
 
 enum { EVENTS_MAX = 64, VALUES_MAX = 64 };
@@ -151,9 +151,9 @@ static const uint16_t *find_replicas(struct cli_stress_worker *w,
     for (size_t i = 0; i < s->pk_count; i++)
         parts[i] = values[s->pk_binds[i]].bytes;
     base_buf_reset(&w->key);
-    if (base_pk_compose(parts, s->pk_count, &w->key, &err) != BASE_OK)
+    if (model_pk_compose(parts, s->pk_count, &w->key, &err) != BASE_OK)
         return NULL; /* the node will report the invalid key */
-    return cli_stress_find_replicas(w->run->cluster, base_token(base_buf_view(&w->key)));
+    return cli_stress_find_replicas(w->run->cluster, model_token(base_buf_view(&w->key)));
 }
 
 /* Returns the node's next open connection that has a free slot, or NULL. */
@@ -356,7 +356,7 @@ static int check_response(struct cli_stress_worker *w, const struct cli_stress_c
         rc = cql_get_error(&w->arena, c->cql.version, message->body, &error, &w->err);
         if (rc != BASE_OK)
             return rc;
-        snprintf(text, sizeof text, "%s: %s: %.*s", s->name, driver_error_description(error.code),
+        snprintf(text, sizeof text, "%s: %s: %.*s", s->name, cass_error_description(error.code),
                  BASE_SLICE_ARG(error.message));
         cli_stress_count_errors(w, 1, text);
         reply->failed = true;
@@ -424,7 +424,7 @@ static int handle_response(struct cli_stress_worker *w, struct cli_stress_connec
  * connection but does not fail the worker. */
 static int flush_connection(struct cli_stress_worker *w, struct cli_stress_connection *c)
 {
-    int rc = driver_write(&c->cql, &w->err);
+    int rc = cass_write(&c->cql, &w->err);
     bool wants = rc == BASE_E_BUSY;
     if (rc != BASE_OK && !wants) {
         cli_stress_fail_connection(w, c);
@@ -440,7 +440,7 @@ static int flush_connection(struct cli_stress_worker *w, struct cli_stress_conne
  * does not fail the worker. */
 static int read_responses(struct cli_stress_worker *w, struct cli_stress_connection *c)
 {
-    int rc = driver_read(&c->cql, &w->err);
+    int rc = cass_read(&c->cql, &w->err);
     if (rc == BASE_E_BUSY)
         return BASE_OK;
     if (rc != BASE_OK) {
@@ -450,7 +450,7 @@ static int read_responses(struct cli_stress_worker *w, struct cli_stress_connect
     uint64_t now_ns = cli_stress_now_ns();
     for (;;) {
         struct cql_message message;
-        enum cql_wire_step step = driver_next_message(&c->cql, &message, &w->err);
+        enum cql_wire_step step = cass_next_message(&c->cql, &message, &w->err);
         if (step == CQL_WIRE_MORE)
             return BASE_OK;
         rc = step == CQL_WIRE_BAD ? BASE_E_INVALID : handle_response(w, c, &message, now_ns);
@@ -572,7 +572,7 @@ int cli_stress_worker_new(struct cli_stress_run *run, unsigned number, unsigned 
     w->in_flight_max = worker_share(run->options->threads, number, of);
     base_arena_init(&w->arena);
     base_buf_init(&w->scratch, 64 << 20);
-    base_buf_init(&w->key, BASE_KEY_LEN_MAX);
+    base_buf_init(&w->key, MODEL_KEY_LEN_MAX);
     pthread_mutex_init(&w->lock, NULL);
     w->epoll = epoll_create1(EPOLL_CLOEXEC);
     int rc = w->epoll < 0 ? BASE_E_NOMEM : make_connections(w);

@@ -6,7 +6,7 @@
 
 #include "base/bytes.h"
 
-struct base_type;
+struct model_type;
 
 enum { CLI_CSV_FIELDS_MAX = 10000, CLI_CSV_RECORD_SIZE_MAX = 256 << 20 };
 
@@ -44,8 +44,8 @@ struct cli_csv_formats {                /* text formats of values */
 };
 /* Parses `field` as a value of `type` and appends the serialized value to `out`. Accepts what COPY
  * TO writes. Returns BASE_E_INVALID, with the reason in `err`, for a malformed field. */
-BASE_MUST int cli_csv_parse_value(const struct cli_csv_formats *forms, const struct base_type *type,
-                                  struct base_slice field, struct base_buf *out,
-                                  struct base_err *err);
+BASE_MUST int cli_csv_parse_value(const struct cli_csv_formats *forms,
+                                  const struct model_type *type, struct base_slice field,
+                                  struct base_buf *out, struct base_err *err);
 
 #endif

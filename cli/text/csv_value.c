@@ -7,8 +7,8 @@
 #include <strings.h>
 #include <time.h>
 
-#include "model/type/type.h"
 #include "cli/text/csv.h"
+#include "model/type/type.h"
 
 static struct base_slice trim(struct base_slice s)
 {
@@ -19,15 +19,15 @@ static struct base_slice trim(struct base_slice s)
     return s;
 }
 
-static int parse_literal(const struct base_type *type, struct base_slice text, struct base_buf *out,
-                         struct base_err *err)
+static int parse_literal(const struct model_type *type, struct base_slice text,
+                         struct base_buf *out, struct base_err *err)
 {
-    struct base_sql_value value = {.kind = BASE_SQL_TEXT, .bytes = text};
-    return base_value_from_sql(type, &value, out, err);
+    struct model_sql_value value = {.kind = MODEL_SQL_TEXT, .bytes = text};
+    return model_value_from_sql(type, &value, out, err);
 }
 
 /* Parses a number after removing thousands separators and normalizing the decimal separator. */
-static int parse_number(const struct cli_csv_formats *f, const struct base_type *type,
+static int parse_number(const struct cli_csv_formats *f, const struct model_type *type,
                         struct base_slice text, struct base_buf *out, struct base_err *err)
 {
     char normalized[1024];
@@ -67,7 +67,7 @@ static int put_timestamp_ms(int64_t ms, struct base_buf *out)
 
 /* Parses a timestamp in DATETIMEFORMAT, as milliseconds since the epoch, or as a CQL literal, in
  * that order. */
-static int parse_timestamp(const struct cli_csv_formats *f, const struct base_type *type,
+static int parse_timestamp(const struct cli_csv_formats *f, const struct model_type *type,
                            struct base_slice text, struct base_buf *out, struct base_err *err)
 {
     char copy[128];
@@ -146,7 +146,7 @@ static bool is_null(const struct cli_csv_formats *f, struct base_slice item)
 
 /* Parses an element, quoted or not, and appends it. If `with_length` is true, a 4-byte length
  * precedes it. */
-static int put_item(const struct cli_csv_formats *f, const struct base_type *type,
+static int put_item(const struct cli_csv_formats *f, const struct model_type *type,
                     struct base_slice item, bool with_length, struct base_buf *out,
                     struct base_err *err)
 {
@@ -170,11 +170,11 @@ static int put_item(const struct cli_csv_formats *f, const struct base_type *typ
 }
 
 /* Parses the text between the brackets of a tuple or UDT. Missing fields become null. */
-static int parse_fields(const struct cli_csv_formats *f, const struct base_type *type,
+static int parse_fields(const struct cli_csv_formats *f, const struct model_type *type,
                         struct base_slice inside, struct base_buf *out, struct base_err *err)
 {
     struct base_slice item, name, rest = inside, texts[256];
-    bool is_udt = type->kind == BASE_TYPE_UDT;
+    bool is_udt = type->kind == MODEL_TYPE_UDT;
     uint32_t count = 0;
     int rc = BASE_OK;
     if (type->param_count > BASE_COUNT(texts))
@@ -211,15 +211,15 @@ static int parse_fields(const struct cli_csv_formats *f, const struct base_type 
 
 /* Parses a vector as a JSON array. cqlsh's COPY has no format for vectors with variable-size
  * elements either. */
-static int parse_vector(const struct base_type *type, struct base_slice text, struct base_buf *out,
+static int parse_vector(const struct model_type *type, struct base_slice text, struct base_buf *out,
                         struct base_err *err)
 {
-    struct base_sql_value value = {.kind = BASE_SQL_JSON, .bytes = text};
-    return base_value_from_sql(type, &value, out, err);
+    struct model_sql_value value = {.kind = MODEL_SQL_JSON, .bytes = text};
+    return model_value_from_sql(type, &value, out, err);
 }
 
 /* Parses the text between the brackets of a list, set or map. */
-static int parse_elements(const struct cli_csv_formats *f, const struct base_type *type,
+static int parse_elements(const struct cli_csv_formats *f, const struct model_type *type,
                           struct base_slice inside, struct base_buf *out, struct base_err *err)
 {
     struct base_buf raw;
@@ -228,7 +228,7 @@ static int parse_elements(const struct cli_csv_formats *f, const struct base_typ
     base_buf_init(&raw, CLI_CSV_RECORD_SIZE_MAX);
     int rc = base_buf_put(&raw, "\0\0\0", 4);
     while (rc == BASE_OK && next_item(&rest, ',', &item)) {
-        if (type->kind == BASE_TYPE_MAP) {
+        if (type->kind == MODEL_TYPE_MAP) {
             if (!next_item(&item, ':', &key) || item.len == 0) {
                 rc = base_err_set(err, BASE_E_INVALID, "invalid map entry: expected key: value");
                 break;
@@ -237,20 +237,20 @@ static int parse_elements(const struct cli_csv_formats *f, const struct base_typ
             item = trim(item);
         }
         if (rc == BASE_OK)
-            rc = put_item(f, type->params[type->kind == BASE_TYPE_MAP], item, true, &raw, err);
+            rc = put_item(f, type->params[type->kind == MODEL_TYPE_MAP], item, true, &raw, err);
         count++;
     }
     if (rc == BASE_OK) {
         base_put_be32(raw.data, count);
         /* Sort sets and maps and remove duplicates. */
-        rc = base_value_normalize(type, base_buf_view(&raw), out, err);
+        rc = model_value_normalize(type, base_buf_view(&raw), out, err);
     }
     base_buf_fini(&raw);
     return rc;
 }
 
 /* Parses a collection, vector, tuple or UDT, including its brackets. */
-static int parse_collection(const struct cli_csv_formats *f, const struct base_type *type,
+static int parse_collection(const struct cli_csv_formats *f, const struct model_type *type,
                             struct base_slice text, struct base_buf *out, struct base_err *err)
 {
     static const char pairs[] = "[]{}()";
@@ -259,29 +259,29 @@ static int parse_collection(const struct cli_csv_formats *f, const struct base_t
         return base_err_set(err, BASE_E_INVALID,
                             "\"%.*s\" should start and end with matching brackets",
                             BASE_SLICE_ARG(text));
-    if (type->kind == BASE_TYPE_VECTOR)
+    if (type->kind == MODEL_TYPE_VECTOR)
         return parse_vector(type, text, out, err);
     struct base_slice inside = trim(base_slice(text.data + 1, text.len - 2));
-    return base_type_has_fields(type) ? parse_fields(f, type, inside, out, err)
-                                      : parse_elements(f, type, inside, out, err);
+    return model_type_has_fields(type) ? parse_fields(f, type, inside, out, err)
+                                       : parse_elements(f, type, inside, out, err);
 }
 
-int cli_csv_parse_value(const struct cli_csv_formats *f, const struct base_type *type,
+int cli_csv_parse_value(const struct cli_csv_formats *f, const struct model_type *type,
                         struct base_slice field, struct base_buf *out, struct base_err *err)
 {
-    struct base_slice text = base_type_is_textual(type) ? field : trim(field);
-    if (base_type_is_textual(type)) {
-        int rc = base_value_validate(type, text, err);
+    struct base_slice text = model_type_is_textual(type) ? field : trim(field);
+    if (model_type_is_textual(type)) {
+        int rc = model_value_validate(type, text, err);
         return rc == BASE_OK ? base_buf_put_slice(out, text) : rc;
     }
-    if (type->kind == BASE_TYPE_BLOB || type->kind == BASE_TYPE_CUSTOM)
+    if (type->kind == MODEL_TYPE_BLOB || type->kind == MODEL_TYPE_CUSTOM)
         return parse_blob(text, out, err);
-    if (type->kind == BASE_TYPE_BOOLEAN)
+    if (type->kind == MODEL_TYPE_BOOLEAN)
         return parse_boolean(f, text, out, err);
-    if (type->kind == BASE_TYPE_TIMESTAMP)
+    if (type->kind == MODEL_TYPE_TIMESTAMP)
         return parse_timestamp(f, type, text, out, err);
-    if (type->kind >= BASE_TYPE_LIST)
+    if (type->kind >= MODEL_TYPE_LIST)
         return parse_collection(f, type, text, out, err);
-    return base_type_is_number(type) ? parse_number(f, type, text, out, err)
-                                     : parse_literal(type, text, out, err);
+    return model_type_is_number(type) ? parse_number(f, type, text, out, err)
+                                      : parse_literal(type, text, out, err);
 }

@@ -5,9 +5,9 @@
  * 2. Display width is counted as text is appended, so colour codes never affect column
  *    alignment. */
 #include "cli/text/format.h"
+#include "cql/core/execution.h"
 #include "model/type/arith.h"
 #include "model/type/type.h"
-#include "cql/core/execution.h"
 
 #include <math.h>
 #include <stdio.h>
@@ -326,19 +326,19 @@ static int put_blob(struct base_slice value, struct cli_text *out)
 
 /* Appends a scalar in its CQL text form, in single quotes if `quote` is true. The format's
  * separators apply only to numeric types. */
-static int put_literal(const struct cli_format *f, const struct base_type *type,
+static int put_literal(const struct cli_format *f, const struct model_type *type,
                        struct base_slice value, bool quote, struct cli_text *out)
 {
     struct base_buf text;
     base_buf_init(&text, SIZE_MAX / 4);
     int rc = quote ? base_buf_put_u8(&text, '\'') : BASE_OK;
     if (rc == BASE_OK)
-        rc = base_value_to_text(type, value, &text, NULL);
+        rc = model_value_to_text(type, value, &text, NULL);
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&text, quote ? '\'' : 0);
     if (rc == BASE_OK && quote)
         rc = cli_format_put(out, CLI_GREEN, base_buf_view(&text));
-    else if (rc == BASE_OK && base_type_is_number(type))
+    else if (rc == BASE_OK && model_type_is_number(type))
         rc = put_number(f, (const char *)text.data, out);
     else if (rc == BASE_OK)
         rc = put_str(out, CLI_GREEN, (const char *)text.data);
@@ -348,28 +348,28 @@ static int put_literal(const struct cli_format *f, const struct base_type *type,
 
 /* Values. */
 
-static int put_value(const struct cli_format *f, const struct base_type *type,
+static int put_value(const struct cli_format *f, const struct model_type *type,
                      struct base_slice value, bool is_nested, struct cli_text *out);
 
-static int put_item(const struct cli_format *f, const struct base_type *type,
+static int put_item(const struct cli_format *f, const struct model_type *type,
                     struct base_slice value, bool is_null, struct cli_text *out)
 {
     return is_null ? put_str(out, CLI_RED, f->null) : put_value(f, type, value, true, out);
 }
 
 /* Appends a list, set, map, vector, tuple or UDT in its brackets. */
-static int put_collection(const struct cli_format *f, const struct base_type *type,
+static int put_collection(const struct cli_format *f, const struct model_type *type,
                           struct base_slice value, struct cli_text *out)
 {
-    enum base_type_kind kind = type->kind;
-    bool is_map = kind == BASE_TYPE_MAP,
-         has_fields = kind == BASE_TYPE_TUPLE || kind == BASE_TYPE_UDT;
-    const char *brackets = kind == BASE_TYPE_LIST || kind == BASE_TYPE_VECTOR ? "[]"
-                           : kind == BASE_TYPE_TUPLE                          ? "()"
-                                                                              : "{}";
-    struct base_elements it;
+    enum model_type_kind kind = type->kind;
+    bool is_map = kind == MODEL_TYPE_MAP,
+         has_fields = kind == MODEL_TYPE_TUPLE || kind == MODEL_TYPE_UDT;
+    const char *brackets = kind == MODEL_TYPE_LIST || kind == MODEL_TYPE_VECTOR ? "[]"
+                           : kind == MODEL_TYPE_TUPLE                           ? "()"
+                                                                                : "{}";
+    struct model_elements it;
     struct base_slice element = {0};
-    if (!base_elements_begin(&it, type, value))
+    if (!model_elements_begin(&it, type, value))
         return put_blob(value, out);
     uint32_t count = has_fields ? type->param_count : is_map ? it.left / 2 : it.left;
     int rc = cli_format_put(out, CLI_BLUE, base_slice(brackets, 1));
@@ -377,17 +377,17 @@ static int put_collection(const struct cli_format *f, const struct base_type *ty
         bool is_null = true; /* stays true for a field missing from the value */
         if (i)
             rc = put_str(out, CLI_BLUE, ", ");
-        if (rc == BASE_OK && kind == BASE_TYPE_UDT)
+        if (rc == BASE_OK && kind == MODEL_TYPE_UDT)
             rc = put_escaped(out, CLI_YELLOW, type->field_names[i], false);
-        if (rc == BASE_OK && kind == BASE_TYPE_UDT)
+        if (rc == BASE_OK && kind == MODEL_TYPE_UDT)
             rc = put_str(out, CLI_BLUE, ": ");
-        if (it.left && !base_elements_next(&it, &element, &is_null))
+        if (it.left && !model_elements_next(&it, &element, &is_null))
             is_null = true;
         if (rc == BASE_OK)
             rc = put_item(f, type->params[has_fields ? i : 0], element, is_null, out);
         if (rc != BASE_OK || !is_map)
             continue;
-        if (!base_elements_next(&it, &element, &is_null))
+        if (!model_elements_next(&it, &element, &is_null))
             is_null = true;
         rc = put_str(out, CLI_BLUE, ": ");
         if (rc == BASE_OK)
@@ -398,59 +398,59 @@ static int put_collection(const struct cli_format *f, const struct base_type *ty
 
 /* Appends a value that is_printable() has accepted. `is_nested` is true for an element of an
  * enclosing value. */
-static int put_value(const struct cli_format *f, const struct base_type *type,
+static int put_value(const struct cli_format *f, const struct model_type *type,
                      struct base_slice value, bool is_nested, struct cli_text *out)
 {
     char text[64];
-    if (base_type_is_textual(type)) {
+    if (model_type_is_textual(type)) {
         if (f->raw_text)
             return is_nested ? put_quoted(out, value) : cli_format_put(out, CLI_YELLOW, value);
         return put_escaped(out, CLI_YELLOW, value, is_nested);
     }
-    if (type->kind == BASE_TYPE_BLOB || type->kind == BASE_TYPE_CUSTOM)
+    if (type->kind == MODEL_TYPE_BLOB || type->kind == MODEL_TYPE_CUSTOM)
         return put_blob(value, out);
-    if (value.len == 0 && !base_type_has_fields(type)) /* an empty value prints nothing */
+    if (value.len == 0 && !model_type_has_fields(type)) /* an empty value prints nothing */
         return BASE_OK;
     switch (type->kind) {
-    case BASE_TYPE_BOOLEAN:
+    case MODEL_TYPE_BOOLEAN:
         return put_str(out, CLI_GREEN, value.data[0] ? f->true_text : f->false_text);
-    case BASE_TYPE_FLOAT:
-        cli_format_float((double)base_float_get(value), f->float_digits, text);
+    case MODEL_TYPE_FLOAT:
+        cli_format_float((double)model_float_get(value), f->float_digits, text);
         return put_number(f, text, out);
-    case BASE_TYPE_DOUBLE:
-        cli_format_float(base_double_get(value), f->double_digits, text);
+    case MODEL_TYPE_DOUBLE:
+        cli_format_float(model_double_get(value), f->double_digits, text);
         return put_number(f, text, out);
-    case BASE_TYPE_TIMESTAMP:
+    case MODEL_TYPE_TIMESTAMP:
         return put_timestamp(f, (int64_t)base_get_be64(value.data), is_nested, out);
-    case BASE_TYPE_TIME:
+    case MODEL_TYPE_TIME:
         return put_time((int64_t)base_get_be64(value.data), out);
     default:
-        return type->kind < BASE_TYPE_LIST
-                   ? put_literal(f, type, value, is_nested && type->kind == BASE_TYPE_INET, out)
+        return type->kind < MODEL_TYPE_LIST
+                   ? put_literal(f, type, value, is_nested && type->kind == MODEL_TYPE_INET, out)
                    : put_collection(f, type, value, out);
     }
 }
 
-/* Returns true if the value is well formed. Unlike base_value_validate it accepts null elements,
+/* Returns true if the value is well formed. Unlike model_value_validate it accepts null elements,
  * which occur in results such as ttl() of a collection. */
-static bool is_printable(const struct base_type *type, struct base_slice value)
+static bool is_printable(const struct model_type *type, struct base_slice value)
 {
-    struct base_elements it;
-    if (!base_type_is_collection(type) && !base_type_has_fields(type))
-        return base_value_validate(type, value, NULL) == BASE_OK;
-    if (!base_elements_begin(&it, type, value))
+    struct model_elements it;
+    if (!model_type_is_collection(type) && !model_type_has_fields(type))
+        return model_value_validate(type, value, NULL) == BASE_OK;
+    if (!model_elements_begin(&it, type, value))
         return false;
     for (uint32_t i = 0; it.left; i++) {
         struct base_slice element;
         bool is_null;
-        if (!base_elements_next(&it, &element, &is_null) ||
-            (!is_null && !is_printable(base_type_element(type, i), element)))
+        if (!model_elements_next(&it, &element, &is_null) ||
+            (!is_null && !is_printable(model_type_element(type, i), element)))
             return false;
     }
     return base_reader_left(&it.reader) == 0;
 }
 
-int cli_format_value(const struct cli_format *format, const struct base_type *type,
+int cli_format_value(const struct cli_format *format, const struct model_type *type,
                      const struct cql_value *value, struct cli_text *out)
 {
     if (value->state != CQL_VALUE_SET)

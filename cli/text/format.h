@@ -5,7 +5,7 @@
 
 #include "base/bytes.h"
 
-struct base_type;
+struct model_type;
 struct cql_value;
 
 /* Output text with its display width. Colour codes take no columns, and a wide character takes
@@ -43,7 +43,7 @@ extern const struct cli_format cli_format_shell, cli_format_copy;
 /* Appends a formatted value to `out`. A null is printed as `format->null` in red, and bytes that
  * are not a valid value of the type are printed as a blob. Can fail with BASE_E_NOMEM or
  * BASE_E_LIMIT. */
-BASE_MUST int cli_format_value(const struct cli_format *format, const struct base_type *type,
+BASE_MUST int cli_format_value(const struct cli_format *format, const struct model_type *type,
                                const struct cql_value *value, struct cli_text *out);
 /* Appends a name, such as a column name, with control characters escaped. */
 BASE_MUST int cli_format_name(struct base_slice name, const char *colour, struct cli_text *out);

@@ -38,7 +38,7 @@ int cli_table_add(struct cli_table *table, struct base_slice text, size_t width)
 }
 
 int cli_table_add_value(struct cli_table *table, const struct cli_format *format,
-                        const struct base_type *type, const struct cql_value *value, bool colours)
+                        const struct model_type *type, const struct cql_value *value, bool colours)
 {
     struct cli_text text = {.out = &table->scratch, .colours = colours};
     base_buf_reset(&table->scratch);

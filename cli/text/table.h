@@ -6,7 +6,7 @@
 
 #include "base/arena.h"
 
-struct base_type;
+struct model_type;
 struct cli_format;
 struct cql_value;
 
@@ -28,7 +28,7 @@ void cli_table_fini(struct cli_table *table);
 BASE_MUST int cli_table_add(struct cli_table *table, struct base_slice text, size_t width);
 /* Appends a cell formatted by cli_format_value(). */
 BASE_MUST int cli_table_add_value(struct cli_table *table, const struct cli_format *format,
-                                  const struct base_type *type, const struct cql_value *value,
+                                  const struct model_type *type, const struct cql_value *value,
                                   bool colours);
 /* Appends a cell formatted by cli_format_name(). */
 BASE_MUST int cli_table_add_name(struct cli_table *table, struct base_slice name,

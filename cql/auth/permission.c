@@ -53,13 +53,13 @@ static const struct {
     [CQL_RESOURCE_ROLE] = {"role ", "", "roles/", "", ON_ROLE},
 };
 
-struct cql_resource cql_resource_of_keyspace(const struct base_keyspace *keyspace)
+struct cql_resource cql_resource_of_keyspace(const struct model_keyspace *keyspace)
 {
     return (struct cql_resource){
         .kind = CQL_RESOURCE_KEYSPACE, .keyspace = keyspace->name, .id = keyspace->id};
 }
 
-struct cql_resource cql_resource_of_table(const struct base_table *table)
+struct cql_resource cql_resource_of_table(const struct model_table *table)
 {
     return (struct cql_resource){.kind = CQL_RESOURCE_TABLE,
                                  .keyspace = table->keyspace,
@@ -68,23 +68,23 @@ struct cql_resource cql_resource_of_table(const struct base_table *table)
                                  .keyspace_id = table->keyspace_id};
 }
 
-struct cql_resource cql_resource_for_reading(const struct base_schema *schema,
-                                             const struct base_table *table)
+struct cql_resource cql_resource_for_reading(const struct model_schema *schema,
+                                             const struct model_table *table)
 {
     if (table->view)
-        table = base_schema_table_by_id(schema, table->view->table_id);
+        table = model_schema_table_by_id(schema, table->view->table_id);
     BASE_ASSERT(table);
     return cql_resource_of_table(table);
 }
 
-bool cql_resource_identify(struct cql_resource *resource, const struct base_schema *schema,
-                           const struct base_schema *system)
+bool cql_resource_identify(struct cql_resource *resource, const struct model_schema *schema,
+                           const struct model_schema *system)
 {
     if (resource->kind == CQL_RESOURCE_ALL_KEYSPACES || resource->kind >= CQL_RESOURCE_ALL_ROLES)
         return true;
-    if (system && base_schema_keyspace(system, resource->keyspace))
+    if (system && model_schema_keyspace(system, resource->keyspace))
         schema = system;
-    const struct base_keyspace *keyspace = base_schema_keyspace(schema, resource->keyspace);
+    const struct model_keyspace *keyspace = model_schema_keyspace(schema, resource->keyspace);
     resource->id = resource->keyspace_id = (struct base_uuid){{0}};
     if (!keyspace)
         return false;
@@ -92,7 +92,7 @@ bool cql_resource_identify(struct cql_resource *resource, const struct base_sche
         resource->id = keyspace->id;
         return true;
     }
-    const struct base_table *table = base_schema_table(schema, keyspace->name, resource->name);
+    const struct model_table *table = model_schema_table(schema, keyspace->name, resource->name);
     resource->keyspace_id = keyspace->id;
     if (table)
         resource->id = table->id;
@@ -178,13 +178,13 @@ bool cql_resource_decode(struct base_slice text, struct cql_resource *out)
                                                    : CQL_RESOURCE_TABLE;
     if (out->kind == CQL_RESOURCE_TABLE)
         out->name = text;
-    return base_name_valid(out->keyspace) &&
-           (out->kind != CQL_RESOURCE_TABLE || base_name_valid(out->name));
+    return model_name_valid(out->keyspace) &&
+           (out->kind != CQL_RESOURCE_TABLE || model_name_valid(out->name));
 }
 
 bool cql_keyspace_is_replicated_system(struct base_slice keyspace)
 {
-    return base_slice_equal(keyspace, LIT("system_auth")) || base_keyspace_is_diagnostic(keyspace);
+    return base_slice_equal(keyspace, LIT("system_auth")) || model_keyspace_is_diagnostic(keyspace);
 }
 
 bool cql_keyspace_is_virtual(struct base_slice keyspace)

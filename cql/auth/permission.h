@@ -47,18 +47,18 @@ struct cql_resource {
     struct base_uuid id, keyspace_id;
 };
 
-struct cql_resource cql_resource_of_keyspace(const struct base_keyspace *keyspace);
-struct cql_resource cql_resource_of_table(const struct base_table *table);
+struct cql_resource cql_resource_of_keyspace(const struct model_keyspace *keyspace);
+struct cql_resource cql_resource_of_table(const struct model_table *table);
 /* Returns the resource on which reading `table` of `schema` requires SELECT. For a materialized
  * view this is its base table. */
-struct cql_resource cql_resource_for_reading(const struct base_schema *schema,
-                                             const struct base_table *table);
+struct cql_resource cql_resource_for_reading(const struct model_schema *schema,
+                                             const struct model_table *table);
 
 /* Sets the IDs of a keyspace or table that `resource` names, as far as they exist in `schema` or in
  * `system`, which may be NULL. Returns false if it does not exist. Other resources stay as they
  * are. */
-bool cql_resource_identify(struct cql_resource *resource, const struct base_schema *schema,
-                           const struct base_schema *system);
+bool cql_resource_identify(struct cql_resource *resource, const struct model_schema *schema,
+                           const struct model_schema *system);
 
 /* Replaces `resource` by its parent. Returns false, and changes nothing, if it has none. As in
  * Cassandra, the system keyspaces are not below <all keyspaces>. */

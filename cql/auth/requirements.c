@@ -3,7 +3,7 @@
 #include "cql/auth/requirements.h"
 
 struct request {
-    const struct base_schema *schema, *system;
+    const struct model_schema *schema, *system;
     struct base_slice keyspace;
     cql_requirement_fn *check;
     void *ctx;
@@ -75,7 +75,7 @@ static int require_write(const struct request *r, const struct cql_prepared *p,
                          enum cql_permission permission)
 {
     const struct cql_modify *m = &p->statement->modify;
-    const struct base_table *table = p->table;
+    const struct model_table *table = p->table;
     int rc = require(r, permission, cql_resource_of_table(table));
     const bool reads = m->if_exists || m->if_not_exists || m->conditions || p->computes_from_row;
     if (rc == BASE_OK && (reads || table->view_count))
@@ -216,11 +216,12 @@ static int require_on_base_table(const struct request *r, const struct cql_prepa
                                  enum cql_permission permission)
 {
     const struct cql_name *target = &p->statement->target;
-    const struct base_keyspace *keyspace = base_schema_keyspace(r->schema, get_keyspace(r, target));
-    const struct base_table *table = NULL;
+    const struct model_keyspace *keyspace =
+        model_schema_keyspace(r->schema, get_keyspace(r, target));
+    const struct model_table *table = NULL;
     if (keyspace && p->kind != CQL_DROP_INDEX)
-        table = base_schema_table(r->schema, keyspace->name, target->name);
-    else if (keyspace && !base_keyspace_find_index(keyspace, target->name, &table))
+        table = model_schema_table(r->schema, keyspace->name, target->name);
+    else if (keyspace && !model_keyspace_find_index(keyspace, target->name, &table))
         table = NULL;
     return table ? require(r, permission, cql_resource_for_reading(r->schema, table))
                  : require_login(r, p, permission);

@@ -128,7 +128,7 @@ struct cql_property {
 /* The definition of a table column or of a UDT field. */
 struct cql_column_def {
     struct base_slice name;
-    struct base_slice type; /* source text, in the syntax of base_type_parse() */
+    struct base_slice type; /* source text, in the syntax of model_type_parse() */
     bool is_static, is_primary_key;
     struct cql_column_def *next;
 };

@@ -5,7 +5,7 @@
 
 #include "base/bytes.h"
 
-struct base_schema;
+struct model_schema;
 
 /* A datacenter and its number of members. */
 struct cql_datacenter {
@@ -14,10 +14,10 @@ struct cql_datacenter {
     unsigned down; /* how many of the members are marked down */
 };
 struct cql_context {
-    const struct base_schema *schema;
+    const struct model_schema *schema;
     /* The node-local keyspaces (system, system_schema, system_views, …), whose tables are not in
      * the metadata log. May be NULL. */
-    const struct base_schema *system;
+    const struct model_schema *system;
     struct base_slice keyspace; /* the keyspace selected by USE, or empty */
     struct base_uuid new_id;    /* a random (version 4) UUID for CREATE TABLE */
     int64_t now_us;             /* timestamp for dropped columns and truncation */
@@ -25,7 +25,7 @@ struct cql_context {
     const struct cql_datacenter *centres;
     size_t centre_count;
     bool internal;          /* issued by the node itself, so it may change system keyspaces */
-    bool gives_keyspace_id; /* CREATE KEYSPACE uses `new_id` too (base_keyspace.id) */
+    bool gives_keyspace_id; /* CREATE KEYSPACE uses `new_id` too (model_keyspace.id) */
     /* CREATE TABLE is only compared with the existing table. Omitted options keep that table's
      * values, and `compaction` is not validated, because older releases accepted more values. */
     bool compares_only;

@@ -1,7 +1,7 @@
 /* Results, warnings and completion of an execution, and the timestamp guardrails. */
 
-#include "model/schema/schema.h"
 #include "cql/exec.h"
+#include "model/schema/schema.h"
 
 const struct cql_limits cql_limits_default = {.batch_size_warn = 5 << 10,
                                               .batch_size_fail = 50 << 10,
@@ -57,7 +57,7 @@ static bool exceeds_clock_limit(int64_t ts_us, int64_t now_us, int64_t limit_us,
     return sign > 0 ? from_now > limit_us : from_now < -limit_us;
 }
 
-int cqli_check_auth_timestamp(const struct base_table *table, int64_t ts_us, int64_t now_us,
+int cqli_check_auth_timestamp(const struct model_table *table, int64_t ts_us, int64_t now_us,
                               struct base_err *err)
 {
     if (exceeds_clock_limit(ts_us, now_us, AUTH_AHEAD_S_MAX * INT64_C(1000000), 1) &&
@@ -70,7 +70,7 @@ int cqli_check_auth_timestamp(const struct base_table *table, int64_t ts_us, int
     return BASE_OK;
 }
 
-int cql_timestamp_check(const struct cql_limits *limits, const struct base_table *table,
+int cql_timestamp_check(const struct cql_limits *limits, const struct model_table *table,
                         int64_t ts_us, int64_t now_us, struct base_err *err)
 {
     const struct {

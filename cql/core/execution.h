@@ -5,18 +5,18 @@
 #ifndef CQL_CORE_EXECUTION_H
 #define CQL_CORE_EXECUTION_H
 
+#include "cql/core/ast.h"
 #include "model/guardrail/guardrail.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/row/transaction.h"
-#include "cql/core/ast.h"
 
 struct base_arena;
-struct base_schema;
-struct base_table;
+struct model_schema;
+struct model_table;
 
-struct base_type;
-struct base_vectors;
+struct model_type;
+struct model_vectors;
 struct cql_limits;
 struct cql_port_ops;
 struct cql_prepared;
@@ -36,7 +36,7 @@ struct cql_value {
 
 struct cql_column_spec {
     struct base_slice keyspace, table, name;
-    const struct base_type *type;
+    const struct model_type *type;
 };
 
 enum cql_progress { CQL_DONE, CQL_PENDING };
@@ -74,17 +74,17 @@ struct cql_outcome {
 struct cql_read {
     /* cmd->row_limit is the maximum number of rows wanted. The port requests no more than that from
      * replicas at a time. */
-    const struct base_read *cmd;
+    const struct model_read *cmd;
     /* A table of the user schema or of the system schema. The node generates the rows of the
      * latter. */
-    const struct base_table *table;
+    const struct model_table *table;
     int consistency;
     /* If not NULL, the port counts the read's tombstones here. It is separate from `cmd`, which a
      * port may keep beyond read_close. */
-    struct base_tombstone_counter *tombstones;
-    /* If not NULL, the port may return a batch of rows here, as base_vectors_next() does. The
+    struct model_tombstone_counter *tombstones;
+    /* If not NULL, the port may return a batch of rows here, as model_vectors_next() does. The
      * caller may change it between calls. */
-    struct base_vectors *vectors;
+    struct model_vectors *vectors;
     /* Called after PENDING when read_next should be called again. That call may also return
      * PENDING. */
     void (*ready)(struct cql_read *read);
@@ -93,7 +93,7 @@ struct cql_read {
     struct base_err err;
     struct cql_outcome outcome;
     /* If rc is OK, the next live row, valid until the next call. An empty pkey marks the end. */
-    struct base_live_row row;
+    struct model_live_row row;
     void *ctx;   /* for the caller's use */
     void *state; /* for the port's use; NULL before the first call */
 };
@@ -102,8 +102,8 @@ struct cql_read {
  * replica. If the condition is false, rc is CONDITION and `current` holds the rows that were
  * examined (model/row/condition.h). */
 struct cql_write {
-    struct base_write spec;
-    const struct base_table *table; /* the table of the first mutation */
+    struct model_write spec;
+    const struct model_table *table; /* the table of the first mutation */
     void (*ready)(struct cql_write *write);
     /* Valid after DONE: */
     int rc;
@@ -117,7 +117,7 @@ struct cql_write {
  * must stay valid until `ready` is called. `decide` runs on the calling thread or on the thread
  * that calls `ready`. */
 struct cql_transaction {
-    struct base_transaction spec;
+    struct model_transaction spec;
     void (*ready)(struct cql_transaction *transaction);
     /* Valid after DONE: */
     int rc; /* if `decide` failed, its error */
@@ -177,7 +177,7 @@ struct cql_port_ops {
     void (*read_close)(struct cql_ports *ports, struct cql_read *read);
     /* Returns STALE if `table`, as of the schema at `epoch`, has since been dropped or truncated or
      * has lost a column. May be NULL. */
-    int (*check_table)(struct cql_ports *ports, const struct base_table *table, uint64_t epoch,
+    int (*check_table)(struct cql_ports *ports, const struct model_table *table, uint64_t epoch,
                        struct base_err *err);
     /* Returns whether all nodes accept a paging state with a stamp (cql/select/paging.c). NULL
      * means that they do. */
@@ -193,10 +193,11 @@ struct cql_port_ops {
                               struct cql_outcome *failure);
     /* Logs and counts the violation of a guardrail and returns true, or returns false if the client
      * is exempt. May be NULL if there are no guardrails and get_disk_level is NULL. */
-    bool (*report_violation)(struct cql_ports *ports, const struct base_violation *violation);
+    bool (*report_violation)(struct cql_ports *ports, const struct model_violation *violation);
     /* Returns the highest level of disk usage among the replicas of a partition. May be NULL. */
-    enum base_guard_level (*get_disk_level)(struct cql_ports *ports, const struct base_table *table,
-                                            struct base_slice pkey);
+    enum model_guard_level (*get_disk_level)(struct cql_ports *ports,
+                                             const struct model_table *table,
+                                             struct base_slice pkey);
     /* Records a trace event and copies its text. Called only if cql_exec.tracing is set. */
     void (*trace)(struct cql_ports *ports, const char *fmt, ...) BASE_PRINTF(2, 3);
 };
@@ -262,7 +263,7 @@ struct cql_exec {
     void *state;
     bool awaits_permissions;
     struct cql_exec *enclosing; /* the transaction that this statement is a part of, or NULL */
-    uint32_t guardrails_warned; /* a bit for each enum base_guardrail that has added a warning */
+    uint32_t guardrails_warned; /* a bit for each enum model_guardrail that has added a warning */
 };
 
 /* One statement of a native protocol BATCH request, with its own bound values. It must be an
@@ -284,14 +285,14 @@ struct cql_limits {
     unsigned in_select_max;
     /* Tombstones above which a SELECT warns and fails (defaults: 1000 and 100000). */
     uint64_t tombstones_warn, tombstones_fail;
-    const struct base_guardrails *guardrails; /* NULL (the default) if all are off */
+    const struct model_guardrails *guardrails; /* NULL (the default) if all are off */
 };
 
 /* An immutable prepared statement. `table` is NULL if the statement reads or writes no table. */
 struct cql_prepared {
     enum cql_statement_kind kind;
     const struct cql_statement *statement;
-    const struct base_table *table;
+    const struct model_table *table;
     /* descriptions of the bind markers and the result columns */
     const struct cql_column_spec *binds, *columns;
     size_t bind_count, column_count;
@@ -302,7 +303,7 @@ struct cql_prepared {
     const struct cqli_transaction *transaction;
     bool computes_from_row; /* an UPDATE in a transaction adds to a stored number or string */
     /* The schemas of the cql_context. They are NULL in the parts of another statement. */
-    const struct base_schema *schema, *system;
+    const struct model_schema *schema, *system;
     /* The statements of a BATCH or TRANSACTION that read or write a table, linked by
      * `next_part`. */
     const struct cql_prepared *parts, *next_part;
@@ -321,7 +322,7 @@ void cqli_warn(struct cql_exec *exec, const char *fmt, ...) BASE_PRINTF(2, 3);
 
 /* Returns INVALID if `table` is in system_auth and `ts_us` is far ahead of `now_us`. No role
  * statement could overwrite a row that has the greatest possible timestamp. */
-BASE_MUST int cqli_check_auth_timestamp(const struct base_table *table, int64_t ts_us,
+BASE_MUST int cqli_check_auth_timestamp(const struct model_table *table, int64_t ts_us,
                                         int64_t now_us, struct base_err *err);
 
 #endif

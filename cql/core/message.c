@@ -9,12 +9,12 @@ bool cqli_keyspace_is_virtual(struct base_slice keyspace)
            base_slice_equal(keyspace, BASE_SLICE_LIT("system_virtual_schema"));
 }
 
-const char *cqli_format_type(const struct base_type *type, char text[CQLI_TYPE_TEXT_SIZE])
+const char *cqli_format_type(const struct model_type *type, char text[CQLI_TYPE_TEXT_SIZE])
 {
     struct base_buf buf;
     base_buf_init(&buf, 1 << 16);
     text[0] = 0;
-    if (base_type_print(type, &buf) == BASE_OK)
+    if (model_type_print(type, &buf) == BASE_OK)
         snprintf(text, CQLI_TYPE_TEXT_SIZE, "%.*s", (int)buf.len, (const char *)buf.data);
     base_buf_fini(&buf);
     return text;

@@ -10,8 +10,8 @@
  *     opaque bytes. */
 #include "base/arena.h"
 #include "base/container/arena_array.h"
-#include "model/type/type.h"
 #include "cql/core/message.h"
+#include "model/type/type.h"
 
 #include <stdio.h>
 
@@ -30,12 +30,12 @@ static int put_hex(struct base_buf *buf, struct base_slice s)
 
 /* Appends the class name of a type nested `depth` levels deep. A nested frozen collection or UDT is
  * wrapped in FrozenType(...). */
-static int put_class(struct base_buf *buf, const struct base_type *type, unsigned depth);
+static int put_class(struct base_buf *buf, const struct model_type *type, unsigned depth);
 
-static int put_parameters(struct base_buf *buf, const struct base_type *type, unsigned depth)
+static int put_parameters(struct base_buf *buf, const struct model_type *type, unsigned depth)
 {
     int rc = base_buf_put_str(buf, "(");
-    bool is_udt = type->kind == BASE_TYPE_UDT;
+    bool is_udt = type->kind == MODEL_TYPE_UDT;
     if (rc == BASE_OK && is_udt) {
         rc = base_buf_put_slice(buf, type->keyspace);
         if (rc == BASE_OK)
@@ -52,26 +52,26 @@ static int put_parameters(struct base_buf *buf, const struct base_type *type, un
         if (rc == BASE_OK)
             rc = put_class(buf, type->params[i], depth + 1);
     }
-    if (rc == BASE_OK && type->kind == BASE_TYPE_VECTOR)
+    if (rc == BASE_OK && type->kind == MODEL_TYPE_VECTOR)
         rc = base_buf_printf(buf, " , %u", type->dimension);
     return rc == BASE_OK ? base_buf_put_str(buf, ")") : rc;
 }
 
-static int put_class(struct base_buf *buf, const struct base_type *type, unsigned depth)
+static int put_class(struct base_buf *buf, const struct model_type *type, unsigned depth)
 {
-    bool wrapped =
-        depth > 0 && type->frozen && (base_type_is_collection(type) || type->kind == BASE_TYPE_UDT);
-    if (type->kind == BASE_TYPE_CUSTOM)
+    bool wrapped = depth > 0 && type->frozen &&
+                   (model_type_is_collection(type) || type->kind == MODEL_TYPE_UDT);
+    if (type->kind == MODEL_TYPE_CUSTOM)
         return base_buf_put_slice(buf, type->name);
     int rc = wrapped ? base_buf_printf(buf, "%sFrozenType(", package) : BASE_OK;
     if (rc == BASE_OK)
-        rc = base_buf_printf(buf, "%s%s", package, base_type_traits[type->kind]->class_name);
+        rc = base_buf_printf(buf, "%s%s", package, model_type_traits[type->kind]->class_name);
     if (rc == BASE_OK && type->param_count)
         rc = put_parameters(buf, type, depth);
     return rc == BASE_OK && wrapped ? base_buf_put_str(buf, ")") : rc;
 }
 
-int cql_wire_put_class(struct base_buf *buf, const struct base_type *type)
+int cql_wire_put_class(struct base_buf *buf, const struct model_type *type)
 {
     return put_class(buf, type, 0);
 }
@@ -141,9 +141,9 @@ static int read_hex(struct parser *p, struct base_slice *out)
 }
 
 /* Parses one type, unwrapping any FrozenType(...) and ReversedType(...) around it. */
-static int parse_type(struct parser *p, unsigned depth, bool frozen, const struct base_type **out);
+static int parse_type(struct parser *p, unsigned depth, bool frozen, const struct model_type **out);
 
-static int parse_dimension(struct parser *p, struct base_type *type)
+static int parse_dimension(struct parser *p, struct model_type *type)
 {
     struct base_slice digits = accept_char(p, ',') ? read_word(p) : (struct base_slice){0};
     if (digits.len == 0 || digits.len > 5)
@@ -157,12 +157,12 @@ static int parse_dimension(struct parser *p, struct base_type *type)
 }
 
 /* Parses the parameters between the parentheses into arrays that double in size as needed. */
-static int parse_parameters(struct parser *p, struct base_type *type, unsigned depth)
+static int parse_parameters(struct parser *p, struct model_type *type, unsigned depth)
 {
-    const struct base_type **params = NULL;
+    const struct model_type **params = NULL;
     struct base_slice *names = NULL;
     size_t param_cap = 0, name_cap = 0;
-    bool is_udt = type->kind == BASE_TYPE_UDT, more = !is_udt || accept_char(p, ',');
+    bool is_udt = type->kind == MODEL_TYPE_UDT, more = !is_udt || accept_char(p, ',');
     for (;;) {
         uint32_t n = type->param_count;
         if (base_arena_array_reserve(p->arena, (void **)&params, &param_cap, n + 1,
@@ -182,7 +182,7 @@ static int parse_parameters(struct parser *p, struct base_type *type, unsigned d
         if (rc != BASE_OK)
             return rc;
         type->param_count++;
-        more = type->kind != BASE_TYPE_VECTOR && accept_char(p, ',');
+        more = type->kind != MODEL_TYPE_VECTOR && accept_char(p, ',');
     }
     type->params = params;
     type->field_names = is_udt ? names : NULL;
@@ -190,39 +190,39 @@ static int parse_parameters(struct parser *p, struct base_type *type, unsigned d
 }
 
 /* Parses the parenthesized parameters of a collection, tuple, vector or UDT. */
-static int parse_compound(struct parser *p, enum base_type_kind kind, unsigned depth, bool frozen,
-                          const struct base_type **out)
+static int parse_compound(struct parser *p, enum model_type_kind kind, unsigned depth, bool frozen,
+                          const struct model_type **out)
 {
-    struct base_type *type = base_arena_zalloc(p->arena, sizeof *type);
+    struct model_type *type = base_arena_zalloc(p->arena, sizeof *type);
     if (!type)
         return no_memory(p);
     type->kind = kind;
-    type->frozen = frozen || depth > 0 || kind == BASE_TYPE_TUPLE || kind == BASE_TYPE_VECTOR;
+    type->frozen = frozen || depth > 0 || kind == MODEL_TYPE_TUPLE || kind == MODEL_TYPE_VECTOR;
     if (!accept_char(p, '('))
         return malformed_error(p);
     int rc = BASE_OK;
-    if (kind == BASE_TYPE_UDT) {
+    if (kind == MODEL_TYPE_UDT) {
         type->keyspace = read_word(p);
         rc = accept_char(p, ',') ? read_hex(p, &type->name) : malformed_error(p);
     }
     if (rc == BASE_OK)
         rc = parse_parameters(p, type, depth);
-    if (rc == BASE_OK && kind == BASE_TYPE_VECTOR)
+    if (rc == BASE_OK && kind == MODEL_TYPE_VECTOR)
         rc = parse_dimension(p, type);
     if (rc != BASE_OK)
         return rc;
-    uint32_t expected_count = kind == BASE_TYPE_MAP ? 2 : 1;
+    uint32_t expected_count = kind == MODEL_TYPE_MAP ? 2 : 1;
     if (!accept_char(p, ')') ||
-        (kind != BASE_TYPE_UDT && kind != BASE_TYPE_TUPLE && type->param_count != expected_count))
+        (kind != MODEL_TYPE_UDT && kind != MODEL_TYPE_TUPLE && type->param_count != expected_count))
         return malformed_error(p);
     *out = type;
     return BASE_OK;
 }
 
 /* Parses an unknown class, including any parenthesized parameters, as a custom type. */
-static int parse_custom(struct parser *p, const uint8_t *start, const struct base_type **out)
+static int parse_custom(struct parser *p, const uint8_t *start, const struct model_type **out)
 {
-    struct base_type *type = base_arena_zalloc(p->arena, sizeof *type);
+    struct model_type *type = base_arena_zalloc(p->arena, sizeof *type);
     unsigned paren_depth = 0;
     if (!type)
         return no_memory(p);
@@ -234,7 +234,7 @@ static int parse_custom(struct parser *p, const uint8_t *start, const struct bas
         else if (*p->r.p == ')')
             paren_depth--;
     }
-    type->kind = BASE_TYPE_CUSTOM;
+    type->kind = MODEL_TYPE_CUSTOM;
     type->frozen = true;
     type->name = base_slice(start, (size_t)(p->r.p - start));
     *out = type;
@@ -244,26 +244,27 @@ static int parse_custom(struct parser *p, const uint8_t *start, const struct bas
 /* Parses the type whose unqualified class `name` has just been consumed. `start` is where the class
  * name began, for rereading an unknown one. */
 static int parse_class(struct parser *p, const uint8_t *start, struct base_slice name,
-                       unsigned depth, bool frozen, const struct base_type **out)
+                       unsigned depth, bool frozen, const struct model_type **out)
 {
-    for (enum base_type_kind kind = 0; kind < BASE_TYPE_KINDS; kind++) {
-        const struct base_type_traits *traits = base_type_traits[kind];
+    for (enum model_type_kind kind = 0; kind < MODEL_TYPE_KINDS; kind++) {
+        const struct model_type_traits *traits = model_type_traits[kind];
         if (!traits || !traits->class_name ||
             !base_slice_equal(name, base_slice_str(traits->class_name)))
             continue;
-        *out = base_type_scalar(kind);
+        *out = model_type_scalar(kind);
         return *out ? BASE_OK : parse_compound(p, kind, depth, frozen, out);
     }
     p->r.p = start;
     return parse_custom(p, start, out);
 }
 
-static int parse_type(struct parser *p, unsigned depth, bool frozen, const struct base_type **out)
+static int parse_type(struct parser *p, unsigned depth, bool frozen, const struct model_type **out)
 {
     size_t wrappers = 0;
-    if (depth > BASE_TYPE_DEPTH_MAX)
+    if (depth > MODEL_TYPE_DEPTH_MAX)
         return base_err_set(p->err, BASE_E_INVALID,
-                            "Types cannot be nested more than %d levels deep", BASE_TYPE_DEPTH_MAX);
+                            "Types cannot be nested more than %d levels deep",
+                            MODEL_TYPE_DEPTH_MAX);
     for (;; wrappers++) {
         skip_blanks(p);
         const uint8_t *start = p->r.p;
@@ -288,7 +289,7 @@ static int parse_type(struct parser *p, unsigned depth, bool frozen, const struc
 }
 
 int cqli_wire_parse_class(struct base_arena *arena, struct base_slice text, unsigned depth,
-                          const struct base_type **out, struct base_err *err)
+                          const struct model_type **out, struct base_err *err)
 {
     struct parser p = {.arena = arena, .r = base_reader(text), .err = err};
     *out = NULL;
@@ -302,7 +303,7 @@ int cqli_wire_parse_class(struct base_arena *arena, struct base_slice text, unsi
 }
 
 int cql_wire_parse_class(struct base_arena *arena, struct base_slice text,
-                         const struct base_type **out, struct base_err *err)
+                         const struct model_type **out, struct base_err *err)
 {
     return cqli_wire_parse_class(arena, text, 0, out, err);
 }

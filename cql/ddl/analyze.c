@@ -2,16 +2,16 @@
  *
  * Analysis reads a schema snapshot and produces one change against that snapshot's epoch. The
  * invariants that every change must satisfy, whatever its origin, are checked again by
- * base_schema_apply(). Error messages match Cassandra's where the condition is the same. */
+ * model_schema_apply(). Error messages match Cassandra's where the condition is the same. */
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "model/type/type.h"
 #include "cql/auth/requirements.h"
 #include "cql/core/message.h"
 #include "cql/cql.h"
 #include "cql/ddl/ddl_private.h"
 #include "cql/parse/parse.h"
+#include "model/type/type.h"
 
 #define LIT(text) BASE_SLICE_LIT(text)
 
@@ -37,7 +37,7 @@ void cqli_ddl_warn(struct cqli_analysis *a, const char *fmt, ...)
         out->warnings[out->warning_count++] = copy;
 }
 
-int cqli_resolve_target_keyspace(struct cqli_analysis *a, const struct base_keyspace **out)
+int cqli_resolve_target_keyspace(struct cqli_analysis *a, const struct model_keyspace **out)
 {
     struct base_slice name = a->statement->target.keyspace;
     *out = NULL;
@@ -54,7 +54,7 @@ int cqli_resolve_target_keyspace(struct cqli_analysis *a, const struct base_keys
     int rc = check_not_system(a, name);
     if (rc != BASE_OK)
         return rc;
-    *out = base_schema_keyspace(a->context->schema, name);
+    *out = model_schema_keyspace(a->context->schema, name);
     a->out->change.keyspace = name;
     return *out ? BASE_OK
                 : base_err_set(a->err, BASE_E_NOTFOUND, "Keyspace '%.*s' doesn't exist",
@@ -118,22 +118,22 @@ bool cqli_type_name_is_builtin(struct base_slice name)
     for (size_t i = 0; i < BASE_COUNT(reserved_types); i++)
         if (base_slice_equal(name, base_slice_str(reserved_types[i])))
             return true;
-    for (enum base_type_kind kind = BASE_TYPE_CUSTOM + 1; kind < BASE_TYPE_KINDS; kind++)
-        if (base_type_traits[kind] && kind != BASE_TYPE_UDT &&
-            base_slice_equal(name, base_slice_str(base_type_traits[kind]->name)))
+    for (enum model_type_kind kind = MODEL_TYPE_CUSTOM + 1; kind < MODEL_TYPE_KINDS; kind++)
+        if (model_type_traits[kind] && kind != MODEL_TYPE_UDT &&
+            base_slice_equal(name, base_slice_str(model_type_traits[kind]->name)))
             return true;
     return false;
 }
 
-/* Context of the user-defined type resolver for base_type_parse(). It records the name that was not
- * found. */
+/* Context of the user-defined type resolver for model_type_parse(). It records the name that was
+ * not found. */
 struct type_lookup {
-    const struct base_keyspace *keyspace;
+    const struct model_keyspace *keyspace;
     struct base_slice missing, foreign_keyspace;
 };
 
-static const struct base_type *resolve_user_type(void *ctx, struct base_slice keyspace,
-                                                 struct base_slice name)
+static const struct model_type *resolve_user_type(void *ctx, struct base_slice keyspace,
+                                                  struct base_slice name)
 {
     struct type_lookup *lookup = ctx;
     lookup->missing = name;
@@ -167,9 +167,9 @@ static int unknown_type_error(struct cqli_analysis *a, const struct type_lookup 
                         BASE_SLICE_ARG(lookup->keyspace->name), BASE_SLICE_ARG(name));
 }
 
-static bool contains_custom_type(const struct base_type *type)
+static bool contains_custom_type(const struct model_type *type)
 {
-    bool found = type->kind == BASE_TYPE_CUSTOM;
+    bool found = type->kind == MODEL_TYPE_CUSTOM;
     for (uint32_t i = 0; !found && i < type->param_count; i++)
         found = contains_custom_type(type->params[i]);
     return found;
@@ -181,7 +181,7 @@ static int class_to_cql_type(struct cqli_analysis *a, struct base_slice quoted,
                              struct base_slice *text)
 {
     struct base_slice name = base_slice(quoted.data + 1, quoted.len - 2);
-    const struct base_type *type;
+    const struct model_type *type;
     struct base_buf out;
     int rc = cql_wire_parse_class(a->arena, name, &type, a->err);
     if (rc != BASE_OK)
@@ -191,7 +191,7 @@ static int class_to_cql_type(struct cqli_analysis *a, struct base_slice quoted,
                             "custom types are not supported: unknown class %.*s",
                             BASE_SLICE_ARG(quoted));
     base_buf_init(&out, 1 << 16);
-    rc = base_type_print(type, &out);
+    rc = model_type_print(type, &out);
     if (rc == BASE_OK)
         rc = base_arena_copy(a->arena, base_buf_view(&out), text);
     base_buf_fini(&out);
@@ -200,14 +200,14 @@ static int class_to_cql_type(struct cqli_analysis *a, struct base_slice quoted,
                                         base_err_describe(rc));
 }
 
-int cqli_resolve_type(struct cqli_analysis *a, const struct base_keyspace *keyspace,
-                      struct base_slice text, const struct base_type **out)
+int cqli_resolve_type(struct cqli_analysis *a, const struct model_keyspace *keyspace,
+                      struct base_slice text, const struct model_type **out)
 {
     struct type_lookup lookup = {.keyspace = keyspace};
-    struct base_type_resolver resolver = {resolve_user_type, &lookup};
+    struct model_type_resolver resolver = {resolve_user_type, &lookup};
     int rc = text.len > 2 && text.data[0] == '\'' ? class_to_cql_type(a, text, &text) : BASE_OK;
     if (rc == BASE_OK)
-        rc = base_type_parse(a->arena, text, &resolver, out, a->err);
+        rc = model_type_parse(a->arena, text, &resolver, out, a->err);
     return rc == BASE_E_NOTFOUND ? unknown_type_error(a, &lookup) : rc;
 }
 
@@ -216,14 +216,14 @@ int cqli_resolve_type(struct cqli_analysis *a, const struct base_keyspace *keysp
 static int create_keyspace(struct cqli_analysis *a)
 {
     struct base_slice name = a->statement->target.name;
-    struct base_change *change = &a->out->change;
-    if (!base_name_valid(name))
+    struct model_change *change = &a->out->change;
+    if (!model_name_valid(name))
         return base_err_set(
             a->err, BASE_E_INVALID,
             "Keyspace name must not be empty, more than %d characters long, or contain "
             "non-alphanumeric-underscore characters (got \"%.*s\")",
-            BASE_NAME_LEN_MAX, BASE_SLICE_ARG(name));
-    struct base_keyspace *keyspace = base_arena_zalloc(a->arena, sizeof *keyspace);
+            MODEL_NAME_LEN_MAX, BASE_SLICE_ARG(name));
+    struct model_keyspace *keyspace = base_arena_zalloc(a->arena, sizeof *keyspace);
     if (!keyspace)
         return cqli_no_memory(a);
     keyspace->name = name;
@@ -234,33 +234,33 @@ static int create_keyspace(struct cqli_analysis *a)
     int rc = cqli_apply_keyspace_options(a, keyspace, true);
     if (rc != BASE_OK)
         return rc;
-    if (base_schema_keyspace(a->context->schema, name)) {
+    if (model_schema_keyspace(a->context->schema, name)) {
         a->out->nothing = a->statement->conditional;
         return a->out->nothing
                    ? BASE_OK
                    : base_err_set(a->err, BASE_E_EXISTS, "Cannot add existing keyspace \"%.*s\"",
                                   BASE_SLICE_ARG(name));
     }
-    change->kind = BASE_CHANGE_KEYSPACE_CREATE;
+    change->kind = MODEL_CHANGE_KEYSPACE_CREATE;
     change->keyspace_new = keyspace;
     return BASE_OK;
 }
 
-static int alter_keyspace(struct cqli_analysis *a, const struct base_keyspace *old)
+static int alter_keyspace(struct cqli_analysis *a, const struct model_keyspace *old)
 {
-    struct base_keyspace *keyspace = base_arena_alloc(a->arena, sizeof *keyspace);
+    struct model_keyspace *keyspace = base_arena_alloc(a->arena, sizeof *keyspace);
     if (!keyspace)
         return cqli_no_memory(a);
-    *keyspace = (struct base_keyspace){.name = old->name,
-                                       .replication = old->replication,
-                                       .durable_writes = old->durable_writes,
-                                       .grows = old->grows};
-    a->out->change.kind = BASE_CHANGE_KEYSPACE_ALTER;
+    *keyspace = (struct model_keyspace){.name = old->name,
+                                        .replication = old->replication,
+                                        .durable_writes = old->durable_writes,
+                                        .grows = old->grows};
+    a->out->change.kind = MODEL_CHANGE_KEYSPACE_ALTER;
     a->out->change.keyspace_new = keyspace;
     int rc = cqli_apply_keyspace_options(a, keyspace, false);
     a->out->nothing = rc == BASE_OK && keyspace->durable_writes == old->durable_writes &&
                       keyspace->grows == old->grows &&
-                      base_options_equal(&keyspace->replication, &old->replication);
+                      model_options_equal(&keyspace->replication, &old->replication);
     return rc;
 }
 
@@ -273,7 +273,7 @@ static int analyze_keyspace(struct cqli_analysis *a)
     a->out->change.keyspace = name;
     if (a->statement->kind == CQL_CREATE_KEYSPACE)
         return create_keyspace(a);
-    const struct base_keyspace *old = base_schema_keyspace(a->context->schema, name);
+    const struct model_keyspace *old = model_schema_keyspace(a->context->schema, name);
     if (!old) {
         a->out->nothing = a->statement->conditional;
         return a->out->nothing
@@ -283,7 +283,7 @@ static int analyze_keyspace(struct cqli_analysis *a)
     }
     if (a->statement->kind == CQL_ALTER_KEYSPACE)
         return alter_keyspace(a, old);
-    a->out->change.kind = BASE_CHANGE_KEYSPACE_DROP;
+    a->out->change.kind = MODEL_CHANGE_KEYSPACE_DROP;
     return BASE_OK;
 }
 

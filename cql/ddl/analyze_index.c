@@ -8,27 +8,27 @@
  * neighbor search is rejected by name. */
 #include <stdio.h>
 
-#include "model/schema/index_options.h"
-#include "model/type/key.h"
 #include "cql/core/context.h"
 #include "cql/ddl/ddl.h"
 #include "cql/ddl/ddl_private.h"
+#include "model/schema/index_options.h"
+#include "model/type/key.h"
 
 #define LIT(text) BASE_SLICE_LIT(text)
 
 /* The index target. */
 
-static const char *target_name(enum base_index_target target)
+static const char *target_name(enum model_index_target target)
 {
     switch (target) {
-    case BASE_INDEX_VALUE:
-    case BASE_INDEX_VALUES:
+    case MODEL_INDEX_VALUE:
+    case MODEL_INDEX_VALUES:
         return "values";
-    case BASE_INDEX_KEYS:
+    case MODEL_INDEX_KEYS:
         return "keys";
-    case BASE_INDEX_ENTRIES:
+    case MODEL_INDEX_ENTRIES:
         return "entries";
-    case BASE_INDEX_FULL:
+    case MODEL_INDEX_FULL:
         return "full";
     }
     return "";
@@ -36,81 +36,81 @@ static const char *target_name(enum base_index_target target)
 
 /* Converts a parsed target. Without a modifier, the index covers the column's value, or the element
  * values of a non-frozen collection. */
-static enum base_index_target convert_target(enum cql_index_target target,
-                                             const struct base_type *type)
+static enum model_index_target convert_target(enum cql_index_target target,
+                                              const struct model_type *type)
 {
     switch (target) {
     case CQL_INDEX_PLAIN:
-        return base_type_is_collection(type) && !type->frozen ? BASE_INDEX_VALUES
-                                                              : BASE_INDEX_VALUE;
+        return model_type_is_collection(type) && !type->frozen ? MODEL_INDEX_VALUES
+                                                               : MODEL_INDEX_VALUE;
     case CQL_INDEX_VALUES:
-        return BASE_INDEX_VALUES;
+        return MODEL_INDEX_VALUES;
     case CQL_INDEX_KEYS:
-        return BASE_INDEX_KEYS;
+        return MODEL_INDEX_KEYS;
     case CQL_INDEX_ENTRIES:
-        return BASE_INDEX_ENTRIES;
+        return MODEL_INDEX_ENTRIES;
     case CQL_INDEX_FULL:
-        return BASE_INDEX_FULL;
+        return MODEL_INDEX_FULL;
     }
-    return BASE_INDEX_VALUE;
+    return MODEL_INDEX_VALUE;
 }
 
-static int check_type(struct cqli_analysis *a, const struct base_type *type)
+static int check_type(struct cqli_analysis *a, const struct model_type *type)
 {
-    if (type->kind == BASE_TYPE_VECTOR)
+    if (type->kind == MODEL_TYPE_VECTOR)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Secondary indexes on vector columns are used for ORDER BY … ANN OF, "
                             "which is not supported");
-    if (!base_type_has_duration(type))
+    if (!model_type_has_duration(type))
         return BASE_OK;
-    const char *what = base_type_is_collection(type)   ? "collections containing durations"
-                       : type->kind == BASE_TYPE_TUPLE ? "tuples containing durations"
-                       : type->kind == BASE_TYPE_UDT   ? "UDTs containing durations"
-                                                       : "duration columns";
+    const char *what = model_type_is_collection(type)   ? "collections containing durations"
+                       : type->kind == MODEL_TYPE_TUPLE ? "tuples containing durations"
+                       : type->kind == MODEL_TYPE_UDT   ? "UDTs containing durations"
+                                                        : "duration columns";
     return base_err_set(a->err, BASE_E_INVALID, "Secondary indexes are not supported on %s", what);
 }
 
 /* Checks that `column` can have an index of kind `target`. */
-static int check_target(struct cqli_analysis *a, const struct base_table *table,
-                        const struct base_column *column, enum base_index_target target)
+static int check_target(struct cqli_analysis *a, const struct model_table *table,
+                        const struct model_column *column, enum model_index_target target)
 {
-    const struct base_type *type = column->type;
+    const struct model_type *type = column->type;
     struct base_slice name = column->name;
-    bool collection = base_type_is_collection(type),
-         map = type->kind == BASE_TYPE_MAP && !type->frozen;
-    if (base_table_has_counters(table))
+    bool collection = model_type_is_collection(type),
+         map = type->kind == MODEL_TYPE_MAP && !type->frozen;
+    if (model_table_has_counters(table))
         return base_err_set(a->err, BASE_E_INVALID,
                             "Secondary indexes on counter tables aren't supported");
     int rc = check_type(a, type);
     if (rc != BASE_OK)
         return rc;
-    if (column->kind == BASE_COLUMN_PARTITION_KEY && table->partition_key_count == 1)
+    if (column->kind == MODEL_COLUMN_PARTITION_KEY && table->partition_key_count == 1)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot create secondary index on the only partition key column %.*s",
                             BASE_SLICE_ARG(name));
-    if (collection && type->frozen && target != BASE_INDEX_FULL)
+    if (collection && type->frozen && target != MODEL_INDEX_FULL)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot create %s() index on frozen column %.*s. Frozen collections "
                             "are immutable and must be "
                             "fully indexed by using the 'full(%.*s)' modifier",
                             target_name(target), BASE_SLICE_ARG(name), BASE_SLICE_ARG(name));
-    if (!(collection && type->frozen) && target == BASE_INDEX_FULL)
+    if (!(collection && type->frozen) && target == MODEL_INDEX_FULL)
         return base_err_set(a->err, BASE_E_INVALID,
                             "full() indexes can only be created on frozen collections");
-    if (!collection && target != BASE_INDEX_VALUE)
+    if (!collection && target != MODEL_INDEX_VALUE)
         return base_err_set(
             a->err, BASE_E_INVALID,
             "Cannot create %s() index on %.*s. Non-collection columns only support simple indexes",
             target_name(target), BASE_SLICE_ARG(name));
-    if (!map && (target == BASE_INDEX_KEYS || target == BASE_INDEX_ENTRIES))
+    if (!map && (target == MODEL_INDEX_KEYS || target == MODEL_INDEX_ENTRIES))
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot create index on %s of column %.*s with non-map type",
                             target_name(target), BASE_SLICE_ARG(name));
-    if (base_type_is_multicell(type) && !collection)
+    if (model_type_is_multicell(type) && !collection)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot create index on non-frozen UDT column %.*s",
                             BASE_SLICE_ARG(name));
-    BASE_ASSERT(base_index_is_valid_target(table, column, target));
+    BASE_ASSERT(model_index_is_valid_target(table, column, target));
     return BASE_OK;
 }
 
@@ -173,7 +173,7 @@ static int reject_other_options(struct cqli_analysis *a, struct cqli_map *map)
 
 /* Parses WITH OPTIONS into `index`, whose class is already set. */
 static int parse_options(struct cqli_analysis *a, const struct cql_term *value,
-                         struct base_index *index)
+                         struct model_index *index)
 {
     struct cqli_map map;
     int rc = cqli_map_from_term(a, "options", value, &map);
@@ -182,8 +182,8 @@ static int parse_options(struct cqli_analysis *a, const struct cql_term *value,
     if (!index->index_class.len)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot specify options for a non-CUSTOM index; add USING 'sai'");
-    for (size_t i = 0; i < BASE_INDEX_OPTION_COUNT; i++) {
-        const struct base_index_option *option = &base_index_options[i];
+    for (size_t i = 0; i < MODEL_INDEX_OPTION_COUNT; i++) {
+        const struct model_index_option *option = &model_index_options[i];
         const struct base_slice given = cqli_map_take(&map, option->name);
         if (!given.data)
             continue;
@@ -200,23 +200,23 @@ static int parse_options(struct cqli_analysis *a, const struct cql_term *value,
 }
 
 /* Applies the rules that Cassandra has only for storage-attached indexes. */
-static int check_storage_attached(struct cqli_analysis *a, const struct base_column *column,
-                                  const struct base_index *index)
+static int check_storage_attached(struct cqli_analysis *a, const struct model_column *column,
+                                  const struct model_index *index)
 {
-    const struct base_type *type = base_index_get_term_type(column->type, index->target);
-    if (index->named_options && column->kind < BASE_COLUMN_STATIC)
+    const struct model_type *type = model_index_get_term_type(column->type, index->target);
+    if (index->named_options && column->kind < MODEL_COLUMN_STATIC)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Analysis options are not supported on primary key columns; create the "
                             "index on %.*s without options",
                             BASE_SLICE_ARG(column->name));
-    if (index->named_options && !base_type_is_textual(type))
+    if (index->named_options && !model_type_is_textual(type))
         return base_err_set(a->err, BASE_E_INVALID,
                             "CQL type %s cannot be analyzed: options apply only to text and ascii "
                             "values, elements and keys; create the index on %.*s without options",
-                            base_type_traits[type->kind]->name, BASE_SLICE_ARG(column->name));
-    if (type->kind == BASE_TYPE_BLOB ||
-        (index->target == BASE_INDEX_ENTRIES &&
-         (type->params[0]->kind == BASE_TYPE_BLOB || type->params[1]->kind == BASE_TYPE_BLOB)))
+                            model_type_traits[type->kind]->name, BASE_SLICE_ARG(column->name));
+    if (type->kind == MODEL_TYPE_BLOB ||
+        (index->target == MODEL_INDEX_ENTRIES &&
+         (type->params[0]->kind == MODEL_TYPE_BLOB || type->params[1]->kind == MODEL_TYPE_BLOB)))
         return base_err_set(a->err, BASE_E_INVALID,
                             "Unsupported type: blob. A storage-attached index cannot cover %.*s; "
                             "use CREATE INDEX without USING",
@@ -224,7 +224,7 @@ static int check_storage_attached(struct cqli_analysis *a, const struct base_col
     return BASE_OK;
 }
 
-static int parse_properties(struct cqli_analysis *a, struct base_index *index)
+static int parse_properties(struct cqli_analysis *a, struct model_index *index)
 {
     for (const struct cql_property *p = a->statement->properties; p; p = p->next) {
         if (!base_slice_equal(p->name, LIT("options")))
@@ -241,23 +241,23 @@ static int parse_properties(struct cqli_analysis *a, struct base_index *index)
 
 /* Generates the name <table>_<column>_idx, omitting invalid characters, and appends _1, _2, … until
  * it is unique in the keyspace. */
-static int generate_index_name(struct cqli_analysis *a, const struct base_keyspace *keyspace,
-                               const struct base_table *table, const struct base_column *column,
+static int generate_index_name(struct cqli_analysis *a, const struct model_keyspace *keyspace,
+                               const struct model_table *table, const struct model_column *column,
                                struct base_slice *out)
 {
     struct base_slice parts[] = {table->name, LIT("_"), column->name, LIT("_idx")};
-    size_t capacity = BASE_INDEX_NAME_LEN_MAX, n = 0;
+    size_t capacity = MODEL_INDEX_NAME_LEN_MAX, n = 0;
     char *text = base_arena_alloc(a->arena, capacity + 1);
     if (!text)
         return cqli_no_memory(a);
     for (size_t i = 0; i < BASE_COUNT(parts); i++) {
         size_t len_max = i < 3 ? capacity - 16 : capacity - 8; /* leaves space for the suffixes */
         for (size_t k = 0; k < parts[i].len && n < len_max; k++)
-            if (base_index_name_valid(base_slice(parts[i].data + k, 1)))
+            if (model_index_name_valid(base_slice(parts[i].data + k, 1)))
                 text[n++] = (char)parts[i].data[k];
     }
     size_t len = n;
-    for (unsigned i = 1; base_keyspace_find_index(keyspace, base_slice(text, len), NULL); i++)
+    for (unsigned i = 1; model_keyspace_find_index(keyspace, base_slice(text, len), NULL); i++)
         len = n + (size_t)snprintf(text + n, capacity + 1 - n, "_%u", i);
     *out = base_slice(text, len);
     return BASE_OK;
@@ -266,10 +266,10 @@ static int generate_index_name(struct cqli_analysis *a, const struct base_keyspa
 /* Statements. */
 
 /* Returns a copy of the table with space for one more index, or NULL if out of memory. */
-static struct base_table *copy_table(struct cqli_analysis *a, const struct base_table *old,
-                                     struct base_index **indexes)
+static struct model_table *copy_table(struct cqli_analysis *a, const struct model_table *old,
+                                      struct model_index **indexes)
 {
-    struct base_table *table = base_arena_alloc(a->arena, sizeof *table);
+    struct model_table *table = base_arena_alloc(a->arena, sizeof *table);
     *indexes = base_arena_alloc(a->arena, (old->index_count + 1) * sizeof **indexes);
     if (!table || !*indexes)
         return NULL;
@@ -281,10 +281,10 @@ static struct base_table *copy_table(struct cqli_analysis *a, const struct base_
     return table;
 }
 
-static void set_alter_table_change(struct cqli_analysis *a, const struct base_table *table)
+static void set_alter_table_change(struct cqli_analysis *a, const struct model_table *table)
 {
-    struct base_change *change = &a->out->change;
-    change->kind = BASE_CHANGE_TABLE_ALTER;
+    struct model_change *change = &a->out->change;
+    change->kind = MODEL_CHANGE_TABLE_ALTER;
     change->keyspace = table->keyspace;
     change->name = table->name;
     change->table_new = table;
@@ -293,11 +293,11 @@ static void set_alter_table_change(struct cqli_analysis *a, const struct base_ta
 
 /* Returns an existing index with the same column, target and kind (legacy or storage-attached), or
  * NULL. */
-static const struct base_index *find_duplicate(const struct base_table *table,
-                                               const struct base_index *index)
+static const struct model_index *find_duplicate(const struct model_table *table,
+                                                const struct model_index *index)
 {
     for (size_t i = 0; i < table->index_count; i++) {
-        const struct base_index *other = &table->indexes[i];
+        const struct model_index *other = &table->indexes[i];
         if (other->column == index->column && other->target == index->target &&
             (other->index_class.len > 0) == (index->index_class.len > 0))
             return other;
@@ -307,9 +307,10 @@ static const struct base_index *find_duplicate(const struct base_table *table,
 
 /* Produces the change that adds `index` to table `old`. Assigns its id and keeps the indexes sorted
  * by name. */
-static int add_index(struct cqli_analysis *a, const struct base_table *old, struct base_index index)
+static int add_index(struct cqli_analysis *a, const struct model_table *old,
+                     struct model_index index)
 {
-    const struct base_index *duplicate = find_duplicate(old, &index);
+    const struct model_index *duplicate = find_duplicate(old, &index);
     if (duplicate && duplicate->analysis != index.analysis)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot create more than one storage-attached index on the same "
@@ -323,11 +324,11 @@ static int add_index(struct cqli_analysis *a, const struct base_table *old, stru
                                   "Index %.*s is a duplicate of existing index %.*s",
                                   BASE_SLICE_ARG(index.name), BASE_SLICE_ARG(duplicate->name));
     }
-    if (old->next_index_id == UINT32_MAX || old->index_count >= BASE_COLUMNS_MAX)
+    if (old->next_index_id == UINT32_MAX || old->index_count >= MODEL_COLUMNS_MAX)
         return base_err_set(a->err, BASE_E_LIMIT, "a table can have at most %d indexes",
-                            BASE_COLUMNS_MAX);
-    struct base_index *indexes;
-    struct base_table *table = copy_table(a, old, &indexes);
+                            MODEL_COLUMNS_MAX);
+    struct model_index *indexes;
+    struct model_table *table = copy_table(a, old, &indexes);
     if (!table)
         return cqli_no_memory(a);
     index.id = old->next_index_id ? old->next_index_id : 1;
@@ -340,34 +341,34 @@ static int add_index(struct cqli_analysis *a, const struct base_table *old, stru
     return BASE_OK;
 }
 
-static int create_index(struct cqli_analysis *a, const struct base_keyspace *keyspace)
+static int create_index(struct cqli_analysis *a, const struct model_keyspace *keyspace)
 {
     const struct cql_statement *s = a->statement;
     const struct cql_index_def *def = &s->index;
-    struct base_index index = {.name = def->name};
+    struct model_index index = {.name = def->name};
     int rc = check_class(a, &index.index_class);
     if (rc == BASE_OK)
         rc = parse_properties(a, &index);
     if (rc != BASE_OK)
         return rc;
-    const struct base_table *table =
-        base_schema_table(a->context->schema, keyspace->name, s->target.name);
+    const struct model_table *table =
+        model_schema_table(a->context->schema, keyspace->name, s->target.name);
     if (!table)
         return base_err_set(a->err, BASE_E_NOTFOUND, "Table '%.*s' doesn't exist",
                             BASE_SLICE_ARG(s->target.name));
     if (table->view)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Secondary indexes on materialized views aren't supported");
-    if (def->name.len && !base_index_name_valid(def->name))
+    if (def->name.len && !model_index_name_valid(def->name))
         return base_err_set(a->err, BASE_E_CONFIG, "Illegal index name %.*s",
                             BASE_SLICE_ARG(def->name));
-    if (def->name.len && base_keyspace_find_index(keyspace, def->name, NULL)) {
+    if (def->name.len && model_keyspace_find_index(keyspace, def->name, NULL)) {
         a->out->nothing = s->conditional;
         return a->out->nothing ? BASE_OK
                                : base_err_set(a->err, BASE_E_INVALID, "Index '%.*s' already exists",
                                               BASE_SLICE_ARG(def->name));
     }
-    const struct base_column *column = base_table_column(table, def->column);
+    const struct model_column *column = model_table_column(table, def->column);
     if (!column)
         return base_err_set(a->err, BASE_E_INVALID, "Column '%.*s' doesn't exist",
                             BASE_SLICE_ARG(def->column));
@@ -383,12 +384,12 @@ static int create_index(struct cqli_analysis *a, const struct base_keyspace *key
 }
 
 /* Produces the change that removes the index. `keyspace` is NULL if it does not exist. */
-static int drop_index(struct cqli_analysis *a, const struct base_keyspace *keyspace)
+static int drop_index(struct cqli_analysis *a, const struct model_keyspace *keyspace)
 {
     struct base_slice name = a->statement->target.name;
-    const struct base_table *old = NULL;
-    const struct base_index *index =
-        keyspace ? base_keyspace_find_index(keyspace, name, &old) : NULL;
+    const struct model_table *old = NULL;
+    const struct model_index *index =
+        keyspace ? model_keyspace_find_index(keyspace, name, &old) : NULL;
     if (!index) {
         a->out->nothing = a->statement->conditional;
         return a->out->nothing
@@ -396,8 +397,8 @@ static int drop_index(struct cqli_analysis *a, const struct base_keyspace *keysp
                    : base_err_set(a->err, BASE_E_INVALID, "Index '%.*s.%.*s' doesn't exist",
                                   BASE_SLICE_ARG(a->out->change.keyspace), BASE_SLICE_ARG(name));
     }
-    struct base_index *indexes;
-    struct base_table *table = copy_table(a, old, &indexes);
+    struct model_index *indexes;
+    struct model_table *table = copy_table(a, old, &indexes);
     if (!table)
         return cqli_no_memory(a);
     size_t at = (size_t)(index - old->indexes);
@@ -409,7 +410,7 @@ static int drop_index(struct cqli_analysis *a, const struct base_keyspace *keysp
 
 int cqli_analyze_index(struct cqli_analysis *a)
 {
-    const struct base_keyspace *keyspace;
+    const struct model_keyspace *keyspace;
     bool drop = a->statement->kind == CQL_DROP_INDEX;
     int rc = cqli_resolve_target_keyspace(a, &keyspace);
     if (rc == BASE_E_NOTFOUND && drop)

@@ -5,23 +5,23 @@
  * the time of the DROP stay deleted and newer cells become visible again (model/row/row.h). */
 #include <stdio.h>
 
-#include "model/type/key.h"
 #include "cql/core/message.h"
 #include "cql/cql.h"
 #include "cql/ddl/ddl_private.h"
 #include "cql/parse/parse.h"
+#include "model/type/key.h"
 
 #define LIT(text) BASE_SLICE_LIT(text)
 
 /* A table under construction. The arrays can hold every column that the statement may produce. */
 struct draft {
-    struct base_table table;
+    struct model_table table;
     size_t column_capacity, dropped_capacity;
-    struct base_column *columns;
-    struct base_dropped_column *dropped;
+    struct model_column *columns;
+    struct model_dropped_column *dropped;
 };
 
-static struct base_column *find_column(const struct draft *draft, struct base_slice name)
+static struct model_column *find_column(const struct draft *draft, struct base_slice name)
 {
     for (size_t i = 0; i < draft->table.column_count; i++)
         if (base_slice_equal(draft->columns[i].name, name))
@@ -33,10 +33,10 @@ static struct base_column *find_column(const struct draft *draft, struct base_sl
  * requires. */
 static int compare_columns(const void *a, const void *b)
 {
-    const struct base_column *x = a, *y = b;
+    const struct model_column *x = a, *y = b;
     if (x->kind != y->kind)
         return x->kind < y->kind ? -1 : 1;
-    if (x->kind == BASE_COLUMN_PARTITION_KEY || x->kind == BASE_COLUMN_CLUSTERING)
+    if (x->kind == MODEL_COLUMN_PARTITION_KEY || x->kind == MODEL_COLUMN_CLUSTERING)
         return x->position < y->position ? -1 : x->position > y->position;
     return base_slice_compare(x->name, y->name);
 }
@@ -44,13 +44,13 @@ static int compare_columns(const void *a, const void *b)
 /* Sorts the draft's columns, counts them by kind and attaches them to its table. */
 static void finish_columns(struct draft *draft)
 {
-    struct base_table *t = &draft->table;
+    struct model_table *t = &draft->table;
     qsort(draft->columns, t->column_count, sizeof *draft->columns, compare_columns);
     t->partition_key_count = t->clustering_count = t->static_count = 0;
     for (size_t i = 0; i < t->column_count; i++) {
-        t->partition_key_count += draft->columns[i].kind == BASE_COLUMN_PARTITION_KEY;
-        t->clustering_count += draft->columns[i].kind == BASE_COLUMN_CLUSTERING;
-        t->static_count += draft->columns[i].kind == BASE_COLUMN_STATIC;
+        t->partition_key_count += draft->columns[i].kind == MODEL_COLUMN_PARTITION_KEY;
+        t->clustering_count += draft->columns[i].kind == MODEL_COLUMN_CLUSTERING;
+        t->static_count += draft->columns[i].kind == MODEL_COLUMN_STATIC;
     }
     t->columns = draft->columns;
     t->dropped = draft->dropped;
@@ -76,17 +76,17 @@ static size_t count_names(const struct cql_name_item *item)
 static int too_many_columns_error(struct cqli_analysis *a)
 {
     return base_err_set(a->err, BASE_E_LIMIT, "a table can have at most %d columns",
-                        BASE_COLUMNS_MAX);
+                        MODEL_COLUMNS_MAX);
 }
 
 /* Creates a draft from `old` (NULL for a new table) with capacity for the statement's columns. */
-static int make_draft(struct cqli_analysis *a, const struct base_table *old, struct draft **out)
+static int make_draft(struct cqli_analysis *a, const struct model_table *old, struct draft **out)
 {
     struct draft *draft = base_arena_zalloc(a->arena, sizeof *draft);
     if (!draft)
         return cqli_no_memory(a);
     size_t added = count_columns(a->statement->columns), dropped = count_names(a->statement->names);
-    if (added > BASE_COLUMNS_MAX || dropped > BASE_COLUMNS_MAX)
+    if (added > MODEL_COLUMNS_MAX || dropped > MODEL_COLUMNS_MAX)
         return too_many_columns_error(a);
     if (old)
         draft->table = *old;
@@ -107,10 +107,11 @@ static int make_draft(struct cqli_analysis *a, const struct base_table *old, str
 }
 
 /* Checks that `type` is allowed for a non-key column. */
-static int check_value_type(struct cqli_analysis *a, const struct base_type *type)
+static int check_value_type(struct cqli_analysis *a, const struct model_type *type)
 {
-    for (uint32_t i = 0; type->kind == BASE_TYPE_UDT && !type->frozen && i < type->param_count; i++)
-        if (base_type_is_multicell(type->params[i]))
+    for (uint32_t i = 0; type->kind == MODEL_TYPE_UDT && !type->frozen && i < type->param_count;
+         i++)
+        if (model_type_is_multicell(type->params[i]))
             return base_err_set(a->err, BASE_E_INVALID,
                                 "Non-frozen UDTs with nested non-frozen collections are not "
                                 "supported: use frozen<%.*s>",
@@ -118,8 +119,8 @@ static int check_value_type(struct cqli_analysis *a, const struct base_type *typ
     return BASE_OK;
 }
 
-static int resolve_column(struct cqli_analysis *a, const struct base_keyspace *keyspace,
-                          const struct cql_column_def *def, const struct base_type **type)
+static int resolve_column(struct cqli_analysis *a, const struct model_keyspace *keyspace,
+                          const struct cql_column_def *def, const struct model_type **type)
 {
     int rc = cqli_resolve_type(a, keyspace, def->type, type);
     if (rc == BASE_OK)
@@ -128,14 +129,14 @@ static int resolve_column(struct cqli_analysis *a, const struct base_keyspace *k
 }
 
 static void add_column(struct draft *draft, const struct cql_column_def *def,
-                       const struct base_type *type, uint32_t id)
+                       const struct model_type *type, uint32_t id)
 {
     BASE_ASSERT(draft->table.column_count < draft->column_capacity);
     draft->columns[draft->table.column_count++] =
-        (struct base_column){.id = id,
-                             .kind = def->is_static ? BASE_COLUMN_STATIC : BASE_COLUMN_REGULAR,
-                             .name = def->name,
-                             .type = type};
+        (struct model_column){.id = id,
+                              .kind = def->is_static ? MODEL_COLUMN_STATIC : MODEL_COLUMN_REGULAR,
+                              .name = def->name,
+                              .type = type};
 }
 
 /* CREATE TABLE. */
@@ -143,27 +144,27 @@ static void add_column(struct draft *draft, const struct cql_column_def *def,
 /* Makes column `name` the key column of the given `kind` and `position`, after checking that it may
  * be one. */
 static int set_key_column(struct cqli_analysis *a, struct draft *draft, struct base_slice name,
-                          enum base_column_kind kind, uint32_t position)
+                          enum model_column_kind kind, uint32_t position)
 {
     struct base_slice table = draft->table.name;
-    struct base_column *column = find_column(draft, name);
+    struct model_column *column = find_column(draft, name);
     if (!column)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Unknown column '%.*s' referenced in PRIMARY KEY for table '%.*s'",
                             BASE_SLICE_ARG(name), BASE_SLICE_ARG(table));
-    if (column->kind == BASE_COLUMN_PARTITION_KEY || column->kind == BASE_COLUMN_CLUSTERING)
+    if (column->kind == MODEL_COLUMN_PARTITION_KEY || column->kind == MODEL_COLUMN_CLUSTERING)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Duplicate column '%.*s' in PRIMARY KEY clause for table '%.*s'",
                             BASE_SLICE_ARG(name), BASE_SLICE_ARG(table));
-    if (column->kind == BASE_COLUMN_STATIC)
+    if (column->kind == MODEL_COLUMN_STATIC)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Static column '%.*s' cannot be part of the PRIMARY KEY",
                             BASE_SLICE_ARG(name));
-    if (column->type->kind == BASE_TYPE_COUNTER)
+    if (column->type->kind == MODEL_TYPE_COUNTER)
         return base_err_set(a->err, BASE_E_INVALID,
                             "counter type is not supported for PRIMARY KEY column '%.*s'",
                             BASE_SLICE_ARG(name));
-    int rc = base_type_check_key(column->type, a->err);
+    int rc = model_type_check_key(column->type, a->err);
     if (rc != BASE_OK)
         return base_err_wrap(a->err, rc, "PRIMARY KEY column '%.*s'", BASE_SLICE_ARG(name));
     column->kind = kind;
@@ -172,7 +173,7 @@ static int set_key_column(struct cqli_analysis *a, struct draft *draft, struct b
 }
 
 static int set_key_columns(struct cqli_analysis *a, struct draft *draft,
-                           const struct cql_name_item *item, enum base_column_kind kind)
+                           const struct cql_name_item *item, enum model_column_kind kind)
 {
     uint32_t position = 0;
     for (; item; item = item->next) {
@@ -195,13 +196,13 @@ static int set_primary_key(struct cqli_analysis *a, struct draft *draft)
         return base_err_set(a->err, BASE_E_INVALID,
                             "%s PRIMARY KEY specified for table '%.*s' (exactly one required)",
                             count ? "Multiple" : "No", BASE_SLICE_ARG(draft->table.name));
-    if (count_names(s->partition_key) + count_names(s->clustering) > BASE_COLUMNS_MAX)
+    if (count_names(s->partition_key) + count_names(s->clustering) > MODEL_COLUMNS_MAX)
         return too_many_columns_error(a);
     for (const struct cql_column_def *def = s->columns; def; def = def->next)
         if (def->is_primary_key)
-            return set_key_column(a, draft, def->name, BASE_COLUMN_PARTITION_KEY, 0);
-    int rc = set_key_columns(a, draft, s->partition_key, BASE_COLUMN_PARTITION_KEY);
-    return rc == BASE_OK ? set_key_columns(a, draft, s->clustering, BASE_COLUMN_CLUSTERING) : rc;
+            return set_key_column(a, draft, def->name, MODEL_COLUMN_PARTITION_KEY, 0);
+    int rc = set_key_columns(a, draft, s->partition_key, MODEL_COLUMN_PARTITION_KEY);
+    return rc == BASE_OK ? set_key_columns(a, draft, s->clustering, MODEL_COLUMN_CLUSTERING) : rc;
 }
 
 static bool has_name(const struct cql_name_item *items, struct base_slice name)
@@ -252,7 +253,7 @@ static int set_clustering_order(struct cqli_analysis *a, struct draft *draft)
     return BASE_OK;
 }
 
-static int check_static(struct cqli_analysis *a, const struct base_table *table)
+static int check_static(struct cqli_analysis *a, const struct model_table *table)
 {
     return table->static_count && !table->clustering_count
                ? base_err_set(a->err, BASE_E_INVALID,
@@ -264,7 +265,7 @@ static int check_static(struct cqli_analysis *a, const struct base_table *table)
 
 /* Enforces the restrictions of WITH COMPACT STORAGE, which allows only the tables that Thrift
  * clients could create. */
-static int check_compact(struct cqli_analysis *a, const struct base_table *table)
+static int check_compact(struct cqli_analysis *a, const struct model_table *table)
 {
     size_t keys = table->partition_key_count + table->clustering_count,
            values = table->column_count - keys;
@@ -272,7 +273,7 @@ static int check_compact(struct cqli_analysis *a, const struct base_table *table
         return base_err_set(a->err, BASE_E_INVALID,
                             "Static columns are not supported in COMPACT STORAGE tables");
     for (size_t i = keys; i < table->column_count; i++)
-        if (base_type_is_multicell(table->columns[i].type))
+        if (model_type_is_multicell(table->columns[i].type))
             return base_err_set(
                 a->err, BASE_E_INVALID,
                 "Non-frozen collections and UDTs are not supported with COMPACT STORAGE");
@@ -289,12 +290,12 @@ static int check_compact(struct cqli_analysis *a, const struct base_table *table
 
 /* Checks that either all or none of the non-key columns are counters, and that a counter table is
  * not transactional and has no default TTL. */
-static int check_counters(struct cqli_analysis *a, const struct base_table *table)
+static int check_counters(struct cqli_analysis *a, const struct model_table *table)
 {
     const size_t keys = table->partition_key_count + table->clustering_count;
     size_t counters = 0;
     for (size_t i = keys; i < table->column_count; i++)
-        counters += table->columns[i].type->kind == BASE_TYPE_COUNTER;
+        counters += table->columns[i].type->kind == MODEL_TYPE_COUNTER;
     if (counters && counters != table->column_count - keys)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot mix counter and non counter columns in the same table");
@@ -307,11 +308,11 @@ static int check_counters(struct cqli_analysis *a, const struct base_table *tabl
     return BASE_OK;
 }
 
-static int create_columns(struct cqli_analysis *a, const struct base_keyspace *keyspace,
+static int create_columns(struct cqli_analysis *a, const struct model_keyspace *keyspace,
                           struct draft *draft)
 {
     for (const struct cql_column_def *def = a->statement->columns; def; def = def->next) {
-        const struct base_type *type;
+        const struct model_type *type;
         if (find_column(draft, def->name))
             return base_err_set(a->err, BASE_E_INVALID,
                                 "Duplicate column '%.*s' declaration for table '%.*s'",
@@ -332,17 +333,17 @@ static int create_columns(struct cqli_analysis *a, const struct base_keyspace *k
 
 /* Analyzes CREATE TABLE. `compared` is the existing table if the context has `compares_only` set,
  * and NULL otherwise. */
-static int create_table(struct cqli_analysis *a, const struct base_keyspace *keyspace,
-                        const struct base_table *compared)
+static int create_table(struct cqli_analysis *a, const struct model_keyspace *keyspace,
+                        const struct model_table *compared)
 {
     struct base_slice name = a->statement->target.name;
     struct draft *draft;
-    if (!base_name_valid(name))
+    if (!model_name_valid(name))
         return base_err_set(
             a->err, BASE_E_INVALID,
             "Table name must not be empty, more than %d characters long, or contain "
             "non-alphanumeric-underscore characters (got \"%.*s\")",
-            BASE_NAME_LEN_MAX, BASE_SLICE_ARG(name));
+            MODEL_NAME_LEN_MAX, BASE_SLICE_ARG(name));
     int rc = make_draft(a, NULL, &draft);
     if (rc != BASE_OK)
         return rc;
@@ -354,7 +355,7 @@ static int create_table(struct cqli_analysis *a, const struct base_keyspace *key
     if (compared)
         draft->table.options = compared->options;
     else
-        base_table_options_default(&draft->table.options);
+        model_table_options_default(&draft->table.options);
     draft->table.options.compact = a->statement->compact_storage;
     rc = create_columns(a, keyspace, draft);
     if (rc == BASE_OK && a->statement->compact_storage)
@@ -364,7 +365,7 @@ static int create_table(struct cqli_analysis *a, const struct base_keyspace *key
                                       &draft->table.id);
     if (rc == BASE_OK && !compared) /* the comparison reports a misplaced counter */
         rc = check_counters(a, &draft->table);
-    a->out->change.kind = BASE_CHANGE_TABLE_CREATE;
+    a->out->change.kind = MODEL_CHANGE_TABLE_CREATE;
     a->out->change.table_new = &draft->table;
     a->out->change.table_id = draft->table.id;
     return rc;
@@ -383,10 +384,10 @@ static int column_not_found_error(struct cqli_analysis *a, const struct draft *d
 /* Checks a new column against the last dropped column of the same name, if there is one. Sets *id
  * to the old id if it is to be reused, or to 0 if the column needs a new id. */
 static int check_readded_column(struct cqli_analysis *a, const struct draft *draft,
-                                const struct cql_column_def *def, const struct base_type *type,
+                                const struct cql_column_def *def, const struct model_type *type,
                                 uint32_t *id)
 {
-    const struct base_dropped_column *last = NULL;
+    const struct model_dropped_column *last = NULL;
     *id = 0;
     for (size_t i = 0; i < draft->table.dropped_count; i++)
         if (base_slice_equal(draft->dropped[i].name, def->name) &&
@@ -394,15 +395,15 @@ static int check_readded_column(struct cqli_analysis *a, const struct draft *dra
             last = &draft->dropped[i];
     if (!last)
         return BASE_OK;
-    if (type->kind == BASE_TYPE_COUNTER && last->type->kind == BASE_TYPE_COUNTER)
+    if (type->kind == MODEL_TYPE_COUNTER && last->type->kind == MODEL_TYPE_COUNTER)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot re-add previously dropped counter column %.*s",
                             BASE_SLICE_ARG(def->name)); /* Other nodes may still increment it. */
-    bool same = base_type_can_read(type, last->type);
+    bool same = model_type_can_read(type, last->type);
     if (same && last->is_static == def->is_static) {
         /* A multi-cell column reuses the id only if the type is identical, because the lookup of
          * its elements depends on their type. */
-        if (!base_type_is_multicell(type) || base_type_equal(type, last->type))
+        if (!model_type_is_multicell(type) || model_type_equal(type, last->type))
             *id = last->id;
         return BASE_OK;
     }
@@ -421,11 +422,11 @@ static int check_readded_column(struct cqli_analysis *a, const struct draft *dra
 }
 
 /* Checks that an added column is a counter if and only if the table is a counter table. */
-static int check_counter_matches_table(struct cqli_analysis *a, const struct base_table *old,
+static int check_counter_matches_table(struct cqli_analysis *a, const struct model_table *old,
                                        const struct cql_column_def *def,
-                                       const struct base_type *type)
+                                       const struct model_type *type)
 {
-    const bool is = type->kind == BASE_TYPE_COUNTER, was = base_table_has_counters(old);
+    const bool is = type->kind == MODEL_TYPE_COUNTER, was = model_table_has_counters(old);
     return is == was ? BASE_OK
                      : base_err_set(a->err, BASE_E_CONFIG,
                                     "%.*s.%.*s: Cannot have a %scounter column (\"%.*s\") in a "
@@ -434,11 +435,11 @@ static int check_counter_matches_table(struct cqli_analysis *a, const struct bas
                                     is ? "" : "non ", BASE_SLICE_ARG(def->name), was ? "" : "non ");
 }
 
-static int alter_add_columns(struct cqli_analysis *a, const struct base_keyspace *keyspace,
-                             const struct base_table *old, struct draft *draft)
+static int alter_add_columns(struct cqli_analysis *a, const struct model_keyspace *keyspace,
+                             const struct model_table *old, struct draft *draft)
 {
     for (const struct cql_column_def *def = a->statement->columns; def; def = def->next) {
-        const struct base_type *type;
+        const struct model_type *type;
         uint32_t id;
         if (find_column(draft, def->name)) {
             if (a->statement->alter_conditional)
@@ -454,7 +455,7 @@ static int alter_add_columns(struct cqli_analysis *a, const struct base_keyspace
         if (rc != BASE_OK)
             return rc;
         if (draft->table.next_column_id == UINT32_MAX ||
-            draft->table.column_count >= BASE_COLUMNS_MAX)
+            draft->table.column_count >= MODEL_COLUMNS_MAX)
             return too_many_columns_error(a);
         add_column(draft, def, type, id ? id : draft->table.next_column_id++);
     }
@@ -463,7 +464,7 @@ static int alter_add_columns(struct cqli_analysis *a, const struct base_keyspace
 
 /* Returns INVALID if an index depends on `column`, which prevents dropping or renaming it. */
 static int check_not_indexed(struct cqli_analysis *a, const struct draft *draft,
-                             const struct base_column *column, const char *action)
+                             const struct model_column *column, const char *action)
 {
     char names[512];
     size_t n = 0;
@@ -479,7 +480,7 @@ static int check_not_indexed(struct cqli_analysis *a, const struct draft *draft,
 }
 
 /* Records a dropped column, replacing any earlier record with the same id. */
-static void record_dropped_column(struct draft *draft, const struct base_column *column,
+static void record_dropped_column(struct draft *draft, const struct model_column *column,
                                   int64_t time_us)
 {
     size_t at = 0;
@@ -487,8 +488,8 @@ static void record_dropped_column(struct draft *draft, const struct base_column 
         at++;
     BASE_ASSERT(at < draft->dropped_capacity);
     draft->table.dropped_count += at == draft->table.dropped_count;
-    draft->dropped[at] = (struct base_dropped_column){column->id, column->name, column->type,
-                                                      column->kind == BASE_COLUMN_STATIC, time_us};
+    draft->dropped[at] = (struct model_dropped_column){
+        column->id, column->name, column->type, column->kind == MODEL_COLUMN_STATIC, time_us};
 }
 
 static int alter_drop_columns(struct cqli_analysis *a, struct draft *draft)
@@ -498,19 +499,19 @@ static int alter_drop_columns(struct cqli_analysis *a, struct draft *draft)
         return base_err_set(a->err, BASE_E_INVALID, "TIMESTAMP %.*s is out of range",
                             BASE_SLICE_ARG(a->statement->timestamp));
     for (const struct cql_name_item *item = a->statement->names; item; item = item->next) {
-        struct base_column *column = find_column(draft, item->name);
+        struct model_column *column = find_column(draft, item->name);
         if (!column) {
             if (a->statement->alter_conditional)
                 continue;
             return column_not_found_error(a, draft, item->name);
         }
-        if (column->kind == BASE_COLUMN_PARTITION_KEY || column->kind == BASE_COLUMN_CLUSTERING)
+        if (column->kind == MODEL_COLUMN_PARTITION_KEY || column->kind == MODEL_COLUMN_CLUSTERING)
             return base_err_set(a->err, BASE_E_INVALID, "Cannot drop PRIMARY KEY column %.*s",
                                 BASE_SLICE_ARG(item->name));
         int rc = check_not_indexed(a, draft, column, "drop");
         if (rc != BASE_OK)
             return rc;
-        if (column->type->kind == BASE_TYPE_UDT && !column->type->frozen)
+        if (column->type->kind == MODEL_TYPE_UDT && !column->type->frozen)
             return base_err_set(a->err, BASE_E_INVALID,
                                 "Cannot drop non-frozen column %.*s of user type %.*s",
                                 BASE_SLICE_ARG(item->name), BASE_SLICE_ARG(column->type->name));
@@ -528,13 +529,13 @@ static int alter_drop_columns(struct cqli_analysis *a, struct draft *draft)
 static int alter_rename_columns(struct cqli_analysis *a, struct draft *draft)
 {
     for (const struct cql_name_item *item = a->statement->names; item; item = item->next) {
-        struct base_column *column = find_column(draft, item->name);
+        struct model_column *column = find_column(draft, item->name);
         if (!column) {
             if (a->statement->alter_conditional)
                 continue;
             return cqli_undefined_column_error(a->err, &draft->table, item->name);
         }
-        if (column->kind != BASE_COLUMN_PARTITION_KEY && column->kind != BASE_COLUMN_CLUSTERING)
+        if (column->kind != MODEL_COLUMN_PARTITION_KEY && column->kind != MODEL_COLUMN_CLUSTERING)
             return base_err_set(a->err, BASE_E_INVALID, "Cannot rename non PRIMARY KEY column %.*s",
                                 BASE_SLICE_ARG(item->name));
         if (find_column(draft, item->other))
@@ -555,24 +556,24 @@ static int alter_rename_columns(struct cqli_analysis *a, struct draft *draft)
 
 /* Sets *same if the ALTER leaves the table unchanged. Such a statement produces no schema change
  * and no notification. */
-static int detect_unchanged(struct cqli_analysis *a, const struct base_table *old, bool *same)
+static int detect_unchanged(struct cqli_analysis *a, const struct model_table *old, bool *same)
 {
-    struct base_change was = a->out->change;
+    struct model_change was = a->out->change;
     struct base_buf before, after;
     base_buf_init(&before, SIZE_MAX / 4);
     base_buf_init(&after, SIZE_MAX / 4);
     was.table_new = old;
-    int rc = base_change_encode(&was, &before);
+    int rc = model_change_encode(&was, &before);
     if (rc == BASE_OK)
-        rc = base_change_encode(&a->out->change, &after);
+        rc = model_change_encode(&a->out->change, &after);
     *same = rc == BASE_OK && base_slice_equal(base_buf_view(&before), base_buf_view(&after));
     base_buf_fini(&before);
     base_buf_fini(&after);
     return rc == BASE_OK ? BASE_OK : cqli_no_memory(a);
 }
 
-static int alter_table(struct cqli_analysis *a, const struct base_keyspace *keyspace,
-                       const struct base_table *old)
+static int alter_table(struct cqli_analysis *a, const struct model_keyspace *keyspace,
+                       const struct model_table *old)
 {
     struct draft *draft;
     int rc = make_draft(a, old, &draft);
@@ -614,7 +615,7 @@ static int alter_table(struct cqli_analysis *a, const struct base_keyspace *keys
     if (rc != BASE_OK)
         return rc;
     finish_columns(draft);
-    a->out->change.kind = BASE_CHANGE_TABLE_ALTER;
+    a->out->change.kind = MODEL_CHANGE_TABLE_ALTER;
     a->out->change.table_new = &draft->table;
     a->out->change.table_id = old->id;
     rc = check_static(a, &draft->table);
@@ -633,7 +634,7 @@ static int table_not_found_error(struct cqli_analysis *a, struct base_slice keys
 
 int cqli_analyze_table(struct cqli_analysis *a)
 {
-    const struct base_keyspace *keyspace;
+    const struct model_keyspace *keyspace;
     int rc = cqli_resolve_target_keyspace(a, &keyspace);
     bool create = a->statement->kind == CQL_CREATE_TABLE;
     if (rc == BASE_E_NOTFOUND && a->statement->conditional && !create) {
@@ -648,10 +649,10 @@ int cqli_analyze_table(struct cqli_analysis *a)
         return table_not_found_error(a, a->out->change.keyspace);
     if (rc != BASE_OK)
         return rc;
-    struct base_change *change = &a->out->change;
+    struct model_change *change = &a->out->change;
     change->name = a->statement->target.name;
-    const struct base_table *old =
-        base_schema_table(a->context->schema, keyspace->name, change->name);
+    const struct model_table *old =
+        model_schema_table(a->context->schema, keyspace->name, change->name);
     a->out->nothing = a->statement->conditional && create == !!old;
     if (a->out->nothing)
         return BASE_OK;
@@ -682,8 +683,8 @@ int cqli_analyze_table(struct cqli_analysis *a)
                             "Cannot drop a table when materialized views still depend on it "
                             "(%.*s%s)",
                             BASE_SLICE_ARG(old->views[0]->name), old->view_count > 1 ? ", …" : "");
-    change->kind =
-        a->statement->kind == CQL_DROP_TABLE ? BASE_CHANGE_TABLE_DROP : BASE_CHANGE_TABLE_TRUNCATE;
+    change->kind = a->statement->kind == CQL_DROP_TABLE ? MODEL_CHANGE_TABLE_DROP
+                                                        : MODEL_CHANGE_TABLE_TRUNCATE;
     change->table_id = old->id;
     /* Replicas distinguish truncations by this time, so it increases even if a clock is behind. */
     change->time_us = a->context->now_us > old->truncated_us || old->truncated_us == INT64_MAX

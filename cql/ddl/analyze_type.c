@@ -1,19 +1,19 @@
 /* Analysis of CREATE TYPE, ALTER TYPE and DROP TYPE. */
-#include "model/type/key.h"
 #include "cql/core/context.h"
 #include "cql/ddl/ddl.h"
 #include "cql/ddl/ddl_private.h"
+#include "model/type/key.h"
 
 /* printf arguments for the type's keyspace and name, which must already be set in the change. */
 #define TYPE_ARG(a) BASE_SLICE_ARG((a)->out->change.keyspace), BASE_SLICE_ARG((a)->out->change.name)
 
-enum { FIELDS_MAX = BASE_COLUMNS_MAX };
+enum { FIELDS_MAX = MODEL_COLUMNS_MAX };
 
 /* A user-defined type under construction. */
 struct draft {
-    struct base_type type;
+    struct model_type type;
     struct base_slice names[FIELDS_MAX];
-    const struct base_type *params[FIELDS_MAX];
+    const struct model_type *params[FIELDS_MAX];
 };
 
 /* Returns true and sets `*at` to the field's index if the draft has a field `name`. */
@@ -31,25 +31,25 @@ static struct draft *new_draft(struct cqli_analysis *a)
 {
     struct draft *draft = base_arena_zalloc(a->arena, sizeof *draft);
     if (draft)
-        draft->type = (struct base_type){.kind = BASE_TYPE_UDT,
-                                         .params = draft->params,
-                                         .field_names = draft->names,
-                                         .keyspace = a->out->change.keyspace,
-                                         .name = a->out->change.name};
+        draft->type = (struct model_type){.kind = MODEL_TYPE_UDT,
+                                          .params = draft->params,
+                                          .field_names = draft->names,
+                                          .keyspace = a->out->change.keyspace,
+                                          .name = a->out->change.name};
     return draft;
 }
 
-static int add_field(struct cqli_analysis *a, const struct base_keyspace *keyspace,
+static int add_field(struct cqli_analysis *a, const struct model_keyspace *keyspace,
                      struct draft *draft, const struct cql_column_def *def)
 {
-    const struct base_type *type;
+    const struct model_type *type;
     if (draft->type.param_count == FIELDS_MAX)
         return base_err_set(a->err, BASE_E_LIMIT, "a user type can have at most %d fields",
                             FIELDS_MAX);
     int rc = cqli_resolve_type(a, keyspace, def->type, &type);
-    if (rc == BASE_OK && type->kind == BASE_TYPE_COUNTER)
+    if (rc == BASE_OK && type->kind == MODEL_TYPE_COUNTER)
         rc = base_err_set(a->err, BASE_E_INVALID, "A user type cannot contain counters");
-    if (rc == BASE_OK && type->kind == BASE_TYPE_UDT && !type->frozen)
+    if (rc == BASE_OK && type->kind == MODEL_TYPE_UDT && !type->frozen)
         rc = base_err_set(a->err, BASE_E_INVALID,
                           "A user type cannot contain non-frozen UDTs: use frozen<%.*s>",
                           BASE_SLICE_ARG(type->name));
@@ -62,7 +62,7 @@ static int add_field(struct cqli_analysis *a, const struct base_keyspace *keyspa
     return BASE_OK;
 }
 
-static int create_type(struct cqli_analysis *a, const struct base_keyspace *keyspace)
+static int create_type(struct cqli_analysis *a, const struct model_keyspace *keyspace)
 {
     uint32_t at;
     if (cqli_type_name_is_builtin(a->out->change.name))
@@ -80,15 +80,15 @@ static int create_type(struct cqli_analysis *a, const struct base_keyspace *keys
         if (rc != BASE_OK)
             return rc;
     }
-    a->out->change.kind = BASE_CHANGE_TYPE_CREATE;
+    a->out->change.kind = MODEL_CHANGE_TYPE_CREATE;
     a->out->change.type_new = &draft->type;
     return BASE_OK;
 }
 
 /* Returns true if `type` is or contains the user-defined type `name`. */
-static bool contains_user_type(const struct base_type *type, struct base_slice name)
+static bool contains_user_type(const struct model_type *type, struct base_slice name)
 {
-    if (type->kind == BASE_TYPE_UDT && base_slice_equal(type->name, name))
+    if (type->kind == MODEL_TYPE_UDT && base_slice_equal(type->name, name))
         return true;
     for (uint32_t i = 0; i < type->param_count; i++)
         if (contains_user_type(type->params[i], name))
@@ -98,7 +98,8 @@ static bool contains_user_type(const struct base_type *type, struct base_slice n
 
 /* Returns INVALID if a partition key uses the type, because a new field would change the bytes of
  * equal keys. */
-static int check_not_in_partition_key(struct cqli_analysis *a, const struct base_keyspace *keyspace)
+static int check_not_in_partition_key(struct cqli_analysis *a,
+                                      const struct model_keyspace *keyspace)
 {
     for (size_t i = 0; i < keyspace->table_count; i++)
         for (size_t k = 0; k < keyspace->tables[i]->partition_key_count; k++)
@@ -111,7 +112,7 @@ static int check_not_in_partition_key(struct cqli_analysis *a, const struct base
     return BASE_OK;
 }
 
-static int alter_add_fields(struct cqli_analysis *a, const struct base_keyspace *keyspace,
+static int alter_add_fields(struct cqli_analysis *a, const struct model_keyspace *keyspace,
                             struct draft *draft)
 {
     uint32_t at;
@@ -148,8 +149,8 @@ static int alter_rename_fields(struct cqli_analysis *a, struct draft *draft)
     return BASE_OK;
 }
 
-static int alter_type(struct cqli_analysis *a, const struct base_keyspace *keyspace,
-                      const struct base_user_type *old)
+static int alter_type(struct cqli_analysis *a, const struct model_keyspace *keyspace,
+                      const struct model_user_type *old)
 {
     struct draft *draft = new_draft(a);
     if (!draft)
@@ -162,7 +163,7 @@ static int alter_type(struct cqli_analysis *a, const struct base_keyspace *keysp
         draft->params[i] = old->type->params[i];
     }
     draft->type.param_count = old->type->param_count;
-    a->out->change.kind = BASE_CHANGE_TYPE_ALTER;
+    a->out->change.kind = MODEL_CHANGE_TYPE_ALTER;
     a->out->change.type_new = &draft->type;
     switch (a->statement->alter) {
     case CQL_ALTER_ADD:
@@ -182,7 +183,7 @@ static int alter_type(struct cqli_analysis *a, const struct base_keyspace *keysp
 
 int cqli_analyze_type(struct cqli_analysis *a)
 {
-    const struct base_keyspace *keyspace;
+    const struct model_keyspace *keyspace;
     int rc = cqli_resolve_target_keyspace(a, &keyspace);
     bool create = a->statement->kind == CQL_CREATE_TYPE;
     if (rc == BASE_E_NOTFOUND && a->statement->conditional && !create) {
@@ -192,8 +193,8 @@ int cqli_analyze_type(struct cqli_analysis *a)
     if (rc != BASE_OK)
         return rc;
     a->out->change.name = a->statement->target.name;
-    const struct base_user_type *old =
-        base_schema_type(a->context->schema, keyspace->name, a->out->change.name);
+    const struct model_user_type *old =
+        model_schema_type(a->context->schema, keyspace->name, a->out->change.name);
     a->out->nothing = a->statement->conditional && create == !!old;
     if (a->out->nothing)
         return BASE_OK;
@@ -209,6 +210,6 @@ int cqli_analyze_type(struct cqli_analysis *a)
         return create_type(a, keyspace);
     if (a->statement->kind == CQL_ALTER_TYPE)
         return alter_type(a, keyspace, old);
-    a->out->change.kind = BASE_CHANGE_TYPE_DROP;
+    a->out->change.kind = MODEL_CHANGE_TYPE_DROP;
     return BASE_OK;
 }

@@ -1,20 +1,20 @@
 /* Analysis of CREATE, ALTER and DROP MATERIALIZED VIEW. A view is a table whose columns are taken
  * from its base table and keep their ids. The rules and messages are those of Cassandra's
  * CreateViewStatement and AlterViewStatement. */
-#include "model/type/key.h"
 #include "cql/core/message.h"
 #include "cql/cql.h"
 #include "cql/ddl/ddl_private.h"
 #include "cql/exec.h"
+#include "model/type/key.h"
 
 #define LIT(text) BASE_SLICE_LIT(text)
 
 /* A materialized view under construction. */
 struct draft {
-    struct base_table table;
-    struct base_view view;
-    const struct base_table *from;
-    struct base_column *columns; /* at most as many as the base table `from` has */
+    struct model_table table;
+    struct model_view view;
+    const struct model_table *from;
+    struct model_column *columns; /* at most as many as the base table `from` has */
 };
 
 /* Appends `name` to the comma-separated list in `text`, truncating it to fit. */
@@ -25,7 +25,7 @@ static void append_name(char *text, size_t size, struct base_slice name)
         snprintf(text + len, size - len, "%s%.*s", len ? ", " : "", BASE_SLICE_ARG(name));
 }
 
-static const struct base_column *find_column(const struct draft *draft, struct base_slice name)
+static const struct model_column *find_column(const struct draft *draft, struct base_slice name)
 {
     for (size_t i = 0; i < draft->table.column_count; i++)
         if (base_slice_equal(draft->columns[i].name, name))
@@ -49,7 +49,7 @@ static int check_selector(struct cqli_analysis *a, const struct draft *draft,
             a->err, BASE_E_INVALID,
             "Can only select columns by name when defining a materialized view (got %.*s)",
             BASE_SLICE_ARG(source));
-    if (!base_table_column(draft->from, selector->term->text))
+    if (!model_table_column(draft->from, selector->term->text))
         return base_err_set(a->err, BASE_E_INVALID, "Undefined column name %.*s in table %.*s.%.*s",
                             BASE_SLICE_ARG(selector->term->text),
                             BASE_SLICE_ARG(draft->from->keyspace),
@@ -72,8 +72,8 @@ static int check_select(struct cqli_analysis *a, const struct draft *draft)
          i = i->next)
         rc = check_selector(a, draft, i);
     for (size_t i = 0; rc == BASE_OK && i < draft->from->column_count; i++) {
-        const struct base_column *column = &draft->from->columns[i];
-        if (column->kind == BASE_COLUMN_STATIC && is_selected(a->statement, column->name))
+        const struct model_column *column = &draft->from->columns[i];
+        if (column->kind == MODEL_COLUMN_STATIC && is_selected(a->statement, column->name))
             rc = base_err_set(a->err, BASE_E_INVALID,
                               "Cannot include static column '%.*s' in materialized view '%.*s'",
                               BASE_SLICE_ARG(column->name), BASE_SLICE_ARG(draft->table.name));
@@ -83,34 +83,34 @@ static int check_select(struct cqli_analysis *a, const struct draft *draft)
 
 /* PRIMARY KEY. */
 
-static int check_key_type(struct cqli_analysis *a, const struct base_column *column)
+static int check_key_type(struct cqli_analysis *a, const struct model_column *column)
 {
     struct base_buf class;
-    const struct base_type *type = column->type;
-    if (base_type_is_multicell(type)) {
+    const struct model_type *type = column->type;
+    if (model_type_is_multicell(type)) {
         base_buf_init_in_arena(&class, a->arena, 1 << 16);
         if (cql_wire_put_class(&class, type) != BASE_OK)
             return cqli_no_memory(a);
         return base_err_set(a->err, BASE_E_INVALID,
                             "Invalid non-frozen %s type '%.*s' for PRIMARY KEY column '%.*s'",
-                            type->kind == BASE_TYPE_UDT ? "user-defined" : "collection",
+                            type->kind == MODEL_TYPE_UDT ? "user-defined" : "collection",
                             BASE_SLICE_ARG(base_buf_view(&class)), BASE_SLICE_ARG(column->name));
     }
-    if (base_type_has_duration(type))
+    if (model_type_has_duration(type))
         return base_err_set(a->err, BASE_E_INVALID,
                             "duration type is not supported for PRIMARY KEY column '%.*s'",
                             BASE_SLICE_ARG(column->name));
-    return base_type_check_key(type, a->err);
+    return model_type_check_key(type, a->err);
 }
 
 /* Appends the base table's columns `names` to the view as key columns of `kind`, and counts them in
  * `*count`. */
 static int add_key_columns(struct cqli_analysis *a, struct draft *draft,
-                           const struct cql_name_item *names, enum base_column_kind kind,
+                           const struct cql_name_item *names, enum model_column_kind kind,
                            size_t *count)
 {
     for (const struct cql_name_item *item = names; item; item = item->next) {
-        const struct base_column *column = base_table_column(draft->from, item->name);
+        const struct model_column *column = model_table_column(draft->from, item->name);
         if (!column || !is_selected(a->statement, item->name))
             return base_err_set(
                 a->err, BASE_E_INVALID,
@@ -124,12 +124,12 @@ static int add_key_columns(struct cqli_analysis *a, struct draft *draft,
         int rc = check_key_type(a, column);
         if (rc != BASE_OK)
             return rc;
-        struct base_column *to = &draft->columns[draft->table.column_count++];
+        struct model_column *to = &draft->columns[draft->table.column_count++];
         *to = *column;
         to->kind = kind;
         to->position = (uint32_t)(*count)++;
         /* A clustering column keeps the base table's order unless CLUSTERING ORDER BY is given. */
-        to->descending = kind == BASE_COLUMN_CLUSTERING && column->descending;
+        to->descending = kind == MODEL_COLUMN_CLUSTERING && column->descending;
     }
     return BASE_OK;
 }
@@ -138,7 +138,7 @@ static int add_key_columns(struct cqli_analysis *a, struct draft *draft,
 static int set_clustering_order(struct cqli_analysis *a, struct draft *draft)
 {
     const struct cql_name_item *order = a->statement->clustering_order;
-    struct base_column *columns = draft->columns + draft->table.partition_key_count;
+    struct model_column *columns = draft->columns + draft->table.partition_key_count;
     size_t n = 0;
     if (!order)
         return BASE_OK;
@@ -160,7 +160,7 @@ static int check_keys(struct cqli_analysis *a, const struct draft *draft)
     char missing[512] = "", others[512] = "";
     size_t count = 0;
     for (size_t i = 0; i < draft->from->column_count; i++)
-        if (base_column_is_key(&draft->from->columns[i]) &&
+        if (model_column_is_key(&draft->from->columns[i]) &&
             !find_column(draft, draft->from->columns[i].name))
             append_name(missing, sizeof missing, draft->from->columns[i].name);
     if (missing[0])
@@ -170,7 +170,7 @@ static int check_keys(struct cqli_analysis *a, const struct draft *draft)
             "'%.*s'",
             BASE_SLICE_ARG(draft->table.name), missing, BASE_SLICE_ARG(draft->from->name));
     for (size_t i = 0; i < draft->table.column_count; i++)
-        if (!base_column_is_key(base_table_column(draft->from, draft->columns[i].name))) {
+        if (!model_column_is_key(model_table_column(draft->from, draft->columns[i].name))) {
             append_name(others, sizeof others, draft->columns[i].name);
             count++;
         }
@@ -184,12 +184,12 @@ static int check_keys(struct cqli_analysis *a, const struct draft *draft)
 /* WHERE. */
 
 /* Returns true if a condition of the view's WHERE clause covers `column`. */
-static bool is_restricted(const struct draft *draft, const struct base_column *column)
+static bool is_restricted(const struct draft *draft, const struct model_column *column)
 {
-    const struct base_column *table_column = base_table_column_by_id(draft->from, column->id);
+    const struct model_column *table_column = model_table_column_by_id(draft->from, column->id);
     for (size_t i = 0; i < draft->view.condition_count; i++) {
-        const struct base_view_condition *condition = &draft->view.conditions[i];
-        const struct base_column *first = base_table_column_by_id(draft->from, condition->column);
+        const struct model_view_condition *condition = &draft->view.conditions[i];
+        const struct model_column *first = model_table_column_by_id(draft->from, condition->column);
         if (table_column >= first && table_column <= first + condition->extra_column_count)
             return true;
     }
@@ -218,7 +218,7 @@ static int set_conditions(struct cqli_analysis *a, struct draft *draft)
 
 /* Validates a view's options. gc_grace_seconds must not be 0 because the tombstone of a view row
  * must outlive the updates to that row that are still in flight. */
-static int check_options(struct cqli_analysis *a, const struct base_table *view, bool had_cdc)
+static int check_options(struct cqli_analysis *a, const struct model_table *view, bool had_cdc)
 {
     if (view->options.cdc && !had_cdc) /* older releases accepted the option */
         return base_err_set(a->err, BASE_E_INVALID,
@@ -247,7 +247,7 @@ static int set_options(struct cqli_analysis *a, struct draft *draft)
                 "Cannot set default_time_to_live for a materialized view. Data in a "
                 "materialized view always expire at the same time than the "
                 "corresponding data in the parent table.");
-    base_table_options_default(&draft->table.options);
+    model_table_options_default(&draft->table.options);
     int rc = cqli_apply_table_options(a, a->statement->properties, &draft->table.options,
                                       &draft->table.id);
     return rc == BASE_OK ? check_options(a, &draft->table, false) : rc;
@@ -256,13 +256,13 @@ static int set_options(struct cqli_analysis *a, struct draft *draft)
 static int build_view(struct cqli_analysis *a, struct draft *draft)
 {
     const struct cql_statement *s = a->statement;
-    struct base_table *table = &draft->table;
+    struct model_table *table = &draft->table;
     int rc = check_select(a, draft);
     if (rc == BASE_OK)
-        rc = add_key_columns(a, draft, s->partition_key, BASE_COLUMN_PARTITION_KEY,
+        rc = add_key_columns(a, draft, s->partition_key, MODEL_COLUMN_PARTITION_KEY,
                              &table->partition_key_count);
     if (rc == BASE_OK)
-        rc = add_key_columns(a, draft, s->clustering, BASE_COLUMN_CLUSTERING,
+        rc = add_key_columns(a, draft, s->clustering, MODEL_COLUMN_CLUSTERING,
                              &table->clustering_count);
     if (rc == BASE_OK)
         rc = set_clustering_order(a, draft);
@@ -280,8 +280,8 @@ static int build_view(struct cqli_analysis *a, struct draft *draft)
     return rc;
 }
 
-static int make_view_change(struct cqli_analysis *a, const struct base_keyspace *keyspace,
-                            const struct base_table *from)
+static int make_view_change(struct cqli_analysis *a, const struct model_keyspace *keyspace,
+                            const struct model_table *from)
 {
     const struct cql_statement *s = a->statement;
     struct draft *draft = base_arena_zalloc(a->arena, sizeof *draft);
@@ -291,16 +291,16 @@ static int make_view_change(struct cqli_analysis *a, const struct base_keyspace 
     draft->columns = base_arena_zalloc(a->arena, (from->column_count + 1) * sizeof *draft->columns);
     if (!draft->columns)
         return cqli_no_memory(a);
-    draft->view = (struct base_view){.table_id = from->id, .all_columns = s->select.star};
-    draft->table = (struct base_table){.id = a->context->new_id,
-                                       .keyspace = keyspace->name,
-                                       .name = s->target.name,
-                                       .view = &draft->view,
-                                       .columns = draft->columns,
-                                       .next_column_id = from->next_column_id,
-                                       .next_index_id = 1,
-                                       .truncated_us = INT64_MIN};
-    a->out->change.kind = BASE_CHANGE_TABLE_CREATE;
+    draft->view = (struct model_view){.table_id = from->id, .all_columns = s->select.star};
+    draft->table = (struct model_table){.id = a->context->new_id,
+                                        .keyspace = keyspace->name,
+                                        .name = s->target.name,
+                                        .view = &draft->view,
+                                        .columns = draft->columns,
+                                        .next_column_id = from->next_column_id,
+                                        .next_index_id = 1,
+                                        .truncated_us = INT64_MIN};
+    a->out->change.kind = MODEL_CHANGE_TABLE_CREATE;
     a->out->change.table_new = &draft->table;
     int rc = build_view(a, draft);
     a->out->change.table_id = draft->table.id;
@@ -308,25 +308,25 @@ static int make_view_change(struct cqli_analysis *a, const struct base_keyspace 
 }
 
 /* Checks that the base table `from` exists and is not a view, and that the view's name is valid. */
-static int check_base_and_name(struct cqli_analysis *a, const struct base_table *from)
+static int check_base_and_name(struct cqli_analysis *a, const struct model_table *from)
 {
     struct base_slice view = a->statement->target.name;
     if (!from || from->view)
         return base_err_set(a->err, BASE_E_NOTFOUND, "Base table '%.*s' doesn't exist",
                             BASE_SLICE_ARG(a->statement->from.name));
-    if (!base_name_valid(view))
+    if (!model_name_valid(view))
         return base_err_set(
             a->err, BASE_E_INVALID,
             "Table name must not be empty, more than %d characters long, or contain "
             "non-alphanumeric-underscore characters (got \"%.*s\")",
-            BASE_NAME_LEN_MAX, BASE_SLICE_ARG(view));
+            MODEL_NAME_LEN_MAX, BASE_SLICE_ARG(view));
     return BASE_OK;
 }
 
 /* Checks that the base table has no counters and a nonzero gc_grace_seconds. */
-static int check_base_supports_views(struct cqli_analysis *a, const struct base_table *from)
+static int check_base_supports_views(struct cqli_analysis *a, const struct model_table *from)
 {
-    if (base_table_has_counters(from))
+    if (model_table_has_counters(from))
         return base_err_set(a->err, BASE_E_INVALID,
                             "Materialized views are not supported on counter tables");
     if (from->options.gc_grace_s == 0)
@@ -341,8 +341,8 @@ static int check_base_supports_views(struct cqli_analysis *a, const struct base_
 
 /* Analyzes CREATE MATERIALIZED VIEW. `old` is the existing table or view with the same name, or
  * NULL. */
-static int create_view(struct cqli_analysis *a, const struct base_keyspace *keyspace,
-                       const struct base_table *old)
+static int create_view(struct cqli_analysis *a, const struct model_keyspace *keyspace,
+                       const struct model_table *old)
 {
     const struct cql_statement *s = a->statement;
     struct base_slice base_keyspace_name =
@@ -350,8 +350,8 @@ static int create_view(struct cqli_analysis *a, const struct base_keyspace *keys
     if (!base_slice_equal(base_keyspace_name, keyspace->name))
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot create a materialized view on a table in a different keyspace");
-    const struct base_table *from =
-        base_schema_table(a->context->schema, keyspace->name, s->from.name);
+    const struct model_table *from =
+        model_schema_table(a->context->schema, keyspace->name, s->from.name);
     int rc = check_base_and_name(a, from);
     if (rc != BASE_OK)
         return rc;
@@ -372,9 +372,9 @@ static int create_view(struct cqli_analysis *a, const struct base_keyspace *keys
     return rc == BASE_OK ? make_view_change(a, keyspace, from) : rc;
 }
 
-static int alter_view(struct cqli_analysis *a, const struct base_table *old)
+static int alter_view(struct cqli_analysis *a, const struct model_table *old)
 {
-    struct base_table *table = base_arena_alloc(a->arena, sizeof *table);
+    struct model_table *table = base_arena_alloc(a->arena, sizeof *table);
     if (!table)
         return cqli_no_memory(a);
     *table = *old;
@@ -388,7 +388,7 @@ static int alter_view(struct cqli_analysis *a, const struct base_table *old)
             "materialized view always expire at the same time than the corresponding data in the "
             "parent table. default_time_to_live must be set to zero, see CASSANDRA-12868 for more "
             "information");
-    a->out->change.kind = BASE_CHANGE_TABLE_ALTER;
+    a->out->change.kind = MODEL_CHANGE_TABLE_ALTER;
     a->out->change.table_new = table;
     a->out->change.table_id = old->id;
     return rc;
@@ -396,15 +396,15 @@ static int alter_view(struct cqli_analysis *a, const struct base_table *old)
 
 int cqli_analyze_view(struct cqli_analysis *a)
 {
-    const struct base_keyspace *keyspace;
+    const struct model_keyspace *keyspace;
     const struct cql_statement *s = a->statement;
-    struct base_change *change = &a->out->change;
+    struct model_change *change = &a->out->change;
     int rc = cqli_resolve_target_keyspace(a, &keyspace);
     change->name = s->target.name;
     if (rc != BASE_OK && (rc != BASE_E_NOTFOUND || s->kind == CQL_CREATE_VIEW))
         return rc;
-    const struct base_table *old =
-        keyspace ? base_schema_table(a->context->schema, keyspace->name, change->name) : NULL;
+    const struct model_table *old =
+        keyspace ? model_schema_table(a->context->schema, keyspace->name, change->name) : NULL;
     if (s->kind == CQL_CREATE_VIEW)
         return create_view(a, keyspace, old);
     if (!old || !old->view) {
@@ -417,7 +417,7 @@ int cqli_analyze_view(struct cqli_analysis *a)
     }
     if (s->kind == CQL_ALTER_VIEW)
         return alter_view(a, old);
-    change->kind = BASE_CHANGE_TABLE_DROP;
+    change->kind = MODEL_CHANGE_TABLE_DROP;
     change->table_id = old->id;
     return BASE_OK;
 }

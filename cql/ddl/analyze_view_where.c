@@ -3,8 +3,6 @@
  * The clause may contain IS NOT NULL, and any restriction on the base table's primary key columns
  * that a SELECT with ALLOW FILTERING accepts, except token(). It is validated by the rules of
  * SELECT. Operands are evaluated once, here, and the schema stores their values. */
-#include "model/schema/schema.h"
-#include "model/type/type.h"
 #include "cql/core/context.h"
 #include "cql/ddl/ddl_private.h"
 #include "cql/exec.h"
@@ -13,13 +11,15 @@
 #include "cql/function/function.h"
 #include "cql/parse/parse.h"
 #include "cql/restrictions/restrictions.h"
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 
 #define OPERANDS_SIZE_MAX ((size_t)1 << 24)
 
 /* The view's conditions under construction. */
 struct where {
     struct cqli_prepare prepare; /* its table is the base table */
-    struct base_view_condition *conditions;
+    struct model_view_condition *conditions;
     size_t count;
 };
 
@@ -45,11 +45,11 @@ static int check_relation(struct cqli_prepare *p, const struct cql_relation *rel
         return base_err_set(p->err, BASE_E_INVALID,
                             "Cannot use token relation when defining a materialized view");
     struct base_slice name = relation->columns->name;
-    const struct base_column *column = base_table_column(p->table, name);
+    const struct model_column *column = model_table_column(p->table, name);
     if (!column)
         return cqli_undefined_column_error(p->err, p->table, name);
     if (relation->op != CQL_OP_IS_NOT_NULL && relation->left != CQL_LEFT_TUPLE &&
-        !base_column_is_key(column))
+        !model_column_is_key(column))
         return base_err_set(p->err, BASE_E_INVALID,
                             "Non-primary key columns can only be restricted with 'IS NOT NULL' "
                             "(got: %.*s restricted illegally)",
@@ -88,8 +88,8 @@ static int check_relations(struct cqli_prepare *p, const struct cql_relation *re
 /* Operands. */
 
 /* Evaluates `term`, which is compared with `column` or its elements, as a value of `type`. */
-static int evaluate_operand(struct cqli_prepare *p, const struct base_column *column,
-                            const struct base_type *type, const struct cql_term *term,
+static int evaluate_operand(struct cqli_prepare *p, const struct model_column *column,
+                            const struct model_type *type, const struct cql_term *term,
                             struct base_slice *out)
 {
     struct cqli_eval eval = {.arena = p->arena, .now_us = p->context->now_us, .err = p->err};
@@ -120,7 +120,7 @@ static int append_operand(struct cqli_prepare *p, const struct cql_relation *rel
 {
     const struct cql_term *item = relation->left == CQL_LEFT_TUPLE ? term->items : term;
     for (const struct cql_name_item *name = relation->columns; name; name = name->next) {
-        const struct base_column *column = base_table_column(p->table, name->name);
+        const struct model_column *column = model_table_column(p->table, name->name);
         struct base_slice value = {0};
         int rc = evaluate_operand(p, column, column->type, item, &value);
         if (rc != BASE_OK)
@@ -151,39 +151,40 @@ static int evaluate_operands(struct cqli_prepare *p, const struct cql_relation *
 
 /* Conditions. */
 
-static enum base_view_operator convert_operator(enum cql_operator op)
+static enum model_view_operator convert_operator(enum cql_operator op)
 {
-    static const enum base_view_operator tests[] = {[CQL_OP_EQ] = BASE_VIEW_EQ,
-                                                    [CQL_OP_LT] = BASE_VIEW_LT,
-                                                    [CQL_OP_LE] = BASE_VIEW_LE,
-                                                    [CQL_OP_GT] = BASE_VIEW_GT,
-                                                    [CQL_OP_GE] = BASE_VIEW_GE,
-                                                    [CQL_OP_IN] = BASE_VIEW_IN,
-                                                    [CQL_OP_CONTAINS] = BASE_VIEW_CONTAINS,
-                                                    [CQL_OP_CONTAINS_KEY] = BASE_VIEW_CONTAINS_KEY,
-                                                    [CQL_OP_IS_NOT_NULL] = BASE_VIEW_NOT_NULL};
+    static const enum model_view_operator tests[] = {[CQL_OP_EQ] = MODEL_VIEW_EQ,
+                                                     [CQL_OP_LT] = MODEL_VIEW_LT,
+                                                     [CQL_OP_LE] = MODEL_VIEW_LE,
+                                                     [CQL_OP_GT] = MODEL_VIEW_GT,
+                                                     [CQL_OP_GE] = MODEL_VIEW_GE,
+                                                     [CQL_OP_IN] = MODEL_VIEW_IN,
+                                                     [CQL_OP_CONTAINS] = MODEL_VIEW_CONTAINS,
+                                                     [CQL_OP_CONTAINS_KEY] =
+                                                         MODEL_VIEW_CONTAINS_KEY,
+                                                     [CQL_OP_IS_NOT_NULL] = MODEL_VIEW_NOT_NULL};
     BASE_ASSERT(op != CQL_OP_NE && op != CQL_OP_LIKE); /* check_relations() rejects them */
     return tests[op];
 }
 
-static struct base_view_condition *add_condition(struct where *w, const struct base_column *column,
-                                                 enum cql_operator op)
+static struct model_view_condition *
+add_condition(struct where *w, const struct model_column *column, enum cql_operator op)
 {
-    struct base_view_condition *condition = &w->conditions[w->count++];
-    *condition = (struct base_view_condition){.column = column->id, .test = convert_operator(op)};
+    struct model_view_condition *condition = &w->conditions[w->count++];
+    *condition = (struct model_view_condition){.column = column->id, .test = convert_operator(op)};
     return condition;
 }
 
 /* Adds the condition "column op term" for any operator other than IN. */
-static int add_single_column(struct where *w, const struct base_column *column,
+static int add_single_column(struct where *w, const struct model_column *column,
                              enum cql_operator op, const struct cql_term *term)
 {
-    struct base_view_condition *condition = add_condition(w, column, op);
-    const struct base_type *type = column->type;
+    struct model_view_condition *condition = add_condition(w, column, op);
+    const struct model_type *type = column->type;
     if (op == CQL_OP_IS_NOT_NULL)
         return BASE_OK;
     if (op == CQL_OP_CONTAINS || op == CQL_OP_CONTAINS_KEY)
-        type = type->params[op == CQL_OP_CONTAINS && type->kind == BASE_TYPE_MAP ? 1 : 0];
+        type = type->params[op == CQL_OP_CONTAINS && type->kind == MODEL_TYPE_MAP ? 1 : 0];
     return evaluate_operand(&w->prepare, column, type, term, &condition->value);
 }
 
@@ -199,10 +200,11 @@ static uint32_t count_columns(const struct cql_relation *relation)
  * columns. */
 static int add_relation(struct where *w, const struct cql_relation *relation)
 {
-    const struct base_column *first = base_table_column(w->prepare.table, relation->columns->name);
+    const struct model_column *first =
+        model_table_column(w->prepare.table, relation->columns->name);
     uint32_t width = count_columns(relation);
     if (relation->op == CQL_OP_IN || (width > 1 && relation->op != CQL_OP_EQ)) {
-        struct base_view_condition *condition = add_condition(w, first, relation->op);
+        struct model_view_condition *condition = add_condition(w, first, relation->op);
         condition->extra_column_count = width - 1;
         return evaluate_operands(&w->prepare, relation, &condition->value);
     }
@@ -217,8 +219,8 @@ static int add_relation(struct where *w, const struct cql_relation *relation)
     return rc;
 }
 
-int cqli_analyze_view_where(struct cqli_analysis *a, const struct base_table *table,
-                            struct base_view *view)
+int cqli_analyze_view_where(struct cqli_analysis *a, const struct model_table *table,
+                            struct model_view *view)
 {
     const struct cql_relation *relations = a->statement->where;
     struct where w = {.prepare = {.arena = a->arena,

@@ -1,8 +1,8 @@
 /* The `compaction` property of a table. model/schema/compaction.h validates the map, and this file
  * turns it into the options that the schema stores and shows. */
-#include "model/schema/compaction.h"
 #include "cql/core/context.h"
 #include "cql/ddl/ddl_private.h"
+#include "model/schema/compaction.h"
 
 /* Adds the option to the map unless the statement has set it. */
 static int add_default(struct cqli_analysis *a, struct cqli_map *map, const char *key,
@@ -13,10 +13,10 @@ static int add_default(struct cqli_analysis *a, struct cqli_map *map, const char
 }
 
 /* Refuses invalid options, and warns of those that have no effect. */
-static int check_options(struct cqli_analysis *a, const struct base_options *options)
+static int check_options(struct cqli_analysis *a, const struct model_options *options)
 {
-    struct base_compaction compaction;
-    const int rc = base_compaction_parse(options, &compaction, a->err);
+    struct model_compaction compaction;
+    const int rc = model_compaction_parse(options, &compaction, a->err);
     if (rc != BASE_OK)
         return rc;
     if (compaction.unsafe_aggressive_sstable_expiration)
@@ -35,20 +35,20 @@ static int check_options(struct cqli_analysis *a, const struct base_options *opt
 }
 
 int cqli_parse_compaction_options(struct cqli_analysis *a, const struct cql_term *value,
-                                  struct base_options *out)
+                                  struct model_options *out)
 {
     struct cqli_map map;
     int rc = cqli_map_from_term(a, "compaction", value, &map);
     struct base_slice class = cqli_map_take(&map, "class");
     if (rc == BASE_OK && class.data)
         rc = cqli_map_put(a, &map, "class", cqli_strip_java_package(class));
-    const struct base_options given = {map.items, map.count};
+    const struct model_options given = {map.items, map.count};
     if (rc == BASE_OK && !a->context->compares_only)
         rc = check_options(a, &given);
     if (rc != BASE_OK)
         return rc;
     /* As in Cassandra, the schema shows the thresholds even if the statement omits them. */
-    if (base_compaction_parse_stored(&given).strategy != BASE_STRATEGY_UNIFIED &&
+    if (model_compaction_parse_stored(&given).strategy != MODEL_STRATEGY_UNIFIED &&
         (rc = add_default(a, &map, "min_threshold", "4")) == BASE_OK)
         rc = add_default(a, &map, "max_threshold", "32");
     return rc == BASE_OK ? cqli_map_to_options(a, &map, out) : rc;

@@ -2,14 +2,14 @@
 #ifndef CQL_DDL_DDL_H
 #define CQL_DDL_DDL_H
 
-#include "model/schema/schema.h"
 #include "cql/core/execution.h"
+#include "model/schema/schema.h"
 
 struct cql_ddl {
     const char *warnings[CQL_DDL_WARNINGS_MAX]; /* for the client; allocated in the arena */
     size_t warning_count;
-    bool nothing;              /* no change is needed, for example because of IF [NOT] EXISTS */
-    struct base_change change; /* built against schema->epoch */
+    bool nothing;               /* no change is needed, for example because of IF [NOT] EXISTS */
+    struct model_change change; /* built against schema->epoch */
 };
 
 /* The table options that the storage engine needs, decoded from the option maps. Options that the

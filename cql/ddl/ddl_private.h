@@ -4,7 +4,7 @@
 
 #include "model/schema/schema.h"
 
-struct base_type;
+struct model_type;
 struct cql_context;
 struct cql_ddl;
 struct cql_property;
@@ -15,14 +15,14 @@ struct cql_term;
  * the definition is wrapped in a comment because no statement can create such a table. If
  * `internals` is set, the output includes the table id and is followed by ALTER TABLE statements
  * that reproduce the dropped columns. */
-BASE_MUST int cqli_describe_table(const struct base_table *table, bool is_virtual, bool internals,
+BASE_MUST int cqli_describe_table(const struct model_table *table, bool is_virtual, bool internals,
                                   struct base_buf *out);
 /* Appends the CREATE MATERIALIZED VIEW statement of `view`, whose base table is `table`.
  * `internals` adds the view's id. */
-BASE_MUST int cqli_describe_view(const struct base_table *view, const struct base_table *table,
+BASE_MUST int cqli_describe_view(const struct model_table *view, const struct model_table *table,
                                  bool internals, struct base_buf *out);
 /* Appends the definition of a virtual keyspace, wrapped in a CQL comment. */
-BASE_MUST int cqli_describe_virtual_keyspace(const struct base_keyspace *keyspace,
+BASE_MUST int cqli_describe_virtual_keyspace(const struct model_keyspace *keyspace,
                                              struct base_buf *out);
 
 /* The inputs and outputs of one call to cql_analyze_ddl(). */
@@ -39,10 +39,10 @@ int cqli_no_memory(struct cqli_analysis *a);
  * name in the change. Returns INVALID if there is no keyspace name, UNAUTHORIZED if the statement
  * may not modify that keyspace, and NOTFOUND if it does not exist. */
 BASE_MUST int cqli_resolve_target_keyspace(struct cqli_analysis *a,
-                                           const struct base_keyspace **out);
+                                           const struct model_keyspace **out);
 /* Parses `text` as a type, resolving user-defined types in `keyspace`. */
-BASE_MUST int cqli_resolve_type(struct cqli_analysis *a, const struct base_keyspace *keyspace,
-                                struct base_slice text, const struct base_type **out);
+BASE_MUST int cqli_resolve_type(struct cqli_analysis *a, const struct model_keyspace *keyspace,
+                                struct base_slice text, const struct model_type **out);
 /* Returns true if `name` is a built-in or reserved type name, which a user-defined type cannot
  * use. */
 bool cqli_type_name_is_builtin(struct base_slice name);
@@ -55,22 +55,22 @@ int cqli_analyze_view(struct cqli_analysis *a);
 /* Validates the WHERE clause of CREATE MATERIALIZED VIEW on `table` and sets the conditions of
  * `view`, which are allocated in the arena. Returns INVALID, NOMEM, or the error of a function that
  * the clause calls. */
-BASE_MUST int cqli_analyze_view_where(struct cqli_analysis *a, const struct base_table *table,
-                                      struct base_view *view);
+BASE_MUST int cqli_analyze_view_where(struct cqli_analysis *a, const struct model_table *table,
+                                      struct model_view *view);
 
 /* Applies the properties of a WITH clause to *options, which holds the defaults or the table's
  * current options. The ID property is stored in *id, and is rejected if `id` is NULL. */
 BASE_MUST int cqli_apply_table_options(struct cqli_analysis *a,
                                        const struct cql_property *properties,
-                                       struct base_table_options *options, struct base_uuid *id);
+                                       struct model_table_options *options, struct base_uuid *id);
 /* Applies the statement's properties to `keyspace`. If `create` is set, replication is
  * mandatory. */
-BASE_MUST int cqli_apply_keyspace_options(struct cqli_analysis *a, struct base_keyspace *keyspace,
+BASE_MUST int cqli_apply_keyspace_options(struct cqli_analysis *a, struct model_keyspace *keyspace,
                                           bool create);
 
 /* An option map that is being validated (cql/ddl/option_map.c). */
 struct cqli_map {
-    struct base_option items[32];
+    struct model_option items[32];
     size_t count;
     const char *what; /* the property name for error messages, such as "compaction" */
 };
@@ -92,10 +92,10 @@ BASE_MUST int cqli_map_check_empty(struct cqli_analysis *a, const struct cqli_ma
                                    const char *of);
 /* Validates the map `value` of the compaction property and sets *out to the options to store. */
 BASE_MUST int cqli_parse_compaction_options(struct cqli_analysis *a, const struct cql_term *value,
-                                            struct base_options *out);
+                                            struct model_options *out);
 /* Copies the map's entries into the arena, sorted by key. */
 BASE_MUST int cqli_map_to_options(struct cqli_analysis *a, struct cqli_map *map,
-                                  struct base_options *out);
+                                  struct model_options *out);
 /* Returns a class name without its Java package. */
 struct base_slice cqli_strip_java_package(struct base_slice name);
 
@@ -112,6 +112,6 @@ void cqli_ddl_warn(struct cqli_analysis *a, const char *fmt, ...) BASE_PRINTF(2,
 /* Adds client warnings for those `properties` that have no effect and whose value in `options`, to
  * which they have been applied, is not the default (option_warnings.c). */
 void cqli_warn_of_ignored_options(struct cqli_analysis *a, const struct cql_property *properties,
-                                  const struct base_table_options *options);
+                                  const struct model_table_options *options);
 
 #endif

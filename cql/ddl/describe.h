@@ -4,26 +4,26 @@
 
 #include "base/bytes.h"
 
-struct base_keyspace;
-struct base_options;
-struct base_schema;
-struct base_table;
+struct model_keyspace;
+struct model_options;
+struct model_schema;
+struct model_table;
 
 /* Appends the same CREATE TABLE statement as cql_describe_table(), but with the columns in the
  * order in which they were declared and added, which is the order that SQL sees. May fail with
  * NOMEM or LIMIT. */
-BASE_MUST int cql_describe_table_as_declared(const struct base_table *table, struct base_buf *out);
+BASE_MUST int cql_describe_table_as_declared(const struct model_table *table, struct base_buf *out);
 /* Appends the options as a map literal. May fail with NOMEM or LIMIT. */
-BASE_MUST int cql_describe_map(const struct base_options *options, struct base_buf *out);
+BASE_MUST int cql_describe_map(const struct model_options *options, struct base_buf *out);
 
 /* Appends the script that recreates a table or materialized view of `schema`, as in the schema.cql
  * of Cassandra's snapshots: the user-defined types that it uses, its definition, its dropped
  * columns and its indexes. Each CREATE has IF NOT EXISTS. The table keeps its id unless it has
- * counters (base_counters_get_shard_id()). May fail with NOMEM or LIMIT. */
-BASE_MUST int cql_describe_table_script(const struct base_schema *schema,
-                                        const struct base_table *table, struct base_buf *out);
+ * counters (model_counters_get_shard_id()). May fail with NOMEM or LIMIT. */
+BASE_MUST int cql_describe_table_script(const struct model_schema *schema,
+                                        const struct model_table *table, struct base_buf *out);
 /* Appends such a script for a keyspace, without its contents. */
-BASE_MUST int cql_describe_keyspace_script(const struct base_keyspace *keyspace,
+BASE_MUST int cql_describe_keyspace_script(const struct model_keyspace *keyspace,
                                            struct base_buf *out);
 
 /* The node settings that DESCRIBE CLUSTER reports. The node passes them to cql_execute_describe()

@@ -8,12 +8,12 @@
  * 3. Names are quoted where CQL requires it, because cqlsh prints them verbatim. */
 #include <stdlib.h>
 
-#include "model/type/type.h"
 #include "cql/core/message.h"
 #include "cql/cql.h"
 #include "cql/ddl/ddl_private.h"
 #include "cql/ddl/describe.h"
 #include "cql/exec.h"
+#include "model/type/type.h"
 
 struct describe {
     struct base_arena *arena;
@@ -115,7 +115,7 @@ static void sort_by_name(struct named *list, size_t count)
         qsort(list, count, sizeof *list, compare_named);
 }
 
-static struct named *sorted_tables(struct describe *d, const struct base_keyspace *keyspace)
+static struct named *sorted_tables(struct describe *d, const struct model_keyspace *keyspace)
 {
     struct named *list = new_list(d, keyspace->table_count);
     for (size_t i = 0; list && i < keyspace->table_count; i++)
@@ -125,7 +125,7 @@ static struct named *sorted_tables(struct describe *d, const struct base_keyspac
     return list;
 }
 
-static struct named *sorted_types(struct describe *d, const struct base_keyspace *keyspace)
+static struct named *sorted_types(struct describe *d, const struct model_keyspace *keyspace)
 {
     struct named *list = new_list(d, keyspace->type_count);
     for (size_t i = 0; list && i < keyspace->type_count; i++)
@@ -139,14 +139,14 @@ static struct named *sorted_types(struct describe *d, const struct base_keyspace
  * both contain a name, the schema's keyspace is used. */
 static struct named *sorted_keyspaces(struct describe *d, size_t *count)
 {
-    const struct base_schema *const schemas[] = {d->context->schema, d->context->system};
+    const struct model_schema *const schemas[] = {d->context->schema, d->context->system};
     size_t capacity = schemas[0]->keyspace_count + (schemas[1] ? schemas[1]->keyspace_count : 0),
            n = 0;
     struct named *list = new_list(d, capacity);
     for (size_t s = 0; list && s < BASE_COUNT(schemas); s++)
         for (size_t i = 0; schemas[s] && i < schemas[s]->keyspace_count; i++) {
-            const struct base_keyspace *keyspace = &schemas[s]->keyspaces[i];
-            if (s == 0 || !base_schema_keyspace(schemas[0], keyspace->name))
+            const struct model_keyspace *keyspace = &schemas[s]->keyspaces[i];
+            if (s == 0 || !model_schema_keyspace(schemas[0], keyspace->name))
                 list[n++] = (struct named){keyspace->name, keyspace};
         }
     if (list)
@@ -157,24 +157,24 @@ static struct named *sorted_keyspaces(struct describe *d, size_t *count)
 
 /* Lookup. */
 
-static const struct base_keyspace *lookup_keyspace(struct describe *d, struct base_slice name)
+static const struct model_keyspace *lookup_keyspace(struct describe *d, struct base_slice name)
 {
-    const struct base_keyspace *keyspace = base_schema_keyspace(d->context->schema, name);
+    const struct model_keyspace *keyspace = model_schema_keyspace(d->context->schema, name);
     return keyspace || !d->context->system ? keyspace
-                                           : base_schema_keyspace(d->context->system, name);
+                                           : model_schema_keyspace(d->context->system, name);
 }
 
-static bool is_system(struct describe *d, const struct base_keyspace *keyspace)
+static bool is_system(struct describe *d, const struct model_keyspace *keyspace)
 {
     static const char *const replicated[] = {"system_auth", "system_distributed", "system_traces"};
     for (size_t i = 0; i < BASE_COUNT(replicated); i++)
         if (base_slice_equal(keyspace->name, base_slice_str(replicated[i])))
             return true;
-    return d->context->system && base_schema_keyspace(d->context->system, keyspace->name);
+    return d->context->system && model_schema_keyspace(d->context->system, keyspace->name);
 }
 
 static int find_keyspace(struct describe *d, struct base_slice name,
-                         const struct base_keyspace **out)
+                         const struct model_keyspace **out)
 {
     *out = lookup_keyspace(d, name);
     return *out ? BASE_OK
@@ -184,7 +184,7 @@ static int find_keyspace(struct describe *d, struct base_slice name,
 
 /* Finds the keyspace `named`, or the session's keyspace if no name is given. */
 static int resolve_keyspace(struct describe *d, struct base_slice named,
-                            const struct base_keyspace **out)
+                            const struct model_keyspace **out)
 {
     struct base_slice name = named.data ? named : d->context->keyspace;
     *out = NULL;
@@ -196,8 +196,8 @@ static int resolve_keyspace(struct describe *d, struct base_slice named,
 
 /* Schema objects. */
 
-static int put_index(struct describe *d, const struct base_table *table,
-                     const struct base_index *index)
+static int put_index(struct describe *d, const struct model_table *table,
+                     const struct model_index *index)
 {
     int rc = begin_row(d, table->keyspace, "index", index->name);
     if (rc != BASE_OK)
@@ -206,20 +206,20 @@ static int put_index(struct describe *d, const struct base_table *table,
     return put_create_statement_cell(d, cql_describe_index(table, index, &d->text));
 }
 
-static int put_view(struct describe *d, const struct base_table *view)
+static int put_view(struct describe *d, const struct model_table *view)
 {
     int rc = begin_row(d, view->keyspace, "materialized_view", view->name);
     if (rc != BASE_OK)
         return rc;
-    const struct base_table *table =
-        base_schema_table_by_id(d->context->schema, view->view->table_id);
+    const struct model_table *table =
+        model_schema_table_by_id(d->context->schema, view->view->table_id);
     base_buf_reset(&d->text);
     return put_create_statement_cell(
         d, cqli_describe_view(view, table, d->statement->describe.with_internals, &d->text));
 }
 
 /* Writes the row of a table and, unless this is a listing, the rows of its indexes and views. */
-static int put_table(struct describe *d, const struct base_table *table)
+static int put_table(struct describe *d, const struct model_table *table)
 {
     int rc = begin_row(d, table->keyspace, "table", table->name);
     if (rc != BASE_OK || !d->has_create_statement)
@@ -241,7 +241,7 @@ static int put_table(struct describe *d, const struct base_table *table)
     return rc;
 }
 
-static int put_type(struct describe *d, const struct base_user_type *type)
+static int put_type(struct describe *d, const struct model_user_type *type)
 {
     int rc = begin_row(d, type->keyspace, "type", type->name);
     if (rc != BASE_OK || !d->has_create_statement)
@@ -253,23 +253,23 @@ static int put_type(struct describe *d, const struct base_user_type *type)
 /* The user-defined types of a keyspace, with a flag for each one that has been printed. */
 struct types {
     const struct named *list;
-    const struct base_keyspace *keyspace;
+    const struct model_keyspace *keyspace;
     bool *done;
 };
 
 static int put_type_with_dependencies(struct describe *d, struct types *types,
-                                      const struct base_user_type *type);
+                                      const struct model_user_type *type);
 
 /* Writes the user-defined types that `type` depends on. The recursion is bounded because types nest
- * at most BASE_TYPE_DEPTH_MAX levels deep. */
+ * at most MODEL_TYPE_DEPTH_MAX levels deep. */
 static int put_type_dependencies(struct describe *d, struct types *types,
-                                 const struct base_type *type)
+                                 const struct model_type *type)
 {
     int rc = BASE_OK;
     for (uint32_t i = 0; rc == BASE_OK && i < type->param_count; i++) {
-        const struct base_type *part = type->params[i];
-        const struct base_user_type *user = NULL;
-        for (size_t k = 0; part->kind == BASE_TYPE_UDT && !user && k < types->keyspace->type_count;
+        const struct model_type *part = type->params[i];
+        const struct model_user_type *user = NULL;
+        for (size_t k = 0; part->kind == MODEL_TYPE_UDT && !user && k < types->keyspace->type_count;
              k++)
             if (base_slice_equal(types->keyspace->types[k].name, part->name))
                 user = &types->keyspace->types[k];
@@ -280,7 +280,7 @@ static int put_type_dependencies(struct describe *d, struct types *types,
 }
 
 static int put_type_with_dependencies(struct describe *d, struct types *types,
-                                      const struct base_user_type *type)
+                                      const struct model_user_type *type)
 {
     size_t at = (size_t)(type - types->keyspace->types);
     if (types->done[at])
@@ -290,7 +290,7 @@ static int put_type_with_dependencies(struct describe *d, struct types *types,
     return rc == BASE_OK ? put_type(d, type) : rc;
 }
 
-static int put_types(struct describe *d, const struct base_keyspace *keyspace)
+static int put_types(struct describe *d, const struct model_keyspace *keyspace)
 {
     struct types types = {.list = sorted_types(d, keyspace), .keyspace = keyspace};
     int rc = BASE_OK;
@@ -303,18 +303,18 @@ static int put_types(struct describe *d, const struct base_keyspace *keyspace)
     return rc;
 }
 
-static int put_tables(struct describe *d, const struct base_keyspace *keyspace)
+static int put_tables(struct describe *d, const struct model_keyspace *keyspace)
 {
     const struct named *list = sorted_tables(d, keyspace);
     int rc = list ? BASE_OK : no_memory(d);
     for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
         /* A view is printed with its base table. */
-        if (!((const struct base_table *)list[i].object)->view)
+        if (!((const struct model_table *)list[i].object)->view)
             rc = put_table(d, list[i].object);
     return rc;
 }
 
-static int put_keyspace(struct describe *d, const struct base_keyspace *keyspace)
+static int put_keyspace(struct describe *d, const struct model_keyspace *keyspace)
 {
     int rc = begin_row(d, keyspace->name, "keyspace", keyspace->name);
     if (rc != BASE_OK || !d->has_create_statement)
@@ -345,10 +345,10 @@ static int describe_keyspaces(struct describe *d, bool all)
 
 /* Calls `put` for the session's keyspace, or for every keyspace if the session has none. */
 static int describe_list(struct describe *d,
-                         int (*put)(struct describe *d, const struct base_keyspace *keyspace))
+                         int (*put)(struct describe *d, const struct model_keyspace *keyspace))
 {
     if (d->context->keyspace.len) {
-        const struct base_keyspace *keyspace;
+        const struct model_keyspace *keyspace;
         int rc = find_keyspace(d, d->context->keyspace, &keyspace);
         return rc == BASE_OK ? put(d, keyspace) : rc;
     }
@@ -361,14 +361,14 @@ static int describe_list(struct describe *d,
 }
 
 /* Lists nothing, because user-defined functions and aggregates are not supported yet. */
-static int put_nothing(struct describe *d, const struct base_keyspace *keyspace)
+static int put_nothing(struct describe *d, const struct model_keyspace *keyspace)
 {
     (void)d, (void)keyspace;
     return BASE_OK;
 }
 
-static const struct base_table *find_table(const struct base_keyspace *keyspace,
-                                           struct base_slice name)
+static const struct model_table *find_table(const struct model_keyspace *keyspace,
+                                            struct base_slice name)
 {
     for (size_t i = 0; i < keyspace->table_count; i++)
         if (base_slice_equal(keyspace->tables[i]->name, name))
@@ -376,7 +376,7 @@ static const struct base_table *find_table(const struct base_keyspace *keyspace,
     return NULL;
 }
 
-static int describe_type(struct describe *d, const struct base_keyspace *keyspace,
+static int describe_type(struct describe *d, const struct model_keyspace *keyspace,
                          struct base_slice name)
 {
     for (size_t i = 0; i < keyspace->type_count; i++)
@@ -390,9 +390,9 @@ static int describe_named_object(struct describe *d)
 {
     const struct cql_name *target = &d->statement->target;
     struct base_slice name = target->name;
-    const struct base_keyspace *keyspace;
-    const struct base_table *table;
-    const struct base_index *index;
+    const struct model_keyspace *keyspace;
+    const struct model_table *table;
+    const struct model_index *index;
     int rc = resolve_keyspace(d, target->keyspace, &keyspace);
     if (rc != BASE_OK)
         return rc;
@@ -403,7 +403,7 @@ static int describe_named_object(struct describe *d)
                    ? put_table(d, table)
                    : not_found_error(d, "Table ", name, "keyspace ", keyspace->name);
     case CQL_DESCRIBE_INDEX:
-        index = base_keyspace_find_index(keyspace, name, &table);
+        index = model_keyspace_find_index(keyspace, name, &table);
         return index ? put_index(d, table, index)
                      : not_found_error(d, "Table for existing index ", name, "", keyspace->name);
     case CQL_DESCRIBE_TYPE:
@@ -426,7 +426,7 @@ static int describe_named_object(struct describe *d)
 static int describe_any(struct describe *d)
 {
     const struct cql_name *target = &d->statement->target;
-    const struct base_keyspace *keyspace =
+    const struct model_keyspace *keyspace =
         target->keyspace.data ? NULL : lookup_keyspace(d, target->name);
     struct base_slice keyspace_name =
         target->keyspace.data ? target->keyspace : d->context->keyspace;
@@ -435,17 +435,17 @@ static int describe_any(struct describe *d)
     int rc = find_keyspace(d, keyspace_name.len ? keyspace_name : target->name, &keyspace);
     if (rc != BASE_OK)
         return rc;
-    const struct base_table *table = find_table(keyspace, target->name);
+    const struct model_table *table = find_table(keyspace, target->name);
     if (table)
         return table->view ? put_view(d, table) : put_table(d, table);
-    const struct base_index *index = base_keyspace_find_index(keyspace, target->name, &table);
+    const struct model_index *index = model_keyspace_find_index(keyspace, target->name, &table);
     return index ? put_index(d, table, index)
                  : not_found_error(d, "", target->name, "keyspace ", keyspace->name);
 }
 
 static int describe_keyspace(struct describe *d)
 {
-    const struct base_keyspace *keyspace;
+    const struct model_keyspace *keyspace;
     int rc = resolve_keyspace(d, d->statement->target.name, &keyspace);
     return rc == BASE_OK ? put_keyspace(d, keyspace) : rc;
 }
@@ -516,7 +516,7 @@ static int make_columns(struct describe *d)
     for (size_t i = 0; i < count; i++)
         specs[i] =
             (struct cql_column_spec){BASE_SLICE_LIT("system"), BASE_SLICE_LIT("describe"),
-                                     base_slice_str(names[i]), base_type_scalar(BASE_TYPE_TEXT)};
+                                     base_slice_str(names[i]), model_type_scalar(MODEL_TYPE_TEXT)};
     d->out->kind = CQL_RESULT_ROWS;
     d->out->columns = specs;
     d->out->column_count = count;

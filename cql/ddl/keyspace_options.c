@@ -75,17 +75,17 @@ static int add_datacenter_factor(struct cqli_analysis *a, struct cqli_map *map,
     if (map->count == BASE_COUNT(map->items))
         return base_err_set(a->err, BASE_E_LIMIT, "replication: too many options (limit %zu)",
                             map->count);
-    map->items[map->count++] = (struct base_option){datacenter, factor};
+    map->items[map->count++] = (struct model_option){datacenter, factor};
     return BASE_OK;
 }
 
 /* Adds an entry for each datacenter that the statement does not name. In an ALTER, a datacenter
  * that already has a replication factor keeps it. The others get `factor`. */
-static int expand_factor(struct cqli_analysis *a, const struct base_options *old,
+static int expand_factor(struct cqli_analysis *a, const struct model_options *old,
                          struct base_slice factor, struct cqli_map *map)
 {
-    bool was_topology =
-        base_slice_equal(base_options_get(old, "class"), BASE_SLICE_LIT("NetworkTopologyStrategy"));
+    bool was_topology = base_slice_equal(model_options_get(old, "class"),
+                                         BASE_SLICE_LIT("NetworkTopologyStrategy"));
     int rc = BASE_OK;
     for (size_t i = 0; was_topology && rc == BASE_OK && i < old->count; i++)
         if (find_datacenter(a->context, old->items[i].key))
@@ -105,7 +105,7 @@ static void remove_zero_factors(struct cqli_map *map)
 }
 
 /* Warns of each data centre that loses its replicas while some of its nodes are down. */
-static void warn_of_dropped_datacenters(struct cqli_analysis *a, const struct base_options *old,
+static void warn_of_dropped_datacenters(struct cqli_analysis *a, const struct model_options *old,
                                         const struct cqli_map *new_options)
 {
     for (size_t i = 0; i < old->count; i++) {
@@ -123,7 +123,7 @@ static void warn_of_dropped_datacenters(struct cqli_analysis *a, const struct ba
 
 /* Validates the options of NetworkTopologyStrategy and rewrites `map` to hold one nonzero factor
  * per datacenter, if the datacenters are known. `old` holds the previous options. */
-static int check_topology_strategy(struct cqli_analysis *a, const struct base_options *old,
+static int check_topology_strategy(struct cqli_analysis *a, const struct model_options *old,
                                    struct cqli_map *map)
 {
     for (size_t i = 0; i < map->count; i++) {
@@ -135,7 +135,7 @@ static int check_topology_strategy(struct cqli_analysis *a, const struct base_op
         return map->count ? BASE_OK : cqli_map_put(a, map, "replication_factor", default_factor);
     struct base_slice factor = cqli_map_take(map, "replication_factor");
     if (!factor.data && map->count == 0) {
-        factor = base_options_get(old, "replication_factor");
+        factor = model_options_get(old, "replication_factor");
         factor = factor.data ? factor : default_factor;
     }
     int rc = factor.data ? expand_factor(a, old, factor, map) : BASE_OK;
@@ -170,7 +170,7 @@ static void warn_of_factor(struct cqli_analysis *a, struct base_slice value, uns
 
 /* Adds the warnings for the new replication options. There is no warning to run repair after
  * raising a replication factor, because the data is streamed to the new replicas automatically. */
-static void warn_of_high_factors(struct cqli_analysis *a, const struct base_options *new_options)
+static void warn_of_high_factors(struct cqli_analysis *a, const struct model_options *new_options)
 {
     const struct cql_context *context = a->context;
     unsigned members = 0;
@@ -179,7 +179,7 @@ static void warn_of_high_factors(struct cqli_analysis *a, const struct base_opti
     for (size_t i = 0;
          i < new_options->count && members && !cql_keyspace_is_system(a->statement->target.name);
          i++) {
-        const struct base_option *o = &new_options->items[i];
+        const struct model_option *o = &new_options->items[i];
         const struct cql_datacenter *datacenter = find_datacenter(context, o->key);
         if (datacenter)
             warn_of_factor(a, o->value, datacenter->members, datacenter->name);
@@ -191,7 +191,7 @@ static void warn_of_high_factors(struct cqli_analysis *a, const struct base_opti
 /* Validates the replication map. *out holds the old options on entry and the new ones on
  * success. */
 static int replication(struct cqli_analysis *a, const struct cql_term *term,
-                       struct base_options *out)
+                       struct model_options *out)
 {
     struct cqli_map map;
     int rc = cqli_map_from_term(a, "replication", term, &map);
@@ -218,7 +218,7 @@ static int replication(struct cqli_analysis *a, const struct cql_term *term,
     return rc == BASE_OK ? cqli_map_to_options(a, &map, out) : rc;
 }
 
-int cqli_apply_keyspace_options(struct cqli_analysis *a, struct base_keyspace *keyspace,
+int cqli_apply_keyspace_options(struct cqli_analysis *a, struct model_keyspace *keyspace,
                                 bool create)
 {
     bool has_replication = !create;

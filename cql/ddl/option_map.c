@@ -94,7 +94,7 @@ int cqli_map_from_term(struct cqli_analysis *a, const char *what, const struct c
             if (base_slice_equal(map->items[i].key, key->text))
                 return base_err_set(a->err, BASE_E_SYNTAX, "property %s: duplicate option '%.*s'",
                                     what, BASE_SLICE_ARG(key->text));
-        map->items[map->count++] = (struct base_option){key->text, value->text};
+        map->items[map->count++] = (struct model_option){key->text, value->text};
     }
     return BASE_OK;
 }
@@ -116,24 +116,24 @@ int cqli_map_put(struct cqli_analysis *a, struct cqli_map *map, const char *key,
     if (map->count == BASE_COUNT(map->items))
         return base_err_set(a->err, BASE_E_LIMIT, "property %s: too many options (limit %zu)",
                             map->what, map->count);
-    map->items[map->count++] = (struct base_option){base_slice_str(key), value};
+    map->items[map->count++] = (struct model_option){base_slice_str(key), value};
     return BASE_OK;
 }
 
 static int compare_options(const void *a, const void *b)
 {
-    const struct base_option *x = a, *y = b;
+    const struct model_option *x = a, *y = b;
     return base_slice_compare(x->key, y->key);
 }
 
-int cqli_map_to_options(struct cqli_analysis *a, struct cqli_map *map, struct base_options *out)
+int cqli_map_to_options(struct cqli_analysis *a, struct cqli_map *map, struct model_options *out)
 {
-    struct base_option *items = base_arena_alloc(a->arena, (map->count + 1) * sizeof *items);
+    struct model_option *items = base_arena_alloc(a->arena, (map->count + 1) * sizeof *items);
     if (!items)
         return cqli_no_memory(a);
     memcpy(items, map->items, map->count * sizeof *items);
     qsort(items, map->count, sizeof *items, compare_options);
-    *out = (struct base_options){items, map->count};
+    *out = (struct model_options){items, map->count};
     return BASE_OK;
 }
 

@@ -2,10 +2,10 @@
  * default value causes no warning, so the output of DESCRIBE can be executed without any. */
 #include <stdio.h>
 
-#include "model/schema/sql_definition.h"
-#include "model/schema/tombstone_gc.h"
 #include "cql/core/ast.h"
 #include "cql/ddl/ddl_private.h"
+#include "model/schema/sql_definition.h"
+#include "model/schema/tombstone_gc.h"
 
 static const char *const ignored_options[] = {
     "additional_write_policy", "crc_check_chance",   "incremental_backups",
@@ -25,39 +25,39 @@ static void add_name(struct names *names, const char *name)
     names->count++;
 }
 
-static bool has_default_value(const char *name, const struct base_table_options *options)
+static bool has_default_value(const char *name, const struct model_table_options *options)
 {
-    struct base_table_options defaults;
-    base_table_options_default(&defaults);
-    const struct base_table_option *option = base_table_option_list;
+    struct model_table_options defaults;
+    model_table_options_default(&defaults);
+    const struct model_table_option *option = model_table_option_list;
     while (strcmp(option->name, name) != 0)
         option++;
-    return base_table_option_equal(option, options, &defaults);
+    return model_table_option_equal(option, options, &defaults);
 }
 
-static void check_compression(struct cqli_analysis *a, const struct base_options *map,
+static void check_compression(struct cqli_analysis *a, const struct model_options *map,
                               struct names *names)
 {
-    const struct base_slice chunk_length = base_options_get(map, "chunk_length_in_kb");
+    const struct base_slice chunk_length = model_options_get(map, "chunk_length_in_kb");
     int64_t kb;
     if (chunk_length.data && cqli_slice_to_i64(chunk_length, &kb) && kb > CQLI_CHUNK_KB_MAX)
         cqli_ddl_warn(a, "chunk_length_in_kb has no effect above %d: blocks will have %d KiB",
                       CQLI_CHUNK_KB_MAX, CQLI_CHUNK_KB_MAX);
-    if (base_options_get(map, "min_compress_ratio").data) /* 0 is not stored */
+    if (model_options_get(map, "min_compress_ratio").data) /* 0 is not stored */
         add_name(names, "min_compress_ratio");
-    if (base_options_get(map, "lz4_high_compressor_level").data &&
-        !base_slice_equal(base_options_get(map, "lz4_compressor_type"), BASE_SLICE_LIT("high")))
+    if (model_options_get(map, "lz4_high_compressor_level").data &&
+        !base_slice_equal(model_options_get(map, "lz4_compressor_type"), BASE_SLICE_LIT("high")))
         cqli_ddl_warn(a, "lz4_high_compressor_level has no effect unless lz4_compressor_type is "
                          "'high'");
 }
 
 void cqli_warn_of_ignored_options(struct cqli_analysis *a, const struct cql_property *properties,
-                                  const struct base_table_options *options)
+                                  const struct model_table_options *options)
 {
-    const struct base_options *extensions = &options->extensions;
-    size_t known_extensions = base_options_get(extensions, BASE_TOMBSTONE_GC_KEY).data ? 1 : 0;
+    const struct model_options *extensions = &options->extensions;
+    size_t known_extensions = model_options_get(extensions, MODEL_TOMBSTONE_GC_KEY).data ? 1 : 0;
     for (size_t i = 0; i < extensions->count; i++)
-        known_extensions += base_is_sql_extension(extensions->items[i].key);
+        known_extensions += model_is_sql_extension(extensions->items[i].key);
     struct names names = {0};
     for (const struct cql_property *p = properties; p; p = p->next) {
         for (size_t i = 0; i < BASE_COUNT(ignored_options); i++)

@@ -7,10 +7,10 @@
 
 #include "base/arena.h"
 #include "base/compress.h"
-#include "model/schema/sql_definition.h"
-#include "model/schema/tombstone_gc.h"
 #include "cql/cql.h"
 #include "cql/ddl/ddl_private.h"
+#include "model/schema/sql_definition.h"
+#include "model/schema/tombstone_gc.h"
 
 #define LIT(text) BASE_SLICE_LIT(text)
 
@@ -83,7 +83,7 @@ static int get_bool(const struct option *o, bool *out)
 
 /* Setters of scalar options. Each validates the value and stores it in the field `at`. */
 
-static int set_bloom_filter_fp_chance(const struct option *o, union base_table_option_ref at)
+static int set_bloom_filter_fp_chance(const struct option *o, union model_table_option_ref at)
 {
     int rc = get_double(o, at.number);
     if (rc == BASE_OK && !(*at.number > 6.71e-05 && *at.number <= 1))
@@ -94,7 +94,7 @@ static int set_bloom_filter_fp_chance(const struct option *o, union base_table_o
     return rc;
 }
 
-static int set_crc_check_chance(const struct option *o, union base_table_option_ref at)
+static int set_crc_check_chance(const struct option *o, union model_table_option_ref at)
 {
     int rc = get_double(o, at.number);
     if (rc == BASE_OK && !(*at.number >= 0 && *at.number <= 1))
@@ -180,7 +180,7 @@ static int put_policy(struct base_slice s, struct base_buf *out)
     return rc == BASE_OK ? base_buf_put_slice(out, LIT(")")) : rc;
 }
 
-static int set_retry_policy(const struct option *o, union base_table_option_ref at)
+static int set_retry_policy(const struct option *o, union model_table_option_ref at)
 {
     int rc = require_scalar(o);
     if (rc != BASE_OK)
@@ -201,7 +201,7 @@ static int set_retry_policy(const struct option *o, union base_table_option_ref 
                               BASE_SLICE_ARG(o->value->text), BASE_SLICE_ARG(o->name));
 }
 
-static int set_read_repair(const struct option *o, union base_table_option_ref at)
+static int set_read_repair(const struct option *o, union model_table_option_ref at)
 {
     int rc = require_scalar(o);
     if (rc != BASE_OK)
@@ -217,7 +217,7 @@ static int set_read_repair(const struct option *o, union base_table_option_ref a
     return BASE_OK;
 }
 
-static int set_transactional_mode(const struct option *o, union base_table_option_ref at)
+static int set_transactional_mode(const struct option *o, union model_table_option_ref at)
 {
     int rc = require_scalar(o);
     if (rc != BASE_OK)
@@ -244,7 +244,7 @@ static int check_migration_from(const struct option *o)
                         BASE_SLICE_ARG(o->value->text));
 }
 
-static int set_memtable(const struct option *o, union base_table_option_ref at)
+static int set_memtable(const struct option *o, union model_table_option_ref at)
 {
     int rc = require_scalar(o);
     if (rc != BASE_OK)
@@ -275,7 +275,7 @@ static int32_t parse_cached_rows(struct base_slice text)
 }
 
 /* Stores both sub-options in normal form. As in Cassandra, an omitted one means NONE. */
-static int set_caching(const struct option *o, union base_table_option_ref at)
+static int set_caching(const struct option *o, union model_table_option_ref at)
 {
     struct cqli_map map;
     char digits[16];
@@ -385,7 +385,7 @@ static int check_compression(struct cqli_analysis *a, struct base_slice name, st
 
 /* Validates and stores the compression option. An empty map, or 'enabled' other than true, disables
  * compression. */
-static int compression(const struct option *o, union base_table_option_ref at)
+static int compression(const struct option *o, union model_table_option_ref at)
 {
     struct cqli_map map, stored;
     int rc = cqli_map_from_term(o->a, "compression", o->value, &map);
@@ -425,8 +425,8 @@ static int compression(const struct option *o, union base_table_option_ref at)
 
 static int check_tombstone_gc(const struct option *o, struct base_slice mode)
 {
-    enum base_tombstone_gc gc;
-    return base_tombstone_gc_parse(mode, &gc)
+    enum model_tombstone_gc gc;
+    return model_tombstone_gc_parse(mode, &gc)
                ? BASE_OK
                : base_err_set(o->a->err, BASE_E_CONFIG,
                               "Invalid value for tombstone_gc mode: %.*s: expected repair, "
@@ -436,16 +436,16 @@ static int check_tombstone_gc(const struct option *o, struct base_slice mode)
 
 /* Stores the extensions map. Only its tombstone_gc entry is validated. An entry of the SQLite
  * extension stays unless the map names it, and an empty value removes it. */
-static int extensions(const struct option *o, union base_table_option_ref at)
+static int extensions(const struct option *o, union model_table_option_ref at)
 {
     struct cqli_map map;
     int rc = cqli_map_from_term(o->a, "extensions", o->value, &map);
     for (size_t i = 0; rc == BASE_OK && i < map.count; i++)
-        if (base_slice_equal(map.items[i].key, LIT(BASE_TOMBSTONE_GC_KEY)))
+        if (base_slice_equal(map.items[i].key, LIT(MODEL_TOMBSTONE_GC_KEY)))
             rc = check_tombstone_gc(o, map.items[i].value);
     for (size_t i = 0, k; rc == BASE_OK && i < at.map->count; i++) {
-        const struct base_option *old = &at.map->items[i];
-        if (!base_is_sql_extension(old->key))
+        const struct model_option *old = &at.map->items[i];
+        if (!model_is_sql_extension(old->key))
             continue;
         for (k = 0; k < map.count && !base_slice_equal(map.items[k].key, old->key); k++)
             ;
@@ -459,10 +459,10 @@ static int extensions(const struct option *o, union base_table_option_ref at)
 
 /* Sets ScyllaDB's option tombstone_gc = {'mode': …}, which is stored as an extension. An empty
  * map removes it. */
-static int set_tombstone_gc(const struct option *o, struct base_table_options *t)
+static int set_tombstone_gc(const struct option *o, struct model_table_options *t)
 {
     struct cqli_map map, all = {.what = "extensions"};
-    int rc = cqli_map_from_term(o->a, BASE_TOMBSTONE_GC_KEY, o->value, &map);
+    int rc = cqli_map_from_term(o->a, MODEL_TOMBSTONE_GC_KEY, o->value, &map);
     if (rc != BASE_OK)
         return rc;
     struct base_slice mode = cqli_map_take(&map, "mode");
@@ -474,13 +474,13 @@ static int set_tombstone_gc(const struct option *o, struct base_table_options *t
         return rc;
     for (size_t i = 0; i < t->extensions.count && all.count < BASE_COUNT(all.items); i++)
         all.items[all.count++] = t->extensions.items[i];
-    (void)cqli_map_take(&all, BASE_TOMBSTONE_GC_KEY);
+    (void)cqli_map_take(&all, MODEL_TOMBSTONE_GC_KEY);
     if (mode.data)
-        rc = cqli_map_put(o->a, &all, BASE_TOMBSTONE_GC_KEY, mode);
+        rc = cqli_map_put(o->a, &all, MODEL_TOMBSTONE_GC_KEY, mode);
     return rc == BASE_OK ? cqli_map_to_options(o->a, &all, &t->extensions) : rc;
 }
 
-static int compaction(const struct option *o, union base_table_option_ref at)
+static int compaction(const struct option *o, union model_table_option_ref at)
 {
     return cqli_parse_compaction_options(o->a, o->value, at.map);
 }
@@ -490,7 +490,7 @@ static int compaction(const struct option *o, union base_table_option_ref at)
 /* Options that need more validation than their kind and range. */
 static const struct {
     const char *name;
-    int (*set)(const struct option *o, union base_table_option_ref at);
+    int (*set)(const struct option *o, union model_table_option_ref at);
 } setters[] = {
     {"additional_write_policy", set_retry_policy},
     {"bloom_filter_fp_chance", set_bloom_filter_fp_chance},
@@ -506,18 +506,18 @@ static const struct {
 };
 
 /* Validates a value of the option described by `row` and stores it in `t`. */
-static int set_option(const struct option *o, const struct base_table_option *row,
-                      struct base_table_options *t)
+static int set_option(const struct option *o, const struct model_table_option *row,
+                      struct model_table_options *t)
 {
-    union base_table_option_ref at = base_table_option_get_ref(t, row);
+    union model_table_option_ref at = model_table_option_get_ref(t, row);
     for (size_t i = 0; i < BASE_COUNT(setters); i++)
         if (strcmp(setters[i].name, row->name) == 0)
             return setters[i].set(o, at);
-    if (row->kind == BASE_OPTION_I32)
+    if (row->kind == MODEL_OPTION_I32)
         return get_i32(o, row->min, row->max, at.i32);
-    if (row->kind == BASE_OPTION_BOOL)
+    if (row->kind == MODEL_OPTION_BOOL)
         return get_bool(o, at.flag);
-    BASE_ASSERT(row->kind == BASE_OPTION_TEXT);
+    BASE_ASSERT(row->kind == MODEL_OPTION_TEXT);
     *at.text = o->value->text;
     return require_scalar(o);
 }
@@ -532,12 +532,12 @@ static int set_id(const struct option *o, struct base_uuid *id)
                : base_err_set(o->a->err, BASE_E_CONFIG, "Invalid table id");
 }
 
-static int set_property(const struct option *o, struct base_table_options *t, struct base_uuid *id)
+static int set_property(const struct option *o, struct model_table_options *t, struct base_uuid *id)
 {
-    for (size_t i = 0; i < base_table_option_count; i++)
-        if (base_slice_equal(o->name, base_slice_str(base_table_option_list[i].name)))
-            return set_option(o, &base_table_option_list[i], t);
-    if (base_slice_equal(o->name, LIT(BASE_TOMBSTONE_GC_KEY)))
+    for (size_t i = 0; i < model_table_option_count; i++)
+        if (base_slice_equal(o->name, base_slice_str(model_table_option_list[i].name)))
+            return set_option(o, &model_table_option_list[i], t);
+    if (base_slice_equal(o->name, LIT(MODEL_TOMBSTONE_GC_KEY)))
         return set_tombstone_gc(o, t);
     if (base_slice_equal(o->name, LIT("transactional_migration_from")))
         return check_migration_from(o);
@@ -555,7 +555,7 @@ static bool has_property(const struct cql_property *p, struct base_slice name)
 }
 
 int cqli_apply_table_options(struct cqli_analysis *a, const struct cql_property *properties,
-                             struct base_table_options *options, struct base_uuid *id)
+                             struct model_table_options *options, struct base_uuid *id)
 {
     for (const struct cql_property *p = properties; p; p = p->next) {
         struct option o = {a, p->name, p->value};
@@ -566,7 +566,7 @@ int cqli_apply_table_options(struct cqli_analysis *a, const struct cql_property 
     /* A new table (`id` is set) with leveled compaction has a different Bloom filter default. */
     if (id && !a->context->compares_only &&
         !has_property(properties, LIT("bloom_filter_fp_chance")) &&
-        base_slice_equal(base_options_get(&options->compaction, "class"),
+        base_slice_equal(model_options_get(&options->compaction, "class"),
                          LIT("LeveledCompactionStrategy")))
         options->bloom_filter_fp_chance = 0.1;
     if (options->max_index_interval < options->min_index_interval)
@@ -581,32 +581,32 @@ int cqli_apply_table_options(struct cqli_analysis *a, const struct cql_property 
 
 /* Settings for the storage engine. */
 
-static double option_number(const struct base_options *options, const char *key,
+static double option_number(const struct model_options *options, const char *key,
                             double default_value)
 {
-    struct base_slice text = base_options_get(options, key);
+    struct base_slice text = model_options_get(options, key);
     double v;
     return text.data && cqli_slice_to_double(text, &v) ? v : default_value;
 }
 
-static bool option_bool(const struct base_options *options, const char *key, bool default_value)
+static bool option_bool(const struct model_options *options, const char *key, bool default_value)
 {
-    struct base_slice text = base_options_get(options, key);
+    struct base_slice text = model_options_get(options, key);
     bool v;
     return text.data && cqli_slice_to_bool(text, &v) ? v : default_value;
 }
 
 /* Returns the level for base_compress(). */
-static int get_compression_level(const struct base_options *compression)
+static int get_compression_level(const struct model_options *compression)
 {
-    if (base_slice_equal(base_options_get(compression, "lz4_compressor_type"), LIT("high")))
+    if (base_slice_equal(model_options_get(compression, "lz4_compressor_type"), LIT("high")))
         return (int)option_number(compression, "lz4_high_compressor_level", LZ4_HIGH_LEVEL_DEFAULT);
     return (int)option_number(compression, "compression_level", 0);
 }
 
 /* Returns the block size in bytes, or 0 for the store's default. Every table that has not chosen a
  * size shows Cassandra's default, also in the output of DESCRIBE, so that value selects none. */
-static uint32_t get_block_size(const struct base_options *compression)
+static uint32_t get_block_size(const struct model_options *compression)
 {
     const double kb = option_number(compression, "chunk_length_in_kb", CHUNK_KB_DEFAULT);
     if (kb == CHUNK_KB_DEFAULT || !(kb >= 1))
@@ -614,15 +614,15 @@ static uint32_t get_block_size(const struct base_options *compression)
     return (uint32_t)(kb < CQLI_CHUNK_KB_MAX ? kb : CQLI_CHUNK_KB_MAX) << 10;
 }
 
-void cql_table_storage(const struct base_table_options *options, struct cql_storage *out)
+void cql_table_storage(const struct model_table_options *options, struct cql_storage *out)
 {
-    struct base_slice class = base_options_get(&options->compression, "class");
+    struct base_slice class = model_options_get(&options->compression, "class");
     int compressor = class.data ? base_compressor_by_name(cqli_strip_java_package(class)) : -1;
     const int32_t rows =
-        parse_cached_rows(base_options_get(&options->caching, "rows_per_partition"));
+        parse_cached_rows(model_options_get(&options->caching, "rows_per_partition"));
     *out = (struct cql_storage){
         .caches_keys =
-            !base_slice_equal_nocase(base_options_get(&options->caching, "keys"), LIT("NONE")),
+            !base_slice_equal_nocase(model_options_get(&options->caching, "keys"), LIT("NONE")),
         .cached_rows = rows > 0 ? rows : 0,
         .compressor = compressor > 0 && option_bool(&options->compression, "enabled", true)
                           ? compressor

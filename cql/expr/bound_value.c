@@ -1,15 +1,15 @@
 /* Validation and normalization of the values that a client binds to markers.
  *
- * base_value_validate() decides whether a value is valid for the marker's type. An invalid value is
- * scanned a second time to produce Cassandra's error message. */
+ * model_value_validate() decides whether a value is valid for the marker's type. An invalid value
+ * is scanned a second time to produce Cassandra's error message. */
 #include "base/arena.h"
 #include "cql/core/message.h"
 #include "cql/expr/tree.h"
 
-static bool needs_normalization(const struct base_type *type)
+static bool needs_normalization(const struct model_type *type)
 {
-    if (type->kind == BASE_TYPE_SET || type->kind == BASE_TYPE_MAP ||
-        type->kind == BASE_TYPE_DURATION)
+    if (type->kind == MODEL_TYPE_SET || type->kind == MODEL_TYPE_MAP ||
+        type->kind == MODEL_TYPE_DURATION)
         return true;
     for (uint32_t i = 0; i < type->param_count; i++)
         if (needs_normalization(type->params[i]))
@@ -17,37 +17,37 @@ static bool needs_normalization(const struct base_type *type)
     return false;
 }
 
-static const char *type_noun(const struct base_type *type, char text[CQLI_TYPE_TEXT_SIZE])
+static const char *type_noun(const struct model_type *type, char text[CQLI_TYPE_TEXT_SIZE])
 {
-    return type->kind == BASE_TYPE_UDT      ? "UDT"
-           : type->kind == BASE_TYPE_VECTOR ? cqli_format_type(type, text)
-                                            : base_type_traits[type->kind]->name;
+    return type->kind == MODEL_TYPE_UDT      ? "UDT"
+           : type->kind == MODEL_TYPE_VECTOR ? cqli_format_type(type, text)
+                                             : model_type_traits[type->kind]->name;
 }
 
 /* Reports why `bytes`, which are known to be invalid, are not a value of `type`. */
-static int explain_invalid_value(const struct base_type *type, struct base_slice bytes,
+static int explain_invalid_value(const struct model_type *type, struct base_slice bytes,
                                  struct base_err *err)
 {
     char text[CQLI_TYPE_TEXT_SIZE];
-    struct base_elements it;
-    const bool fields = base_type_has_fields(type);
-    if (type->kind < BASE_TYPE_LIST)
-        return base_scalar_report_invalid(type, bytes, err);
-    if (!base_elements_begin(&it, type, bytes))
+    struct model_elements it;
+    const bool fields = model_type_has_fields(type);
+    if (type->kind < MODEL_TYPE_LIST)
+        return model_scalar_report_invalid(type, bytes, err);
+    if (!model_elements_begin(&it, type, bytes))
         return base_err_set(err, BASE_E_INVALID, "Not enough bytes to read a %s",
                             type_noun(type, text));
     for (uint32_t i = 0; it.left; i++) {
         struct base_slice element;
         bool is_null;
-        if (!base_elements_next(&it, &element, &is_null))
+        if (!model_elements_next(&it, &element, &is_null))
             return fields ? base_err_set(err, BASE_E_INVALID, "Not enough bytes to read %uth %s", i,
-                                         type->kind == BASE_TYPE_UDT ? "field" : "component")
+                                         type->kind == MODEL_TYPE_UDT ? "field" : "component")
                           : base_err_set(err, BASE_E_INVALID, "Not enough bytes to read a %s",
                                          type_noun(type, text));
         if (is_null && !fields)
             return base_err_set(err, BASE_E_INVALID, "null is not supported inside collections");
-        const struct base_type *inner = base_type_element(type, i);
-        if (!is_null && base_value_validate(inner, element, NULL) != BASE_OK)
+        const struct model_type *inner = model_type_element(type, i);
+        if (!is_null && model_value_validate(inner, element, NULL) != BASE_OK)
             return explain_invalid_value(inner, element, err);
     }
     if (base_reader_left(&it.reader))
@@ -57,16 +57,16 @@ static int explain_invalid_value(const struct base_type *type, struct base_slice
                                   type_noun(type, text))
                    : base_err_set(err, BASE_E_INVALID, "Unexpected extraneous bytes after %s value",
                                   type_noun(type, text));
-    return base_value_validate(type, bytes, err);
+    return model_value_validate(type, bytes, err);
 }
 
-int cqli_value_check_and_normalize(struct base_arena *arena, const struct base_type *type,
+int cqli_value_check_and_normalize(struct base_arena *arena, const struct model_type *type,
                                    struct base_slice bytes, struct base_slice *out,
                                    struct base_err *err)
 {
     *out = (struct base_slice){0};
-    const bool forbids_empty = base_type_traits[type->kind]->empty == BASE_EMPTY_JSON_ONLY;
-    if ((forbids_empty && bytes.len == 0) || base_value_validate(type, bytes, NULL) != BASE_OK) {
+    const bool forbids_empty = model_type_traits[type->kind]->empty == MODEL_EMPTY_JSON_ONLY;
+    if ((forbids_empty && bytes.len == 0) || model_value_validate(type, bytes, NULL) != BASE_OK) {
         int rc = explain_invalid_value(type, bytes, err);
         return rc == BASE_OK ? base_err_set(err, BASE_E_INVALID, "Invalid value") : rc;
     }
@@ -76,7 +76,7 @@ int cqli_value_check_and_normalize(struct base_arena *arena, const struct base_t
     }
     struct base_buf buf;
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
-    int rc = base_value_normalize(type, bytes, &buf, err);
+    int rc = model_value_normalize(type, bytes, &buf, err);
     if (rc == BASE_OK && base_arena_copy(arena, base_buf_view(&buf), out) != BASE_OK)
         rc = base_err_no_memory(err, NULL);
     base_buf_fini(&buf);

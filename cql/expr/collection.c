@@ -4,11 +4,11 @@
  * A collection is checked element by element, so that an error can name the element. The receiver
  * resolves ambiguous syntax: {} is an empty map or set, (x) is just x unless a tuple is expected,
  * and [x, y] is a list or a vector. */
-#include "model/schema/schema.h"
 #include "cql/core/context.h"
 #include "cql/core/message.h"
 #include "cql/expr/expr.h"
 #include "cql/expr/tree.h"
+#include "model/schema/schema.h"
 
 #include <stdio.h>
 
@@ -29,7 +29,7 @@ static bool is_numeric_constant(const struct cql_term *term)
 }
 
 /* Returns true if `type` accepts every literal in `term`. */
-static bool all_literals_fit(const struct cql_term *term, const struct base_type *type)
+static bool all_literals_fit(const struct cql_term *term, const struct model_type *type)
 {
     if (cqli_term_is_literal(term))
         return cqli_literal_match(term, type) != CQLI_MATCH_NONE;
@@ -39,9 +39,9 @@ static bool all_literals_fit(const struct cql_term *term, const struct base_type
     return true;
 }
 
-bool cqli_term_is_assignable_number(const struct cql_term *term, const struct base_type *type)
+bool cqli_term_is_assignable_number(const struct cql_term *term, const struct model_type *type)
 {
-    return base_type_is_number(type) && is_numeric_constant(term) && all_literals_fit(term, type);
+    return model_type_is_number(type) && is_numeric_constant(term) && all_literals_fit(term, type);
 }
 
 bool cqli_term_is_temporal(const struct cql_term *term)
@@ -56,26 +56,26 @@ bool cqli_term_is_temporal(const struct cql_term *term)
 }
 
 /* Returns true if the syntax and item count of the collection literal `term` suit `type`. */
-static bool is_literal_shape_valid(const struct cql_term *term, const struct base_type *type)
+static bool is_literal_shape_valid(const struct cql_term *term, const struct model_type *type)
 {
     switch (term->kind) {
     case CQL_TERM_MAP:
-        return type->kind == BASE_TYPE_MAP || (type->kind == BASE_TYPE_SET && !term->items);
+        return type->kind == MODEL_TYPE_MAP || (type->kind == MODEL_TYPE_SET && !term->items);
     case CQL_TERM_SET:
-        return type->kind == BASE_TYPE_SET;
+        return type->kind == MODEL_TYPE_SET;
     case CQL_TERM_LIST:
-        return type->kind == BASE_TYPE_LIST ||
-               (type->kind == BASE_TYPE_VECTOR && term->item_count == type->dimension);
+        return type->kind == MODEL_TYPE_LIST ||
+               (type->kind == MODEL_TYPE_VECTOR && term->item_count == type->dimension);
     case CQL_TERM_TUPLE:
-        return type->kind == BASE_TYPE_TUPLE && term->item_count <= type->param_count;
+        return type->kind == MODEL_TYPE_TUPLE && term->item_count <= type->param_count;
     case CQL_TERM_UDT:
-        return type->kind == BASE_TYPE_UDT;
+        return type->kind == MODEL_TYPE_UDT;
     default:
         return false;
     }
 }
 
-static uint32_t find_field(const struct base_type *type, struct base_slice name)
+static uint32_t find_field(const struct model_type *type, struct base_slice name)
 {
     uint32_t i = 0;
     while (i < type->param_count && !base_slice_equal(type->field_names[i], name))
@@ -85,17 +85,17 @@ static uint32_t find_field(const struct base_type *type, struct base_slice name)
 
 /* Returns the index of the type parameter for the i-th item. For a UDT without such a field,
  * returns param_count. */
-static uint32_t item_index(const struct base_type *type, const struct cql_term *item, uint32_t i)
+static uint32_t item_index(const struct model_type *type, const struct cql_term *item, uint32_t i)
 {
-    return type->kind == BASE_TYPE_UDT     ? find_field(type, item->field)
-           : type->kind == BASE_TYPE_TUPLE ? i
-           : type->kind == BASE_TYPE_MAP   ? i & 1
-                                           : 0;
+    return type->kind == MODEL_TYPE_UDT     ? find_field(type, item->field)
+           : type->kind == MODEL_TYPE_TUPLE ? i
+           : type->kind == MODEL_TYPE_MAP   ? i & 1
+                                            : 0;
 }
 
 /* Sets *out to the worst match among the items of a collection literal. */
 static int match_items(struct cqli_scope *scope, const struct cql_term *term,
-                       const struct base_type *type, enum cqli_match *out)
+                       const struct model_type *type, enum cqli_match *out)
 {
     uint32_t i = 0;
     *out = CQLI_MATCH_NONE;
@@ -139,13 +139,13 @@ static int rewrite_as_map_of_columns(struct cqli_scope *scope, const struct cql_
 }
 
 static bool is_map_of_columns(const struct cqli_scope *scope, const struct cql_term *term,
-                              const struct base_type *type)
+                              const struct model_type *type)
 {
-    return scope->selection && term->kind == CQL_TERM_UDT && type->kind == BASE_TYPE_MAP;
+    return scope->selection && term->kind == CQL_TERM_UDT && type->kind == MODEL_TYPE_MAP;
 }
 
 int cqli_term_match(struct cqli_scope *scope, const struct cql_term *term,
-                    const struct base_type *type, enum cqli_match *out)
+                    const struct model_type *type, enum cqli_match *out)
 {
     *out = CQLI_MATCH_NONE;
     if (cqli_term_is_literal(term)) {
@@ -153,11 +153,11 @@ int cqli_term_match(struct cqli_scope *scope, const struct cql_term *term,
         return BASE_OK;
     }
     if (term->kind == CQL_TERM_NULL || term->kind == CQL_TERM_BIND) {
-        *out = term->kind == CQL_TERM_NULL && type->kind == BASE_TYPE_COUNTER ? CQLI_MATCH_NONE
-                                                                              : CQLI_MATCH_WEAK;
+        *out = term->kind == CQL_TERM_NULL && type->kind == MODEL_TYPE_COUNTER ? CQLI_MATCH_NONE
+                                                                               : CQLI_MATCH_WEAK;
         return BASE_OK;
     }
-    if (term->kind == CQL_TERM_TUPLE && term->item_count == 1 && type->kind != BASE_TYPE_TUPLE)
+    if (term->kind == CQL_TERM_TUPLE && term->item_count == 1 && type->kind != MODEL_TYPE_TUPLE)
         return cqli_term_match(scope, term->items, type, out);
     if (is_map_of_columns(scope, term, type)) {
         int rc = rewrite_as_map_of_columns(scope, term, &term);
@@ -171,8 +171,9 @@ int cqli_term_match(struct cqli_scope *scope, const struct cql_term *term,
         return BASE_OK;
     }
     if (cqli_term_is_temporal(term)) {
-        *out = type->kind == BASE_TYPE_TIMESTAMP || type->kind == BASE_TYPE_DATE ? CQLI_MATCH_WEAK
-                                                                                 : CQLI_MATCH_NONE;
+        *out = type->kind == MODEL_TYPE_TIMESTAMP || type->kind == MODEL_TYPE_DATE
+                   ? CQLI_MATCH_WEAK
+                   : CQLI_MATCH_NONE;
         return BASE_OK;
     }
     const struct cqli_expr *prepared;
@@ -190,22 +191,22 @@ int cqli_term_match(struct cqli_scope *scope, const struct cql_term *term,
 /* Builds the type of a collection literal from its element types. Leaves *out unchanged if one of
  * them is unknown. */
 static int make_collection_type(struct cqli_scope *scope, const struct cql_term *term,
-                                const struct base_type *params[2], const struct base_type **out)
+                                const struct model_type *params[2], const struct model_type **out)
 {
     const bool map = term->kind == CQL_TERM_MAP;
     if (!params[0] || (map && !params[1]))
         return BASE_OK;
     *out = cqli_make_collection_type(scope->p->arena,
-                                     map                           ? BASE_TYPE_MAP
-                                     : term->kind == CQL_TERM_LIST ? BASE_TYPE_LIST
-                                                                   : BASE_TYPE_SET,
+                                     map                           ? MODEL_TYPE_MAP
+                                     : term->kind == CQL_TERM_LIST ? MODEL_TYPE_LIST
+                                                                   : MODEL_TYPE_SET,
                                      params, map ? 2 : 1);
     return *out ? BASE_OK : cqli_prepare_no_memory(scope->p);
 }
 
 /* Finds the first intrinsic type among every `step`-th item, starting at `item`. */
 static int find_first_type(struct cqli_scope *scope, const struct cql_term *item, unsigned step,
-                           const struct base_type **out)
+                           const struct model_type **out)
 {
     int rc = BASE_OK;
     *out = NULL;
@@ -220,28 +221,28 @@ static int find_first_type(struct cqli_scope *scope, const struct cql_term *item
 /* Builds the type of a tuple literal. Leaves *out unchanged if an item has no intrinsic type or the
  * nesting is too deep. */
 static int infer_tuple_type(struct cqli_scope *scope, const struct cql_term *term,
-                            const struct base_type **out)
+                            const struct model_type **out)
 {
-    const struct base_type **params =
+    const struct model_type **params =
         base_arena_zalloc(scope->p->arena, (term->item_count + 1) * sizeof *params);
     uint32_t i = 0;
     if (!params)
         return cqli_prepare_no_memory(scope->p);
-    if (term->depth > BASE_TYPE_DEPTH_MAX)
+    if (term->depth > MODEL_TYPE_DEPTH_MAX)
         return BASE_OK;
     for (const struct cql_term *item = term->items; item; item = item->next, i++) {
         int rc = cqli_term_type(scope, item, &params[i]);
         if (rc != BASE_OK || !params[i])
             return rc;
     }
-    *out = cqli_make_collection_type(scope->p->arena, BASE_TYPE_TUPLE, params, i);
+    *out = cqli_make_collection_type(scope->p->arena, MODEL_TYPE_TUPLE, params, i);
     return *out ? BASE_OK : cqli_prepare_no_memory(scope->p);
 }
 
 int cqli_term_type(struct cqli_scope *scope, const struct cql_term *term,
-                   const struct base_type **out)
+                   const struct model_type **out)
 {
-    const struct base_type *params[2] = {NULL, NULL};
+    const struct model_type *params[2] = {NULL, NULL};
     const struct cqli_expr *prepared;
     const bool map = term->kind == CQL_TERM_MAP;
     *out = NULL;
@@ -257,7 +258,7 @@ int cqli_term_type(struct cqli_scope *scope, const struct cql_term *term,
         return rc;
     }
     if ((!map && term->kind != CQL_TERM_LIST && term->kind != CQL_TERM_SET) ||
-        term->depth > BASE_TYPE_DEPTH_MAX)
+        term->depth > MODEL_TYPE_DEPTH_MAX)
         return BASE_OK; /* not a collection, or nested too deeply for any type */
     int rc = find_first_type(scope, term->items, map ? 2 : 1, &params[0]);
     if (rc == BASE_OK && map && term->items)
@@ -266,20 +267,20 @@ int cqli_term_type(struct cqli_scope *scope, const struct cql_term *term,
 }
 
 /* Ranks the preferred types of literals. A type with a higher rank holds more values. */
-static int type_rank(const struct base_type *type)
+static int type_rank(const struct model_type *type)
 {
     switch (type->kind) {
-    case BASE_TYPE_INT:
-    case BASE_TYPE_ASCII:
-    case BASE_TYPE_TIMEUUID:
+    case MODEL_TYPE_INT:
+    case MODEL_TYPE_ASCII:
+    case MODEL_TYPE_TIMEUUID:
         return 1;
-    case BASE_TYPE_BIGINT:
-    case BASE_TYPE_TEXT:
-    case BASE_TYPE_UUID:
+    case MODEL_TYPE_BIGINT:
+    case MODEL_TYPE_TEXT:
+    case MODEL_TYPE_UUID:
         return 2;
-    case BASE_TYPE_VARINT:
+    case MODEL_TYPE_VARINT:
         return 3;
-    case BASE_TYPE_DOUBLE:
+    case MODEL_TYPE_DOUBLE:
         return 4;
     default:
         return 5;
@@ -288,14 +289,14 @@ static int type_rank(const struct base_type *type)
 
 /* Sets *out to whether every `step`-th item, starting at `item`, fits `type`. */
 static int check_all_fit(struct cqli_scope *scope, const struct cql_term *item, unsigned step,
-                         const struct base_type *type, bool *out)
+                         const struct model_type *type, bool *out)
 {
     int rc = BASE_OK;
     *out = true;
     while (item && rc == BASE_OK && *out) {
         enum cqli_match match;
         rc = cqli_term_match(scope, item, type, &match);
-        const struct base_type *preferred = cqli_literal_preferred_type(item);
+        const struct model_type *preferred = cqli_literal_preferred_type(item);
         *out = rc == BASE_OK && match != CQLI_MATCH_NONE &&
                (!preferred || type_rank(preferred) <= type_rank(type));
         for (unsigned i = 0; item && i < step; i++)
@@ -307,9 +308,9 @@ static int check_all_fit(struct cqli_scope *scope, const struct cql_term *item, 
 /* Finds the first inferred type among every `step`-th item that fits all of those items. Only a few
  * distinct types are tried, because there can be many items. */
 static int infer_common_type(struct cqli_scope *scope, const struct cql_term *items, unsigned step,
-                             const struct base_type **out)
+                             const struct model_type **out)
 {
-    const struct base_type *type = NULL, *failed[6];
+    const struct model_type *type = NULL, *failed[6];
     size_t failed_count = 0;
     int rc = BASE_OK;
     bool fits = false;
@@ -332,16 +333,16 @@ static int infer_common_type(struct cqli_scope *scope, const struct cql_term *it
 }
 
 int cqli_term_infer_type(struct cqli_scope *scope, const struct cql_term *term,
-                         const struct base_type **out)
+                         const struct model_type **out)
 {
-    const struct base_type *params[2] = {NULL, NULL};
+    const struct model_type *params[2] = {NULL, NULL};
     const bool map = term->kind == CQL_TERM_MAP;
     if (term->kind == CQL_TERM_TUPLE && term->item_count == 1)
         return cqli_term_infer_type(scope, term->items, out);
     if ((*out = cqli_literal_preferred_type(term)))
         return BASE_OK;
     if ((!map && term->kind != CQL_TERM_LIST && term->kind != CQL_TERM_SET) || !term->items ||
-        term->depth > BASE_TYPE_DEPTH_MAX)
+        term->depth > MODEL_TYPE_DEPTH_MAX)
         return cqli_term_type(scope, term, out);
     int rc = infer_common_type(scope, term->items, map ? 2 : 1, &params[0]);
     if (rc == BASE_OK && map)
@@ -351,7 +352,7 @@ int cqli_term_infer_type(struct cqli_scope *scope, const struct cql_term *term,
 
 /* Preparation. */
 
-static const char *literal_name(const struct cql_term *term, const struct base_type *type)
+static const char *literal_name(const struct cql_term *term, const struct model_type *type)
 {
     switch (term->kind) {
     case CQL_TERM_MAP:
@@ -363,7 +364,7 @@ static const char *literal_name(const struct cql_term *term, const struct base_t
     case CQL_TERM_UDT:
         return "user type";
     default:
-        return type->kind == BASE_TYPE_VECTOR ? "vector" : "list";
+        return type->kind == MODEL_TYPE_VECTOR ? "vector" : "list";
     }
 }
 
@@ -374,12 +375,12 @@ static int invalid_literal_error(struct cqli_scope *scope, const struct cql_term
     char type[CQLI_TYPE_TEXT_SIZE];
     struct base_err *err = scope->p->err;
     cqli_format_type(to->type, type);
-    if (term->kind == CQL_TERM_TUPLE && to->type->kind == BASE_TYPE_TUPLE)
+    if (term->kind == CQL_TERM_TUPLE && to->type->kind == MODEL_TYPE_TUPLE)
         return base_err_set(
             err, BASE_E_INVALID,
             "Invalid tuple literal for %.*s: too many elements. Type %s expects %u but got %u",
             BASE_SLICE_ARG(to->name), type, to->type->param_count, term->item_count);
-    if (term->kind == CQL_TERM_LIST && to->type->kind == BASE_TYPE_VECTOR)
+    if (term->kind == CQL_TERM_LIST && to->type->kind == MODEL_TYPE_VECTOR)
         return base_err_set(
             err, BASE_E_INVALID,
             "Invalid vector literal for %.*s of type %s; expected %u elements, but given %u",
@@ -394,30 +395,30 @@ static int invalid_literal_error(struct cqli_scope *scope, const struct cql_term
 
 /* Reports that the i-th item of a literal is not of the type `wanted`. */
 static int invalid_item_error(struct cqli_scope *scope, const struct cql_term *item, uint32_t i,
-                              const struct cqli_receiver *to, const struct base_type *wanted)
+                              const struct cqli_receiver *to, const struct model_type *wanted)
 {
     char type[CQLI_TYPE_TEXT_SIZE], text[CQLI_TERM_TEXT_SIZE];
     struct base_err *err = scope->p->err;
     cqli_format_type(wanted, type);
     switch (to->type->kind) {
-    case BASE_TYPE_TUPLE:
+    case MODEL_TYPE_TUPLE:
         return base_err_set(err, BASE_E_INVALID,
                             "Invalid tuple literal for %.*s: component %u is not of type %s",
                             BASE_SLICE_ARG(to->name), i, type);
-    case BASE_TYPE_UDT:
+    case MODEL_TYPE_UDT:
         return base_err_set(err, BASE_E_INVALID,
                             "Invalid user type literal for %.*s: field %.*s is not of type %s",
                             BASE_SLICE_ARG(to->name), BASE_SLICE_ARG(item->field), type);
-    case BASE_TYPE_MAP:
+    case MODEL_TYPE_MAP:
         return base_err_set(
             err, BASE_E_INVALID, "Invalid map literal for %.*s: %s %s is not of type %s",
             BASE_SLICE_ARG(to->name), i % 2 ? "value" : "key", cqli_format_term(item, text), type);
     default:
         return base_err_set(err, BASE_E_INVALID,
                             "Invalid %s literal for %.*s: value %s is not of type %s",
-                            to->type->kind == BASE_TYPE_SET      ? "set"
-                            : to->type->kind == BASE_TYPE_VECTOR ? "vector"
-                                                                 : "list",
+                            to->type->kind == MODEL_TYPE_SET      ? "set"
+                            : to->type->kind == MODEL_TYPE_VECTOR ? "vector"
+                                                                  : "list",
                             BASE_SLICE_ARG(to->name), cqli_format_term(item, text), type);
     }
 }
@@ -427,14 +428,14 @@ static int make_item_name(struct cqli_scope *scope, const struct cql_term *item,
                           const struct cqli_receiver *to, struct base_slice *out)
 {
     struct cqli_prepare *p = scope->p;
-    if (!base_type_has_fields(to->type))
+    if (!model_type_has_fields(to->type))
         return cqli_make_element_name(
-            p, to->type->kind == BASE_TYPE_MAP && i % 2 == 0 ? "key" : "value", to->name, out);
+            p, to->type->kind == MODEL_TYPE_MAP && i % 2 == 0 ? "key" : "value", to->name, out);
     size_t len = to->name.len + item->field.len + 16;
     char *text = base_arena_alloc(p->arena, len);
     if (!text)
         return cqli_prepare_no_memory(p);
-    int n = to->type->kind == BASE_TYPE_UDT
+    int n = to->type->kind == MODEL_TYPE_UDT
                 ? snprintf(text, len, "%.*s.%.*s", BASE_SLICE_ARG(to->name),
                            BASE_SLICE_ARG(item->field))
                 : snprintf(text, len, "%.*s[%u]", BASE_SLICE_ARG(to->name), i);
@@ -445,8 +446,8 @@ static int make_item_name(struct cqli_scope *scope, const struct cql_term *item,
 static int prepare_items(struct cqli_scope *scope, const struct cql_term *term,
                          const struct cqli_receiver *to, const struct cqli_expr **out)
 {
-    const struct base_type *type = to->type;
-    const bool udt = type->kind == BASE_TYPE_UDT;
+    const struct model_type *type = to->type;
+    const bool udt = type->kind == MODEL_TYPE_UDT;
     char text[CQLI_TYPE_TEXT_SIZE];
     if (!is_literal_shape_valid(term, type))
         return invalid_literal_error(scope, term, to);
@@ -462,10 +463,10 @@ static int prepare_items(struct cqli_scope *scope, const struct cql_term *term,
             return base_err_set(scope->p->err, BASE_E_INVALID,
                                 "Unknown field '%.*s' in value of user defined type %s",
                                 BASE_SLICE_ARG(item->field), cqli_format_type(type, text));
-        struct cqli_receiver *receiver = &inner[type->kind == BASE_TYPE_MAP ? at : 0];
+        struct cqli_receiver *receiver = &inner[type->kind == MODEL_TYPE_MAP ? at : 0];
         enum cqli_match match = CQLI_MATCH_WEAK;
         int rc = BASE_OK;
-        if (!receiver->type || type->kind == BASE_TYPE_TUPLE || udt)
+        if (!receiver->type || type->kind == MODEL_TYPE_TUPLE || udt)
             rc = make_item_name(scope, item, i, to, &receiver->name);
         receiver->type = type->params[at];
         if (rc == BASE_OK && (cqli_term_is_literal(item) ||
@@ -517,7 +518,7 @@ static int prepare_constant(struct cqli_scope *scope, const struct cql_term *ter
     int rc = BASE_OK;
     if (cqli_term_is_literal(term))
         rc = cqli_literal_prepare(p, term, to, &expr->value);
-    else if (to->type->kind == BASE_TYPE_COUNTER)
+    else if (to->type->kind == MODEL_TYPE_COUNTER)
         rc = base_err_set(p->err, BASE_E_INVALID,
                           "Invalid null value for counter increment/decrement");
     else
@@ -560,7 +561,7 @@ int cqli_term_prepare(struct cqli_scope *scope, const struct cql_term *term,
     if (cqli_term_has_intrinsic_type(term))
         return prepare_typed(scope, term, to, out);
     if (term->kind == CQL_TERM_TUPLE && term->item_count == 1 &&
-        (!to || to->type->kind != BASE_TYPE_TUPLE))
+        (!to || to->type->kind != MODEL_TYPE_TUPLE))
         return cqli_term_prepare(scope, term->items, to, out);
     struct cqli_receiver inferred = {BASE_SLICE_LIT("[selection]"), NULL};
     if (!to) {

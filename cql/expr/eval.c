@@ -69,7 +69,7 @@ static int eval_bind(const struct cqli_expr *expr, struct cqli_eval *eval, struc
 static int put_item(const struct cqli_expr *expr, uint32_t i, struct cqli_eval *eval,
                     struct base_buf *out)
 {
-    const bool fields = base_type_has_fields(expr->type);
+    const bool fields = model_type_has_fields(expr->type);
     struct cql_value value = {.state = CQL_VALUE_NULL};
     int rc = expr->items[i] ? cqli_expr_eval(expr->items[i], eval, &value) : BASE_OK;
     if (rc != BASE_OK)
@@ -80,13 +80,13 @@ static int put_item(const struct cqli_expr *expr, uint32_t i, struct cqli_eval *
                                    : "unset value is not supported inside collections (element %u)",
                             i);
     /* In SELECT [a, b], column a may be null. Such a list is only returned, never stored. */
-    if (value.state == CQL_VALUE_NULL && eval->row && expr->type->kind == BASE_TYPE_LIST)
+    if (value.state == CQL_VALUE_NULL && eval->row && expr->type->kind == MODEL_TYPE_LIST)
         return base_buf_put(out, "\xff\xff\xff\xff", 4);
     if (value.state == CQL_VALUE_NULL && !fields)
         return base_err_set(eval->err, BASE_E_INVALID, "null is not supported inside %s",
-                            expr->type->kind == BASE_TYPE_VECTOR ? "vectors" : "collections");
-    rc = base_element_put(expr->type, base_type_element(expr->type, i), value.bytes,
-                          value.state == CQL_VALUE_NULL, out);
+                            expr->type->kind == MODEL_TYPE_VECTOR ? "vectors" : "collections");
+    rc = model_element_put(expr->type, model_type_element(expr->type, i), value.bytes,
+                           value.state == CQL_VALUE_NULL, out);
     if (rc == BASE_E_INVALID)
         return base_err_set(eval->err, rc, "an empty value is not supported inside vectors");
     return rc;
@@ -95,28 +95,28 @@ static int put_item(const struct cqli_expr *expr, uint32_t i, struct cqli_eval *
 static int eval_collection(const struct cqli_expr *expr, struct cqli_eval *eval,
                            struct cql_value *out)
 {
-    const enum base_type_kind kind = expr->type->kind;
+    const enum model_type_kind kind = expr->type->kind;
     struct base_buf buf;
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     int rc = BASE_OK;
-    if (base_type_is_collection(expr->type)) {
+    if (model_type_is_collection(expr->type)) {
         uint8_t count[4];
-        base_put_be32(count, kind == BASE_TYPE_MAP ? expr->item_count / 2 : expr->item_count);
+        base_put_be32(count, kind == MODEL_TYPE_MAP ? expr->item_count / 2 : expr->item_count);
         rc = base_buf_put(&buf, count, 4);
     }
     for (uint32_t i = 0; rc == BASE_OK && i < expr->item_count; i++)
         rc = put_item(expr, i, eval, &buf);
-    if (rc == BASE_OK && (kind == BASE_TYPE_SET || kind == BASE_TYPE_MAP)) {
+    if (rc == BASE_OK && (kind == MODEL_TYPE_SET || kind == MODEL_TYPE_MAP)) {
         struct base_buf sorted;
         base_buf_init(&sorted, CQLI_VALUE_LEN_MAX);
-        rc = base_value_normalize(expr->type, base_buf_view(&buf), &sorted, eval->err);
+        rc = model_value_normalize(expr->type, base_buf_view(&buf), &sorted, eval->err);
         base_buf_fini(&buf);
         buf = sorted;
     }
     return cqli_eval_finish_buffer(eval, &buf, rc, out);
 }
 
-int cqli_eval_corrupt(struct cqli_eval *eval, const struct base_type *type)
+int cqli_eval_corrupt(struct cqli_eval *eval, const struct model_type *type)
 {
     char text[CQLI_TYPE_TEXT_SIZE];
     return base_err_set(eval->err, BASE_E_CORRUPT, "corrupt value of type %s",
@@ -128,17 +128,17 @@ int cqli_eval_corrupt(struct cqli_eval *eval, const struct base_type *type)
 static int eval_field(const struct cqli_expr *expr, struct cqli_eval *eval,
                       struct base_slice container, struct cql_value *out)
 {
-    struct base_elements it;
+    struct model_elements it;
     struct base_slice element = {0};
     bool is_null = true;
-    const struct base_type *type = expr->items[0]->type;
-    if (!base_elements_begin(&it, type, container))
+    const struct model_type *type = expr->items[0]->type;
+    if (!model_elements_begin(&it, type, container))
         return cqli_eval_corrupt(eval, type);
     for (uint32_t i = 0; i <= expr->number; i++) {
         is_null = true;
         if (!it.left)
             break;
-        if (!base_elements_next(&it, &element, &is_null))
+        if (!model_elements_next(&it, &element, &is_null))
             return cqli_eval_corrupt(eval, type);
     }
     *out = is_null ? null_value() : (struct cql_value){.bytes = element};
@@ -148,7 +148,7 @@ static int eval_field(const struct cqli_expr *expr, struct cqli_eval *eval,
 /* A scan of the set elements or map keys between two inclusive bounds. Selecting one element uses
  * equal bounds. */
 struct range {
-    const struct base_type *type;
+    const struct model_type *type;
     struct cql_value from, upto; /* null means unbounded */
     struct base_buf *out;        /* receives the encoded entries of a slice; otherwise NULL */
     uint32_t count;
@@ -157,31 +157,31 @@ struct range {
 
 static bool is_in_range(const struct range *range, struct base_slice key)
 {
-    const struct base_type *type = range->type->params[0];
+    const struct model_type *type = range->type->params[0];
     return (range->from.state != CQL_VALUE_SET ||
-            base_value_compare(type, range->from.bytes, key) <= 0) &&
+            model_value_compare(type, range->from.bytes, key) <= 0) &&
            (range->upto.state != CQL_VALUE_SET ||
-            base_value_compare(type, key, range->upto.bytes) <= 0);
+            model_value_compare(type, key, range->upto.bytes) <= 0);
 }
 
 /* Scans the serialized set or map `container` and records the entries within the bounds in
  * `range`. */
 static int scan_range(struct range *range, struct cqli_eval *eval, struct base_slice container)
 {
-    struct base_elements it;
+    struct model_elements it;
     int rc = BASE_OK;
     range->found = null_value();
-    if (!base_elements_begin(&it, range->type, container))
+    if (!model_elements_begin(&it, range->type, container))
         return cqli_eval_corrupt(eval, range->type);
     while (it.left && rc == BASE_OK) {
         struct base_slice key, value;
         bool is_null;
         const uint8_t *start = it.reader.p;
-        if (!base_elements_next(&it, &key, &is_null) || is_null)
+        if (!model_elements_next(&it, &key, &is_null) || is_null)
             return cqli_eval_corrupt(eval, range->type);
         value = key;
-        if (range->type->kind == BASE_TYPE_MAP &&
-            (!base_elements_next(&it, &value, &is_null) || is_null))
+        if (range->type->kind == MODEL_TYPE_MAP &&
+            (!model_elements_next(&it, &value, &is_null) || is_null))
             return cqli_eval_corrupt(eval, range->type);
         if (!is_in_range(range, key))
             continue;
@@ -237,8 +237,8 @@ static int eval_range(const struct cqli_expr *expr, struct cqli_eval *eval,
 static int eval_list_index(const struct cqli_expr *expr, struct cqli_eval *eval,
                            struct base_slice container, struct cql_value *out)
 {
-    const struct base_type *type = expr->items[0]->type;
-    struct base_elements it;
+    const struct model_type *type = expr->items[0]->type;
+    struct model_elements it;
     struct cql_value index;
     struct base_slice element;
     bool is_null;
@@ -247,10 +247,10 @@ static int eval_list_index(const struct cqli_expr *expr, struct cqli_eval *eval,
         return rc;
     if (index.state != CQL_VALUE_SET || index.bytes.len != 4)
         return base_err_set(eval->err, BASE_E_INVALID, "Invalid null value for list index");
-    if (!base_elements_begin(&it, type, container))
+    if (!model_elements_begin(&it, type, container))
         return cqli_eval_corrupt(eval, type);
     for (int64_t left = (int32_t)base_get_be32(index.bytes.data); left >= 0 && it.left; left--) {
-        if (!base_elements_next(&it, &element, &is_null))
+        if (!model_elements_next(&it, &element, &is_null))
             return cqli_eval_corrupt(eval, type);
         if (left == 0 && !is_null)
             *out = (struct cql_value){.bytes = element};
@@ -269,7 +269,7 @@ static int eval_subselection(const struct cqli_expr *expr, struct cqli_eval *eva
         return rc;
     if (expr->kind == CQLI_EXPR_FIELD)
         return eval_field(expr, eval, container.bytes, out);
-    return expr->items[0]->type->kind == BASE_TYPE_LIST
+    return expr->items[0]->type->kind == MODEL_TYPE_LIST
                ? eval_list_index(expr, eval, container.bytes, out)
                : eval_range(expr, eval, container.bytes, out);
 }
@@ -330,11 +330,11 @@ int cqli_expr_eval(const struct cqli_expr *expr, struct cqli_eval *eval, struct 
                         "an aggregate function can only be evaluated over a group of rows");
 }
 
-bool cqli_value_is_missing(const struct base_type *type, const struct cql_value *value)
+bool cqli_value_is_missing(const struct model_type *type, const struct cql_value *value)
 {
     if (value->state != CQL_VALUE_SET)
         return true;
-    return value->bytes.len == 0 && !base_type_is_string(type);
+    return value->bytes.len == 0 && !model_type_is_string(type);
 }
 
 int cqli_function_run(const struct cqli_expr *call, const struct cql_value *args,

@@ -6,13 +6,13 @@
 
 #include "base/assert.h"
 
-struct base_type;
+struct model_type;
 struct cql_value;
 struct cqli_eval;
 struct cqli_expr;
 
 /* Returns true if the value is null or unset, or is empty and its type is neither text nor blob. */
-bool cqli_value_is_missing(const struct base_type *type, const struct cql_value *value);
+bool cqli_value_is_missing(const struct model_type *type, const struct cql_value *value);
 
 /* Calls the function of `call` with the evaluated `args`. Unless the function has
  * CQLI_FN_ACCEPTS_NULLS, a missing argument makes the result null without a call. On error *out is

@@ -7,7 +7,7 @@
 /* Nodes. */
 
 struct cqli_expr *cqli_expr_new(struct cqli_prepare *p, enum cqli_expr_kind kind,
-                                const struct base_type *type, uint32_t item_count)
+                                const struct model_type *type, uint32_t item_count)
 {
     struct cqli_expr *expr = base_arena_zalloc(p->arena, sizeof *expr);
     if (!expr)
@@ -61,7 +61,7 @@ int cqli_expr_finish(struct cqli_prepare *p, struct cqli_expr *expr, const struc
 /* Preparation. */
 
 int cqli_expr_prepare(struct cqli_prepare *p, const struct cql_term *term,
-                      struct base_slice receiver, const struct base_type *type,
+                      struct base_slice receiver, const struct model_type *type,
                       struct cqli_expr **out)
 {
     struct cqli_scope scope = {.p = p};
@@ -84,7 +84,7 @@ int cqli_expr_prepare_selector(struct cqli_prepare *p, const struct cql_term *te
 
 /* Accessors. */
 
-const struct base_type *cqli_expr_type(const struct cqli_expr *expr)
+const struct model_type *cqli_expr_type(const struct cqli_expr *expr)
 {
     return expr->type;
 }
@@ -108,7 +108,8 @@ int cqli_expr_bind_number(const struct cqli_expr *expr)
 }
 
 void cqli_expr_for_each_column(const struct cqli_expr *expr,
-                               void (*each)(void *ctx, const struct base_column *column), void *ctx)
+                               void (*each)(void *ctx, const struct model_column *column),
+                               void *ctx)
 {
     if (expr->column)
         each(ctx, expr->column);

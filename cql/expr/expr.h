@@ -17,11 +17,11 @@ struct cqli_scope;
 struct cqli_eval;
 
 struct base_arena;
-struct base_column;
-struct base_live_row;
-struct base_slices;
-struct base_table;
-struct base_type;
+struct model_column;
+struct model_live_row;
+struct model_slices;
+struct model_table;
+struct model_type;
 struct cql_column_spec;
 struct cql_context;
 struct cql_name;
@@ -49,14 +49,14 @@ struct cqli_function_library {
  * values are numbered after the bind markers, so an expression treats them as bound values. */
 struct cqli_let_resolver {
     int (*find)(const struct cqli_let_resolver *names, struct cqli_prepare *p,
-                const struct cql_term *term, uint32_t *number, const struct base_type **type);
+                const struct cql_term *term, uint32_t *number, const struct model_type **type);
 };
 
 struct cqli_prepare {
     struct base_arena *arena;
     const struct cql_statement *statement;
     const struct cql_context *context;
-    const struct base_table *table; /* may be NULL */
+    const struct model_table *table; /* may be NULL */
     /* bind_count entries, indexed by marker number. `type` is NULL until the marker is prepared. */
     struct cql_column_spec *binds;
     size_t bind_count;
@@ -70,7 +70,7 @@ int cqli_prepare_no_memory(struct cqli_prepare *p);
  * to the session's keyspace. Returns INVALID, with Cassandra's message, if no keyspace is specified
  * or if the keyspace or table does not exist. */
 BASE_MUST int cqli_prepare_table(struct cqli_prepare *p, const struct cql_name *name,
-                                 const struct base_table **out);
+                                 const struct model_table **out);
 
 /* Preparation. */
 
@@ -81,14 +81,14 @@ BASE_MUST int cqli_prepare_table(struct cqli_prepare *p, const struct cql_name *
  * type mismatch returns INVALID with Cassandra's message, for example: Invalid STRING constant
  * (abc) for "v" of type int. */
 BASE_MUST int cqli_expr_prepare(struct cqli_prepare *p, const struct cql_term *term,
-                                struct base_slice receiver, const struct base_type *type,
+                                struct base_slice receiver, const struct model_type *type,
                                 struct cqli_expr **out);
 /* Prepares `term` as a selector. Accepts columns of p->table and their fields, elements and slices,
  * function calls, aggregates, arithmetic, literals whose type is known, and bind markers as
  * function arguments. */
 BASE_MUST int cqli_expr_prepare_selector(struct cqli_prepare *p, const struct cql_term *term,
                                          struct cqli_expr **out);
-const struct base_type *cqli_expr_type(const struct cqli_expr *expr);
+const struct model_type *cqli_expr_type(const struct cqli_expr *expr);
 /* Sets *out to the name that Cassandra gives the selector's result column, such as "v", "count",
  * "system.max(v)", "ttl(v)" or "a + 1". The name is allocated in the arena. */
 BASE_MUST int cqli_selector_column_name(struct cqli_prepare *p, const struct cql_term *term,
@@ -101,7 +101,7 @@ int cqli_expr_bind_number(const struct cqli_expr *expr);
 /* Calls `each` for every column reference in the expression, including those in writetime() and
  * ttl(). A column may be reported more than once. */
 void cqli_expr_for_each_column(const struct cqli_expr *expr,
-                               void (*each)(void *ctx, const struct base_column *column),
+                               void (*each)(void *ctx, const struct model_column *column),
                                void *ctx);
 
 /* Evaluation. */
@@ -112,14 +112,14 @@ struct cqli_row;
 /* Sets *out to the serialized value of `column`, or to null if it is absent. The cells of a
  * multi-cell column are assembled into one value. The bytes are valid until the next row is
  * loaded. */
-BASE_MUST int cqli_row_value(struct cqli_row *row, const struct base_column *column,
+BASE_MUST int cqli_row_value(struct cqli_row *row, const struct model_column *column,
                              struct cql_value *out, struct base_err *err);
 /* Compute writetime(column), or maxwritetime(column) if `max` is set, and ttl(column), the
  * remaining time to live in seconds. As in Cassandra 5, writetime and ttl of a multi-cell column
  * are a list<bigint> and a list<int> with one entry per cell. */
-BASE_MUST int cqli_row_writetime(struct cqli_row *row, const struct base_column *column, bool max,
+BASE_MUST int cqli_row_writetime(struct cqli_row *row, const struct model_column *column, bool max,
                                  struct cql_value *out, struct base_err *err);
-BASE_MUST int cqli_row_ttl(struct cqli_row *row, const struct base_column *column,
+BASE_MUST int cqli_row_ttl(struct cqli_row *row, const struct model_column *column,
                            struct cql_value *out, struct base_err *err);
 
 /* Supplies the values of tree nodes for a group of rows: the result for an aggregate, and the first
@@ -153,7 +153,7 @@ BASE_MUST int cqli_expr_eval(const struct cqli_expr *expr, struct cqli_eval *eva
 struct cqli_restrictions;
 /* Decodes the clustering key `ckey` into `values`, one per clustering column, allocated in the
  * arena. May return CORRUPT or NOMEM. */
-BASE_MUST int cqli_ckey_decode_values(const struct base_table *table, struct base_slice ckey,
+BASE_MUST int cqli_ckey_decode_values(const struct model_table *table, struct base_slice ckey,
                                       struct base_arena *arena, struct base_slice *values,
                                       struct base_err *err);
 /* Stores in `values`, row after row, the clustering values of the rows that a write addresses. The
@@ -161,7 +161,7 @@ BASE_MUST int cqli_ckey_decode_values(const struct base_table *table, struct bas
  * bytes. */
 BASE_MUST int cqli_restrictions_clustering_values(const struct cqli_restrictions *r,
                                                   struct cqli_eval *eval,
-                                                  const struct base_slices *rows,
+                                                  const struct model_slices *rows,
                                                   struct base_slice *values);
 /* Returns true if IN restricts a partition key column (if `of_partition` is set) or a clustering
  * column (if not). As in Cassandra, an IN that lists exactly one value counts as =. */
@@ -169,9 +169,9 @@ bool cqli_restrictions_have_in(const struct cqli_restrictions *r, bool of_partit
 
 /* Initializes an empty set of columns to fetch from `table`. Add columns with cqli_fetch_add(),
  * then call cqli_fetch_finish() once. May return NOMEM. */
-BASE_MUST int cqli_fetch_init(struct base_arena *arena, const struct base_table *table,
+BASE_MUST int cqli_fetch_init(struct base_arena *arena, const struct model_table *table,
                               struct cqli_fetch *out);
-void cqli_fetch_add(struct cqli_fetch *fetch, const struct base_column *column);
+void cqli_fetch_add(struct cqli_fetch *fetch, const struct model_column *column);
 void cqli_fetch_finish(struct cqli_fetch *fetch);
 
 /* Initializes a decoder for the columns in `fetch`. `arena` holds the row's buffers and must live
@@ -180,7 +180,7 @@ BASE_MUST int cqli_row_init(struct cqli_row *row, const struct cqli_fetch *fetch
                             struct base_arena *arena, struct base_arena *row_arena, int64_t now_s);
 /* Decodes `live` into `row`. `live` is borrowed until the next load. May return CORRUPT, NOMEM or
  * LIMIT. */
-BASE_MUST int cqli_row_load(struct cqli_row *row, const struct base_live_row *live,
+BASE_MUST int cqli_row_load(struct cqli_row *row, const struct model_live_row *live,
                             struct base_err *err);
 
 /* Copies `bytes` into eval->arena and sets *out to the copy. */

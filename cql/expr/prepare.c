@@ -1,8 +1,8 @@
 /* Error reporting and table lookup during statement preparation (cql/expr/expr.h). */
-#include "model/schema/schema.h"
 #include "cql/core/ast.h"
 #include "cql/core/context.h"
 #include "cql/expr/expr.h"
+#include "model/schema/schema.h"
 
 int cqli_prepare_no_memory(struct cqli_prepare *p)
 {
@@ -10,15 +10,15 @@ int cqli_prepare_no_memory(struct cqli_prepare *p)
 }
 
 static int find_table(struct cqli_prepare *p, struct base_slice keyspace, struct base_slice name,
-                      const struct base_table **out)
+                      const struct model_table **out)
 {
-    const struct base_schema *const schemas[] = {p->context->schema, p->context->system};
+    const struct model_schema *const schemas[] = {p->context->schema, p->context->system};
     bool has_keyspace = false;
     for (size_t i = 0; i < BASE_COUNT(schemas); i++) {
         if (!schemas[i])
             continue;
-        has_keyspace = has_keyspace || base_schema_keyspace(schemas[i], keyspace);
-        *out = base_schema_table(schemas[i], keyspace, name);
+        has_keyspace = has_keyspace || model_schema_keyspace(schemas[i], keyspace);
+        *out = model_schema_table(schemas[i], keyspace, name);
         if (*out)
             return BASE_OK;
     }
@@ -29,7 +29,7 @@ static int find_table(struct cqli_prepare *p, struct base_slice keyspace, struct
 }
 
 int cqli_prepare_table(struct cqli_prepare *p, const struct cql_name *name,
-                       const struct base_table **out)
+                       const struct model_table **out)
 {
     struct base_slice keyspace = name->keyspace.data ? name->keyspace : p->context->keyspace;
     *out = NULL;

@@ -1,21 +1,21 @@
 /* Decoding of a live row into the values of the columns that a SELECT reads.
  *
- * The input must be a live row (base_rows), in which every cell that is present has a value. Values
- * borrow from the encoded row where possible. Those that must be assembled (clustering values,
- * multi-cell collections, counters) are built in the scratch buffer. The buffer can move when it
- * grows, so slots hold offsets that become pointers only after the whole row is loaded. */
+ * The input must be a live row (model_rows), in which every cell that is present has a value.
+ * Values borrow from the encoded row where possible. Those that must be assembled (clustering
+ * values, multi-cell collections, counters) are built in the scratch buffer. The buffer can move
+ * when it grows, so slots hold offsets that become pointers only after the whole row is loaded. */
 #include "cql/expr/row.h"
+#include "cql/expr/expr.h"
 #include "model/row/cell_path.h"
 #include "model/row/multicell.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
-#include "cql/expr/expr.h"
 
 #define SCRATCH_LEN_MAX ((size_t)1 << 30)
 
 /* Column selection. */
 
-int cqli_fetch_init(struct base_arena *arena, const struct base_table *table,
+int cqli_fetch_init(struct base_arena *arena, const struct model_table *table,
                     struct cqli_fetch *out)
 {
     *out = (struct cqli_fetch){.table = table};
@@ -26,7 +26,7 @@ int cqli_fetch_init(struct base_arena *arena, const struct base_table *table,
     return out->wanted && out->statics && out->regulars && out->ids ? BASE_OK : BASE_E_NOMEM;
 }
 
-void cqli_fetch_add(struct cqli_fetch *fetch, const struct base_column *column)
+void cqli_fetch_add(struct cqli_fetch *fetch, const struct model_column *column)
 {
     size_t i = (size_t)(column - fetch->table->columns);
     BASE_ASSERT(i < fetch->table->column_count);
@@ -34,7 +34,7 @@ void cqli_fetch_add(struct cqli_fetch *fetch, const struct base_column *column)
 }
 
 /* Inserts the column index `column` into `list`, which is sorted by column id. */
-static void insert_by_id(const struct base_table *table, uint32_t *list, size_t *count,
+static void insert_by_id(const struct model_table *table, uint32_t *list, size_t *count,
                          uint32_t column)
 {
     size_t i = (*count)++;
@@ -45,21 +45,21 @@ static void insert_by_id(const struct base_table *table, uint32_t *list, size_t 
 
 void cqli_fetch_finish(struct cqli_fetch *fetch)
 {
-    const struct base_table *table = fetch->table;
+    const struct model_table *table = fetch->table;
     for (uint32_t i = 0; i < table->column_count; i++) {
         if (!fetch->wanted[i])
             continue;
         switch (table->columns[i].kind) {
-        case BASE_COLUMN_PARTITION_KEY:
+        case MODEL_COLUMN_PARTITION_KEY:
             fetch->partition_key = true;
             break;
-        case BASE_COLUMN_CLUSTERING:
+        case MODEL_COLUMN_CLUSTERING:
             fetch->clustering_count = table->columns[i].position + 1;
             break;
-        case BASE_COLUMN_STATIC:
+        case MODEL_COLUMN_STATIC:
             insert_by_id(table, fetch->statics, &fetch->static_count, i);
             break;
-        case BASE_COLUMN_REGULAR:
+        case MODEL_COLUMN_REGULAR:
             insert_by_id(table, fetch->regulars, &fetch->regular_count, i);
             break;
         }
@@ -78,7 +78,7 @@ void cqli_fetch_finish(struct cqli_fetch *fetch)
 int cqli_row_init(struct cqli_row *row, const struct cqli_fetch *fetch, struct base_arena *arena,
                   struct base_arena *row_arena, int64_t now_s)
 {
-    const struct base_table *table = fetch->table;
+    const struct model_table *table = fetch->table;
     *row = (struct cqli_row){.fetch = fetch, .arena = row_arena, .now_s = now_s};
     row->slots = base_arena_alloc(arena, table->column_count * sizeof *row->slots);
     row->pk_values = base_arena_alloc(arena, table->partition_key_count * sizeof *row->pk_values);
@@ -86,8 +86,8 @@ int cqli_row_init(struct cqli_row *row, const struct cqli_fetch *fetch, struct b
         return BASE_E_NOMEM;
     for (size_t i = 0; i < table->column_count; i++)
         row->slots[i] = (struct cqli_row_slot){.value = {.state = CQL_VALUE_NULL}};
-    base_buf_init_in_arena(&row->pkey, arena, BASE_PKEY_LEN_MAX);
-    base_buf_init_in_arena(&row->pk, arena, BASE_KEY_LEN_MAX);
+    base_buf_init_in_arena(&row->pkey, arena, MODEL_PKEY_LEN_MAX);
+    base_buf_init_in_arena(&row->pk, arena, MODEL_KEY_LEN_MAX);
     base_buf_init_in_arena(&row->scratch, arena, SCRATCH_LEN_MAX);
     return BASE_OK;
 }
@@ -95,15 +95,15 @@ int cqli_row_init(struct cqli_row *row, const struct cqli_fetch *fetch, struct b
 /* Decodes the partition key into its slots, unless the previous row had the same key. */
 static int load_partition_key(struct cqli_row *row, struct base_err *err)
 {
-    const struct base_table *table = row->fetch->table;
+    const struct model_table *table = row->fetch->table;
     if (base_slice_equal(row->live.pkey, base_buf_view(&row->pkey)))
         return BASE_OK;
     base_buf_reset(&row->pkey);
     base_buf_reset(&row->pk);
-    int rc = base_pkey_decode(row->live.pkey, &row->pk, err);
+    int rc = model_pkey_decode(row->live.pkey, &row->pk, err);
     if (rc == BASE_OK)
-        rc =
-            base_pk_split(base_buf_view(&row->pk), row->pk_values, table->partition_key_count, err);
+        rc = model_pk_split(base_buf_view(&row->pk), row->pk_values, table->partition_key_count,
+                            err);
     if (rc == BASE_OK)
         rc = base_buf_put_slice(&row->pkey, row->live.pkey);
     for (size_t i = 0; rc == BASE_OK && i < table->partition_key_count; i++)
@@ -143,10 +143,10 @@ static int load_original_clustering(struct cqli_row *row, struct base_slice orig
 static int load_clustering(struct cqli_row *row, struct base_err *err)
 {
     const struct cqli_fetch *fetch = row->fetch;
-    const struct base_table *table = fetch->table;
+    const struct model_table *table = fetch->table;
     struct base_reader in = base_reader(row->live.ckey);
     for (size_t i = 0; i < fetch->clustering_count; i++) {
-        const struct base_column *column = &table->columns[table->partition_key_count + i];
+        const struct model_column *column = &table->columns[table->partition_key_count + i];
         struct cqli_row_slot *slot = &row->slots[table->partition_key_count + i];
         size_t at = row->scratch.len;
         uint8_t position;
@@ -155,8 +155,8 @@ static int load_clustering(struct cqli_row *row, struct base_err *err)
             set_slot_null(slot);
             continue;
         }
-        int rc = base_ckey_get(column->type, column->descending, &in, &row->scratch, &empty,
-                               &position, err);
+        int rc = model_ckey_get(column->type, column->descending, &in, &row->scratch, &empty,
+                                &position, err);
         if (rc != BASE_OK)
             return rc;
         if (position)
@@ -169,16 +169,17 @@ static int load_clustering(struct cqli_row *row, struct base_err *err)
 }
 
 /* Stores a single cell's value in `slot`. A counter is converted to its 8-byte total. */
-static int load_cell(struct cqli_row *row, struct cqli_row_slot *slot, const struct base_cell *cell)
+static int load_cell(struct cqli_row *row, struct cqli_row_slot *slot,
+                     const struct model_cell *cell)
 {
     size_t at = row->scratch.len;
     int64_t total;
     slot->at = 0;
     slot->value = (struct cql_value){CQL_VALUE_SET, cell->value};
-    if (BASE_LIKELY(!(cell->flags & BASE_CELL_COUNTER)))
+    if (BASE_LIKELY(!(cell->flags & MODEL_CELL_COUNTER)))
         return BASE_OK;
     int rc = base_buf_reserve(&row->scratch, 8);
-    if (rc != BASE_OK || !base_counter_total(cell->value, &total))
+    if (rc != BASE_OK || !model_counter_total(cell->value, &total))
         return rc != BASE_OK ? rc : BASE_E_CORRUPT;
     base_put_be64(row->scratch.data + at, (uint64_t)total);
     row->scratch.len += 8;
@@ -188,20 +189,20 @@ static int load_cell(struct cqli_row *row, struct cqli_row_slot *slot, const str
 
 /* Assembles the cells of a multi-cell column, starting at *cell, into one value. Leaves *cell at
  * the first cell of the next column. */
-static int load_multicell_column(struct cqli_row *row, const struct base_column *column,
-                                 struct base_cells *it, struct base_cell *cell, int *more,
+static int load_multicell_column(struct cqli_row *row, const struct model_column *column,
+                                 struct model_cells *it, struct model_cell *cell, int *more,
                                  struct base_err *err)
 {
     struct cqli_row_slot *slot = &row->slots[column - row->fetch->table->columns];
-    struct base_cell_assembler im;
+    struct model_cell_assembler im;
     bool is_null;
-    int rc = base_cell_assembler_begin(&im, column->type, &row->scratch, err);
+    int rc = model_cell_assembler_begin(&im, column->type, &row->scratch, err);
     while (rc == BASE_OK && *more > 0 && cell->column == column->id) {
-        rc = base_cell_assembler_add(&im, cell, err);
-        *more = base_cells_next(it, cell);
+        rc = model_cell_assembler_add(&im, cell, err);
+        *more = model_cells_next(it, cell);
     }
     if (rc == BASE_OK)
-        rc = base_cell_assembler_end(&im, &is_null, err);
+        rc = model_cell_assembler_end(&im, &is_null, err);
     if (rc != BASE_OK)
         return rc;
     if (!is_null)
@@ -209,30 +210,30 @@ static int load_multicell_column(struct cqli_row *row, const struct base_column 
     return BASE_OK;
 }
 
-static bool is_dead(const struct base_cell *cell)
+static bool is_dead(const struct model_cell *cell)
 {
-    return cell->flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION);
+    return cell->flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION);
 }
 
 /* Loads the wanted columns from a row's cells. Both are in ascending order of column id. */
-static int load_columns(struct cqli_row *row, struct base_cells it, const uint32_t *columns,
+static int load_columns(struct cqli_row *row, struct model_cells it, const uint32_t *columns,
                         size_t count, struct base_err *err)
 {
-    const struct base_table *table = row->fetch->table;
-    struct base_cell cell;
-    int rc = BASE_OK, more = base_cells_next(&it, &cell);
+    const struct model_table *table = row->fetch->table;
+    struct model_cell cell;
+    int rc = BASE_OK, more = model_cells_next(&it, &cell);
     for (size_t i = 0; rc == BASE_OK && more > 0 && i < count;) {
-        const struct base_column *column = &table->columns[columns[i]];
+        const struct model_column *column = &table->columns[columns[i]];
         if (cell.column < column->id) {
-            more = base_cells_next(&it, &cell);
+            more = model_cells_next(&it, &cell);
         } else if (cell.column > column->id) {
             i++;
-        } else if (base_type_is_multicell(column->type)) {
+        } else if (model_type_is_multicell(column->type)) {
             rc = load_multicell_column(row, column, &it, &cell, &more, err);
         } else {
             if (!is_dead(&cell))
                 rc = load_cell(row, &row->slots[columns[i]], &cell);
-            more = base_cells_next(&it, &cell);
+            more = model_cells_next(&it, &cell);
         }
     }
     return rc == BASE_OK && more < 0 ? BASE_E_CORRUPT : rc;
@@ -243,18 +244,18 @@ static int load_columns(struct cqli_row *row, struct base_cells it, const uint32
 static int load_row(struct cqli_row *row, struct base_slice encoded, const uint32_t *columns,
                     size_t count, bool clustered, struct base_err *err)
 {
-    struct base_row head;
+    struct model_row head;
     for (size_t i = 0; i < count; i++)
         set_slot_null(&row->slots[columns[i]]);
     bool keys = clustered && row->fetch->clustering_count;
     if (encoded.len == 0)
         return keys ? load_clustering(row, err) : BASE_OK;
-    if (!base_row_decode(encoded, &head))
+    if (!model_row_decode(encoded, &head))
         return BASE_E_CORRUPT;
     int rc = !keys                ? BASE_OK
              : head.originals.len ? load_original_clustering(row, head.originals)
                                   : load_clustering(row, err);
-    return rc == BASE_OK && count ? load_columns(row, base_cells_begin(&head), columns, count, err)
+    return rc == BASE_OK && count ? load_columns(row, model_cells_begin(&head), columns, count, err)
                                   : rc;
 }
 
@@ -270,7 +271,7 @@ static void resolve_scratch_offsets(struct cqli_row *row, const uint32_t *column
     }
 }
 
-int cqli_row_load(struct cqli_row *row, const struct base_live_row *live, struct base_err *err)
+int cqli_row_load(struct cqli_row *row, const struct model_live_row *live, struct base_err *err)
 {
     const struct cqli_fetch *fetch = row->fetch;
     row->live = *live;
@@ -291,7 +292,7 @@ int cqli_row_load(struct cqli_row *row, const struct base_live_row *live, struct
 
 /* Accessors. */
 
-int cqli_row_value(struct cqli_row *row, const struct base_column *column, struct cql_value *out,
+int cqli_row_value(struct cqli_row *row, const struct model_column *column, struct cql_value *out,
                    struct base_err *err)
 {
     (void)err;
@@ -306,34 +307,34 @@ int cqli_row_value(struct cqli_row *row, const struct base_column *column, struc
 
 /* An iterator over the live cells of one column. */
 struct cell_iterator {
-    struct base_cells it;
+    struct model_cells it;
     uint32_t column;
     bool any;
 };
 
-static int cell_iterator_begin(const struct cqli_row *row, const struct base_column *column,
+static int cell_iterator_begin(const struct cqli_row *row, const struct model_column *column,
                                struct cell_iterator *iter, struct base_err *err)
 {
-    struct base_row head;
+    struct model_row head;
     struct base_slice encoded =
-        column->kind == BASE_COLUMN_STATIC ? row->live.static_row : row->live.row;
+        column->kind == MODEL_COLUMN_STATIC ? row->live.static_row : row->live.row;
     *iter = (struct cell_iterator){.column = column->id};
     if (encoded.len == 0)
         return BASE_OK;
-    if (!base_row_decode(encoded, &head))
+    if (!model_row_decode(encoded, &head))
         return base_err_set(err, BASE_E_CORRUPT, "corrupt row in table %.*s",
                             BASE_SLICE_ARG(row->fetch->table->name));
-    iter->it = base_cells_begin(&head);
+    iter->it = model_cells_begin(&head);
     iter->any = true;
     return BASE_OK;
 }
 
 /* Reads the column's next live cell. Returns 1 for a cell, 0 at the end and -1 if the row is
  * corrupt. */
-static int cell_iterator_next(struct cell_iterator *iter, struct base_cell *cell)
+static int cell_iterator_next(struct cell_iterator *iter, struct model_cell *cell)
 {
     int more = 0;
-    while (iter->any && (more = base_cells_next(&iter->it, cell)) > 0 &&
+    while (iter->any && (more = model_cells_next(&iter->it, cell)) > 0 &&
            cell->column <= iter->column) {
         if (cell->column == iter->column && !is_dead(cell))
             return 1;
@@ -356,7 +357,7 @@ static int put_be32(struct base_buf *out, int32_t v)
     return base_buf_put(out, bytes, sizeof bytes);
 }
 
-static int32_t remaining_ttl(const struct cqli_row *row, const struct base_cell *cell)
+static int32_t remaining_ttl(const struct cqli_row *row, const struct model_cell *cell)
 {
     int64_t left = cell->local_s - row->now_s;
     return left > INT32_MAX ? INT32_MAX : left < 0 ? 0 : (int32_t)left;
@@ -364,10 +365,10 @@ static int32_t remaining_ttl(const struct cqli_row *row, const struct base_cell 
 
 /* Appends a cell's write time or remaining TTL, as a list element if `element` is set and as a bare
  * value otherwise. */
-static int put_writetime_or_ttl(const struct cqli_row *row, const struct base_cell *cell, bool ttl,
+static int put_writetime_or_ttl(const struct cqli_row *row, const struct model_cell *cell, bool ttl,
                                 bool element, struct base_buf *out)
 {
-    if (ttl && !(cell->flags & BASE_CELL_EXPIRING))
+    if (ttl && !(cell->flags & MODEL_CELL_EXPIRING))
         return element ? put_be32(out, -1) : BASE_OK;
     int rc = element ? put_be32(out, ttl ? 4 : 8) : BASE_OK;
     if (rc != BASE_OK)
@@ -376,16 +377,16 @@ static int put_writetime_or_ttl(const struct cqli_row *row, const struct base_ce
 }
 
 /* Computes writetime or ttl: one value for a single-cell column, a list for a multi-cell one. */
-static int get_cell_times(struct cqli_row *row, const struct base_column *column, bool ttl,
+static int get_cell_times(struct cqli_row *row, const struct model_column *column, bool ttl,
                           struct cql_value *out, struct base_err *err)
 {
     struct cell_iterator iter;
-    struct base_cell cell;
+    struct model_cell cell;
     struct base_buf buf;
     int more = 0;
     uint32_t count = 0;
-    bool list = base_type_is_multicell(column->type),
-         fields = list && column->type->kind == BASE_TYPE_UDT;
+    bool list = model_type_is_multicell(column->type),
+         fields = list && column->type->kind == MODEL_TYPE_UDT;
     *out = (struct cql_value){.state = CQL_VALUE_NULL};
     if (!row)
         return BASE_OK;
@@ -396,7 +397,7 @@ static int get_cell_times(struct cqli_row *row, const struct base_column *column
     for (; rc == BASE_OK && (more = cell_iterator_next(&iter, &cell)) > 0; count++) {
         uint16_t field = 0;
         if (fields &&
-            (!base_path_get_field(cell.path, &field) || field >= column->type->param_count))
+            (!model_path_get_field(cell.path, &field) || field >= column->type->param_count))
             rc = BASE_E_CORRUPT;
         for (; rc == BASE_OK && count < field; count++) /* null fields also have an entry */
             rc = put_be32(&buf, -1);
@@ -420,11 +421,11 @@ static int get_cell_times(struct cqli_row *row, const struct base_column *column
 
 /* Computes maxwritetime, the greatest timestamp of the column's live cells, or null if it has
  * none. */
-static int get_max_writetime(struct cqli_row *row, const struct base_column *column,
+static int get_max_writetime(struct cqli_row *row, const struct model_column *column,
                              struct cql_value *out, struct base_err *err)
 {
     struct cell_iterator iter;
-    struct base_cell cell;
+    struct model_cell cell;
     int64_t greatest = INT64_MIN;
     bool any = false;
     int more = 0;
@@ -448,14 +449,14 @@ static int get_max_writetime(struct cqli_row *row, const struct base_column *col
     return BASE_OK;
 }
 
-int cqli_row_writetime(struct cqli_row *row, const struct base_column *column, bool max,
+int cqli_row_writetime(struct cqli_row *row, const struct model_column *column, bool max,
                        struct cql_value *out, struct base_err *err)
 {
     return max ? get_max_writetime(row, column, out, err)
                : get_cell_times(row, column, false, out, err);
 }
 
-int cqli_row_ttl(struct cqli_row *row, const struct base_column *column, struct cql_value *out,
+int cqli_row_ttl(struct cqli_row *row, const struct model_column *column, struct cql_value *out,
                  struct base_err *err)
 {
     return get_cell_times(row, column, true, out, err);

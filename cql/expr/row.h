@@ -6,13 +6,13 @@
 
 /* The set of columns that a statement reads. Immutable after preparation. */
 struct cqli_fetch {
-    const struct base_table *table;
+    const struct model_table *table;
     bool *wanted;                 /* indexed like table->columns */
     uint32_t *statics, *regulars; /* column indexes, in ascending order of column id */
     size_t static_count, regular_count;
     size_t clustering_count; /* leading clustering columns to decode, through the last wanted one */
     bool partition_key;
-    uint32_t *ids; /* static and regular column ids in ascending order, for base_read */
+    uint32_t *ids; /* static and regular column ids in ascending order, for model_read */
     size_t id_count;
 };
 
@@ -25,7 +25,7 @@ struct cqli_row {
     /* Holds the results of writetime and ttl. The caller resets it between rows. */
     struct base_arena *arena;
     int64_t now_s;
-    struct base_live_row live;
+    struct model_live_row live;
     struct cqli_row_slot *slots; /* indexed like table->columns */
     struct base_slice *pk_values;
     struct base_buf pkey, pk, scratch; /* `pkey` is the partition key currently in the slots */

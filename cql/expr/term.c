@@ -4,12 +4,12 @@
  * Such a term is prepared once per scope (cqli_term_prepare_typed()) and then checked against its
  * receiver, which is the column or argument that takes the value. All other terms take their type
  * from the receiver (collection.c). The error messages are Cassandra's. */
-#include "model/schema/schema.h"
 #include "cql/core/context.h"
 #include "cql/core/message.h"
 #include "cql/expr/expr.h"
 #include "cql/expr/tree.h"
 #include "cql/parse/parse.h"
+#include "model/schema/schema.h"
 
 #include <stdio.h>
 
@@ -58,7 +58,7 @@ static int prepare_let_reference(struct cqli_scope *scope, const struct cql_term
                                  const struct cqli_expr **out)
 {
     struct cqli_prepare *p = scope->p;
-    const struct base_type *type = NULL;
+    const struct model_type *type = NULL;
     uint32_t number = 0;
     int rc = p->names->find(p->names, p, term, &number, &type);
     if (rc != BASE_OK)
@@ -79,7 +79,7 @@ static int prepare_column(struct cqli_scope *scope, const struct cql_term *term,
     if (!scope->selection || !p->table)
         return base_err_set(p->err, BASE_E_SYNTAX, /* a syntax error in Cassandra too */
                             "expected a value, got column name '%.*s'", BASE_SLICE_ARG(term->text));
-    const struct base_column *column = base_table_column(p->table, term->text);
+    const struct model_column *column = model_table_column(p->table, term->text);
     if (!column)
         return cqli_undefined_column_error(p->err, p->table, term->text);
     struct cqli_expr *expr = cqli_expr_new(p, CQLI_EXPR_COLUMN, column->type, 0);
@@ -100,7 +100,7 @@ static int prepare_field(struct cqli_scope *scope, const struct cql_term *term,
     int rc = cqli_term_prepare(scope, term->items, NULL, &container);
     if (rc != BASE_OK)
         return rc;
-    if (container->type->kind != BASE_TYPE_UDT)
+    if (container->type->kind != MODEL_TYPE_UDT)
         return base_err_set(
             p->err, BASE_E_INVALID, "Invalid field selection: %s of type %s is not a user type",
             cqli_format_term(term->items, text), cqli_format_type(container->type, type));
@@ -148,27 +148,27 @@ static int prepare_element_or_slice(struct cqli_scope *scope, const struct cql_t
     int rc = cqli_term_prepare(scope, term->items, NULL, &container);
     if (rc != BASE_OK)
         return rc;
-    const struct base_type *type = container->type;
-    if (!base_type_is_collection(type))
+    const struct model_type *type = container->type;
+    if (!model_type_is_collection(type))
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid %s selection: %s is of type %s is not a collection",
                             slice ? "slice" : "element", cqli_format_term(term->items, text),
                             cqli_format_type(type, type_text));
-    const bool list = type->kind == BASE_TYPE_LIST;
+    const bool list = type->kind == MODEL_TYPE_LIST;
     if (list && (slice || !p->names)) /* a[0] is allowed on a row read by a transaction */
         return base_err_set(p->err, BASE_E_INVALID,
                             "%s selection is only allowed on sets and maps, but %s is a list",
                             slice ? "Slice" : "Element", cqli_format_term(term->items, text));
-    const struct base_type *result =
-        slice ? base_type_freeze(p->arena, type) : type->params[type->kind == BASE_TYPE_MAP];
+    const struct model_type *result =
+        slice ? model_type_freeze(p->arena, type) : type->params[type->kind == MODEL_TYPE_MAP];
     struct cqli_expr *expr = result ? cqli_expr_new(p, slice ? CQLI_EXPR_SLICE : CQLI_EXPR_ELEMENT,
                                                     result, slice ? 3 : 2)
                                     : NULL;
     if (!expr)
         return cqli_prepare_no_memory(p);
     expr->items[0] = container;
-    struct cqli_receiver key = {.type = list ? base_type_scalar(BASE_TYPE_INT) : type->params[0]};
-    rc = cqli_make_element_name(p, type->kind == BASE_TYPE_MAP ? "key" : "value",
+    struct cqli_receiver key = {.type = list ? model_type_scalar(MODEL_TYPE_INT) : type->params[0]};
+    rc = cqli_make_element_name(p, type->kind == MODEL_TYPE_MAP ? "key" : "value",
                                 base_slice_str(cqli_format_term(term->items, text)), &key.name);
     if (rc == BASE_OK && (!slice || !is_bound_omitted(from)))
         rc = cqli_term_prepare(scope, from, &key, &expr->items[1]);
@@ -179,27 +179,27 @@ static int prepare_element_or_slice(struct cqli_scope *scope, const struct cql_t
 
 /* Type hints. */
 
-static const struct base_type *resolve_user_type(void *ctx, struct base_slice keyspace,
-                                                 struct base_slice name)
+static const struct model_type *resolve_user_type(void *ctx, struct base_slice keyspace,
+                                                  struct base_slice name)
 {
     const struct cqli_prepare *p = ctx;
     if (!keyspace.len)
         keyspace = p->table ? p->table->keyspace : p->context->keyspace;
-    const struct base_user_type *found =
-        p->context->schema ? base_schema_type(p->context->schema, keyspace, name) : NULL;
+    const struct model_user_type *found =
+        p->context->schema ? model_schema_type(p->context->schema, keyspace, name) : NULL;
     return found ? found->type : NULL;
 }
 
 int cqli_parse_type_name(struct cqli_scope *scope, struct base_slice text,
-                         const struct base_type **out)
+                         const struct model_type **out)
 {
-    const struct base_type_resolver resolver = {resolve_user_type, scope->p};
-    int rc = base_type_parse(scope->p->arena, text, &resolver, out, scope->p->err);
+    const struct model_type_resolver resolver = {resolve_user_type, scope->p};
+    int rc = model_type_parse(scope->p->arena, text, &resolver, out, scope->p->err);
     if (rc != BASE_OK)
         return rc == BASE_E_NOTFOUND
                    ? base_err_wrap(scope->p->err, BASE_E_INVALID, "type %.*s", BASE_SLICE_ARG(text))
                    : rc;
-    if (!(*out = base_type_freeze(scope->p->arena, *out))) /* values are always frozen */
+    if (!(*out = model_type_freeze(scope->p->arena, *out))) /* values are always frozen */
         return cqli_prepare_no_memory(scope->p);
     return BASE_OK;
 }

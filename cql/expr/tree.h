@@ -9,8 +9,8 @@
 #ifndef CQL_EXPR_TREE_H
 #define CQL_EXPR_TREE_H
 
-#include "model/type/type.h"
 #include "cql/core/execution.h"
+#include "model/type/type.h"
 
 struct cqli_eval;
 struct cqli_expr;
@@ -35,9 +35,9 @@ struct cqli_function {
     const char *name; /* such as "to_date"; messages prefix it with "system." */
     unsigned flags;
     cqli_function_run_fn *run; /* NULL for aggregates */
-    enum base_type_kind result;
+    enum model_type_kind result;
     uint32_t arg_count;
-    enum base_type_kind args[CQLI_FUNCTION_ARGS_MAX];
+    enum model_type_kind args[CQLI_FUNCTION_ARGS_MAX];
     int op; /* selects the operation when several functions share `run` */
 };
 
@@ -58,7 +58,7 @@ enum cqli_expr_kind {
 struct cqli_function;
 struct cqli_expr {
     enum cqli_expr_kind kind;
-    const struct base_type *type;
+    const struct model_type *type;
     bool is_constant;   /* `kind` is CQLI_EXPR_CONSTANT */
     bool has_aggregate; /* the node is or contains an aggregate */
     /* The subtree has no column, bind marker or aggregate. If it is also pure, it is folded into a
@@ -67,8 +67,8 @@ struct cqli_expr {
     bool pure; /* deterministic for a given row and bound values: no now() or uuid() */
     struct cql_value value;
     uint32_t number;
-    const struct base_column *column;
-    const struct base_table *table; /* for token() */
+    const struct model_column *column;
+    const struct model_table *table; /* for token() */
     const struct cqli_function *function;
     const struct cqli_expr **items;
     uint32_t item_count;
@@ -78,7 +78,7 @@ struct cqli_expr {
  * and for anonymous bind markers. */
 struct cqli_receiver {
     struct base_slice name;
-    const struct base_type *type;
+    const struct model_type *type;
 };
 /* An entry of a scope's cache of prepared terms. Each tree has one scope, so a call is prepared
  * only once however often its type is needed. */
@@ -99,24 +99,24 @@ struct cqli_scope {
 enum cqli_match { CQLI_MATCH_NONE, CQLI_MATCH_WEAK, CQLI_MATCH_EXACT }; /* from worst to best */
 
 /* Returns true if the types are equal apart from `frozen`, which does not affect values. */
-bool cqli_type_same(const struct base_type *a, const struct base_type *b);
+bool cqli_type_same(const struct model_type *a, const struct model_type *b);
 /* Returns how well a value of type `from` can be used as type `to` without converting its bytes. */
-enum cqli_match cqli_type_match(const struct base_type *to, const struct base_type *from);
+enum cqli_match cqli_type_match(const struct model_type *to, const struct model_type *from);
 /* Returns a frozen type of the given kind with frozen parameters, allocated in the arena, or NULL
  * if allocation fails. */
-const struct base_type *cqli_make_collection_type(struct base_arena *arena,
-                                                  enum base_type_kind kind,
-                                                  const struct base_type *const *params,
-                                                  uint32_t param_count);
+const struct model_type *cqli_make_collection_type(struct base_arena *arena,
+                                                   enum model_type_kind kind,
+                                                   const struct model_type *const *params,
+                                                   uint32_t param_count);
 
 bool cqli_term_is_literal(
     const struct cql_term *term); /* true for scalar literals (STRING to BLOB) */
 /* Returns the type of a literal when no receiver determines it, or NULL if `term` is not a scalar
  * literal. */
-const struct base_type *cqli_literal_preferred_type(const struct cql_term *term);
+const struct model_type *cqli_literal_preferred_type(const struct cql_term *term);
 /* Returns EXACT if `type` is the literal's preferred type, WEAK if the type accepts this kind of
  * literal, and NOT otherwise. */
-enum cqli_match cqli_literal_match(const struct cql_term *term, const struct base_type *type);
+enum cqli_match cqli_literal_match(const struct cql_term *term, const struct model_type *type);
 /* Converts a literal to a value of the receiver's type, allocated in the arena. Returns INVALID if
  * the type does not accept it, or SYNTAX if a floating-point literal for a non-decimal receiver
  * overflows a double. */
@@ -128,7 +128,7 @@ BASE_MUST int cqli_literal_prepare(struct cqli_prepare *p, const struct cql_term
 /* Allocates a zeroed node with `item_count` item slots in the arena. Returns NULL if allocation
  * fails. */
 struct cqli_expr *cqli_expr_new(struct cqli_prepare *p, enum cqli_expr_kind kind,
-                                const struct base_type *type, uint32_t item_count);
+                                const struct model_type *type, uint32_t item_count);
 /* Completes a node by deriving its flags from its items. A pure expression of constants is
  * evaluated now, and *out is set to the resulting constant instead of `expr`. */
 BASE_MUST int cqli_expr_finish(struct cqli_prepare *p, struct cqli_expr *expr,
@@ -137,17 +137,17 @@ BASE_MUST int cqli_expr_finish(struct cqli_prepare *p, struct cqli_expr *expr,
 /* Sets *out to the type that a term has regardless of its receiver, or to NULL if the type depends
  * on the receiver (literals, bind markers). May prepare calls as a side effect. */
 BASE_MUST int cqli_term_type(struct cqli_scope *scope, const struct cql_term *term,
-                             const struct base_type **out);
+                             const struct model_type **out);
 /* Like cqli_term_type(), but literals and collections of literals take their preferred type. Sets
  * *out to NULL if no type can be inferred. */
 BASE_MUST int cqli_term_infer_type(struct cqli_scope *scope, const struct cql_term *term,
-                                   const struct base_type **out);
+                                   const struct model_type **out);
 /* Sets *out to how well `term` matches `type`. */
 BASE_MUST int cqli_term_match(struct cqli_scope *scope, const struct cql_term *term,
-                              const struct base_type *type, enum cqli_match *out);
+                              const struct model_type *type, enum cqli_match *out);
 /* Returns true if `term` consists only of numeric literals and arithmetic, and the numeric `type`
  * accepts each of those literals. */
-bool cqli_term_is_assignable_number(const struct cql_term *term, const struct base_type *type);
+bool cqli_term_is_assignable_number(const struct cql_term *term, const struct model_type *type);
 /* Returns true for a literal plus or minus a duration, such as '2020-01-02' - 1d. Such a term has
  * no intrinsic type: it is a timestamp or a date, depending on its receiver. */
 bool cqli_term_is_temporal(const struct cql_term *term);
@@ -166,7 +166,7 @@ BASE_MUST int cqli_term_prepare_typed(struct cqli_scope *scope, const struct cql
 /* Parses a type name into a frozen type. Unqualified user types are looked up in the statement's
  * keyspace. */
 BASE_MUST int cqli_parse_type_name(struct cqli_scope *scope, struct base_slice text,
-                                   const struct base_type **out);
+                                   const struct model_type **out);
 
 /* Appends `term` as CQL text. If `column` is not NULL, uses the spelling of result column names, in
  * which functions are qualified by their keyspace. */
@@ -181,7 +181,7 @@ const char *cqli_format_term(const struct cql_term *term, char text[CQLI_TERM_TE
 /* Records an allocation failure in eval->err and returns NOMEM. */
 int cqli_eval_no_memory(struct cqli_eval *eval);
 /* Reports that a value's bytes are not valid for `type`. Returns CORRUPT. */
-int cqli_eval_corrupt(struct cqli_eval *eval, const struct base_type *type);
+int cqli_eval_corrupt(struct cqli_eval *eval, const struct model_type *type);
 /* Copies the contents of `buf` into eval->arena as *out and frees `buf`. `rc` is the status of
  * building the buffer. If it is an error, nothing is copied and it is returned, with LIMIT
  * converted to INVALID. */
@@ -192,8 +192,8 @@ BASE_MUST int cqli_eval_finish_buffer(struct cqli_eval *eval, struct base_buf *b
 /* Validates a bound value and normalizes it, which sorts its sets and maps. *out is either `bytes`
  * or a copy in the arena. Errors use Cassandra's messages, such as "Expected 4 or 0 byte int
  * (3)". */
-BASE_MUST int cqli_value_check_and_normalize(struct base_arena *arena, const struct base_type *type,
-                                             struct base_slice bytes, struct base_slice *out,
-                                             struct base_err *err);
+BASE_MUST int cqli_value_check_and_normalize(struct base_arena *arena,
+                                             const struct model_type *type, struct base_slice bytes,
+                                             struct base_slice *out, struct base_err *err);
 
 #endif

@@ -10,7 +10,7 @@
 
 /* Types. */
 
-bool cqli_type_same(const struct base_type *a, const struct base_type *b)
+bool cqli_type_same(const struct model_type *a, const struct model_type *b)
 {
     if (a == b)
         return true;
@@ -23,20 +23,20 @@ bool cqli_type_same(const struct base_type *a, const struct base_type *b)
     return true;
 }
 
-enum cqli_match cqli_type_match(const struct base_type *to, const struct base_type *from)
+enum cqli_match cqli_type_match(const struct model_type *to, const struct model_type *from)
 {
     if (cqli_type_same(to, from))
         return CQLI_MATCH_EXACT;
-    if (to->kind < BASE_TYPE_LIST)
-        return base_scalar_is_assignable(to, from) ? CQLI_MATCH_WEAK : CQLI_MATCH_NONE;
-    const bool fields = to->kind == BASE_TYPE_TUPLE;
-    if (to->kind != from->kind || to->kind == BASE_TYPE_UDT || to->dimension != from->dimension ||
+    if (to->kind < MODEL_TYPE_LIST)
+        return model_scalar_is_assignable(to, from) ? CQLI_MATCH_WEAK : CQLI_MATCH_NONE;
+    const bool fields = to->kind == MODEL_TYPE_TUPLE;
+    if (to->kind != from->kind || to->kind == MODEL_TYPE_UDT || to->dimension != from->dimension ||
         to->param_count < from->param_count || (!fields && to->param_count != from->param_count))
         return CQLI_MATCH_NONE;
     for (uint32_t i = 0; i < from->param_count; i++) {
         /* Set elements and map keys must sort identically. For example, a set<blob> does not accept
          * elements that were sorted as int. */
-        const bool ordered = to->kind == BASE_TYPE_SET || (to->kind == BASE_TYPE_MAP && i == 0);
+        const bool ordered = to->kind == MODEL_TYPE_SET || (to->kind == MODEL_TYPE_MAP && i == 0);
         if (ordered ? !cqli_type_same(to->params[i], from->params[i])
                     : !cqli_type_match(to->params[i], from->params[i]))
             return CQLI_MATCH_NONE;
@@ -44,19 +44,19 @@ enum cqli_match cqli_type_match(const struct base_type *to, const struct base_ty
     return CQLI_MATCH_WEAK;
 }
 
-const struct base_type *cqli_make_collection_type(struct base_arena *arena,
-                                                  enum base_type_kind kind,
-                                                  const struct base_type *const *params,
-                                                  uint32_t param_count)
+const struct model_type *cqli_make_collection_type(struct base_arena *arena,
+                                                   enum model_type_kind kind,
+                                                   const struct model_type *const *params,
+                                                   uint32_t param_count)
 {
-    struct base_type *type = base_arena_zalloc(arena, sizeof *type);
-    const struct base_type **copy = base_arena_alloc(arena, (param_count + 1) * sizeof *copy);
+    struct model_type *type = base_arena_zalloc(arena, sizeof *type);
+    const struct model_type **copy = base_arena_alloc(arena, (param_count + 1) * sizeof *copy);
     if (!type || !copy)
         return NULL;
     for (uint32_t i = 0; i < param_count; i++)
-        if (!(copy[i] = base_type_freeze(arena, params[i])))
+        if (!(copy[i] = model_type_freeze(arena, params[i])))
             return NULL;
-    *type = (struct base_type){
+    *type = (struct model_type){
         .kind = kind, .frozen = true, .param_count = param_count, .params = copy};
     return type;
 }
@@ -70,10 +70,10 @@ bool cqli_term_is_literal(const struct cql_term *term)
 
 /* Returns true if `text` parses as `kind`, whose values must fit in 16 bytes. Uses the caller's
  * buffer so that no allocation can fail. */
-static bool can_convert(enum base_type_kind kind, struct base_slice text, uint8_t bytes[16])
+static bool can_convert(enum model_type_kind kind, struct base_slice text, uint8_t bytes[16])
 {
     struct base_buf buf = {.data = bytes, .cap = 16, .len_max = 16};
-    return base_scalar_from_text(base_type_scalar(kind), text, &buf) == BASE_OK;
+    return model_scalar_from_text(model_type_scalar(kind), text, &buf) == BASE_OK;
 }
 
 /* A number's significant digits, without leading or trailing zeros, and its decimal exponent. */
@@ -121,7 +121,7 @@ static bool extract_digits(struct base_slice text, struct digits *out)
 static bool is_beyond_double(struct base_slice text)
 {
     uint8_t bytes[16];
-    return (text.data[text.len - 1] | 0x20) < 'a' && can_convert(BASE_TYPE_DOUBLE, text, bytes) &&
+    return (text.data[text.len - 1] | 0x20) < 'a' && can_convert(MODEL_TYPE_DOUBLE, text, bytes) &&
            (bytes[0] & 0x7f) == 0x7f && (bytes[1] & 0xf0) == 0xf0;
 }
 
@@ -134,12 +134,12 @@ static bool is_exact_double(struct base_slice text)
     struct base_buf printed = {
         .data = (uint8_t *)shortest, .cap = sizeof shortest, .len_max = sizeof shortest};
     struct digits a, b;
-    if (!can_convert(BASE_TYPE_DOUBLE, text, bytes))
+    if (!can_convert(MODEL_TYPE_DOUBLE, text, bytes))
         return false;
     if (text.len && (text.data[text.len - 1] | 0x20) >= 'a') /* NaN, Infinity */
         return true;
-    if (base_value_to_text(base_type_scalar(BASE_TYPE_DOUBLE), base_slice(bytes, 8), &printed,
-                           NULL) != BASE_OK ||
+    if (model_value_to_text(model_type_scalar(MODEL_TYPE_DOUBLE), base_slice(bytes, 8), &printed,
+                            NULL) != BASE_OK ||
         !extract_digits(text, &a) || !extract_digits(base_buf_view(&printed), &b))
         return false;
     return a.count == b.count && a.exponent == b.exponent && memcmp(a.text, b.text, a.count) == 0;
@@ -153,53 +153,54 @@ static bool is_ascii(struct base_slice text)
     return true;
 }
 
-static enum base_type_kind preferred_integer(struct base_slice text)
+static enum model_type_kind preferred_integer(struct base_slice text)
 {
     uint8_t bytes[16];
-    if (can_convert(BASE_TYPE_INT, text, bytes))
-        return BASE_TYPE_INT;
-    return can_convert(BASE_TYPE_BIGINT, text, bytes) ? BASE_TYPE_BIGINT : BASE_TYPE_VARINT;
+    if (can_convert(MODEL_TYPE_INT, text, bytes))
+        return MODEL_TYPE_INT;
+    return can_convert(MODEL_TYPE_BIGINT, text, bytes) ? MODEL_TYPE_BIGINT : MODEL_TYPE_VARINT;
 }
 
-const struct base_type *cqli_literal_preferred_type(const struct cql_term *term)
+const struct model_type *cqli_literal_preferred_type(const struct cql_term *term)
 {
     uint8_t bytes[16];
     switch (term->kind) {
     case CQL_TERM_STRING:
-        return base_type_scalar(is_ascii(term->text) ? BASE_TYPE_ASCII : BASE_TYPE_TEXT);
+        return model_type_scalar(is_ascii(term->text) ? MODEL_TYPE_ASCII : MODEL_TYPE_TEXT);
     case CQL_TERM_INTEGER:
-        return base_type_scalar(preferred_integer(term->text));
+        return model_type_scalar(preferred_integer(term->text));
     case CQL_TERM_FLOAT:
-        return base_type_scalar(is_exact_double(term->text) ? BASE_TYPE_DOUBLE : BASE_TYPE_DECIMAL);
+        return model_type_scalar(is_exact_double(term->text) ? MODEL_TYPE_DOUBLE
+                                                             : MODEL_TYPE_DECIMAL);
     case CQL_TERM_BOOLEAN:
-        return base_type_scalar(BASE_TYPE_BOOLEAN);
+        return model_type_scalar(MODEL_TYPE_BOOLEAN);
     case CQL_TERM_DURATION:
-        return base_type_scalar(BASE_TYPE_DURATION);
+        return model_type_scalar(MODEL_TYPE_DURATION);
     case CQL_TERM_UUID:
-        return base_type_scalar(can_convert(BASE_TYPE_TIMEUUID, term->text, bytes)
-                                    ? BASE_TYPE_TIMEUUID
-                                    : BASE_TYPE_UUID);
+        return model_type_scalar(can_convert(MODEL_TYPE_TIMEUUID, term->text, bytes)
+                                     ? MODEL_TYPE_TIMEUUID
+                                     : MODEL_TYPE_UUID);
     case CQL_TERM_BLOB:
-        return base_type_scalar(BASE_TYPE_BLOB);
+        return model_type_scalar(MODEL_TYPE_BLOB);
     default:
         return NULL;
     }
 }
 
 /* Returns true if `type` accepts literals of this kind, regardless of their text. */
-static bool literal_fits(const struct cql_term *term, const struct base_type *type)
+static bool literal_fits(const struct cql_term *term, const struct model_type *type)
 {
-    _Static_assert(BASE_LITERAL_STRING == 1 << CQL_TERM_STRING &&
-                       BASE_LITERAL_BLOB == 1 << CQL_TERM_BLOB,
+    _Static_assert(MODEL_LITERAL_STRING == 1 << CQL_TERM_STRING &&
+                       MODEL_LITERAL_BLOB == 1 << CQL_TERM_BLOB,
                    "CQL literal kinds must be in the same order as the BASE_LITERAL flags");
-    return base_type_traits[type->kind]->literals & 1u << term->kind;
+    return model_type_traits[type->kind]->literals & 1u << term->kind;
 }
 
-enum cqli_match cqli_literal_match(const struct cql_term *term, const struct base_type *type)
+enum cqli_match cqli_literal_match(const struct cql_term *term, const struct model_type *type)
 {
     if (!literal_fits(term, type))
         return CQLI_MATCH_NONE;
-    const struct base_type *preferred = cqli_literal_preferred_type(term);
+    const struct model_type *preferred = cqli_literal_preferred_type(term);
     return preferred && preferred->kind == type->kind ? CQLI_MATCH_EXACT : CQLI_MATCH_WEAK;
 }
 
@@ -212,11 +213,11 @@ static const char *kind_name(enum cql_term_kind kind)
 }
 
 /* Reports, with Cassandra's message, a literal that does not parse as its type. */
-static int invalid_literal_error(struct cqli_prepare *p, enum base_type_kind kind,
+static int invalid_literal_error(struct cqli_prepare *p, enum model_type_kind kind,
                                  struct base_slice text)
 {
-    const char *form = base_type_traits[kind]->parse_error_format;
-    if (kind == BASE_TYPE_BLOB && text.len > 2) /* skip the 0x */
+    const char *form = model_type_traits[kind]->parse_error_format;
+    if (kind == MODEL_TYPE_BLOB && text.len > 2) /* skip the 0x */
         text = base_slice(text.data + 2, text.len - 2);
     int len = text.len > 200 ? 200 : (int)text.len;
 #pragma GCC diagnostic push
@@ -229,10 +230,10 @@ static int invalid_literal_error(struct cqli_prepare *p, enum base_type_kind kin
 int cqli_literal_prepare(struct cqli_prepare *p, const struct cql_term *term,
                          const struct cqli_receiver *receiver, struct cql_value *out)
 {
-    const enum base_type_kind kind = receiver->type->kind;
+    const enum model_type_kind kind = receiver->type->kind;
     char type[CQLI_TYPE_TEXT_SIZE];
     *out = (struct cql_value){0};
-    if (term->kind == CQL_TERM_FLOAT && kind != BASE_TYPE_DECIMAL && is_beyond_double(term->text))
+    if (term->kind == CQL_TERM_FLOAT && kind != MODEL_TYPE_DECIMAL && is_beyond_double(term->text))
         /* as in Cassandra, which also rejects it for decimals */
         return base_err_set(p->err, BASE_E_SYNTAX, "the number %.*s is too large",
                             term->text.len > 200 ? 200 : (int)term->text.len,
@@ -245,7 +246,7 @@ int cqli_literal_prepare(struct cqli_prepare *p, const struct cql_term *term,
                             cqli_format_type(receiver->type, type));
     struct base_buf buf;
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
-    int rc = base_scalar_from_text(receiver->type, term->text, &buf);
+    int rc = model_scalar_from_text(receiver->type, term->text, &buf);
     if (rc == BASE_OK)
         rc = base_arena_copy(p->arena, base_buf_view(&buf), &out->bytes);
     base_buf_fini(&buf);

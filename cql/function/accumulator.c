@@ -7,26 +7,26 @@
 #include "cql/function/aggregate.h"
 
 #include "base/arena.h"
-#include "model/type/arith.h"
 #include "cql/expr/eval.h"
 #include "cql/function/function.h"
+#include "model/type/arith.h"
 
 #include <math.h>
 
-static bool is_float(const struct base_type *type)
+static bool is_float(const struct model_type *type)
 {
-    return type->kind == BASE_TYPE_FLOAT || type->kind == BASE_TYPE_DOUBLE;
+    return type->kind == MODEL_TYPE_FLOAT || type->kind == MODEL_TYPE_DOUBLE;
 }
 
-static bool is_arbitrary_precision(const struct base_type *type)
+static bool is_arbitrary_precision(const struct model_type *type)
 {
-    return type->kind == BASE_TYPE_VARINT || type->kind == BASE_TYPE_DECIMAL;
+    return type->kind == MODEL_TYPE_VARINT || type->kind == MODEL_TYPE_DECIMAL;
 }
 
 void cqli_accumulator_init(struct cqli_accumulator *a, struct base_arena *arena,
-                           enum cqli_aggregate op, const struct base_type *type)
+                           enum cqli_aggregate op, const struct model_type *type)
 {
-    BASE_ASSERT(op < CQLI_SUM || base_type_is_number(type));
+    BASE_ASSERT(op < CQLI_SUM || model_type_is_number(type));
     *a = (struct cqli_accumulator){.arena = arena, .op = op, .type = type};
 }
 
@@ -61,14 +61,14 @@ static int add_arbitrary_precision(struct cqli_accumulator *a, struct base_slice
                                    struct base_err *err)
 {
     struct base_buf sum;
-    if (!a->has_value && a->type->kind == BASE_TYPE_VARINT)
+    if (!a->has_value && a->type->kind == MODEL_TYPE_VARINT)
         return retain_value(a, value, err);
     if (!a->has_value) /* start from 0 so the exponent is never positive: 1E+3 becomes 1000 */
         a->value = base_slice(zero, sizeof zero);
     base_buf_init(&sum, CQLI_VALUE_LEN_MAX);
-    int rc = a->type->kind == BASE_TYPE_VARINT
-                 ? base_varint_arith(BASE_ADD, a->value, value, &sum)
-                 : base_decimal_arith(BASE_ADD, a->value, value, &sum);
+    int rc = a->type->kind == MODEL_TYPE_VARINT
+                 ? model_varint_arith(MODEL_ADD, a->value, value, &sum)
+                 : model_decimal_arith(MODEL_ADD, a->value, value, &sum);
     if (rc == BASE_OK)
         rc = retain_value(a, base_buf_view(&sum), err);
     else if (rc == BASE_E_LIMIT)
@@ -109,7 +109,7 @@ int cqli_accumulator_add(struct cqli_accumulator *a, struct base_slice value, st
     case CQLI_MIN:
     case CQLI_MAX:
         if (a->has_value) {
-            int c = base_value_compare(a->type, value, a->value);
+            int c = model_value_compare(a->type, value, a->value);
             if (a->op == CQLI_MIN ? c >= 0 : c <= 0)
                 return BASE_OK;
         }
@@ -130,18 +130,18 @@ int cqli_accumulator_add(struct cqli_accumulator *a, struct base_slice value, st
 /* Appends the sum or average of varints or decimals. */
 static int put_arbitrary_precision(const struct cqli_accumulator *a, struct base_buf *out)
 {
-    const bool varint = a->type->kind == BASE_TYPE_VARINT;
+    const bool varint = a->type->kind == MODEL_TYPE_VARINT;
     if (!a->has_value)
         return base_buf_put(out, zero, varint ? 1 : sizeof zero);
     if (a->op == CQLI_SUM)
         return base_buf_put_slice(out, a->value);
     if (!varint)
-        return base_decimal_average(a->value, a->count, out);
+        return model_decimal_average(a->value, a->count, out);
     struct base_buf count;
     base_buf_init(&count, 16);
-    int rc = base_varint_from_i64((int64_t)a->count, &count);
+    int rc = model_varint_from_i64((int64_t)a->count, &count);
     if (rc == BASE_OK)
-        rc = base_varint_arith(BASE_DIVIDE, a->value, base_buf_view(&count), out);
+        rc = model_varint_arith(MODEL_DIVIDE, a->value, base_buf_view(&count), out);
     base_buf_fini(&count);
     return rc;
 }
@@ -156,8 +156,8 @@ static int put_float(const struct cqli_accumulator *a, struct base_buf *out)
         total = (double)(a->floats.wide_sum / (long double)a->count);
     else if (a->op == CQLI_AVG)
         total = a->count ? total / (double)a->count : 0;
-    return a->type->kind == BASE_TYPE_FLOAT ? base_float_put((float)total, out)
-                                            : base_double_put(total, out);
+    return a->type->kind == MODEL_TYPE_FLOAT ? model_float_put((float)total, out)
+                                             : model_double_put(total, out);
 }
 
 int cqli_accumulator_result(const struct cqli_accumulator *a, struct cqli_eval *eval,
@@ -170,7 +170,7 @@ int cqli_accumulator_result(const struct cqli_accumulator *a, struct cqli_eval *
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     int rc;
     if (a->op == CQLI_COUNT)
-        rc = cqli_number_put_i64(BASE_TYPE_BIGINT, (int64_t)a->count, &buf);
+        rc = cqli_number_put_i64(MODEL_TYPE_BIGINT, (int64_t)a->count, &buf);
     else if (is_arbitrary_precision(a->type))
         rc = put_arbitrary_precision(a, &buf);
     else if (is_float(a->type))

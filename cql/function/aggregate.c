@@ -8,11 +8,11 @@
  *    not depend on the number of rows. */
 #include "cql/function/aggregate.h"
 #include "base/arena.h"
-#include "model/columnar/vectors.h"
 #include "base/container/arena_array.h"
-#include "model/schema/schema.h"
 #include "cql/core/message.h"
 #include "cql/function/function.h"
+#include "model/columnar/vectors.h"
+#include "model/schema/schema.h"
 
 struct node {
     const struct cqli_expr *expr;
@@ -174,28 +174,28 @@ bool cqli_aggregation_takes_vectors(const struct cqli_aggregation *a)
             continue;
         const struct cqli_expr *argument = expr->items[0];
         if (argument->kind != CQLI_EXPR_COLUMN ||
-            (argument->column->kind != BASE_COLUMN_REGULAR &&
-             argument->column->kind != BASE_COLUMN_CLUSTERING))
+            (argument->column->kind != MODEL_COLUMN_REGULAR &&
+             argument->column->kind != MODEL_COLUMN_CLUSTERING))
             return false;
     }
     return true;
 }
 
-static int add_vector_to_node(struct node *node, struct base_vectors *v, struct base_err *err)
+static int add_vector_to_node(struct node *node, struct model_vectors *v, struct base_err *err)
 {
     const struct base_slice *values;
     if (node->expr->item_count == 0) {
         node->accumulator.count += v->count - 1;
         return BASE_OK;
     }
-    int rc = base_vectors_get_column(v, node->expr->items[0]->column, &values, err);
+    int rc = model_vectors_get_column(v, node->expr->items[0]->column, &values, err);
     for (uint32_t i = 1; rc == BASE_OK && i < v->count; i++)
         if (values[v->rows[i]].data)
             rc = cqli_accumulator_add(&node->accumulator, values[v->rows[i]], err);
     return rc;
 }
 
-int cqli_aggregation_add_vectors(struct cqli_aggregation *a, struct base_vectors *vectors,
+int cqli_aggregation_add_vectors(struct cqli_aggregation *a, struct model_vectors *vectors,
                                  struct base_err *err)
 {
     int rc = BASE_OK;
@@ -223,7 +223,7 @@ int cqli_aggregation_result(struct cqli_aggregation *a, size_t index, struct cql
 
 #define AGGREGATE(name, op)                                                                        \
     {                                                                                              \
-        name, CQLI_FN_AGGREGATE, NULL, BASE_TYPE_BIGINT, 1, {0}, op                                \
+        name, CQLI_FN_AGGREGATE, NULL, MODEL_TYPE_BIGINT, 1, {0}, op                               \
     }
 static const struct cqli_function aggregates[] = {
     AGGREGATE("count", CQLI_COUNT), AGGREGATE("min", CQLI_MIN), AGGREGATE("max", CQLI_MAX),
@@ -250,7 +250,7 @@ int cqli_aggregate_prepare(struct cqli_scope *scope, const struct cql_term *call
     const struct cqli_function *function = find_aggregate(call);
     const struct cql_term *arg = call->items;
     char text[CQLI_TERM_TEXT_SIZE], name[CQLI_TYPE_TEXT_SIZE];
-    const struct base_type *type;
+    const struct model_type *type;
     if (!scope->selection)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Aggregation function are not supported in the where clause");
@@ -261,7 +261,7 @@ int cqli_aggregate_prepare(struct cqli_scope *scope, const struct cql_term *call
             function->name, call->item_count);
     if (function->op == CQLI_COUNT &&
         (arg->kind == CQL_TERM_STAR || cqli_term_is_literal(arg))) /* count(1) also counts rows */
-        return cqli_call_make(scope, function, base_type_scalar(BASE_TYPE_BIGINT), NULL, NULL, 0,
+        return cqli_call_make(scope, function, model_type_scalar(MODEL_TYPE_BIGINT), NULL, NULL, 0,
                               out);
     int rc = cqli_term_infer_type(scope, arg, &type);
     if (rc != BASE_OK)
@@ -271,12 +271,12 @@ int cqli_aggregate_prepare(struct cqli_scope *scope, const struct cql_term *call
                             "Cannot infer type of argument %s in call to function system.%s: use "
                             "type casts to disambiguate",
                             cqli_format_term(arg, text), function->name);
-    if (function->op >= CQLI_SUM && !base_type_is_number(type))
+    if (function->op >= CQLI_SUM && !model_type_is_number(type))
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid call to function %s, none of its type signatures match "
                             "(expected a numeric type, got %s)",
                             function->name, cqli_format_type(type, name));
     return cqli_call_make(scope, function,
-                          function->op == CQLI_COUNT ? base_type_scalar(BASE_TYPE_BIGINT) : type,
+                          function->op == CQLI_COUNT ? model_type_scalar(MODEL_TYPE_BIGINT) : type,
                           &type, arg, 1, out);
 }

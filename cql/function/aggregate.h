@@ -6,7 +6,7 @@
 #include "base/bytes.h"
 
 struct base_arena;
-struct base_type;
+struct model_type;
 struct cql_value;
 struct cqli_eval;
 
@@ -17,9 +17,9 @@ enum cqli_aggregate { CQLI_COUNT, CQLI_MIN, CQLI_MAX, CQLI_SUM, CQLI_AVG };
 struct cqli_accumulator {
     struct base_arena *arena;
     enum cqli_aggregate op;
-    const struct base_type *type; /* the type of the input values */
-    uint64_t count;               /* number of values added */
-    __int128 integer_sum;         /* SUM and AVG of fixed-size integers */
+    const struct model_type *type; /* the type of the input values */
+    uint64_t count;                /* number of values added */
+    __int128 integer_sum;          /* SUM and AVG of fixed-size integers */
     struct {
         double sum, compensation, naive_sum;
         long double wide_sum; /* AVG: the sum after it has overflowed a double */
@@ -36,7 +36,7 @@ struct cqli_accumulator {
 };
 /* Initializes an empty accumulator. SUM and AVG require a numeric type. */
 void cqli_accumulator_init(struct cqli_accumulator *a, struct base_arena *arena,
-                           enum cqli_aggregate op, const struct base_type *type);
+                           enum cqli_aggregate op, const struct model_type *type);
 /* Empties the accumulator but keeps its buffer. */
 void cqli_accumulator_reset(struct cqli_accumulator *a);
 /* Adds a non-null value. Returns INVALID if a varint or decimal sum has too many digits. */

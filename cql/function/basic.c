@@ -4,10 +4,10 @@
 #include <stdio.h>
 
 #include "base/json.h"
-#include "model/schema/schema.h"
-#include "model/type/key.h"
 #include "cql/core/message.h"
 #include "cql/expr/eval.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 
 /* Returns a random (version 4) UUID. */
 static int run_uuid(const struct cqli_expr *call, const struct cql_value *args,
@@ -25,7 +25,7 @@ static int run_uuid(const struct cqli_expr *call, const struct cql_value *args,
 }
 
 static const struct cqli_function functions[] = {
-    {"uuid", CQLI_FN_IMPURE, run_uuid, BASE_TYPE_UUID, 0, {0}, 0},
+    {"uuid", CQLI_FN_IMPURE, run_uuid, MODEL_TYPE_UUID, 0, {0}, 0},
 };
 const struct cqli_signatures cqli_functions_basic = {functions, BASE_COUNT(functions)};
 
@@ -44,7 +44,7 @@ static int run_token(const struct cqli_expr *call, const struct cql_value *args,
     base_buf_init(&key, CQLI_VALUE_LEN_MAX);
     for (uint32_t i = 0; rc == BASE_OK && i < call->item_count; i++) {
         uint8_t len[2];
-        if ((rc = base_key_check_length(args[i].bytes.len, eval->err)) != BASE_OK)
+        if ((rc = model_key_check_length(args[i].bytes.len, eval->err)) != BASE_OK)
             break;
         base_put_be16(len, (uint16_t)args[i].bytes.len);
         if (call->item_count > 1)
@@ -55,7 +55,7 @@ static int run_token(const struct cqli_expr *call, const struct cql_value *args,
             rc = base_buf_put_u8(&key, 0);
     }
     if (rc == BASE_OK) {
-        base_put_be64(token, (uint64_t)base_token(base_buf_view(&key)));
+        base_put_be64(token, (uint64_t)model_token(base_buf_view(&key)));
         *out = (struct cql_value){.bytes = base_slice(token, 8)};
     }
     base_buf_fini(&key);
@@ -65,9 +65,9 @@ static int run_token(const struct cqli_expr *call, const struct cql_value *args,
 /* Checks that the arguments match the partition key columns of the statement's table. */
 static int infer_token(struct cqli_scope *scope, const struct cqli_factory *factory,
                        const struct cql_term *call, const struct cqli_receiver *to,
-                       const struct base_type **types, const struct base_type **result)
+                       const struct model_type **types, const struct model_type **result)
 {
-    const struct base_table *table = scope->p->table;
+    const struct model_table *table = scope->p->table;
     const struct cql_term *arg = call->items;
     char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
     (void)factory, (void)to;
@@ -91,7 +91,7 @@ static int infer_token(struct cqli_scope *scope, const struct cqli_factory *fact
                                 cqli_format_type(table->columns[i].type, type));
         types[i] = table->columns[i].type;
     }
-    *result = base_type_scalar(BASE_TYPE_BIGINT);
+    *result = model_type_scalar(MODEL_TYPE_BIGINT);
     return BASE_OK;
 }
 
@@ -101,25 +101,25 @@ static int run_to_json(const struct cqli_expr *call, const struct cql_value *arg
                        struct cqli_eval *eval, struct cql_value *out)
 {
     struct base_buf json;
-    const struct base_type *type = call->items[0]->type;
+    const struct model_type *type = call->items[0]->type;
     if (cqli_value_is_missing(type, &args[0]) &&
         (args[0].state != CQL_VALUE_SET ||
-         (type->kind < BASE_TYPE_LIST && type->kind != BASE_TYPE_DURATION)))
+         (type->kind < MODEL_TYPE_LIST && type->kind != MODEL_TYPE_DURATION)))
         return cqli_eval_copy(eval, "null", 4, out);
     base_buf_init(&json, CQLI_VALUE_LEN_MAX);
     return cqli_eval_finish_buffer(
-        eval, &json, base_value_to_json(call->items[0]->type, args[0].bytes, &json, eval->err),
+        eval, &json, model_value_to_json(call->items[0]->type, args[0].bytes, &json, eval->err),
         out);
 }
 
 static int infer_to_json(struct cqli_scope *scope, const struct cqli_factory *factory,
                          const struct cql_term *call, const struct cqli_receiver *to,
-                         const struct base_type **types, const struct base_type **result)
+                         const struct model_type **types, const struct model_type **result)
 {
     (void)to;
     if (!types[0])
         return cqli_factory_untyped_error(scope, factory, call, 0);
-    *result = base_type_scalar(BASE_TYPE_TEXT);
+    *result = model_type_scalar(MODEL_TYPE_TEXT);
     return BASE_OK;
 }
 
@@ -140,7 +140,7 @@ static int run_from_json(const struct cqli_expr *call, const struct cql_value *a
     if (is_json_null(json))
         return BASE_OK;
     base_buf_init(&value, CQLI_VALUE_LEN_MAX);
-    int rc = base_value_from_json(call->type, json, BASE_JSON_OF_CQL, &value, eval->err);
+    int rc = model_value_from_json(call->type, json, MODEL_JSON_OF_CQL, &value, eval->err);
     if (rc == BASE_E_INVALID || rc == BASE_E_SYNTAX) {
         rc = base_err_wrap(eval->err, BASE_E_FUNCTION, "Could not decode JSON string '%.*s'",
                            json.len > 200 ? 200 : (int)json.len, (const char *)json.data);
@@ -151,14 +151,14 @@ static int run_from_json(const struct cqli_expr *call, const struct cql_value *a
 
 static int infer_from_json(struct cqli_scope *scope, const struct cqli_factory *factory,
                            const struct cql_term *call, const struct cqli_receiver *to,
-                           const struct base_type **types, const struct base_type **result)
+                           const struct model_type **types, const struct model_type **result)
 {
     (void)factory, (void)call;
     if (!to)
         return base_err_set(scope->p->err, BASE_E_INVALID,
                             "%s() cannot be used in the selection clause of a SELECT statement",
                             factory->function.name);
-    types[0] = base_type_scalar(BASE_TYPE_TEXT);
+    types[0] = model_type_scalar(MODEL_TYPE_TEXT);
     *result = to->type;
     return BASE_OK;
 }
@@ -167,7 +167,7 @@ static const struct cqli_factory factories[] = {
     {{"to_json",
       CQLI_FN_ACCEPTS_NULLS | CQLI_FN_LEGACY_NAME,
       run_to_json,
-      BASE_TYPE_TEXT,
+      MODEL_TYPE_TEXT,
       1,
       {0},
       0},
@@ -178,7 +178,7 @@ static const struct cqli_factory factories[] = {
     {{"from_json",
       CQLI_FN_TYPE_FROM_RECEIVER | CQLI_FN_LEGACY_NAME,
       run_from_json,
-      BASE_TYPE_TEXT,
+      MODEL_TYPE_TEXT,
       1,
       {0},
       0},
@@ -186,7 +186,7 @@ static const struct cqli_factory factories[] = {
      1,
      1,
      infer_from_json},
-    {{"token", 0, run_token, BASE_TYPE_BIGINT, 0, {0}, 0},
+    {{"token", 0, run_token, MODEL_TYPE_BIGINT, 0, {0}, 0},
      "partition key",
      0,
      UINT32_MAX,

@@ -18,7 +18,7 @@ static int run_from_blob(const struct cqli_expr *call, const struct cql_value *a
     char type[CQLI_TYPE_TEXT_SIZE];
     if (args[0].state != CQL_VALUE_SET)
         return BASE_OK;
-    if (base_value_validate(call->type, args[0].bytes, NULL) == BASE_OK) {
+    if (model_value_validate(call->type, args[0].bytes, NULL) == BASE_OK) {
         out->state = CQL_VALUE_SET;
         return cqli_value_check_and_normalize(eval->arena, call->type, args[0].bytes, &out->bytes,
                                               eval->err);
@@ -27,7 +27,7 @@ static int run_from_blob(const struct cqli_expr *call, const struct cql_value *a
     base_buf_init(&hex, 1 << 20);
     struct base_slice shown =
         base_slice(args[0].bytes.data, args[0].bytes.len < 64 ? args[0].bytes.len : 64);
-    int rc = base_value_to_text(base_type_scalar(BASE_TYPE_BLOB), shown, &hex, eval->err);
+    int rc = model_value_to_text(model_type_scalar(MODEL_TYPE_BLOB), shown, &hex, eval->err);
     if (rc == BASE_OK)
         rc = base_err_set(eval->err, BASE_E_INVALID,
                           "In call to function system.%s, value %.*s is not a valid binary "
@@ -42,18 +42,18 @@ static int run_from_blob(const struct cqli_expr *call, const struct cql_value *a
     {#name "_as_blob",                                                                             \
      CQLI_FN_ACCEPTS_NULLS | CQLI_FN_LEGACY_NAME,                                                  \
      run_as_blob,                                                                                  \
-     BASE_TYPE_BLOB,                                                                               \
+     MODEL_TYPE_BLOB,                                                                              \
      1,                                                                                            \
-     {BASE_TYPE_##type},                                                                           \
+     {MODEL_TYPE_##type},                                                                          \
      0},                                                                                           \
         {"blob_as_" #name,                                                                         \
          CQLI_FN_ACCEPTS_NULLS | CQLI_FN_LEGACY_NAME,                                              \
          run_from_blob,                                                                            \
-         BASE_TYPE_##type,                                                                         \
+         MODEL_TYPE_##type,                                                                        \
          1,                                                                                        \
-         {BASE_TYPE_BLOB},                                                                         \
+         {MODEL_TYPE_BLOB},                                                                        \
          0},
 /* varchar is an alias of text. */
-static const struct cqli_function functions[] = {BASE_TYPE_NUMBERS(
-    BLOB_CONVERSIONS) BASE_TYPE_OTHERS(BLOB_CONVERSIONS) BLOB_CONVERSIONS(TEXT, varchar, 0)};
+static const struct cqli_function functions[] = {MODEL_TYPE_NUMBERS(
+    BLOB_CONVERSIONS) MODEL_TYPE_OTHERS(BLOB_CONVERSIONS) BLOB_CONVERSIONS(TEXT, varchar, 0)};
 const struct cqli_signatures cqli_functions_blob = {functions, BASE_COUNT(functions)};

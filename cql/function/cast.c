@@ -5,87 +5,87 @@
  * and ascii can be cast to text. A cast to the same type is a no-op. */
 #include "cql/function/function.h"
 
-#include "model/type/arith.h"
 #include "cql/core/message.h"
+#include "model/type/arith.h"
 
 /* Returns true for timestamp and date. */
-static bool is_timestamp_or_date(enum base_type_kind kind)
+static bool is_timestamp_or_date(enum model_type_kind kind)
 {
-    return kind == BASE_TYPE_TIMESTAMP || kind == BASE_TYPE_DATE;
+    return kind == MODEL_TYPE_TIMESTAMP || kind == MODEL_TYPE_DATE;
 }
 
-static bool can_cast(const struct base_type *from, const struct base_type *to)
+static bool can_cast(const struct model_type *from, const struct model_type *to)
 {
-    if (base_type_is_textual(from))
-        return from->kind == BASE_TYPE_ASCII && to->kind == BASE_TYPE_TEXT;
-    if (base_type_is_textual(to))
-        return from->kind < BASE_TYPE_LIST && from->kind != BASE_TYPE_BLOB &&
-               from->kind != BASE_TYPE_DURATION;
-    if (base_type_is_number(from))
-        return base_type_is_number(to) && to->kind != BASE_TYPE_COUNTER;
+    if (model_type_is_textual(from))
+        return from->kind == MODEL_TYPE_ASCII && to->kind == MODEL_TYPE_TEXT;
+    if (model_type_is_textual(to))
+        return from->kind < MODEL_TYPE_LIST && from->kind != MODEL_TYPE_BLOB &&
+               from->kind != MODEL_TYPE_DURATION;
+    if (model_type_is_number(from))
+        return model_type_is_number(to) && to->kind != MODEL_TYPE_COUNTER;
     return is_timestamp_or_date(to->kind) &&
-           (is_timestamp_or_date(from->kind) || from->kind == BASE_TYPE_TIMEUUID);
+           (is_timestamp_or_date(from->kind) || from->kind == MODEL_TYPE_TIMEUUID);
 }
 
-static int cast_to_text(const struct base_type *from, struct base_slice value,
+static int cast_to_text(const struct model_type *from, struct base_slice value,
                         struct cqli_eval *eval, struct base_buf *out)
 {
-    if (from->kind == BASE_TYPE_DOUBLE)
-        return base_double_java_text(cqli_number_to_double(from, value), out);
-    if (from->kind == BASE_TYPE_FLOAT)
-        return base_float_java_text(cqli_number_to_float(from, value), out);
-    return base_value_to_text(from, value, out, eval->err);
+    if (from->kind == MODEL_TYPE_DOUBLE)
+        return model_double_java_text(cqli_number_to_double(from, value), out);
+    if (from->kind == MODEL_TYPE_FLOAT)
+        return model_float_java_text(cqli_number_to_float(from, value), out);
+    return model_value_to_text(from, value, out, eval->err);
 }
 
 /* Appends the low bits of a decimal's integer part. */
-static int put_decimal_bits(struct base_slice value, enum base_type_kind to, struct base_buf *out)
+static int put_decimal_bits(struct base_slice value, enum model_type_kind to, struct base_buf *out)
 {
     struct base_buf integer;
     base_buf_init(&integer, CQLI_VALUE_LEN_MAX);
-    int rc = base_decimal_to_varint(value, &integer);
+    int rc = model_decimal_to_varint(value, &integer);
     if (rc == BASE_OK)
-        rc = cqli_number_put_i64(to, base_varint_to_i64(base_buf_view(&integer)), out);
+        rc = cqli_number_put_i64(to, model_varint_to_i64(base_buf_view(&integer)), out);
     else if (rc == BASE_E_LIMIT) /* a huge power of ten has zeros in all its low bits */
         rc = cqli_number_put_i64(to, 0, out);
     base_buf_fini(&integer);
     return rc;
 }
 
-static int cast_to_number(const struct base_type *from, enum base_type_kind to,
+static int cast_to_number(const struct model_type *from, enum model_type_kind to,
                           struct base_slice value, struct base_buf *out)
 {
-    const bool floating = from->kind == BASE_TYPE_DOUBLE || from->kind == BASE_TYPE_FLOAT;
-    const bool exact = from->kind == BASE_TYPE_VARINT || from->kind == BASE_TYPE_DECIMAL;
+    const bool floating = from->kind == MODEL_TYPE_DOUBLE || from->kind == MODEL_TYPE_FLOAT;
+    const bool exact = from->kind == MODEL_TYPE_VARINT || from->kind == MODEL_TYPE_DECIMAL;
     switch (to) {
-    case BASE_TYPE_VARINT:
+    case MODEL_TYPE_VARINT:
         return cqli_number_to_varint(from, value, out);
-    case BASE_TYPE_DECIMAL:
+    case MODEL_TYPE_DECIMAL:
         return cqli_number_to_decimal(from, value, out);
-    case BASE_TYPE_DOUBLE:
+    case MODEL_TYPE_DOUBLE:
         return exact ? cqli_number_from_exact(from, value, to, out)
-                     : base_double_put(cqli_number_to_double(from, value), out);
-    case BASE_TYPE_FLOAT:
+                     : model_double_put(cqli_number_to_double(from, value), out);
+    case MODEL_TYPE_FLOAT:
         return exact ? cqli_number_from_exact(from, value, to, out)
-                     : base_float_put(cqli_number_to_float(from, value), out);
+                     : model_float_put(cqli_number_to_float(from, value), out);
     default:
         break;
     }
-    if (from->kind == BASE_TYPE_DECIMAL)
+    if (from->kind == MODEL_TYPE_DECIMAL)
         return put_decimal_bits(value, to, out);
     int64_t v = cqli_number_to_i64(from, value);
-    if (floating && to != BASE_TYPE_BIGINT) /* narrow through int, as Java does */
+    if (floating && to != MODEL_TYPE_BIGINT) /* narrow through int, as Java does */
         v = cqli_number_saturate(cqli_number_to_double(from, value), INT32_MIN, INT32_MAX);
     return cqli_number_put_i64(to, v, out);
 }
 
 /* Casts a timestamp, date or timeuuid to a timestamp or date. */
-static int cast_to_time(const struct base_type *from, enum base_type_kind to,
+static int cast_to_time(const struct model_type *from, enum model_type_kind to,
                         struct base_slice value, struct cqli_eval *eval, struct base_buf *out)
 {
     uint8_t bytes[8];
     int64_t ms = cqli_time_to_ms(from, value);
     base_put_be64(bytes, (uint64_t)ms);
-    if (to == BASE_TYPE_TIMESTAMP)
+    if (to == MODEL_TYPE_TIMESTAMP)
         return base_buf_put(out, bytes, 8);
     if (!cqli_time_ms_to_date(ms, bytes))
         return base_err_set(eval->err, BASE_E_INVALID,
@@ -96,15 +96,15 @@ static int cast_to_time(const struct base_type *from, enum base_type_kind to,
 static int run_cast(const struct cqli_expr *call, const struct cql_value *args,
                     struct cqli_eval *eval, struct cql_value *out)
 {
-    const struct base_type *from = call->items[0]->type;
-    const enum base_type_kind to = call->type->kind;
+    const struct model_type *from = call->items[0]->type;
+    const enum model_type_kind to = call->type->kind;
     char a[CQLI_TYPE_TEXT_SIZE], b[CQLI_TYPE_TEXT_SIZE];
     struct base_buf buf;
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
-    int rc = base_type_is_textual(call->type) ? cast_to_text(from, args[0].bytes, eval, &buf)
-             : base_type_is_number(from)      ? cast_to_number(from, to, args[0].bytes, &buf)
-                                              : cast_to_time(from, to, args[0].bytes, eval, &buf);
-    if (rc == BASE_E_INVALID && base_type_is_number(from))
+    int rc = model_type_is_textual(call->type) ? cast_to_text(from, args[0].bytes, eval, &buf)
+             : model_type_is_number(from)      ? cast_to_number(from, to, args[0].bytes, &buf)
+                                               : cast_to_time(from, to, args[0].bytes, eval, &buf);
+    if (rc == BASE_E_INVALID && model_type_is_number(from))
         rc = cqli_function_failed(eval->err,
                                   (const char *const[]){"cast", cqli_format_type(from, a),
                                                         cqli_format_type(call->type, b)},
@@ -115,15 +115,15 @@ static int run_cast(const struct cqli_expr *call, const struct cql_value *args,
     return cqli_eval_finish_buffer(eval, &buf, rc, out);
 }
 
-static const struct cqli_function cast = {"cast", 0, run_cast, BASE_TYPE_INT, 1, {0}, 0};
+static const struct cqli_function cast = {"cast", 0, run_cast, MODEL_TYPE_INT, 1, {0}, 0};
 
 int cqli_cast_prepare(struct cqli_scope *scope, const struct cql_term *term,
                       const struct cqli_expr **out)
 {
-    const struct base_type *to, *from = cqli_literal_preferred_type(term->items);
+    const struct model_type *to, *from = cqli_literal_preferred_type(term->items);
     char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
     int rc = cqli_parse_type_name(scope, term->text, &to);
-    if (rc == BASE_E_INVALID || (rc == BASE_OK && to->kind >= BASE_TYPE_LIST))
+    if (rc == BASE_E_INVALID || (rc == BASE_OK && to->kind >= MODEL_TYPE_LIST))
         /* Cassandra's grammar allows only native types */
         return base_err_set(scope->p->err, BASE_E_SYNTAX,
                             "CAST requires a native target type, got %.*s",

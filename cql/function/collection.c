@@ -12,23 +12,23 @@ enum { KEYS, VALUES, COUNT, MIN, MAX, SUM, AVG };
 static int run_keys_or_values(const struct cqli_expr *call, const struct cql_value *args,
                               struct cqli_eval *eval, struct cql_value *out)
 {
-    const struct base_type *type = call->items[0]->type;
-    struct base_elements it;
+    const struct model_type *type = call->items[0]->type;
+    struct model_elements it;
     struct base_buf buf;
-    if (!base_elements_begin(&it, type, args[0].bytes))
+    if (!model_elements_begin(&it, type, args[0].bytes))
         return cqli_eval_corrupt(eval, type);
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     int rc = base_buf_put(&buf, args[0].bytes.data, 4);
     while (rc == BASE_OK && it.left) {
         struct base_slice entry[2];
         bool is_null[2];
-        if (!base_elements_next(&it, &entry[0], &is_null[0]) ||
-            !base_elements_next(&it, &entry[1], &is_null[1]) || is_null[0] || is_null[1]) {
+        if (!model_elements_next(&it, &entry[0], &is_null[0]) ||
+            !model_elements_next(&it, &entry[1], &is_null[1]) || is_null[0] || is_null[1]) {
             rc = cqli_eval_corrupt(eval, type);
             break;
         }
-        rc = base_element_put(call->type, call->type->params[0],
-                              entry[call->function->op == VALUES], false, &buf);
+        rc = model_element_put(call->type, call->type->params[0],
+                               entry[call->function->op == VALUES], false, &buf);
     }
     return cqli_eval_finish_buffer(eval, &buf, rc, out);
 }
@@ -47,16 +47,16 @@ static int run_aggregate(const struct cqli_expr *call, const struct cql_value *a
 {
     static const enum cqli_aggregate ops[] = {
         [MIN] = CQLI_MIN, [MAX] = CQLI_MAX, [SUM] = CQLI_SUM, [AVG] = CQLI_AVG};
-    const struct base_type *type = call->items[0]->type;
+    const struct model_type *type = call->items[0]->type;
     struct cqli_accumulator a;
-    struct base_elements it;
+    struct model_elements it;
     cqli_accumulator_init(&a, eval->arena, ops[call->function->op], type->params[0]);
-    if (!base_elements_begin(&it, type, args[0].bytes))
+    if (!model_elements_begin(&it, type, args[0].bytes))
         return cqli_eval_corrupt(eval, type);
     while (it.left) {
         struct base_slice element;
         bool is_null;
-        if (!base_elements_next(&it, &element, &is_null))
+        if (!model_elements_next(&it, &element, &is_null))
             return cqli_eval_corrupt(eval, type);
         int rc = is_null ? BASE_OK : cqli_accumulator_add(&a, element, eval->err);
         if (rc != BASE_OK)
@@ -67,17 +67,17 @@ static int run_aggregate(const struct cqli_expr *call, const struct cql_value *a
 
 /* Type inference. */
 
-static bool accepts_type(int op, const struct base_type *type)
+static bool accepts_type(int op, const struct model_type *type)
 {
     switch (op) {
     case KEYS:
     case VALUES:
-        return type->kind == BASE_TYPE_MAP;
+        return type->kind == MODEL_TYPE_MAP;
     case COUNT:
-        return base_type_is_collection(type);
+        return model_type_is_collection(type);
     default:
-        return (type->kind == BASE_TYPE_LIST || type->kind == BASE_TYPE_SET) &&
-               (op < SUM || base_type_is_number(type->params[0]));
+        return (type->kind == MODEL_TYPE_LIST || type->kind == MODEL_TYPE_SET) &&
+               (op < SUM || model_type_is_number(type->params[0]));
     }
 }
 
@@ -91,7 +91,7 @@ static const char *expected_type_name(int op)
 
 static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
                  const struct cql_term *call, const struct cqli_receiver *to,
-                 const struct base_type **types, const struct base_type **result)
+                 const struct model_type **types, const struct model_type **result)
 {
     const int op = factory->function.op;
     char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
@@ -105,11 +105,11 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
             factory->function.name, expected_type_name(op), cqli_format_term(call->items, text),
             cqli_format_type(types[0], type));
     if (op == COUNT)
-        *result = base_type_scalar(BASE_TYPE_INT);
+        *result = model_type_scalar(MODEL_TYPE_INT);
     else if (op <= VALUES)
-        *result =
-            cqli_make_collection_type(scope->p->arena, op == KEYS ? BASE_TYPE_SET : BASE_TYPE_LIST,
-                                      &types[0]->params[op == VALUES], 1);
+        *result = cqli_make_collection_type(scope->p->arena,
+                                            op == KEYS ? MODEL_TYPE_SET : MODEL_TYPE_LIST,
+                                            &types[0]->params[op == VALUES], 1);
     else
         *result = types[0]->params[0];
     return *result ? BASE_OK : cqli_prepare_no_memory(scope->p);
@@ -117,7 +117,7 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
 
 #define FACTORY(name, run, op, parameter_text)                                                     \
     {                                                                                              \
-        {name, 0, run, BASE_TYPE_INT, 1, {0}, op}, parameter_text, 1, 1, infer                     \
+        {name, 0, run, MODEL_TYPE_INT, 1, {0}, op}, parameter_text, 1, 1, infer                    \
     }
 static const struct cqli_factory factories[] = {
     FACTORY("map_keys", run_keys_or_values, KEYS, "map"),

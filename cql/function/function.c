@@ -76,7 +76,7 @@ static bool takes_receiver(const struct cql_term *term)
 
 /* Builds the receiver for argument `i`, with a name like "arg0(system.to_date)". */
 static int argument_receiver(struct cqli_prepare *p, const char *function, uint32_t i,
-                             const struct base_type *type, struct cqli_receiver *out)
+                             const struct model_type *type, struct cqli_receiver *out)
 {
     size_t len = strlen(function) + 32;
     char *text = base_arena_alloc(p->arena, len);
@@ -88,7 +88,7 @@ static int argument_receiver(struct cqli_prepare *p, const char *function, uint3
 }
 
 int cqli_call_make(struct cqli_scope *scope, const struct cqli_function *function,
-                   const struct base_type *result, const struct base_type *const *arg_types,
+                   const struct model_type *result, const struct model_type *const *arg_types,
                    const struct cql_term *arg, uint32_t arg_count, const struct cqli_expr **out)
 {
     struct cqli_prepare *p = scope->p;
@@ -123,9 +123,9 @@ static int put_signature(const struct cqli_function *f, bool first, struct base_
     int rc = base_buf_printf(out, "%ssystem.%s : (", first ? "" : ", ", f->name);
     for (uint32_t i = 0; rc == BASE_OK && i < f->arg_count; i++)
         rc = base_buf_printf(out, "%s%s", i ? ", " : "",
-                             cqli_format_type(base_type_scalar(f->args[i]), text));
+                             cqli_format_type(model_type_scalar(f->args[i]), text));
     return rc == BASE_OK ? base_buf_printf(out, ") -> %s",
-                                           cqli_format_type(base_type_scalar(f->result), text))
+                                           cqli_format_type(model_type_scalar(f->result), text))
                          : rc;
 }
 
@@ -137,13 +137,13 @@ static int match_signature(struct cqli_scope *scope, const struct cqli_function 
 {
     *out = CQLI_MATCH_NONE;
     if (f->arg_count != call->item_count ||
-        (to && cqli_type_match(to->type, base_type_scalar(f->result)) == CQLI_MATCH_NONE))
+        (to && cqli_type_match(to->type, model_type_scalar(f->result)) == CQLI_MATCH_NONE))
         return BASE_OK;
     enum cqli_match weakest = CQLI_MATCH_EXACT;
     uint32_t i = 0;
     for (const struct cql_term *arg = call->items; arg; arg = arg->next, i++) {
         enum cqli_match match;
-        int rc = cqli_term_match(scope, arg, base_type_scalar(f->args[i]), &match);
+        int rc = cqli_term_match(scope, arg, model_type_scalar(f->args[i]), &match);
         if (rc != BASE_OK || match == CQLI_MATCH_NONE)
             return rc;
         weakest = match < weakest ? match : weakest;
@@ -165,7 +165,7 @@ static int check_single_signature(struct cqli_scope *scope, const struct cqli_fu
                             f->name, f->arg_count, call->item_count);
     for (const struct cql_term *arg = call->items; arg; arg = arg->next, i++) {
         enum cqli_match match;
-        int rc = cqli_term_match(scope, arg, base_type_scalar(f->args[i]), &match);
+        int rc = cqli_term_match(scope, arg, model_type_scalar(f->args[i]), &match);
         if (rc != BASE_OK)
             return rc;
         if (match == CQLI_MATCH_NONE)
@@ -173,7 +173,7 @@ static int check_single_signature(struct cqli_scope *scope, const struct cqli_fu
                 scope->p->err, BASE_E_INVALID,
                 "Type error: %s cannot be passed as argument %u of function system.%s of type %s",
                 cqli_format_term(arg, text), i, f->name,
-                cqli_format_type(base_type_scalar(f->args[i]), type));
+                cqli_format_type(model_type_scalar(f->args[i]), type));
     }
     return BASE_OK;
 }
@@ -247,9 +247,9 @@ static int prepare_factory(struct cqli_scope *scope, const struct cqli_factory *
                            const struct cqli_expr **out)
 {
     struct cqli_prepare *p = scope->p;
-    const struct base_type **types =
-                               base_arena_zalloc(p->arena, (call->item_count + 1) * sizeof *types),
-                           *result = NULL;
+    const struct model_type **types =
+                                base_arena_zalloc(p->arena, (call->item_count + 1) * sizeof *types),
+                            *result = NULL;
     uint32_t i = 0;
     if (!types)
         return cqli_prepare_no_memory(p);
@@ -309,10 +309,10 @@ static int prepare_function_call(struct cqli_scope *scope, const struct cql_term
                             BASE_SLICE_ARG(call->name.keyspace), dot,
                             BASE_SLICE_ARG(call->name.name));
     }
-    const struct base_type *types[CQLI_FUNCTION_ARGS_MAX];
+    const struct model_type *types[CQLI_FUNCTION_ARGS_MAX];
     for (uint32_t i = 0; i < function->arg_count; i++)
-        types[i] = base_type_scalar(function->args[i]);
-    return cqli_call_make(scope, function, base_type_scalar(function->result), types, call->items,
+        types[i] = model_type_scalar(function->args[i]);
+    return cqli_call_make(scope, function, model_type_scalar(function->result), types, call->items,
                           call->item_count, out);
 }
 

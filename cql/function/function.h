@@ -31,7 +31,7 @@ struct cqli_factory {
      * INVALID with a message if the call is invalid. */
     int (*infer)(struct cqli_scope *scope, const struct cqli_factory *factory,
                  const struct cql_term *call, const struct cqli_receiver *to,
-                 const struct base_type **types, const struct base_type **result);
+                 const struct model_type **types, const struct model_type **result);
 };
 struct cqli_factories {
     const struct cqli_factory *items;
@@ -45,21 +45,21 @@ extern const struct cqli_factories cqli_factories_basic, cqli_factories_collecti
 /* These convert a fixed-size number, which must not be null or empty. The conversion is exact if
  * possible, and otherwise follows Java. cqli_number_to_i64() saturates floating-point values, and
  * also accepts a varint, of which it returns the low 64 bits. */
-int64_t cqli_number_to_i64(const struct base_type *type, struct base_slice value);
-double cqli_number_to_double(const struct base_type *type, struct base_slice value);
-float cqli_number_to_float(const struct base_type *type, struct base_slice value);
+int64_t cqli_number_to_i64(const struct model_type *type, struct base_slice value);
+double cqli_number_to_double(const struct model_type *type, struct base_slice value);
+float cqli_number_to_float(const struct model_type *type, struct base_slice value);
 /* Appends a varint or decimal converted to `to`, which is double or float. A value out of range
  * becomes an infinity. */
-BASE_MUST int cqli_number_from_exact(const struct base_type *type, struct base_slice value,
-                                     enum base_type_kind to, struct base_buf *out);
+BASE_MUST int cqli_number_from_exact(const struct model_type *type, struct base_slice value,
+                                     enum model_type_kind to, struct base_buf *out);
 /* Append a number converted to varint or decimal. Converting NaN or an infinity to decimal returns
  * INVALID; converting it to varint behaves like cqli_number_to_i64(). */
-BASE_MUST int cqli_number_to_varint(const struct base_type *type, struct base_slice value,
+BASE_MUST int cqli_number_to_varint(const struct model_type *type, struct base_slice value,
                                     struct base_buf *out);
-BASE_MUST int cqli_number_to_decimal(const struct base_type *type, struct base_slice value,
+BASE_MUST int cqli_number_to_decimal(const struct model_type *type, struct base_slice value,
                                      struct base_buf *out);
 /* Appends the low bits of `v` as a fixed-size integer of type `kind`. */
-BASE_MUST int cqli_number_put_i64(enum base_type_kind kind, int64_t v, struct base_buf *out);
+BASE_MUST int cqli_number_put_i64(enum model_type_kind kind, int64_t v, struct base_buf *out);
 /* Converts like Java's (long) v, saturating at `min` and `max`. NaN becomes 0. */
 int64_t cqli_number_saturate(double v, int64_t min, int64_t max);
 
@@ -84,7 +84,7 @@ BASE_MUST int cqli_aggregate_prepare(struct cqli_scope *scope, const struct cql_
                                      const struct cqli_expr **out);
 
 /* Returns a timestamp, date or timeuuid as milliseconds since the Unix epoch. */
-int64_t cqli_time_to_ms(const struct base_type *type, struct base_slice value);
+int64_t cqli_time_to_ms(const struct model_type *type, struct base_slice value);
 /* Serializes the UTC day that contains `ms` as a date. Returns false if it is out of range. */
 BASE_MUST bool cqli_time_ms_to_date(int64_t ms, uint8_t out[4]);
 
@@ -94,8 +94,8 @@ int cqli_factory_untyped_error(struct cqli_scope *scope, const struct cqli_facto
 /* Builds a call of `function` with type `result`. Prepares `arg_count` arguments, starting at
  * `arg`, for the types in `arg_types`. */
 BASE_MUST int cqli_call_make(struct cqli_scope *scope, const struct cqli_function *function,
-                             const struct base_type *result,
-                             const struct base_type *const *arg_types, const struct cql_term *arg,
+                             const struct model_type *result,
+                             const struct model_type *const *arg_types, const struct cql_term *arg,
                              uint32_t arg_count, const struct cqli_expr **out);
 
 /* Reports that a function failed to compute its result. words[0] is the function's name and the
@@ -116,9 +116,9 @@ BASE_MUST int cqli_aggregation_add(struct cqli_aggregation *a, struct cqli_eval 
 bool cqli_aggregation_takes_vectors(const struct cqli_aggregation *a);
 /* Adds the selected rows of a batch after its first, which must have been added to the group with
  * cqli_aggregation_add(). Requires cqli_aggregation_takes_vectors(). */
-struct base_vectors;
-BASE_MUST int cqli_aggregation_add_vectors(struct cqli_aggregation *a, struct base_vectors *vectors,
-                                           struct base_err *err);
+struct model_vectors;
+BASE_MUST int cqli_aggregation_add_vectors(struct cqli_aggregation *a,
+                                           struct model_vectors *vectors, struct base_err *err);
 /* Evaluates selector `index` over the rows added so far. */
 BASE_MUST int cqli_aggregation_result(struct cqli_aggregation *a, size_t index,
                                       struct cqli_eval *eval, struct cql_value *out);

@@ -27,26 +27,26 @@ static int run_replace(const struct cqli_expr *call, const struct cql_value *arg
 
 /* Appends the fixed value that mask_default returns for `type`. Tuples, UDTs and vectors are masked
  * element by element. */
-static int put_default(const struct base_type *type, struct base_buf *out)
+static int put_default(const struct model_type *type, struct base_buf *out)
 {
     static const uint8_t zeros[16];
-    const struct base_type_traits *traits = base_type_traits[type->kind];
+    const struct model_type_traits *traits = model_type_traits[type->kind];
     if (traits->default_mask.data)
         return base_buf_put_slice(out, traits->default_mask);
     if (traits->size)
         return base_buf_put(out, zeros, traits->size);
-    if (base_type_is_collection(type))
+    if (model_type_is_collection(type))
         return base_buf_put(out, zeros, 4); /* an element count of zero */
-    const bool vector = type->kind == BASE_TYPE_VECTOR;
+    const bool vector = type->kind == MODEL_TYPE_VECTOR;
     const uint32_t count = vector ? type->dimension : type->param_count;
     int rc = BASE_OK;
     for (uint32_t i = 0; rc == BASE_OK && i < count; i++) {
-        const struct base_type *inner = type->params[vector ? 0 : i];
+        const struct model_type *inner = type->params[vector ? 0 : i];
         struct base_buf element;
         base_buf_init(&element, out->len_max);
         rc = put_default(inner, &element);
         if (rc == BASE_OK)
-            rc = base_element_put(type, inner, base_buf_view(&element), false, out);
+            rc = model_element_put(type, inner, base_buf_view(&element), false, out);
         base_buf_fini(&element);
     }
     return rc;
@@ -138,39 +138,39 @@ static int run_hash(const struct cqli_expr *call, const struct cql_value *args,
 
 static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
                  const struct cql_term *call, const struct cqli_receiver *to,
-                 const struct base_type **types, const struct base_type **result)
+                 const struct model_type **types, const struct model_type **result)
 {
     cqli_function_run_fn *const run = factory->function.run;
     char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
     if (!types[0] && run == run_partial)
-        types[0] = base_type_scalar(BASE_TYPE_TEXT);
+        types[0] = model_type_scalar(MODEL_TYPE_TEXT);
     if (!types[0] && to && run == run_replace)
         types[0] = to->type;
     if (!types[0])
         return cqli_factory_untyped_error(scope, factory, call, 0);
-    *result = run == run_hash ? base_type_scalar(BASE_TYPE_BLOB) : types[0];
+    *result = run == run_hash ? model_type_scalar(MODEL_TYPE_BLOB) : types[0];
     if (run == run_replace)
         types[1] = types[0];
     else if (run == run_hash)
-        types[1] = call->item_count > 1 ? base_type_scalar(BASE_TYPE_TEXT) : NULL;
+        types[1] = call->item_count > 1 ? model_type_scalar(MODEL_TYPE_TEXT) : NULL;
     else if (run == run_partial) {
-        if (!base_type_is_textual(types[0]))
+        if (!model_type_is_textual(types[0]))
             return base_err_set(scope->p->err, BASE_E_INVALID,
                                 "Function system.%s requires an argument of type "
                                 "[text|varchar|ascii], but found argument %s of type %s",
                                 factory->function.name, cqli_format_term(call->items, text),
                                 cqli_format_type(types[0], type));
-        types[1] = types[2] = base_type_scalar(BASE_TYPE_INT);
+        types[1] = types[2] = model_type_scalar(MODEL_TYPE_INT);
         if (call->item_count > 3)
-            types[3] = base_type_scalar(types[0]->kind); /* the padding must fit the result type */
+            types[3] = model_type_scalar(types[0]->kind); /* the padding must fit the result type */
     }
     return BASE_OK;
 }
 
 #define FACTORY(name, run, op, parameter_text, min, max)                                           \
     {                                                                                              \
-        {name, CQLI_FN_ACCEPTS_NULLS, run, BASE_TYPE_INT, max, {0}, op}, parameter_text, min, max, \
-            infer                                                                                  \
+        {name, CQLI_FN_ACCEPTS_NULLS, run, MODEL_TYPE_INT, max, {0}, op}, parameter_text, min,     \
+            max, infer                                                                             \
     }
 static const struct cqli_factory factories[] = {
     FACTORY("mask_null", run_null, 0, "any", 1, 1),

@@ -34,8 +34,8 @@ static double apply_to_double(int op, double v)
 
 static int put_integer(const struct cqli_expr *call, int64_t v, struct base_buf *out)
 {
-    const enum base_type_kind kind = call->type->kind;
-    const bool wide = base_type_traits[kind]->size == 8;
+    const enum model_type_kind kind = call->type->kind;
+    const bool wide = model_type_traits[kind]->size == 8;
     switch (call->function->op) {
     case ABS:
         return cqli_number_put_i64(kind, v < 0 ? (int64_t)(0 - (uint64_t)v) : v, out);
@@ -48,20 +48,20 @@ static int put_integer(const struct cqli_expr *call, int64_t v, struct base_buf 
     }
 }
 
-static enum base_decimal_function decimal_function(int op)
+static enum model_decimal_function decimal_function(int op)
 {
-    return op == EXP ? BASE_DECIMAL_EXP : op == LOG ? BASE_DECIMAL_LOG : BASE_DECIMAL_LOG10;
+    return op == EXP ? MODEL_DECIMAL_EXP : op == LOG ? MODEL_DECIMAL_LOG : MODEL_DECIMAL_LOG10;
 }
 
 static int put_decimal(int op, struct base_slice value, struct base_buf *out)
 {
     switch (op) {
     case ABS:
-        return base_decimal_abs(value, out);
+        return model_decimal_abs(value, out);
     case ROUND:
-        return base_decimal_round(value, out);
+        return model_decimal_round(value, out);
     default:
-        return base_decimal_apply(decimal_function(op), value, out);
+        return model_decimal_apply(decimal_function(op), value, out);
     }
 }
 
@@ -69,16 +69,16 @@ static int put_varint(int op, struct base_slice value, struct base_buf *out)
 {
     struct base_buf decimal, result;
     if (op == ABS)
-        return base_varint_abs(value, out);
+        return model_varint_abs(value, out);
     if (op == ROUND)
         return base_buf_put_slice(out, value);
     base_buf_init(&decimal, CQLI_VALUE_LEN_MAX);
     base_buf_init(&result, CQLI_VALUE_LEN_MAX);
-    int rc = base_decimal_from_varint(value, &decimal);
+    int rc = model_decimal_from_varint(value, &decimal);
     if (rc == BASE_OK)
-        rc = base_decimal_apply(decimal_function(op), base_buf_view(&decimal), &result);
+        rc = model_decimal_apply(decimal_function(op), base_buf_view(&decimal), &result);
     if (rc == BASE_OK)
-        rc = base_decimal_to_varint(base_buf_view(&result), out);
+        rc = model_decimal_to_varint(base_buf_view(&result), out);
     base_buf_fini(&decimal);
     base_buf_fini(&result);
     return rc;
@@ -87,28 +87,28 @@ static int put_varint(int op, struct base_slice value, struct base_buf *out)
 static int run(const struct cqli_expr *call, const struct cql_value *args, struct cqli_eval *eval,
                struct cql_value *out)
 {
-    const struct base_type *type = call->type;
+    const struct model_type *type = call->type;
     const int op = call->function->op;
     struct base_slice value = args[0].bytes;
     struct base_buf buf;
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     int rc;
     switch (type->kind) {
-    case BASE_TYPE_DECIMAL:
+    case MODEL_TYPE_DECIMAL:
         rc = put_decimal(op, value, &buf);
         break;
-    case BASE_TYPE_VARINT:
+    case MODEL_TYPE_VARINT:
         rc = put_varint(op, value, &buf);
         break;
-    case BASE_TYPE_DOUBLE: {
+    case MODEL_TYPE_DOUBLE: {
         double v = apply_to_double(op, cqli_number_to_double(type, value));
-        rc = base_double_put(
+        rc = model_double_put(
             op == ROUND ? (double)cqli_number_saturate(v, INT64_MIN, INT64_MAX) : v, &buf);
         break;
     }
-    case BASE_TYPE_FLOAT: {
+    case MODEL_TYPE_FLOAT: {
         double v = apply_to_double(op, cqli_number_to_double(type, value));
-        rc = base_float_put(
+        rc = model_float_put(
             op == ROUND ? (float)cqli_number_saturate(v, INT32_MIN, INT32_MAX) : (float)v, &buf);
         break;
     }
@@ -120,7 +120,7 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
         rc = cqli_function_failed(
             eval->err,
             (const char *const[]){call->function->name,
-                                  type->kind == BASE_TYPE_VARINT ? "varint" : "decimal"},
+                                  type->kind == MODEL_TYPE_VARINT ? "varint" : "decimal"},
             2, "execution of 'system.%s' failed: %s of number zero or less", call->function->name,
             op == LOG ? "Natural log" : "Log10");
     return cqli_eval_finish_buffer(eval, &buf, rc, out);
@@ -131,8 +131,8 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
         name, 0, run, type, 1, {type}, op                                                          \
     }
 #define OVERLOADS(type, name, id)                                                                  \
-    FUNCTION("abs", BASE_TYPE_##type, ABS), FUNCTION("exp", BASE_TYPE_##type, EXP),                \
-        FUNCTION("log", BASE_TYPE_##type, LOG), FUNCTION("log10", BASE_TYPE_##type, LOG10),        \
-        FUNCTION("round", BASE_TYPE_##type, ROUND),
-static const struct cqli_function functions[] = {BASE_TYPE_NUMBERS(OVERLOADS)};
+    FUNCTION("abs", MODEL_TYPE_##type, ABS), FUNCTION("exp", MODEL_TYPE_##type, EXP),              \
+        FUNCTION("log", MODEL_TYPE_##type, LOG), FUNCTION("log10", MODEL_TYPE_##type, LOG10),      \
+        FUNCTION("round", MODEL_TYPE_##type, ROUND),
+static const struct cqli_function functions[] = {MODEL_TYPE_NUMBERS(OVERLOADS)};
 const struct cqli_signatures cqli_functions_math = {functions, BASE_COUNT(functions)};

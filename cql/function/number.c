@@ -16,42 +16,42 @@ int64_t cqli_number_saturate(double v, int64_t min, int64_t max)
     return v >= (double)max ? max : (int64_t)v;
 }
 
-int64_t cqli_number_to_i64(const struct base_type *type, struct base_slice value)
+int64_t cqli_number_to_i64(const struct model_type *type, struct base_slice value)
 {
-    BASE_ASSERT(type->kind != BASE_TYPE_DECIMAL);
+    BASE_ASSERT(type->kind != MODEL_TYPE_DECIMAL);
     switch (type->kind) {
-    case BASE_TYPE_DOUBLE:
-        return cqli_number_saturate(base_double_get(value), INT64_MIN, INT64_MAX);
-    case BASE_TYPE_FLOAT:
-        return cqli_number_saturate((double)base_float_get(value), INT64_MIN, INT64_MAX);
+    case MODEL_TYPE_DOUBLE:
+        return cqli_number_saturate(model_double_get(value), INT64_MIN, INT64_MAX);
+    case MODEL_TYPE_FLOAT:
+        return cqli_number_saturate((double)model_float_get(value), INT64_MIN, INT64_MAX);
     default:
-        return base_varint_to_i64(value);
+        return model_varint_to_i64(value);
     }
 }
 
-double cqli_number_to_double(const struct base_type *type, struct base_slice value)
+double cqli_number_to_double(const struct model_type *type, struct base_slice value)
 {
-    BASE_ASSERT(type->kind != BASE_TYPE_VARINT && type->kind != BASE_TYPE_DECIMAL);
+    BASE_ASSERT(type->kind != MODEL_TYPE_VARINT && type->kind != MODEL_TYPE_DECIMAL);
     switch (type->kind) {
-    case BASE_TYPE_DOUBLE:
-        return base_double_get(value);
-    case BASE_TYPE_FLOAT:
-        return (double)base_float_get(value);
+    case MODEL_TYPE_DOUBLE:
+        return model_double_get(value);
+    case MODEL_TYPE_FLOAT:
+        return (double)model_float_get(value);
     default:
-        return (double)base_varint_to_i64(value);
+        return (double)model_varint_to_i64(value);
     }
 }
 
-float cqli_number_to_float(const struct base_type *type, struct base_slice value)
+float cqli_number_to_float(const struct model_type *type, struct base_slice value)
 {
-    BASE_ASSERT(type->kind != BASE_TYPE_VARINT && type->kind != BASE_TYPE_DECIMAL);
+    BASE_ASSERT(type->kind != MODEL_TYPE_VARINT && type->kind != MODEL_TYPE_DECIMAL);
     switch (type->kind) {
-    case BASE_TYPE_DOUBLE:
-        return (float)base_double_get(value);
-    case BASE_TYPE_FLOAT:
-        return base_float_get(value);
+    case MODEL_TYPE_DOUBLE:
+        return (float)model_double_get(value);
+    case MODEL_TYPE_FLOAT:
+        return model_float_get(value);
     default:
-        return (float)base_varint_to_i64(value);
+        return (float)model_varint_to_i64(value);
     }
 }
 
@@ -70,72 +70,73 @@ static void truncate_mantissa(struct base_buf *text)
     text->len = MANTISSA_LEN_MAX + tail;
 }
 
-int cqli_number_from_exact(const struct base_type *type, struct base_slice value,
-                           enum base_type_kind to, struct base_buf *out)
+int cqli_number_from_exact(const struct model_type *type, struct base_slice value,
+                           enum model_type_kind to, struct base_buf *out)
 {
-    const struct base_type *target = base_type_scalar(to);
+    const struct model_type *target = model_type_scalar(to);
     struct base_buf text;
     base_buf_init(&text, CQLI_VALUE_LEN_MAX);
-    int rc = base_value_to_text(type, value, &text, NULL);
+    int rc = model_value_to_text(type, value, &text, NULL);
     if (rc == BASE_OK) {
         const bool negative = text.len && text.data[0] == '-';
         truncate_mantissa(&text);
-        rc = base_scalar_from_text(target, base_buf_view(&text), out);
+        rc = model_scalar_from_text(target, base_buf_view(&text), out);
         if (rc == BASE_E_INVALID) /* out of range for the target type */
-            rc = to == BASE_TYPE_DOUBLE ? base_double_put(negative ? -HUGE_VAL : HUGE_VAL, out)
-                                        : base_float_put(negative ? -HUGE_VALF : HUGE_VALF, out);
+            rc = to == MODEL_TYPE_DOUBLE ? model_double_put(negative ? -HUGE_VAL : HUGE_VAL, out)
+                                         : model_float_put(negative ? -HUGE_VALF : HUGE_VALF, out);
     }
     base_buf_fini(&text);
     return rc;
 }
 
-int cqli_number_to_varint(const struct base_type *type, struct base_slice value,
+int cqli_number_to_varint(const struct model_type *type, struct base_slice value,
                           struct base_buf *out)
 {
     switch (type->kind) {
-    case BASE_TYPE_VARINT:
+    case MODEL_TYPE_VARINT:
         return base_buf_put_slice(out, value);
-    case BASE_TYPE_DECIMAL:
-        return base_decimal_to_varint(value, out);
+    case MODEL_TYPE_DECIMAL:
+        return model_decimal_to_varint(value, out);
     default:
-        return base_varint_from_i64(cqli_number_to_i64(type, value), out);
+        return model_varint_from_i64(cqli_number_to_i64(type, value), out);
     }
 }
 
-int cqli_number_to_decimal(const struct base_type *type, struct base_slice value,
+int cqli_number_to_decimal(const struct model_type *type, struct base_slice value,
                            struct base_buf *out)
 {
     struct base_buf text;
     int rc;
     switch (type->kind) {
-    case BASE_TYPE_DECIMAL:
+    case MODEL_TYPE_DECIMAL:
         return base_buf_put_slice(out, value);
-    case BASE_TYPE_VARINT:
-        return base_decimal_from_varint(value, out);
-    case BASE_TYPE_DOUBLE:
-    case BASE_TYPE_FLOAT: /* use the shortest text, so that 5.2f becomes 5.2 */
+    case MODEL_TYPE_VARINT:
+        return model_decimal_from_varint(value, out);
+    case MODEL_TYPE_DOUBLE:
+    case MODEL_TYPE_FLOAT: /* use the shortest text, so that 5.2f becomes 5.2 */
         base_buf_init(&text, 64);
-        rc = type->kind == BASE_TYPE_FLOAT ? base_float_java_text(base_float_get(value), &text)
-                                           : base_double_java_text(base_double_get(value), &text);
+        rc = type->kind == MODEL_TYPE_FLOAT
+                 ? model_float_java_text(model_float_get(value), &text)
+                 : model_double_java_text(model_double_get(value), &text);
         if (rc == BASE_OK)
-            rc = base_scalar_from_text(base_type_scalar(BASE_TYPE_DECIMAL), base_buf_view(&text),
-                                       out);
+            rc = model_scalar_from_text(model_type_scalar(MODEL_TYPE_DECIMAL), base_buf_view(&text),
+                                        out);
         base_buf_fini(&text);
         return rc;
     default:
         base_buf_init(&text, 16);
-        rc = base_varint_from_i64(base_varint_to_i64(value), &text);
+        rc = model_varint_from_i64(model_varint_to_i64(value), &text);
         if (rc == BASE_OK)
-            rc = base_decimal_from_varint(base_buf_view(&text), out);
+            rc = model_decimal_from_varint(base_buf_view(&text), out);
         base_buf_fini(&text);
         return rc;
     }
 }
 
-int cqli_number_put_i64(enum base_type_kind kind, int64_t v, struct base_buf *out)
+int cqli_number_put_i64(enum model_type_kind kind, int64_t v, struct base_buf *out)
 {
     uint8_t bytes[8];
-    const size_t size = base_type_traits[kind]->size;
+    const size_t size = model_type_traits[kind]->size;
     base_put_be64(bytes, (uint64_t)v);
     return base_buf_put(out, bytes + 8 - size, size);
 }

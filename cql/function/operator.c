@@ -12,8 +12,8 @@
  *    only one type. */
 #include "cql/function/function.h"
 
-#include "model/type/arith.h"
 #include "cql/core/message.h"
+#include "model/type/arith.h"
 
 #include <math.h>
 #include <stdio.h>
@@ -22,37 +22,39 @@
 
 enum { SIZE_UNBOUNDED = 100 };
 
-static int size_of(const struct base_type *type)
+static int size_of(const struct model_type *type)
 {
-    const int size = base_type_traits[type->kind]->size;
+    const int size = model_type_traits[type->kind]->size;
     return size ? size : SIZE_UNBOUNDED;
 }
 
-static enum base_type_kind numeric_result_kind(const struct base_type *a, const struct base_type *b)
+static enum model_type_kind numeric_result_kind(const struct model_type *a,
+                                                const struct model_type *b)
 {
     const int size = size_of(a) > size_of(b) ? size_of(a) : size_of(b);
-    if (base_type_traits[a->kind]->floating || base_type_traits[b->kind]->floating)
-        return size <= 4 ? BASE_TYPE_FLOAT : size <= 8 ? BASE_TYPE_DOUBLE : BASE_TYPE_DECIMAL;
-    return size == 1   ? BASE_TYPE_TINYINT
-           : size == 2 ? BASE_TYPE_SMALLINT
-           : size <= 4 ? BASE_TYPE_INT
-           : size <= 8 ? BASE_TYPE_BIGINT
-                       : BASE_TYPE_VARINT;
+    if (model_type_traits[a->kind]->floating || model_type_traits[b->kind]->floating)
+        return size <= 4 ? MODEL_TYPE_FLOAT : size <= 8 ? MODEL_TYPE_DOUBLE : MODEL_TYPE_DECIMAL;
+    return size == 1   ? MODEL_TYPE_TINYINT
+           : size == 2 ? MODEL_TYPE_SMALLINT
+           : size <= 4 ? MODEL_TYPE_INT
+           : size <= 8 ? MODEL_TYPE_BIGINT
+                       : MODEL_TYPE_VARINT;
 }
 
 /* Returns the result type of `a op b`, or NULL if the operation does not exist. */
-static const struct base_type *result_type(char op, const struct base_type *a,
-                                           const struct base_type *b)
+static const struct model_type *result_type(char op, const struct model_type *a,
+                                            const struct model_type *b)
 {
-    if (base_type_is_number(a) && base_type_is_number(b))
-        return base_type_scalar(numeric_result_kind(a, b));
-    if ((op == '+' || op == '-') && (a->kind == BASE_TYPE_TIMESTAMP || a->kind == BASE_TYPE_DATE) &&
-        b->kind == BASE_TYPE_DURATION)
+    if (model_type_is_number(a) && model_type_is_number(b))
+        return model_type_scalar(numeric_result_kind(a, b));
+    if ((op == '+' || op == '-') &&
+        (a->kind == MODEL_TYPE_TIMESTAMP || a->kind == MODEL_TYPE_DATE) &&
+        b->kind == MODEL_TYPE_DURATION)
         return a;
-    if (op == '+' && base_type_is_textual(a) && base_type_is_textual(b))
-        return base_type_scalar(a->kind == BASE_TYPE_ASCII && b->kind == BASE_TYPE_ASCII
-                                    ? BASE_TYPE_ASCII
-                                    : BASE_TYPE_TEXT);
+    if (op == '+' && model_type_is_textual(a) && model_type_is_textual(b))
+        return model_type_scalar(a->kind == MODEL_TYPE_ASCII && b->kind == MODEL_TYPE_ASCII
+                                     ? MODEL_TYPE_ASCII
+                                     : MODEL_TYPE_TEXT);
     return NULL;
 }
 
@@ -113,31 +115,32 @@ static double compute_double(char op, double x, double y)
     }
 }
 
-static enum base_arith_op to_arith_op(char op)
+static enum model_arith_op to_arith_op(char op)
 {
-    return op == '+'   ? BASE_ADD
-           : op == '-' ? BASE_SUBTRACT
-           : op == '*' ? BASE_MULTIPLY
-           : op == '/' ? BASE_DIVIDE
-                       : BASE_MODULO;
+    return op == '+'   ? MODEL_ADD
+           : op == '-' ? MODEL_SUBTRACT
+           : op == '*' ? MODEL_MULTIPLY
+           : op == '/' ? MODEL_DIVIDE
+                       : MODEL_MODULO;
 }
 
 /* Converts an operand of decimal arithmetic. As in Cassandra, the conversion goes through the text
  * of a double, so 7 becomes 7.0, which affects the result's scale. Varints, decimals and integers
  * beyond 2^53 are converted directly. */
-static int operand_to_decimal(const struct base_type *type, struct base_slice value,
+static int operand_to_decimal(const struct model_type *type, struct base_slice value,
                               struct base_buf *out)
 {
-    const bool exact = type->kind == BASE_TYPE_VARINT || type->kind == BASE_TYPE_DECIMAL;
-    const bool floating = type->kind == BASE_TYPE_FLOAT || type->kind == BASE_TYPE_DOUBLE;
+    const bool exact = type->kind == MODEL_TYPE_VARINT || type->kind == MODEL_TYPE_DECIMAL;
+    const bool floating = type->kind == MODEL_TYPE_FLOAT || type->kind == MODEL_TYPE_DOUBLE;
     const int64_t integer = exact || floating ? 0 : cqli_number_to_i64(type, value);
     struct base_buf text;
     if (exact || integer > 1LL << 53 || integer < -(1LL << 53))
         return cqli_number_to_decimal(type, value, out);
     base_buf_init(&text, 64);
-    int rc = base_double_java_text(cqli_number_to_double(type, value), &text);
+    int rc = model_double_java_text(cqli_number_to_double(type, value), &text);
     if (rc == BASE_OK)
-        rc = base_scalar_from_text(base_type_scalar(BASE_TYPE_DECIMAL), base_buf_view(&text), out);
+        rc = model_scalar_from_text(model_type_scalar(MODEL_TYPE_DECIMAL), base_buf_view(&text),
+                                    out);
     base_buf_fini(&text);
     return rc;
 }
@@ -146,13 +149,13 @@ static int operand_to_decimal(const struct base_type *type, struct base_slice va
 static int compute_exact(const struct cqli_expr *call, const struct cql_value *args,
                          struct cqli_eval *eval, struct base_buf *out)
 {
-    const bool decimal = call->type->kind == BASE_TYPE_DECIMAL;
+    const bool decimal = call->type->kind == MODEL_TYPE_DECIMAL;
     struct base_buf operands[2];
     int rc = BASE_OK;
     for (int i = 0; i < 2; i++)
         base_buf_init(&operands[i], CQLI_VALUE_LEN_MAX);
     for (int i = 0; i < 2 && rc == BASE_OK; i++) {
-        const struct base_type *type = call->items[i]->type;
+        const struct model_type *type = call->items[i]->type;
         rc = decimal ? operand_to_decimal(type, args[i].bytes, &operands[i])
                      : cqli_number_to_varint(type, args[i].bytes, &operands[i]);
         if (rc == BASE_E_INVALID)
@@ -163,10 +166,11 @@ static int compute_exact(const struct cqli_expr *call, const struct cql_value *a
                                      : "An infinite number cannot be converted into a decimal");
     }
     if (rc == BASE_OK) {
-        rc = decimal
-                 ? base_decimal_arith(to_arith_op((char)call->function->op),
+        rc =
+            decimal
+                ? model_decimal_arith(to_arith_op((char)call->function->op),
                                       base_buf_view(&operands[0]), base_buf_view(&operands[1]), out)
-                 : base_varint_arith(to_arith_op((char)call->function->op),
+                : model_varint_arith(to_arith_op((char)call->function->op),
                                      base_buf_view(&operands[0]), base_buf_view(&operands[1]), out);
         if (rc == BASE_E_INVALID)
             rc =
@@ -184,25 +188,25 @@ static int compute_exact(const struct cqli_expr *call, const struct cql_value *a
 static int run_number(const struct cqli_expr *call, const struct cql_value *args,
                       struct cqli_eval *eval, struct cql_value *out)
 {
-    const struct base_type *a = call->items[0]->type, *b = call->items[1]->type;
+    const struct model_type *a = call->items[0]->type, *b = call->items[1]->type;
     const char op = (char)call->function->op;
     struct base_buf buf;
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     int rc;
     switch (call->type->kind) {
-    case BASE_TYPE_VARINT:
-    case BASE_TYPE_DECIMAL:
+    case MODEL_TYPE_VARINT:
+    case MODEL_TYPE_DECIMAL:
         rc = compute_exact(call, args, eval, &buf);
         break;
-    case BASE_TYPE_DOUBLE:
-        rc = base_double_put(compute_double(op, cqli_number_to_double(a, args[0].bytes),
-                                            cqli_number_to_double(b, args[1].bytes)),
-                             &buf);
+    case MODEL_TYPE_DOUBLE:
+        rc = model_double_put(compute_double(op, cqli_number_to_double(a, args[0].bytes),
+                                             cqli_number_to_double(b, args[1].bytes)),
+                              &buf);
         break;
-    case BASE_TYPE_FLOAT:
-        rc = base_float_put((float)compute_double(op, cqli_number_to_float(a, args[0].bytes),
-                                                  cqli_number_to_float(b, args[1].bytes)),
-                            &buf);
+    case MODEL_TYPE_FLOAT:
+        rc = model_float_put((float)compute_double(op, cqli_number_to_float(a, args[0].bytes),
+                                                   cqli_number_to_float(b, args[1].bytes)),
+                             &buf);
         break;
     default: {
         int64_t x = cqli_number_to_i64(a, args[0].bytes), y = cqli_number_to_i64(b, args[1].bytes);
@@ -219,17 +223,17 @@ static int run_number(const struct cqli_expr *call, const struct cql_value *args
 static int run_temporal(const struct cqli_expr *call, const struct cql_value *args,
                         struct cqli_eval *eval, struct cql_value *out)
 {
-    const struct base_type *type = call->items[0]->type;
-    struct base_duration duration;
+    const struct model_type *type = call->items[0]->type;
+    struct model_duration duration;
     uint8_t bytes[8];
     int64_t ms;
-    if (!base_duration_decode(args[1].bytes, &duration))
+    if (!model_duration_decode(args[1].bytes, &duration))
         return operation_error(call, eval, "malformed duration");
-    const bool date = type->kind == BASE_TYPE_DATE;
+    const bool date = type->kind == MODEL_TYPE_DATE;
     if (date ? duration.ns != 0 : duration.ns % 1000000 != 0) {
         struct base_buf text;
         base_buf_init(&text, 256);
-        int rc = base_value_to_text(call->items[1]->type, args[1].bytes, &text, eval->err);
+        int rc = model_value_to_text(call->items[1]->type, args[1].bytes, &text, eval->err);
         if (rc == BASE_OK) {
             char why[256];
             snprintf(why, sizeof why, "The duration must have a %s precision. Was: %.*s",
@@ -239,10 +243,10 @@ static int run_temporal(const struct cqli_expr *call, const struct cql_value *ar
         base_buf_fini(&text);
         return rc;
     }
-    if (!base_timestamp_add(cqli_time_to_ms(type, args[0].bytes), &duration,
-                            call->function->op == '-' ? -1 : 1, &ms))
+    if (!model_timestamp_add(cqli_time_to_ms(type, args[0].bytes), &duration,
+                             call->function->op == '-' ? -1 : 1, &ms))
         return operation_error(call, eval, "the result is out of range");
-    if (type->kind == BASE_TYPE_TIMESTAMP) {
+    if (type->kind == MODEL_TYPE_TIMESTAMP) {
         base_put_be64(bytes, (uint64_t)ms);
         return cqli_eval_copy(eval, bytes, 8, out);
     }
@@ -271,17 +275,17 @@ static int run_negate(const struct cqli_expr *call, const struct cql_value *args
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     int rc;
     switch (call->type->kind) {
-    case BASE_TYPE_VARINT:
-        rc = base_varint_arith(BASE_SUBTRACT, base_slice("\0", 1), value, &buf);
+    case MODEL_TYPE_VARINT:
+        rc = model_varint_arith(MODEL_SUBTRACT, base_slice("\0", 1), value, &buf);
         break;
-    case BASE_TYPE_DECIMAL:
-        rc = base_decimal_negate(value, &buf);
+    case MODEL_TYPE_DECIMAL:
+        rc = model_decimal_negate(value, &buf);
         break;
-    case BASE_TYPE_DOUBLE:
-        rc = base_double_put(-cqli_number_to_double(call->type, value), &buf);
+    case MODEL_TYPE_DOUBLE:
+        rc = model_double_put(-cqli_number_to_double(call->type, value), &buf);
         break;
-    case BASE_TYPE_FLOAT:
-        rc = base_float_put(-cqli_number_to_float(call->type, value), &buf);
+    case MODEL_TYPE_FLOAT:
+        rc = model_float_put(-cqli_number_to_float(call->type, value), &buf);
         break;
     default:
         rc = cqli_number_put_i64(call->type->kind,
@@ -296,7 +300,7 @@ static int run_negate(const struct cqli_expr *call, const struct cql_value *args
 
 #define OPERATION(name, run, op)                                                                   \
     {                                                                                              \
-        name, 0, run, BASE_TYPE_INT, 2, {0}, op                                                    \
+        name, 0, run, MODEL_TYPE_INT, 2, {0}, op                                                   \
     }
 static const struct cqli_function on_numbers[] = {
     OPERATION("_add", run_number, '+'),      OPERATION("_substract", run_number, '-'),
@@ -306,14 +310,16 @@ static const struct cqli_function on_numbers[] = {
 static const struct cqli_function on_temporals[] = {OPERATION("_add", run_temporal, '+'),
                                                     OPERATION("_substract", run_temporal, '-')};
 static const struct cqli_function on_strings[] = {OPERATION("_add", run_concat, '+')};
-static const struct cqli_function negation = {"_negate", 0, run_negate, BASE_TYPE_INT, 1, {0}, '-'};
+static const struct cqli_function negation = {"_negate", 0,   run_negate, MODEL_TYPE_INT,
+                                              1,         {0}, '-'};
 
 /* Returns the implementation of the binary operator `op` for the left operand type `a` and the type
  * `result`. The operation must exist. */
-static const struct cqli_function *find_operator_function(char op, const struct base_type *a,
-                                                          const struct base_type *result)
+static const struct cqli_function *find_operator_function(char op, const struct model_type *a,
+                                                          const struct model_type *result)
 {
-    const bool number = base_type_is_number(result), temporal = !number && !base_type_is_textual(a);
+    const bool number = model_type_is_number(result),
+               temporal = !number && !model_type_is_textual(a);
     const struct cqli_function *table = number ? on_numbers : temporal ? on_temporals : on_strings;
     while (table->op != op)
         table++;
@@ -323,7 +329,7 @@ static const struct cqli_function *find_operator_function(char op, const struct 
 /* Sets *out to the operand's intrinsic type or a literal's preferred type, or to NULL if the
  * operand is untyped. */
 static int operand_type(struct cqli_scope *scope, const struct cql_term *term,
-                        const struct base_type **out)
+                        const struct model_type **out)
 {
     while (term->kind == CQL_TERM_TUPLE && term->item_count == 1) /* parentheses */
         term = term->items;
@@ -352,14 +358,15 @@ static int operand_type_error(struct cqli_scope *scope, const struct cql_term *t
 
 /* The operand and result types of an operation. */
 struct operation {
-    const struct base_type *types[2], *result;
+    const struct model_type *types[2], *result;
 };
 
-static const struct base_type *
-operation_result(const struct cql_term *term, const struct base_type *a, const struct base_type *b)
+static const struct model_type *operation_result(const struct cql_term *term,
+                                                 const struct model_type *a,
+                                                 const struct model_type *b)
 {
     if (term->kind == CQL_TERM_NEGATE)
-        return base_type_is_number(a) ? a : NULL;
+        return model_type_is_number(a) ? a : NULL;
     return result_type(term->op, a, b);
 }
 
@@ -389,9 +396,9 @@ static int infer_operand_types(struct cqli_scope *scope, const struct cql_term *
     const bool binary = term->kind == CQL_TERM_BINARY;
     size_t count = 0;
     bool fit;
-    for (enum base_type_kind a = 0; a < BASE_TYPE_LIST; a++)
-        for (enum base_type_kind b = 0; b < (binary ? BASE_TYPE_LIST : 1); b++) {
-            struct operation o = {.types = {base_type_scalar(a), base_type_scalar(b)}};
+    for (enum model_type_kind a = 0; a < MODEL_TYPE_LIST; a++)
+        for (enum model_type_kind b = 0; b < (binary ? MODEL_TYPE_LIST : 1); b++) {
+            struct operation o = {.types = {model_type_scalar(a), model_type_scalar(b)}};
             if (!o.types[0] || (binary && !o.types[1]))
                 continue;
             int rc = operands_fit(scope, term, to, &o, &fit);
@@ -442,7 +449,7 @@ int cqli_operator_prepare(struct cqli_scope *scope, const struct cql_term *term,
 int cqli_operator_combine(struct cqli_prepare *p, char op, const struct cqli_expr *a,
                           const struct cqli_expr *b, const struct cqli_expr **out)
 {
-    BASE_ASSERT(base_type_is_number(a->type) || base_type_is_textual(a->type));
+    BASE_ASSERT(model_type_is_number(a->type) || model_type_is_textual(a->type));
     struct cqli_expr *expr = cqli_expr_new(p, CQLI_EXPR_CALL, a->type, 2);
     if (!expr)
         return cqli_prepare_no_memory(p);

@@ -33,12 +33,12 @@ static void uuid_set_time(uint8_t *id, uint64_t time)
     base_put_be16(id + 6, (uint16_t)((time >> 48 & 0x0FFF) | 0x1000));
 }
 
-int64_t cqli_time_to_ms(const struct base_type *type, struct base_slice value)
+int64_t cqli_time_to_ms(const struct model_type *type, struct base_slice value)
 {
     switch (type->kind) {
-    case BASE_TYPE_DATE:
+    case MODEL_TYPE_DATE:
         return ((int64_t)base_get_be32(value.data) - 0x80000000LL) * DAY_MS;
-    case BASE_TYPE_TIMEUUID:
+    case MODEL_TYPE_TIMEUUID:
         return floor_div((int64_t)uuid_time(value.data) - UUID_EPOCH_100NS, 10000);
     default:
         return (int64_t)base_get_be64(value.data);
@@ -54,12 +54,12 @@ bool cqli_time_ms_to_date(int64_t ms, uint8_t out[4])
 
 /* Serializes `ms` as a value of type `kind`. A date stores the day that contains `ms`. Other types
  * store the number as it is, so for the type time the caller passes nanoseconds. */
-static int serialize_time(enum base_type_kind kind, int64_t ms, struct cqli_eval *eval,
+static int serialize_time(enum model_type_kind kind, int64_t ms, struct cqli_eval *eval,
                           struct cql_value *out)
 {
     uint8_t bytes[8];
     base_put_be64(bytes, (uint64_t)ms);
-    if (kind != BASE_TYPE_DATE)
+    if (kind != MODEL_TYPE_DATE)
         return cqli_eval_copy(eval, bytes, 8, out);
     if (!cqli_time_ms_to_date(ms, bytes))
         return base_err_set(eval->err, BASE_E_INVALID,
@@ -87,9 +87,9 @@ static int run_current(const struct cqli_expr *call, const struct cql_value *arg
 {
     (void)args;
     int64_t now_us = eval->now_us;
-    if (call->type->kind != BASE_TYPE_TIME)
+    if (call->type->kind != MODEL_TYPE_TIME)
         return serialize_time(call->type->kind, floor_div(now_us, 1000), eval, out);
-    return serialize_time(BASE_TYPE_TIME,
+    return serialize_time(MODEL_TYPE_TIME,
                           (now_us - floor_div(now_us, DAY_MS * 1000) * DAY_MS * 1000) * 1000, eval,
                           out);
 }
@@ -123,7 +123,7 @@ static int run_bound_uuid(const struct cqli_expr *call, const struct cql_value *
 
 /* Sets *out to the greatest start + n * duration that is not after `ms`. Returns false if that is
  * out of range. */
-static bool floor_by(int64_t ms, const struct base_duration *duration, int64_t start, int64_t *out)
+static bool floor_by(int64_t ms, const struct model_duration *duration, int64_t start, int64_t *out)
 {
     int64_t at = 0;
     if (duration->months == 0) {
@@ -136,31 +136,32 @@ static bool floor_by(int64_t ms, const struct base_duration *duration, int64_t s
     __int128 longest = (__int128)duration->months * 31 * DAY_MS +
                        (__int128)duration->days * DAY_MS + duration->ns / 1000000;
     int64_t n = (int64_t)(((__int128)ms - start) / longest);
-    if (!base_timestamp_add(start, duration, n, out) || *out > ms)
+    if (!model_timestamp_add(start, duration, n, out) || *out > ms)
         return false;
     for (;;) {
         /* Skip as many longest steps as fit in the remainder, but at least one. */
         int64_t more = (int64_t)(((__int128)ms - *out) / longest);
         n += more ? more : 1;
-        if (!base_timestamp_add(start, duration, n, &at) || at > ms)
+        if (!model_timestamp_add(start, duration, n, &at) || at > ms)
             return true;
         *out = at;
     }
 }
 
 /* Checks that `duration` is not negative and not too precise for `type`, the type being rounded. */
-static int check_floor(const struct base_type *type, const struct base_duration *duration,
+static int check_floor(const struct model_type *type, const struct model_duration *duration,
                        const struct cql_value *arg, struct cqli_eval *eval)
 {
     struct base_buf text;
-    const bool date = type->kind == BASE_TYPE_DATE;
+    const bool date = type->kind == MODEL_TYPE_DATE;
     if (duration->months < 0 || duration->days < 0 || duration->ns < 0)
         return base_err_set(eval->err, BASE_E_INVALID,
                             "Negative durations are not supported by the floor function");
-    if (date ? !duration->ns : type->kind == BASE_TYPE_TIME || duration->ns % 1000000 == 0)
+    if (date ? !duration->ns : type->kind == MODEL_TYPE_TIME || duration->ns % 1000000 == 0)
         return BASE_OK;
     base_buf_init(&text, 256);
-    int rc = base_value_to_text(base_type_scalar(BASE_TYPE_DURATION), arg->bytes, &text, eval->err);
+    int rc =
+        model_value_to_text(model_type_scalar(MODEL_TYPE_DURATION), arg->bytes, &text, eval->err);
     if (rc == BASE_OK)
         rc = base_err_set(eval->err, BASE_E_INVALID,
                           "The floor %scannot be computed for the %.*s duration as precision is "
@@ -174,11 +175,11 @@ static int check_floor(const struct base_type *type, const struct base_duration 
 static int run_floor(const struct cqli_expr *call, const struct cql_value *args,
                      struct cqli_eval *eval, struct cql_value *out)
 {
-    const struct base_type *type = call->items[0]->type;
-    struct base_duration duration;
+    const struct model_type *type = call->items[0]->type;
+    struct model_duration duration;
     int64_t ms = cqli_time_to_ms(type, args[0].bytes),
             start = call->item_count > 2 ? cqli_time_to_ms(call->items[2]->type, args[2].bytes) : 0;
-    if (!base_duration_decode(args[1].bytes, &duration))
+    if (!model_duration_decode(args[1].bytes, &duration))
         return base_err_set(eval->err, BASE_E_CORRUPT, "malformed duration");
     int rc = check_floor(type, &duration, &args[1], eval);
     if (rc != BASE_OK)
@@ -194,9 +195,9 @@ static int run_floor(const struct cqli_expr *call, const struct cql_value *args,
 static int run_floor_time(const struct cqli_expr *call, const struct cql_value *args,
                           struct cqli_eval *eval, struct cql_value *out)
 {
-    struct base_duration duration;
+    struct model_duration duration;
     int64_t ns = (int64_t)base_get_be64(args[0].bytes.data);
-    if (!base_duration_decode(args[1].bytes, &duration))
+    if (!model_duration_decode(args[1].bytes, &duration))
         return base_err_set(eval->err, BASE_E_CORRUPT, "malformed duration");
     int rc = check_floor(call->items[0]->type, &duration, &args[1], eval);
     if (rc != BASE_OK)
@@ -205,37 +206,37 @@ static int run_floor_time(const struct cqli_expr *call, const struct cql_value *
         return base_err_set(
             eval->err, BASE_E_INVALID,
             "For time values, the floor can only be computed for durations smaller that a day");
-    return serialize_time(BASE_TYPE_TIME, duration.ns ? ns - ns % duration.ns : ns, eval, out);
+    return serialize_time(MODEL_TYPE_TIME, duration.ns ? ns - ns % duration.ns : ns, eval, out);
 }
 
 /* Function table. */
 
 #define OLD CQLI_FN_LEGACY_NAME
-#define TS BASE_TYPE_TIMESTAMP
-#define DATE BASE_TYPE_DATE
-#define UUID BASE_TYPE_TIMEUUID
-#define DUR BASE_TYPE_DURATION
+#define TS MODEL_TYPE_TIMESTAMP
+#define DATE MODEL_TYPE_DATE
+#define UUID MODEL_TYPE_TIMEUUID
+#define DUR MODEL_TYPE_DURATION
 static const struct cqli_function functions[] = {
     {"now", CQLI_FN_IMPURE, run_now, UUID, 0, {0}, 0},
     {"current_timeuuid", CQLI_FN_IMPURE | OLD, run_now, UUID, 0, {0}, 0},
     {"current_timestamp", CQLI_FN_IMPURE | OLD, run_current, TS, 0, {0}, 0},
     {"current_date", CQLI_FN_IMPURE | OLD, run_current, DATE, 0, {0}, 0},
-    {"current_time", CQLI_FN_IMPURE | OLD, run_current, BASE_TYPE_TIME, 0, {0}, 0},
+    {"current_time", CQLI_FN_IMPURE | OLD, run_current, MODEL_TYPE_TIME, 0, {0}, 0},
     {"min_timeuuid", OLD, run_bound_uuid, UUID, 1, {TS}, 0},
     {"max_timeuuid", OLD, run_bound_uuid, UUID, 1, {TS}, 1},
     {"to_date", OLD, run_convert, DATE, 1, {UUID}, 0},
     {"to_date", OLD, run_convert, DATE, 1, {TS}, 0},
     {"to_timestamp", OLD, run_convert, TS, 1, {UUID}, 0},
     {"to_timestamp", OLD, run_convert, TS, 1, {DATE}, 0},
-    {"to_unix_timestamp", OLD, run_convert, BASE_TYPE_BIGINT, 1, {UUID}, 0},
-    {"to_unix_timestamp", OLD, run_convert, BASE_TYPE_BIGINT, 1, {TS}, 0},
-    {"to_unix_timestamp", OLD, run_convert, BASE_TYPE_BIGINT, 1, {DATE}, 0},
+    {"to_unix_timestamp", OLD, run_convert, MODEL_TYPE_BIGINT, 1, {UUID}, 0},
+    {"to_unix_timestamp", OLD, run_convert, MODEL_TYPE_BIGINT, 1, {TS}, 0},
+    {"to_unix_timestamp", OLD, run_convert, MODEL_TYPE_BIGINT, 1, {DATE}, 0},
     {"floor", 0, run_floor, TS, 2, {UUID, DUR}, 0},
     {"floor", 0, run_floor, TS, 3, {UUID, DUR, TS}, 0},
     {"floor", 0, run_floor, TS, 2, {TS, DUR}, 0},
     {"floor", 0, run_floor, TS, 3, {TS, DUR, TS}, 0},
     {"floor", 0, run_floor, DATE, 2, {DATE, DUR}, 0},
     {"floor", 0, run_floor, DATE, 3, {DATE, DUR, DATE}, 0},
-    {"floor", 0, run_floor_time, BASE_TYPE_TIME, 2, {BASE_TYPE_TIME, DUR}, 0},
+    {"floor", 0, run_floor_time, MODEL_TYPE_TIME, 2, {MODEL_TYPE_TIME, DUR}, 0},
 };
 const struct cqli_signatures cqli_functions_time = {functions, BASE_COUNT(functions)};

@@ -13,7 +13,7 @@ enum { COSINE, EUCLIDEAN, DOT_PRODUCT };
 static int run(const struct cqli_expr *call, const struct cql_value *args, struct cqli_eval *eval,
                struct cql_value *out)
 {
-    const struct base_type *element = base_type_scalar(BASE_TYPE_FLOAT);
+    const struct model_type *element = model_type_scalar(MODEL_TYPE_FLOAT);
     const size_t dimension = call->items[0]->type->dimension;
     double dot = 0, a_square = 0, b_square = 0, distance = 0, score;
     if (args[0].bytes.len != dimension * 4 || args[1].bytes.len != dimension * 4)
@@ -43,15 +43,16 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
     }
     struct base_buf buf;
     base_buf_init(&buf, 4);
-    return cqli_eval_finish_buffer(eval, &buf, base_float_put((float)score, &buf), out);
+    return cqli_eval_finish_buffer(eval, &buf, model_float_put((float)score, &buf), out);
 }
 
 /* Returns the type vector<float, dimension>, allocated in the arena, or NULL on failure. */
-static const struct base_type *new_float_vector_type(struct base_arena *arena, uint32_t dimension)
+static const struct model_type *new_float_vector_type(struct base_arena *arena, uint32_t dimension)
 {
-    const struct base_type *element = base_type_scalar(BASE_TYPE_FLOAT);
-    const struct base_type *list = cqli_make_collection_type(arena, BASE_TYPE_VECTOR, &element, 1);
-    struct base_type *vector = list ? base_arena_alloc(arena, sizeof *vector) : NULL;
+    const struct model_type *element = model_type_scalar(MODEL_TYPE_FLOAT);
+    const struct model_type *list =
+        cqli_make_collection_type(arena, MODEL_TYPE_VECTOR, &element, 1);
+    struct model_type *vector = list ? base_arena_alloc(arena, sizeof *vector) : NULL;
     if (!vector)
         return NULL;
     *vector = *list;
@@ -63,7 +64,7 @@ static const struct base_type *new_float_vector_type(struct base_arena *arena, u
  * stays NULL for a bind marker or null, which takes the other argument's type. */
 static int check_vector_argument(struct cqli_scope *scope, const struct cqli_factory *factory,
                                  const struct cql_term *arg, uint32_t i,
-                                 const struct base_type **type)
+                                 const struct model_type **type)
 {
     char text[CQLI_TERM_TEXT_SIZE], name[CQLI_TYPE_TEXT_SIZE];
     if (arg->kind == CQL_TERM_LIST) {
@@ -80,7 +81,7 @@ static int check_vector_argument(struct cqli_scope *scope, const struct cqli_fac
         return rc;
     }
     if (!*type ||
-        ((*type)->kind == BASE_TYPE_VECTOR && (*type)->params[0]->kind == BASE_TYPE_FLOAT))
+        ((*type)->kind == MODEL_TYPE_VECTOR && (*type)->params[0]->kind == MODEL_TYPE_FLOAT))
         return BASE_OK;
     return base_err_set(
         scope->p->err, BASE_E_INVALID,
@@ -90,7 +91,7 @@ static int check_vector_argument(struct cqli_scope *scope, const struct cqli_fac
 
 static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
                  const struct cql_term *call, const struct cqli_receiver *to,
-                 const struct base_type **types, const struct base_type **result)
+                 const struct model_type **types, const struct model_type **result)
 {
     const struct cql_term *arg = call->items;
     (void)to;
@@ -106,13 +107,13 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
     if (types[0]->dimension != types[1]->dimension)
         return base_err_set(scope->p->err, BASE_E_INVALID,
                             "All arguments must have the same vector dimensions");
-    *result = base_type_scalar(BASE_TYPE_FLOAT);
+    *result = model_type_scalar(MODEL_TYPE_FLOAT);
     return BASE_OK;
 }
 
 #define FACTORY(name, op)                                                                          \
     {                                                                                              \
-        {name, 0, run, BASE_TYPE_FLOAT, 2, {0}, op}, "vector<float, n>, vector<float, n>", 2, 2,   \
+        {name, 0, run, MODEL_TYPE_FLOAT, 2, {0}, op}, "vector<float, n>, vector<float, n>", 2, 2,  \
             infer                                                                                  \
     }
 static const struct cqli_factory factories[] = {

@@ -5,8 +5,8 @@
  *    column has a list of times in cell order, with one entry per field for a UDT. The first
  *    element or field selection picks one entry.
  * 2. The result is null for a part that does not exist and for an empty slice. */
-#include "model/schema/schema.h"
 #include "cql/function/function.h"
+#include "model/schema/schema.h"
 
 enum { WRITETIME, MAXWRITETIME, TTL };
 
@@ -26,11 +26,11 @@ static int corrupt_collection(struct cqli_eval *eval)
 
 /* Narrows `cell_range` to those whose element or key is within the bounds of `part`. */
 static int narrow_range(const struct cqli_expr *part, struct base_slice value,
-                        const struct base_type *type, struct cqli_eval *eval,
+                        const struct model_type *type, struct cqli_eval *eval,
                         struct cell_range *cell_range)
 {
     struct cql_value from = {.state = CQL_VALUE_NULL}, upto = {.state = CQL_VALUE_NULL};
-    struct base_elements it;
+    struct model_elements it;
     int rc = part->items[1] ? cqli_expr_eval(part->items[1], eval, &from) : BASE_OK;
     if (rc == BASE_OK && part->kind == CQLI_EXPR_SLICE && part->items[2])
         rc = cqli_expr_eval(part->items[2], eval, &upto);
@@ -38,20 +38,20 @@ static int narrow_range(const struct cqli_expr *part, struct base_slice value,
         return rc;
     if (part->kind == CQLI_EXPR_ELEMENT)
         upto = from;
-    if (!base_elements_begin(&it, type, value))
+    if (!model_elements_begin(&it, type, value))
         return corrupt_collection(eval);
     struct cell_range found = {0, 0, part->kind == CQLI_EXPR_ELEMENT};
     for (uint32_t i = 0; it.left; i++) {
         struct base_slice key, ignored;
         bool is_null;
-        if (!base_elements_next(&it, &key, &is_null) ||
-            (type->kind == BASE_TYPE_MAP && !base_elements_next(&it, &ignored, &is_null)))
+        if (!model_elements_next(&it, &key, &is_null) ||
+            (type->kind == MODEL_TYPE_MAP && !model_elements_next(&it, &ignored, &is_null)))
             return corrupt_collection(eval);
         if (i < cell_range->first || i >= cell_range->end ||
             (from.state == CQL_VALUE_SET &&
-             base_value_compare(type->params[0], key, from.bytes) < 0) ||
+             model_value_compare(type->params[0], key, from.bytes) < 0) ||
             (upto.state == CQL_VALUE_SET &&
-             base_value_compare(type->params[0], key, upto.bytes) > 0))
+             model_value_compare(type->params[0], key, upto.bytes) > 0))
             continue;
         found.first = found.end ? found.first : i;
         found.end = i + 1;
@@ -62,7 +62,7 @@ static int narrow_range(const struct cqli_expr *part, struct base_slice value,
 
 /* Narrows `cell_range` by each selection in `part`, from the column outward. */
 static int narrow_to_selection(const struct cqli_expr *part, struct base_slice value,
-                               const struct base_type *type, struct cqli_eval *eval,
+                               const struct model_type *type, struct cqli_eval *eval,
                                struct cell_range *cell_range)
 {
     if (part->kind == CQLI_EXPR_COLUMN)
@@ -84,15 +84,15 @@ static int pick_times(const struct cqli_expr *call, struct base_slice list,
                       const struct cell_range *cell_range, struct cqli_eval *eval,
                       struct cql_value *out)
 {
-    const struct base_type *entry =
-        base_type_scalar(call->function->op == TTL ? BASE_TYPE_INT : BASE_TYPE_BIGINT);
-    const struct base_type list_type = {
-        .kind = BASE_TYPE_LIST, .frozen = true, .param_count = 1, .params = &entry};
-    const bool is_list = call->type->kind == BASE_TYPE_LIST;
-    struct base_elements it;
+    const struct model_type *entry =
+        model_type_scalar(call->function->op == TTL ? MODEL_TYPE_INT : MODEL_TYPE_BIGINT);
+    const struct model_type list_type = {
+        .kind = MODEL_TYPE_LIST, .frozen = true, .param_count = 1, .params = &entry};
+    const bool is_list = call->type->kind == MODEL_TYPE_LIST;
+    struct model_elements it;
     struct base_buf buf;
     uint8_t count[4];
-    if (!base_elements_begin(&it, &list_type, list))
+    if (!model_elements_begin(&it, &list_type, list))
         return corrupt_collection(eval);
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     base_put_be32(count, cell_range->end - cell_range->first);
@@ -101,13 +101,13 @@ static int pick_times(const struct cqli_expr *call, struct base_slice list,
         struct base_slice element;
         bool is_null;
         const uint8_t *start = it.reader.p;
-        if (!it.left || !base_elements_next(&it, &element, &is_null))
+        if (!it.left || !model_elements_next(&it, &element, &is_null))
             rc = corrupt_collection(eval);
         else if (i >= cell_range->first && is_list)
             rc = base_buf_put(&buf, start, (size_t)(it.reader.p - start));
         else if (i >= cell_range->first && !is_null &&
                  (out->state != CQL_VALUE_SET ||
-                  base_value_compare(entry, element, out->bytes) > 0))
+                  model_value_compare(entry, element, out->bytes) > 0))
             *out = (struct cql_value){.bytes = element};
     }
     if (is_list)
@@ -133,7 +133,7 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
 {
     const struct cqli_expr *selection = call->items[0];
     const bool is_whole_column = selection->kind == CQLI_EXPR_COLUMN,
-               multicell = base_type_is_multicell(call->column->type);
+               multicell = model_type_is_multicell(call->column->type);
     struct cql_value times, value;
     bool exists = true;
     (void)args;
@@ -161,9 +161,9 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
 /* Preparation. */
 
 static const struct cqli_function functions[] = {
-    {"writetime", CQLI_FN_ACCEPTS_NULLS, run, BASE_TYPE_BIGINT, 1, {0}, WRITETIME},
-    {"maxwritetime", CQLI_FN_ACCEPTS_NULLS, run, BASE_TYPE_BIGINT, 1, {0}, MAXWRITETIME},
-    {"ttl", CQLI_FN_ACCEPTS_NULLS, run, BASE_TYPE_INT, 1, {0}, TTL},
+    {"writetime", CQLI_FN_ACCEPTS_NULLS, run, MODEL_TYPE_BIGINT, 1, {0}, WRITETIME},
+    {"maxwritetime", CQLI_FN_ACCEPTS_NULLS, run, MODEL_TYPE_BIGINT, 1, {0}, MAXWRITETIME},
+    {"ttl", CQLI_FN_ACCEPTS_NULLS, run, MODEL_TYPE_INT, 1, {0}, TTL},
 };
 
 static const struct cqli_function *find_row_function(const struct cql_term *call)
@@ -212,17 +212,17 @@ int cqli_row_function_prepare(struct cqli_scope *scope, const struct cql_term *c
     int rc = cqli_term_prepare_typed(scope, column_term, &column);
     if (rc != BASE_OK)
         return rc;
-    if (column->column->kind == BASE_COLUMN_PARTITION_KEY ||
-        column->column->kind == BASE_COLUMN_CLUSTERING)
+    if (column->column->kind == MODEL_COLUMN_PARTITION_KEY ||
+        column->column->kind == MODEL_COLUMN_CLUSTERING)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Cannot use selection function %s on PRIMARY KEY part %.*s",
                             function->name, BASE_SLICE_ARG(column->column->name));
     rc = cqli_term_prepare_typed(scope, call->items, &selection);
     if (rc != BASE_OK)
         return rc;
-    const struct base_type *type = base_type_scalar(function->result);
-    if (base_type_is_multicell(column->type) && !is_single_cell && function->op != MAXWRITETIME)
-        type = cqli_make_collection_type(p->arena, BASE_TYPE_LIST, &type, 1);
+    const struct model_type *type = model_type_scalar(function->result);
+    if (model_type_is_multicell(column->type) && !is_single_cell && function->op != MAXWRITETIME)
+        type = cqli_make_collection_type(p->arena, MODEL_TYPE_LIST, &type, 1);
     struct cqli_expr *expr = type ? cqli_expr_new(p, CQLI_EXPR_CELL_FUNCTION, type, 1) : NULL;
     if (!expr)
         return cqli_prepare_no_memory(p);

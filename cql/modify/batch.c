@@ -1,9 +1,9 @@
 /* BATCH (Cassandra's BatchStatement, whose rules and error messages are used). BEGIN BATCH ...
  * APPLY BATCH and the native protocol's BATCH message differ only in where their statements come
  * from. */
-#include "model/schema/schema.h"
 #include "cql/modify/modify.h"
 #include "cql/modify/modify_private.h"
+#include "model/schema/schema.h"
 
 #include <stdlib.h>
 
@@ -92,7 +92,7 @@ int cqli_batch_check(enum cql_batch_kind kind, bool has_timestamp, const struct 
         if (has_timestamp && m->timestamp)
             return base_err_set(err, BASE_E_INVALID,
                                 "Timestamp must be set either on BATCH or individual statements");
-        const bool is_counter = base_table_has_counters(m->table);
+        const bool is_counter = model_table_has_counters(m->table);
         if (kind == CQL_BATCH_COUNTER && !is_counter)
             return base_err_set(err, BASE_E_INVALID,
                                 "Cannot include non-counter statement in a counter batch");

@@ -8,10 +8,10 @@
  *     the arena. */
 #include "cql/modify/modify_private.h"
 
-#include "model/row/index_terms.h"
-#include "model/type/key.h"
 #include "cql/core/guard.h"
 #include "cql/exec.h"
+#include "model/row/index_terms.h"
+#include "model/type/key.h"
 
 static int fail(const struct cqli_update *u, const char *text)
 {
@@ -26,7 +26,7 @@ static int check_timestamp(struct cqli_update *u)
 {
     const struct cql_limits *limits = u->run->exec->ports->limits;
     struct base_err warning = {0};
-    if (u->ts == BASE_TS_NONE)
+    if (u->ts == MODEL_TS_NONE)
         return base_err_set(u->eval.err, BASE_E_INVALID,
                             "Out of bound timestamp, must be in [%lld, %lld]",
                             (long long)INT64_MIN + 1, (long long)INT64_MAX);
@@ -83,13 +83,13 @@ static int eval_ttl(struct cqli_update *u)
         if (u->ttl < 0)
             return base_err_set(u->eval.err, BASE_E_INVALID,
                                 "A TTL must be greater or equal to 0, but was %d", u->ttl);
-        if (u->ttl > BASE_TTL_MAX)
+        if (u->ttl > MODEL_TTL_MAX)
             return base_err_set(u->eval.err, BASE_E_INVALID,
                                 "ttl is too large. requested (%d) maximum (%d)", u->ttl,
-                                BASE_TTL_MAX);
+                                MODEL_TTL_MAX);
     }
     int64_t at = u->now_s + u->ttl;
-    u->expires_s = at < BASE_EXPIRES_MAX ? at : BASE_EXPIRES_MAX;
+    u->expires_s = at < MODEL_EXPIRES_MAX ? at : MODEL_EXPIRES_MAX;
     return BASE_OK;
 }
 
@@ -132,19 +132,19 @@ static int build_pkey(struct cqli_update *u, const struct cql_value *keys, struc
         values[i] = keys[i].bytes;
         len += values[i].len + (n > 1 ? 3 : 0);
     }
-    int rc = base_key_check_length(len, u->eval.err);
+    int rc = model_key_check_length(len, u->eval.err);
     if (rc != BASE_OK)
         return rc;
     struct base_slice serialized_key = values[0];
-    base_buf_init_in_arena(&pk, u->eval.arena, BASE_KEY_LEN_MAX);
+    base_buf_init_in_arena(&pk, u->eval.arena, MODEL_KEY_LEN_MAX);
     if (n > 1 || len == 0) {
-        rc = base_pk_compose(values, n, &pk, u->eval.err);
+        rc = model_pk_compose(values, n, &pk, u->eval.err);
         if (rc != BASE_OK)
             return rc;
         serialized_key = base_buf_view(&pk);
     }
-    base_buf_init_in_arena(&pkey, u->eval.arena, BASE_PKEY_LEN_MAX);
-    rc = base_pkey_put(serialized_key, &pkey);
+    base_buf_init_in_arena(&pkey, u->eval.arena, MODEL_PKEY_LEN_MAX);
+    rc = model_pkey_put(serialized_key, &pkey);
     *out = base_buf_view(&pkey);
     return rc == BASE_OK ? rc : cqli_alloc_error(u->eval.err, rc);
 }
@@ -170,24 +170,24 @@ static int encode_original_clustering(struct cqli_update *u, const struct base_s
 static int build_ckey(struct cqli_update *u, const struct base_slice *values,
                       struct base_slice *out, struct base_slice *originals)
 {
-    const struct base_table *table = u->m->table;
-    const struct base_column *columns = table->columns + table->partition_key_count;
+    const struct model_table *table = u->m->table;
+    const struct model_column *columns = table->columns + table->partition_key_count;
     struct base_buf ckey;
     bool exact = true;
     size_t len = 0;
     for (size_t i = 0; i < table->clustering_count; i++)
         len += values[i].len;
-    int rc = base_key_check_length(len, u->eval.err);
+    int rc = model_key_check_length(len, u->eval.err);
     if (rc != BASE_OK)
         return rc;
-    base_buf_init_in_arena(&ckey, u->eval.arena, BASE_CKEY_LEN_MAX);
+    base_buf_init_in_arena(&ckey, u->eval.arena, MODEL_CKEY_LEN_MAX);
     for (size_t i = 0; i < table->clustering_count; i++) {
-        rc = base_ckey_put(columns[i].type, columns[i].descending, values[i], &ckey, &exact,
-                           u->eval.err);
+        rc = model_ckey_put(columns[i].type, columns[i].descending, values[i], &ckey, &exact,
+                            u->eval.err);
         if (rc != BASE_OK)
             return base_err_wrap(u->eval.err, rc, "column %.*s", BASE_SLICE_ARG(columns[i].name));
     }
-    rc = base_ckey_end(BASE_KEY_AT, &ckey);
+    rc = model_ckey_end(MODEL_KEY_AT, &ckey);
     if (rc != BASE_OK)
         return cqli_alloc_error(u->eval.err, rc);
     *out = base_buf_view(&ckey);
@@ -197,7 +197,7 @@ static int build_ckey(struct cqli_update *u, const struct base_slice *values,
 
 static int eval_insert_target(struct cqli_update *u)
 {
-    const struct base_table *table = u->m->table;
+    const struct model_table *table = u->m->table;
     size_t partition = table->partition_key_count,
            count = partition + (u->m->has_row ? table->clustering_count : 0);
     struct cql_value *keys =
@@ -205,7 +205,7 @@ static int eval_insert_target(struct cqli_update *u)
     struct base_slice *values =
         base_arena_alloc(u->eval.arena, (table->clustering_count + 1) * sizeof *values);
     struct base_slice *pkey = base_arena_alloc(u->eval.arena, sizeof *pkey);
-    struct base_range *range = base_arena_alloc(u->eval.arena, sizeof *range);
+    struct model_range *range = base_arena_alloc(u->eval.arena, sizeof *range);
     u->originals = base_arena_zalloc(u->eval.arena, sizeof *u->originals);
     if (!keys || !values || !pkey || !range || !u->originals)
         return cqli_alloc_error(u->eval.err, BASE_E_NOMEM);
@@ -229,14 +229,14 @@ static int eval_insert_target(struct cqli_update *u)
 /* The target of UPDATE and DELETE. */
 
 /* Returns true if the range names one row by its full clustering key. */
-static bool is_single_row(const struct base_range *range)
+static bool is_single_row(const struct model_range *range)
 {
-    return range->lo.len && range->lo.data[range->lo.len - 1] == BASE_KEY_AT;
+    return range->lo.len && range->lo.data[range->lo.len - 1] == MODEL_KEY_AT;
 }
 
 /* A table without clustering columns has one row per partition. */
-static const uint8_t only_row[] = {BASE_KEY_AT};
-static const struct base_range only_row_range = {{only_row, 1}, {only_row, 1}};
+static const uint8_t only_row[] = {MODEL_KEY_AT};
+static const struct model_range only_row_range = {{only_row, 1}, {only_row, 1}};
 
 /* Maximum number of rows whose original clustering values are preserved, because each row is
  * compared with the values of IN. Above it, rows have only the normalized form in their keys. */
@@ -245,7 +245,7 @@ static const struct base_range only_row_range = {{only_row, 1}, {only_row, 1}};
 /* Records the clustering values of the target rows as the client supplied them. */
 static int save_original_clustering(struct cqli_update *u)
 {
-    const struct base_slices *rows = &u->target.slices;
+    const struct model_slices *rows = &u->target.slices;
     size_t columns = u->m->table->clustering_count;
     struct base_slice ckey,
         *values = base_arena_alloc(u->eval.arena, rows->count * columns * sizeof *values);
@@ -287,9 +287,9 @@ static int eval_where_target(struct cqli_update *u)
     if (rc != BASE_OK || u->target.nothing)
         return rc;
     if (m->table->clustering_count == 0)
-        u->target.slices = (struct base_slices){&only_row_range, 1};
+        u->target.slices = (struct model_slices){&only_row_range, 1};
     else if (!m->has_row)
-        u->target.slices = (struct base_slices){NULL, 0};
+        u->target.slices = (struct model_slices){NULL, 0};
     for (size_t i = 0; m->has_row && i < u->target.slices.count; i++) {
         if (is_single_row(&u->target.slices.ranges[i]))
             continue;
@@ -426,7 +426,7 @@ static int build_row(struct cqli_update *u, size_t partition, struct base_slice 
                      struct base_slice originals, size_t from, size_t to, struct base_slice *out)
 {
     const struct cqli_modify *m = u->m;
-    struct base_row_builder row;
+    struct model_row_builder row;
     struct base_buf bytes;
     base_buf_init_in_arena(&bytes, u->eval.arena, CQLI_WRITE_LEN_MAX);
     struct base_slice existing =
@@ -439,12 +439,12 @@ static int build_row(struct cqli_update *u, size_t partition, struct base_slice 
         return rc;
     rc = base_buf_reserve(&bytes, estimate_row_size(u, originals, from, to));
     if (rc == BASE_OK)
-        rc = base_row_begin(&row, &bytes, u->ts);
+        rc = model_row_begin(&row, &bytes, u->ts);
     if (rc == BASE_OK && ckey.len && m->kind == CQL_INSERT &&
-        base_table_writes_row_markers(m->table))
-        rc = base_row_put_liveness(&row, u->ttl, u->expires_s);
+        model_table_writes_row_markers(m->table))
+        rc = model_row_put_liveness(&row, u->ttl, u->expires_s);
     if (rc == BASE_OK)
-        rc = base_row_put_originals(&row, originals);
+        rc = model_row_put_originals(&row, originals);
     if (rc != BASE_OK)
         return cqli_alloc_error(u->eval.err, rc);
     for (size_t n; from < to; from += n) {
@@ -454,9 +454,9 @@ static int build_row(struct cqli_update *u, size_t partition, struct base_slice 
         if (rc != BASE_OK)
             return rc;
     }
-    base_row_end(&row);
+    model_row_end(&row);
     *out = base_buf_view(&bytes);
-    rc = base_index_check_row(m->table, *out, u->eval.err);
+    rc = model_index_check_row(m->table, *out, u->eval.err);
     return rc == BASE_OK && is_in_transaction && out->len
                ? cqli_sequence_record(u, pkey, ckey, *out)
                : rc;
@@ -464,15 +464,15 @@ static int build_row(struct cqli_update *u, size_t partition, struct base_slice 
 
 static int build_row_tombstone(struct cqli_update *u, struct base_slice *out)
 {
-    struct base_row_builder row;
+    struct model_row_builder row;
     struct base_buf bytes;
     base_buf_init_in_arena(&bytes, u->eval.arena, 256);
-    int rc = base_row_begin(&row, &bytes, u->deleted_row_ts);
+    int rc = model_row_begin(&row, &bytes, u->deleted_row_ts);
     if (rc == BASE_OK)
-        rc = base_row_put_deletion(&row, (struct base_deletion){u->deleted_row_ts, u->now_s});
+        rc = model_row_put_deletion(&row, (struct model_deletion){u->deleted_row_ts, u->now_s});
     if (rc != BASE_OK)
         return cqli_alloc_error(u->eval.err, rc);
-    base_row_end(&row);
+    model_row_end(&row);
     *out = base_buf_view(&bytes);
     return BASE_OK;
 }
@@ -482,10 +482,10 @@ static int build_row_tombstone(struct cqli_update *u, struct base_slice *out)
 static int delete_slices(struct cqli_update *u, struct cqli_mutations *collector,
                          struct cqli_partition *to)
 {
-    static const uint8_t first[] = {BASE_KEY_BEFORE}, last[] = {BASE_KEY_AFTER};
-    const struct base_deletion deletion = {u->deleted_ts, u->now_s};
+    static const uint8_t first[] = {MODEL_KEY_BEFORE}, last[] = {MODEL_KEY_AFTER};
+    const struct model_deletion deletion = {u->deleted_ts, u->now_s};
     for (size_t i = 0; i < u->target.slices.count; i++) {
-        const struct base_range *range = &u->target.slices.ranges[i];
+        const struct model_range *range = &u->target.slices.ranges[i];
         struct base_slice row;
         int rc;
         if (is_single_row(range)) {
@@ -509,7 +509,8 @@ static int build_deletion(struct cqli_update *u, struct cqli_mutations *collecto
 {
     if (u->m->has_row && u->m->table->clustering_count)
         return delete_slices(u, collector, to);
-    to->deletion = base_deletion_max(to->deletion, (struct base_deletion){u->deleted_ts, u->now_s});
+    to->deletion =
+        model_deletion_max(to->deletion, (struct model_deletion){u->deleted_ts, u->now_s});
     return BASE_OK;
 }
 

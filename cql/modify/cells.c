@@ -12,24 +12,24 @@
 #include <stdlib.h>
 
 #include "base/container/arena_array.h"
+#include "cql/expr/row.h"
+#include "cql/modify/modify_private.h"
 #include "model/row/cell_path.h"
 #include "model/row/multicell.h"
 #include "model/schema/schema.h"
 #include "model/type/type.h"
-#include "cql/expr/row.h"
-#include "cql/modify/modify_private.h"
 
 /* Collects the cells that the operations write to one multi-cell column. `deletion` is the
  * tombstone of the whole column, if any. */
 struct cell_collector {
     struct cqli_update *u;
-    const struct base_column *column;
-    struct base_cell *items;
+    const struct model_column *column;
+    struct model_cell *items;
     size_t count, cap;
-    struct base_deletion deletion;
+    struct model_deletion deletion;
     /* The list's elements, for operations that read them: the stored elements with items [0, seen)
      * applied, in ascending path order. */
-    struct base_cell *existing;
+    struct model_cell *existing;
     size_t existing_count, existing_cap, applied_count;
     bool is_loaded; /* the stored elements have been added to `existing` */
 };
@@ -44,25 +44,25 @@ static int invalid(struct cqli_update *u, const char *text)
     return base_err_set(u->eval.err, BASE_E_INVALID, "%s", text);
 }
 
-static struct base_cell dead_cell(const struct cqli_update *u, uint32_t column)
+static struct model_cell dead_cell(const struct cqli_update *u, uint32_t column)
 {
-    return (struct base_cell){
-        .column = column, .ts = u->ts, .local_s = u->now_s, .flags = BASE_CELL_DEAD};
+    return (struct model_cell){
+        .column = column, .ts = u->ts, .local_s = u->now_s, .flags = MODEL_CELL_DEAD};
 }
 
-static struct base_cell live_cell(const struct cqli_update *u, uint32_t column)
+static struct model_cell live_cell(const struct cqli_update *u, uint32_t column)
 {
-    struct base_cell cell = {.column = column, .ts = u->ts};
+    struct model_cell cell = {.column = column, .ts = u->ts};
     if (u->ttl) {
-        cell.flags = BASE_CELL_EXPIRING;
+        cell.flags = MODEL_CELL_EXPIRING;
         cell.ttl = u->ttl;
         cell.local_s = u->expires_s;
     }
     return cell;
 }
 
-static int push(struct base_arena *arena, struct base_cell **items, size_t *count, size_t *cap,
-                const struct base_cell *cell)
+static int push(struct base_arena *arena, struct model_cell **items, size_t *count, size_t *cap,
+                const struct model_cell *cell)
 {
     if (base_arena_array_reserve(arena, (void **)items, cap, *count + 1, sizeof **items) != BASE_OK)
         return BASE_E_NOMEM;
@@ -71,7 +71,7 @@ static int push(struct base_arena *arena, struct base_cell **items, size_t *coun
 }
 
 /* Appends a cell. Its path must point into the arena or into the existing row. */
-static int add_cell(struct cell_collector *g, const struct base_cell *cell)
+static int add_cell(struct cell_collector *g, const struct model_cell *cell)
 {
     int rc = push(g->u->eval.arena, &g->items, &g->count, &g->cap, cell);
     return rc == BASE_OK ? rc : no_memory(g->u);
@@ -81,11 +81,11 @@ static int add_cell(struct cell_collector *g, const struct base_cell *cell)
 static int add_element(struct cell_collector *g, struct base_slice element, bool dead,
                        struct base_slice value)
 {
-    struct base_cell cell = dead ? dead_cell(g->u, g->column->id) : live_cell(g->u, g->column->id);
+    struct model_cell cell = dead ? dead_cell(g->u, g->column->id) : live_cell(g->u, g->column->id);
     struct base_buf path;
     bool exact = true;
-    base_buf_init_in_arena(&path, g->u->eval.arena, BASE_PATH_LEN_MAX);
-    int rc = base_path_put(g->column->type, element, &path, &exact, g->u->eval.err);
+    base_buf_init_in_arena(&path, g->u->eval.arena, MODEL_PATH_LEN_MAX);
+    int rc = model_path_put(g->column->type, element, &path, &exact, g->u->eval.err);
     if (rc != BASE_OK)
         return rc;
     cell.path = base_buf_view(&path);
@@ -96,7 +96,7 @@ static int add_element(struct cell_collector *g, struct base_slice element, bool
 
 static int add_field(struct cell_collector *g, uint16_t field, bool dead, struct base_slice value)
 {
-    struct base_cell cell = dead ? dead_cell(g->u, g->column->id) : live_cell(g->u, g->column->id);
+    struct model_cell cell = dead ? dead_cell(g->u, g->column->id) : live_cell(g->u, g->column->id);
     uint8_t *path = base_arena_alloc_aligned(g->u->eval.arena, 2, 1);
     if (!path)
         return no_memory(g->u);
@@ -110,23 +110,23 @@ static int add_field(struct cell_collector *g, uint16_t field, bool dead, struct
 
 /* Appends a cell with a new path for each list element in `it`. The paths sort after the existing
  * elements, or before them if `prepend` is set. */
-static int add_list(struct cell_collector *g, struct base_elements *it, bool prepend)
+static int add_list(struct cell_collector *g, struct model_elements *it, bool prepend)
 {
-    const struct base_type *list = g->column->type;
+    const struct model_type *list = g->column->type;
     struct base_slice element;
     bool is_null;
     size_t first = g->count;
     while (it->left > 0) {
-        struct base_cell cell = live_cell(g->u, g->column->id);
+        struct model_cell cell = live_cell(g->u, g->column->id);
         struct base_buf path;
-        if (!base_elements_next(it, &element, &is_null))
+        if (!model_elements_next(it, &element, &is_null))
             return invalid(g->u, "Invalid list value");
         if (is_null)
             return invalid(g->u, "null is not supported inside collections");
         struct base_uuid position = cqli_next_list_path(g->u->run, prepend);
         base_buf_init_in_arena(&path, g->u->eval.arena, 64);
-        int rc = base_path_put(list, base_slice(position.b, sizeof position.b), &path, NULL,
-                               g->u->eval.err);
+        int rc = model_path_put(list, base_slice(position.b, sizeof position.b), &path, NULL,
+                                g->u->eval.err);
         cell.path = base_buf_view(&path);
         cell.value = element;
         if (rc == BASE_OK)
@@ -146,27 +146,27 @@ static int add_list(struct cell_collector *g, struct base_elements *it, bool pre
 
 /* Appends a cell for each element of `value`. If `dead` is set, `value` is a set of elements or
  * keys to remove. */
-static int add_elements(struct cell_collector *g, const struct base_type *type,
+static int add_elements(struct cell_collector *g, const struct model_type *type,
                         struct base_slice value, bool dead, bool prepend)
 {
-    struct base_elements it;
+    struct model_elements it;
     struct base_slice element, map_value = {0};
     bool is_null, map_value_is_null = false;
-    if (!base_elements_begin(&it, type, value))
+    if (!model_elements_begin(&it, type, value))
         return invalid(g->u, "Invalid collection value");
-    if (type->kind == BASE_TYPE_LIST)
+    if (type->kind == MODEL_TYPE_LIST)
         return add_list(g, &it, prepend);
     for (uint16_t field = 0; it.left > 0; field++) {
-        if (!base_elements_next(&it, &element, &is_null) ||
-            (type->kind == BASE_TYPE_MAP &&
-             !base_elements_next(&it, &map_value, &map_value_is_null)))
+        if (!model_elements_next(&it, &element, &is_null) ||
+            (type->kind == MODEL_TYPE_MAP &&
+             !model_elements_next(&it, &map_value, &map_value_is_null)))
             return invalid(g->u, "Invalid collection value");
-        if (is_null && type->kind == BASE_TYPE_UDT)
+        if (is_null && type->kind == MODEL_TYPE_UDT)
             continue;
         if (is_null || map_value_is_null)
             return invalid(g->u, "null is not supported inside collections");
-        int rc = type->kind == BASE_TYPE_UDT ? add_field(g, field, false, element)
-                                             : add_element(g, element, dead, map_value);
+        int rc = type->kind == MODEL_TYPE_UDT ? add_field(g, field, false, element)
+                                              : add_element(g, element, dead, map_value);
         if (rc != BASE_OK)
             return rc;
     }
@@ -179,7 +179,7 @@ static int assign_column(struct cell_collector *g, const struct cqli_operation *
 {
     if (value->state == CQL_VALUE_UNSET)
         return BASE_OK;
-    g->deletion = (struct base_deletion){g->u->replaced_ts, g->u->now_s};
+    g->deletion = (struct model_deletion){g->u->replaced_ts, g->u->now_s};
     return value->state == CQL_VALUE_NULL
                ? BASE_OK
                : add_elements(g, op->value_type, value->bytes, false, false);
@@ -193,7 +193,7 @@ static int check_key(struct cell_collector *g, const struct cql_value *key)
         return BASE_OK;
     return base_err_set(g->u->eval.err, BASE_E_INVALID, "Invalid %s %s",
                         key->state == CQL_VALUE_NULL ? "null" : "unset",
-                        g->column->type->kind == BASE_TYPE_MAP ? "map key" : "set element");
+                        g->column->type->kind == MODEL_TYPE_MAP ? "map key" : "set element");
 }
 
 static int set_element(struct cell_collector *g, const struct cqli_operands *operands)
@@ -211,9 +211,9 @@ static int set_element(struct cell_collector *g, const struct cqli_operands *ope
  * first. */
 static int by_path(const void *a, const void *b)
 {
-    const struct base_cell *x = a, *y = b;
+    const struct model_cell *x = a, *y = b;
     int c = base_slice_compare(x->path, y->path);
-    return c ? c : base_cell_compare(x, y);
+    return c ? c : model_cell_compare(x, y);
 }
 
 /* Applies the cells of the operations so far to g->existing. */
@@ -231,7 +231,7 @@ static int apply_new_cells(struct cell_collector *g)
         for (n = 1; i + n < g->existing_count &&
                     base_slice_equal(g->existing[i].path, g->existing[i + n].path);)
             n++;
-        if (!(g->existing[i].flags & BASE_CELL_DEAD))
+        if (!(g->existing[i].flags & MODEL_CELL_DEAD))
             g->existing[kept++] = g->existing[i];
     }
     g->existing_count = kept;
@@ -242,18 +242,18 @@ static int apply_new_cells(struct cell_collector *g)
  * an earlier operation has deleted the column. */
 static int load_existing(struct cell_collector *g, struct base_slice encoded)
 {
-    struct base_row row;
-    struct base_cell cell;
+    struct model_row row;
+    struct model_cell cell;
     int n = 0;
-    if (encoded.len == 0 || g->is_loaded || !base_deletion_is_none(g->deletion))
+    if (encoded.len == 0 || g->is_loaded || !model_deletion_is_none(g->deletion))
         return apply_new_cells(g);
     g->is_loaded = true;
-    if (!base_row_decode(encoded, &row))
+    if (!model_row_decode(encoded, &row))
         return base_err_set(g->u->eval.err, BASE_E_CORRUPT, "corrupt row");
-    struct base_cells it = base_cells_begin(&row);
-    while ((n = base_cells_next(&it, &cell)) > 0 && cell.column <= g->column->id) {
+    struct model_cells it = model_cells_begin(&row);
+    while ((n = model_cells_next(&it, &cell)) > 0 && cell.column <= g->column->id) {
         if (cell.column != g->column->id ||
-            (cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION)))
+            (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)))
             continue;
         if (push(g->u->eval.arena, &g->existing, &g->existing_count, &g->existing_cap, &cell) !=
             BASE_OK)
@@ -265,20 +265,20 @@ static int load_existing(struct cell_collector *g, struct base_slice encoded)
 
 /* Returns -1 for an element that this execution has prepended, 1 for one that it has appended, and
  * 0 for a stored one. */
-static int get_list_side(const struct cell_collector *g, const struct base_cell *element)
+static int get_list_side(const struct cell_collector *g, const struct model_cell *element)
 {
-    const struct base_uuid own = base_list_position(0, g->u->run->list_path_node);
+    const struct base_uuid own = model_list_position(0, g->u->run->list_path_node);
     struct base_uuid position;
     struct base_slice bytes;
     struct base_buf scratch;
     base_buf_init(&scratch, 2 * sizeof position.b);
     const bool is_own =
-        base_path_get(g->column->type, element, &scratch, &bytes, NULL) == BASE_OK &&
+        model_path_get(g->column->type, element, &scratch, &bytes, NULL) == BASE_OK &&
         bytes.len == sizeof position.b && memcmp(bytes.data + 8, own.b + 8, 8) == 0;
     if (is_own)
         memcpy(position.b, bytes.data, sizeof position.b);
     base_buf_fini(&scratch);
-    return !is_own ? 0 : base_list_position_ticks(position) < BASE_LIST_MIDDLE_TICKS ? -1 : 1;
+    return !is_own ? 0 : model_list_position_ticks(position) < MODEL_LIST_MIDDLE_TICKS ? -1 : 1;
 }
 
 /* Returns the path of the element at a valid `index`. The commit of a transaction moves new
@@ -313,7 +313,7 @@ static int set_or_delete_at_index(struct cell_collector *g, const struct cqli_op
     if (!is_delete && operands->value.state == CQL_VALUE_UNSET)
         return BASE_OK;
     bool dead = is_delete || operands->value.state == CQL_VALUE_NULL;
-    struct base_cell cell = dead ? dead_cell(g->u, g->column->id) : live_cell(g->u, g->column->id);
+    struct model_cell cell = dead ? dead_cell(g->u, g->column->id) : live_cell(g->u, g->column->id);
     cell.path = find_element_path(g, (size_t)i);
     cell.value = dead ? (struct base_slice){0} : operands->value.bytes;
     return add_cell(g, &cell);
@@ -328,22 +328,22 @@ static int by_bytes(const void *a, const void *b)
 static int remove_values(struct cell_collector *g, const struct cqli_operation *op,
                          struct base_slice value)
 {
-    struct base_elements it;
+    struct model_elements it;
     struct base_slice *values = NULL;
     size_t count = 0;
     bool is_null;
-    if (!base_elements_begin(&it, op->value_type, value))
+    if (!model_elements_begin(&it, op->value_type, value))
         return invalid(g->u, "Invalid list value");
     if (!(values = base_arena_alloc(g->u->eval.arena, ((size_t)it.left + 1) * sizeof *values)))
         return no_memory(g->u);
     while (it.left > 0) {
-        if (!base_elements_next(&it, &values[count], &is_null))
+        if (!model_elements_next(&it, &values[count], &is_null))
             return invalid(g->u, "Invalid list value");
         count += !is_null;
     }
     qsort(values, count, sizeof *values, by_bytes);
     for (size_t i = 0; i < g->existing_count; i++) {
-        struct base_cell cell = dead_cell(g->u, g->column->id);
+        struct model_cell cell = dead_cell(g->u, g->column->id);
         cell.path = g->existing[i].path;
         bool found = bsearch(&g->existing[i].value, values, count, sizeof *values, by_bytes);
         int rc = found ? add_cell(g, &cell) : BASE_OK;
@@ -380,12 +380,12 @@ static int collect_operation(struct cell_collector *g, const struct cqli_operati
     case CQLI_REMOVE_VALUES:
         return nothing ? BASE_OK : remove_values(g, op, value->bytes);
     case CQLI_DELETE:
-        g->deletion = (struct base_deletion){g->u->deleted_cell_ts, g->u->now_s};
+        g->deletion = (struct model_deletion){g->u->deleted_cell_ts, g->u->now_s};
         g->existing_count = 0;
         g->applied_count = g->count;
         return BASE_OK;
     case CQLI_DELETE_ELEMENT:
-        if (operands->element.state == CQL_VALUE_UNSET && g->column->type->kind == BASE_TYPE_SET)
+        if (operands->element.state == CQL_VALUE_UNSET && g->column->type->kind == MODEL_TYPE_SET)
             return BASE_OK;
         rc = check_key(g, &operands->element);
         return rc == BASE_OK ? add_element(g, operands->element.bytes, true, (struct base_slice){0})
@@ -405,24 +405,24 @@ static int collect_operation(struct cell_collector *g, const struct cqli_operati
 }
 
 /* Writes the column's tombstone, if any, and the winning cell of each path to `row`. */
-static int put_collected_cells(struct cell_collector *g, struct base_row_builder *row, bool sorted)
+static int put_collected_cells(struct cell_collector *g, struct model_row_builder *row, bool sorted)
 {
     int rc = BASE_OK;
-    if (!base_deletion_is_none(g->deletion)) {
-        const struct base_cell cell = {.column = g->column->id,
-                                       .ts = g->deletion.ts,
-                                       .local_s = g->deletion.local_s,
-                                       .flags = BASE_CELL_COMPLEX_DELETION};
-        rc = base_row_put_cell(row, &cell);
+    if (!model_deletion_is_none(g->deletion)) {
+        const struct model_cell cell = {.column = g->column->id,
+                                        .ts = g->deletion.ts,
+                                        .local_s = g->deletion.local_s,
+                                        .flags = MODEL_CELL_COMPLEX_DELETION};
+        rc = model_row_put_cell(row, &cell);
     }
     if (!sorted && g->count)
         qsort(g->items, g->count, sizeof *g->items, by_path);
     for (size_t i = 0; rc == BASE_OK && i < g->count; i++) {
-        if (g->items[i].flags & BASE_CELL_DEAD)
+        if (g->items[i].flags & MODEL_CELL_DEAD)
             g->items[i].ts = g->u->deleted_cell_ts;
         if (i == 0 ||
             !base_slice_equal(g->items[i - 1].path, g->items[i].path)) /* the winner sorts first */
-            rc = base_row_put_cell(row, &g->items[i]);
+            rc = model_row_put_cell(row, &g->items[i]);
     }
     return rc == BASE_OK ? rc : cqli_alloc_error(g->u->eval.err, rc);
 }
@@ -434,7 +434,7 @@ static int compute_sum(struct cqli_update *u, const struct cqli_operation *op,
                        struct cql_value *out)
 {
     struct cqli_row row;
-    struct base_live_row live = {0};
+    struct model_live_row live = {0};
     struct cqli_eval eval = u->eval;
     *out = (struct cql_value){.state = CQL_VALUE_UNSET};
     if (value->state == CQL_VALUE_UNSET)
@@ -443,7 +443,7 @@ static int compute_sum(struct cqli_update *u, const struct cqli_operation *op,
         return base_err_set(u->eval.err, BASE_E_INVALID,
                             "Invalid null value for an addition to column %.*s",
                             BASE_SLICE_ARG(op->column->name));
-    if (op->column->kind == BASE_COLUMN_STATIC)
+    if (op->column->kind == MODEL_COLUMN_STATIC)
         live.static_row = existing;
     else
         live.row = existing;
@@ -462,16 +462,16 @@ static int compute_sum(struct cqli_update *u, const struct cqli_operation *op,
 }
 
 /* Writes the value or tombstone of a single-cell column. */
-static int put_simple(struct cqli_update *u, struct base_row_builder *row,
+static int put_simple(struct cqli_update *u, struct model_row_builder *row,
                       const struct cqli_operation *op, const struct cql_value *value)
 {
-    struct base_cell cell;
+    struct model_cell cell;
     int rc;
     if (op->kind != CQLI_DELETE && value->state == CQL_VALUE_UNSET)
         return BASE_OK;
     if (op->kind != CQLI_DELETE && value->state == CQL_VALUE_SET) {
         if (u->ttl == 0) {
-            rc = base_row_put_value(row, op->column->id, value->bytes);
+            rc = model_row_put_value(row, op->column->id, value->bytes);
             return rc == BASE_OK ? rc : cqli_alloc_error(u->eval.err, rc);
         }
         cell = live_cell(u, op->column->id);
@@ -480,19 +480,19 @@ static int put_simple(struct cqli_update *u, struct base_row_builder *row,
         cell = dead_cell(u, op->column->id);
         cell.ts = u->deleted_cell_ts;
     }
-    rc = base_row_put_cell(row, &cell);
+    rc = model_row_put_cell(row, &cell);
     return rc == BASE_OK ? rc : cqli_alloc_error(u->eval.err, rc);
 }
 
 /* Sums the operations on one counter and appends the delta as a shard with a random host id
  * (model/row/counter_add.h). */
-static int put_counter(struct cqli_update *u, struct base_row_builder *row,
+static int put_counter(struct cqli_update *u, struct model_row_builder *row,
                        const struct cqli_operation *op, const struct cqli_operands *operands,
                        size_t n)
 {
     struct cql_ports *ports = u->run->exec->ports;
-    uint8_t host[16], context[BASE_COUNTER_SHARD_LEN_MAX];
-    struct base_cell cell = {.column = op->column->id, .ts = u->ts, .flags = BASE_CELL_COUNTER};
+    uint8_t host[16], context[MODEL_COUNTER_SHARD_LEN_MAX];
+    struct model_cell cell = {.column = op->column->id, .ts = u->ts, .flags = MODEL_CELL_COUNTER};
     uint64_t sum = 0;
     bool any = false;
     for (size_t i = 0; i < n; i++) {
@@ -514,25 +514,25 @@ static int put_counter(struct cqli_update *u, struct base_row_builder *row,
     if (!any)
         return BASE_OK;
     ports->ops->random(ports, host, sizeof host);
-    cell.value = base_slice(context, base_counter_encode(host, 1, (int64_t)sum, context));
-    int rc = base_row_put_cell(row, &cell);
+    cell.value = base_slice(context, model_counter_encode(host, 1, (int64_t)sum, context));
+    int rc = model_row_put_cell(row, &cell);
     return rc == BASE_OK ? rc : cqli_alloc_error(u->eval.err, rc);
 }
 
-int cqli_cells_put(struct cqli_update *u, struct base_row_builder *row, size_t first, size_t n,
+int cqli_cells_put(struct cqli_update *u, struct model_row_builder *row, size_t first, size_t n,
                    struct base_slice existing)
 {
     const struct cqli_operation *op = &u->m->operations[first];
     if (BASE_UNLIKELY(cqli_operation_is_counter(op->kind)))
         return put_counter(u, row, op, &u->operands[first], n);
-    if (BASE_LIKELY(!base_type_is_multicell(op->column->type))) {
+    if (BASE_LIKELY(!model_type_is_multicell(op->column->type))) {
         const struct cql_value *value = &u->operands[first].value;
         struct cql_value sum;
         BASE_ASSERT(n == 1);
         int rc = op->kind == CQLI_ADD ? compute_sum(u, op, value, existing, &sum) : BASE_OK;
         return rc == BASE_OK ? put_simple(u, row, op, op->kind == CQLI_ADD ? &sum : value) : rc;
     }
-    struct cell_collector g = {.u = u, .column = op->column, .deletion = BASE_DELETION_NONE};
+    struct cell_collector g = {.u = u, .column = op->column, .deletion = MODEL_DELETION_NONE};
     bool sorted = n == 1;
     for (size_t i = 0; i < n; i++) {
         int rc = collect_operation(&g, &op[i], &u->operands[first + i], existing);

@@ -4,27 +4,27 @@
  *
  * Invariant: the replica receives only valid comparisons. Operands that must not be null are
  * checked here. */
+#include "cql/modify/modify_private.h"
 #include "model/row/cell_path.h"
 #include "model/schema/schema.h"
 #include "model/type/type.h"
-#include "cql/modify/modify_private.h"
 
 static const struct {
-    enum base_condition_op op;
+    enum model_condition_op op;
     const char *text;
 } operators[] = {
-    [CQL_OP_EQ] = {BASE_CONDITION_EQ, "="},
-    [CQL_OP_NE] = {BASE_CONDITION_NE, "!="},
-    [CQL_OP_LT] = {BASE_CONDITION_LT, "<"},
-    [CQL_OP_LE] = {BASE_CONDITION_LE, "<="},
-    [CQL_OP_GT] = {BASE_CONDITION_GT, ">"},
-    [CQL_OP_GE] = {BASE_CONDITION_GE, ">="},
-    [CQL_OP_IN] = {BASE_CONDITION_IN, "IN"},
-    [CQL_OP_CONTAINS] = {BASE_CONDITION_CONTAINS, "CONTAINS"},
-    [CQL_OP_CONTAINS_KEY] = {BASE_CONDITION_CONTAINS_KEY, "CONTAINS KEY"},
+    [CQL_OP_EQ] = {MODEL_CONDITION_EQ, "="},
+    [CQL_OP_NE] = {MODEL_CONDITION_NE, "!="},
+    [CQL_OP_LT] = {MODEL_CONDITION_LT, "<"},
+    [CQL_OP_LE] = {MODEL_CONDITION_LE, "<="},
+    [CQL_OP_GT] = {MODEL_CONDITION_GT, ">"},
+    [CQL_OP_GE] = {MODEL_CONDITION_GE, ">="},
+    [CQL_OP_IN] = {MODEL_CONDITION_IN, "IN"},
+    [CQL_OP_CONTAINS] = {MODEL_CONDITION_CONTAINS, "CONTAINS"},
+    [CQL_OP_CONTAINS_KEY] = {MODEL_CONDITION_CONTAINS_KEY, "CONTAINS KEY"},
 };
 
-static const char *operator_text(enum base_condition_op op)
+static const char *operator_text(enum model_condition_op op)
 {
     for (size_t i = 0; i < BASE_COUNT(operators); i++)
         if (operators[i].op == op)
@@ -32,9 +32,9 @@ static const char *operator_text(enum base_condition_op op)
     return "?";
 }
 
-static bool has_duration(const struct base_type *type)
+static bool has_duration(const struct model_type *type)
 {
-    bool has = type->kind == BASE_TYPE_DURATION;
+    bool has = type->kind == MODEL_TYPE_DURATION;
     for (uint32_t i = 0; !has && i < type->param_count; i++)
         has = has_duration(type->params[i]);
     return has;
@@ -52,7 +52,7 @@ static int format_marker_name(struct cqli_prepare *p, const char *part, struct b
                               struct base_slice *out)
 {
     struct base_buf text;
-    base_buf_init_in_arena(&text, p->arena, BASE_COLUMN_NAME_LEN_MAX + 32);
+    base_buf_init_in_arena(&text, p->arena, MODEL_COLUMN_NAME_LEN_MAX + 32);
     if (base_buf_printf(&text, "%s(%.*s)", part, BASE_SLICE_ARG(column)) != BASE_OK)
         return cqli_prepare_no_memory(p);
     *out = base_buf_view(&text);
@@ -63,16 +63,16 @@ static int format_marker_name(struct cqli_prepare *p, const char *part, struct b
 static int prepare_part(struct cqli_prepare *p, const struct cql_relation *parsed,
                         struct cqli_condition *c)
 {
-    const struct base_type *type = c->column->type;
+    const struct model_type *type = c->column->type;
     struct base_slice name;
     struct cqli_expr *key;
     if (parsed->left == CQL_LEFT_FIELD) {
-        if (type->kind != BASE_TYPE_UDT)
+        if (type->kind != MODEL_TYPE_UDT)
             return column_error(p, "Invalid field access syntax for non-UDT column",
                                 c->column->name);
         for (uint32_t i = 0; i < type->param_count; i++)
             if (base_slice_equal(type->field_names[i], parsed->field)) {
-                c->element = BASE_CONDITION_PATH;
+                c->element = MODEL_CONDITION_PATH;
                 c->field = (uint16_t)i;
                 c->type = type->params[i];
                 return BASE_OK;
@@ -80,20 +80,20 @@ static int prepare_part(struct cqli_prepare *p, const struct cql_relation *parse
         return base_err_set(p->err, BASE_E_INVALID, "Unknown field %.*s for column %.*s",
                             BASE_SLICE_ARG(parsed->field), BASE_SLICE_ARG(c->column->name));
     }
-    if (!base_type_is_collection(type))
+    if (!model_type_is_collection(type))
         return column_error(p, "Invalid element access syntax for non-collection column",
                             c->column->name);
-    if (type->kind == BASE_TYPE_SET)
+    if (type->kind == MODEL_TYPE_SET)
         return column_error(p, "Invalid element access syntax for set column", c->column->name);
-    bool list = type->kind == BASE_TYPE_LIST;
+    bool list = type->kind == MODEL_TYPE_LIST;
     int rc = format_marker_name(p, list ? "idx" : "key", c->column->name, &name);
     if (rc == BASE_OK)
         rc = cqli_expr_prepare(p, parsed->element, name,
-                               list ? base_type_scalar(BASE_TYPE_INT) : type->params[0], &key);
+                               list ? model_type_scalar(MODEL_TYPE_INT) : type->params[0], &key);
     if (rc != BASE_OK)
         return rc;
     c->key = key;
-    c->element = list ? BASE_CONDITION_INDEX : BASE_CONDITION_PATH;
+    c->element = list ? MODEL_CONDITION_INDEX : MODEL_CONDITION_PATH;
     c->type = type->params[list ? 0 : 1];
     return BASE_OK;
 }
@@ -103,29 +103,29 @@ static int prepare_part(struct cqli_prepare *p, const struct cql_relation *parse
 static int check_operator(struct cqli_prepare *p, const struct cql_relation *parsed,
                           struct cqli_condition *c)
 {
-    const struct base_type *type = c->type;
+    const struct model_type *type = c->type;
     if (parsed->op > CQL_OP_CONTAINS_KEY)
         return base_err_set(p->err, BASE_E_INVALID, "%s is not supported in IF conditions",
                             parsed->op == CQL_OP_LIKE ? "LIKE" : "IS NOT NULL");
     c->op = operators[parsed->op].op;
-    if (c->op == BASE_CONDITION_CONTAINS || c->op == BASE_CONDITION_CONTAINS_KEY) {
-        bool key = c->op == BASE_CONDITION_CONTAINS_KEY;
-        if (!base_type_is_collection(type) || (key && type->kind != BASE_TYPE_MAP))
+    if (c->op == MODEL_CONDITION_CONTAINS || c->op == MODEL_CONDITION_CONTAINS_KEY) {
+        bool key = c->op == MODEL_CONDITION_CONTAINS_KEY;
+        if (!model_type_is_collection(type) || (key && type->kind != MODEL_TYPE_MAP))
             return base_err_set(p->err, BASE_E_INVALID, "Cannot use %s on non-%s column %.*s",
                                 operators[parsed->op].text, key ? "map" : "collection",
                                 BASE_SLICE_ARG(c->column->name));
-        c->type = type->params[type->kind == BASE_TYPE_MAP && !key ? 1 : 0];
+        c->type = type->params[type->kind == MODEL_TYPE_MAP && !key ? 1 : 0];
         return BASE_OK;
     }
-    bool slice = c->op == BASE_CONDITION_LT || c->op == BASE_CONDITION_LE ||
-                 c->op == BASE_CONDITION_GT || c->op == BASE_CONDITION_GE;
+    bool slice = c->op == MODEL_CONDITION_LT || c->op == MODEL_CONDITION_LE ||
+                 c->op == MODEL_CONDITION_GT || c->op == MODEL_CONDITION_GE;
     if (slice && has_duration(type))
         return base_err_set(
             p->err, BASE_E_INVALID,
-            type->kind == BASE_TYPE_DURATION ? "Slice conditions are not supported on durations"
-            : base_type_is_collection(type)
+            type->kind == MODEL_TYPE_DURATION ? "Slice conditions are not supported on durations"
+            : model_type_is_collection(type)
                 ? "Slice conditions are not supported on collections containing durations"
-            : type->kind == BASE_TYPE_TUPLE
+            : type->kind == MODEL_TYPE_TUPLE
                 ? "Slice conditions are not supported on tuples containing durations"
                 : "Slice conditions are not supported on UDTs containing durations");
     return BASE_OK;
@@ -135,14 +135,14 @@ static int check_operator(struct cqli_prepare *p, const struct cql_relation *par
 static int prepare_list_marker(struct cqli_prepare *p, const struct cql_relation *parsed,
                                struct cqli_condition *c)
 {
-    struct base_type *list = base_arena_zalloc(p->arena, sizeof *list);
-    const struct base_type **item = base_arena_alloc(p->arena, sizeof(*item));
+    struct model_type *list = base_arena_zalloc(p->arena, sizeof *list);
+    const struct model_type **item = base_arena_alloc(p->arena, sizeof(*item));
     struct base_slice name;
     struct cqli_expr *expr;
-    if (!list || !item || !(*item = base_type_freeze(p->arena, c->type)))
+    if (!list || !item || !(*item = model_type_freeze(p->arena, c->type)))
         return cqli_prepare_no_memory(p);
-    *list = (struct base_type){
-        .kind = BASE_TYPE_LIST, .frozen = true, .param_count = 1, .params = item};
+    *list = (struct model_type){
+        .kind = MODEL_TYPE_LIST, .frozen = true, .param_count = 1, .params = item};
     int rc = format_marker_name(p, "in", c->column->name, &name);
     if (rc == BASE_OK)
         rc = cqli_expr_prepare(p, parsed->value, name, list, &expr);
@@ -186,11 +186,11 @@ static int prepare_condition(struct cqli_prepare *p, const struct cql_relation *
     int rc = cqli_column_find(p, parsed->columns->name, &c->column);
     if (rc != BASE_OK)
         return rc;
-    if (c->column->kind == BASE_COLUMN_PARTITION_KEY || c->column->kind == BASE_COLUMN_CLUSTERING)
+    if (c->column->kind == MODEL_COLUMN_PARTITION_KEY || c->column->kind == MODEL_COLUMN_CLUSTERING)
         return base_err_set(p->err, BASE_E_INVALID,
                             "PRIMARY KEY column '%.*s' cannot have IF conditions",
                             BASE_SLICE_ARG(c->column->name));
-    if (c->column->type->kind == BASE_TYPE_COUNTER)
+    if (c->column->type->kind == MODEL_TYPE_COUNTER)
         return base_err_set(p->err, BASE_E_INVALID, "Conditions on counters are not supported");
     c->type = c->column->type;
     if (parsed->left != CQL_LEFT_COLUMN)
@@ -211,10 +211,10 @@ int cqli_conditions_prepare(struct cqli_prepare *p, struct cqli_modify *m)
     for (int statics = 0; statics < 2;
          statics++) { /* regular columns first, the order of the result's columns */
         for (const struct cql_relation *r = p->statement->modify.conditions; r; r = r->next) {
-            struct cqli_condition c = {.element = BASE_CONDITION_WHOLE};
-            const struct base_column *column =
-                r->columns ? base_table_column(p->table, r->columns->name) : NULL;
-            if ((column && column->kind == BASE_COLUMN_STATIC) != (statics != 0))
+            struct cqli_condition c = {.element = MODEL_CONDITION_WHOLE};
+            const struct model_column *column =
+                r->columns ? model_table_column(p->table, r->columns->name) : NULL;
+            if ((column && column->kind == MODEL_COLUMN_STATIC) != (statics != 0))
                 continue;
             int rc = prepare_condition(p, r, &c);
             if (rc != BASE_OK)
@@ -232,8 +232,8 @@ int cqli_conditions_prepare(struct cqli_prepare *p, struct cqli_modify *m)
 static bool is_skipped_operand(const struct cqli_condition *c, const struct cql_value *value)
 {
     return value->state == CQL_VALUE_UNSET && !c->is_list &&
-           (c->op == BASE_CONDITION_IN || c->op == BASE_CONDITION_CONTAINS ||
-            c->op == BASE_CONDITION_CONTAINS_KEY);
+           (c->op == MODEL_CONDITION_IN || c->op == MODEL_CONDITION_CONTAINS ||
+            c->op == MODEL_CONDITION_CONTAINS_KEY);
 }
 
 /* Rejects UNSET, and null with an operator other than =, != and IN. The latter sets *undecided,
@@ -243,8 +243,8 @@ static int check_operand(const struct cqli_condition *c, const struct cql_value 
 {
     if (value->state == CQL_VALUE_UNSET)
         return base_err_set(err, BASE_E_INVALID, "Invalid 'unset' value in condition");
-    *deferred = value->state == CQL_VALUE_NULL && c->op != BASE_CONDITION_EQ &&
-                c->op != BASE_CONDITION_NE && c->op != BASE_CONDITION_IN;
+    *deferred = value->state == CQL_VALUE_NULL && c->op != MODEL_CONDITION_EQ &&
+                c->op != MODEL_CONDITION_NE && c->op != MODEL_CONDITION_IN;
     if (*deferred)
         return base_err_set(err, BASE_E_INVALID, "Invalid comparison with null for operator \"%s\"",
                             operator_text(c->op));
@@ -254,42 +254,42 @@ static int check_operand(const struct cqli_condition *c, const struct cql_value 
 /* Returns true if the operand is an empty multi-cell collection, which is equivalent to null. */
 static bool is_null_operand(const struct cqli_condition *c, struct base_slice value)
 {
-    const struct base_type *type = c->column->type;
-    return c->element == BASE_CONDITION_WHOLE && c->op != BASE_CONDITION_CONTAINS &&
-           c->op != BASE_CONDITION_CONTAINS_KEY && base_type_is_multicell(type) &&
-           base_type_is_collection(type) && value.len == 4 && base_get_be32(value.data) == 0;
+    const struct model_type *type = c->column->type;
+    return c->element == MODEL_CONDITION_WHOLE && c->op != MODEL_CONDITION_CONTAINS &&
+           c->op != MODEL_CONDITION_CONTAINS_KEY && model_type_is_multicell(type) &&
+           model_type_is_collection(type) && value.len == 4 && base_get_be32(value.data) == 0;
 }
 
 /* Rejects <, <=, > and >= with an empty collection, and then sets *undecided. */
 static int check_empty(const struct cqli_condition *c, struct base_err *err, bool *deferred)
 {
-    const enum base_type_kind kind = c->column->type->kind;
-    if (c->op == BASE_CONDITION_EQ || c->op == BASE_CONDITION_NE || c->op == BASE_CONDITION_IN)
+    const enum model_type_kind kind = c->column->type->kind;
+    if (c->op == MODEL_CONDITION_EQ || c->op == MODEL_CONDITION_NE || c->op == MODEL_CONDITION_IN)
         return BASE_OK;
     *deferred = true;
     return base_err_set(err, BASE_E_INVALID,
                         "Invalid comparison with an empty %s for operator \"%s\"",
-                        kind == BASE_TYPE_LIST  ? "list"
-                        : kind == BASE_TYPE_SET ? "set"
-                                                : "map",
+                        kind == MODEL_TYPE_LIST  ? "list"
+                        : kind == MODEL_TYPE_SET ? "set"
+                                                 : "map",
                         operator_text(c->op));
 }
 
 /* Splits the list that is bound to IN ? into operands. */
 static int split_list_operands(struct cqli_update *u, const struct cqli_condition *c,
-                               struct base_slice list, struct base_condition_operand **out,
+                               struct base_slice list, struct model_condition_operand **out,
                                size_t *count)
 {
-    struct base_elements it;
-    if (!base_elements_begin(&it, c->type, list) || it.left > list.len)
+    struct model_elements it;
+    if (!model_elements_begin(&it, c->type, list) || it.left > list.len)
         return base_err_set(u->eval.err, BASE_E_INVALID, "Invalid list of values for IN");
     *count = it.left;
     *out = base_arena_alloc(u->eval.arena, (*count + 1) * sizeof **out);
     if (!*out)
         return cqli_alloc_error(u->eval.err, BASE_E_NOMEM);
     for (size_t i = 0; i < *count; i++) {
-        struct base_condition_operand *to = &(*out)[i];
-        if (!base_elements_next(&it, &to->value, &to->is_null))
+        struct model_condition_operand *to = &(*out)[i];
+        if (!model_elements_next(&it, &to->value, &to->is_null))
             return base_err_set(u->eval.err, BASE_E_INVALID, "Invalid list of values for IN");
         to->is_null = to->is_null || is_null_operand(c, to->value);
     }
@@ -297,7 +297,7 @@ static int split_list_operands(struct cqli_update *u, const struct cqli_conditio
 }
 
 static int eval_operands(struct cqli_update *u, const struct cqli_condition *c,
-                         struct base_condition_operand **out, size_t *count, bool *deferred)
+                         struct model_condition_operand **out, size_t *count, bool *deferred)
 {
     struct cql_value value;
     *count = 0;
@@ -322,7 +322,7 @@ static int eval_operands(struct cqli_update *u, const struct cqli_condition *c,
         if (rc != BASE_OK)
             return rc;
         (*out)[(*count)++] =
-            (struct base_condition_operand){value.state == CQL_VALUE_NULL, value.bytes};
+            (struct model_condition_operand){value.state == CQL_VALUE_NULL, value.bytes};
     }
     return BASE_OK;
 }
@@ -335,24 +335,24 @@ static int eval_part(struct cqli_update *u, const struct cqli_condition *c, stru
     struct cql_value key;
     *index = 0;
     *is_absent = false;
-    if (c->element == BASE_CONDITION_WHOLE)
+    if (c->element == MODEL_CONDITION_WHOLE)
         return BASE_OK;
     if (!c->key) {
-        int rc = base_path_put_field(c->field, path);
+        int rc = model_path_put_field(c->field, path);
         return rc == BASE_OK ? rc : cqli_alloc_error(u->eval.err, rc);
     }
     int rc = cqli_expr_eval(c->key, &u->eval, &key);
     if (rc != BASE_OK)
         return rc;
-    *is_absent = key.state == CQL_VALUE_UNSET && c->element == BASE_CONDITION_PATH;
+    *is_absent = key.state == CQL_VALUE_UNSET && c->element == MODEL_CONDITION_PATH;
     if (*is_absent)
         return BASE_OK;
-    const char *what = c->element == BASE_CONDITION_INDEX ? "list" : "map";
+    const char *what = c->element == MODEL_CONDITION_INDEX ? "list" : "map";
     if (key.state != CQL_VALUE_SET)
         return base_err_set(u->eval.err, BASE_E_INVALID, "Invalid %s value for %s element access",
                             key.state == CQL_VALUE_NULL ? "null" : "unset", what);
-    if (c->element == BASE_CONDITION_PATH)
-        return base_path_put(c->column->type, key.bytes, path, NULL, u->eval.err);
+    if (c->element == MODEL_CONDITION_PATH)
+        return model_path_put(c->column->type, key.bytes, path, NULL, u->eval.err);
     int32_t i = key.bytes.len == 4 ? (int32_t)base_get_be32(key.bytes.data) : -1;
     if (i < 0)
         return base_err_set(u->eval.err, BASE_E_INVALID, "Invalid negative list index %d", i);
@@ -362,14 +362,14 @@ static int eval_part(struct cqli_update *u, const struct cqli_condition *c, stru
 
 /* Returns true if a null value satisfies the condition. */
 static bool holds_for_null(const struct cqli_condition *c,
-                           const struct base_condition_operand *operands, size_t count)
+                           const struct model_condition_operand *operands, size_t count)
 {
     bool has_null_operand = false;
     for (size_t i = 0; i < count; i++)
         has_null_operand = has_null_operand || operands[i].is_null;
-    return c->op == BASE_CONDITION_NE
+    return c->op == MODEL_CONDITION_NE
                ? !has_null_operand
-               : has_null_operand && (c->op == BASE_CONDITION_EQ || c->op == BASE_CONDITION_IN);
+               : has_null_operand && (c->op == MODEL_CONDITION_EQ || c->op == MODEL_CONDITION_IN);
 }
 
 /* Evaluates the operands of one condition and appends its encoding for the row `ckey`. Sets
@@ -377,26 +377,26 @@ static bool holds_for_null(const struct cqli_condition *c,
 static int put_condition(struct cqli_update *u, const struct cqli_condition *c,
                          struct base_slice ckey, struct base_buf *out, bool *deferred)
 {
-    struct base_condition_operand *operands;
+    struct model_condition_operand *operands;
     struct base_buf path;
     size_t count;
     uint32_t index;
     bool is_absent;
-    base_buf_init_in_arena(&path, u->eval.arena, BASE_PATH_LEN_MAX);
+    base_buf_init_in_arena(&path, u->eval.arena, MODEL_PATH_LEN_MAX);
     int rc = eval_operands(u, c, &operands, &count, deferred);
     if (rc == BASE_OK)
         rc = eval_part(u, c, &path, &index, &is_absent);
     if (rc != BASE_OK)
         return rc;
     if (is_absent && holds_for_null(c, operands, count))
-        rc = base_condition_put_row(out, BASE_CONDITION_FETCH, ckey);
+        rc = model_condition_put_row(out, MODEL_CONDITION_FETCH, ckey);
     else if (is_absent || count == 0) /* encode as IN (), which never holds */
-        rc =
-            base_condition_put_column(out, ckey, c->column->id, BASE_CONDITION_IN,
-                                      BASE_CONDITION_WHOLE, (struct base_slice){0}, 0, operands, 0);
+        rc = model_condition_put_column(out, ckey, c->column->id, MODEL_CONDITION_IN,
+                                        MODEL_CONDITION_WHOLE, (struct base_slice){0}, 0, operands,
+                                        0);
     else
-        rc = base_condition_put_column(out, ckey, c->column->id, c->op, c->element,
-                                       base_buf_view(&path), index, operands, count);
+        rc = model_condition_put_column(out, ckey, c->column->id, c->op, c->element,
+                                        base_buf_view(&path), index, operands, count);
     return rc == BASE_OK ? rc : cqli_alloc_error(u->eval.err, rc);
 }
 
@@ -410,7 +410,7 @@ static int defer_error(struct cqli_update *u, struct base_buf *out, struct cqli_
     base_err_copy(err, u->eval.err);
     to->deferred = err;
     to->count++;
-    int rc = base_condition_put_row(out, BASE_CONDITION_FETCH, to->ckey);
+    int rc = model_condition_put_row(out, MODEL_CONDITION_FETCH, to->ckey);
     return rc == BASE_OK ? rc : cqli_alloc_error(u->eval.err, rc);
 }
 
@@ -421,7 +421,7 @@ static int put_conditions(struct cqli_update *u, bool statics, struct base_buf *
     for (size_t i = 0; i < m->condition_count; i++) {
         const struct cqli_condition *c = &m->conditions[i];
         bool deferred = false;
-        if ((c->column->kind == BASE_COLUMN_STATIC) != statics)
+        if ((c->column->kind == MODEL_COLUMN_STATIC) != statics)
             continue;
         int rc = put_condition(u, c, to->ckey, out, &deferred);
         if (deferred)
@@ -447,12 +447,12 @@ int cqli_update_encode_conditions(struct cqli_update *u, bool statics,
         rc = put_conditions(u, statics, &out, to);
     } else {
         to->count = !statics;
-        rc = statics
-                 ? BASE_OK
-                 : base_condition_put_row(&out,
-                                          m->if_kind == CQLI_IF_EXISTS ? BASE_CONDITION_EXISTS
-                                                                       : BASE_CONDITION_NOT_EXISTS,
-                                          to->ckey);
+        rc = statics ? BASE_OK
+                     : model_condition_put_row(&out,
+                                               m->if_kind == CQLI_IF_EXISTS
+                                                   ? MODEL_CONDITION_EXISTS
+                                                   : MODEL_CONDITION_NOT_EXISTS,
+                                               to->ckey);
         if (rc != BASE_OK)
             rc = cqli_alloc_error(u->eval.err, rc);
     }

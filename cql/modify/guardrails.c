@@ -1,9 +1,9 @@
 /* Guardrails on the target and the values of an INSERT, UPDATE or DELETE. They measure only what
  * the statement writes. model/guardrail/size_watch.h covers what several statements accumulate. */
-#include "model/schema/schema.h"
-#include "model/type/type.h"
 #include "cql/core/guard.h"
 #include "cql/modify/modify_private.h"
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 
 #define LIST_PATH_LEN 16 /* a list element's path is a time UUID */
 
@@ -23,7 +23,7 @@ static void note_value(struct column_usage *usage, size_t len)
 
 /* Measures one cell of a multi-cell column. `key_len` is 0 in a list. A tombstone stores its key,
  * but does not make the collection larger. */
-static void measure_cell(struct column_usage *usage, const struct base_type *type, size_t key_len,
+static void measure_cell(struct column_usage *usage, const struct model_type *type, size_t key_len,
                          size_t value_len, bool is_live)
 {
     note_value(usage, key_len);
@@ -31,47 +31,47 @@ static void measure_cell(struct column_usage *usage, const struct base_type *typ
         return;
     note_value(usage, value_len);
     usage->item_count++;
-    usage->size +=
-        base_guardrail_cell_size(type->kind == BASE_TYPE_LIST ? LIST_PATH_LEN : key_len, value_len);
+    usage->size += model_guardrail_cell_size(
+        type->kind == MODEL_TYPE_LIST ? LIST_PATH_LEN : key_len, value_len);
 }
 
 /* Measures a value that becomes one cell for each element or field. A malformed value is left for
  * cells.c to reject. */
-static void measure_elements(struct column_usage *usage, const struct base_type *type,
+static void measure_elements(struct column_usage *usage, const struct model_type *type,
                              struct base_slice value, bool are_live)
 {
-    const bool has_keys = type->kind == BASE_TYPE_MAP || type->kind == BASE_TYPE_SET;
-    const bool has_values = type->kind != BASE_TYPE_SET;
-    struct base_elements elements;
+    const bool has_keys = type->kind == MODEL_TYPE_MAP || type->kind == MODEL_TYPE_SET;
+    const bool has_values = type->kind != MODEL_TYPE_SET;
+    struct model_elements elements;
     struct base_slice key = {0}, element = {0};
     bool is_null;
-    if (!base_elements_begin(&elements, type, value))
+    if (!model_elements_begin(&elements, type, value))
         return;
-    while (elements.left > 0 && (!has_keys || base_elements_next(&elements, &key, &is_null)) &&
-           (!has_values || base_elements_next(&elements, &element, &is_null)))
+    while (elements.left > 0 && (!has_keys || model_elements_next(&elements, &key, &is_null)) &&
+           (!has_values || model_elements_next(&elements, &element, &is_null)))
         measure_cell(usage, type, key.len, element.len, are_live);
 }
 
 /* Measures a value that is assigned to the whole column, or appended or prepended to it. */
-static void measure_whole_value(struct column_usage *usage, const struct base_type *type,
+static void measure_whole_value(struct column_usage *usage, const struct model_type *type,
                                 struct base_slice value)
 {
-    struct base_elements elements;
+    struct model_elements elements;
     usage->has_whole_value = true;
-    if (base_type_is_multicell(type)) {
+    if (model_type_is_multicell(type)) {
         measure_elements(usage, type, value, true);
         return;
     }
     note_value(usage, value.len);
-    usage->size += base_guardrail_cell_size(0, value.len);
-    if (base_type_is_collection(type) && base_elements_begin(&elements, type, value))
-        usage->item_count += (uint64_t)elements.left / (type->kind == BASE_TYPE_MAP ? 2 : 1);
+    usage->size += model_guardrail_cell_size(0, value.len);
+    if (model_type_is_collection(type) && model_elements_begin(&elements, type, value))
+        usage->item_count += (uint64_t)elements.left / (type->kind == MODEL_TYPE_MAP ? 2 : 1);
 }
 
 static void measure_operation(struct column_usage *usage, const struct cqli_operation *op,
                               const struct cqli_operands *operands)
 {
-    const struct base_type *type = op->column->type;
+    const struct model_type *type = op->column->type;
     const struct base_slice value = operands->value.bytes;
     const bool has_value = operands->value.state == CQL_VALUE_SET;
     const size_t key_len =
@@ -112,18 +112,18 @@ static void measure_operation(struct column_usage *usage, const struct cqli_oper
 
 /* Checks a column in Cassandra's order. As there, a single element that is assigned by its key or
  * index is checked only as a value. */
-static int guard_column(struct cql_exec *exec, const struct base_column *column,
+static int guard_column(struct cql_exec *exec, const struct model_column *column,
                         const struct column_usage *usage)
 {
     const bool is_collection =
-        base_type_is_collection(column->type) && (usage->has_whole_value || usage->item_count > 1);
+        model_type_is_collection(column->type) && (usage->has_whole_value || usage->item_count > 1);
     int rc = BASE_OK;
     if (is_collection)
-        rc = cqli_guard(exec, BASE_GUARD_ITEMS_PER_COLLECTION, usage->item_count, column->name);
+        rc = cqli_guard(exec, MODEL_GUARD_ITEMS_PER_COLLECTION, usage->item_count, column->name);
     if (rc == BASE_OK)
-        rc = cqli_guard(exec, BASE_GUARD_COLUMN_VALUE_SIZE, usage->largest_value, column->name);
+        rc = cqli_guard(exec, MODEL_GUARD_COLUMN_VALUE_SIZE, usage->largest_value, column->name);
     if (rc == BASE_OK && is_collection)
-        rc = cqli_guard(exec, BASE_GUARD_COLLECTION_SIZE, usage->size, column->name);
+        rc = cqli_guard(exec, MODEL_GUARD_COLLECTION_SIZE, usage->size, column->name);
     return rc;
 }
 
@@ -134,7 +134,7 @@ static int guard_columns(struct cqli_update *u)
     const struct cqli_modify *m = u->m;
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < m->operation_count;) {
-        const struct base_column *column = m->operations[i].column;
+        const struct model_column *column = m->operations[i].column;
         struct column_usage usage = {0};
         for (; i < m->operation_count && m->operations[i].column == column; i++)
             measure_operation(&usage, &m->operations[i], &u->operands[i]);
@@ -146,14 +146,14 @@ static int guard_columns(struct cqli_update *u)
 int cqli_update_guard(struct cqli_update *u)
 {
     struct cql_exec *exec = u->run->exec;
-    int rc = cqli_guard_consistency(exec, BASE_GUARD_WRITE_CONSISTENCY, u->run->conditional);
+    int rc = cqli_guard_consistency(exec, MODEL_GUARD_WRITE_CONSISTENCY, u->run->conditional);
     if (rc == BASE_OK)
         rc = cqli_target_guard_in(exec, &u->target);
     /* The first pass of a transaction evaluates no values. */
     return rc == BASE_OK && !u->run->is_first_pass ? guard_columns(u) : rc;
 }
 
-int cqli_update_guard_sum(struct cqli_update *u, const struct base_column *column,
+int cqli_update_guard_sum(struct cqli_update *u, const struct model_column *column,
                           struct base_slice sum)
 {
     struct column_usage usage = {0};

@@ -2,9 +2,9 @@
  * case unless they are quoted ("\"Name\""). An omitted column is set to null, or left unchanged
  * with DEFAULT UNSET. If a name occurs twice, the last value is used. */
 #include "base/json.h"
+#include "cql/modify/modify_private.h"
 #include "model/schema/schema.h"
 #include "model/type/type.h"
-#include "cql/modify/modify_private.h"
 
 static int decode_column_name(struct cqli_update *u, const struct base_json_token *key,
                               struct base_slice *out)
@@ -27,9 +27,9 @@ static int decode_column_name(struct cqli_update *u, const struct base_json_toke
 
 /* Returns where the value of `column` must be stored. */
 static struct cql_value *find_value_slot(struct cqli_update *u, struct cql_value *keys,
-                                         const struct base_column *column)
+                                         const struct model_column *column)
 {
-    const struct base_table *table = u->m->table;
+    const struct model_table *table = u->m->table;
     size_t at = (size_t)(column - table->columns);
     if (at < table->partition_key_count + table->clustering_count)
         return &keys[at];
@@ -40,7 +40,7 @@ static struct cql_value *find_value_slot(struct cqli_update *u, struct cql_value
     return NULL;
 }
 
-static int decode_value(struct cqli_update *u, const struct base_column *column,
+static int decode_value(struct cqli_update *u, const struct model_column *column,
                         const struct base_json_walk *walk, struct cql_value *out)
 {
     struct base_buf bytes;
@@ -48,7 +48,8 @@ static int decode_value(struct cqli_update *u, const struct base_column *column,
     if (walk->first.kind == BASE_JSON_NULL)
         return BASE_OK;
     base_buf_init_in_arena(&bytes, u->eval.arena, CQLI_WRITE_LEN_MAX);
-    int rc = base_value_from_json(column->type, walk->value, BASE_JSON_OF_CQL, &bytes, u->eval.err);
+    int rc =
+        model_value_from_json(column->type, walk->value, MODEL_JSON_OF_CQL, &bytes, u->eval.err);
     if (rc != BASE_OK)
         return base_err_wrap(u->eval.err, rc, "Error decoding JSON value for %.*s",
                              BASE_SLICE_ARG(column->name));
@@ -66,7 +67,7 @@ static int not_a_map_error(struct cqli_update *u, struct base_slice text)
 
 int cqli_json_eval(struct cqli_update *u, struct cql_value *keys)
 {
-    const struct base_table *table = u->m->table;
+    const struct model_table *table = u->m->table;
     struct cql_value document;
     struct base_json_walk walk;
     bool more = true;
@@ -96,7 +97,7 @@ int cqli_json_eval(struct cqli_update *u, struct cql_value *keys)
         rc = decode_column_name(u, &walk.key, &name);
         if (rc != BASE_OK)
             return rc;
-        const struct base_column *column = base_table_column(table, name);
+        const struct model_column *column = model_table_column(table, name);
         if (!column)
             return base_err_set(u->eval.err, BASE_E_INVALID,
                                 "JSON values map contains unrecognized column: %.*s",

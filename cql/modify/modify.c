@@ -8,20 +8,21 @@
  *  3. A statement that names no clustering column applies to the static row (INSERT, UPDATE) or to
  *     the whole partition (DELETE without a column list). */
 #include "cql/modify/modify.h"
-#include "model/schema/schema.h"
-#include "model/type/type.h"
 #include "cql/core/context.h"
 #include "cql/modify/modify_private.h"
 #include "cql/parse/parse.h"
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 
 static int invalid(struct cqli_prepare *p, const char *text)
 {
     return base_err_set(p->err, BASE_E_INVALID, "%s", text);
 }
 
-int cqli_column_find(struct cqli_prepare *p, struct base_slice name, const struct base_column **out)
+int cqli_column_find(struct cqli_prepare *p, struct base_slice name,
+                     const struct model_column **out)
 {
-    *out = base_table_column(p->table, name);
+    *out = model_table_column(p->table, name);
     return *out ? BASE_OK : cqli_undefined_column_error(p->err, p->table, name);
 }
 
@@ -33,14 +34,14 @@ int cqli_using_prepare(struct cqli_prepare *p, struct cqli_modify *m)
     struct cqli_expr *expr;
     if (parsed->timestamp) {
         int rc = cqli_expr_prepare(p, parsed->timestamp, BASE_SLICE_LIT("[timestamp]"),
-                                   base_type_scalar(BASE_TYPE_BIGINT), &expr);
+                                   model_type_scalar(MODEL_TYPE_BIGINT), &expr);
         if (rc != BASE_OK)
             return rc;
         m->timestamp = expr;
     }
     if (parsed->ttl) {
         int rc = cqli_expr_prepare(p, parsed->ttl, BASE_SLICE_LIT("[ttl]"),
-                                   base_type_scalar(BASE_TYPE_INT), &expr);
+                                   model_type_scalar(MODEL_TYPE_INT), &expr);
         if (rc != BASE_OK)
             return rc;
         m->ttl = expr;
@@ -72,8 +73,8 @@ static bool restricts_clustering(const struct cqli_prepare *p)
 {
     for (const struct cql_relation *r = p->statement->where; r; r = r->next)
         for (const struct cql_name_item *name = r->columns; name; name = name->next) {
-            const struct base_column *column = base_table_column(p->table, name->name);
-            if (column && column->kind == BASE_COLUMN_CLUSTERING)
+            const struct model_column *column = model_table_column(p->table, name->name);
+            if (column && column->kind == MODEL_COLUMN_CLUSTERING)
                 return true;
         }
     return false;
@@ -87,7 +88,7 @@ static bool is_static_only(const struct cqli_modify *m)
     if (m->kind == CQL_DELETE && !any)
         return false;
     for (size_t i = 0; i < m->condition_count; i++) {
-        if (m->conditions[i].column->kind != BASE_COLUMN_STATIC)
+        if (m->conditions[i].column->kind != MODEL_COLUMN_STATIC)
             return false;
         any = true;
     }
@@ -98,7 +99,7 @@ static bool is_static_only(const struct cqli_modify *m)
  * the other checks. */
 static int check_counters(struct cqli_prepare *p, const struct cqli_modify *m)
 {
-    if (!base_table_has_counters(p->table))
+    if (!model_table_has_counters(p->table))
         return BASE_OK;
     if (m->if_kind != CQLI_IF_NONE)
         return invalid(p, "Conditional updates are not supported on counter tables");
@@ -112,7 +113,7 @@ static int check_counters(struct cqli_prepare *p, const struct cqli_modify *m)
 static int by_column(const void *a, const void *b)
 {
     const struct cqli_operation *x = a, *y = b;
-    bool xs = x->column->kind == BASE_COLUMN_STATIC, ys = y->column->kind == BASE_COLUMN_STATIC;
+    bool xs = x->column->kind == MODEL_COLUMN_STATIC, ys = y->column->kind == MODEL_COLUMN_STATIC;
     if (xs != ys)
         return xs ? -1 : 1;
     return (x->column->id > y->column->id) - (x->column->id < y->column->id);
@@ -121,7 +122,7 @@ static int by_column(const void *a, const void *b)
 /* Prepares a key value without access to LET variables, because a transaction must know its keys
  * before it reads any row. */
 static int prepare_key_value(struct cqli_prepare *p, const struct cql_term *term,
-                             const struct base_column *column, struct cqli_expr **out)
+                             const struct model_column *column, struct cqli_expr **out)
 {
     const struct cqli_let_resolver *names = p->names;
     p->names = NULL;
@@ -134,7 +135,7 @@ static int prepare_key_value(struct cqli_prepare *p, const struct cql_term *term
 static int prepare_insert_value(struct cqli_prepare *p, struct cqli_modify *m,
                                 struct base_slice name, const struct cql_term *term)
 {
-    const struct base_column *column;
+    const struct model_column *column;
     struct cqli_expr *value;
     int rc = cqli_column_find(p, name, &column);
     if (rc != BASE_OK)
@@ -189,14 +190,14 @@ static int prepare_insert_json(struct cqli_prepare *p, struct cqli_modify *m)
 {
     struct cqli_expr *json;
     int rc = cqli_expr_prepare(p, p->statement->modify.json, BASE_SLICE_LIT("[json]"),
-                               base_type_scalar(BASE_TYPE_TEXT), &json);
+                               model_type_scalar(MODEL_TYPE_TEXT), &json);
     if (rc != BASE_OK)
         return rc;
     m->json = json;
     m->json_unset = p->statement->modify.json_default_unset;
     for (size_t i = p->table->partition_key_count + p->table->clustering_count;
          i < p->table->column_count; i++) {
-        const struct base_column *column = &p->table->columns[i];
+        const struct model_column *column = &p->table->columns[i];
         m->operations[m->operation_count++] =
             (struct cqli_operation){.kind = CQLI_SET, .column = column, .value_type = column->type};
     }
@@ -249,7 +250,7 @@ static int set_insert_pk_binds(struct cqli_prepare *p, const struct cqli_modify 
 static int prepare_insert(struct cqli_prepare *p, struct cqli_modify *m, struct cql_prepared *out)
 {
     const struct cql_modify *parsed = &p->statement->modify;
-    if (base_table_has_counters(p->table))
+    if (model_table_has_counters(p->table))
         return invalid(p,
                        "INSERT statements are not allowed on counter tables, use UPDATE instead");
     m->keys = base_arena_zalloc(p->arena, (p->table->column_count + 1) * sizeof *m->keys);
@@ -262,10 +263,10 @@ static int prepare_insert(struct cqli_prepare *p, struct cqli_modify *m, struct 
         return rc;
     qsort(m->operations, m->operation_count, sizeof *m->operations, by_column);
     for (size_t i = 0; i < m->operation_count; i++)
-        m->static_count += m->operations[i].column->kind == BASE_COLUMN_STATIC;
+        m->static_count += m->operations[i].column->kind == MODEL_COLUMN_STATIC;
     m->if_kind = parsed->if_not_exists ? CQLI_IF_NOT_EXISTS : CQLI_IF_NONE;
     rc = check_insert_keys(p, m);
-    if (rc == BASE_OK && m->operation_count == 0 && !base_table_writes_row_markers(p->table))
+    if (rc == BASE_OK && m->operation_count == 0 && !model_table_writes_row_markers(p->table))
         rc = base_err_set(
             p->err, BASE_E_INVALID, "Column %.*s is mandatory for this COMPACT STORAGE table",
             BASE_SLICE_ARG(
@@ -323,8 +324,8 @@ static int prepare_update_or_delete(struct cqli_prepare *p, struct cqli_modify *
         rc = check_clustering(p, m);
     for (size_t i = 0; i < p->table->clustering_count && m->operation_count > m->static_count;
          i++) {
-        const struct base_column *column = &p->table->columns[p->table->partition_key_count + i];
-        m->inexact = m->inexact || base_type_traits[column->type->kind]->inexact;
+        const struct model_column *column = &p->table->columns[p->table->partition_key_count + i];
+        m->inexact = m->inexact || model_type_traits[column->type->kind]->inexact;
     }
     return rc == BASE_OK
                ? cqli_restrictions_pk_binds(p, m->where, &out->pk_binds, &out->pk_bind_count)
@@ -336,11 +337,11 @@ static int prepare_update_or_delete(struct cqli_prepare *p, struct cqli_modify *
 int cqli_modify_prepare(struct cqli_prepare *p, struct cql_prepared *out)
 {
     struct cqli_modify *m = base_arena_zalloc(p->arena, sizeof *m);
-    const struct base_schema *system = p->context->system;
+    const struct model_schema *system = p->context->system;
     if (!m)
         return cqli_prepare_no_memory(p);
     if (system && !p->context->internal &&
-        base_schema_table(system, p->table->keyspace, p->table->name) == p->table)
+        model_schema_table(system, p->table->keyspace, p->table->name) == p->table)
         return base_err_set(p->err, BASE_E_UNAUTHORIZED, "%.*s keyspace is not user-modifiable.",
                             BASE_SLICE_ARG(p->table->keyspace));
     if (p->table->view)

@@ -16,16 +16,16 @@
 #define CQL_MODIFY_MODIFY_PRIVATE_H
 
 #include "base/container/hash_table.h"
-#include "model/row/condition.h"
 #include "cql/core/execution.h"
 #include "cql/expr/expr.h"
 #include "cql/restrictions/restrictions.h"
+#include "model/row/condition.h"
 
 struct base_arena;
-struct base_column;
-struct base_table;
+struct model_column;
+struct model_table;
 
-struct base_type;
+struct model_type;
 struct cqli_expr;
 
 /* Maximum size of one write request in bytes, which is the native protocol's frame limit. */
@@ -55,8 +55,8 @@ enum cqli_operation_kind {
 struct cqli_operation {
     enum cqli_operation_kind kind;
     uint16_t field; /* index of the UDT field, for CQLI_SET_FIELD and CQLI_DELETE_FIELD */
-    const struct base_column *column;
-    const struct base_type *value_type;      /* type of `value` */
+    const struct model_column *column;
+    const struct model_type *value_type;     /* type of `value` */
     const struct cqli_expr *element, *value; /* NULL if absent; INSERT JSON has neither */
     /* For CQLI_ADD: the expression that combines the stored value with `value`, and the column that
      * it fetches. */
@@ -77,12 +77,12 @@ static inline bool cqli_operation_is_counter(enum cqli_operation_kind kind)
 enum cqli_if { CQLI_IF_NONE, CQLI_IF_NOT_EXISTS, CQLI_IF_EXISTS, CQLI_IF_COLUMNS };
 /* One prepared IF condition on a column. */
 struct cqli_condition {
-    const struct base_column *column;
-    enum base_condition_op op;
-    enum base_condition_element element; /* whether the whole column or a part of it is compared */
-    const struct cqli_expr *key;         /* map key or list index, or NULL */
-    uint16_t field;                      /* UDT field, if `element` is PATH and `key` is NULL */
-    const struct base_type *type;        /* type of an operand */
+    const struct model_column *column;
+    enum model_condition_op op;
+    enum model_condition_element element; /* whether the whole column or a part of it is compared */
+    const struct cqli_expr *key;          /* map key or list index, or NULL */
+    uint16_t field;                       /* UDT field, if `element` is PATH and `key` is NULL */
+    const struct model_type *type;        /* type of an operand */
     /* A comparison has one operand and IN (...) has any number. IN ? has one operand of list type
      * and sets `is_list`. */
     const struct cqli_expr **operands;
@@ -93,8 +93,8 @@ struct cqli_condition {
 /* A prepared INSERT, UPDATE, DELETE or BATCH. */
 struct cqli_modify {
     enum cql_statement_kind kind;
-    const struct base_table *table; /* NULL for a BATCH */
-    uint64_t epoch;                 /* epoch of the schema snapshot used to prepare it */
+    const struct model_table *table; /* NULL for a BATCH */
+    uint64_t epoch;                  /* epoch of the schema snapshot used to prepare it */
     /* Operations on static columns come first. Each group is sorted by column id, then by position
      * in the statement text. */
     struct cqli_operation *operations;
@@ -124,7 +124,7 @@ BASE_MUST int cqli_operations_prepare(struct cqli_prepare *p, struct cqli_modify
 BASE_MUST int cqli_conditions_prepare(struct cqli_prepare *p, struct cqli_modify *m);
 /* Looks up a column of p->table. Fails with "Undefined column name x in table ks.t". */
 BASE_MUST int cqli_column_find(struct cqli_prepare *p, struct base_slice name,
-                               const struct base_column **out);
+                               const struct model_column **out);
 /* Prepares USING TIMESTAMP and USING TTL into m->timestamp and m->ttl. */
 BASE_MUST int cqli_using_prepare(struct cqli_prepare *p, struct cqli_modify *m);
 
@@ -136,14 +136,14 @@ struct cqli_row_part {
     struct cqli_row_part *next;
 };
 struct cqli_range_part {
-    struct base_range_deletion range;
+    struct model_range_deletion range;
     struct cqli_range_part *next;
 };
 /* The changes collected for one partition of one table. */
 struct cqli_partition {
-    const struct base_table *table;
+    const struct model_table *table;
     struct base_slice pkey;
-    struct base_deletion deletion;
+    struct model_deletion deletion;
     struct cqli_row_part *static_rows, *rows, *last_row;
     struct cqli_range_part *ranges;
     size_t row_count, static_count, range_count;
@@ -162,7 +162,7 @@ struct cqli_mutations {
 };
 /* Finds or adds the entry for a partition of `table`. `pkey` is borrowed. Fails with NOMEM. */
 BASE_MUST int cqli_mutations_find_or_add_partition(struct cqli_mutations *collector,
-                                                   const struct base_table *table,
+                                                   const struct model_table *table,
                                                    struct base_slice pkey,
                                                    struct cqli_partition **out);
 /* Adds an encoded row to a partition, unless the row is empty. The slices are borrowed. Fails with
@@ -176,7 +176,7 @@ BASE_MUST int cqli_mutations_add_static_row(struct cqli_mutations *collector,
 BASE_MUST int cqli_mutations_add_range_tombstone(struct cqli_mutations *collector,
                                                  struct cqli_partition *to, struct base_slice lo,
                                                  struct base_slice hi,
-                                                 struct base_deletion deletion);
+                                                 struct model_deletion deletion);
 /* Discards all changes but keeps the list of partitions. */
 void cqli_mutations_clear(struct cqli_mutations *collector);
 /* Appends one encoded mutation per partition to `out` and sets *count to their number. Skips
@@ -249,12 +249,12 @@ BASE_MUST int cqli_update_begin(struct cqli_run *run, const struct cqli_item *it
 /* Checks the evaluated statement like cqli_guard(), whose precondition applies. */
 BASE_MUST int cqli_update_guard(struct cqli_update *u);
 /* Checks the result of a CQLI_ADD operation like cqli_guard(), if any guardrail is on. */
-BASE_MUST int cqli_update_guard_sum(struct cqli_update *u, const struct base_column *column,
+BASE_MUST int cqli_update_guard_sum(struct cqli_update *u, const struct model_column *column,
                                     struct base_slice sum);
 /* Adds the statement's rows and tombstones to `collector`. */
 BASE_MUST int cqli_update_build(struct cqli_update *u, struct cqli_mutations *collector);
 /* Adds deletions that name the rows and ranges which the statement would write, without evaluating
- * its values (base_transaction.footprint). */
+ * its values (model_transaction.footprint). */
 BASE_MUST int cqli_update_build_footprint(struct cqli_update *u, struct cqli_mutations *collector);
 /* Evaluates and encodes the statement's conditions on static columns if `statics` is set, and its
  * other conditions otherwise. to->count is 0 if there are none. */
@@ -265,7 +265,7 @@ BASE_MUST int cqli_update_encode_conditions(struct cqli_update *u, bool statics,
 BASE_MUST int cqli_json_eval(struct cqli_update *u, struct cql_value *keys);
 /* Appends to `row` the cells of operations [first, first + n), which all apply to one column.
  * `existing` is the stored row, or empty. */
-BASE_MUST int cqli_cells_put(struct cqli_update *u, struct base_row_builder *row, size_t first,
+BASE_MUST int cqli_cells_put(struct cqli_update *u, struct model_row_builder *row, size_t first,
                              size_t n, struct base_slice existing);
 /* Records an encoded, non-empty row that a statement of a transaction writes. `ckey` is empty for
  * the static row. The slices are borrowed. Fails with NOMEM. */
@@ -301,7 +301,7 @@ struct cqli_run {
     struct cqli_row_conditions *row_conditions; /* one or two per statement with conditions */
     size_t row_conditions_count;
     /* Read before write. */
-    struct base_read cmd;
+    struct model_read cmd;
     uint32_t *columns; /* storage for cmd.columns */
     /* Position of the current read. It is 2 * i for the static row of partition i of update.target,
      * and 2 * i + 1 for its regular rows. */

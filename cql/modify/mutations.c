@@ -6,9 +6,9 @@
  *  2. Rows that were added in order and without duplicates (the common case) are encoded as they
  *     are. Otherwise they are sorted, and versions of one row are combined by the shared row merge
  *     (model/row/row.h). */
+#include "cql/modify/modify_private.h"
 #include "model/row/mutation.h"
 #include "model/schema/schema.h"
-#include "cql/modify/modify_private.h"
 
 #include <stdlib.h>
 
@@ -18,7 +18,7 @@ static int no_memory(struct cqli_mutations *collector)
 }
 
 int cqli_mutations_find_or_add_partition(struct cqli_mutations *collector,
-                                         const struct base_table *table, struct base_slice pkey,
+                                         const struct model_table *table, struct base_slice pkey,
                                          struct cqli_partition **out)
 {
     BASE_ASSERT(pkey.len >= 8);
@@ -33,7 +33,7 @@ int cqli_mutations_find_or_add_partition(struct cqli_mutations *collector,
     struct cqli_partition *p = *out = base_arena_alloc(collector->arena, sizeof *p);
     if (!p)
         return no_memory(collector);
-    *p = (struct cqli_partition){.table = table, .pkey = pkey, .deletion = BASE_DELETION_NONE};
+    *p = (struct cqli_partition){.table = table, .pkey = pkey, .deletion = MODEL_DELETION_NONE};
     if (collector->last)
         collector->last->next = p;
     else
@@ -87,7 +87,7 @@ int cqli_mutations_add_static_row(struct cqli_mutations *collector, struct cqli_
 
 int cqli_mutations_add_range_tombstone(struct cqli_mutations *collector, struct cqli_partition *to,
                                        struct base_slice lo, struct base_slice hi,
-                                       struct base_deletion deletion)
+                                       struct model_deletion deletion)
 {
     struct cqli_range_part *part = base_arena_alloc(collector->arena, sizeof *part);
     if (!part)
@@ -104,7 +104,7 @@ void cqli_mutations_clear(struct cqli_mutations *collector)
         p->rows = p->last_row = p->static_rows = NULL;
         p->ranges = NULL;
         p->row_count = p->static_count = p->range_count = 0;
-        p->deletion = BASE_DELETION_NONE;
+        p->deletion = MODEL_DELETION_NONE;
     }
 }
 
@@ -112,7 +112,7 @@ void cqli_mutations_clear(struct cqli_mutations *collector)
 
 /* Merges `n` versions of one row into *row. */
 static int merge_row_versions(struct cqli_mutations *collector,
-                              const struct base_mutation_row_part *versions, size_t n,
+                              const struct model_mutation_row_part *versions, size_t n,
                               struct base_slice *row)
 {
     struct base_slice *slices = base_arena_alloc(collector->arena, n * sizeof *slices);
@@ -122,19 +122,19 @@ static int merge_row_versions(struct cqli_mutations *collector,
         return BASE_E_NOMEM;
     for (size_t i = 0; i < n; i++)
         slices[i] = versions[i].row;
-    int rc = base_row_merge(slices, n, BASE_DELETION_NONE, &out);
+    int rc = model_row_merge(slices, n, MODEL_DELETION_NONE, &out);
     *row = base_buf_view(&out);
     return rc;
 }
 
 static int by_ckey(const void *a, const void *b)
 {
-    return base_slice_compare(((const struct base_mutation_row_part *)a)->ckey,
-                              ((const struct base_mutation_row_part *)b)->ckey);
+    return base_slice_compare(((const struct model_mutation_row_part *)a)->ckey,
+                              ((const struct model_mutation_row_part *)b)->ckey);
 }
 
 /* Sorts `rows` by clustering key, merges rows that have the same key, and updates *count. */
-static int sort_rows(struct cqli_mutations *collector, struct base_mutation_row_part *rows,
+static int sort_rows(struct cqli_mutations *collector, struct model_mutation_row_part *rows,
                      size_t *count)
 {
     size_t kept = 0;
@@ -142,7 +142,7 @@ static int sort_rows(struct cqli_mutations *collector, struct base_mutation_row_
     for (size_t i = 0, n; i < *count; i += n) {
         for (n = 1; i + n < *count && base_slice_equal(rows[i].ckey, rows[i + n].ckey);)
             n++;
-        struct base_mutation_row_part merged = rows[i];
+        struct model_mutation_row_part merged = rows[i];
         int rc = n > 1 ? merge_row_versions(collector, &rows[i], n, &merged.row) : BASE_OK;
         if (rc != BASE_OK)
             return rc;
@@ -153,23 +153,23 @@ static int sort_rows(struct cqli_mutations *collector, struct base_mutation_row_
 }
 
 static int copy_rows_to_array(struct cqli_mutations *collector, struct cqli_row_part *from,
-                              size_t count, struct base_mutation_row_part **out)
+                              size_t count, struct model_mutation_row_part **out)
 {
     *out = base_arena_alloc(collector->arena, (count + 1) * sizeof **out);
     if (!*out)
         return BASE_E_NOMEM;
     for (size_t i = 0; from; from = from->next)
-        (*out)[i++] = (struct base_mutation_row_part){from->ckey, from->row};
+        (*out)[i++] = (struct model_mutation_row_part){from->ckey, from->row};
     return BASE_OK;
 }
 
 static int put_partition(struct cqli_mutations *collector, struct cqli_partition *p,
                          struct base_buf *out)
 {
-    if (p->row_count == 1 && !p->static_rows && !p->ranges && base_deletion_is_none(p->deletion))
-        return base_mutation_put_row(out, p->table->id, p->pkey, p->rows->ckey, p->rows->row);
-    struct base_mutation_row_part *rows = NULL, *statics = NULL;
-    struct base_range_deletion *ranges =
+    if (p->row_count == 1 && !p->static_rows && !p->ranges && model_deletion_is_none(p->deletion))
+        return model_mutation_put_row(out, p->table->id, p->pkey, p->rows->ckey, p->rows->row);
+    struct model_mutation_row_part *rows = NULL, *statics = NULL;
+    struct model_range_deletion *ranges =
         base_arena_alloc(collector->arena, (p->range_count + 1) * sizeof *ranges);
     struct base_slice static_row = p->static_rows ? p->static_rows->row : (struct base_slice){0};
     size_t count = p->row_count, i = 0;
@@ -185,13 +185,13 @@ static int put_partition(struct cqli_mutations *collector, struct cqli_partition
         return rc;
     for (const struct cqli_range_part *range = p->ranges; range; range = range->next)
         ranges[i++] = range->range;
-    return base_mutation_put(out, p->table->id, p->pkey, p->deletion, static_row, ranges,
-                             p->range_count, rows, count);
+    return model_mutation_put(out, p->table->id, p->pkey, p->deletion, static_row, ranges,
+                              p->range_count, rows, count);
 }
 
 static bool is_empty(const struct cqli_partition *p)
 {
-    return !p->rows && !p->static_rows && !p->ranges && base_deletion_is_none(p->deletion);
+    return !p->rows && !p->static_rows && !p->ranges && model_deletion_is_none(p->deletion);
 }
 
 int cqli_mutations_encode(struct cqli_mutations *collector, struct base_buf *out, size_t *count)

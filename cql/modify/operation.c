@@ -1,17 +1,17 @@
 /* Column operations (Cassandra's Operation). Validates SET assignments and the column list of
  * DELETE and converts them to struct cqli_operation. Error messages match Cassandra's. */
-#include "model/schema/schema.h"
-#include "model/type/type.h"
 #include "cql/expr/row.h"
 #include "cql/modify/modify_private.h"
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 
 /* Formats the name that Cassandra gives to the bind marker for part of a column, such as
  * "value(c)". */
 static int format_marker_name(struct cqli_prepare *p, const char *part,
-                              const struct base_column *column, struct base_slice *out)
+                              const struct model_column *column, struct base_slice *out)
 {
     struct base_buf text;
-    base_buf_init_in_arena(&text, p->arena, BASE_COLUMN_NAME_LEN_MAX + 32);
+    base_buf_init_in_arena(&text, p->arena, MODEL_COLUMN_NAME_LEN_MAX + 32);
     if (base_buf_printf(&text, "%s(%.*s)", part, BASE_SLICE_ARG(column->name)) != BASE_OK)
         return cqli_prepare_no_memory(p);
     *out = base_buf_view(&text);
@@ -20,8 +20,8 @@ static int format_marker_name(struct cqli_prepare *p, const char *part,
 
 /* Prepares the map key, set element or list index in c[term]. `part` is the prefix of its bind
  * marker's name. */
-static int prepare_part(struct cqli_prepare *p, const char *part, const struct base_column *column,
-                        const struct cql_term *term, const struct base_type *type,
+static int prepare_part(struct cqli_prepare *p, const char *part, const struct model_column *column,
+                        const struct cql_term *term, const struct model_type *type,
                         const struct cqli_expr **out)
 {
     struct base_slice name;
@@ -34,7 +34,7 @@ static int prepare_part(struct cqli_prepare *p, const char *part, const struct b
 }
 
 static int prepare_value(struct cqli_prepare *p, const struct cql_term *term,
-                         struct base_slice receiver, const struct base_type *type,
+                         struct base_slice receiver, const struct model_type *type,
                          struct cqli_operation *op)
 {
     struct cqli_expr *expr = NULL;
@@ -44,7 +44,7 @@ static int prepare_value(struct cqli_prepare *p, const struct cql_term *term,
     return rc;
 }
 
-static int find_field(struct cqli_prepare *p, const struct base_column *column,
+static int find_field(struct cqli_prepare *p, const struct model_column *column,
                       struct base_slice name, uint16_t *out)
 {
     for (uint32_t i = 0; i < column->type->param_count; i++)
@@ -83,18 +83,18 @@ static int invalid_assignment_error(struct cqli_prepare *p, const struct cql_ass
 static int prepare_element_assignment(struct cqli_prepare *p, const struct cql_assignment *parsed,
                                       struct cqli_operation *op)
 {
-    const struct base_type *type = op->column->type;
+    const struct model_type *type = op->column->type;
     struct base_slice name;
-    if (!base_type_is_collection(type))
+    if (!model_type_is_collection(type))
         return invalid_assignment_error(p, parsed, "non collection");
     if (type->frozen)
         return invalid_assignment_error(p, parsed, "frozen collection");
-    if (type->kind == BASE_TYPE_SET)
+    if (type->kind == MODEL_TYPE_SET)
         return invalid_assignment_error(p, parsed, "set");
-    bool list = type->kind == BASE_TYPE_LIST;
+    bool list = type->kind == MODEL_TYPE_LIST;
     op->kind = list ? CQLI_SET_INDEX : CQLI_SET_ELEMENT;
     int rc = prepare_part(p, list ? "idx" : "key", op->column, parsed->element,
-                          list ? base_type_scalar(BASE_TYPE_INT) : type->params[0], &op->element);
+                          list ? model_type_scalar(MODEL_TYPE_INT) : type->params[0], &op->element);
     if (rc == BASE_OK)
         rc = format_marker_name(p, "value", op->column, &name);
     return rc == BASE_OK ? prepare_value(p, parsed->value, name, type->params[list ? 0 : 1], op)
@@ -104,15 +104,15 @@ static int prepare_element_assignment(struct cqli_prepare *p, const struct cql_a
 static int prepare_field_assignment(struct cqli_prepare *p, const struct cql_assignment *parsed,
                                     struct cqli_operation *op)
 {
-    const struct base_type *type = op->column->type;
+    const struct model_type *type = op->column->type;
     struct base_buf name;
-    if (type->kind != BASE_TYPE_UDT)
+    if (type->kind != MODEL_TYPE_UDT)
         return invalid_assignment_error(p, parsed, "non-UDT");
     if (type->frozen)
         return invalid_assignment_error(p, parsed, "frozen UDT");
     op->kind = CQLI_SET_FIELD;
     int rc = find_field(p, op->column, parsed->field, &op->field);
-    base_buf_init_in_arena(&name, p->arena, 2 * BASE_COLUMN_NAME_LEN_MAX);
+    base_buf_init_in_arena(&name, p->arena, 2 * MODEL_COLUMN_NAME_LEN_MAX);
     if (rc == BASE_OK && base_buf_printf(&name, "%.*s.%.*s", BASE_SLICE_ARG(op->column->name),
                                          BASE_SLICE_ARG(parsed->field)) != BASE_OK)
         rc = cqli_prepare_no_memory(p);
@@ -126,7 +126,7 @@ static int prepare_field_assignment(struct cqli_prepare *p, const struct cql_ass
 static int prepare_scalar_addition(struct cqli_prepare *p, const struct cql_assignment *parsed,
                                    const struct cql_term *other, struct cqli_operation *op)
 {
-    const struct base_column *column = op->column;
+    const struct model_column *column = op->column;
     const struct cql_term column_term = {.kind = CQL_TERM_COLUMN, .text = column->name};
     const struct cqli_let_resolver *names = p->names;
     struct cqli_fetch *fetch = base_arena_alloc(p->arena, sizeof *fetch);
@@ -134,7 +134,7 @@ static int prepare_scalar_addition(struct cqli_prepare *p, const struct cql_assi
     bool minus = parsed->value->op == '-';
     if (!fetch || cqli_fetch_init(p->arena, p->table, fetch) != BASE_OK)
         return cqli_prepare_no_memory(p);
-    if (!base_type_is_number(column->type) && (minus || !base_type_is_textual(column->type)))
+    if (!model_type_is_number(column->type) && (minus || !model_type_is_textual(column->type)))
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid operation (%.*s = %.*s) for non-numeric%s type %.*s",
                             BASE_SLICE_ARG(column->name), BASE_SLICE_ARG(parsed->value->source),
@@ -158,19 +158,19 @@ static int prepare_addition(struct cqli_prepare *p, const struct cql_assignment 
                             bool column_first, const struct cql_term *other,
                             struct cqli_operation *op)
 {
-    const struct base_type *type = op->column->type;
-    bool minus = parsed->value->op == '-', list = type->kind == BASE_TYPE_LIST;
-    if (type->kind == BASE_TYPE_COUNTER && column_first) {
+    const struct model_type *type = op->column->type;
+    bool minus = parsed->value->op == '-', list = type->kind == MODEL_TYPE_LIST;
+    if (type->kind == MODEL_TYPE_COUNTER && column_first) {
         op->kind = minus ? CQLI_COUNTER_DECREMENT : CQLI_COUNTER_INCREMENT;
         return prepare_value(p, other, op->column->name, type, op);
     }
     if (!column_first && !list)
         return invalid_assignment_error(p, parsed, "non list");
-    if (p->names && !base_type_is_collection(type) && !base_type_has_fields(type))
+    if (p->names && !model_type_is_collection(type) && !model_type_has_fields(type))
         return prepare_scalar_addition(p, parsed, other, op);
-    if (!base_type_is_collection(type))
+    if (!model_type_is_collection(type))
         return invalid_assignment_error(p, parsed,
-                                        base_type_has_fields(type) ? "tuple" : "non counter");
+                                        model_type_has_fields(type) ? "tuple" : "non counter");
     if (type->frozen)
         return invalid_assignment_error(
             p, parsed, list && !column_first ? "frozen list" : "frozen collection");
@@ -178,11 +178,12 @@ static int prepare_addition(struct cqli_prepare *p, const struct cql_assignment 
                : !minus      ? CQLI_APPEND
                : list        ? CQLI_REMOVE_VALUES
                              : CQLI_REMOVE;
-    if (op->kind == CQLI_REMOVE && type->kind == BASE_TYPE_MAP) {
-        struct base_type *keys = base_arena_zalloc(p->arena, sizeof *keys);
+    if (op->kind == CQLI_REMOVE && type->kind == MODEL_TYPE_MAP) {
+        struct model_type *keys = base_arena_zalloc(p->arena, sizeof *keys);
         if (!keys)
             return cqli_prepare_no_memory(p);
-        *keys = (struct base_type){.kind = BASE_TYPE_SET, .param_count = 1, .params = type->params};
+        *keys =
+            (struct model_type){.kind = MODEL_TYPE_SET, .param_count = 1, .params = type->params};
         type = keys;
     }
     return prepare_value(p, other, op->column->name, type, op);
@@ -212,7 +213,7 @@ static int prepare_column_assignment(struct cqli_prepare *p, const struct cql_as
     }
     op->kind = CQLI_SET;
     int rc = prepare_value(p, value, op->column->name, op->column->type, op);
-    if (rc == BASE_OK && op->column->type->kind == BASE_TYPE_COUNTER)
+    if (rc == BASE_OK && op->column->type->kind == MODEL_TYPE_COUNTER)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Cannot set the value of counter column %.*s (counters can only be "
                             "incremented/decremented, not set)",
@@ -226,7 +227,8 @@ static int prepare_assignment(struct cqli_prepare *p, const struct cql_assignmen
     int rc = cqli_column_find(p, parsed->column, &op->column);
     if (rc != BASE_OK)
         return rc;
-    if (op->column->kind == BASE_COLUMN_PARTITION_KEY || op->column->kind == BASE_COLUMN_CLUSTERING)
+    if (op->column->kind == MODEL_COLUMN_PARTITION_KEY ||
+        op->column->kind == MODEL_COLUMN_CLUSTERING)
         return base_err_set(p->err, BASE_E_INVALID, "PRIMARY KEY part %.*s found in SET part",
                             BASE_SLICE_ARG(parsed->column));
     return parsed->element     ? prepare_element_assignment(p, parsed, op)
@@ -242,16 +244,17 @@ static int prepare_deletion(struct cqli_prepare *p, const struct cql_deletion *p
     int rc = cqli_column_find(p, parsed->column, &op->column);
     if (rc != BASE_OK)
         return rc;
-    const struct base_type *type = op->column->type;
+    const struct model_type *type = op->column->type;
     struct base_slice name = op->column->name;
-    if (op->column->kind == BASE_COLUMN_PARTITION_KEY || op->column->kind == BASE_COLUMN_CLUSTERING)
+    if (op->column->kind == MODEL_COLUMN_PARTITION_KEY ||
+        op->column->kind == MODEL_COLUMN_CLUSTERING)
         return base_err_set(
             p->err, BASE_E_INVALID,
             "Invalid identifier %.*s for deletion (should not be a PRIMARY KEY part)",
             BASE_SLICE_ARG(name));
     op->kind = CQLI_DELETE;
     if (parsed->field.len) {
-        if (type->kind != BASE_TYPE_UDT)
+        if (type->kind != MODEL_TYPE_UDT)
             return base_err_set(p->err, BASE_E_INVALID,
                                 "Invalid field deletion operation for non-UDT column %.*s",
                                 BASE_SLICE_ARG(name));
@@ -264,7 +267,7 @@ static int prepare_deletion(struct cqli_prepare *p, const struct cql_deletion *p
     }
     if (!parsed->element)
         return BASE_OK;
-    if (!base_type_is_collection(type))
+    if (!model_type_is_collection(type))
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid deletion operation for non collection column %.*s",
                             BASE_SLICE_ARG(name));
@@ -272,14 +275,14 @@ static int prepare_deletion(struct cqli_prepare *p, const struct cql_deletion *p
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid deletion operation for frozen collection column %.*s",
                             BASE_SLICE_ARG(name));
-    bool list = type->kind == BASE_TYPE_LIST;
+    bool list = type->kind == MODEL_TYPE_LIST;
     op->kind = list ? CQLI_DELETE_INDEX : CQLI_DELETE_ELEMENT;
     return prepare_part(p,
-                        list                          ? "idx"
-                        : type->kind == BASE_TYPE_SET ? "value"
-                                                      : "key",
+                        list                           ? "idx"
+                        : type->kind == MODEL_TYPE_SET ? "value"
+                                                       : "key",
                         op->column, parsed->element,
-                        list ? base_type_scalar(BASE_TYPE_INT) : type->params[0], &op->element);
+                        list ? model_type_scalar(MODEL_TYPE_INT) : type->params[0], &op->element);
 }
 
 /* Common to UPDATE and DELETE. */
@@ -301,7 +304,7 @@ static int check_addition_is_first(struct cqli_prepare *p, const struct cqli_mod
  * the same column. */
 static void insert_sorted(struct cqli_modify *m, const struct cqli_operation *op)
 {
-    bool is_static = op->column->kind == BASE_COLUMN_STATIC;
+    bool is_static = op->column->kind == MODEL_COLUMN_STATIC;
     size_t from = is_static ? 0 : m->static_count,
            at = is_static ? m->static_count : m->operation_count;
     while (at > from && m->operations[at - 1].column->id > op->column->id)

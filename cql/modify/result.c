@@ -13,16 +13,16 @@
  * file. A regular column has its value if a row is written or a condition tests the column. The
  * same applies to static columns. */
 #include "base/consistency.h"
+#include "cql/modify/modify_private.h"
 #include "model/row/multicell.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
-#include "cql/modify/modify_private.h"
 
 /* State for building the result. `columns` lists the `count` columns that follow [applied]. */
 struct result_builder {
     struct cqli_run *run;
-    const struct base_table *table;
-    const struct base_column **columns;
+    const struct model_table *table;
+    const struct model_column **columns;
     size_t count;
     bool statics, regulars;       /* return the values of all static or all regular columns */
     struct base_slice static_row; /* the current static row, or empty */
@@ -43,7 +43,7 @@ static int corrupt_error(struct result_builder *s)
 
 /* Column selection. */
 
-static void add_result_column(struct result_builder *s, const struct base_column *column)
+static void add_result_column(struct result_builder *s, const struct model_column *column)
 {
     for (size_t i = 0; i < s->count; i++)
         if (s->columns[i] == column)
@@ -75,10 +75,10 @@ static int choose_columns(struct result_builder *s)
 }
 
 /* Returns true if Cassandra would have read the column, in which case its value is returned. */
-static bool is_column_fetched(const struct result_builder *s, const struct base_column *column)
+static bool is_column_fetched(const struct result_builder *s, const struct model_column *column)
 {
     const struct cqli_run *run = s->run;
-    if (column->kind == BASE_COLUMN_STATIC ? s->statics : s->regulars)
+    if (column->kind == MODEL_COLUMN_STATIC ? s->statics : s->regulars)
         return true;
     for (size_t i = 0; i < run->item_count; i++)
         for (size_t j = 0; j < run->items[i].m->condition_count; j++)
@@ -98,7 +98,7 @@ static int set_column_metadata(struct result_builder *s, size_t value_column_cou
         return no_memory(s);
     specs[0] =
         (struct cql_column_spec){s->table->keyspace, s->table->name, BASE_SLICE_LIT("[applied]"),
-                                 base_type_scalar(BASE_TYPE_BOOLEAN)};
+                                 model_type_scalar(MODEL_TYPE_BOOLEAN)};
     for (size_t i = 0; i < value_column_count; i++)
         specs[i + 1] = (struct cql_column_spec){s->table->keyspace, s->table->name,
                                                 s->columns[i]->name, s->columns[i]->type};
@@ -115,12 +115,12 @@ static int decode_partition_key(struct result_builder *s)
     struct base_err *err = &s->run->exec->err;
     size_t n = s->table->partition_key_count;
     struct base_buf pk;
-    base_buf_init_in_arena(&pk, s->run->exec->arena, BASE_PKEY_LEN_MAX);
+    base_buf_init_in_arena(&pk, s->run->exec->arena, MODEL_PKEY_LEN_MAX);
     s->key = base_arena_alloc(s->run->exec->arena, n * sizeof *s->key);
     if (!s->key)
         return no_memory(s);
-    int rc = base_pkey_decode(s->run->mutations.first->pkey, &pk, err);
-    return rc == BASE_OK ? base_pk_split(base_buf_view(&pk), s->key, n, err) : rc;
+    int rc = model_pkey_decode(s->run->mutations.first->pkey, &pk, err);
+    return rc == BASE_OK ? model_pk_split(base_buf_view(&pk), s->key, n, err) : rc;
 }
 
 /* Decodes the clustering values of a row into `values`, indexed by position. If the key holds only
@@ -129,8 +129,8 @@ static int decode_partition_key(struct result_builder *s)
 static int decode_clustering(struct result_builder *s, struct base_slice ckey,
                              struct base_slice row, struct base_slice *values)
 {
-    struct base_row head = {0};
-    if (row.len && !base_row_decode(row, &head))
+    struct model_row head = {0};
+    if (row.len && !model_row_decode(row, &head))
         return corrupt_error(s);
     if (!head.originals.len)
         return cqli_ckey_decode_values(s->table, ckey, s->run->exec->arena, values,
@@ -154,7 +154,7 @@ static int put_bytes(struct result_builder *s, bool is_null, struct base_slice v
     return rc == BASE_OK ? rc : cqli_alloc_error(&s->run->exec->err, rc);
 }
 
-static int put_column(struct result_builder *s, const struct base_column *column,
+static int put_column(struct result_builder *s, const struct model_column *column,
                       const struct base_slice *clustering, struct base_slice row)
 {
     struct base_slice value = {0};
@@ -162,19 +162,19 @@ static int put_column(struct result_builder *s, const struct base_column *column
     int rc = BASE_OK;
     base_buf_reset(&s->scratch);
     switch (column->kind) {
-    case BASE_COLUMN_PARTITION_KEY:
+    case MODEL_COLUMN_PARTITION_KEY:
         return put_bytes(s, false, s->key[column->position]);
-    case BASE_COLUMN_CLUSTERING:
+    case MODEL_COLUMN_CLUSTERING:
         return put_bytes(s, !clustering, clustering ? clustering[column->position] : value);
-    case BASE_COLUMN_STATIC:
+    case MODEL_COLUMN_STATIC:
         row = s->static_row;
         break;
-    case BASE_COLUMN_REGULAR:
+    case MODEL_COLUMN_REGULAR:
         break;
     }
     if (is_column_fetched(s, column))
-        rc = base_row_get_column(row, column->id, column->type, &s->scratch, &value, &is_null,
-                                 &s->run->exec->err);
+        rc = model_row_get_column(row, column->id, column->type, &s->scratch, &value, &is_null,
+                                  &s->run->exec->err);
     return rc == BASE_OK ? put_bytes(s, is_null, value) : rc;
 }
 
@@ -200,13 +200,13 @@ static int put_row(struct result_builder *s, struct base_slice ckey, struct base
 /* Returns true if the static row has a cell in a column for which is_column_fetched() is true. */
 static bool has_statics(const struct result_builder *s)
 {
-    struct base_row row;
-    struct base_cell cell;
-    if (!s->static_row.len || !base_row_decode(s->static_row, &row))
+    struct model_row row;
+    struct model_cell cell;
+    if (!s->static_row.len || !model_row_decode(s->static_row, &row))
         return false;
-    struct base_cells it = base_cells_begin(&row);
-    while (base_cells_next(&it, &cell) > 0) {
-        const struct base_column *column = base_table_column_by_id(s->table, cell.column);
+    struct model_cells it = model_cells_begin(&row);
+    while (model_cells_next(&it, &cell) > 0) {
+        const struct model_column *column = model_table_column_by_id(s->table, cell.column);
         if (column && is_column_fetched(s, column))
             return true;
     }
@@ -240,7 +240,7 @@ static int put_current_rows(struct result_builder *s, struct base_slice current,
 
 /* Builds the result for conditions that did not hold. `first` is the partition's first row if the
  * conditions name no row, and NULL otherwise. */
-static int build_not_applied_result(struct cqli_run *run, const struct base_live_row *first)
+static int build_not_applied_result(struct cqli_run *run, const struct model_live_row *first)
 {
     struct result_builder s = {.run = run, .table = run->mutations.first->table};
     bool any = false;
@@ -268,7 +268,7 @@ static int build_applied_column(struct cqli_run *run, bool applied)
     return rc == BASE_OK ? set_column_metadata(&s, 0) : rc;
 }
 
-static void finish_not_applied(struct cqli_run *run, const struct base_live_row *first)
+static void finish_not_applied(struct cqli_run *run, const struct model_live_row *first)
 {
     struct cql_exec *exec = run->exec;
     exec->rc = build_not_applied_result(run, first);
@@ -308,11 +308,11 @@ static enum cql_progress read_first_row(struct cqli_run *run)
         exec->rc = cqli_alloc_error(&exec->err, BASE_E_NOMEM);
         return CQL_DONE;
     }
-    run->cmd = BASE_READ_INIT;
+    run->cmd = MODEL_READ_INIT;
     run->cmd.table_id = partition->table->id;
     run->cmd.epoch = run->items[0].m->epoch;
     run->cmd.pkey = partition->pkey;
-    run->cmd.slices = base_slices_all;
+    run->cmd.slices = model_slices_all;
     run->cmd.row_limit = 1;
     run->cmd.now_s = run->now_s;
     *run->read = (struct cql_read){

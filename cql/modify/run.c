@@ -16,12 +16,12 @@
  *     ones (sequence.c). Partition, range and row tombstones precede them all. The commit drops
  *     what is shadowed, and then assigns the final timestamps. */
 #include "base/consistency.h"
-#include "model/row/multicell.h"
-#include "model/schema/schema.h"
 #include "cql/core/guard.h"
 #include "cql/exec.h"
 #include "cql/modify/modify.h"
 #include "cql/modify/modify_private.h"
+#include "model/row/multicell.h"
+#include "model/schema/schema.h"
 
 static const struct cql_limits *limits_of(const struct cql_ports *ports)
 {
@@ -43,8 +43,8 @@ struct base_uuid cqli_next_list_path(struct cqli_run *run, bool prepend)
     }
     int64_t ticks =
         run->list_path_us * TICKS_PER_US + (TICKS_PER_US - (int64_t)run->list_path_ticks_left--);
-    return base_list_position(prepend ? 2 * BASE_LIST_MIDDLE_TICKS - ticks : ticks,
-                              run->list_path_node);
+    return model_list_position(prepend ? 2 * MODEL_LIST_MIDDLE_TICKS - ticks : ticks,
+                               run->list_path_node);
 }
 
 /* Read before write. */
@@ -100,11 +100,11 @@ static bool set_up_next_read(struct cqli_run *run)
                         : list_columns_to_read(run, 0, m->static_count);
         if (n == 0)
             continue;
-        run->cmd = BASE_READ_INIT;
+        run->cmd = MODEL_READ_INIT;
         run->cmd.table_id = m->table->id;
         run->cmd.epoch = m->epoch;
         run->cmd.pkey = u->target.pkeys[run->read_position / 2];
-        run->cmd.slices = rows ? u->target.slices : (struct base_slices){NULL, 0};
+        run->cmd.slices = rows ? u->target.slices : (struct model_slices){NULL, 0};
         run->cmd.columns = run->columns;
         run->cmd.column_count = n;
         run->cmd.now_s = run->now_s;
@@ -121,7 +121,7 @@ static bool set_up_next_read(struct cqli_run *run)
 /* Copies the row that was just read to the end of the statement's list of stored rows. */
 static int save_stored_row(struct cqli_run *run)
 {
-    const struct base_live_row *row = &run->read->row;
+    const struct model_live_row *row = &run->read->row;
     bool rows = run->read_position & 1;
     if (rows && !row->ckey.len)
         return BASE_OK;
@@ -287,7 +287,7 @@ static int put_conditions(struct cqli_run *run, struct base_slice *out)
     base_buf_init_in_arena(&list, run->exec->arena, CQLI_WRITE_LEN_MAX);
     for (size_t i = 0; rc == BASE_OK && i < run->row_conditions_count; i++) {
         const struct cqli_row_conditions *row_conditions = &run->row_conditions[i];
-        rc = deferred ? base_condition_put_row(&list, BASE_CONDITION_FETCH, row_conditions->ckey)
+        rc = deferred ? model_condition_put_row(&list, MODEL_CONDITION_FETCH, row_conditions->ckey)
                       : base_buf_put_slice(&list, row_conditions->conditions);
         count += deferred ? 1 : row_conditions->count;
         deferred = deferred ? deferred : row_conditions->deferred;
@@ -325,7 +325,7 @@ static enum cql_progress write_all(struct cqli_run *run)
         base_buf_fini(&bytes);
         return CQL_DONE;
     }
-    write->spec = (struct base_write){
+    write->spec = (struct model_write){
         .mutations = base_buf_view(&bytes),
         .mutation_count = count,
         .condition = conditions,
@@ -445,7 +445,7 @@ static enum cql_progress start(struct cqli_run *run, struct cql_exec *exec,
     run->now_s = exec->now_s ? exec->now_s : run->now_us / 1000000;
     for (size_t i = 0; i < count; i++)
         run->conditional = run->conditional || items[i].m->if_kind != CQLI_IF_NONE;
-    run->is_counter = count > 0 && base_table_has_counters(items[0].m->table);
+    run->is_counter = count > 0 && model_table_has_counters(items[0].m->table);
     run->mutations = (struct cqli_mutations){.arena = exec->arena,
                                              .partitions.arena = exec->arena,
                                              .err = &exec->err,

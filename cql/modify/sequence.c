@@ -10,7 +10,7 @@
 
 /* The cells that one statement has written to one row. */
 struct written_row {
-    const struct base_table *table;
+    const struct model_table *table;
     struct base_slice pkey, ckey, row;
     struct base_hash_entry by_key;
 };
@@ -35,23 +35,23 @@ int cqli_sequence_record(struct cqli_update *u, struct base_slice pkey, struct b
  * commit will raise the transaction's writes above the stored ones, whatever their clock was. */
 static int backdate_cells(struct base_arena *arena, struct base_slice *row)
 {
-    struct base_row_builder builder;
+    struct model_row_builder builder;
     struct base_buf out;
-    struct base_row head;
-    struct base_cell cell;
+    struct model_row head;
+    struct model_cell cell;
     int more = 0;
-    if (!base_row_decode(*row, &head))
+    if (!model_row_decode(*row, &head))
         return BASE_E_CORRUPT;
     base_buf_init_in_arena(&out, arena, CQLI_WRITE_LEN_MAX);
-    int rc = base_row_begin(&builder, &out, BASE_TS_UNKNOWN);
-    struct base_cells it = base_cells_begin(&head);
-    while (rc == BASE_OK && (more = base_cells_next(&it, &cell)) > 0) {
-        cell.ts = BASE_TS_UNKNOWN;
-        if (!(cell.flags & BASE_CELL_COMPLEX_DELETION))
-            rc = base_row_put_cell(&builder, &cell);
+    int rc = model_row_begin(&builder, &out, MODEL_TS_UNKNOWN);
+    struct model_cells it = model_cells_begin(&head);
+    while (rc == BASE_OK && (more = model_cells_next(&it, &cell)) > 0) {
+        cell.ts = MODEL_TS_UNKNOWN;
+        if (!(cell.flags & MODEL_CELL_COMPLEX_DELETION))
+            rc = model_row_put_cell(&builder, &cell);
     }
     if (rc == BASE_OK)
-        base_row_end(&builder);
+        model_row_end(&builder);
     *row = base_buf_view(&out);
     return more < 0 ? BASE_E_CORRUPT : rc;
 }
@@ -61,16 +61,16 @@ static int backdate_cells(struct base_arena *arena, struct base_slice *row)
 static int merge_over(struct cqli_update *u, struct base_slice *versions, size_t count,
                       struct base_slice *row)
 {
-    const struct base_purge purge = {.now_s = u->now_s, .live_only = true};
+    const struct model_purge purge = {.now_s = u->now_s, .live_only = true};
     struct base_buf merged, live;
     base_buf_init(&merged, CQLI_WRITE_LEN_MAX);
     base_buf_init_in_arena(&live, u->eval.arena, CQLI_WRITE_LEN_MAX);
     int rc = row->len ? backdate_cells(u->eval.arena, row) : BASE_OK;
     versions[count] = *row;
     if (rc == BASE_OK)
-        rc = base_row_merge(versions, count + (row->len > 0), BASE_DELETION_NONE, &merged);
+        rc = model_row_merge(versions, count + (row->len > 0), MODEL_DELETION_NONE, &merged);
     if (rc == BASE_OK && merged.len)
-        rc = base_row_purge(base_buf_view(&merged), &purge, &live, NULL, NULL);
+        rc = model_row_purge(base_buf_view(&merged), &purge, &live, NULL, NULL);
     base_buf_fini(&merged);
     *row = base_buf_view(&live);
     return rc;

@@ -428,7 +428,7 @@ fields(A) ::= fields(L) COMMA ident(N) comparator(T). {
 }
 fields(A) ::= fields(L) COMMA. { A = L; } /* Cassandra accepts a trailing comma. */
 
-/* These rules only find the extent of a type. base_type_parse() parses it later. */
+/* These rules only find the extent of a type. model_type_parse() parses it later. */
 %type comparator {struct span}
 %type type_word {struct span}
 comparator(A) ::= type_word(W). { A = W; }

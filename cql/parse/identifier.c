@@ -32,7 +32,7 @@ int cql_put_identifier(struct base_slice name, struct base_buf *out)
     return plain ? base_buf_put_slice(out, name) : cqli_put_quoted(name, '"', out);
 }
 
-int cqli_undefined_column_error(struct base_err *err, const struct base_table *table,
+int cqli_undefined_column_error(struct base_err *err, const struct model_table *table,
                                 struct base_slice name)
 {
     struct base_buf text;

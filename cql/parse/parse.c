@@ -8,10 +8,10 @@
 #include <stdio.h>
 
 #include "base/redact/redact.h"
-#include "model/type/type.h"
 #include "cql/cql.h"
 #include "cql/parse/grammar.h"
 #include "cql/parse/parse.h"
+#include "model/type/type.h"
 
 enum { BINDS_MAX = 65535 }; /* The native protocol counts bind markers in 16 bits. */
 
@@ -124,7 +124,7 @@ static int check_text(struct cqli_parse *p)
         return base_err_set(p->err, BASE_E_LIMIT, "statement is too long: %zu bytes (limit %u)",
                             p->text.len, CQL_TEXT_LEN_MAX);
     if (p->text.len &&
-        base_value_validate(base_type_scalar(BASE_TYPE_TEXT), p->text, NULL) != BASE_OK)
+        model_value_validate(model_type_scalar(MODEL_TYPE_TEXT), p->text, NULL) != BASE_OK)
         return base_err_set(p->err, BASE_E_SYNTAX, "the statement is not valid UTF-8");
     return BASE_OK;
 }

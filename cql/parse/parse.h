@@ -6,7 +6,7 @@
 #include "cql/core/ast.h"
 
 struct base_arena;
-struct base_table;
+struct model_table;
 
 /* Lexer. */
 
@@ -44,7 +44,7 @@ struct cqli_keyword {
     bool reserved;    /* usable as an identifier only when quoted */
 };
 /* Sets the error "Undefined column name …" and returns INVALID. */
-int cqli_undefined_column_error(struct base_err *err, const struct base_table *table,
+int cqli_undefined_column_error(struct base_err *err, const struct model_table *table,
                                 struct base_slice name);
 /* Returns NULL if `word` is not a keyword. */
 const struct cqli_keyword *cqli_keyword_find(struct base_slice word);

@@ -3,12 +3,12 @@
  *
  * Values become keys, so they must be normalized (invariant 2 in cql/expr/README.md). As in
  * Cassandra, the partitions of an IN are read in the order of their values, without duplicates. */
-#include "model/row/index_terms.h"
-#include "model/type/key.h"
 #include "cql/core/guard.h"
 #include "cql/exec.h"
 #include "cql/expr/expr.h"
 #include "cql/restrictions/restrictions.h"
+#include "model/row/index_terms.h"
+#include "model/type/key.h"
 
 #include <stdlib.h>
 
@@ -22,7 +22,7 @@ int cqli_target_no_memory(struct cqli_eval *eval)
 /* Values. */
 
 /* Stores the bytes of `value` in *out. Fails with INVALID if it is null or unset. */
-static int require_key_value(const struct base_column *column, struct cqli_eval *eval,
+static int require_key_value(const struct model_column *column, struct cqli_eval *eval,
                              const struct cql_value *value, struct base_slice *out)
 {
     if (value->state != CQL_VALUE_SET)
@@ -85,17 +85,17 @@ int cqli_operand_eval(const struct cqli_restrictions *r, uint32_t first,
 static int eval_in_list_marker(const struct cqli_restrictions *r, const struct cqli_restriction *c,
                                struct cqli_eval *eval, struct cqli_alternatives *out)
 {
-    const struct base_column *column = &r->table->columns[c->first];
-    const struct base_type *type = cqli_expr_type(c->list);
+    const struct model_column *column = &r->table->columns[c->first];
+    const struct model_type *type = cqli_expr_type(c->list);
     struct cql_value value;
     struct base_slice whole;
-    struct base_elements it;
+    struct model_elements it;
     int rc = cqli_expr_eval(c->list, eval, &value);
     if (rc != BASE_OK)
         return rc;
     if (value.state != CQL_VALUE_SET)
         return require_key_value(column, eval, &value, &whole);
-    if (!base_elements_begin(&it, type, value.bytes))
+    if (!model_elements_begin(&it, type, value.bytes))
         return base_err_set(eval->err, BASE_E_INVALID,
                             "Invalid IN values for column %.*s: expected a list",
                             BASE_SLICE_ARG(column->name));
@@ -106,7 +106,7 @@ static int eval_in_list_marker(const struct cqli_restrictions *r, const struct c
     while (it.left) {
         struct cql_value element = {.state = CQL_VALUE_SET};
         bool is_null;
-        if (!base_elements_next(&it, &element.bytes, &is_null))
+        if (!model_elements_next(&it, &element.bytes, &is_null))
             return base_err_set(eval->err, BASE_E_INVALID,
                                 "Invalid IN values for column %.*s: truncated list",
                                 BASE_SLICE_ARG(column->name));
@@ -142,19 +142,19 @@ int cqli_alternatives(const struct cqli_restrictions *r, const struct cqli_restr
     return BASE_OK;
 }
 
-int cqli_ckey_decode_values(const struct base_table *table, struct base_slice ckey,
+int cqli_ckey_decode_values(const struct model_table *table, struct base_slice ckey,
                             struct base_arena *arena, struct base_slice *values,
                             struct base_err *err)
 {
-    const struct base_column *columns = table->columns + table->partition_key_count;
+    const struct model_column *columns = table->columns + table->partition_key_count;
     struct base_reader in = base_reader(ckey);
     for (size_t i = 0; i < table->clustering_count; i++) {
         struct base_buf value;
         uint8_t position = 0;
         bool empty;
-        base_buf_init_in_arena(&value, arena, BASE_CKEY_LEN_MAX);
-        int rc = base_ckey_get(columns[i].type, columns[i].descending, &in, &value, &empty,
-                               &position, err);
+        base_buf_init_in_arena(&value, arena, MODEL_CKEY_LEN_MAX);
+        int rc = model_ckey_get(columns[i].type, columns[i].descending, &in, &value, &empty,
+                                &position, err);
         if (rc == BASE_OK && position)
             rc = base_err_set(err, BASE_E_CORRUPT, "truncated clustering key");
         if (rc != BASE_OK)
@@ -166,7 +166,7 @@ int cqli_ckey_decode_values(const struct base_table *table, struct base_slice ck
 
 /* Replaces a row's decoded clustering values with the first alternative that compares equal, which
  * has the bytes that the statement gave. */
-static void restore_given_values(const struct base_column *columns,
+static void restore_given_values(const struct model_column *columns,
                                  const struct cqli_alternatives *a, struct base_slice *values)
 {
     for (size_t i = 0; i < a->count; i++) {
@@ -174,7 +174,7 @@ static void restore_given_values(const struct base_column *columns,
         uint32_t same = 0;
         while (same < a->width &&
                (a->count == 1 ||
-                base_value_compare(columns[same].type, given[same], values[same]) == 0))
+                model_value_compare(columns[same].type, given[same], values[same]) == 0))
             same++;
         if (same == a->width) {
             memcpy(values, given, a->width * sizeof *values);
@@ -184,7 +184,7 @@ static void restore_given_values(const struct base_column *columns,
 }
 
 int cqli_restrictions_clustering_values(const struct cqli_restrictions *r, struct cqli_eval *eval,
-                                        const struct base_slices *rows, struct base_slice *values)
+                                        const struct model_slices *rows, struct base_slice *values)
 {
     const struct cqli_restriction *c;
     uint32_t i = 0, first = (uint32_t)r->table->partition_key_count;
@@ -276,10 +276,10 @@ static int make_pkey(const struct base_slice *values, size_t count, struct cqli_
                      struct base_slice *out)
 {
     struct base_buf pk, pkey;
-    base_buf_init_in_arena(&pk, eval->arena, BASE_KEY_LEN_MAX);
-    base_buf_init_in_arena(&pkey, eval->arena, BASE_PKEY_LEN_MAX);
-    int rc = base_pk_compose(values, count, &pk, eval->err);
-    if (rc == BASE_OK && (rc = base_pkey_put(base_buf_view(&pk), &pkey)) != BASE_OK)
+    base_buf_init_in_arena(&pk, eval->arena, MODEL_KEY_LEN_MAX);
+    base_buf_init_in_arena(&pkey, eval->arena, MODEL_PKEY_LEN_MAX);
+    int rc = model_pk_compose(values, count, &pk, eval->err);
+    if (rc == BASE_OK && (rc = model_pkey_put(base_buf_view(&pk), &pkey)) != BASE_OK)
         return cqli_target_no_memory(eval);
     *out = base_buf_view(&pkey);
     return rc;
@@ -299,17 +299,17 @@ static int compare_sort_entries(const void *a, const void *b, void *type)
     const struct sort_entry *x = a, *y = b;
     if (x->sort_prefix != y->sort_prefix)
         return x->sort_prefix < y->sort_prefix ? -1 : 1;
-    int order = base_value_compare(type, x->value, y->value);
+    int order = model_value_compare(type, x->value, y->value);
     return order ? order : x->input_index < y->input_index ? -1 : x->input_index > y->input_index;
 }
 
 /* Fills `out` with `value` and its sort prefix. */
-static int init_sort_entry(const struct base_type *type, struct base_slice value,
+static int init_sort_entry(const struct model_type *type, struct base_slice value,
                            struct base_buf *scratch, struct sort_entry *out)
 {
     uint8_t sort_prefix[8] = {0};
     base_buf_reset(scratch);
-    int rc = value.len ? base_order_encode(type, value, scratch, NULL, NULL) : BASE_OK;
+    int rc = value.len ? model_order_encode(type, value, scratch, NULL, NULL) : BASE_OK;
     if (scratch->len)
         memcpy(sort_prefix, scratch->data, scratch->len < 8 ? scratch->len : 8);
     out->sort_prefix = base_get_be64(sort_prefix);
@@ -318,7 +318,7 @@ static int init_sort_entry(const struct base_type *type, struct base_slice value
 }
 
 /* Sorts the values of a single-column IN and removes duplicates. */
-static int sort_alternatives(const struct base_type *type, struct cqli_eval *eval,
+static int sort_alternatives(const struct model_type *type, struct cqli_eval *eval,
                              struct cqli_alternatives *a)
 {
     size_t n = 0;
@@ -327,7 +327,7 @@ static int sort_alternatives(const struct base_type *type, struct cqli_eval *eva
     struct sort_entry *sort_entry = base_arena_alloc(eval->arena, a->count * sizeof *sort_entry);
     struct base_buf scratch;
     int rc = sort_entry ? BASE_OK : BASE_E_NOMEM;
-    base_buf_init_in_arena(&scratch, eval->arena, BASE_CKEY_LEN_MAX);
+    base_buf_init_in_arena(&scratch, eval->arena, MODEL_CKEY_LEN_MAX);
     for (size_t i = 0; rc == BASE_OK && i < a->count; i++) {
         sort_entry[i].input_index = i;
         rc = init_sort_entry(type, a->values[i], &scratch, &sort_entry[i]);
@@ -339,7 +339,7 @@ static int sort_alternatives(const struct base_type *type, struct cqli_eval *eva
     for (size_t i = 0; i < a->count; i++)
         a->values[i] = sort_entry[i].value;
     for (size_t i = 0; i < a->count; i++) {
-        if (n == 0 || base_value_compare(type, a->values[n - 1], a->values[i]) != 0)
+        if (n == 0 || model_value_compare(type, a->values[n - 1], a->values[i]) != 0)
             a->values[n++] = a->values[i]; /* of 1.0 and 1.00 keep the first, like Cassandra */
     }
     a->count = n;
@@ -383,7 +383,7 @@ static int eval_partitions(const struct cqli_restrictions *r, const struct token
         if (rc != BASE_OK)
             return rc;
         out->pkey_count +=
-            is_token_in_bounds(tokens, base_token_get(out->pkeys[out->pkey_count].data));
+            is_token_in_bounds(tokens, model_token_get(out->pkeys[out->pkey_count].data));
     }
     out->nothing = out->nothing || out->pkey_count == 0;
     return BASE_OK;
@@ -391,7 +391,7 @@ static int eval_partitions(const struct cqli_restrictions *r, const struct token
 
 /* Filters. */
 
-static int eval_filter_value(const struct base_column *column, struct cqli_expr *expr,
+static int eval_filter_value(const struct model_column *column, struct cqli_expr *expr,
                              const char *what, struct cqli_eval *eval, struct base_slice *out)
 {
     struct cql_value value;
@@ -426,14 +426,14 @@ static int put_in_values(const struct cqli_restrictions *r, const struct cqli_re
 
 /* Encodes the values of an IN as the operand of the filter `out`. */
 static int put_in_filter(const struct cqli_restrictions *r, const struct cqli_restriction *c,
-                         struct cqli_eval *eval, struct base_filter *out)
+                         struct cqli_eval *eval, struct model_filter *out)
 {
-    const enum base_column_kind kind = r->table->columns[c->first].kind;
+    const enum model_column_kind kind = r->table->columns[c->first].kind;
     struct cqli_alternatives alternatives = {.values = NULL};
     struct base_buf list;
     int rc = BASE_OK;
     base_buf_init_in_arena(&list, eval->arena, FILTER_LEN_MAX);
-    if (!c->list && (kind == BASE_COLUMN_REGULAR || kind == BASE_COLUMN_STATIC))
+    if (!c->list && (kind == MODEL_COLUMN_REGULAR || kind == MODEL_COLUMN_STATIC))
         rc = put_in_values(r, c, eval, &list); /* skips nulls, which match nothing */
     else
         rc = cqli_alternatives(r, c, eval, &alternatives);
@@ -444,11 +444,11 @@ static int put_in_filter(const struct cqli_restrictions *r, const struct cqli_re
 }
 
 static int put_bound_filter(const struct cqli_restrictions *r, const struct cqli_restriction *c,
-                            const struct cqli_operand *operand, enum base_filter_op op,
-                            struct cqli_eval *eval, struct base_filter *out)
+                            const struct cqli_operand *operand, enum model_filter_op op,
+                            struct cqli_eval *eval, struct model_filter *out)
 {
-    const struct base_column *column = &r->table->columns[c->first];
-    *out = (struct base_filter){.column = column->id, .op = op};
+    const struct model_column *column = &r->table->columns[c->first];
+    *out = (struct model_filter){.column = column->id, .op = op};
     return eval_filter_value(column, operand->items[0], "value", eval, &out->operand);
 }
 
@@ -456,7 +456,7 @@ static int put_eq_filters(const struct cqli_restrictions *r, const struct cqli_r
                           struct cqli_eval *eval, struct cqli_target *out)
 {
     if (c->count == 1 && !c->multi)
-        return put_bound_filter(r, c, &c->operands[0], BASE_FILTER_EQ, eval,
+        return put_bound_filter(r, c, &c->operands[0], MODEL_FILTER_EQ, eval,
                                 &out->filters[out->filter_count++]);
     struct base_slice *values = base_arena_alloc(eval->arena, c->count * sizeof *values);
     if (!values)
@@ -464,9 +464,9 @@ static int put_eq_filters(const struct cqli_restrictions *r, const struct cqli_r
     int rc = cqli_operand_eval(r, c->first, &c->operands[0], eval, values);
     for (uint32_t i = 0; rc == BASE_OK && i < c->count; i++)
         out->filters[out->filter_count++] =
-            (struct base_filter){.column = r->table->columns[c->first + i].id,
-                                 .op = BASE_FILTER_EQ,
-                                 .operand = values[i]};
+            (struct model_filter){.column = r->table->columns[c->first + i].id,
+                                  .op = MODEL_FILTER_EQ,
+                                  .operand = values[i]};
     return rc;
 }
 
@@ -474,29 +474,29 @@ static int put_eq_filters(const struct cqli_restrictions *r, const struct cqli_r
 static int put_filters(const struct cqli_restrictions *r, const struct cqli_restriction *c,
                        struct cqli_eval *eval, struct cqli_target *out)
 {
-    const struct base_column *column = &r->table->columns[c->first];
-    struct base_filter *next = &out->filters[out->filter_count];
+    const struct model_column *column = &r->table->columns[c->first];
+    struct model_filter *next = &out->filters[out->filter_count];
     int rc = BASE_OK;
     switch (c->kind) {
     case CQLI_RESTRICTION_EQ:
         return put_eq_filters(r, c, eval, out);
     case CQLI_RESTRICTION_IN:
-        *next = (struct base_filter){.column = column->id, .op = BASE_FILTER_IN};
+        *next = (struct model_filter){.column = column->id, .op = MODEL_FILTER_IN};
         out->filter_count++;
         return put_in_filter(r, c, eval, next);
     case CQLI_RESTRICTION_SLICE:
         if (c->lo.count)
-            rc = put_bound_filter(r, c, &c->lo, c->lo_inclusive ? BASE_FILTER_GE : BASE_FILTER_GT,
+            rc = put_bound_filter(r, c, &c->lo, c->lo_inclusive ? MODEL_FILTER_GE : MODEL_FILTER_GT,
                                   eval, next++);
         if (rc == BASE_OK && c->hi.count)
-            rc = put_bound_filter(r, c, &c->hi, c->hi_inclusive ? BASE_FILTER_LE : BASE_FILTER_LT,
+            rc = put_bound_filter(r, c, &c->hi, c->hi_inclusive ? MODEL_FILTER_LE : MODEL_FILTER_LT,
                                   eval, next++);
         out->filter_count = (size_t)(next - out->filters);
         return rc;
     case CQLI_RESTRICTION_CONTAINS:
         for (const struct cqli_containment *k = c->contains; rc == BASE_OK && k; k = k->next) {
-            struct base_filter *filter = &out->filters[out->filter_count++];
-            *filter = (struct base_filter){.column = column->id, .op = k->op};
+            struct model_filter *filter = &out->filters[out->filter_count++];
+            *filter = (struct model_filter){.column = column->id, .op = k->op};
             rc = eval_filter_value(column, k->value, k->key ? "map value" : "value", eval,
                                    &filter->operand);
             if (rc == BASE_OK && k->key)
@@ -534,7 +534,7 @@ static size_t max_filter_count(const struct cqli_restriction *c)
 static int eval_filters(const struct cqli_restrictions *r, struct cqli_eval *eval,
                         struct cqli_target *out)
 {
-    const struct base_table *table = r->table;
+    const struct model_table *table = r->table;
     size_t filter_count_max = 0, key = table->partition_key_count;
     const struct cqli_restriction *c;
     for (size_t i = 0; i < table->column_count; i++)
@@ -563,15 +563,15 @@ static int eval_filters(const struct cqli_restrictions *r, struct cqli_eval *eva
     }
     BASE_ASSERT(out->filter_count <= filter_count_max);
     for (size_t n = 0; rc == BASE_OK && n < out->filter_count; n++) {
-        struct base_filter *filter = &out->filters[n];
+        struct model_filter *filter = &out->filters[n];
         filter->analysis = cqli_choose_analysis(table, filter);
-        if (filter->op != BASE_FILTER_IN) /* the operand of IN is a list of values */
-            rc = base_index_check_operand(table, filter->column, filter->operand, eval->err);
+        if (filter->op != MODEL_FILTER_IN) /* the operand of IN is a list of values */
+            rc = model_index_check_operand(table, filter->column, filter->operand, eval->err);
     }
     return rc;
 }
 
-int cqli_restrictions_eval(const struct cqli_restrictions *r, const struct base_table *table,
+int cqli_restrictions_eval(const struct cqli_restrictions *r, const struct model_table *table,
                            struct cqli_eval *eval, struct cqli_target *out)
 {
     BASE_ASSERT(table == r->table);
@@ -592,9 +592,9 @@ int cqli_restrictions_eval(const struct cqli_restrictions *r, const struct base_
 
 int cqli_target_guard_in(struct cql_exec *exec, const struct cqli_target *target)
 {
-    const int rc = cqli_guard(exec, BASE_GUARD_IN_CARTESIAN_PRODUCT, target->pkey_product,
+    const int rc = cqli_guard(exec, MODEL_GUARD_IN_CARTESIAN_PRODUCT, target->pkey_product,
                               BASE_SLICE_LIT("partition key"));
-    return rc == BASE_OK ? cqli_guard(exec, BASE_GUARD_IN_CARTESIAN_PRODUCT, target->ckey_product,
+    return rc == BASE_OK ? cqli_guard(exec, MODEL_GUARD_IN_CARTESIAN_PRODUCT, target->ckey_product,
                                       BASE_SLICE_LIT("clustering key"))
                          : rc;
 }

@@ -5,34 +5,35 @@
  *
  * A storage-attached index (SAI) supports exactly the relations that it supports in Cassandra. A
  * plain index also supports a range on any scalar column, which Cassandra's does not. */
-#include "model/row/index_terms.h"
-#include "model/type/type.h"
 #include "cql/expr/expr.h"
 #include "cql/restrictions/restrictions.h"
+#include "model/row/index_terms.h"
+#include "model/type/type.h"
 
-static bool is_storage_attached(const struct base_index *index)
+static bool is_storage_attached(const struct model_index *index)
 {
     return index->index_class.len > 0; /* no other class can be created */
 }
 
-static bool supports_range(const struct base_index *index, const struct base_type *type)
+static bool supports_range(const struct model_index *index, const struct model_type *type)
 {
     if (type->param_count)
         return false;
     return !is_storage_attached(index) ||
-           !(base_type_is_textual(type) || type->kind == BASE_TYPE_BLOB ||
-             type->kind == BASE_TYPE_UUID || type->kind == BASE_TYPE_BOOLEAN);
+           !(model_type_is_textual(type) || type->kind == MODEL_TYPE_BLOB ||
+             type->kind == MODEL_TYPE_UUID || type->kind == MODEL_TYPE_BOOLEAN);
 }
 
 /* Returns whether `index`, which is on `column`, supports the single relation in `c`. */
-static bool supports_restriction(const struct cqli_restrictions *r, const struct base_index *index,
-                                 const struct base_column *column, const struct cqli_restriction *c)
+static bool supports_restriction(const struct cqli_restrictions *r, const struct model_index *index,
+                                 const struct model_column *column,
+                                 const struct cqli_restriction *c)
 {
     switch (c->kind) {
     case CQLI_RESTRICTION_EQ:
-        return base_index_supports_match(index, BASE_FILTER_EQ);
+        return model_index_supports_match(index, MODEL_FILTER_EQ);
     case CQLI_RESTRICTION_CONTAINS:
-        return base_index_supports_match(index, c->contains->op);
+        return model_index_supports_match(index, c->contains->op);
     case CQLI_RESTRICTION_SLICE:
         /* With ALLOW FILTERING a range counts as an ordinary filter, so that the query may have
          * ORDER BY or an IN on the partition key, as it could before the index was created. */
@@ -47,9 +48,9 @@ void cqli_restriction_find_index(const struct cqli_prepare *p, const struct cqli
                                  struct cqli_restriction *c)
 {
     for (size_t i = 0; p->statement->kind == CQL_SELECT && i < r->table->index_count; i++) {
-        const struct base_index *index = &r->table->indexes[i];
+        const struct model_index *index = &r->table->indexes[i];
         for (uint32_t at = c->first; at < c->first + c->count; at++) {
-            const struct base_column *column = &r->table->columns[at];
+            const struct model_column *column = &r->table->columns[at];
             if (column->id != index->column || !supports_restriction(r, index, column, c))
                 continue;
             c->indexed = true;
@@ -58,12 +59,12 @@ void cqli_restriction_find_index(const struct cqli_prepare *p, const struct cqli
     }
 }
 
-uint8_t cqli_choose_analysis(const struct base_table *table, const struct base_filter *filter)
+uint8_t cqli_choose_analysis(const struct model_table *table, const struct model_filter *filter)
 {
     uint8_t analysis = 0;
     for (size_t i = 0; i < table->index_count; i++) {
-        const struct base_index *index = &table->indexes[i];
-        if (index->column != filter->column || !base_index_supports_match(index, filter->op))
+        const struct model_index *index = &table->indexes[i];
+        if (index->column != filter->column || !model_index_supports_match(index, filter->op))
             continue;
         if (!is_storage_attached(index))
             return 0;
@@ -76,8 +77,8 @@ bool cqli_clustering_has_lookup(const struct cqli_restrictions *r, const struct 
 {
     if (c->kind == CQLI_RESTRICTION_EQ)
         return c->indexed && r->uses_index;
-    const struct base_filter filter = {.column = r->table->columns[c->first].id,
-                                       .op = c->kind == CQLI_RESTRICTION_IN ? BASE_FILTER_IN
-                                                                            : BASE_FILTER_GE};
-    return r->is_range_scan && !c->multi && base_index_find(r->table, &filter);
+    const struct model_filter filter = {.column = r->table->columns[c->first].id,
+                                        .op = c->kind == CQLI_RESTRICTION_IN ? MODEL_FILTER_IN
+                                                                             : MODEL_FILTER_GE};
+    return r->is_range_scan && !c->multi && model_index_find(r->table, &filter);
 }

@@ -5,9 +5,9 @@
  * 1. by_column[i] is NULL or covers column i.
  * 2. An EQ or IN is the only restriction on its columns. A slice has at most one lower and one
  *    upper bound. */
-#include "model/schema/schema.h"
 #include "cql/expr/expr.h"
 #include "cql/restrictions/restrictions.h"
+#include "model/schema/schema.h"
 
 const char *cqli_common_columns(struct cqli_prepare *p, const struct cqli_restriction *a,
                                 const struct cqli_restriction *b)
@@ -103,7 +103,7 @@ static const struct cqli_restriction *last_clustering(const struct cqli_restrict
 static int check_order(struct cqli_prepare *p, const struct cqli_restrictions *r,
                        const struct cqli_restriction *last, const struct cqli_restriction *added)
 {
-    const struct base_table *table = p->table;
+    const struct model_table *table = p->table;
     if (!last || r->allow_filtering || added->indexed)
         return BASE_OK;
     if (last->kind == CQLI_RESTRICTION_SLICE && added->first > last->first)
@@ -143,7 +143,7 @@ int cqli_restrictions_add(struct cqli_prepare *p, struct cqli_restrictions *r,
         old->sai = old->indexed && (old->sai || added->sai);
         merged = old;
     }
-    if (p->table->columns[added->first].kind == BASE_COLUMN_CLUSTERING &&
+    if (p->table->columns[added->first].kind == MODEL_COLUMN_CLUSTERING &&
         (rc = check_order(p, r, last, added)) != BASE_OK)
         return rc;
     for (uint32_t i = 0; i < merged->count; i++) {

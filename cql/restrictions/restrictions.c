@@ -6,10 +6,10 @@
  * 2. Every expression is prepared with its column's type, so its value can be used as a key
  *    component. */
 #include "cql/restrictions/restrictions.h"
-#include "model/schema/schema.h"
-#include "model/type/type.h"
 #include "cql/expr/expr.h"
 #include "cql/parse/parse.h"
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 
 /* Bind marker names. */
 
@@ -43,15 +43,15 @@ static int format_tuple_marker_name(struct cqli_prepare *p, const char *before, 
 
 /* Operands. */
 
-static int make_type(struct cqli_prepare *p, enum base_type_kind kind,
-                     const struct base_type *const *params, uint32_t count,
-                     const struct base_type **out)
+static int make_type(struct cqli_prepare *p, enum model_type_kind kind,
+                     const struct model_type *const *params, uint32_t count,
+                     const struct model_type **out)
 {
-    struct base_type *type = base_arena_zalloc(p->arena, sizeof *type);
+    struct model_type *type = base_arena_zalloc(p->arena, sizeof *type);
     if (!type)
         return cqli_prepare_no_memory(p);
     *type =
-        (struct base_type){.kind = kind, .frozen = true, .params = params, .param_count = count};
+        (struct model_type){.kind = kind, .frozen = true, .params = params, .param_count = count};
     *out = type;
     return BASE_OK;
 }
@@ -59,24 +59,24 @@ static int make_type(struct cqli_prepare *p, enum base_type_kind kind,
 /* Sets *out to the type of column `first` or, if `multi` is set, to the tuple of the types of
  * `count` columns. */
 static int column_type(struct cqli_prepare *p, uint32_t first, uint32_t count, bool multi,
-                       const struct base_type **out)
+                       const struct model_type **out)
 {
     *out = p->table->columns[first].type;
     if (!multi)
         return BASE_OK;
-    const struct base_type **params =
-        base_arena_alloc(p->arena, count * sizeof(const struct base_type *));
+    const struct model_type **params =
+        base_arena_alloc(p->arena, count * sizeof(const struct model_type *));
     if (!params)
         return cqli_prepare_no_memory(p);
     for (uint32_t i = 0; i < count; i++)
         params[i] = p->table->columns[first + i].type;
-    return make_type(p, BASE_TYPE_TUPLE, params, count, out);
+    return make_type(p, MODEL_TYPE_TUPLE, params, count, out);
 }
 
 static int prepare_operand(struct cqli_prepare *p, const struct cqli_restriction *r,
                            const struct cql_term *term, struct cqli_operand *out)
 {
-    const struct base_type *type;
+    const struct model_type *type;
     struct base_slice name;
     *out = (struct cqli_operand){.count = r->count};
     if (r->multi && term->kind != CQL_TERM_TUPLE) {
@@ -94,7 +94,7 @@ static int prepare_operand(struct cqli_prepare *p, const struct cqli_restriction
         return cqli_prepare_no_memory(p);
     const struct cql_term *item = r->multi ? term->items : term;
     for (uint32_t i = 0; i < r->count; i++, item = item->next) {
-        const struct base_column *column = &p->table->columns[r->first + i];
+        const struct model_column *column = &p->table->columns[r->first + i];
         int rc = cqli_expr_prepare(p, item, column->name, column->type, &out->items[i]);
         if (rc != BASE_OK)
             return rc;
@@ -108,15 +108,15 @@ static int prepare_in(struct cqli_prepare *p, struct cqli_restriction *r,
                       const struct cql_term *term)
 {
     if (term->kind != CQL_TERM_TUPLE) {
-        const struct base_type *type = NULL,
-                               **params =
-                                   base_arena_alloc(p->arena, sizeof(const struct base_type *));
+        const struct model_type *type = NULL,
+                                **params =
+                                    base_arena_alloc(p->arena, sizeof(const struct model_type *));
         struct base_slice name;
         if (!params)
             return cqli_prepare_no_memory(p);
         int rc = column_type(p, r->first, r->count, r->multi, &params[0]);
         if (rc == BASE_OK)
-            rc = make_type(p, BASE_TYPE_LIST, params, 1, &type);
+            rc = make_type(p, MODEL_TYPE_LIST, params, 1, &type);
         if (rc == BASE_OK)
             rc = format_tuple_marker_name(p, "in(", r->first, r->count, ")", &name);
         return rc == BASE_OK ? cqli_expr_prepare(p, term, name, type, &r->list) : rc;
@@ -137,9 +137,9 @@ static int prepare_in(struct cqli_prepare *p, struct cqli_restriction *r,
 
 /* Column relations. */
 
-static bool holds_duration(const struct base_type *type)
+static bool holds_duration(const struct model_type *type)
 {
-    if (type->kind == BASE_TYPE_DURATION)
+    if (type->kind == MODEL_TYPE_DURATION)
         return true;
     for (uint32_t i = 0; i < type->param_count; i++) {
         if (holds_duration(type->params[i]))
@@ -148,48 +148,48 @@ static bool holds_duration(const struct base_type *type)
     return false;
 }
 
-static int check_slice_type(struct cqli_prepare *p, const struct base_column *column)
+static int check_slice_type(struct cqli_prepare *p, const struct model_column *column)
 {
-    const struct base_type *type = column->type;
+    const struct model_type *type = column->type;
     if (!holds_duration(type))
         return BASE_OK;
-    const char *what = type->kind == BASE_TYPE_DURATION ? "duration columns"
-                       : type->kind == BASE_TYPE_TUPLE  ? "tuples containing durations"
-                       : type->kind == BASE_TYPE_UDT    ? "UDTs containing durations"
-                                                        : "collections containing durations";
+    const char *what = type->kind == MODEL_TYPE_DURATION ? "duration columns"
+                       : type->kind == MODEL_TYPE_TUPLE  ? "tuples containing durations"
+                       : type->kind == MODEL_TYPE_UDT    ? "UDTs containing durations"
+                                                         : "collections containing durations";
     return base_err_set(p->err, BASE_E_INVALID, "Slice restrictions are not supported on %s", what);
 }
 
-static const char *type_text(struct cqli_prepare *p, const struct base_type *type)
+static const char *type_text(struct cqli_prepare *p, const struct model_type *type)
 {
     struct base_buf text;
     base_buf_init_in_arena(&text, p->arena, 1 << 16);
-    if (base_type_print(type, &text) != BASE_OK || base_buf_put_u8(&text, 0) != BASE_OK)
+    if (model_type_print(type, &text) != BASE_OK || base_buf_put_u8(&text, 0) != BASE_OK)
         return "";
     return (const char *)text.data;
 }
 
 /* Checks that the column's type supports the relation. The checks are in Cassandra's order. */
 static int check_column(struct cqli_prepare *p, const struct cql_relation *relation,
-                        const struct base_column *column)
+                        const struct model_column *column)
 {
-    const struct base_type *type = column->type;
+    const struct model_type *type = column->type;
     struct base_slice name = column->name;
     bool element = relation->left == CQL_LEFT_ELEMENT;
     bool contains = relation->op == CQL_OP_CONTAINS || relation->op == CQL_OP_CONTAINS_KEY;
-    if (relation->op == CQL_OP_CONTAINS_KEY && type->kind != BASE_TYPE_MAP)
+    if (relation->op == CQL_OP_CONTAINS_KEY && type->kind != MODEL_TYPE_MAP)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Cannot use CONTAINS KEY on non-map column %.*s", BASE_SLICE_ARG(name));
-    if (relation->op == CQL_OP_CONTAINS && !base_type_is_collection(type))
+    if (relation->op == CQL_OP_CONTAINS && !model_type_is_collection(type))
         return base_err_set(p->err, BASE_E_INVALID,
                             "Cannot use CONTAINS on non-collection column %.*s",
                             BASE_SLICE_ARG(name));
-    if (element && type->kind == BASE_TYPE_LIST)
+    if (element && type->kind == MODEL_TYPE_LIST)
         return base_err_set(
             p->err, BASE_E_INVALID,
             "Indexes on list entries (%.*s[index] = value) are not currently supported.",
             BASE_SLICE_ARG(name));
-    if (element && type->kind != BASE_TYPE_MAP)
+    if (element && type->kind != MODEL_TYPE_MAP)
         return base_err_set(p->err, BASE_E_INVALID, "Column %.*s cannot be used as a map",
                             BASE_SLICE_ARG(name));
     if (element && type->frozen)
@@ -200,12 +200,12 @@ static int check_column(struct cqli_prepare *p, const struct cql_relation *relat
     if (element && relation->op != CQL_OP_EQ)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Only EQ relations are supported on map entries");
-    if (base_type_is_multicell(type) && type->kind == BASE_TYPE_UDT)
+    if (model_type_is_multicell(type) && type->kind == MODEL_TYPE_UDT)
         return base_err_set(
             p->err, BASE_E_INVALID,
             "Non-frozen UDT column '%.*s' (%s) cannot be restricted by any relation",
             BASE_SLICE_ARG(name), type_text(p, type));
-    if (base_type_is_multicell(type) && !element && !contains)
+    if (model_type_is_multicell(type) && !element && !contains)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Collection column '%.*s' (%s) cannot be restricted by a '%s' relation",
                             BASE_SLICE_ARG(name), type_text(p, type),
@@ -217,8 +217,8 @@ static int check_column(struct cqli_prepare *p, const struct cql_relation *relat
 static int prepare_contains(struct cqli_prepare *p, const struct cql_relation *relation,
                             struct cqli_restriction *r)
 {
-    const struct base_column *column = &p->table->columns[r->first];
-    const struct base_type *type = column->type;
+    const struct model_column *column = &p->table->columns[r->first];
+    const struct model_type *type = column->type;
     struct cqli_containment *c = base_arena_zalloc(p->arena, sizeof *c);
     struct base_slice key_name, value_name;
     if (!c)
@@ -232,14 +232,14 @@ static int prepare_contains(struct cqli_prepare *p, const struct cql_relation *r
         return rc;
     switch (relation->op) {
     case CQL_OP_CONTAINS:
-        c->op = BASE_FILTER_CONTAINS;
+        c->op = MODEL_FILTER_CONTAINS;
         return cqli_expr_prepare(p, relation->value, value_name,
-                                 type->params[type->kind == BASE_TYPE_MAP ? 1 : 0], &c->value);
+                                 type->params[type->kind == MODEL_TYPE_MAP ? 1 : 0], &c->value);
     case CQL_OP_CONTAINS_KEY:
-        c->op = BASE_FILTER_CONTAINS_KEY;
+        c->op = MODEL_FILTER_CONTAINS_KEY;
         return cqli_expr_prepare(p, relation->value, key_name, type->params[0], &c->value);
     default:
-        c->op = BASE_FILTER_ENTRY;
+        c->op = MODEL_FILTER_ENTRY;
         rc = cqli_expr_prepare(p, relation->element, key_name, type->params[0], &c->key);
         return rc == BASE_OK
                    ? cqli_expr_prepare(p, relation->value, value_name, type->params[1], &c->value)
@@ -286,7 +286,7 @@ static int prepare_right_side(struct cqli_prepare *p, const struct cql_relation 
 
 static int find_column(struct cqli_prepare *p, struct base_slice name, uint32_t *out)
 {
-    const struct base_column *column = base_table_column(p->table, name);
+    const struct model_column *column = model_table_column(p->table, name);
     *out = 0;
     if (!column)
         return cqli_undefined_column_error(p->err, p->table, name);
@@ -298,7 +298,7 @@ static int find_column(struct cqli_prepare *p, struct base_slice name, uint32_t 
 static int resolve_tuple_columns(struct cqli_prepare *p, const struct cql_relation *relation,
                                  struct cqli_restriction *r)
 {
-    const struct base_table *table = p->table;
+    const struct model_table *table = p->table;
     uint32_t previous = 0;
     r->multi = true;
     for (const struct cql_name_item *item = relation->columns; item; item = item->next) {
@@ -306,7 +306,7 @@ static int resolve_tuple_columns(struct cqli_prepare *p, const struct cql_relati
         int rc = find_column(p, item->name, &at);
         if (rc != BASE_OK)
             return rc;
-        if (table->columns[at].kind != BASE_COLUMN_CLUSTERING)
+        if (table->columns[at].kind != MODEL_COLUMN_CLUSTERING)
             return base_err_set(p->err, BASE_E_INVALID,
                                 "Multi-column relations can only be applied to clustering columns "
                                 "but was applied to: %.*s",
@@ -332,7 +332,7 @@ static int resolve_tuple_columns(struct cqli_prepare *p, const struct cql_relati
 
 static int check_token_columns(struct cqli_prepare *p, const struct cql_relation *relation)
 {
-    const struct base_table *table = p->table;
+    const struct model_table *table = p->table;
     size_t n = 0, key_column_count = 0;
     bool in_order = true;
     for (const struct cql_name_item *item = relation->columns; item; item = item->next, n++) {
@@ -340,7 +340,7 @@ static int check_token_columns(struct cqli_prepare *p, const struct cql_relation
         int rc = find_column(p, item->name, &at);
         if (rc != BASE_OK)
             return rc;
-        key_column_count += table->columns[at].kind == BASE_COLUMN_PARTITION_KEY;
+        key_column_count += table->columns[at].kind == MODEL_COLUMN_PARTITION_KEY;
         in_order = in_order && at == n;
     }
     if (in_order && n == table->partition_key_count)
@@ -394,7 +394,7 @@ static int add_token_relation(struct cqli_prepare *p, struct cqli_restrictions *
     }
     operand->count = added->count;
     rc = cqli_expr_prepare(p, relation->value, BASE_SLICE_LIT("partition key token"),
-                           base_type_scalar(BASE_TYPE_BIGINT), &operand->whole);
+                           model_type_scalar(MODEL_TYPE_BIGINT), &operand->whole);
     if (rc != BASE_OK)
         return rc;
     if (!r->token) {
@@ -486,8 +486,8 @@ static int prepare_relations(struct cqli_prepare *p, const struct cql_relation *
 
 static bool is_static(const struct cqli_prepare *p, struct base_slice name)
 {
-    const struct base_column *column = base_table_column(p->table, name);
-    return column && column->kind == BASE_COLUMN_STATIC;
+    const struct model_column *column = model_table_column(p->table, name);
+    return column && column->kind == MODEL_COLUMN_STATIC;
 }
 
 /* Returns true if an UPDATE or DELETE writes only static columns and has IF conditions on no

@@ -10,10 +10,10 @@
 #ifndef CQL_RESTRICTIONS_RESTRICTIONS_H
 #define CQL_RESTRICTIONS_RESTRICTIONS_H
 
-#include "model/row/read.h"
 #include "cql/core/ast.h"
+#include "model/row/read.h"
 
-struct base_table;
+struct model_table;
 struct cqli_eval;
 struct cqli_expr;
 struct cqli_prepare;
@@ -27,15 +27,15 @@ BASE_MUST int cqli_restrictions_prepare(struct cqli_prepare *p, const struct cql
                                         enum cqli_restrict_for use, bool allow_filtering,
                                         const struct cqli_restrictions **out);
 /* An evaluated WHERE clause, allocated in the arena: the partitions as encoded pkeys (token and
- * partition key, model/type/key.h) and the slices (clustering ranges) that apply to all of them. For
- * UPDATE and DELETE, a single row is a slice with lo == hi, a BASE_KEY_AT key. */
+ * partition key, model/type/key.h) and the slices (clustering ranges) that apply to all of them.
+ * For UPDATE and DELETE, a single row is a slice with lo == hi, a MODEL_KEY_AT key. */
 struct cqli_target {
     struct base_slice *pkeys; /* NULL if the statement scans a token range instead */
     size_t pkey_count;
-    int64_t token_after, token_upto; /* as in base_read; the range is empty if they are equal */
-    struct base_slices slices;
-    bool static_only;            /* for UPDATE and DELETE: no clustering column is restricted */
-    struct base_filter *filters; /* conditions that discard rows after they are read */
+    int64_t token_after, token_upto; /* as in model_read; the range is empty if they are equal */
+    struct model_slices slices;
+    bool static_only;             /* for UPDATE and DELETE: no clustering column is restricted */
+    struct model_filter *filters; /* conditions that discard rows after they are read */
     size_t filter_count;
     bool nothing; /* the restrictions cannot match any row */
     /* The sizes of the Cartesian products of the = and IN restrictions on the partition key and on
@@ -45,7 +45,7 @@ struct cqli_target {
 /* Evaluates the restrictions with the bound values in `eval`. `table` must be the table that they
  * were prepared for. */
 BASE_MUST int cqli_restrictions_eval(const struct cqli_restrictions *r,
-                                     const struct base_table *table, struct cqli_eval *eval,
+                                     const struct model_table *table, struct cqli_eval *eval,
                                      struct cqli_target *out);
 
 /* Applies the in_select_cartesian_product guardrail like cqli_guard(). */
@@ -66,8 +66,8 @@ struct cqli_operand {
 
 /* A CONTAINS, CONTAINS KEY or map entry relation, in a list of those on one column. */
 struct cqli_containment {
-    enum base_filter_op op; /* CONTAINS, CONTAINS_KEY or ENTRY */
-    struct cqli_expr *key;  /* only for ENTRY */
+    enum model_filter_op op; /* CONTAINS, CONTAINS_KEY or ENTRY */
+    struct cqli_expr *key;   /* only for ENTRY */
     struct cqli_expr *value;
     struct cqli_containment *next;
 };
@@ -98,7 +98,7 @@ struct cqli_restriction {
  * key. */
 struct cqli_restrictions {
     enum cqli_restrict_for use; /* the kind of statement */
-    const struct base_table *table;
+    const struct model_table *table;
     bool allow_filtering;
     /* Indexed like table->columns. A multi-column restriction appears at each of its columns. */
     struct cqli_restriction **by_column;
@@ -154,9 +154,9 @@ BASE_MUST int cqli_restrictions_add(struct cqli_prepare *p, struct cqli_restrict
  * nothing unless the statement is a SELECT. */
 void cqli_restriction_find_index(const struct cqli_prepare *p, const struct cqli_restrictions *r,
                                  struct cqli_restriction *c);
-/* Returns the enum base_analysis bits with which a SELECT compares text in `filter`. They are those
- * of the index that supports the filter. As in Cassandra, a plain index takes precedence. */
-uint8_t cqli_choose_analysis(const struct base_table *table, const struct base_filter *filter);
+/* Returns the enum model_analysis bits with which a SELECT compares text in `filter`. They are
+ * those of the index that supports the filter. As in Cassandra, a plain index takes precedence. */
+uint8_t cqli_choose_analysis(const struct model_table *table, const struct model_filter *filter);
 /* Returns true if clustering restriction `c`, which is part of the slices, should be a filter as
  * well, so that the store can look it up in an index. */
 bool cqli_clustering_has_lookup(const struct cqli_restrictions *r,

@@ -5,9 +5,9 @@
  * discards rows after they are read. A single filter that an index supports does not count as
  * filtering, nor do several that are all supported by SAI. Anything more requires ALLOW
  * FILTERING. */
-#include "model/schema/schema.h"
 #include "cql/expr/expr.h"
 #include "cql/restrictions/restrictions.h"
+#include "model/schema/schema.h"
 
 const char cqli_allow_filtering_message[] =
     "Cannot execute this query as it might involve data filtering and thus may have unpredictable "
@@ -44,7 +44,7 @@ static const char *format_unrestricted_columns(struct cqli_prepare *p,
 
 const struct cqli_restriction *cqli_clustering_next(const struct cqli_restrictions *r, uint32_t *i)
 {
-    const struct base_table *table = r->table;
+    const struct model_table *table = r->table;
     size_t end = table->partition_key_count + table->clustering_count;
     if (*i < table->partition_key_count)
         *i = (uint32_t)table->partition_key_count;
@@ -81,7 +81,7 @@ static void analyze_clustering(struct cqli_restrictions *r)
 /* Rejects a restriction on a clustering column that follows an unrestricted one. */
 static int check_clustering_gap(struct cqli_prepare *p, const struct cqli_restrictions *r)
 {
-    const struct base_table *table = r->table;
+    const struct model_table *table = r->table;
     uint32_t first = (uint32_t)table->partition_key_count, expected = first;
     for (uint32_t i = first; i < first + table->clustering_count; i++) {
         if (!r->by_column[i])
@@ -226,7 +226,7 @@ static struct non_key_summary analyze_non_key_columns(struct cqli_restrictions *
         summary.indexed = summary.indexed || c->indexed;
         summary.multiple_contains = summary.multiple_contains || (c->contains && c->contains->next);
         r->regular_restricted =
-            r->regular_restricted || r->table->columns[i].kind == BASE_COLUMN_REGULAR;
+            r->regular_restricted || r->table->columns[i].kind == MODEL_COLUMN_REGULAR;
     }
     return summary;
 }
@@ -282,7 +282,7 @@ static bool are_all_indexed(const struct cqli_restrictions *r, size_t from, size
 
 int cqli_restrictions_check_filtering(struct cqli_prepare *p, const struct cqli_restrictions *r)
 {
-    const struct base_table *table = r->table;
+    const struct model_table *table = r->table;
     bool key = r->pk_counts_as_filter, clustering = r->ck_counts_as_filter;
     size_t conditions = (key ? r->pk_count : 0) + (clustering ? r->ck_count : 0) + r->non_key_count;
     if (r->allow_filtering || !(r->is_range_scan || r->uses_index))

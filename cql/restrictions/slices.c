@@ -12,11 +12,11 @@
  * 2. The result is ascending and has no duplicates, regardless of the order and repetition of IN
  *    values. Ranges that meet at the same position between rows are merged. */
 #include "base/container/arena_array.h"
-#include "model/schema/schema.h"
-#include "model/type/key.h"
 #include "cql/core/execution.h"
 #include "cql/expr/expr.h"
 #include "cql/restrictions/restrictions.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 
 #define RANGES_MAX 65535
 
@@ -24,11 +24,11 @@
 struct slice_builder {
     const struct cqli_restrictions *r;
     struct cqli_eval *eval;
-    struct base_range *ranges;
+    struct model_range *ranges;
     size_t count, cap;
 };
 
-static const struct base_column *clustering_column(const struct slice_builder *s, uint32_t i)
+static const struct model_column *clustering_column(const struct slice_builder *s, uint32_t i)
 {
     return &s->r->table->columns[i];
 }
@@ -40,20 +40,20 @@ static int make_key(struct slice_builder *s, struct base_slice prefix, uint32_t 
                     struct base_slice *out)
 {
     struct base_buf key;
-    base_buf_init_in_arena(&key, s->eval->arena, BASE_CKEY_LEN_MAX + 1);
+    base_buf_init_in_arena(&key, s->eval->arena, MODEL_CKEY_LEN_MAX + 1);
     size_t len = prefix.len + 1;
     for (uint32_t i = 0; i < count; i++)
         len += values[i].len + 8;
-    int rc = base_buf_reserve(&key, len < BASE_CKEY_LEN_MAX ? len : BASE_CKEY_LEN_MAX);
+    int rc = base_buf_reserve(&key, len < MODEL_CKEY_LEN_MAX ? len : MODEL_CKEY_LEN_MAX);
     if (rc == BASE_OK)
         rc = base_buf_put_slice(&key, prefix);
     for (uint32_t i = 0; rc == BASE_OK && i < count; i++) {
-        const struct base_column *column = clustering_column(s, first + i);
-        rc =
-            base_ckey_put_bound(column->type, column->descending, values[i], 0, &key, s->eval->err);
+        const struct model_column *column = clustering_column(s, first + i);
+        rc = model_ckey_put_bound(column->type, column->descending, values[i], 0, &key,
+                                  s->eval->err);
     }
     if (rc == BASE_OK && position)
-        rc = base_ckey_end(position, &key);
+        rc = model_ckey_end(position, &key);
     if (rc == BASE_E_NOMEM)
         return cqli_target_no_memory(s->eval);
     *out = base_buf_view(&key);
@@ -75,7 +75,7 @@ static int add_range(struct slice_builder *s, struct base_slice lo, struct base_
         return cqli_target_no_memory(s->eval);
     if (s->count == RANGES_MAX)
         return too_many_ranges_error(s);
-    s->ranges[s->count++] = (struct base_range){lo, hi};
+    s->ranges[s->count++] = (struct model_range){lo, hi};
     return BASE_OK;
 }
 
@@ -91,17 +91,17 @@ struct bound {
 /* Computes the range of rows under `prefix` that equal the bound in its first count - 1 columns and
  * satisfy it in the next one. */
 static int bound_range(struct slice_builder *s, struct base_slice prefix, const struct bound *b,
-                       uint32_t count, bool inclusive, struct base_range *out)
+                       uint32_t count, bool inclusive, struct model_range *out)
 {
     bool low = b->start != clustering_column(s, b->first + count - 1)->descending;
     bool before = low == inclusive;
     int rc = make_key(s, prefix, b->first, count, b->values,
-                      before ? BASE_KEY_BEFORE : BASE_KEY_AFTER, low ? &out->lo : &out->hi);
+                      before ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER, low ? &out->lo : &out->hi);
     struct base_slice *other = low ? &out->hi : &out->lo;
     *other = (struct base_slice){0}; /* unbounded, unless limited to the prefix below */
     if (rc == BASE_OK && (prefix.len || count > 1))
         rc = make_key(s, prefix, b->first, count - 1, b->values,
-                      low ? BASE_KEY_AFTER : BASE_KEY_BEFORE, other);
+                      low ? MODEL_KEY_AFTER : MODEL_KEY_BEFORE, other);
     return rc;
 }
 
@@ -119,17 +119,17 @@ static bool has_uniform_order(const struct slice_builder *s, const struct bound 
 /* Computes the ranges that satisfy bound `b` under `prefix`. Stores at most b->count ranges in
  * `out`, or one for an absent bound. */
 static int bound_ranges(struct slice_builder *s, struct base_slice prefix, const struct bound *b,
-                        struct base_range *out, uint32_t *count)
+                        struct model_range *out, uint32_t *count)
 {
     int rc = BASE_OK;
     *count = 0;
     if (b->count == 0) {
         *count = 1;
-        out[0] = (struct base_range){{0}, {0}};
+        out[0] = (struct model_range){{0}, {0}};
         if (prefix.len)
-            rc = make_key(s, prefix, 0, 0, NULL, BASE_KEY_BEFORE, &out[0].lo);
+            rc = make_key(s, prefix, 0, 0, NULL, MODEL_KEY_BEFORE, &out[0].lo);
         if (rc == BASE_OK && prefix.len)
-            rc = make_key(s, prefix, 0, 0, NULL, BASE_KEY_AFTER, &out[0].hi);
+            rc = make_key(s, prefix, 0, 0, NULL, MODEL_KEY_AFTER, &out[0].hi);
         return rc;
     }
     if (has_uniform_order(s, b)) {
@@ -140,7 +140,7 @@ static int bound_ranges(struct slice_builder *s, struct base_slice prefix, const
         *other = (struct base_slice){0};
         if (rc == BASE_OK && prefix.len)
             rc = make_key(s, prefix, 0, 0, NULL,
-                          other == &out[0].hi ? BASE_KEY_AFTER : BASE_KEY_BEFORE, other);
+                          other == &out[0].hi ? MODEL_KEY_AFTER : MODEL_KEY_BEFORE, other);
         return rc;
     }
     for (uint32_t i = 1; rc == BASE_OK && i <= b->count; i++)
@@ -153,9 +153,9 @@ static int add_slice_ranges(struct slice_builder *s, struct base_slice prefix,
                             const struct bound *lo, const struct bound *hi)
 {
     uint32_t lo_count, hi_count;
-    struct base_range *a =
-                          base_arena_alloc(s->eval->arena, (lo->count + hi->count + 2) * sizeof *a),
-                      *b = a + lo->count + 1;
+    struct model_range *a = base_arena_alloc(s->eval->arena,
+                                             (lo->count + hi->count + 2) * sizeof *a),
+                       *b = a + lo->count + 1;
     if (!a)
         return cqli_target_no_memory(s->eval);
     int rc = bound_ranges(s, prefix, lo, a, &lo_count);
@@ -258,12 +258,12 @@ static int add_prefix_ranges(struct slice_builder *s, const struct prefixes *pre
     for (size_t i = 0; rc == BASE_OK && i < prefixes->count; i++) {
         struct base_slice lo = {0}, hi, key = prefixes->items[i].key;
         if (whole && s->r->use != CQLI_FOR_SELECT)
-            rc = base_key_check_length(prefixes->items[i].len, s->eval->err);
+            rc = model_key_check_length(prefixes->items[i].len, s->eval->err);
         if (rc == BASE_OK)
-            rc = make_key(s, key, 0, 0, NULL, whole ? BASE_KEY_AT : BASE_KEY_BEFORE, &lo);
+            rc = make_key(s, key, 0, 0, NULL, whole ? MODEL_KEY_AT : MODEL_KEY_BEFORE, &lo);
         hi = lo;
         if (rc == BASE_OK && !whole)
-            rc = make_key(s, key, 0, 0, NULL, BASE_KEY_AFTER, &hi);
+            rc = make_key(s, key, 0, 0, NULL, MODEL_KEY_AFTER, &hi);
         if (rc == BASE_OK)
             rc = add_range(s, lo, hi);
     }
@@ -272,8 +272,8 @@ static int add_prefix_ranges(struct slice_builder *s, const struct prefixes *pre
 
 static int compare_ranges(const void *a, const void *b)
 {
-    return base_slice_compare(((const struct base_range *)a)->lo,
-                              ((const struct base_range *)b)->lo);
+    return base_slice_compare(((const struct model_range *)a)->lo,
+                              ((const struct model_range *)b)->lo);
 }
 
 /* Sorts the ranges, drops duplicates, joins adjacent ones and stores the result in out->slices. */
@@ -283,7 +283,7 @@ static void merge_ranges(struct slice_builder *s, struct cqli_target *out)
     if (s->count > 1)
         qsort(s->ranges, s->count, sizeof *s->ranges, compare_ranges);
     for (size_t i = 0; i < s->count; i++) {
-        struct base_range *last = n ? &s->ranges[n - 1] : NULL;
+        struct model_range *last = n ? &s->ranges[n - 1] : NULL;
         if (last && compare_ranges(last, &s->ranges[i]) == 0)
             continue;
         if (last && last->hi.len && base_slice_equal(last->hi, s->ranges[i].lo))
@@ -291,7 +291,7 @@ static void merge_ranges(struct slice_builder *s, struct cqli_target *out)
         else
             s->ranges[n++] = s->ranges[i];
     }
-    out->slices = (struct base_slices){s->ranges, n};
+    out->slices = (struct model_slices){s->ranges, n};
     out->nothing = out->nothing || n == 0;
 }
 
@@ -318,7 +318,7 @@ int cqli_restrictions_eval_slices(const struct cqli_restrictions *r, struct cqli
     /* Without clustering columns, a named partition has one row, so it is requested as a single-row
      * read (see lsm_read_may_wait()). */
     if (none && (r->table->clustering_count || (r->use == CQLI_FOR_SELECT && !out->pkeys))) {
-        out->slices = base_slices_all;
+        out->slices = model_slices_all;
         out->static_only = r->use != CQLI_FOR_SELECT;
         return BASE_OK;
     }

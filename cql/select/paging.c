@@ -8,9 +8,9 @@
  * target. The stamp keeps a client from continuing in a table whose earlier pages no longer belong
  * to it. */
 #include "base/checksum.h"
+#include "cql/select/select_private.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
-#include "cql/select/select_private.h"
 
 enum { VERSION_PLAIN = 1, VERSION_STAMPED = 2 };
 #define PAGING_SEED 0x70616765
@@ -20,7 +20,7 @@ static uint32_t checksum_of(struct base_slice s)
     return (uint32_t)base_checksum_seeded(s.data, s.len, PAGING_SEED);
 }
 
-uint64_t cqli_paging_compute_stamp(const struct base_table *table)
+uint64_t cqli_paging_compute_stamp(const struct model_table *table)
 {
     uint8_t times[16];
     uint64_t drops = 0;
@@ -57,29 +57,29 @@ int cqli_paging_encode(const struct cqli_paging *paging, struct base_buf *out)
 }
 
 /* Returns true if `ckey` is a complete, valid clustering key of `table`. */
-static bool is_valid_ckey(struct base_slice ckey, const struct base_table *table)
+static bool is_valid_ckey(struct base_slice ckey, const struct model_table *table)
 {
     struct base_reader in = base_reader(ckey);
     uint8_t position = 0;
-    bool empty, ok = ckey.len <= BASE_CKEY_LEN_MAX;
+    bool empty, ok = ckey.len <= MODEL_CKEY_LEN_MAX;
     struct base_buf value;
-    base_buf_init(&value, BASE_CKEY_LEN_MAX * 4);
+    base_buf_init(&value, MODEL_CKEY_LEN_MAX * 4);
     for (size_t i = 0; ok && position == 0; i++) {
-        const struct base_column *column = &table->columns[table->partition_key_count + i];
+        const struct model_column *column = &table->columns[table->partition_key_count + i];
         if (i == table->clustering_count) {
             ok = base_get_u8(&in, &position);
             break;
         }
         base_buf_reset(&value);
-        ok = base_ckey_get(column->type, column->descending, &in, &value, &empty, &position,
-                           NULL) == BASE_OK &&
+        ok = model_ckey_get(column->type, column->descending, &in, &value, &empty, &position,
+                            NULL) == BASE_OK &&
              position == 0;
     }
     base_buf_fini(&value);
-    return ok && position == BASE_KEY_AT && base_reader_left(&in) == 0;
+    return ok && position == MODEL_KEY_AT && base_reader_left(&in) == 0;
 }
 
-static bool decode_state(struct base_slice state, const struct base_table *table,
+static bool decode_state(struct base_slice state, const struct model_table *table,
                          struct cqli_paging *out)
 {
     uint64_t rows, partition_rows;
@@ -98,12 +98,12 @@ static bool decode_state(struct base_slice state, const struct base_table *table
         return false;
     out->rows_left = rows - 1;
     out->partition_rows_left = partition_rows - 1;
-    return out->rows_left > 0 && out->pkey.len <= BASE_PKEY_LEN_MAX && out->pkey.len >= 10 &&
-           base_pkey_len(out->pkey) == out->pkey.len &&
+    return out->rows_left > 0 && out->pkey.len <= MODEL_PKEY_LEN_MAX && out->pkey.len >= 10 &&
+           model_pkey_len(out->pkey) == out->pkey.len &&
            (out->ckey.len == 0 || is_valid_ckey(out->ckey, table));
 }
 
-int cqli_paging_decode(struct base_slice state, const struct base_table *table,
+int cqli_paging_decode(struct base_slice state, const struct model_table *table,
                        struct cqli_paging *out, struct base_err *err)
 {
     *out = (struct cqli_paging){0};

@@ -3,19 +3,19 @@
  *
  * The paging state is untrusted. Its position must lie within the statement's target, and its
  * limits are capped at the statement's. */
-#include "model/schema/schema.h"
-#include "model/type/key.h"
 #include "cql/auth/permission.h"
 #include "cql/core/guard.h"
 #include "cql/select/select_private.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 
 #define READS_AHEAD 8
 #define CONSISTENCY_ANY 0 /* native protocol code */
 
 void cqli_select_position_init(struct cqli_select_position *position, struct base_arena *arena)
 {
-    base_buf_init_in_arena(&position->pkey, arena, BASE_PKEY_LEN_MAX);
-    base_buf_init_in_arena(&position->ckey, arena, BASE_CKEY_LEN_MAX);
+    base_buf_init_in_arena(&position->pkey, arena, MODEL_PKEY_LEN_MAX);
+    base_buf_init_in_arena(&position->ckey, arena, MODEL_CKEY_LEN_MAX);
 }
 
 int cqli_select_position_set(struct cqli_select_position *position, struct base_slice pkey,
@@ -69,17 +69,17 @@ static int copy_with_position(struct cqli_select_run *run, struct base_slice cke
  * read. */
 static int trim_slices_for_resume(struct cqli_select_run *run, struct base_slice ckey)
 {
-    const struct base_slices *all = &run->target.slices;
+    const struct model_slices *all = &run->target.slices;
     bool reversed = run->select->reversed;
     struct base_slice cut = {0};
-    int rc = copy_with_position(run, ckey, reversed ? BASE_KEY_BEFORE : BASE_KEY_AFTER, &cut);
-    struct base_range *ranges =
+    int rc = copy_with_position(run, ckey, reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER, &cut);
+    struct model_range *ranges =
         base_arena_alloc(run->exec->arena, (all->count + 1) * sizeof *ranges);
     if (rc != BASE_OK || !ranges)
         return BASE_E_NOMEM;
     size_t n = 0;
     for (size_t i = 0; i < all->count; i++) {
-        struct base_range range = all->ranges[i];
+        struct model_range range = all->ranges[i];
         bool is_consumed = reversed ? range.lo.len && base_slice_compare(range.lo, cut) >= 0
                                     : range.hi.len && base_slice_compare(range.hi, cut) <= 0;
         if (is_consumed)
@@ -90,7 +90,7 @@ static int trim_slices_for_resume(struct cqli_select_run *run, struct base_slice
             range.hi = cut;
         ranges[n++] = range;
     }
-    run->rest = (struct base_slices){ranges, n};
+    run->rest = (struct model_slices){ranges, n};
     return BASE_OK;
 }
 
@@ -106,7 +106,7 @@ static int find_resume_partition(struct cqli_select_run *run)
 {
     const struct cqli_target *target = &run->target;
     if (!target->pkeys) {
-        int64_t token = base_token_get(run->from.pkey.data);
+        int64_t token = model_token_get(run->from.pkey.data);
         return token > target->token_after && token <= target->token_upto
                    ? BASE_OK
                    : paging_state_mismatch_error(run);
@@ -141,8 +141,8 @@ static int apply_paging_state(struct cqli_select_run *run)
     run->partition_rows_left = run->from.partition_rows_left;
     if (run->is_range) {
         struct base_buf start;
-        base_buf_init_in_arena(&start, run->exec->arena, BASE_PKEY_LEN_MAX);
-        rc = base_pkey_put_after(run->from.pkey, &start);
+        base_buf_init_in_arena(&start, run->exec->arena, MODEL_PKEY_LEN_MAX);
+        rc = model_pkey_put_after(run->from.pkey, &start);
         run->start_pkey = base_buf_view(&start);
     }
     if (!run->resumes)
@@ -157,14 +157,14 @@ static int apply_paging_state(struct cqli_select_run *run)
  * It is known if every slice is a single row or the table has no clustering columns. */
 static uint64_t max_rows_per_partition(const struct cqli_select_run *run)
 {
-    const struct base_slices *slices = &run->target.slices;
+    const struct model_slices *slices = &run->target.slices;
     if (run->is_range)
         return UINT64_MAX;
     if (run->select->table->clustering_count == 0)
         return 1;
     for (size_t i = 0; i < slices->count; i++) {
         struct base_slice lo = slices->ranges[i].lo;
-        if (lo.len == 0 || lo.data[lo.len - 1] != BASE_KEY_AT)
+        if (lo.len == 0 || lo.data[lo.len - 1] != MODEL_KEY_AT)
             return UINT64_MAX;
     }
     return slices->count ? slices->count : UINT64_MAX;
@@ -233,18 +233,18 @@ static int check_guardrails(struct cqli_select_run *run)
     const struct base_slice name = run->select->table->name;
     if (cql_keyspace_is_system(run->select->table->keyspace))
         return BASE_OK;
-    int rc = cqli_guard(exec, BASE_GUARD_ALLOW_FILTERING,
+    int rc = cqli_guard(exec, MODEL_GUARD_ALLOW_FILTERING,
                         run->select->restrictions->allow_filtering, name);
     if (rc == BASE_OK)
-        rc = cqli_guard_consistency(exec, BASE_GUARD_READ_CONSISTENCY, false);
+        rc = cqli_guard_consistency(exec, MODEL_GUARD_READ_CONSISTENCY, false);
     if (rc == BASE_OK)
         rc = cqli_target_guard_in(exec, &run->target);
     if (rc == BASE_OK)
-        rc = cqli_guard(exec, BASE_GUARD_PARTITION_KEYS_IN_SELECT, run->target.pkey_count, name);
+        rc = cqli_guard(exec, MODEL_GUARD_PARTITION_KEYS_IN_SELECT, run->target.pkey_count, name);
     /* As in Cassandra, the page size does not matter if LIMIT keeps the result within one page. */
     if (rc == BASE_OK && exec->page_size > 0 &&
         (run->select->aggregated || run->limit > (uint64_t)exec->page_size))
-        rc = cqli_guard(exec, BASE_GUARD_PAGE_SIZE, (uint64_t)exec->page_size, name);
+        rc = cqli_guard(exec, MODEL_GUARD_PAGE_SIZE, (uint64_t)exec->page_size, name);
     return rc;
 }
 

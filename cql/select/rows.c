@@ -4,10 +4,10 @@
  * Invariant: if a row does not fit, result.rows and row_count are left unchanged. */
 #include "base/container/arena_array.h"
 #include "base/json.h"
-#include "model/schema/schema.h"
-#include "model/type/key.h"
 #include "cql/function/function.h"
 #include "cql/select/select_private.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 
 #define KEY_LEN_MAX ((size_t)1 << 20)
 #define KEY_TEXT_MAX 200 /* bytes of a key in an error message */
@@ -103,7 +103,7 @@ static int put_json_row(struct cqli_output *o)
             rc = base_buf_printf(&o->json, ": ");
         if (rc == BASE_OK)
             rc = value.state == CQL_VALUE_SET
-                     ? base_value_to_json(spec->type, value.bytes, &o->json, &o->exec->err)
+                     ? model_value_to_json(spec->type, value.bytes, &o->json, &o->exec->err)
                      : base_buf_printf(&o->json, "null");
     }
     if (rc == BASE_OK)
@@ -136,15 +136,15 @@ static int make_sort_key(struct cqli_output *o)
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < o->select->order_count; i++) {
         const struct cqli_order *order = &o->select->order[i];
-        const struct base_column *column = &o->select->table->columns[order->column];
+        const struct model_column *column = &o->select->table->columns[order->column];
         struct cql_value value;
         bool exact = true;
         rc = cqli_row_value(&o->row, column, &value, &o->exec->err);
         if (rc != BASE_OK)
             break;
         if (value.state == CQL_VALUE_SET)
-            rc = base_ckey_put(column->type, order->descending, value.bytes, &key, &exact,
-                               &o->exec->err);
+            rc = model_ckey_put(column->type, order->descending, value.bytes, &key, &exact,
+                                &o->exec->err);
         else
             rc = base_buf_put_u8(&key, order->descending ? 0xFF : 0x00);
     }
@@ -187,37 +187,37 @@ int cqli_output_append_row(struct cqli_output *o)
 /* Appends the primary key of the current row as text, such as "k = 1, c = a". */
 static int print_key(struct cqli_output *o, struct base_buf *out)
 {
-    const struct base_table *table = o->select->table;
+    const struct model_table *table = o->select->table;
     const size_t pk_count = table->partition_key_count,
                  count = pk_count + (o->row.live.ckey.len ? table->clustering_count : 0);
     struct base_reader ckey = base_reader(o->row.live.ckey);
     struct base_buf bytes;
     base_buf_init_in_arena(&bytes, &o->row_arena, KEY_LEN_MAX);
     struct base_slice *values = base_arena_alloc(&o->row_arena, count * sizeof *values);
-    int rc = values ? base_pkey_decode(o->row.live.pkey, &bytes, NULL) : BASE_E_NOMEM;
+    int rc = values ? model_pkey_decode(o->row.live.pkey, &bytes, NULL) : BASE_E_NOMEM;
     if (rc == BASE_OK)
-        rc = base_pk_split(base_buf_view(&bytes), values, pk_count, NULL);
+        rc = model_pk_split(base_buf_view(&bytes), values, pk_count, NULL);
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
-        const struct base_column *column = &table->columns[i];
+        const struct model_column *column = &table->columns[i];
         uint8_t position;
         bool empty;
         if (i >= pk_count) {
             base_buf_reset(&bytes);
-            rc = base_ckey_get(column->type, column->descending, &ckey, &bytes, &empty, &position,
-                               NULL);
+            rc = model_ckey_get(column->type, column->descending, &ckey, &bytes, &empty, &position,
+                                NULL);
             values[i] = base_buf_view(&bytes);
         }
         if (rc == BASE_OK)
             rc = base_buf_printf(out, "%s%.*s = ", i ? ", " : "", BASE_SLICE_ARG(column->name));
         if (rc == BASE_OK)
-            rc = base_value_to_text(column->type, values[i], out, NULL);
+            rc = model_value_to_text(column->type, values[i], out, NULL);
     }
     return rc;
 }
 
 int cqli_output_report_oversized_row(struct cqli_output *o)
 {
-    const struct base_table *table = o->select->table;
+    const struct model_table *table = o->select->table;
     struct base_buf key;
     base_buf_init_in_arena(&key, &o->row_arena, KEY_TEXT_MAX);
     const bool is_whole = print_key(o, &key) == BASE_OK;
@@ -236,17 +236,17 @@ int cqli_output_report_oversized_row(struct cqli_output *o)
 static int make_group_key(struct cqli_output *o, struct base_buf *key)
 {
     const struct cqli_select *select = o->select;
-    const struct base_table *table = select->table;
+    const struct model_table *table = select->table;
     struct base_reader in = base_reader(o->row.live.ckey);
     base_buf_reset(key);
     int rc = base_buf_put_slice(key, o->row.live.pkey);
     size_t at = key->len; /* values are decoded after this offset and then discarded */
     for (size_t i = 0; rc == BASE_OK && o->row.live.ckey.len && i < select->group_clustering; i++) {
-        const struct base_column *column = &table->columns[table->partition_key_count + i];
+        const struct model_column *column = &table->columns[table->partition_key_count + i];
         uint8_t position;
         bool empty;
-        rc = base_ckey_get(column->type, column->descending, &in, key, &empty, &position,
-                           &o->exec->err);
+        rc = model_ckey_get(column->type, column->descending, &in, key, &empty, &position,
+                            &o->exec->err);
         key->len = at;
     }
     size_t prefix = o->row.live.ckey.len - base_reader_left(&in);

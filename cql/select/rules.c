@@ -1,7 +1,7 @@
 /* Validation of ORDER BY, GROUP BY and DISTINCT, with Cassandra's rules and error messages. */
-#include "model/schema/schema.h"
 #include "cql/parse/parse.h"
 #include "cql/select/select_private.h"
+#include "model/schema/schema.h"
 
 bool cqli_select_only_statics(const struct cqli_prepare *p, const struct cqli_select *select)
 {
@@ -9,11 +9,11 @@ bool cqli_select_only_statics(const struct cqli_prepare *p, const struct cqli_se
     if (p->statement->select.star)
         return false;
     for (size_t i = 0; i < p->table->column_count; i++) {
-        enum base_column_kind kind = p->table->columns[i].kind;
-        if (select->fetch.wanted[i] && kind != BASE_COLUMN_PARTITION_KEY &&
-            kind != BASE_COLUMN_STATIC)
+        enum model_column_kind kind = p->table->columns[i].kind;
+        if (select->fetch.wanted[i] && kind != MODEL_COLUMN_PARTITION_KEY &&
+            kind != MODEL_COLUMN_STATIC)
             return false;
-        any = any || (select->fetch.wanted[i] && kind == BASE_COLUMN_STATIC);
+        any = any || (select->fetch.wanted[i] && kind == MODEL_COLUMN_STATIC);
     }
     return any;
 }
@@ -43,9 +43,9 @@ static int check_distinct(struct cqli_prepare *p, const struct cqli_select *sele
                             "SELECT DISTINCT with WHERE clause only supports restriction by "
                             "partition key and/or static columns.");
     for (size_t i = 0; i < p->table->column_count; i++) {
-        const struct base_column *column = &p->table->columns[i];
-        if (is_requested(p, select, i) && column->kind != BASE_COLUMN_PARTITION_KEY &&
-            column->kind != BASE_COLUMN_STATIC)
+        const struct model_column *column = &p->table->columns[i];
+        if (is_requested(p, select, i) && column->kind != MODEL_COLUMN_PARTITION_KEY &&
+            column->kind != MODEL_COLUMN_STATIC)
             return base_err_set(p->err, BASE_E_INVALID,
                                 "SELECT DISTINCT queries must only request partition key columns "
                                 "and/or static columns (not %.*s)",
@@ -66,12 +66,12 @@ static int check_distinct(struct cqli_prepare *p, const struct cqli_select *sele
 /* The columns that a GROUP BY function refers to. `column` is the index of the first, and `count`
  * exceeds 1 if there is another. */
 struct group_columns {
-    const struct base_table *table;
+    const struct model_table *table;
     uint32_t column;
     size_t count;
 };
 
-static void count_group_column(void *ctx, const struct base_column *column)
+static void count_group_column(void *ctx, const struct model_column *column)
 {
     struct group_columns *g = ctx;
     uint32_t i = (uint32_t)(column - g->table->columns);
@@ -84,12 +84,12 @@ static void count_group_column(void *ctx, const struct base_column *column)
 static int resolve_group_element(struct cqli_prepare *p, const struct cqli_select *select,
                                  const struct cql_term *term, uint32_t *out)
 {
-    const struct base_column *column;
+    const struct model_column *column;
     if (term->kind == CQL_TERM_COLUMN) {
-        column = base_table_column(p->table, term->text);
+        column = model_table_column(p->table, term->text);
         if (!column)
             return cqli_undefined_column_error(p->err, p->table, term->text);
-        if (column->kind != BASE_COLUMN_PARTITION_KEY && column->kind != BASE_COLUMN_CLUSTERING)
+        if (column->kind != MODEL_COLUMN_PARTITION_KEY && column->kind != MODEL_COLUMN_CLUSTERING)
             return base_err_set(
                 p->err, BASE_E_INVALID,
                 "Group by is currently only supported on the columns of the PRIMARY KEY, got %.*s",
@@ -112,7 +112,7 @@ static int resolve_group_element(struct cqli_prepare *p, const struct cqli_selec
             p->err, BASE_E_INVALID,
             "GROUP BY functions accept only one clustering column as parameter, got: %zu", g.count);
     column = &p->table->columns[g.column];
-    if (column->kind != BASE_COLUMN_CLUSTERING)
+    if (column->kind != MODEL_COLUMN_CLUSTERING)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Group by functions are only supported on clustering columns, got %.*s",
                             BASE_SLICE_ARG(column->name));
@@ -131,7 +131,7 @@ static int group_order_error(struct cqli_prepare *p)
  * sets select->group_clustering. */
 static int check_group_by(struct cqli_prepare *p, struct cqli_select *select)
 {
-    const struct base_table *table = p->table;
+    const struct model_table *table = p->table;
     size_t key = table->partition_key_count, end = key + table->clustering_count, at = 0;
     bool function = false;
     for (const struct cql_term *term = p->statement->select.group_by; term; term = term->next) {
@@ -184,11 +184,11 @@ int cqli_select_validate(struct cqli_prepare *p, struct cqli_select *select)
 static int add_order_column(struct cqli_prepare *p, struct cqli_select *select,
                             const struct cql_name_item *item, size_t *position)
 {
-    const struct base_table *table = p->table;
-    const struct base_column *column = base_table_column(table, item->name);
+    const struct model_table *table = p->table;
+    const struct model_column *column = model_table_column(table, item->name);
     if (!column)
         return cqli_undefined_column_error(p->err, table, item->name);
-    if (column->kind != BASE_COLUMN_CLUSTERING)
+    if (column->kind != MODEL_COLUMN_CLUSTERING)
         return base_err_set(p->err, BASE_E_INVALID,
                             "Order by is currently only supported on the clustered columns of the "
                             "PRIMARY KEY, got %.*s",

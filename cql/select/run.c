@@ -17,10 +17,10 @@
  *    port, and is dropped if that read is closed. */
 #include "model/type/key.h"
 
-#include "model/schema/schema.h"
 #include "cql/function/function.h"
 #include "cql/select/select.h"
 #include "cql/select/select_private.h"
+#include "model/schema/schema.h"
 
 /* Gives the error `rc` a generic message unless it already has one. Returns `rc`. */
 static int ensure_error_message(struct cqli_select_run *run, int rc)
@@ -59,25 +59,25 @@ static uint64_t rows_wanted(const struct cqli_select_run *run)
 }
 
 /* Builds the read command of a step. */
-static void build_read_command(struct cqli_select_run *run, size_t step, struct base_read *cmd)
+static void build_read_command(struct cqli_select_run *run, size_t step, struct model_read *cmd)
 {
     const struct cqli_select *select = run->select;
     bool resumed = run->resumes && step == 0;
-    *cmd = (struct base_read){.table_id = select->table->id,
-                              .slices = resumed ? run->rest : run->target.slices,
-                              .token_after = INT64_MIN,
-                              .token_upto = INT64_MAX,
-                              .reversed = select->reversed,
-                              .columns = select->fetch.ids,
-                              .column_count = select->fetch.id_count,
-                              .omits_values = true,
-                              .takes_batches = select->accepts_batches,
-                              .filters = run->target.filters,
-                              .filter_count = run->target.filter_count,
-                              .row_limit = rows_wanted(run),
-                              .partition_row_limit = UINT64_MAX,
-                              .size_bytes_max = UINT64_MAX,
-                              .now_s = run->now_s};
+    *cmd = (struct model_read){.table_id = select->table->id,
+                               .slices = resumed ? run->rest : run->target.slices,
+                               .token_after = INT64_MIN,
+                               .token_upto = INT64_MAX,
+                               .reversed = select->reversed,
+                               .columns = select->fetch.ids,
+                               .column_count = select->fetch.id_count,
+                               .omits_values = true,
+                               .takes_batches = select->accepts_batches,
+                               .filters = run->target.filters,
+                               .filter_count = run->target.filter_count,
+                               .row_limit = rows_wanted(run),
+                               .partition_row_limit = UINT64_MAX,
+                               .size_bytes_max = UINT64_MAX,
+                               .now_s = run->now_s};
     if (select->distinct)
         cmd->partition_row_limit = 1;
     else if (!select->aggregated)
@@ -168,8 +168,8 @@ static int skip_partition(struct cqli_select_run *run)
         return BASE_OK;
     }
     struct base_buf start;
-    base_buf_init_in_arena(&start, run->exec->arena, BASE_PKEY_LEN_MAX);
-    int rc = base_pkey_put_after(base_buf_view(&run->last_read.pkey), &start);
+    base_buf_init_in_arena(&start, run->exec->arena, MODEL_PKEY_LEN_MAX);
+    int rc = model_pkey_put_after(base_buf_view(&run->last_read.pkey), &start);
     if (rc != BASE_OK)
         return rc;
     run->start_pkey = base_buf_view(&start);
@@ -184,14 +184,14 @@ enum next_action { KEEP_READING, STOP, STOP_WITH_MORE };
 
 /* Decodes a row into run->output.row. If the row belongs to a batch, its regular columns come from
  * the vectors. */
-static int load_row(struct cqli_select_run *run, const struct base_live_row *row)
+static int load_row(struct cqli_select_run *run, const struct model_live_row *row)
 {
     const struct cqli_fetch *fetch = &run->select->fetch;
     int rc = cqli_row_load(&run->output.row, row, &run->exec->err);
     for (size_t i = 0; run->vectors.count && rc == BASE_OK && i < fetch->regular_count; i++) {
         const struct base_slice *values;
-        rc = base_vectors_get_column(&run->vectors, &fetch->table->columns[fetch->regulars[i]],
-                                     &values, &run->exec->err);
+        rc = model_vectors_get_column(&run->vectors, &fetch->table->columns[fetch->regulars[i]],
+                                      &values, &run->exec->err);
         if (rc == BASE_OK && values[run->batch_row].data)
             run->output.row.slots[fetch->regulars[i]].value =
                 (struct cql_value){CQL_VALUE_SET, values[run->batch_row]};
@@ -241,7 +241,7 @@ static void count_returned_row(struct cqli_select_run *run)
 }
 
 /* Appends a row of a query without aggregation, and sets *verdict if the page ends. */
-static int append_plain_row(struct cqli_select_run *run, const struct base_live_row *row,
+static int append_plain_row(struct cqli_select_run *run, const struct model_live_row *row,
                             enum next_action *next_action)
 {
     if (page_is_full(run)) {
@@ -282,7 +282,7 @@ static int end_group(struct cqli_select_run *run, enum next_action *next_action)
 
 /* Adds a row to its group. If the row starts a new group, the previous group is appended first,
  * which may end the page. */
-static int add_row_to_group(struct cqli_select_run *run, const struct base_live_row *row,
+static int add_row_to_group(struct cqli_select_run *run, const struct model_live_row *row,
                             enum next_action *next_action)
 {
     struct cqli_output *o = &run->output;
@@ -347,7 +347,7 @@ static void close_all(struct cqli_select_run *run)
 {
     for (size_t i = 0; i < run->slot_count; i++)
         close_slot(run, &run->slots[i]);
-    base_vectors_fini(&run->vectors);
+    model_vectors_fini(&run->vectors);
     cqli_output_fini(&run->output);
 }
 
@@ -388,7 +388,7 @@ static int stop_result_growth(struct cqli_select_run *run)
 }
 
 static int process_row(struct cqli_select_run *run, struct cqli_select_slot *slot,
-                       const struct base_live_row *row, enum next_action *next_action)
+                       const struct model_live_row *row, enum next_action *next_action)
 {
     size_t step = run->step;
     cqli_tombstones_count_rows(slot, 1);
@@ -405,13 +405,13 @@ static int process_row(struct cqli_select_run *run, struct cqli_select_slot *slo
 /* Adds the rows of the batch after its first to the group of the first. */
 static int aggregate_rest_of_batch(struct cqli_select_run *run, struct cqli_select_slot *slot)
 {
-    struct base_vectors *v = &run->vectors;
+    struct model_vectors *v = &run->vectors;
     cqli_tombstones_count_rows(slot, v->count - 1);
     run->step_rows += v->count - 1;
     const int rc = cqli_aggregation_add_vectors(run->output.aggregation, v, &run->exec->err);
     return rc == BASE_OK && run->select->grouped
                ? cqli_select_position_set(&run->last_read, slot->read.row.pkey,
-                                          base_vectors_get_ckey(v, v->rows[v->count - 1]))
+                                          model_vectors_get_ckey(v, v->rows[v->count - 1]))
                : rc;
 }
 
@@ -421,8 +421,8 @@ static int process_batch(struct cqli_select_run *run, struct cqli_select_slot *s
                          enum next_action *next_action)
 {
     const struct cqli_select *select = run->select;
-    struct base_vectors *v = &run->vectors;
-    struct base_live_row row = slot->read.row;
+    struct model_vectors *v = &run->vectors;
+    struct model_live_row row = slot->read.row;
     const bool by_column = select->aggregated && !select->group_clustering && !select->group_expr &&
                            cqli_aggregation_takes_vectors(run->output.aggregation);
     int rc = BASE_OK;
@@ -430,7 +430,7 @@ static int process_batch(struct cqli_select_run *run, struct cqli_select_slot *s
         if (by_column && i > 0)
             return aggregate_rest_of_batch(run, slot);
         run->batch_row = v->rows[i];
-        row.ckey = base_vectors_get_ckey(v, run->batch_row);
+        row.ckey = model_vectors_get_ckey(v, run->batch_row);
         rc = process_row(run, slot, &row, next_action);
     }
     return rc;
@@ -495,7 +495,7 @@ enum cql_progress cqli_select_start(struct cql_exec *exec)
     run->now_s = exec->now_s ? exec->now_s : now_us / 1000000;
     run->paged =
         exec->page_size > 0 && !(select->aggregated && !select->grouped) && !select->sorted;
-    base_vectors_init(&run->vectors, select->table);
+    model_vectors_init(&run->vectors, select->table);
     cqli_select_position_init(&run->last_read, exec->arena);
     cqli_select_position_init(&run->last_returned, exec->arena);
     exec->result.kind = CQL_RESULT_ROWS;

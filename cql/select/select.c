@@ -5,23 +5,23 @@
  * aggregate query every selector is an expression, because the aggregation keeps the first row of
  * each group. */
 #include "cql/select/select.h"
-#include "model/schema/schema.h"
-#include "model/type/type.h"
 #include "cql/core/context.h"
 #include "cql/core/message.h"
 #include "cql/parse/parse.h"
 #include "cql/select/select_private.h"
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 
 /* Selectors. */
 
 static int find_column(struct cqli_prepare *p, struct base_slice name,
-                       const struct base_column **out)
+                       const struct model_column **out)
 {
-    *out = base_table_column(p->table, name);
+    *out = model_table_column(p->table, name);
     return *out ? BASE_OK : cqli_undefined_column_error(p->err, p->table, name);
 }
 
-static void add_fetched_column(void *ctx, const struct base_column *column)
+static void add_fetched_column(void *ctx, const struct model_column *column)
 {
     cqli_fetch_add(ctx, column);
 }
@@ -85,7 +85,7 @@ static int prepare_selectors(struct cqli_prepare *p, struct cqli_select *select)
     select->selector_count = n;
     if (p->statement->select.star) {
         for (; i < n; i++) {
-            const struct base_column *column = &p->table->columns[i];
+            const struct model_column *column = &p->table->columns[i];
             select->selectors[i].column = column;
             cqli_fetch_add(&select->fetch, column);
             specs[i] = (struct cql_column_spec){p->table->keyspace, p->table->name, column->name,
@@ -133,7 +133,7 @@ static bool can_use_batches(const struct cqli_select *select)
         if (cqli_expr_reads_cell_times(select->selectors[i].expr))
             return false;
     for (size_t i = 0; i < select->fetch.regular_count; i++)
-        if (!base_vectors_supports(&select->table->columns[select->fetch.regulars[i]]))
+        if (!model_vectors_supports(&select->table->columns[select->fetch.regulars[i]]))
             return false;
     return !cqli_expr_reads_cell_times(select->group_expr);
 }
@@ -141,7 +141,7 @@ static bool can_use_batches(const struct cqli_select *select)
 static int prepare_limits(struct cqli_prepare *p, struct cqli_select *select)
 {
     const struct cql_select *parsed = &p->statement->select;
-    const struct base_type *type = base_type_scalar(BASE_TYPE_INT);
+    const struct model_type *type = model_type_scalar(MODEL_TYPE_INT);
     int rc = BASE_OK;
     if (parsed->limit)
         rc = cqli_expr_prepare(p, parsed->limit, BASE_SLICE_LIT("[limit]"), type, &select->limit);
@@ -190,7 +190,7 @@ int cqli_select_prepare(struct cqli_prepare *p, struct cql_prepared *out)
     select->json = parsed->json;
     select->distinct = parsed->distinct;
     *json = (struct cql_column_spec){p->table->keyspace, p->table->name, BASE_SLICE_LIT("[json]"),
-                                     base_type_scalar(BASE_TYPE_TEXT)};
+                                     model_type_scalar(MODEL_TYPE_TEXT)};
     int rc = prepare_selectors(p, select);
     if (rc == BASE_OK)
         rc = cqli_restrictions_prepare_select(p, p->statement->where, may_filter,

@@ -12,13 +12,13 @@
 #define CQL_SELECT_SELECT_PRIVATE_H
 
 #include "base/arena.h"
-#include "model/columnar/vectors.h"
 #include "cql/expr/expr.h"
 #include "cql/expr/row.h"
 #include "cql/restrictions/restrictions.h"
+#include "model/columnar/vectors.h"
 
-struct base_column;
-struct base_table;
+struct model_column;
+struct model_table;
 
 struct cqli_aggregation;
 struct cqli_expr;
@@ -36,18 +36,18 @@ struct cqli_paging {
 };
 /* Returns a nonzero value that changes when the table is replaced or truncated, or loses a
  * column. */
-uint64_t cqli_paging_compute_stamp(const struct base_table *table);
+uint64_t cqli_paging_compute_stamp(const struct model_table *table);
 /* Appends the encoded paging state to `out`. On failure, `out` is unchanged. */
 BASE_MUST int cqli_paging_encode(const struct cqli_paging *paging, struct base_buf *out);
 /* Decodes and validates an untrusted paging state from a client. *out borrows from `state`. Fails
  * with INVALID. */
-BASE_MUST int cqli_paging_decode(struct base_slice state, const struct base_table *table,
+BASE_MUST int cqli_paging_decode(struct base_slice state, const struct model_table *table,
                                  struct cqli_paging *out, struct base_err *err);
 
 /* Prepared statements. */
 
 struct cqli_selector {
-    const struct base_column *column; /* set for a bare column; otherwise `expr` is used */
+    const struct model_column *column; /* set for a bare column; otherwise `expr` is used */
     struct cqli_expr *expr;
 };
 struct cqli_order {
@@ -55,7 +55,7 @@ struct cqli_order {
     bool descending;
 };
 struct cqli_select {
-    const struct base_table *table;
+    const struct model_table *table;
     uint64_t epoch; /* of the schema snapshot that contains `table` */
     const struct cqli_restrictions *restrictions;
     struct cqli_selector *selectors;
@@ -136,11 +136,11 @@ enum cqli_slot_state {
 };
 struct cqli_select_slot {
     struct cql_read read;
-    struct base_read cmd;
+    struct model_read cmd;
     enum cqli_slot_state state;
     struct cqli_select_run *run;
     /* The tombstones and the live rows of the read since its count last started (tombstones.c). */
-    struct base_tombstone_counter tombstones;
+    struct model_tombstone_counter tombstones;
     uint64_t live_rows;
 };
 
@@ -167,8 +167,8 @@ struct cqli_select_run {
     /* `resumes` is set if the first step reads the rest of a partition, and `is_range` if the last
      * step scans a token range. */
     bool resumes, is_range;
-    struct cqli_paging from; /* the decoded paging state */
-    struct base_slices rest; /* the unread slices of the resumed partition */
+    struct cqli_paging from;  /* the decoded paging state */
+    struct model_slices rest; /* the unread slices of the resumed partition */
     /* where the token range scan starts; empty for the beginning of the range */
     struct base_slice start_pkey;
     struct cqli_select_slot *slots; /* step i uses slot i % slot_count */
@@ -176,7 +176,7 @@ struct cqli_select_run {
     /* Maximum number of rows that a partition can yield, and rows read in the current step. */
     uint64_t partition_rows_max, step_rows;
     /* The batch that the current step's read has returned, and the row of it that is processed. */
-    struct base_vectors vectors;
+    struct model_vectors vectors;
     uint32_t batch_row;
     int64_t now_s;
     /* The last row examined, and the last row added to the result. */

@@ -2,7 +2,7 @@
  * tombstone_failure_threshold.
  *
  * Cassandra counts on each replica. Here the merge that yields the live rows counts (struct
- * base_tombstone_counter), which runs on the coordinator. Replicas send their tombstones in pages
+ * model_tombstone_counter), which runs on the coordinator. Replicas send their tombstones in pages
  * of bounded size, so they need no limit of their own (docs/decisions/0062).
  *
  * As in Cassandra, a count covers one read, that is, one partition or one token range, within one
@@ -10,10 +10,10 @@
  * rows. */
 #include <stdio.h>
 
-#include "model/schema/schema.h"
-#include "model/type/key.h"
 #include "cql/exec.h"
 #include "cql/select/select_private.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 
 enum { AGGREGATION_PAGE_ROWS = 10000 /* if the client has set no page size */, TEXT_SIZE = 512 };
 
@@ -25,11 +25,11 @@ static const struct cql_limits *get_limits(const struct cql_exec *exec)
 /* Describes the read. The statement's values are left out, because the text is also logged. */
 static void describe_read(const struct cqli_select_slot *slot, char *out, size_t size)
 {
-    const struct base_table *table = slot->read.table;
+    const struct model_table *table = slot->read.table;
     char token[32] = "";
     if (slot->cmd.pkey.len)
         snprintf(token, sizeof token, "; token %lld",
-                 (long long)base_token_get(slot->cmd.pkey.data));
+                 (long long)model_token_get(slot->cmd.pkey.data));
     snprintf(out, size, "SELECT * FROM %.*s.%.*s%s", BASE_SLICE_ARG(table->keyspace),
              BASE_SLICE_ARG(table->name), token);
 }
@@ -45,7 +45,7 @@ static void report_to_node(struct cql_exec *exec, const char *text, struct cql_o
 void cqli_tombstones_begin(struct cqli_select_slot *slot)
 {
     const struct cql_exec *exec = slot->run->exec;
-    slot->tombstones = (struct base_tombstone_counter){.max = get_limits(exec)->tombstones_fail};
+    slot->tombstones = (struct model_tombstone_counter){.max = get_limits(exec)->tombstones_fail};
     slot->live_rows = 0;
     slot->read.tombstones = exec->ignores_tombstones ? NULL : &slot->tombstones;
 }

@@ -2,12 +2,12 @@
  * the result, the IF conditions and the mutations. A retry calls it again with different rows, so
  * each call resets the run's arena and rebuilds the result, which is the only output stored outside
  * that arena. */
-#include "model/row/transaction.h"
-#include "model/type/type.h"
 #include "cql/exec.h"
 #include "cql/modify/modify.h"
 #include "cql/select/select.h"
 #include "cql/transaction/transaction_private.h"
+#include "model/row/transaction.h"
+#include "model/type/type.h"
 
 /* LET and SELECT statements. */
 
@@ -178,7 +178,7 @@ static int evaluate_condition(struct cqli_transaction_run *run,
                 "Invalid comparison with null for operator; use IS NULL or IS NOT NULL instead");
     }
     *holds = left.state == CQL_VALUE_SET && right.state == CQL_VALUE_SET &&
-             comparison_holds(test->op, base_value_compare(test->type, left.bytes, right.bytes));
+             comparison_holds(test->op, model_value_compare(test->type, left.bytes, right.bytes));
     return BASE_OK;
 }
 
@@ -198,7 +198,7 @@ static int make_mutations(struct cqli_transaction_run *run, struct base_err *err
     return exec.rc;
 }
 
-int cqli_transaction_decide(struct base_transaction *t, struct base_err *err)
+int cqli_transaction_decide(struct model_transaction *t, struct base_err *err)
 {
     struct cqli_transaction_run *run = t->ctx;
     const struct cqli_transaction *statement = run->statement;

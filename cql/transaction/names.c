@@ -1,8 +1,8 @@
 /* Name resolution for LET variables. A reference row.column may appear wherever a value may. It
  * resolves to an index in the array of values, after those of the bind markers: column i of a LET
  * has the index `first` + i. */
-#include "model/schema/schema.h"
 #include "cql/transaction/transaction_private.h"
+#include "model/schema/schema.h"
 
 const struct cqli_let *cqli_let_find(const struct cqli_transaction *t, struct base_slice name)
 {
@@ -24,7 +24,7 @@ const struct cqli_let *cqli_find_referenced_let(const struct cqli_transaction *t
 
 /* Resolves row.column to its index in the array of values (*number) and its type. */
 static int find_name(const struct cqli_let_resolver *names, struct cqli_prepare *p,
-                     const struct cql_term *term, uint32_t *number, const struct base_type **type)
+                     const struct cql_term *term, uint32_t *number, const struct model_type **type)
 {
     const struct cqli_transaction *t = BASE_CONTAINER(names, struct cqli_transaction, names);
     const struct cql_term *row = term->kind == CQL_TERM_FIELD ? term->items : term;

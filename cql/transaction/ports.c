@@ -2,9 +2,9 @@
  * CQL_DONE. The first pass records the reads, and later passes serve them from the rows that the
  * transaction read. The write is captured instead of being applied. */
 #include "base/consistency.h"
-#include "model/row/transaction.h"
 #include "cql/exec.h"
 #include "cql/transaction/transaction_private.h"
+#include "model/row/transaction.h"
 
 static struct cqli_inner_ports *inner_of(struct cql_ports *ports)
 {
@@ -17,7 +17,7 @@ static int record_read(struct cqli_inner_ports *inner, const struct cql_read *re
                        struct base_err *err)
 {
     size_t columns_size = read->cmd->column_count * sizeof *read->cmd->columns;
-    struct base_read *cmd = base_arena_alloc(inner->arena, sizeof *cmd);
+    struct model_read *cmd = base_arena_alloc(inner->arena, sizeof *cmd);
     uint32_t *columns = base_arena_alloc(inner->arena, columns_size + 1);
     if (!cmd || !columns)
         return base_err_no_memory(err, NULL);
@@ -34,7 +34,7 @@ static int record_read(struct cqli_inner_ports *inner, const struct cql_read *re
         /* Copy the column ids, because the next read reuses the array. */
         cmd->columns = memcpy(columns, cmd->columns, columns_size);
     inner->reads[inner->read_count++] =
-        (struct base_transaction_read){.table = read->table, .cmd = cmd};
+        (struct model_transaction_read){.table = read->table, .cmd = cmd};
     return BASE_OK;
 }
 
@@ -42,15 +42,15 @@ static int record_read(struct cqli_inner_ports *inner, const struct cql_read *re
  * in every pass, but may stop early. */
 static int attach_rows(struct cqli_inner_ports *inner, struct cql_read *read)
 {
-    struct base_rows *rows = base_arena_zalloc(inner->arena, sizeof *rows);
+    struct model_rows *rows = base_arena_zalloc(inner->arena, sizeof *rows);
     if (!rows)
         return base_err_no_memory(&read->err, NULL);
     BASE_ASSERT(inner->next_read < inner->read_count);
-    struct base_transaction_read *from = &inner->reads[inner->next_read++];
+    struct model_transaction_read *from = &inner->reads[inner->next_read++];
     BASE_ASSERT(from->table == read->table);
     if (!from->rows)
         return BASE_OK;
-    base_rows_open(rows, from->cmd, from->table, from->rows);
+    model_rows_open(rows, from->cmd, from->table, from->rows);
     from->rows = NULL;
     read->state = rows;
     return BASE_OK;
@@ -59,14 +59,14 @@ static int attach_rows(struct cqli_inner_ports *inner, struct cql_read *read)
 static enum cql_progress read_next(struct cql_ports *ports, struct cql_read *read)
 {
     struct cqli_inner_ports *inner = inner_of(ports);
-    read->row = (struct base_live_row){0};
+    read->row = (struct model_live_row){0};
     read->rc = BASE_OK;
     if (inner->is_first_pass)
         read->rc = record_read(inner, read, &read->err);
     else if (!read->state)
         read->rc = attach_rows(inner, read);
     if (read->rc == BASE_OK && read->state)
-        read->rc = base_rows_next(read->state, &read->row, &read->err);
+        read->rc = model_rows_next(read->state, &read->row, &read->err);
     return CQL_DONE;
 }
 
@@ -74,7 +74,7 @@ static void read_close(struct cql_ports *ports, struct cql_read *read)
 {
     (void)ports;
     if (read->state)
-        base_rows_close(read->state);
+        model_rows_close(read->state);
     read->state = NULL;
 }
 

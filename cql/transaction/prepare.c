@@ -3,8 +3,6 @@
  * Cassandra's, except for features that Cassandra has not implemented yet: LET values may be
  * compared with each other, used in arithmetic and inserted, and an aggregate may be used where one
  * row is required. */
-#include "model/schema/schema.h"
-#include "model/type/type.h"
 #include "cql/core/context.h"
 #include "cql/core/message.h"
 #include "cql/modify/modify.h"
@@ -12,6 +10,8 @@
 #include "cql/select/select.h"
 #include "cql/transaction/transaction.h"
 #include "cql/transaction/transaction_private.h"
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 
 #include <stdio.h>
 
@@ -47,7 +47,7 @@ static int begin_inner_statement(const struct cqli_prepare *p,
         return rc;
     *out =
         (struct cql_prepared){.kind = statement->kind, .statement = statement, .table = to->table};
-    if (base_table_has_counters(to->table))
+    if (model_table_has_counters(to->table))
         return statement_error(to, "Counter columns cannot be accessed within a transaction");
     return to->table->options.transactional
                ? BASE_OK

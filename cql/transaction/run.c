@@ -7,14 +7,14 @@
  *     statement and its bound values, and are evaluated once.
  *  2. After CQL_PENDING, cqli_exec_finish() is called exactly once, and nothing is freed before
  *     that. */
-#include "model/row/mutation.h"
-#include "model/row/transaction.h"
-#include "model/schema/schema.h"
 #include "cql/exec.h"
 #include "cql/modify/modify.h"
 #include "cql/select/select.h"
 #include "cql/transaction/transaction.h"
 #include "cql/transaction/transaction_private.h"
+#include "model/row/mutation.h"
+#include "model/row/transaction.h"
+#include "model/schema/schema.h"
 
 static int out_of_memory(struct cqli_transaction_run *run)
 {
@@ -76,27 +76,27 @@ static int run_first_pass(struct cqli_transaction_run *run)
 
 static int gather_partitions(struct cqli_transaction_run *run)
 {
-    struct base_transaction *spec = &run->port.spec;
+    struct model_transaction *spec = &run->port.spec;
     struct base_reader in = base_reader(run->inner.mutations);
-    struct base_mutation m;
+    struct model_mutation m;
     size_t count = run->inner.read_count + run->inner.mutation_count, n = 0;
-    struct base_transaction_partition *all =
+    struct model_transaction_partition *all =
         base_arena_alloc(run->exec->arena, (count + 1) * sizeof *all);
     if (!all)
         return out_of_memory(run);
     for (size_t i = 0; i < run->inner.read_count; i++)
-        all[n++] = (struct base_transaction_partition){run->inner.reads[i].table->id,
-                                                       run->inner.reads[i].cmd->pkey};
-    while (n < count && base_mutation_decode(&in, &m))
-        all[n++] = (struct base_transaction_partition){m.table_id, m.pkey};
+        all[n++] = (struct model_transaction_partition){run->inner.reads[i].table->id,
+                                                        run->inner.reads[i].cmd->pkey};
+    while (n < count && model_mutation_decode(&in, &m))
+        all[n++] = (struct model_transaction_partition){m.table_id, m.pkey};
     BASE_ASSERT(n == count); /* the mutations were encoded locally */
     spec->partitions = all;
-    spec->partition_count = base_transaction_sort_partitions(all, n);
-    return spec->partition_count <= BASE_TRANSACTION_PARTITIONS_MAX
+    spec->partition_count = model_transaction_sort_partitions(all, n);
+    return spec->partition_count <= MODEL_TRANSACTION_PARTITIONS_MAX
                ? BASE_OK
                : base_err_set(&run->exec->err, BASE_E_INVALID,
                               "transaction accesses too many partitions: %zu (limit %d)",
-                              spec->partition_count, BASE_TRANSACTION_PARTITIONS_MAX);
+                              spec->partition_count, MODEL_TRANSACTION_PARTITIONS_MAX);
 }
 
 /* Calling the `transact` port. */

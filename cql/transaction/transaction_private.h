@@ -9,12 +9,12 @@
 #define CQL_TRANSACTION_TRANSACTION_PRIVATE_H
 
 #include "base/arena.h"
-#include "model/row/read.h"
 #include "cql/core/execution.h"
 #include "cql/expr/expr.h"
+#include "model/row/read.h"
 
-struct base_table;
-struct base_type;
+struct model_table;
+struct model_type;
 
 /* Prepared statements. */
 
@@ -33,7 +33,7 @@ struct cqli_let {
 struct cqli_transaction_condition {
     const struct cqli_let *row;
     const struct cqli_expr *left, *right;
-    const struct base_type *type; /* type of both operands */
+    const struct model_type *type; /* type of both operands */
     enum cql_operator op;
     bool negated; /* IS NOT NULL rather than IS NULL */
 };
@@ -62,7 +62,7 @@ const struct cqli_let *cqli_find_referenced_let(const struct cqli_transaction *t
 
 /* Execution. */
 
-#define CQLI_TRANSACTION_READS_MAX (4 * BASE_TRANSACTION_PARTITIONS_MAX)
+#define CQLI_TRANSACTION_READS_MAX (4 * MODEL_TRANSACTION_PARTITIONS_MAX)
 
 /* The ports (storage and clock interfaces) for the statements inside a transaction. In the first
  * pass, each read is recorded and returns no rows. In later passes, it returns the rows that the
@@ -72,7 +72,7 @@ struct cqli_inner_ports {
     struct cql_exec *exec; /* the enclosing transaction's execution */
     bool is_first_pass;
     struct base_arena *arena; /* for allocations of the current pass */
-    struct base_transaction_read *reads;
+    struct model_transaction_read *reads;
     size_t read_count, next_read; /* the number of recorded reads, and the next one to serve */
     /* The mutations of the last write, allocated in `arena`. */
     struct base_slice mutations;
@@ -96,7 +96,7 @@ struct cqli_transaction_run {
     struct base_arena arena;            /* reset by each call of `decide` */
     struct cql_transaction port;        /* the request passed to the `transact` port */
 };
-/* Implements base_transaction.decide. t->ctx is the struct cqli_transaction_run. */
-BASE_MUST int cqli_transaction_decide(struct base_transaction *t, struct base_err *err);
+/* Implements model_transaction.decide. t->ctx is the struct cqli_transaction_run. */
+BASE_MUST int cqli_transaction_decide(struct model_transaction *t, struct base_err *err);
 
 #endif

@@ -2,11 +2,11 @@
  *
  * Invariants:
  *  1. A count is checked against the remaining bytes before memory is allocated for its items.
- *  2. Types nest at most BASE_TYPE_DEPTH_MAX levels deep, which bounds the recursion. */
+ *  2. Types nest at most MODEL_TYPE_DEPTH_MAX levels deep, which bounds the recursion. */
 #include "base/arena.h"
-#include "model/type/type.h"
 #include "cql/core/message.h"
 #include "cql/wire/wire.h"
+#include "model/type/type.h"
 
 /* Encoding. */
 
@@ -348,7 +348,7 @@ int cql_get_prefix(struct cql_message *message, struct base_arena *arena, struct
 /* Types. */
 
 /* Appends `type` as a custom type, which is identified by its Java class name. */
-static int put_class_option(struct base_buf *buf, const struct base_type *type)
+static int put_class_option(struct base_buf *buf, const struct model_type *type)
 {
     size_t at = buf->len;
     /* Append the code of a custom type (0) and a placeholder for the string's length. */
@@ -362,17 +362,17 @@ static int put_class_option(struct base_buf *buf, const struct base_type *type)
     return rc;
 }
 
-int cql_wire_put_type(struct base_buf *buf, uint8_t version, const struct base_type *type)
+int cql_wire_put_type(struct base_buf *buf, uint8_t version, const struct model_type *type)
 {
-    if (version < base_type_traits[type->kind]->protocol_version) /* send its class name */
+    if (version < model_type_traits[type->kind]->protocol_version) /* send its class name */
         return put_class_option(buf, type);
     int rc = cql_wire_put_short(buf, (uint16_t)type->kind);
-    bool is_udt = type->kind == BASE_TYPE_UDT;
+    bool is_udt = type->kind == MODEL_TYPE_UDT;
     if (rc == BASE_OK && is_udt)
         rc = cql_wire_put_string(buf, type->keyspace);
     if (rc == BASE_OK && is_udt)
         rc = cql_wire_put_string(buf, type->name);
-    if (rc == BASE_OK && (is_udt || type->kind == BASE_TYPE_TUPLE))
+    if (rc == BASE_OK && (is_udt || type->kind == MODEL_TYPE_TUPLE))
         rc = type->param_count > UINT16_MAX ? BASE_E_LIMIT
                                             : cql_wire_put_short(buf, (uint16_t)type->param_count);
     for (uint32_t i = 0; i < type->param_count && rc == BASE_OK; i++) {
@@ -390,23 +390,23 @@ static int malformed_type_error(struct base_err *err)
 }
 
 static int get_type(struct base_reader *r, struct base_arena *arena, unsigned depth,
-                    const struct base_type **out, struct base_err *err);
+                    const struct model_type **out, struct base_err *err);
 
 /* Decodes the number of parameters of a compound type. For a UDT, also decodes its keyspace and
  * name and allocates the array of field names. */
-static int get_type_header(struct base_reader *r, struct base_arena *arena, struct base_type *type,
+static int get_type_header(struct base_reader *r, struct base_arena *arena, struct model_type *type,
                            struct base_slice **names, struct base_err *err)
 {
-    uint16_t n = type->kind == BASE_TYPE_MAP ? 2 : 1;
-    bool counted = base_type_has_fields(type);
+    uint16_t n = type->kind == MODEL_TYPE_MAP ? 2 : 1;
+    bool counted = model_type_has_fields(type);
     *names = NULL;
-    if (type->kind == BASE_TYPE_UDT &&
+    if (type->kind == MODEL_TYPE_UDT &&
         (!cql_wire_get_string(r, &type->keyspace) || !cql_wire_get_string(r, &type->name)))
         return malformed_type_error(err);
     if ((counted && !cql_wire_get_short(r, &n)) || n > base_reader_left(r) / 2)
         return malformed_type_error(err);
     type->param_count = n;
-    if (type->kind != BASE_TYPE_UDT)
+    if (type->kind != MODEL_TYPE_UDT)
         return BASE_OK;
     *names = base_arena_zalloc(arena, (n + 1u) * sizeof **names);
     type->field_names = *names;
@@ -414,19 +414,19 @@ static int get_type_header(struct base_reader *r, struct base_arena *arena, stru
 }
 
 static int get_compound(struct base_reader *r, struct base_arena *arena, unsigned depth,
-                        enum base_type_kind kind, const struct base_type **out,
+                        enum model_type_kind kind, const struct model_type **out,
                         struct base_err *err)
 {
-    struct base_type *type = base_arena_zalloc(arena, sizeof *type);
+    struct model_type *type = base_arena_zalloc(arena, sizeof *type);
     struct base_slice *names;
     if (!type)
         return base_err_no_memory(err, "types");
     type->kind = kind;
-    type->frozen = depth > 0 || kind == BASE_TYPE_TUPLE;
+    type->frozen = depth > 0 || kind == MODEL_TYPE_TUPLE;
     int rc = get_type_header(r, arena, type, &names, err);
     if (rc != BASE_OK)
         return rc;
-    const struct base_type **params =
+    const struct model_type **params =
         base_arena_zalloc(arena, (type->param_count + 1) * sizeof *params);
     if (!params)
         return base_err_no_memory(err, "types");
@@ -441,33 +441,33 @@ static int get_compound(struct base_reader *r, struct base_arena *arena, unsigne
 }
 
 static int get_type(struct base_reader *r, struct base_arena *arena, unsigned depth,
-                    const struct base_type **out, struct base_err *err)
+                    const struct model_type **out, struct base_err *err)
 {
     uint16_t code;
     struct base_slice text;
-    if (depth > BASE_TYPE_DEPTH_MAX)
+    if (depth > MODEL_TYPE_DEPTH_MAX)
         return base_err_set(err, BASE_E_INVALID, "Types cannot be nested more than %d levels deep",
-                            BASE_TYPE_DEPTH_MAX);
+                            MODEL_TYPE_DEPTH_MAX);
     if (!cql_wire_get_short(r, &code))
         return malformed_type_error(err);
     switch (code) {
-    case BASE_TYPE_CUSTOM:
+    case MODEL_TYPE_CUSTOM:
         return cql_wire_get_string(r, &text) ? cqli_wire_parse_class(arena, text, depth, out, err)
                                              : malformed_type_error(err);
-    case BASE_TYPE_LIST:
-    case BASE_TYPE_SET:
-    case BASE_TYPE_MAP:
-    case BASE_TYPE_TUPLE:
-    case BASE_TYPE_UDT:
-        return get_compound(r, arena, depth, (enum base_type_kind)code, out, err);
+    case MODEL_TYPE_LIST:
+    case MODEL_TYPE_SET:
+    case MODEL_TYPE_MAP:
+    case MODEL_TYPE_TUPLE:
+    case MODEL_TYPE_UDT:
+        return get_compound(r, arena, depth, (enum model_type_kind)code, out, err);
     default:
-        *out = code < BASE_TYPE_LIST ? base_type_scalar((enum base_type_kind)code) : NULL;
+        *out = code < MODEL_TYPE_LIST ? model_type_scalar((enum model_type_kind)code) : NULL;
         return *out ? BASE_OK : base_err_set(err, BASE_E_INVALID, "Unknown type 0x%04x", code);
     }
 }
 
-int cql_wire_get_type(struct base_reader *r, struct base_arena *arena, const struct base_type **out,
-                      struct base_err *err)
+int cql_wire_get_type(struct base_reader *r, struct base_arena *arena,
+                      const struct model_type **out, struct base_err *err)
 {
     *out = NULL;
     return get_type(r, arena, 0, out, err);

@@ -24,7 +24,7 @@
 #include "base/checksum.h"
 #include "cql/core/execution.h"
 
-struct base_type;
+struct model_type;
 
 #define CQL_WIRE_VERSION_MIN 3
 #define CQL_WIRE_VERSION_MAX 5
@@ -202,7 +202,7 @@ BASE_MUST int cql_wire_put_inetaddr(struct base_buf *buf, struct base_slice addr
 BASE_MUST int cql_wire_put_inet(struct base_buf *buf, struct base_slice address, int32_t port);
 /* Appends a type as an [option]. A type that `version` lacks is encoded as a custom class. */
 BASE_MUST int cql_wire_put_type(struct base_buf *buf, uint8_t version,
-                                const struct base_type *type);
+                                const struct model_type *type);
 
 /* The decoders below return false if the input is truncated or malformed. *out is then zero, and
  * all further reads from `r` fail. */
@@ -220,7 +220,7 @@ BASE_MUST bool cql_wire_get_string_list(struct base_reader *r, struct base_arena
 BASE_MUST bool cql_wire_get_inet(struct base_reader *r, struct base_slice *address, int32_t *port);
 /* Decodes an [option] into a type, allocating in `arena`. Fails with INVALID or NOMEM. */
 BASE_MUST int cql_wire_get_type(struct base_reader *r, struct base_arena *arena,
-                                const struct base_type **out, struct base_err *err);
+                                const struct model_type **out, struct base_err *err);
 
 struct cql_wire_pair { /* entry of a [string map] */
     struct base_slice key, value;

@@ -73,7 +73,7 @@ static void count_access(struct lsm_sample *sample, enum lsm_access kind, struct
                          struct base_slice pkey)
 {
     struct lsm_sampled_partition *all = sample->partitions[kind], *least = all;
-    const int64_t token = base_token_get(pkey.data);
+    const int64_t token = model_token_get(pkey.data);
     const size_t kept_len = pkey.len < sizeof all->pkey ? pkey.len : sizeof all->pkey;
     for (struct lsm_sampled_partition *p = all; p < all + sample->counts[kind]; p++) {
         if (p->token == token && p->pkey_len == pkey.len &&

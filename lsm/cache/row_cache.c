@@ -9,8 +9,8 @@
 #include <pthread.h>
 
 #include "base/checksum.h"
-#include "model/type/key.h"
 #include "lsm/core/cache_options.h"
+#include "model/type/key.h"
 
 enum {
     SHARDS = 8,
@@ -48,7 +48,7 @@ static uint64_t hash_key(struct base_uuid table_id, struct base_slice pkey)
 
 static struct shard *get_shard(struct lsmi_row_cache *cache, struct base_slice pkey)
 {
-    return &cache->shards[(uint64_t)base_token_get(pkey.data) % SHARDS];
+    return &cache->shards[(uint64_t)model_token_get(pkey.data) % SHARDS];
 }
 
 uint64_t lsmi_row_cache_get_capacity(const struct lsmi_row_cache *cache)

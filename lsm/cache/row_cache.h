@@ -28,7 +28,7 @@ struct lsmi_row_entry {
     _Atomic uint32_t refs;
     size_t size; /* bytes allocated */
     struct base_uuid table_id;
-    struct base_partition partition;
+    struct model_partition partition;
     uint32_t rows_per_partition; /* the table option with which the entry was built */
     bool is_complete;            /* the partition has no further items */
     /* The block cache's file numbers of the SSTables that were merged, in the version's order. */

@@ -9,10 +9,10 @@
  * is the one at which reading starts, and its "far" bound the one at which it ends. */
 #include "lsm/cache/row_source.h"
 
-#include "model/row/read.h"
-#include "model/type/key.h"
 #include "lsm/cache/row_cache.h"
 #include "lsm/sstable/format.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 
 enum { SCRATCH_KEPT_MAX = 64 * 1024 }; /* larger scratch buffers are freed after a fill */
 
@@ -25,22 +25,22 @@ enum phase {
 };
 
 struct lsmi_row_source {
-    struct base_source source;
+    struct model_source source;
     struct lsmi_row_table table;
-    const struct base_read *cmd;
+    const struct model_read *cmd;
     struct lsmi_row_entry *entry; /* holds a reference; NULL if the source is closed */
     bool is_hit;                  /* no SSTable has been read for this command */
     int failed;                   /* the error that ended the source, or BASE_OK */
     enum phase phase;
     size_t slices_done;
     uint32_t begin, end;        /* the items of the current slice that are still to be returned */
-    struct base_deletion open;  /* the range tombstone at the current position */
+    struct model_deletion open; /* the range tombstone at the current position */
     struct base_slice last_key; /* of the last item that was returned from the entry */
     struct base_buf bound;      /* the key of a marker that was generated at a slice bound */
     /* The merge of the SSTables, for a fill or for PHASE_SSTABLES. */
-    struct base_source *merge;
+    struct model_source *merge;
     struct lsmi_sst_source *sstables;
-    struct base_source **inputs;
+    struct model_source **inputs;
     size_t sstable_cap;
     struct base_buf files; /* the file numbers (uint64_t) of the merged SSTables */
     /* The parts of the entry that a fill is building. */
@@ -54,26 +54,26 @@ static struct base_slice get_key(const struct lsmi_row_entry *entry, uint32_t i)
     return base_slice(entry->bytes + entry->items[i].at, entry->items[i].key_len);
 }
 
-static void get_item(const struct lsmi_row_entry *entry, uint32_t i, struct base_item *out)
+static void get_item(const struct lsmi_row_entry *entry, uint32_t i, struct model_item *out)
 {
     const struct base_slice key = get_key(entry, i);
     const uint8_t *payload = key.data + key.len;
     const uint32_t row_len = entry->items[i].row_len;
     if (BASE_LIKELY(row_len > 0)) {
-        *out = (struct base_item){.kind = BASE_ITEM_ROW, .ckey = key, .row = {payload, row_len}};
+        *out = (struct model_item){.kind = MODEL_ITEM_ROW, .ckey = key, .row = {payload, row_len}};
         return;
     }
-    *out = (struct base_item){.kind = BASE_ITEM_MARKER, .ckey = key};
+    *out = (struct model_item){.kind = MODEL_ITEM_MARKER, .ckey = key};
     memcpy(&out->before, payload, sizeof out->before);
     memcpy(&out->after, payload + sizeof out->before, sizeof out->after);
 }
 
 /* Returns the range tombstone in effect just before item `i`, which may be one past the last. */
-static struct base_deletion get_deletion_before(const struct lsmi_row_entry *entry, uint32_t i)
+static struct model_deletion get_deletion_before(const struct lsmi_row_entry *entry, uint32_t i)
 {
-    struct base_item marker;
+    struct model_item marker;
     if (i == 0 || entry->items[i - 1].last_marker == 0)
-        return BASE_DELETION_NONE;
+        return MODEL_DELETION_NONE;
     get_item(entry, entry->items[i - 1].last_marker - 1, &marker);
     return marker.after;
 }
@@ -101,13 +101,13 @@ static bool reaches(const struct lsmi_row_entry *entry, struct base_slice bound)
 }
 
 /* Returns whether the entry has all items of the command's slices. */
-static bool covers(const struct lsmi_row_entry *entry, const struct base_read *cmd)
+static bool covers(const struct lsmi_row_entry *entry, const struct model_read *cmd)
 {
     return cmd->slices.count == 0 || reaches(entry, cmd->slices.ranges[cmd->slices.count - 1].hi);
 }
 
 /* Returns whether the entry has the first items that the command reads. */
-static bool can_start(const struct lsmi_row_entry *entry, const struct base_read *cmd)
+static bool can_start(const struct lsmi_row_entry *entry, const struct model_read *cmd)
 {
     if (covers(entry, cmd))
         return true;
@@ -148,7 +148,7 @@ static struct lsmi_row_entry *find_current_entry(const struct lsmi_row_table *ta
 
 /* Merging the SSTables. */
 
-static const struct base_merge_options keep_everything = {
+static const struct model_merge_options keep_everything = {
     .keep_tombstones = true,
     .purge = {.now_s = INT64_MIN, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN},
 };
@@ -156,7 +156,7 @@ static const struct base_merge_options keep_everything = {
 static void close_sstables(struct lsmi_row_source *s)
 {
     if (s->merge)
-        (void)!base_merge_reopen(s->merge, NULL, 0, &keep_everything, NULL);
+        (void)!model_merge_reopen(s->merge, NULL, 0, &keep_everything, NULL);
 }
 
 static void free_sstable_sources(struct lsmi_row_source *s)
@@ -183,8 +183,8 @@ static bool reserve_sstable_sources(struct lsmi_row_source *s)
 
 /* Merges the SSTables that may hold the partition of the forward read `cmd`, lists them in
  * s->files, and reads the partition's header. The caller must call close_sstables(). */
-static int open_sstables(struct lsmi_row_source *s, const struct base_read *cmd,
-                         struct base_partition *partition, struct base_err *err)
+static int open_sstables(struct lsmi_row_source *s, const struct model_read *cmd,
+                         struct model_partition *partition, struct base_err *err)
 {
     size_t count = 0;
     int rc = BASE_OK;
@@ -206,43 +206,43 @@ static int open_sstables(struct lsmi_row_source *s, const struct base_read *cmd,
             s->inputs[count]->ops->close(s->inputs[count]);
         return rc;
     }
-    rc = s->merge ? base_merge_reopen(s->merge, s->inputs, count, &keep_everything, err)
-                  : base_merge_open(s->inputs, count, &keep_everything, &s->merge, err);
+    rc = s->merge ? model_merge_reopen(s->merge, s->inputs, count, &keep_everything, err)
+                  : model_merge_open(s->inputs, count, &keep_everything, &s->merge, err);
     return rc == BASE_OK ? s->merge->ops->partition(s->merge, partition, err) : rc;
 }
 
 /* Filling. */
 
 /* Returns the size of an entry that holds the partition's header and the items collected so far. */
-static size_t get_entry_size(const struct lsmi_row_source *s, const struct base_partition *header)
+static size_t get_entry_size(const struct lsmi_row_source *s, const struct model_partition *header)
 {
     return sizeof(struct lsmi_row_entry) + s->files.len + s->items.len + s->bytes.len +
            header->pkey.len + header->static_row.len;
 }
 
 /* Returns whether the item is a row that has not been deleted as a whole. */
-static bool has_content(const struct base_item *item)
+static bool has_content(const struct model_item *item)
 {
-    struct base_row row;
-    return item->kind == BASE_ITEM_ROW && base_row_decode(item->row, &row) &&
-           (row.flags & BASE_ROW_LIVENESS || row.cells.len > 0);
+    struct model_row row;
+    return item->kind == MODEL_ITEM_ROW && model_row_decode(item->row, &row) &&
+           (row.flags & MODEL_ROW_LIVENESS || row.cells.len > 0);
 }
 
 /* Collects the first items of the merge in s->items and s->bytes, and sets *is_complete if there
  * are no others. It takes one row more than the table's option asks for. That tells whether the
  * partition has ended, and serves readers that look one row ahead. */
-static int collect_items(struct lsmi_row_source *s, const struct base_partition *header,
+static int collect_items(struct lsmi_row_source *s, const struct model_partition *header,
                          size_t size_max, bool *is_complete)
 {
     struct lsmi_row_item stored = {0};
     for (uint32_t count = 1, rows = 0; rows <= s->table.rows_per_partition; count++) {
-        struct base_item item;
+        struct model_item item;
         int rc = s->merge->ops->next(s->merge, &item, NULL);
-        *is_complete = item.kind == BASE_ITEM_END;
+        *is_complete = item.kind == MODEL_ITEM_END;
         if (rc != BASE_OK || *is_complete)
             return rc;
-        const bool is_marker = item.kind == BASE_ITEM_MARKER;
-        const struct base_deletion deletions[] = {item.before, item.after};
+        const bool is_marker = item.kind == MODEL_ITEM_MARKER;
+        const struct model_deletion deletions[] = {item.before, item.after};
         const struct base_slice payload =
             is_marker ? base_slice(deletions, sizeof deletions) : item.row;
         if (get_entry_size(s, header) + sizeof stored + item.ckey.len + payload.len > size_max)
@@ -272,7 +272,7 @@ static const void *append_copy(uint8_t **at, struct base_slice from)
 
 /* Returns a new entry for the collected items, or NULL if out of memory. */
 static struct lsmi_row_entry *build_entry(const struct lsmi_row_source *s,
-                                          const struct base_partition *header, bool is_complete)
+                                          const struct model_partition *header, bool is_complete)
 {
     const size_t size = get_entry_size(s, header);
     struct lsmi_row_entry *entry = malloc(size);
@@ -312,11 +312,11 @@ static struct lsmi_row_entry *fill_entry(struct lsmi_row_source *s, struct base_
 {
     const size_t size_max = lsmi_row_cache_get_entry_limit(s->table.cache);
     struct lsmi_row_entry *entry = NULL;
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_partition header = {0};
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_partition header = {0};
     bool is_complete = false;
     cmd.pkey = pkey;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     const int rc = open_sstables(s, &cmd, &header, NULL);
     *is_absent = rc == BASE_OK && header.pkey.len == 0;
     if (rc == BASE_OK && !*is_absent && get_entry_size(s, &header) <= size_max &&
@@ -332,7 +332,7 @@ static struct lsmi_row_entry *fill_entry(struct lsmi_row_source *s, struct base_
 
 /* Returns whether the command reads from the start of its partition, so that a fill does the work
  * that it needs anyway. A bound of one byte has a position but no clustering value. */
-static bool should_fill(const struct lsmi_row_table *table, const struct base_read *cmd)
+static bool should_fill(const struct lsmi_row_table *table, const struct model_read *cmd)
 {
     return cmd->slices.count > 0 && cmd->slices.ranges[0].lo.len <= 1 &&
            (!cmd->reversed || table->rows_per_partition == UINT32_MAX);
@@ -340,9 +340,9 @@ static bool should_fill(const struct lsmi_row_table *table, const struct base_re
 
 /* Reading. */
 
-static const struct base_range *get_current_slice(const struct lsmi_row_source *s)
+static const struct model_range *get_current_slice(const struct lsmi_row_source *s)
 {
-    const struct base_slices *slices = &s->cmd->slices;
+    const struct model_slices *slices = &s->cmd->slices;
     return &slices->ranges[s->cmd->reversed ? slices->count - 1 - s->slices_done : s->slices_done];
 }
 
@@ -353,7 +353,7 @@ static void finish_slice(struct lsmi_row_source *s)
 
 /* Sets *out to the marker that opens s->open at the slice's lower bound or closes it at the upper
  * bound. If the bound is a row's key, the marker is placed outside that row. */
-static int make_bound_marker(struct lsmi_row_source *s, bool is_lower, struct base_item *out,
+static int make_bound_marker(struct lsmi_row_source *s, bool is_lower, struct model_item *out,
                              struct base_err *err)
 {
     const struct base_slice bound = is_lower ? get_current_slice(s)->lo : get_current_slice(s)->hi;
@@ -362,37 +362,37 @@ static int make_bound_marker(struct lsmi_row_source *s, bool is_lower, struct ba
     if (base_buf_put_slice(&s->bound, bound) != BASE_OK)
         return base_err_no_memory(err, "read");
     uint8_t *position = &s->bound.data[bound.len - 1];
-    if (*position == BASE_KEY_AT)
-        *position = is_lower ? BASE_KEY_BEFORE : BASE_KEY_AFTER;
-    *out = (struct base_item){.kind = BASE_ITEM_MARKER,
-                              .ckey = base_buf_view(&s->bound),
-                              .before = is_lower ? BASE_DELETION_NONE : s->open,
-                              .after = is_lower ? s->open : BASE_DELETION_NONE};
+    if (*position == MODEL_KEY_AT)
+        *position = is_lower ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER;
+    *out = (struct model_item){.kind = MODEL_ITEM_MARKER,
+                               .ckey = base_buf_view(&s->bound),
+                               .before = is_lower ? MODEL_DELETION_NONE : s->open,
+                               .after = is_lower ? s->open : MODEL_DELETION_NONE};
     return BASE_OK;
 }
 
 /* Switches to the SSTables, and sets *out to their first item that has not been returned yet. */
-static int continue_in_sstables(struct lsmi_row_source *s, struct base_item *out,
+static int continue_in_sstables(struct lsmi_row_source *s, struct model_item *out,
                                 struct base_err *err)
 {
-    struct base_partition header;
+    struct model_partition header;
     BASE_ASSERT(!s->cmd->reversed); /* see can_start() */
     s->is_hit = false;
     s->phase = PHASE_SSTABLES;
     int rc = open_sstables(s, s->cmd, &header, err);
     while (rc == BASE_OK && (rc = s->merge->ops->next(s->merge, out, err)) == BASE_OK &&
-           out->kind != BASE_ITEM_END && base_slice_compare(out->ckey, s->last_key) <= 0)
+           out->kind != MODEL_ITEM_END && base_slice_compare(out->ckey, s->last_key) <= 0)
         continue;
     return rc;
 }
 
 /* Selects the items of the current slice, and sets *out to a marker if a range tombstone is open at
  * its near bound. Stored markers that lie exactly on a bound are replaced by generated ones. */
-static int enter_slice(struct lsmi_row_source *s, struct base_item *out, struct base_err *err)
+static int enter_slice(struct lsmi_row_source *s, struct model_item *out, struct base_err *err)
 {
     const struct lsmi_row_entry *entry = s->entry;
     const struct base_slice lo = get_current_slice(s)->lo, hi = get_current_slice(s)->hi;
-    const bool excludes_lo = lo.len && lo.data[lo.len - 1] != BASE_KEY_AT;
+    const bool excludes_lo = lo.len && lo.data[lo.len - 1] != MODEL_KEY_AT;
     if (lo.len && hi.len && base_slice_compare(hi, lo) < (excludes_lo ? 1 : 0)) {
         finish_slice(s); /* the slice is empty */
         return BASE_OK;
@@ -400,59 +400,60 @@ static int enter_slice(struct lsmi_row_source *s, struct base_item *out, struct 
     if (lo.len && !reaches(entry, lo))
         return continue_in_sstables(s, out, err);
     s->begin = lo.len ? find_item(entry, lo, excludes_lo) : 0;
-    s->end = hi.len ? find_item(entry, hi, hi.data[hi.len - 1] == BASE_KEY_AT) : entry->item_count;
+    s->end = hi.len ? find_item(entry, hi, hi.data[hi.len - 1] == MODEL_KEY_AT) : entry->item_count;
     s->open = get_deletion_before(entry, s->cmd->reversed ? s->end : s->begin);
     s->phase = PHASE_ITEMS;
-    return base_deletion_is_none(s->open) ? BASE_OK
-                                          : make_bound_marker(s, !s->cmd->reversed, out, err);
+    return model_deletion_is_none(s->open) ? BASE_OK
+                                           : make_bound_marker(s, !s->cmd->reversed, out, err);
 }
 
 /* Sets *out to the next item of the current slice, if it has another. */
-static int read_slice(struct lsmi_row_source *s, struct base_item *out, struct base_err *err)
+static int read_slice(struct lsmi_row_source *s, struct model_item *out, struct base_err *err)
 {
     const bool reversed = s->cmd->reversed;
     if (BASE_LIKELY(s->begin < s->end)) {
         get_item(s->entry, reversed ? --s->end : s->begin++, out);
-        if (out->kind == BASE_ITEM_MARKER)
+        if (out->kind == MODEL_ITEM_MARKER)
             s->open = reversed ? out->before : out->after;
         return BASE_OK;
     }
     if (!reaches(s->entry, get_current_slice(s)->hi))
         return continue_in_sstables(s, out, err);
     const int rc =
-        base_deletion_is_none(s->open) ? BASE_OK : make_bound_marker(s, reversed, out, err);
+        model_deletion_is_none(s->open) ? BASE_OK : make_bound_marker(s, reversed, out, err);
     finish_slice(s);
     return rc;
 }
 
-static int source_next(struct base_source *base, struct base_item *out, struct base_err *err)
+static int source_next(struct model_source *base, struct model_item *out, struct base_err *err)
 {
     struct lsmi_row_source *s = BASE_CONTAINER(base, struct lsmi_row_source, source);
-    *out = (struct base_item){.kind = BASE_ITEM_END};
+    *out = (struct model_item){.kind = MODEL_ITEM_END};
     if (s->failed)
         return base_err_set(err, s->failed, "cannot continue reading after an earlier error");
     if (s->phase == PHASE_SSTABLES)
         return s->merge->ops->next(s->merge, out, err);
-    while (!s->failed && out->kind == BASE_ITEM_END &&
+    while (!s->failed && out->kind == MODEL_ITEM_END &&
            (s->phase == PHASE_ITEMS || s->phase == PHASE_ENTER_SLICE))
         s->failed = s->phase == PHASE_ITEMS ? read_slice(s, out, err) : enter_slice(s, out, err);
     s->last_key = out->ckey;
     return s->failed;
 }
 
-static int source_partition(struct base_source *base, struct base_partition *out,
+static int source_partition(struct model_source *base, struct model_partition *out,
                             struct base_err *err)
 {
     struct lsmi_row_source *s = BASE_CONTAINER(base, struct lsmi_row_source, source);
     const bool is_first = s->phase == PHASE_START;
     (void)err;
-    *out = is_first ? s->entry->partition : (struct base_partition){.deletion = BASE_DELETION_NONE};
+    *out =
+        is_first ? s->entry->partition : (struct model_partition){.deletion = MODEL_DELETION_NONE};
     s->phase = is_first && s->cmd->slices.count ? PHASE_ENTER_SLICE : PHASE_END;
     return BASE_OK;
 }
 
 /* Counts the request, which is known to be a hit only now, and releases the pins. */
-static void source_close(struct base_source *base)
+static void source_close(struct model_source *base)
 {
     struct lsmi_row_source *s = BASE_CONTAINER(base, struct lsmi_row_source, source);
     lsmi_row_cache_count_request(s->table.cache, s->entry->partition.pkey, s->is_hit);
@@ -462,7 +463,7 @@ static void source_close(struct base_source *base)
     s->entry = NULL;
 }
 
-static const struct base_source_ops source_ops = {
+static const struct model_source_ops source_ops = {
     .partition = source_partition, .next = source_next, .close = source_close};
 
 /* Opening. */
@@ -481,7 +482,7 @@ static struct lsmi_row_source *prepare_storage(struct lsmi_row_source **storage,
         if (!(s = *storage = calloc(1, sizeof *s)))
             return NULL;
         s->source.ops = &source_ops;
-        base_buf_init(&s->bound, BASE_CKEY_LEN_MAX);
+        base_buf_init(&s->bound, MODEL_CKEY_LEN_MAX);
         base_buf_init(&s->files, UINT32_MAX);
         base_buf_init(&s->items, UINT32_MAX);
         base_buf_init(&s->bytes, UINT32_MAX);
@@ -492,7 +493,7 @@ static struct lsmi_row_source *prepare_storage(struct lsmi_row_source **storage,
 }
 
 bool lsmi_row_source_open(struct lsmi_row_source **storage, const struct lsmi_row_table *table,
-                          const struct base_read *cmd, struct base_source **out)
+                          const struct model_read *cmd, struct model_source **out)
 {
     struct lsmi_row_source *s = is_usable(table) ? prepare_storage(storage, table) : NULL;
     *out = NULL;
@@ -548,7 +549,7 @@ size_t lsmi_row_source_warm(struct lsmi_row_source **storage, const struct lsmi_
     return size;
 }
 
-bool lsmi_row_source_is_cached(const struct lsmi_row_table *table, const struct base_read *cmd)
+bool lsmi_row_source_is_cached(const struct lsmi_row_table *table, const struct model_read *cmd)
 {
     struct lsmi_row_entry *entry = is_usable(table) ? find_current_entry(table, cmd->pkey) : NULL;
     const bool is_cached = entry && covers(entry, cmd);

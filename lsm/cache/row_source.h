@@ -5,7 +5,7 @@
 
 #include "model/row/merge.h"
 
-struct base_read;
+struct model_read;
 struct lsm_sstable;
 struct lsmi_row_cache;
 struct lsmi_row_source;
@@ -26,7 +26,7 @@ struct lsmi_row_table {
  * *storage is NULL or was set by an earlier call, whose source has been closed. The caller frees it
  * with lsmi_row_source_free(). */
 bool lsmi_row_source_open(struct lsmi_row_source **storage, const struct lsmi_row_table *table,
-                          const struct base_read *cmd, struct base_source **out);
+                          const struct model_read *cmd, struct model_source **out);
 /* Frees the storage of a closed source. Accepts NULL. */
 void lsmi_row_source_free(struct lsmi_row_source *storage);
 /* Caches the head of the partition `pkey` unless it is cached already, without counting a request.
@@ -36,6 +36,6 @@ size_t lsmi_row_source_warm(struct lsmi_row_source **storage, const struct lsmi_
                             struct base_slice pkey);
 /* Returns whether the cache now has everything that the single-partition read `cmd` needs from the
  * SSTables. Does not block if their Bloom filters are loaded. */
-bool lsmi_row_source_is_cached(const struct lsmi_row_table *table, const struct base_read *cmd);
+bool lsmi_row_source_is_cached(const struct lsmi_row_table *table, const struct model_read *cmd);
 
 #endif

@@ -3,9 +3,9 @@
 
 #include "base/checksum.h"
 #include "base/fs.h"
-#include "model/type/key.h"
 #include "lsm/cache/row_cache.h"
 #include "lsm/sstable/format.h"
+#include "model/type/key.h"
 
 enum { HEADER_LEN = 16, MAGIC_LEN = 8, TOKEN_LEN = 8 };
 static const char magic[] = "RINGKEY1"; /* ends with the format version */
@@ -98,7 +98,7 @@ bool lsmi_saved_keys_next(struct base_reader *in, enum lsm_cache which, struct l
     memcpy(key->table_id.b, id.data, id.len);
     if (which == LSM_CACHE_ROW)
         return base_get_bytes(in, &key->pkey) && key->pkey.len >= TOKEN_LEN &&
-               key->pkey.len <= BASE_PKEY_LEN_MAX;
+               key->pkey.len <= MODEL_PKEY_LEN_MAX;
     if (!base_get_varint(in, &key->sstable_id) || !base_get_varint(in, &key->offset) ||
         !base_get_varint(in, &frame_len) || !base_get_varint(in, &level))
         return false;

@@ -58,7 +58,7 @@ BASE_MUST int lsm_write_copy_at(struct lsm_store *store, uint64_t epoch, struct 
 /* Replaces each mutation of *group that newer data may precede by its effect on the table, and
  * removes it if it has none. The group may thus become empty. If it changes, it is afterwards in
  * `storage`, which must be empty. After a failure *group and *mutation_count are undefined.
- * `keeps_timestamps` is as in struct base_write. */
+ * `keeps_timestamps` is as in struct model_write. */
 BASE_MUST int lsm_changes_order_group(struct lsm_store *store, int64_t now_us,
                                       bool keeps_timestamps, struct base_slice *group,
                                       size_t *mutation_count, struct base_buf *storage,

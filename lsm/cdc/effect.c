@@ -29,26 +29,26 @@ bool lsmi_bounds_add_range(struct lsmi_bounds *bounds, int64_t oldest_us, int64_
 /* Returns whether the row has a counter, which loses to a deleted cell of any age. */
 static bool has_counter(struct base_slice encoded)
 {
-    struct base_row row;
-    struct base_cell cell;
-    if (!encoded.len || !base_row_decode(encoded, &row))
+    struct model_row row;
+    struct model_cell cell;
+    if (!encoded.len || !model_row_decode(encoded, &row))
         return false;
-    struct base_cells cells = base_cells_begin(&row);
-    while (base_cells_next(&cells, &cell) > 0)
-        if (!(cell.flags & BASE_CELL_DEAD))
-            return cell.flags & BASE_CELL_COUNTER;
+    struct model_cells cells = model_cells_begin(&row);
+    while (model_cells_next(&cells, &cell) > 0)
+        if (!(cell.flags & MODEL_CELL_DEAD))
+            return cell.flags & MODEL_CELL_COUNTER;
     return false;
 }
 
-bool lsmi_bounds_add_mutation(struct lsmi_bounds *bounds, struct base_mutation m)
+bool lsmi_bounds_add_mutation(struct lsmi_bounds *bounds, struct model_mutation m)
 {
     struct base_slice ckey, row;
     int64_t oldest, newest;
-    if (!base_mutation_get_timestamp_range(&m, &oldest, &newest))
+    if (!model_mutation_get_timestamp_range(&m, &oldest, &newest))
         return false; /* the write rejects it */
     _Atomic int64_t *bound = &bounds->newest_us[m.pkey.data[7] % BASE_COUNT(bounds->newest_us)];
     bool is_late = oldest <= atomic_load(bound) || has_counter(m.static_row);
-    while (!is_late && m.row_count-- && base_mutation_next_row(&m.rows, &ckey, &row))
+    while (!is_late && m.row_count-- && model_mutation_next_row(&m.rows, &ckey, &row))
         is_late = has_counter(row);
     raise_bound(bound, newest);
     return is_late;
@@ -57,39 +57,39 @@ bool lsmi_bounds_add_mutation(struct lsmi_bounds *bounds, struct base_mutation m
 /* Effects. */
 
 /* Orders cells as a row does. A complex deletion has no path, so it precedes the elements. */
-static int compare_places(const struct base_cell *a, const struct base_cell *b)
+static int compare_places(const struct model_cell *a, const struct model_cell *b)
 {
     return a->column != b->column ? (a->column < b->column ? -1 : 1)
                                   : base_slice_compare(a->path, b->path);
 }
 
-static bool is_winner(const struct base_cell *written, const struct base_cell *merged)
+static bool is_winner(const struct model_cell *written, const struct model_cell *merged)
 {
-    return (written->flags & merged->flags & BASE_CELL_COUNTER) ||
-           base_cell_compare(written, merged) == 0;
+    return (written->flags & merged->flags & MODEL_CELL_COUNTER) ||
+           model_cell_compare(written, merged) == 0;
 }
 
 /* Adds the cells of `own` that have won in `merged`, and all that `merged` has of the collections
  * that `own` deletes. */
-static int put_winning_cells(const struct base_row *own, const struct base_row *merged,
-                             struct base_row_builder *out)
+static int put_winning_cells(const struct model_row *own, const struct model_row *merged,
+                             struct model_row_builder *out)
 {
-    struct base_cells own_cells = base_cells_begin(own), merged_cells = base_cells_begin(merged);
-    struct base_cell written, cell;
+    struct model_cells own_cells = model_cells_begin(own), merged_cells = model_cells_begin(merged);
+    struct model_cell written, cell;
     uint64_t deleted_column = UINT64_MAX;
-    int has_written = base_cells_next(&own_cells, &written), more = 0, rc = BASE_OK;
-    while (rc == BASE_OK && (more = base_cells_next(&merged_cells, &cell)) > 0) {
+    int has_written = model_cells_next(&own_cells, &written), more = 0, rc = BASE_OK;
+    while (rc == BASE_OK && (more = model_cells_next(&merged_cells, &cell)) > 0) {
         bool has_won = false;
         for (; has_written > 0 && compare_places(&written, &cell) <= 0;
-             has_written = base_cells_next(&own_cells, &written))
+             has_written = model_cells_next(&own_cells, &written))
             if (compare_places(&written, &cell) == 0 && is_winner(&written, &cell)) {
                 has_won = true;
                 cell = written; /* of a counter, only the shards that have changed */
             }
-        if (has_won && (cell.flags & BASE_CELL_COMPLEX_DELETION))
+        if (has_won && (cell.flags & MODEL_CELL_COMPLEX_DELETION))
             deleted_column = cell.column;
         if (has_won || cell.column == deleted_column)
-            rc = base_row_put_cell(out, &cell);
+            rc = model_row_put_cell(out, &cell);
     }
     return more < 0 || has_written < 0 ? BASE_E_CORRUPT : rc;
 }
@@ -99,29 +99,29 @@ static int put_winning_cells(const struct base_row *own, const struct base_row *
 static int make_row_effect(struct base_slice own, struct base_slice merged, bool is_covered,
                            struct base_arena *arena, struct base_slice *out)
 {
-    struct base_row written, result;
-    struct base_row_builder builder;
+    struct model_row written, result;
+    struct model_row_builder builder;
     struct base_buf effect;
     *out = (struct base_slice){0};
     if (!merged.len || (!own.len && !is_covered))
         return BASE_OK;
-    if (!is_covered && !(base_row_decode(own, &written) && base_row_decode(merged, &result)))
+    if (!is_covered && !(model_row_decode(own, &written) && model_row_decode(merged, &result)))
         return BASE_E_CORRUPT;
     if (is_covered ||
-        ((written.flags & BASE_ROW_DELETION) && written.deletion.ts == result.deletion.ts))
+        ((written.flags & MODEL_ROW_DELETION) && written.deletion.ts == result.deletion.ts))
         return base_arena_copy(arena, merged, out);
     base_buf_init_in_arena(&effect, arena, SIZE_MAX / 2);
-    int rc = base_row_begin(&builder, &effect, written.row_ts);
-    if (rc == BASE_OK && base_row_liveness_ts(&result) == written.row_ts &&
-        (written.flags & BASE_ROW_LIVENESS))
-        rc = base_row_put_liveness(&builder, result.flags & BASE_ROW_LIVENESS_TTL ? result.ttl : 0,
-                                   result.expires_s);
+    int rc = model_row_begin(&builder, &effect, written.row_ts);
+    if (rc == BASE_OK && model_row_liveness_ts(&result) == written.row_ts &&
+        (written.flags & MODEL_ROW_LIVENESS))
+        rc = model_row_put_liveness(
+            &builder, result.flags & MODEL_ROW_LIVENESS_TTL ? result.ttl : 0, result.expires_s);
     if (rc == BASE_OK && result.originals.len)
-        rc = base_row_put_originals(&builder, result.originals);
+        rc = model_row_put_originals(&builder, result.originals);
     if (rc == BASE_OK)
         rc = put_winning_cells(&written, &result, &builder);
     if (rc == BASE_OK)
-        base_row_end(&builder);
+        model_row_end(&builder);
     *out = base_buf_view(&effect);
     return rc;
 }
@@ -130,43 +130,43 @@ static int make_row_effect(struct base_slice own, struct base_slice merged, bool
 struct effect {
     struct base_arena arena;
     struct base_slice static_row;
-    struct base_range_deletion *ranges; /* those of the mutation */
-    struct base_mutation_row_part *rows;
+    struct model_range_deletion *ranges; /* those of the mutation */
+    struct model_mutation_row_part *rows;
     size_t row_count, row_cap;
     size_t size_bytes;
 };
 
-static bool is_covered(const struct effect *e, const struct base_mutation *m,
+static bool is_covered(const struct effect *e, const struct model_mutation *m,
                        struct base_slice ckey)
 {
     for (size_t i = 0; i < m->range_count; i++)
         if (base_slice_compare(e->ranges[i].lo, ckey) < 0 &&
             base_slice_compare(ckey, e->ranges[i].hi) < 0)
             return true;
-    return !base_deletion_is_none(m->deletion);
+    return !model_deletion_is_none(m->deletion);
 }
 
 /* Collects the effect of `m` from `merged`, which has the slices of `m` as they are after the
  * write. It stops once e->size_bytes exceeds `size_max`. */
-static int collect_effect(struct effect *e, struct base_mutation m, struct base_source *merged,
+static int collect_effect(struct effect *e, struct model_mutation m, struct model_source *merged,
                           size_t size_max, struct base_err *err)
 {
-    struct base_partition partition;
-    struct base_item item;
+    struct model_partition partition;
+    struct model_item item;
     struct base_slice ckey = {0}, own = {0};
     int rc = merged->ops->partition(merged, &partition, err);
     if (rc != BASE_OK || !partition.pkey.len)
         return rc;
-    rc = make_row_effect(m.static_row, partition.static_row, !base_deletion_is_none(m.deletion),
+    rc = make_row_effect(m.static_row, partition.static_row, !model_deletion_is_none(m.deletion),
                          &e->arena, &e->static_row);
     e->size_bytes = e->static_row.len;
     while (rc == BASE_OK && e->size_bytes <= size_max &&
-           (rc = merged->ops->next(merged, &item, err)) == BASE_OK && item.kind != BASE_ITEM_END) {
-        struct base_mutation_row_part part;
-        if (item.kind != BASE_ITEM_ROW)
+           (rc = merged->ops->next(merged, &item, err)) == BASE_OK && item.kind != MODEL_ITEM_END) {
+        struct model_mutation_row_part part;
+        if (item.kind != MODEL_ITEM_ROW)
             continue;
         while (m.row_count && base_slice_compare(ckey, item.ckey) < 0 &&
-               base_mutation_next_row(&m.rows, &ckey, &own))
+               model_mutation_next_row(&m.rows, &ckey, &own))
             m.row_count--;
         rc = make_row_effect(base_slice_equal(ckey, item.ckey) ? own : (struct base_slice){0},
                              item.row, is_covered(e, &m, item.ckey), &e->arena, &part.row);
@@ -184,13 +184,14 @@ static int collect_effect(struct effect *e, struct base_mutation m, struct base_
 
 /* Returns whether a deletion's timestamp precedes the second in which its statement began. The
  * store never assigns such a timestamp, because a statement reads the clock first. */
-static bool is_backdated(struct base_deletion d)
+static bool is_backdated(struct model_deletion d)
 {
-    return !base_deletion_is_none(d) && d.ts / 1000000 < d.local_s;
+    return !model_deletion_is_none(d) && d.ts / 1000000 < d.local_s;
 }
 
-int lsmi_put_effect(const struct base_mutation *m, struct base_slice encoded, bool keeps_timestamps,
-                    struct base_source *merged, struct base_buf *out, struct base_err *err)
+int lsmi_put_effect(const struct model_mutation *m, struct base_slice encoded,
+                    bool keeps_timestamps, struct model_source *merged, struct base_buf *out,
+                    struct base_err *err)
 {
     bool has_given_timestamps = keeps_timestamps || is_backdated(m->deletion);
     struct base_reader ranges = m->ranges;
@@ -200,7 +201,7 @@ int lsmi_put_effect(const struct base_mutation *m, struct base_slice encoded, bo
     e.ranges = base_arena_alloc(&e.arena, (m->range_count + 1) * sizeof *e.ranges);
     int rc = e.ranges ? BASE_OK : BASE_E_NOMEM;
     for (size_t i = 0; rc == BASE_OK && i < m->range_count; i++) {
-        rc = base_mutation_next_range(&ranges, &e.ranges[i]) ? BASE_OK : BASE_E_CORRUPT;
+        rc = model_mutation_next_range(&ranges, &e.ranges[i]) ? BASE_OK : BASE_E_CORRUPT;
         has_given_timestamps |= rc == BASE_OK && is_backdated(e.ranges[i].deletion);
     }
     const size_t size_max = has_given_timestamps ? encoded.len + SURVIVOR_BYTES_MAX : SIZE_MAX;
@@ -209,9 +210,9 @@ int lsmi_put_effect(const struct base_mutation *m, struct base_slice encoded, bo
     if (rc == BASE_OK && e.size_bytes > size_max)
         rc = base_buf_put_slice(out, encoded);
     else if (rc == BASE_OK &&
-             (e.size_bytes || m->range_count || !base_deletion_is_none(m->deletion)))
-        rc = base_mutation_put(out, m->table_id, m->pkey, m->deletion, e.static_row, e.ranges,
-                               m->range_count, e.rows, e.row_count);
+             (e.size_bytes || m->range_count || !model_deletion_is_none(m->deletion)))
+        rc = model_mutation_put(out, m->table_id, m->pkey, m->deletion, e.static_row, e.ranges,
+                                m->range_count, e.rows, e.row_count);
     free(e.rows);
     base_arena_fini(&e.arena);
     return rc == BASE_OK

@@ -12,7 +12,7 @@
 #include "base/err.h"
 #include "model/row/mutation.h"
 
-struct base_source;
+struct model_source;
 
 /* Upper bounds of a table's timestamps, each for the partitions of some tokens. */
 struct lsmi_bounds {
@@ -21,7 +21,7 @@ struct lsmi_bounds {
 };
 /* These record the timestamps of a mutation that is about to be written, or of data in any
  * partitions, and return whether it is late. They are thread-safe. */
-bool lsmi_bounds_add_mutation(struct lsmi_bounds *bounds, struct base_mutation m);
+bool lsmi_bounds_add_mutation(struct lsmi_bounds *bounds, struct model_mutation m);
 bool lsmi_bounds_add_range(struct lsmi_bounds *bounds, int64_t oldest_us, int64_t newest_us);
 
 /* Appends the effect of `m`, whose encoding is `encoded`, or nothing if it has none. `merged`
@@ -31,10 +31,10 @@ bool lsmi_bounds_add_range(struct lsmi_bounds *bounds, int64_t oldest_us, int64_
  * A deletion with the store's timestamp is survived by what was written while its transaction ran,
  * and the effect has all of that. One with a given timestamp may be survived by a whole partition
  * of any size. If its effect is more than 8 MiB larger than `m`, then `m` itself is appended. The
- * timestamps count as given if `keeps_timestamps` is set, as in struct base_write, or if that of a
+ * timestamps count as given if `keeps_timestamps` is set, as in struct model_write, or if that of a
  * partition or range deletion precedes its local deletion time. */
-BASE_MUST int lsmi_put_effect(const struct base_mutation *m, struct base_slice encoded,
-                              bool keeps_timestamps, struct base_source *merged,
+BASE_MUST int lsmi_put_effect(const struct model_mutation *m, struct base_slice encoded,
+                              bool keeps_timestamps, struct model_source *merged,
                               struct base_buf *out, struct base_err *err);
 
 #endif

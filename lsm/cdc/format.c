@@ -35,9 +35,9 @@ static bool split_mutation(struct base_slice bytes, struct base_slice *head, uin
         return false;
     *head = base_slice(bytes.data, (size_t)(in.p - bytes.data));
     if (!base_get_u8(&in, flags) ||
-        ((*flags & BASE_MUTATION_EPOCH) && !base_get_varint(&in, &epoch)))
+        ((*flags & MODEL_MUTATION_EPOCH) && !base_get_varint(&in, &epoch)))
         return false;
-    *flags &= (uint8_t)~BASE_MUTATION_EPOCH;
+    *flags &= (uint8_t)~MODEL_MUTATION_EPOCH;
     *tail = base_slice(in.p, base_reader_left(&in));
     return true;
 }

@@ -23,8 +23,8 @@ struct lsmi_load_changes *lsmi_load_changes_new(const struct lsmi_change_log *lo
                                        .truncated_epoch = truncated_epoch,
                                        .size_max = size_max,
                                        .may_discard = may_discard,
-                                       .deletion = BASE_DELETION_NONE,
-                                       .open_deletion = BASE_DELETION_NONE};
+                                       .deletion = MODEL_DELETION_NONE,
+                                       .open_deletion = MODEL_DELETION_NONE};
     struct base_buf *const buffers[] = {&load->pkey,      &load->static_row,  &load->ranges,
                                         &load->rows,      &load->range_start, &load->mutation,
                                         &load->rewritten, &load->changes};
@@ -102,10 +102,10 @@ static int add_change(struct lsmi_load_changes *load, struct base_slice mutation
 static int end_mutation(struct lsmi_load_changes *load, struct base_err *err)
 {
     const unsigned flags =
-        (base_deletion_is_none(load->deletion) ? 0u : BASE_MUTATION_PARTITION_DELETION) |
-        (load->static_row.len ? BASE_MUTATION_STATIC : 0u) |
-        (load->range_count ? BASE_MUTATION_RANGES : 0u) |
-        (load->row_count ? BASE_MUTATION_ROWS : 0u);
+        (model_deletion_is_none(load->deletion) ? 0u : MODEL_MUTATION_PARTITION_DELETION) |
+        (load->static_row.len ? MODEL_MUTATION_STATIC : 0u) |
+        (load->range_count ? MODEL_MUTATION_RANGES : 0u) |
+        (load->row_count ? MODEL_MUTATION_ROWS : 0u);
     const size_t size_max = sizeof(struct base_uuid) + 1 + 6 * BASE_VARINT_LEN_MAX +
                             load->pkey.len + load->static_row.len + load->ranges.len +
                             load->rows.len;
@@ -117,13 +117,13 @@ static int end_mutation(struct lsmi_load_changes *load, struct base_err *err)
     memcpy(p, load->files->table_id.b, sizeof(struct base_uuid));
     p = base_put_bytes(p + sizeof(struct base_uuid), base_buf_view(&load->pkey));
     *p++ = (uint8_t)flags;
-    if (flags & BASE_MUTATION_PARTITION_DELETION)
-        p = base_deletion_put(p, load->deletion);
-    if (flags & BASE_MUTATION_STATIC)
+    if (flags & MODEL_MUTATION_PARTITION_DELETION)
+        p = model_deletion_put(p, load->deletion);
+    if (flags & MODEL_MUTATION_STATIC)
         p = base_put_bytes(p, base_buf_view(&load->static_row));
     p = put_list(p, load->range_count, &load->ranges);
     p = put_list(p, load->row_count, &load->rows);
-    load->deletion = BASE_DELETION_NONE;
+    load->deletion = MODEL_DELETION_NONE;
     load->static_row.len = load->ranges.len = load->rows.len = 0;
     load->range_count = load->row_count = 0;
     return add_change(load, base_slice(load->mutation.data, (size_t)(p - load->mutation.data)),
@@ -131,7 +131,7 @@ static int end_mutation(struct lsmi_load_changes *load, struct base_err *err)
 }
 
 int lsmi_load_changes_add_partition(struct lsmi_load_changes *load,
-                                    const struct base_partition *partition, struct base_err *err)
+                                    const struct model_partition *partition, struct base_err *err)
 {
     const int rc = end_mutation(load, err);
     if (rc != BASE_OK || load->is_oversized)
@@ -146,13 +146,13 @@ int lsmi_load_changes_add_partition(struct lsmi_load_changes *load,
 
 /* Appends two byte strings and, unless it is none, a deletion. Returns false if memory runs out. */
 static bool put_pair(struct base_buf *out, struct base_slice first, struct base_slice second,
-                     struct base_deletion deletion)
+                     struct model_deletion deletion)
 {
     if (base_buf_reserve(out, first.len + second.len + 4 * BASE_VARINT_LEN_MAX) != BASE_OK)
         return false;
     uint8_t *p = base_put_bytes(base_put_bytes(out->data + out->len, first), second);
-    if (!base_deletion_is_none(deletion))
-        p = base_deletion_put(p, deletion);
+    if (!model_deletion_is_none(deletion))
+        p = model_deletion_put(p, deletion);
     out->len = (size_t)(p - out->data);
     return true;
 }
@@ -161,7 +161,7 @@ static bool put_pair(struct base_buf *out, struct base_slice first, struct base_
 static bool add_range(struct lsmi_load_changes *load, struct base_slice bound)
 {
     const struct base_slice start = base_buf_view(&load->range_start);
-    if (!base_deletion_is_none(load->open_deletion) && base_slice_compare(start, bound) < 0) {
+    if (!model_deletion_is_none(load->open_deletion) && base_slice_compare(start, bound) < 0) {
         if (!put_pair(&load->ranges, start, bound, load->open_deletion))
             return false;
         load->range_count++;
@@ -176,19 +176,19 @@ static bool add_range_through(struct lsmi_load_changes *load, struct base_slice 
     struct base_buf *bound = &load->mutation;
     base_buf_reset(bound);
     const bool ok = base_buf_put(bound, ckey.data, ckey.len - 1) == BASE_OK &&
-                    base_buf_put_u8(bound, BASE_KEY_AFTER) == BASE_OK &&
+                    base_buf_put_u8(bound, MODEL_KEY_AFTER) == BASE_OK &&
                     add_range(load, base_buf_view(bound));
     base_buf_reset(bound);
     return ok;
 }
 
-int lsmi_load_changes_add_item(struct lsmi_load_changes *load, const struct base_item *item,
+int lsmi_load_changes_add_item(struct lsmi_load_changes *load, const struct model_item *item,
                                struct base_err *err)
 {
     if (load->is_oversized)
         return BASE_OK;
-    const bool is_row = item->kind == BASE_ITEM_ROW;
-    if (is_row ? !put_pair(&load->rows, item->ckey, item->row, BASE_DELETION_NONE)
+    const bool is_row = item->kind == MODEL_ITEM_ROW;
+    if (is_row ? !put_pair(&load->rows, item->ckey, item->row, MODEL_DELETION_NONE)
                : !add_range(load, item->ckey))
         return base_err_no_memory(err, "capture changes");
     load->row_count += is_row;

@@ -4,8 +4,8 @@
 #ifndef LSM_CDC_LOAD_H
 #define LSM_CDC_LOAD_H
 
-#include "model/row/merge.h"
 #include "lsm/cdc/log.h"
+#include "model/row/merge.h"
 
 struct lsmi_load_changes {
     struct lsmi_change_log *files; /* its state.last is the number of changes that are written */
@@ -22,9 +22,9 @@ struct lsmi_load_changes {
     struct lsm_table *table; /* passed to `rewrite` */
     /* The partition being written, and its parts that are not yet in a mutation: */
     struct base_buf pkey, static_row, ranges, rows;
-    struct base_deletion deletion;
+    struct model_deletion deletion;
     uint64_t range_count, row_count;
-    struct base_deletion open_deletion;  /* of the open range tombstone, or none */
+    struct model_deletion open_deletion; /* of the open range tombstone, or none */
     struct base_buf range_start;         /* of its part that is in no mutation yet */
     struct base_buf mutation, rewritten; /* scratch space */
     struct base_buf changes;             /* encoded, but not yet written */
@@ -39,10 +39,10 @@ struct lsmi_load_changes *lsmi_load_changes_new(const struct lsmi_change_log *lo
  * about 64 KiB, each of which has the part of a range tombstone that covers its rows. After
  * lsmi_load_changes_finish, the files are durable. */
 BASE_MUST int lsmi_load_changes_add_partition(struct lsmi_load_changes *load,
-                                              const struct base_partition *partition,
+                                              const struct model_partition *partition,
                                               struct base_err *err);
 BASE_MUST int lsmi_load_changes_add_item(struct lsmi_load_changes *load,
-                                         const struct base_item *item, struct base_err *err);
+                                         const struct model_item *item, struct base_err *err);
 BASE_MUST int lsmi_load_changes_finish(struct lsmi_load_changes *load, struct base_err *err);
 /* Frees the load, which may be NULL, and removes its files unless it is recorded. */
 void lsmi_load_changes_free(struct lsmi_load_changes *load);

@@ -2,8 +2,8 @@
  *
  * The receiver appends the changes to a log with the same ID. That log gets its state file with the
  * last piece, so a restart before then removes it. */
-#include "model/row/mutation.h"
 #include "lsm/cdc/log.h"
+#include "model/row/mutation.h"
 
 enum { PIECE_VERSION = 1, PIECE_HEADER = 66, IS_LAST = 1, IS_OPTIONAL = 2 };
 
@@ -55,9 +55,9 @@ int lsmi_change_log_export(struct lsmi_change_log *log, uint64_t position, size_
 static bool is_valid_mutation(struct base_slice bytes, struct base_uuid table_id)
 {
     struct base_reader in = base_reader(bytes);
-    struct base_mutation m;
-    return base_mutation_decode(&in, &m) && !base_reader_left(&in) &&
-           base_uuid_equal(m.table_id, table_id) && base_mutation_check(&m);
+    struct model_mutation m;
+    return model_mutation_decode(&in, &m) && !base_reader_left(&in) &&
+           base_uuid_equal(m.table_id, table_id) && model_mutation_check(&m);
 }
 
 static bool decode_piece(struct base_slice bytes, struct lsmi_change_piece *out)

@@ -3,8 +3,8 @@
 
 #include <stdlib.h>
 
-#include "model/row/read.h"
 #include "lsm/sstable/format.h"
+#include "model/row/read.h"
 
 struct link {
     struct lsm_sstable *sst;
@@ -12,7 +12,7 @@ struct link {
 };
 
 struct chain {
-    struct base_source source;
+    struct model_source source;
     struct lsmi_chains *owner;
     struct link *current, *last; /* `current` is NULL at the end */
     struct lsmi_sst_source file; /* reads `current` if is_open is set */
@@ -20,10 +20,10 @@ struct chain {
 };
 
 struct lsmi_chains {
-    struct base_read all; /* the command that selects all data */
+    struct model_read all; /* the command that selects all data */
     struct link *links;
     struct chain *chains;
-    struct base_source **sources;
+    struct model_source **sources;
     size_t link_count, chain_count;
     uint64_t finished_bytes; /* of the files that have been read to their end */
 };
@@ -35,11 +35,11 @@ static void close_file(struct chain *chain)
     chain->is_open = false;
 }
 
-static int read_partition(struct base_source *source, struct base_partition *out,
+static int read_partition(struct model_source *source, struct model_partition *out,
                           struct base_err *err)
 {
     struct chain *chain = BASE_CONTAINER(source, struct chain, source);
-    *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+    *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     for (; chain->current; chain->current = chain->current->next) {
         struct lsm_sstable *sst = chain->current->sst;
         int rc = chain->is_open
@@ -56,14 +56,14 @@ static int read_partition(struct base_source *source, struct base_partition *out
     return BASE_OK;
 }
 
-static int read_item(struct base_source *source, struct base_item *out, struct base_err *err)
+static int read_item(struct model_source *source, struct model_item *out, struct base_err *err)
 {
     struct chain *chain = BASE_CONTAINER(source, struct chain, source);
     BASE_ASSERT(chain->is_open);
     return chain->file.source.ops->next(&chain->file.source, out, err);
 }
 
-static void keep_open(struct base_source *source)
+static void keep_open(struct model_source *source)
 {
     (void)source;
 }
@@ -77,7 +77,7 @@ static int compare_first_keys(const void *a, const void *b)
 /* Appends the link to the first chain that ends before it, or starts a new chain. */
 static void add_link(struct lsmi_chains *c, struct link *link)
 {
-    static const struct base_source_ops ops = {
+    static const struct model_source_ops ops = {
         .partition = read_partition, .next = read_item, .close = keep_open};
     struct chain *chain = c->chains;
     while (chain < c->chains + c->chain_count &&
@@ -100,8 +100,8 @@ struct lsmi_chains *lsmi_chains_new(struct lsm_sstable *const *sstables, size_t 
         lsmi_chains_free(c);
         return NULL;
     }
-    c->all = BASE_READ_INIT;
-    c->all.slices = base_slices_all;
+    c->all = MODEL_READ_INIT;
+    c->all.slices = model_slices_all;
     for (; c->link_count < count; c->link_count++)
         c->links[c->link_count].sst = lsmi_sst_acquire(sstables[c->link_count]);
     qsort(c->links, count, sizeof *c->links, compare_first_keys);
@@ -110,7 +110,7 @@ struct lsmi_chains *lsmi_chains_new(struct lsm_sstable *const *sstables, size_t 
     return c;
 }
 
-struct base_source *const *lsmi_chains_get_sources(const struct lsmi_chains *c, size_t *count)
+struct model_source *const *lsmi_chains_get_sources(const struct lsmi_chains *c, size_t *count)
 {
     *count = c->chain_count;
     return c->sources;

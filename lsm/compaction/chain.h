@@ -13,7 +13,8 @@ struct lsmi_chains;
 struct lsmi_chains *lsmi_chains_new(struct lsm_sstable *const *sstables, size_t count);
 /* Returns a source over all data of each chain, and sets *count. The sources stay valid until the
  * chains are freed, and closing them does nothing. */
-struct base_source *const *lsmi_chains_get_sources(const struct lsmi_chains *chains, size_t *count);
+struct model_source *const *lsmi_chains_get_sources(const struct lsmi_chains *chains,
+                                                    size_t *count);
 /* Returns the number of bytes of the data sections that have been consumed. */
 uint64_t lsmi_chains_get_bytes_read(const struct lsmi_chains *chains);
 void lsmi_chains_free(struct lsmi_chains *chains); /* accepts NULL */

@@ -9,20 +9,20 @@
  *  2. Memory use is one read window per chain of inputs (chain.h) plus the writer's block, index
  *     and filter. */
 #include "lsm/compaction/compaction.h"
-#include "model/type/key.h"
 #include "lsm/compaction/chain.h"
 #include "lsm/compaction/shadowed.h"
 #include "lsm/lsm.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/salvage.h"
 #include "lsm/sstable/sink.h"
+#include "model/type/key.h"
 
 /* A purged row counts as this many bytes of a step, so that a step that writes nothing ends too. */
 enum { PURGED_ROW_BYTES = 64 };
 
 struct lsmi_compaction {
     struct lsmi_sst_writer *writer; /* NULL when done, or if there is only a sink */
-    struct base_source *merge;
+    struct model_source *merge;
     struct lsmi_chains *chains;
     /* if not NULL, reads the intact blocks of a corrupt input instead of `chains` */
     const struct lsmi_walk *salvage;
@@ -32,7 +32,7 @@ struct lsmi_compaction {
     struct lsmi_sink *sink;            /* also receives the output (an index build); may be NULL */
     bool in_partition, ended; /* ended: only the sink and the writer remain to be finished */
     /* The current partition. Its header is written only if something in it remains. */
-    struct base_partition partition;
+    struct model_partition partition;
     bool is_header_written;
     bool done;
     uint64_t size_bytes;          /* total size of the inputs' data sections */
@@ -51,7 +51,7 @@ static bool is_in_kept_range(struct lsmi_compaction *c, struct base_slice pkey)
 {
     if (!c->tokens)
         return true;
-    int64_t token = base_token_get(pkey.data);
+    int64_t token = model_token_get(pkey.data);
     while (c->token_count > 0 && c->tokens->upto < token) {
         c->tokens++;
         c->token_count--;
@@ -61,7 +61,7 @@ static bool is_in_kept_range(struct lsmi_compaction *c, struct base_slice pkey)
 
 static int write_header(struct lsmi_compaction *c, struct base_err *err)
 {
-    struct base_partition *p = &c->partition;
+    struct model_partition *p = &c->partition;
     int rc;
     c->is_header_written = true;
     if (c->filter && (rc = lsmi_shadow_filter_partition(c->filter, p, err)))
@@ -75,7 +75,7 @@ static int write_header(struct lsmi_compaction *c, struct base_err *err)
 static int copy_partition_header(struct lsmi_compaction *c, size_t *copied_bytes, bool *end,
                                  struct base_err *err)
 {
-    struct base_partition *p = &c->partition;
+    struct model_partition *p = &c->partition;
     int rc = c->merge->ops->partition(c->merge, p, err);
     if (rc)
         return rc;
@@ -85,30 +85,30 @@ static int copy_partition_header(struct lsmi_compaction *c, size_t *copied_bytes
         return BASE_OK;
     c->in_partition = true;
     c->is_header_written = false;
-    return p->static_row.len || !base_deletion_is_none(p->deletion) ? write_header(c, err)
-                                                                    : BASE_OK;
+    return p->static_row.len || !model_deletion_is_none(p->deletion) ? write_header(c, err)
+                                                                     : BASE_OK;
 }
 
 /* Copies the next row or range tombstone marker to the output, and adds its size to
  * *copied_bytes. */
 static int copy_item(struct lsmi_compaction *c, size_t *copied_bytes, struct base_err *err)
 {
-    struct base_item item;
+    struct model_item item;
     int rc = c->merge->ops->next(c->merge, &item, err);
     if (rc)
         return rc;
     *copied_bytes += item.ckey.len + item.row.len;
-    if (item.kind == BASE_ITEM_END) {
+    if (item.kind == MODEL_ITEM_END) {
         c->in_partition = false;
         return BASE_OK;
     }
-    if (item.kind == BASE_ITEM_ROW && !item.row.len) {
+    if (item.kind == MODEL_ITEM_ROW && !item.row.len) {
         *copied_bytes += PURGED_ROW_BYTES;
         return BASE_OK;
     }
     if (!c->is_header_written && (rc = write_header(c, err)))
         return rc;
-    if (c->filter && item.kind == BASE_ITEM_ROW &&
+    if (c->filter && item.kind == MODEL_ITEM_ROW &&
         ((rc = lsmi_shadow_filter_row(c->filter, item.ckey, &item.row, err)) || !item.row.len))
         return rc;
     if (c->sink && (rc = c->sink->item(c->sink, &item, err)))
@@ -160,7 +160,7 @@ int lsmi_compaction_step(struct lsmi_compaction *c, size_t step_bytes, bool *don
 static int open_merge(struct lsmi_compaction *c, const struct lsmi_compaction_config *config,
                       struct base_err *err)
 {
-    const struct base_merge_options options = {
+    const struct model_merge_options options = {
         .purge = {.now_s = config->now_s,
                   .gc_before_s = config->gc_before_s,
                   .purgeable_ts = INT64_MAX,
@@ -173,13 +173,13 @@ static int open_merge(struct lsmi_compaction *c, const struct lsmi_compaction_co
         .ctx = config->ctx,
     };
     if (config->salvage) {
-        struct base_source *source;
+        struct model_source *source;
         int rc = lsmi_salvage_source_open(config->salvage, &source, err);
-        return rc ? rc : base_merge_open(&source, 1, &options, &c->merge, err);
+        return rc ? rc : model_merge_open(&source, 1, &options, &c->merge, err);
     }
     size_t count;
-    struct base_source *const *sources = lsmi_chains_get_sources(c->chains, &count);
-    return base_merge_open(sources, count, &options, &c->merge, err);
+    struct model_source *const *sources = lsmi_chains_get_sources(c->chains, &count);
+    return model_merge_open(sources, count, &options, &c->merge, err);
 }
 
 /* Sets c->size_bytes to the size of the inputs' data sections. If `out` has no estimate of the
@@ -215,7 +215,7 @@ int lsmi_compaction_open(const struct lsmi_compaction_config *config, struct lsm
         sum_input_sizes(c, config, &params);
         rc = open_merge(c, config, err);
     }
-    if (!rc && config->shadowed != BASE_OVERLAPPING_NONE &&
+    if (!rc && config->shadowed != MODEL_OVERLAPPING_NONE &&
         !(c->filter =
               lsmi_shadow_filter_new(config->others, config->other_count, config->shadowed)))
         rc = fail(BASE_E_NOMEM, err);

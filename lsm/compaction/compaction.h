@@ -5,7 +5,7 @@
 #include "lsm/core/table_desc.h"
 #include "lsm/sstable/sstable.h"
 
-struct base_drop_filter;
+struct model_drop_filter;
 struct lsm_sstable;
 struct lsmi_sink;
 struct lsmi_walk;
@@ -29,14 +29,14 @@ struct lsmi_compaction_config {
     /* See lsmi_compaction_open. It is called with `ctx`. */
     int64_t (*overlap_ts)(void *ctx, struct base_slice pkey);
     void *ctx;
-    const struct base_drop_filter *drop_filters; /* dropped columns; borrowed until close */
+    const struct model_drop_filter *drop_filters; /* dropped columns; borrowed until close */
     size_t drop_filter_count;
     /* Only partitions in these token ranges are kept; NULL keeps all. Borrowed until close. */
     const struct lsm_token_range *tokens;
     size_t token_count;
     /* Unless `shadowed` is NONE, data that these other SSTables make obsolete is removed too
      * (shadowed.h). */
-    enum base_overlapping shadowed;
+    enum model_overlapping shadowed;
     struct lsm_sstable *const *others;
     size_t other_count;
     /* A consumer of the output, such as an index build. It is finished before the output file.

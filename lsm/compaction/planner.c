@@ -8,11 +8,11 @@
  * was written for. */
 enum { SPAN_PARTITIONS_MIN = 8 };
 
-static const struct lsmi_strategy *const strategies[BASE_STRATEGY_COUNT] = {
-    [BASE_STRATEGY_SIZE_TIERED] = &lsmi_size_tiered,
-    [BASE_STRATEGY_LEVELED] = &lsmi_leveled,
-    [BASE_STRATEGY_TIME_WINDOW] = &lsmi_time_window,
-    [BASE_STRATEGY_UNIFIED] = &lsmi_unified,
+static const struct lsmi_strategy *const strategies[MODEL_STRATEGY_COUNT] = {
+    [MODEL_STRATEGY_SIZE_TIERED] = &lsmi_size_tiered,
+    [MODEL_STRATEGY_LEVELED] = &lsmi_leveled,
+    [MODEL_STRATEGY_TIME_WINDOW] = &lsmi_time_window,
+    [MODEL_STRATEGY_UNIFIED] = &lsmi_unified,
 };
 
 void lsmi_plan_next(struct lsmi_plan *plan)
@@ -49,7 +49,7 @@ void lsmi_plan_major(struct lsmi_plan *plan, uint64_t id_limit)
     lsmi_plan_rewrite(plan);
 }
 
-struct lsmi_layout lsmi_plan_flush(const struct base_compaction *options, uint64_t size_bytes)
+struct lsmi_layout lsmi_plan_flush(const struct model_compaction *options, uint64_t size_bytes)
 {
     const struct lsmi_strategy *strategy = strategies[options->strategy];
     return strategy->plan_flush ? strategy->plan_flush(options, size_bytes)

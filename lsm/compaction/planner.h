@@ -31,7 +31,7 @@ struct lsmi_candidate {
 
 /* The arguments of a planner, and its result. */
 struct lsmi_plan {
-    const struct base_compaction *options;
+    const struct model_compaction *options;
     /* The SSTables that may be merged with each other. The planner reorders them. */
     struct lsmi_candidate *files;
     size_t count;
@@ -60,7 +60,7 @@ void lsmi_plan_major(struct lsmi_plan *plan, uint64_t id_limit);
 /* Makes `file` an input, regardless of plan->space. */
 void lsmi_plan_add(struct lsmi_plan *plan, struct lsmi_candidate *file);
 /* Returns the layout for the flush of a memtable of `size_bytes`. */
-struct lsmi_layout lsmi_plan_flush(const struct base_compaction *options, uint64_t size_bytes);
+struct lsmi_layout lsmi_plan_flush(const struct model_compaction *options, uint64_t size_bytes);
 
 /* The rest of this header is shared among the planners. */
 
@@ -69,7 +69,7 @@ struct lsmi_strategy {
     void (*plan_next)(struct lsmi_plan *plan);
     /* These two may be NULL, which means a single SSTable. */
     void (*plan_rewrite)(struct lsmi_plan *plan);
-    struct lsmi_layout (*plan_flush)(const struct base_compaction *options, uint64_t size_bytes);
+    struct lsmi_layout (*plan_flush)(const struct model_compaction *options, uint64_t size_bytes);
 };
 extern const struct lsmi_strategy lsmi_size_tiered, lsmi_leveled, lsmi_time_window, lsmi_unified;
 

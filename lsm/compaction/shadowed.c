@@ -1,32 +1,32 @@
 /* Removal of shadowed data (shadowed.h). For each partition of the output, the filter reads the
  * same partition from the other SSTables that may contain it, and follows it row by row.
  *
- * Invariant: only data that loses in base_row_merge() against the other SSTables is removed. On a
+ * Invariant: only data that loses in model_row_merge() against the other SSTables is removed. On a
  * tie of timestamps, and for counters and the rows of materialized views, which merge by rules of
  * their own, the cell is kept. */
 #include "lsm/compaction/shadowed.h"
 
-#include "model/row/read.h"
 #include "lsm/sstable/format.h"
+#include "model/row/read.h"
 
 enum { ROW_SIZE_MAX = 1 << 30 };
 
 struct lsmi_shadow_filter {
-    enum base_overlapping granularity;
+    enum model_overlapping granularity;
     size_t count;
     struct lsm_sstable **others;
     struct lsmi_sst_source *sources; /* one for each of `others` */
-    struct base_source **opened;     /* scratch for the sources of one partition */
-    struct base_read cmd;            /* selects the current partition */
+    struct model_source **opened;    /* scratch for the sources of one partition */
+    struct model_read cmd;           /* selects the current partition */
     struct base_buf pkey;
-    struct base_source *merge; /* the current partition in the others; NULL if they lack it */
-    struct base_item ahead;    /* its next item */
-    struct base_deletion partition_deletion, range_deletion; /* in effect before `ahead` */
+    struct model_source *merge; /* the current partition in the others; NULL if they lack it */
+    struct model_item ahead;    /* its next item */
+    struct model_deletion partition_deletion, range_deletion; /* in effect before `ahead` */
     struct base_buf undeleted, remaining;
 };
 
 struct lsmi_shadow_filter *lsmi_shadow_filter_new(struct lsm_sstable *const *others, size_t count,
-                                                  enum base_overlapping granularity)
+                                                  enum model_overlapping granularity)
 {
     struct lsmi_shadow_filter *f = calloc(1, sizeof *f);
     if (!f)
@@ -43,7 +43,7 @@ struct lsmi_shadow_filter *lsmi_shadow_filter_new(struct lsm_sstable *const *oth
         return NULL;
     }
     for (size_t i = 0; i < count; i++)
-        if (granularity == BASE_OVERLAPPING_CELL || lsmi_sst_info(others[i])->tombstone_count)
+        if (granularity == MODEL_OVERLAPPING_CELL || lsmi_sst_info(others[i])->tombstone_count)
             f->others[f->count++] = lsmi_sst_acquire(others[i]);
     return f;
 }
@@ -75,28 +75,28 @@ void lsmi_shadow_filter_free(struct lsmi_shadow_filter *f)
 
 /* Rows. */
 
-static bool is_view_row(const struct base_row *row)
+static bool is_view_row(const struct model_row *row)
 {
-    struct base_cells cells = base_cells_begin(row);
-    struct base_cell first;
-    return base_cells_next(&cells, &first) > 0 && first.column == BASE_COLUMN_VIEW_LIVENESS;
+    struct model_cells cells = model_cells_begin(row);
+    struct model_cell first;
+    return model_cells_next(&cells, &first) > 0 && first.column == MODEL_COLUMN_VIEW_LIVENESS;
 }
 
 /* A cursor over the cells of the other SSTables' version of a row. */
 struct rival {
-    struct base_cells cells;
-    struct base_cell cell; /* valid if `more` is positive */
+    struct model_cells cells;
+    struct model_cell cell; /* valid if `more` is positive */
     int more;
     uint32_t deleted_column; /* the column and timestamp of the last complex deletion passed */
     int64_t deleted_ts;
 };
 
 /* Returns whether the rival deletes or overwrites `cell`. Cells must be passed in row order. */
-static bool is_superseded(struct rival *r, const struct base_cell *cell)
+static bool is_superseded(struct rival *r, const struct model_cell *cell)
 {
     for (; r->more > 0 && r->cell.column <= cell->column;
-         r->more = base_cells_next(&r->cells, &r->cell)) {
-        if (r->cell.flags & BASE_CELL_COMPLEX_DELETION) {
+         r->more = model_cells_next(&r->cells, &r->cell)) {
+        if (r->cell.flags & MODEL_CELL_COMPLEX_DELETION) {
             r->deleted_column = r->cell.column;
             r->deleted_ts = r->cell.ts;
         } else if (r->cell.column == cell->column &&
@@ -104,55 +104,55 @@ static bool is_superseded(struct rival *r, const struct base_cell *cell)
             break;
         }
     }
-    const bool is_deletion = cell->flags & BASE_CELL_COMPLEX_DELETION;
+    const bool is_deletion = cell->flags & MODEL_CELL_COMPLEX_DELETION;
     if (r->deleted_column == cell->column &&
         (is_deletion ? cell->ts < r->deleted_ts : cell->ts <= r->deleted_ts))
         return true;
     return !is_deletion && r->more > 0 && r->cell.column == cell->column &&
            base_slice_equal(r->cell.path, cell->path) && r->cell.ts > cell->ts &&
-           !((r->cell.flags | cell->flags) & BASE_CELL_COUNTER);
+           !((r->cell.flags | cell->flags) & MODEL_CELL_COUNTER);
 }
 
 /* Appends `row` to `out` without the cells and the liveness that `other` supersedes. */
-static int put_unsuperseded(const struct base_row *row, const struct base_row *other,
+static int put_unsuperseded(const struct model_row *row, const struct model_row *other,
                             struct base_buf *out)
 {
-    struct rival rival = {.cells = base_cells_begin(other), .deleted_ts = BASE_TS_NONE};
-    struct base_cells cells = base_cells_begin(row);
-    struct base_cell cell;
-    struct base_row_builder builder;
-    int more, rc = base_row_begin(&builder, out, row->row_ts);
-    rival.more = base_cells_next(&rival.cells, &rival.cell);
-    if (rc == BASE_OK && (row->flags & BASE_ROW_LIVENESS) &&
-        row->row_ts >= base_row_liveness_ts(other))
-        rc = base_row_put_liveness(&builder, row->ttl, row->expires_s);
+    struct rival rival = {.cells = model_cells_begin(other), .deleted_ts = MODEL_TS_NONE};
+    struct model_cells cells = model_cells_begin(row);
+    struct model_cell cell;
+    struct model_row_builder builder;
+    int more, rc = model_row_begin(&builder, out, row->row_ts);
+    rival.more = model_cells_next(&rival.cells, &rival.cell);
+    if (rc == BASE_OK && (row->flags & MODEL_ROW_LIVENESS) &&
+        row->row_ts >= model_row_liveness_ts(other))
+        rc = model_row_put_liveness(&builder, row->ttl, row->expires_s);
     if (rc == BASE_OK)
-        rc = base_row_put_deletion(&builder, row->deletion);
+        rc = model_row_put_deletion(&builder, row->deletion);
     if (rc == BASE_OK)
-        rc = base_row_put_originals(&builder, row->originals);
-    while (rc == BASE_OK && (more = base_cells_next(&cells, &cell)) != 0)
+        rc = model_row_put_originals(&builder, row->originals);
+    while (rc == BASE_OK && (more = model_cells_next(&cells, &cell)) != 0)
         if (more < 0)
             rc = BASE_E_CORRUPT;
         else if (!is_superseded(&rival, &cell))
-            rc = base_row_put_cell(&builder, &cell);
+            rc = model_row_put_cell(&builder, &cell);
     if (rc == BASE_OK)
-        base_row_end(&builder);
+        model_row_end(&builder);
     return rc;
 }
 
 /* Filters `*row` against `covering` and the others' version of the row, which may be empty. */
 static int filter_row(struct lsmi_shadow_filter *f, struct base_slice other_version,
-                      struct base_deletion covering, struct base_slice *row, struct base_err *err)
+                      struct model_deletion covering, struct base_slice *row, struct base_err *err)
 {
-    struct base_row own, other;
+    struct model_row own, other;
     bool is_changed = false;
     int rc = BASE_OK;
     if (other_version.len &&
-        (!base_row_decode(*row, &own) || !base_row_decode(other_version, &other)))
+        (!model_row_decode(*row, &own) || !model_row_decode(other_version, &other)))
         rc = BASE_E_CORRUPT;
     if (rc == BASE_OK && other_version.len && !is_view_row(&own) && !is_view_row(&other)) {
-        covering = base_deletion_max(covering, other.deletion);
-        if (f->granularity == BASE_OVERLAPPING_CELL) {
+        covering = model_deletion_max(covering, other.deletion);
+        if (f->granularity == MODEL_OVERLAPPING_CELL) {
             base_buf_reset(&f->undeleted);
             rc = put_unsuperseded(&own, &other, &f->undeleted);
             *row = base_buf_view(&f->undeleted);
@@ -160,9 +160,9 @@ static int filter_row(struct lsmi_shadow_filter *f, struct base_slice other_vers
         }
     }
     /* The merge also restores the canonical encoding of a changed row. */
-    if (rc == BASE_OK && row->len && (is_changed || !base_deletion_is_none(covering))) {
+    if (rc == BASE_OK && row->len && (is_changed || !model_deletion_is_none(covering))) {
         base_buf_reset(&f->remaining);
-        rc = base_row_merge(row, 1, covering, &f->remaining);
+        rc = model_row_merge(row, 1, covering, &f->remaining);
         *row = base_buf_view(&f->remaining);
     }
     return rc == BASE_OK ? rc
@@ -175,17 +175,17 @@ int lsmi_shadow_filter_row(struct lsmi_shadow_filter *f, struct base_slice ckey,
     int order = 1;
     if (!f->merge)
         return BASE_OK;
-    while (f->ahead.kind != BASE_ITEM_END &&
+    while (f->ahead.kind != MODEL_ITEM_END &&
            (order = base_slice_compare(f->ahead.ckey, ckey)) < 0) {
-        if (f->ahead.kind == BASE_ITEM_MARKER)
+        if (f->ahead.kind == MODEL_ITEM_MARKER)
             f->range_deletion = f->ahead.after;
         int rc = f->merge->ops->next(f->merge, &f->ahead, err);
         if (rc != BASE_OK)
             return rc;
     }
-    const bool has_rival = f->ahead.kind == BASE_ITEM_ROW && order == 0;
+    const bool has_rival = f->ahead.kind == MODEL_ITEM_ROW && order == 0;
     return filter_row(f, has_rival ? f->ahead.row : (struct base_slice){0},
-                      base_deletion_max(f->partition_deletion, f->range_deletion), row, err);
+                      model_deletion_max(f->partition_deletion, f->range_deletion), row, err);
 }
 
 /* Partitions. */
@@ -194,7 +194,7 @@ int lsmi_shadow_filter_row(struct lsmi_shadow_filter *f, struct base_slice ckey,
 static int open_partition(struct lsmi_shadow_filter *f, struct base_slice pkey,
                           struct base_err *err)
 {
-    static const struct base_merge_options keep_all = {
+    static const struct model_merge_options keep_all = {
         .keep_tombstones = true,
         .purge = {.now_s = INT64_MIN, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN},
     };
@@ -202,9 +202,9 @@ static int open_partition(struct lsmi_shadow_filter *f, struct base_slice pkey,
     base_buf_reset(&f->pkey);
     if (base_buf_put_slice(&f->pkey, pkey) != BASE_OK)
         return base_err_no_memory(err, "remove shadowed data");
-    f->cmd = BASE_READ_INIT;
+    f->cmd = MODEL_READ_INIT;
     f->cmd.pkey = base_buf_view(&f->pkey);
-    f->cmd.slices = base_slices_all;
+    f->cmd.slices = model_slices_all;
     for (size_t i = 0; i < f->count; i++) {
         if (atomic_load(&f->others[i]->health) || !lsmi_sst_may_contain(f->others[i], pkey))
             continue;
@@ -216,13 +216,13 @@ static int open_partition(struct lsmi_shadow_filter *f, struct base_slice pkey,
         }
         f->opened[n++] = &f->sources[i].source;
     }
-    return n ? base_merge_open(f->opened, n, &keep_all, &f->merge, err) : BASE_OK;
+    return n ? model_merge_open(f->opened, n, &keep_all, &f->merge, err) : BASE_OK;
 }
 
-int lsmi_shadow_filter_partition(struct lsmi_shadow_filter *f, struct base_partition *partition,
+int lsmi_shadow_filter_partition(struct lsmi_shadow_filter *f, struct model_partition *partition,
                                  struct base_err *err)
 {
-    struct base_partition other = {0};
+    struct model_partition other = {0};
     close_partition(f);
     int rc = open_partition(f, partition->pkey, err);
     if (rc == BASE_OK && f->merge)
@@ -232,7 +232,7 @@ int lsmi_shadow_filter_partition(struct lsmi_shadow_filter *f, struct base_parti
         return rc;
     }
     f->partition_deletion = other.deletion;
-    f->range_deletion = BASE_DELETION_NONE;
+    f->range_deletion = MODEL_DELETION_NONE;
     if (partition->static_row.len)
         rc = filter_row(f, other.static_row, other.deletion, &partition->static_row, err);
     return rc == BASE_OK ? f->merge->ops->next(f->merge, &f->ahead, err) : rc;

@@ -11,7 +11,7 @@ struct lsmi_shadow_filter;
 /* Returns a filter against the `count` SSTables in `others`, or NULL if memory runs out. It takes
  * its own references, and ignores an SSTable that is known to be corrupt. */
 struct lsmi_shadow_filter *lsmi_shadow_filter_new(struct lsm_sstable *const *others, size_t count,
-                                                  enum base_overlapping granularity);
+                                                  enum model_overlapping granularity);
 void lsmi_shadow_filter_free(struct lsmi_shadow_filter *filter); /* accepts NULL */
 
 /* The next two functions must be called in key order. They replace a row by what remains of it,
@@ -19,7 +19,7 @@ void lsmi_shadow_filter_free(struct lsmi_shadow_filter *filter); /* accepts NULL
 
 /* Starts a partition and filters its static row. */
 BASE_MUST int lsmi_shadow_filter_partition(struct lsmi_shadow_filter *filter,
-                                           struct base_partition *partition, struct base_err *err);
+                                           struct model_partition *partition, struct base_err *err);
 /* Filters a row of the current partition. */
 BASE_MUST int lsmi_shadow_filter_row(struct lsmi_shadow_filter *filter, struct base_slice ckey,
                                      struct base_slice *row, struct base_err *err);

@@ -8,7 +8,7 @@
 #include "lsm/compaction/planner.h"
 
 static bool fits_tier(const struct lsm_sstable_info *info, double mean,
-                      const struct base_compaction *options)
+                      const struct model_compaction *options)
 {
     double s = (double)info->file_size, min = (double)options->min_sstable_size;
     return (s > mean * options->bucket_low && s < mean * options->bucket_high) ||

@@ -21,7 +21,7 @@ enum {
     REWRITE_RATIO_MAX = 8,
 };
 
-static int64_t get_window_length(const struct base_compaction *options)
+static int64_t get_window_length(const struct model_compaction *options)
 {
     int64_t length;
     return __builtin_mul_overflow(options->window_size * options->window_unit_s,
@@ -87,7 +87,7 @@ static void plan_old_window(struct lsmi_plan *plan, struct lsmi_candidate *files
  * size-tiered too. */
 static void plan_windows(struct lsmi_plan *plan, int64_t length)
 {
-    const struct base_compaction *options = plan->options;
+    const struct model_compaction *options = plan->options;
     const int64_t now = plan->now_s / (options->window_size * options->window_unit_s);
     bool is_old = false;
     for (size_t end = plan->count, begin; end > 0; end = begin) {
@@ -140,7 +140,7 @@ static void plan_next(struct lsmi_plan *plan)
 void lsmi_plan_window_split(struct lsmi_plan *plan)
 {
     const int64_t length = get_window_length(plan->options);
-    if (plan->options->strategy == BASE_STRATEGY_TIME_WINDOW)
+    if (plan->options->strategy == MODEL_STRATEGY_TIME_WINDOW)
         plan_split(plan, sort_into_windows(plan, length), length);
 }
 
@@ -153,7 +153,7 @@ static void plan_rewrite(struct lsmi_plan *plan)
         plan->layout.window_length = length;
 }
 
-static struct lsmi_layout plan_flush(const struct base_compaction *options, uint64_t size_bytes)
+static struct lsmi_layout plan_flush(const struct model_compaction *options, uint64_t size_bytes)
 {
     (void)size_bytes;
     return (struct lsmi_layout){.window_length = get_window_length(options)};

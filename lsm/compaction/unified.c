@@ -17,18 +17,18 @@ enum {
     SHARD_SIZE_MIN = 256 << 10,
 };
 
-static int64_t get_scaling(const struct base_compaction *options, int64_t level)
+static int64_t get_scaling(const struct model_compaction *options, int64_t level)
 {
     const size_t last = options->scaling.count - 1;
     return options->scaling.values[(size_t)level < last ? (size_t)level : last];
 }
 
-static double get_fanout(const struct base_compaction *options, int64_t level)
+static double get_fanout(const struct model_compaction *options, int64_t level)
 {
     return 2 + fabs((double)get_scaling(options, level));
 }
 
-static size_t get_threshold(const struct base_compaction *options, int64_t level)
+static size_t get_threshold(const struct model_compaction *options, int64_t level)
 {
     const int64_t scaling = get_scaling(options, level);
     return 2 + (size_t)(scaling > 0 ? scaling : 0);
@@ -36,7 +36,7 @@ static size_t get_threshold(const struct base_compaction *options, int64_t level
 
 static int64_t get_level(const struct lsmi_plan *plan, const struct lsm_sstable_info *info)
 {
-    const struct base_compaction *options = plan->options;
+    const struct model_compaction *options = plan->options;
     const double density = lsmi_get_density(info),
                  flush_size = options->flush_size_override ? (double)options->flush_size_override
                                                            : (double)plan->flush_size;
@@ -44,14 +44,14 @@ static int64_t get_level(const struct lsmi_plan *plan, const struct lsm_sstable_
      * smaller than usual. */
     double limit = flush_size * (1 - 0.9 / get_fanout(options, 0));
     int64_t level = 0;
-    while (level < BASE_SCALING_LEVELS_MAX && density >= (limit *= get_fanout(options, level)))
+    while (level < MODEL_SCALING_LEVELS_MAX && density >= (limit *= get_fanout(options, level)))
         level++;
     return level;
 }
 
 /* Returns the number of shards for data of this density. It is base_shard_count times a power of
  * two, or a divisor of it, so that the boundaries of one level are also boundaries of the next. */
-static uint64_t count_shards(const struct base_compaction *options, double density)
+static uint64_t count_shards(const struct model_compaction *options, double density)
 {
     const uint64_t base = (uint64_t)options->base_shard_count;
     uint64_t count = 1;
@@ -96,7 +96,7 @@ static void add_overlapping(struct lsmi_plan *plan, struct lsmi_candidate *files
 static void plan_overlap(struct lsmi_plan *plan, struct lsmi_candidate *files, size_t count,
                          int64_t token)
 {
-    const struct base_compaction *options = plan->options;
+    const struct model_compaction *options = plan->options;
     const size_t threshold = get_threshold(options, files[0].bucket),
                  wanted = options->max_sstables_to_compact > 0
                               ? (size_t)options->max_sstables_to_compact
@@ -111,10 +111,10 @@ static void plan_overlap(struct lsmi_plan *plan, struct lsmi_candidate *files, s
         return;
     }
     for (size_t before = 0;
-         options->overlap_inclusion_method != BASE_INCLUSION_NONE && plan->input_count > before;) {
+         options->overlap_inclusion_method != MODEL_INCLUSION_NONE && plan->input_count > before;) {
         before = plan->input_count;
         add_overlapping(plan, files, count, lsmi_get_input_span(plan), limit);
-        if (options->overlap_inclusion_method == BASE_INCLUSION_SINGLE)
+        if (options->overlap_inclusion_method == MODEL_INCLUSION_SINGLE)
             break;
     }
     plan_rewrite(plan);
@@ -162,7 +162,7 @@ static void plan_next(struct lsmi_plan *plan)
         plan_overlap(plan, plan->files + best_begin, best_count, best_token);
 }
 
-static struct lsmi_layout plan_flush(const struct base_compaction *options, uint64_t size_bytes)
+static struct lsmi_layout plan_flush(const struct model_compaction *options, uint64_t size_bytes)
 {
     return (struct lsmi_layout){.shard_count = count_shards(options, (double)size_bytes)};
 }

@@ -44,36 +44,36 @@ static size_t find_writer(struct lsmi_window_split *s, int64_t ts)
     return n;
 }
 
-/* Returns the set that contains the writer for `ts`, or the empty set for BASE_TS_NONE. */
+/* Returns the set that contains the writer for `ts`, or the empty set for MODEL_TS_NONE. */
 static writer_set find_writer_set(struct lsmi_window_split *s, int64_t ts)
 {
-    return ts == BASE_TS_NONE ? 0 : (writer_set)1 << find_writer(s, ts);
+    return ts == MODEL_TS_NONE ? 0 : (writer_set)1 << find_writer(s, ts);
 }
 
 /* Sets *out to the writers that receive parts of the row. Returns false if the row is corrupt. */
 static bool find_row_writers(struct lsmi_window_split *s, struct base_slice encoded,
                              writer_set *out)
 {
-    struct base_row row;
-    struct base_row_stats stats = BASE_ROW_STATS_INIT;
-    struct base_cell cell;
-    if (!base_row_decode(encoded, &row))
+    struct model_row row;
+    struct model_row_stats stats = MODEL_ROW_STATS_INIT;
+    struct model_cell cell;
+    if (!model_row_decode(encoded, &row))
         return false;
-    if (!(row.flags & (BASE_ROW_OWN_TS | BASE_ROW_DELETION))) {
+    if (!(row.flags & (MODEL_ROW_OWN_TS | MODEL_ROW_DELETION))) {
         *out = find_writer_set(s, row.row_ts);
         return true;
     }
-    if (!base_row_stats(encoded, &stats))
+    if (!model_row_stats(encoded, &stats))
         return false;
-    struct base_cells cells = base_cells_begin(&row);
-    int more = base_cells_next(&cells, &cell);
+    struct model_cells cells = model_cells_begin(&row);
+    int more = model_cells_next(&cells, &cell);
     *out = find_writer_set(s, stats.ts_max);
-    if ((more > 0 && cell.column == BASE_COLUMN_VIEW_LIVENESS) ||
+    if ((more > 0 && cell.column == MODEL_COLUMN_VIEW_LIVENESS) ||
         lsmi_is_one_window(stats.ts_min, stats.ts_max, s->config.window_length))
         return true;
-    *out |= find_writer_set(s, base_row_liveness_ts(&row));
+    *out |= find_writer_set(s, model_row_liveness_ts(&row));
     *out |= find_writer_set(s, row.deletion.ts);
-    for (; more > 0; more = base_cells_next(&cells, &cell))
+    for (; more > 0; more = model_cells_next(&cells, &cell))
         *out |= find_writer_set(s, cell.ts);
     return true;
 }
@@ -82,32 +82,32 @@ static bool find_row_writers(struct lsmi_window_split *s, struct base_slice enco
  * clustering values. The row has been decoded before, so it is not corrupt. */
 static int build_piece(struct lsmi_window_split *s, struct base_slice encoded, writer_set writer)
 {
-    struct base_row row;
-    struct base_row_builder builder;
-    struct base_cell cell;
-    (void)!base_row_decode(encoded, &row);
-    const bool has_liveness = find_writer_set(s, base_row_liveness_ts(&row)) == writer,
+    struct model_row row;
+    struct model_row_builder builder;
+    struct model_cell cell;
+    (void)!model_row_decode(encoded, &row);
+    const bool has_liveness = find_writer_set(s, model_row_liveness_ts(&row)) == writer,
                has_deletion = find_writer_set(s, row.deletion.ts) == writer;
-    struct base_cells cells = base_cells_begin(&row);
+    struct model_cells cells = model_cells_begin(&row);
     int more;
-    while ((more = base_cells_next(&cells, &cell)) > 0 && find_writer_set(s, cell.ts) != writer)
+    while ((more = model_cells_next(&cells, &cell)) > 0 && find_writer_set(s, cell.ts) != writer)
         continue;
     base_buf_reset(&s->piece);
-    int rc = base_row_begin(&builder, &s->piece,
-                            has_liveness ? row.row_ts
-                            : more > 0   ? cell.ts
-                                         : row.deletion.ts);
+    int rc = model_row_begin(&builder, &s->piece,
+                             has_liveness ? row.row_ts
+                             : more > 0   ? cell.ts
+                                          : row.deletion.ts);
     if (rc == BASE_OK && has_liveness)
-        rc = base_row_put_liveness(&builder, row.ttl, row.expires_s);
+        rc = model_row_put_liveness(&builder, row.ttl, row.expires_s);
     if (rc == BASE_OK && has_deletion)
-        rc = base_row_put_deletion(&builder, row.deletion);
+        rc = model_row_put_deletion(&builder, row.deletion);
     if (rc == BASE_OK)
-        rc = base_row_put_originals(&builder, row.originals);
-    for (; rc == BASE_OK && more > 0; more = base_cells_next(&cells, &cell))
+        rc = model_row_put_originals(&builder, row.originals);
+    for (; rc == BASE_OK && more > 0; more = model_cells_next(&cells, &cell))
         if (find_writer_set(s, cell.ts) == writer)
-            rc = base_row_put_cell(&builder, &cell);
+            rc = model_row_put_cell(&builder, &cell);
     if (rc == BASE_OK)
-        base_row_end(&builder);
+        model_row_end(&builder);
     return rc;
 }
 
@@ -130,7 +130,7 @@ static writer_set get_first_writer(writer_set writers)
 }
 
 static int enter_partition(struct lsmi_window_split *s, writer_set writer,
-                           const struct base_partition *partition, struct base_err *err)
+                           const struct model_partition *partition, struct base_err *err)
 {
     const size_t n = (size_t)__builtin_ctz(writer);
     struct lsmi_sink **sink = &s->writers[n].sink;
@@ -140,11 +140,11 @@ static int enter_partition(struct lsmi_window_split *s, writer_set writer,
     return rc == BASE_OK ? (*sink)->partition(*sink, partition, err) : rc;
 }
 
-static int write_item(struct lsmi_window_split *s, writer_set writer, const struct base_item *item,
+static int write_item(struct lsmi_window_split *s, writer_set writer, const struct model_item *item,
                       struct base_err *err)
 {
     if (!(s->entered & writer)) {
-        const struct base_partition partition = {.pkey = s->pkey, .deletion = BASE_DELETION_NONE};
+        const struct model_partition partition = {.pkey = s->pkey, .deletion = MODEL_DELETION_NONE};
         int rc = enter_partition(s, writer, &partition, err);
         if (rc != BASE_OK)
             return rc;
@@ -153,8 +153,8 @@ static int write_item(struct lsmi_window_split *s, writer_set writer, const stru
     return sink->item(sink, item, err);
 }
 
-int lsmi_window_split_partition(struct lsmi_window_split *s, const struct base_partition *partition,
-                                struct base_err *err)
+int lsmi_window_split_partition(struct lsmi_window_split *s,
+                                const struct model_partition *partition, struct base_err *err)
 {
     writer_set row_writers = 0, deletion_writer = find_writer_set(s, partition->deletion.ts);
     s->pkey = partition->pkey;
@@ -164,9 +164,9 @@ int lsmi_window_split_partition(struct lsmi_window_split *s, const struct base_p
     int rc = BASE_OK;
     for (writer_set left = row_writers | deletion_writer; left && rc == BASE_OK; left &= left - 1) {
         const writer_set writer = get_first_writer(left);
-        struct base_partition part = {.pkey = partition->pkey,
-                                      .deletion = writer == deletion_writer ? partition->deletion
-                                                                            : BASE_DELETION_NONE};
+        struct model_partition part = {.pkey = partition->pkey,
+                                       .deletion = writer == deletion_writer ? partition->deletion
+                                                                             : MODEL_DELETION_NONE};
         rc = get_piece(s, partition->static_row, row_writers, writer, &part.static_row, err);
         if (rc == BASE_OK)
             rc = enter_partition(s, writer, &part, err);
@@ -175,7 +175,7 @@ int lsmi_window_split_partition(struct lsmi_window_split *s, const struct base_p
 }
 
 /* A marker between range tombstones of two windows ends one in its sink and begins the other. */
-static int split_marker(struct lsmi_window_split *s, const struct base_item *marker,
+static int split_marker(struct lsmi_window_split *s, const struct model_item *marker,
                         struct base_err *err)
 {
     const writer_set before = find_writer_set(s, marker->before.ts),
@@ -183,25 +183,25 @@ static int split_marker(struct lsmi_window_split *s, const struct base_item *mar
     int rc = BASE_OK;
     for (writer_set left = before | after; left && rc == BASE_OK; left &= left - 1) {
         const writer_set writer = get_first_writer(left);
-        struct base_item part = *marker;
-        part.before = writer == before ? marker->before : BASE_DELETION_NONE;
-        part.after = writer == after ? marker->after : BASE_DELETION_NONE;
+        struct model_item part = *marker;
+        part.before = writer == before ? marker->before : MODEL_DELETION_NONE;
+        part.after = writer == after ? marker->after : MODEL_DELETION_NONE;
         rc = write_item(s, writer, &part, err);
     }
     return rc;
 }
 
-int lsmi_window_split_item(struct lsmi_window_split *s, const struct base_item *item,
+int lsmi_window_split_item(struct lsmi_window_split *s, const struct model_item *item,
                            struct base_err *err)
 {
     writer_set writers;
-    if (item->kind == BASE_ITEM_MARKER)
+    if (item->kind == MODEL_ITEM_MARKER)
         return split_marker(s, item, err);
     if (!find_row_writers(s, item->row, &writers))
         return fail(BASE_E_CORRUPT, err);
     int rc = BASE_OK;
     for (writer_set left = writers; left && rc == BASE_OK; left &= left - 1) {
-        struct base_item part = *item;
+        struct model_item part = *item;
         rc = get_piece(s, item->row, writers, get_first_writer(left), &part.row, err);
         if (rc == BASE_OK)
             rc = write_item(s, get_first_writer(left), &part, err);

@@ -45,9 +45,9 @@ void lsmi_window_split_free(struct lsmi_window_split *split); /* accepts NULL */
 /* These take the calls of a sink (lsm/sstable/sink.h). The partition's key must stay valid until
  * the next partition. They fail with CORRUPT, NOMEM or the error of a sink. */
 BASE_MUST int lsmi_window_split_partition(struct lsmi_window_split *split,
-                                          const struct base_partition *partition,
+                                          const struct model_partition *partition,
                                           struct base_err *err);
-BASE_MUST int lsmi_window_split_item(struct lsmi_window_split *split, const struct base_item *item,
+BASE_MUST int lsmi_window_split_item(struct lsmi_window_split *split, const struct model_item *item,
                                      struct base_err *err);
 
 #endif

@@ -7,9 +7,9 @@ static void set_prefix(struct lsmi_key_prefix *prefix, struct base_slice bytes)
     memcpy(prefix->bytes, bytes.data, bytes.len);
 }
 
-void lsmi_bounds_add_partition(struct lsmi_bounds_collector *c, const struct base_partition *p)
+void lsmi_bounds_add_partition(struct lsmi_bounds_collector *c, const struct model_partition *p)
 {
-    c->is_unbounded |= p->static_row.len || !base_deletion_is_none(p->deletion);
+    c->is_unbounded |= p->static_row.len || !model_deletion_is_none(p->deletion);
     c->is_first_item = true;
 }
 
@@ -28,7 +28,7 @@ void lsmi_bounds_add_key(struct lsmi_bounds_collector *c, struct base_slice ckey
 }
 
 /* No clustering key is a prefix of another, so a shortened key is not the key of a row. An
- * incremented one is not either, because the byte below BASE_KEY_AT is never used in its place. */
+ * incremented one is not either, because the byte below MODEL_KEY_AT is never used in its place. */
 struct lsmi_clustering_bounds lsmi_bounds_finish(const struct lsmi_bounds_collector *c)
 {
     struct lsmi_clustering_bounds bounds = {c->min, c->max};
@@ -42,12 +42,12 @@ struct lsmi_clustering_bounds lsmi_bounds_finish(const struct lsmi_bounds_collec
     return bounds;
 }
 
-bool lsmi_bounds_may_match(const struct lsmi_clustering_bounds *bounds, struct base_slices slices)
+bool lsmi_bounds_may_match(const struct lsmi_clustering_bounds *bounds, struct model_slices slices)
 {
     if (!bounds->below.len)
         return true;
     for (size_t i = 0; i < slices.count; i++) {
-        const struct base_range *slice = &slices.ranges[i];
+        const struct model_range *slice = &slices.ranges[i];
         if (!slice->hi.len ||
             base_slice_compare(slice->hi, lsmi_key_prefix_view(&bounds->below)) > 0)
             return base_slice_compare(slice->lo, lsmi_key_prefix_view(&bounds->above)) < 0;

@@ -30,12 +30,12 @@ struct lsmi_bounds_collector {
     bool is_unbounded;
     bool is_first_item; /* the next item is the first of its partition */
 };
-void lsmi_bounds_add_partition(struct lsmi_bounds_collector *c, const struct base_partition *p);
+void lsmi_bounds_add_partition(struct lsmi_bounds_collector *c, const struct model_partition *p);
 void lsmi_bounds_add_key(struct lsmi_bounds_collector *c, struct base_slice ckey);
 struct lsmi_clustering_bounds lsmi_bounds_finish(const struct lsmi_bounds_collector *c);
 
 /* Returns false if a file with these bounds has no data for the slices. */
-bool lsmi_bounds_may_match(const struct lsmi_clustering_bounds *bounds, struct base_slices slices);
+bool lsmi_bounds_may_match(const struct lsmi_clustering_bounds *bounds, struct model_slices slices);
 
 /* Encodes the bounds for the metadata section (docs/formats/sstable.md) and returns a view of
  * `out`. */

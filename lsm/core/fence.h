@@ -15,7 +15,7 @@ struct lsm_fence {
      * a table have disjoint keys, but may share a token; pending fences may overlap any others. */
     uint64_t sstable_id;
     /* The fenced keys, which may cover only part of the tokens `first` and `last`. */
-    struct base_key_range keys;
+    struct model_key_range keys;
 };
 
 #endif

@@ -6,8 +6,8 @@
 int lsmi_index_put_term(struct base_slice term, struct base_buf *out)
 {
     size_t start = out->len;
-    BASE_ASSERT(term.len <= BASE_INDEX_TERM_LEN_MAX);
-    int rc = base_pkey_put(term, out);
+    BASE_ASSERT(term.len <= MODEL_INDEX_TERM_LEN_MAX);
+    int rc = model_pkey_put(term, out);
     /* The term is encoded like a partition key, which begins with an 8-byte token. Overwrite the
      * token with the term's first bytes, so that keys sort by term instead of by hash. */
     if (rc == BASE_OK) {
@@ -19,18 +19,18 @@ int lsmi_index_put_term(struct base_slice term, struct base_buf *out)
 }
 
 /* An index file stores a row key as a clustering key. It must therefore end with the terminator
- * BASE_KEY_AT (model/type/key.h) and fit in BASE_CKEY_LEN_MAX bytes. If the row's key is too long,
- * the clustering key is omitted and the entry refers to the whole partition. If the partition key
- * alone is too long, only its 8-byte token is kept and the entry refers to all partitions with that
- * token. */
+ * MODEL_KEY_AT (model/type/key.h) and fit in MODEL_CKEY_LEN_MAX bytes. If the row's key is too
+ * long, the clustering key is omitted and the entry refers to the whole partition. If the partition
+ * key alone is too long, only its 8-byte token is kept and the entry refers to all partitions with
+ * that token. */
 int lsmi_index_put_row_key(struct base_slice pkey, struct base_slice ckey, struct base_buf *out)
 {
     /* A token-only key is the token followed by 00 00 and the terminator. 00 00 occurs in no
      * escaped partition key, and sorts before all keys of the token. */
-    static const uint8_t token_only_suffix[] = {0, 0, BASE_KEY_AT}, terminator = BASE_KEY_AT;
-    if (ckey.len && pkey.len + ckey.len > BASE_CKEY_LEN_MAX)
+    static const uint8_t token_only_suffix[] = {0, 0, MODEL_KEY_AT}, terminator = MODEL_KEY_AT;
+    if (ckey.len && pkey.len + ckey.len > MODEL_CKEY_LEN_MAX)
         ckey.len = 0;
-    if (pkey.len >= BASE_CKEY_LEN_MAX) {
+    if (pkey.len >= MODEL_CKEY_LEN_MAX) {
         int rc = base_buf_put(out, pkey.data, 8);
         return rc == BASE_OK ? base_buf_put(out, token_only_suffix, sizeof token_only_suffix) : rc;
     }
@@ -45,14 +45,14 @@ int lsmi_index_put_row_key(struct base_slice pkey, struct base_slice ckey, struc
 bool lsm_index_get_row_key(struct base_slice bytes, struct lsm_row_key *out)
 {
     *out = (struct lsm_row_key){0};
-    if (bytes.len < 11 || bytes.data[bytes.len - 1] != BASE_KEY_AT)
+    if (bytes.len < 11 || bytes.data[bytes.len - 1] != MODEL_KEY_AT)
         return false;
-    out->token = base_token_get(bytes.data);
+    out->token = model_token_get(bytes.data);
     if (out->token == INT64_MIN) /* no key has this token (model/type/key.h) */
         return false;
     if (bytes.len == 11 && bytes.data[8] == 0 && bytes.data[9] == 0)
         return true;
-    size_t len = base_pkey_len(bytes);
+    size_t len = model_pkey_len(bytes);
     if (len == 0 || len >= bytes.len)
         return false;
     out->pkey = base_slice(bytes.data, len);

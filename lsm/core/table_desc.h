@@ -3,11 +3,11 @@
 #define LSM_CORE_TABLE_DESC_H
 
 #include "base/bytes.h"
-#include "model/schema/compaction.h"
 #include "lsm/core/cache_options.h"
+#include "model/schema/compaction.h"
 
-struct base_drop_filter;
-struct base_indexer;
+struct model_drop_filter;
+struct model_indexer;
 
 /* The token range (after, upto]. */
 struct lsm_token_range {
@@ -33,13 +33,13 @@ struct lsm_table_desc {
     double bloom_fp_chance;            /* (0, 1]; 1: no filter */
     int compressor, compression_level; /* enum base_compressor */
     uint32_t block_size; /* of new SSTables, in bytes; 0 selects lsm_options.block_size */
-    struct base_compaction compaction;
+    struct model_compaction compaction;
     struct lsm_table_caching caching;
     uint32_t flush_period_ms; /* longest time from a write until its flush; 0: no limit */
-    const struct base_drop_filter *drop_filters; /* dropped columns, by id; copied */
+    const struct model_drop_filter *drop_filters; /* dropped columns, by id; copied */
     size_t drop_filter_count;
     /* Indexer for the table's secondary indexes, or NULL. The store takes its own references. */
-    struct base_indexer *indexer;
+    struct model_indexer *indexer;
 };
 
 #endif

@@ -6,8 +6,8 @@
 
 #include "model/type/key_range.h"
 
-struct base_item;
-struct base_partition;
+struct model_item;
+struct model_partition;
 struct lsm_record;
 struct lsm_sstable_info;
 
@@ -62,8 +62,8 @@ struct lsm_sstable_visitor {
     int (*block)(void *ctx, const struct lsm_sstable_block *block);
     /* Called for each block that holds part of the partition. If `continued`, the partition began
      * in an earlier block and its static row is not included. */
-    int (*partition)(void *ctx, const struct base_partition *partition, bool continued);
-    int (*item)(void *ctx, const struct base_item *item);
+    int (*partition)(void *ctx, const struct model_partition *partition, bool continued);
+    int (*item)(void *ctx, const struct model_item *item);
     /* Called for each unreadable part. If NULL, the first fault ends the traversal and is
      * returned. */
     int (*fault)(void *ctx, const struct base_err *fault);
@@ -92,7 +92,7 @@ struct lsm_edit {
     uint64_t number, file_size;
     struct base_uuid table;
     int64_t first, last; /* tokens, inclusive */
-    struct base_key_range keys;
+    struct model_key_range keys;
     /* The undecoded payload of the kinds from LSM_EDIT_UNKNOWN on. It points into the edit. */
     struct base_slice more;
 };

@@ -21,7 +21,7 @@ enum { SHARD_COUNT = 8, FILTER_SIZE = 2048, WATCHES_MAX = 64 };
 /* A copy of a struct lsmi_live_rows. A deletion of the next row consumes its key. */
 struct doomed_rows {
     size_t size; /* of this allocation */
-    struct base_range range;
+    struct model_range range;
     struct base_reader keys;
     int64_t ts_max;
     uint8_t bytes[];
@@ -233,12 +233,12 @@ static struct base_reader peek_doomed_row(const struct doomed_rows *doomed, stru
 static void settle_doomed_rows(struct lsmi_dead_shard *shard, struct lsmi_dead_entry *e,
                                bool is_final)
 {
-    struct base_range range = e->doomed->range;
+    struct model_range range = e->doomed->range;
     struct base_slice next;
     peek_doomed_row(e->doomed, &next);
     if (next.len)
-        range.hi = lsmi_position_set(&shard->hi, next, BASE_KEY_BEFORE) ? base_buf_view(&shard->hi)
-                                                                        : range.lo;
+        range.hi = lsmi_position_set(&shard->hi, next, MODEL_KEY_BEFORE) ? base_buf_view(&shard->hi)
+                                                                         : range.lo;
     lsmi_range_set_add(&e->dead, range, &shard->scratch);
     if (is_final || !next.len) {
         free(e->doomed);
@@ -248,7 +248,7 @@ static void settle_doomed_rows(struct lsmi_dead_shard *shard, struct lsmi_dead_e
 }
 
 static void note_deleted_row(struct lsmi_dead_shard *shard, struct lsmi_dead_entry *e,
-                             struct base_slice ckey, struct base_deletion deletion)
+                             struct base_slice ckey, struct model_deletion deletion)
 {
     struct base_slice next;
     const struct base_reader rest = peek_doomed_row(e->doomed, &next);
@@ -267,19 +267,19 @@ static bool extend_written_range(struct lsmi_dead_watch *watch, struct base_slic
 {
     const bool is_empty = watch->written_lo.len == 0;
     if ((is_empty || base_slice_compare(lo, base_buf_view(&watch->written_lo)) < 0) &&
-        !lsmi_position_set(&watch->written_lo, lo, BASE_KEY_BEFORE))
+        !lsmi_position_set(&watch->written_lo, lo, MODEL_KEY_BEFORE))
         return false;
     return (!is_empty && base_slice_compare(hi, base_buf_view(&watch->written_hi)) < 0) ||
-           lsmi_position_set(&watch->written_hi, hi, BASE_KEY_AFTER);
+           lsmi_position_set(&watch->written_hi, hi, MODEL_KEY_AFTER);
 }
 
-static struct base_range get_written_range(const struct lsmi_dead_watch *watch)
+static struct model_range get_written_range(const struct lsmi_dead_watch *watch)
 {
-    return (struct base_range){base_buf_view(&watch->written_lo),
-                               base_buf_view(&watch->written_hi)};
+    return (struct model_range){base_buf_view(&watch->written_lo),
+                                base_buf_view(&watch->written_hi)};
 }
 
-static bool ranges_overlap(struct base_range a, struct base_range b)
+static bool ranges_overlap(struct model_range a, struct model_range b)
 {
     return base_slice_compare(a.lo, b.hi) < 0 && base_slice_compare(b.lo, a.hi) < 0;
 }
@@ -291,14 +291,14 @@ static bool note_live_row(struct lsmi_dead_shard *shard, struct lsmi_dead_entry 
     for (struct lsmi_dead_watch *watch = e->watches; watch; watch = watch->next)
         if (!extend_written_range(watch, ckey, ckey))
             return false;
-    if (e->doomed && ranges_overlap(e->doomed->range, (struct base_range){ckey, ckey}))
+    if (e->doomed && ranges_overlap(e->doomed->range, (struct model_range){ckey, ckey}))
         settle_doomed_rows(shard, e, true);
     if (!lsmi_range_set_contains(&e->dead, ckey))
         return true;
-    if (!lsmi_position_set(&shard->lo, ckey, BASE_KEY_BEFORE) ||
-        !lsmi_position_set(&shard->hi, ckey, BASE_KEY_AFTER))
+    if (!lsmi_position_set(&shard->lo, ckey, MODEL_KEY_BEFORE) ||
+        !lsmi_position_set(&shard->hi, ckey, MODEL_KEY_AFTER))
         return false;
-    const struct base_range row = {base_buf_view(&shard->lo), base_buf_view(&shard->hi)};
+    const struct model_range row = {base_buf_view(&shard->lo), base_buf_view(&shard->hi)};
     lsmi_range_set_subtract(&e->dead, row, &shard->scratch);
     update_size(shard, e);
     return true;
@@ -307,16 +307,16 @@ static bool note_live_row(struct lsmi_dead_shard *shard, struct lsmi_dead_entry 
 /* Returns false if the entry must be removed. Tombstones cannot bring a row to life, and the static
  * row is in no range, so only the mutation's rows matter. */
 static bool note_rows(struct lsmi_dead_shard *shard, struct lsmi_dead_entry *e,
-                      const struct base_mutation *m)
+                      const struct model_mutation *m)
 {
     struct base_reader in = m->rows;
     for (uint64_t i = 0; i < m->row_count; i++) {
         struct base_slice ckey, encoded;
-        struct base_row row;
-        if (!base_mutation_next_row(&in, &ckey, &encoded) || !ckey.len ||
-            !base_row_decode(encoded, &row))
+        struct model_row row;
+        if (!model_mutation_next_row(&in, &ckey, &encoded) || !ckey.len ||
+            !model_row_decode(encoded, &row))
             return false;
-        if ((row.flags & BASE_ROW_LIVENESS) || row.cells.len) {
+        if ((row.flags & MODEL_ROW_LIVENESS) || row.cells.len) {
             if (!note_live_row(shard, e, ckey))
                 return false;
         } else if (e->doomed) {
@@ -326,7 +326,7 @@ static bool note_rows(struct lsmi_dead_shard *shard, struct lsmi_dead_entry *e,
     return true;
 }
 
-void lsmi_dead_cache_note_write(struct lsmi_dead_cache *cache, const struct base_mutation *m)
+void lsmi_dead_cache_note_write(struct lsmi_dead_cache *cache, const struct model_mutation *m)
 {
     if (BASE_LIKELY(!lsmi_dead_cache_may_have(cache, m->table_id, m->pkey)))
         return;
@@ -356,7 +356,7 @@ void lsmi_dead_watch_fini(struct lsmi_dead_watch *watch)
 bool lsmi_dead_watch_open(struct lsmi_dead_watch *watch, struct lsmi_dead_cache *cache,
                           const struct lsmi_dead_query *query, struct lsmi_range_set *ranges)
 {
-    const struct base_range own = query->uncommitted;
+    const struct model_range own = query->uncommitted;
     base_buf_reset(&watch->written_lo);
     base_buf_reset(&watch->written_hi);
     if (own.lo.len && !extend_written_range(watch, own.lo, own.hi))
@@ -402,7 +402,7 @@ void lsmi_dead_watch_close(struct lsmi_dead_watch *watch)
     watch->shard = NULL;
 }
 
-void lsmi_dead_watch_report_dead(struct lsmi_dead_watch *watch, struct base_range range,
+void lsmi_dead_watch_report_dead(struct lsmi_dead_watch *watch, struct model_range range,
                                  int64_t from_s)
 {
     struct lsmi_dead_shard *shard = watch->shard;

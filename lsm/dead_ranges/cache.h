@@ -10,7 +10,7 @@
 
 #include "lsm/dead_ranges/range_set.h"
 
-struct base_mutation;
+struct model_mutation;
 struct lsmi_dead_cache;
 struct lsmi_dead_entry;
 struct lsmi_dead_shard;
@@ -23,7 +23,7 @@ size_t lsmi_dead_cache_get_size(struct lsmi_dead_cache *cache);
 
 /* Reports a mutation that has been added to a memtable. The caller has held the shard lock for
  * writing since before it added the mutation. */
-void lsmi_dead_cache_note_write(struct lsmi_dead_cache *cache, const struct base_mutation *m);
+void lsmi_dead_cache_note_write(struct lsmi_dead_cache *cache, const struct model_mutation *m);
 /* Forgets all ranges of a table and disables its watches. Call it when rows can come to life in
  * any other way than by a write. */
 void lsmi_dead_cache_forget_table(struct lsmi_dead_cache *cache, struct base_uuid table_id);
@@ -53,7 +53,7 @@ struct lsmi_dead_query {
     int64_t now_s; /* the time at which the read evaluates expiry */
     /* The keys of the first and last row that the reader has written and not yet committed, or
      * empty. The rows from one to the other count as written. */
-    struct base_range uncommitted;
+    struct model_range uncommitted;
     bool admits; /* create the entry if it does not exist */
 };
 /* Opens a watch and copies the partition's dead ranges to `ranges`. Returns false, leaving the
@@ -64,12 +64,12 @@ bool lsmi_dead_watch_open(struct lsmi_dead_watch *watch, struct lsmi_dead_cache 
 void lsmi_dead_watch_close(struct lsmi_dead_watch *watch); /* accepts a closed watch */
 /* Reports that `range` has no live row in the read's snapshot. Reads that evaluate expiry at
  * `from_s` (seconds since 1970) or later may rely on that. */
-void lsmi_dead_watch_report_dead(struct lsmi_dead_watch *watch, struct base_range range,
+void lsmi_dead_watch_report_dead(struct lsmi_dead_watch *watch, struct model_range range,
                                  int64_t from_s);
 
 /* All live rows of a range, which the reader is about to delete. */
 struct lsmi_live_rows {
-    struct base_range range;
+    struct model_range range;
     struct base_slice keys; /* ascending clustering keys, each as varint length and bytes */
     int64_t ts_max;         /* the greatest timestamp in these rows */
     int64_t from_s;         /* as for lsmi_dead_watch_report_dead() */

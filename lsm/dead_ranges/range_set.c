@@ -11,7 +11,7 @@ bool lsmi_position_set(struct base_buf *out, struct base_slice key, uint8_t side
     base_buf_reset(out);
     if (base_buf_put_slice(out, key) != BASE_OK)
         return false;
-    if (out->data[out->len - 1] == BASE_KEY_AT)
+    if (out->data[out->len - 1] == MODEL_KEY_AT)
         out->data[out->len - 1] = side;
     return true;
 }
@@ -54,7 +54,7 @@ static void append(struct lsmi_range_set *set, struct base_slice lo, struct base
 bool lsmi_range_set_contains(const struct lsmi_range_set *set, struct base_slice ckey)
 {
     struct base_reader in = base_reader(base_buf_view(&set->bytes));
-    for (struct base_range range; lsmi_range_set_next(&in, &range);)
+    for (struct model_range range; lsmi_range_set_next(&in, &range);)
         if (is_less(ckey, range.hi))
             return is_less(range.lo, ckey);
     return false;
@@ -66,14 +66,14 @@ void lsmi_range_set_copy(struct lsmi_range_set *set, const struct lsmi_range_set
 {
     const size_t omitted = from->count > LSMI_RANGE_SET_MAX ? from->count / 2 : SIZE_MAX;
     struct base_reader in = base_reader(base_buf_view(&from->bytes));
-    struct base_range range;
+    struct model_range range;
     lsmi_range_set_clear(set);
     for (size_t i = 0; lsmi_range_set_next(&in, &range); i++)
         if (i != omitted)
             append(set, range.lo, range.hi);
 }
 
-void lsmi_range_set_add(struct lsmi_range_set *set, struct base_range range,
+void lsmi_range_set_add(struct lsmi_range_set *set, struct model_range range,
                         struct lsmi_range_set *scratch)
 {
     struct base_reader in = base_reader(base_buf_view(&set->bytes));
@@ -82,7 +82,7 @@ void lsmi_range_set_add(struct lsmi_range_set *set, struct base_range range,
         range.hi.len > LSMI_POSITION_LEN_MAX)
         return;
     lsmi_range_set_clear(scratch);
-    for (struct base_range old; lsmi_range_set_next(&in, &old);) {
+    for (struct model_range old; lsmi_range_set_next(&in, &old);) {
         if (!is_placed && is_less(range.hi, old.lo)) {
             append(scratch, range.lo, range.hi);
             is_placed = true;
@@ -99,14 +99,14 @@ void lsmi_range_set_add(struct lsmi_range_set *set, struct base_range range,
     lsmi_range_set_copy(set, scratch);
 }
 
-void lsmi_range_set_subtract(struct lsmi_range_set *set, struct base_range range,
+void lsmi_range_set_subtract(struct lsmi_range_set *set, struct model_range range,
                              struct lsmi_range_set *scratch)
 {
     struct base_reader in = base_reader(base_buf_view(&set->bytes));
     if (!is_less(range.lo, range.hi))
         return;
     lsmi_range_set_clear(scratch);
-    for (struct base_range old; lsmi_range_set_next(&in, &old);) {
+    for (struct model_range old; lsmi_range_set_next(&in, &old);) {
         append(scratch, old.lo, is_less(range.lo, old.hi) ? range.lo : old.hi);
         append(scratch, is_less(old.lo, range.hi) ? range.hi : old.lo, old.hi);
     }

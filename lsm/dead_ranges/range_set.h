@@ -15,7 +15,8 @@ enum { LSMI_RANGE_SET_MAX = 32, LSMI_POSITION_LEN_MAX = 1024 };
 extern const struct base_slice lsmi_position_first, lsmi_position_last;
 
 /* Replaces the contents of `out` with `key`. If that is the key of a row, the result is the
- * position on one `side` of the row, BASE_KEY_BEFORE or BASE_KEY_AFTER. Returns false on NOMEM. */
+ * position on one `side` of the row, MODEL_KEY_BEFORE or MODEL_KEY_AFTER. Returns false on
+ * NOMEM. */
 BASE_MUST bool lsmi_position_set(struct base_buf *out, struct base_slice key, uint8_t side);
 
 /* Holds ascending ranges that neither overlap nor touch. It is not thread-safe. */
@@ -27,7 +28,7 @@ void lsmi_range_set_init(struct lsmi_range_set *set);
 void lsmi_range_set_fini(struct lsmi_range_set *set);
 void lsmi_range_set_clear(struct lsmi_range_set *set);
 /* Reads the next range from a reader over set->bytes. Returns false at the end. */
-static inline bool lsmi_range_set_next(struct base_reader *in, struct base_range *out)
+static inline bool lsmi_range_set_next(struct base_reader *in, struct model_range *out)
 {
     return base_reader_left(in) && base_get_bytes(in, &out->lo) && base_get_bytes(in, &out->hi);
 }
@@ -36,9 +37,9 @@ bool lsmi_range_set_contains(const struct lsmi_range_set *set, struct base_slice
 /* Replaces the ranges of `set` with those of `from`. */
 void lsmi_range_set_copy(struct lsmi_range_set *set, const struct lsmi_range_set *from);
 /* These two add and remove a range, which must not point into `set`. They overwrite `scratch`. */
-void lsmi_range_set_add(struct lsmi_range_set *set, struct base_range range,
+void lsmi_range_set_add(struct lsmi_range_set *set, struct model_range range,
                         struct lsmi_range_set *scratch);
-void lsmi_range_set_subtract(struct lsmi_range_set *set, struct base_range range,
+void lsmi_range_set_subtract(struct lsmi_range_set *set, struct model_range range,
                              struct lsmi_range_set *scratch);
 
 #endif

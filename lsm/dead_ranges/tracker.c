@@ -48,28 +48,28 @@ void lsmi_dead_tracker_end(struct lsmi_dead_tracker *t)
 }
 
 /* Returns the slice with infinite positions in place of its empty bounds. */
-static struct base_range fill_bounds(struct base_range slice)
+static struct model_range fill_bounds(struct model_range slice)
 {
-    return (struct base_range){slice.lo.len ? slice.lo : lsmi_position_first,
-                               slice.hi.len ? slice.hi : lsmi_position_last};
+    return (struct model_range){slice.lo.len ? slice.lo : lsmi_position_first,
+                                slice.hi.len ? slice.hi : lsmi_position_last};
 }
 
 /* Sets `out` to the position of the lower or upper bound of the read's only slice. */
 static bool get_slice_bound(const struct lsmi_dead_tracker *t, bool is_upper, struct base_buf *out)
 {
-    const struct base_range slice = fill_bounds(t->cmd->slices.ranges[0]);
-    return is_upper ? lsmi_position_set(out, slice.hi, BASE_KEY_AFTER)
-                    : lsmi_position_set(out, slice.lo, BASE_KEY_BEFORE);
+    const struct model_range slice = fill_bounds(t->cmd->slices.ranges[0]);
+    return is_upper ? lsmi_position_set(out, slice.hi, MODEL_KEY_AFTER)
+                    : lsmi_position_set(out, slice.lo, MODEL_KEY_BEFORE);
 }
 
 bool lsmi_dead_tracker_begin(struct lsmi_dead_tracker *t, struct lsmi_dead_cache *cache,
-                             const struct base_read *cmd)
+                             const struct model_read *cmd)
 {
-    const struct base_range *slice = cmd->slices.ranges;
+    const struct model_range *slice = cmd->slices.ranges;
     if (!cmd->pkey.len || cmd->slices.count != 1 ||
         (slice->lo.len && slice->hi.len && base_slice_compare(slice->lo, slice->hi) >= 0))
         return false;
-    t->dropped = (struct base_dropped){0};
+    t->dropped = (struct model_dropped){0};
     t->threshold = ADMIT_ROWS;
     t->cache = cache;
     t->cmd = cmd;
@@ -77,7 +77,7 @@ bool lsmi_dead_tracker_begin(struct lsmi_dead_tracker *t, struct lsmi_dead_cache
     return t->collects_keys || lsmi_dead_cache_may_have(cache, cmd->table_id, cmd->pkey);
 }
 
-bool lsmi_dead_tracker_watch(struct lsmi_dead_tracker *t, struct base_range uncommitted)
+bool lsmi_dead_tracker_watch(struct lsmi_dead_tracker *t, struct model_range uncommitted)
 {
     const struct lsmi_dead_query query = {.table_id = t->cmd->table_id,
                                           .pkey = t->cmd->pkey,
@@ -89,7 +89,7 @@ bool lsmi_dead_tracker_watch(struct lsmi_dead_tracker *t, struct base_range unco
         return false;
     t->threshold = 0;
     t->has_row = false;
-    t->ts_max = BASE_TS_NONE;
+    t->ts_max = MODEL_TS_NONE;
     base_buf_reset(&t->keys);
     return true;
 }
@@ -99,21 +99,21 @@ static void add_slice(struct lsmi_dead_tracker *t, struct base_slice lo, struct 
 {
     const struct base_slice unbounded = {0};
     if (base_slice_compare(lo, hi) <= 0 &&
-        (!base_slice_equal(lo, hi) || lo.data[lo.len - 1] == BASE_KEY_AT))
+        (!base_slice_equal(lo, hi) || lo.data[lo.len - 1] == MODEL_KEY_AT))
         t->slices[t->narrowed.slices.count++] =
-            (struct base_range){base_slice_equal(lo, lsmi_position_first) ? unbounded : lo,
-                                base_slice_equal(hi, lsmi_position_last) ? unbounded : hi};
+            (struct model_range){base_slice_equal(lo, lsmi_position_first) ? unbounded : lo,
+                                 base_slice_equal(hi, lsmi_position_last) ? unbounded : hi};
 }
 
-const struct base_read *lsmi_dead_tracker_narrow(struct lsmi_dead_tracker *t)
+const struct model_read *lsmi_dead_tracker_narrow(struct lsmi_dead_tracker *t)
 {
     if (t->known.count == 0 || base_array_reserve((void **)&t->slices, &t->slice_cap,
                                                   t->known.count + 1, sizeof *t->slices) != BASE_OK)
         return t->cmd;
-    struct base_range rest = fill_bounds(t->cmd->slices.ranges[0]), dead;
+    struct model_range rest = fill_bounds(t->cmd->slices.ranges[0]), dead;
     struct base_reader in = base_reader(base_buf_view(&t->known.bytes));
     t->narrowed = *t->cmd;
-    t->narrowed.slices = (struct base_slices){t->slices, 0};
+    t->narrowed.slices = (struct model_slices){t->slices, 0};
     while (lsmi_range_set_next(&in, &dead) && base_slice_compare(dead.lo, rest.hi) < 0) {
         if (base_slice_compare(dead.hi, rest.lo) <= 0)
             continue;
@@ -132,34 +132,34 @@ static int64_t get_dead_from_s(const struct lsmi_dead_tracker *t)
 
 /* Sets t->end to the position just before a live row in reading order, or just after a dead item,
  * where the next page begins. */
-static bool set_end(struct lsmi_dead_tracker *t, const struct base_item *item)
+static bool set_end(struct lsmi_dead_tracker *t, const struct model_item *item)
 {
     const bool reversed = t->cmd->reversed, is_dead = item->row.len == 0;
-    return item->kind == BASE_ITEM_END
+    return item->kind == MODEL_ITEM_END
                ? get_slice_bound(t, !reversed, &t->end)
                : lsmi_position_set(&t->end, item->ckey,
-                                   reversed != is_dead ? BASE_KEY_AFTER : BASE_KEY_BEFORE);
+                                   reversed != is_dead ? MODEL_KEY_AFTER : MODEL_KEY_BEFORE);
 }
 
 /* Reports the gap between the last live row and `item`. */
-static void report_gap(struct lsmi_dead_tracker *t, const struct base_item *item)
+static void report_gap(struct lsmi_dead_tracker *t, const struct model_item *item)
 {
     if (!set_end(t, item))
         return;
     const struct base_slice start = base_buf_view(&t->gap_start), end = base_buf_view(&t->end);
     lsmi_dead_watch_report_dead(&t->watch,
-                                t->cmd->reversed ? (struct base_range){end, start}
-                                                 : (struct base_range){start, end},
+                                t->cmd->reversed ? (struct model_range){end, start}
+                                                 : (struct model_range){start, end},
                                 get_dead_from_s(t));
 }
 
 /* Adds a row to the collected keys. Returns false if that is impossible. */
-static bool collect_key(struct lsmi_dead_tracker *t, const struct base_item *item)
+static bool collect_key(struct lsmi_dead_tracker *t, const struct model_item *item)
 {
-    struct base_row_stats stats = BASE_ROW_STATS_INIT;
-    if (item->row.data[0] == BASE_ROW_LIVENESS) /* all cells have the row's timestamp */
+    struct model_row_stats stats = MODEL_ROW_STATS_INIT;
+    if (item->row.data[0] == MODEL_ROW_LIVENESS) /* all cells have the row's timestamp */
         stats.ts_max = (int64_t)base_get_le64(item->row.data + 1);
-    else if (!base_row_stats(item->row, &stats))
+    else if (!model_row_stats(item->row, &stats))
         return false;
     t->ts_max = stats.ts_max > t->ts_max ? stats.ts_max : t->ts_max;
     return t->keys.len + item->ckey.len < lsmi_dead_watch_get_keys_max(&t->watch) &&
@@ -167,7 +167,7 @@ static bool collect_key(struct lsmi_dead_tracker *t, const struct base_item *ite
 }
 
 /* Reports the collected keys as the live rows from the start of the slice up to `item`. */
-static void report_keys(struct lsmi_dead_tracker *t, const struct base_item *item)
+static void report_keys(struct lsmi_dead_tracker *t, const struct model_item *item)
 {
     t->collects_keys = false;
     if (t->keys.len == 0 || !get_slice_bound(t, false, &t->start) || !set_end(t, item))
@@ -179,14 +179,14 @@ static void report_keys(struct lsmi_dead_tracker *t, const struct base_item *ite
     lsmi_dead_watch_report_live(&t->watch, &rows);
 }
 
-void lsmi_dead_tracker_observe(struct lsmi_dead_tracker *t, const struct base_item *item)
+void lsmi_dead_tracker_observe(struct lsmi_dead_tracker *t, const struct model_item *item)
 {
     if (!t->watch.shard) {
         lsmi_dead_cache_admit(t->cache, t->cmd->table_id, t->cmd->pkey);
         lsmi_dead_tracker_end(t);
         return;
     }
-    const bool is_end = item->kind == BASE_ITEM_END || item->row.len == 0;
+    const bool is_end = item->kind == MODEL_ITEM_END || item->row.len == 0;
     if (t->dropped.count >= (t->has_row ? OTHER_GAP_ROWS : FIRST_GAP_ROWS))
         report_gap(t, item);
     if (t->collects_keys && (is_end || !collect_key(t, item)))
@@ -194,22 +194,22 @@ void lsmi_dead_tracker_observe(struct lsmi_dead_tracker *t, const struct base_it
     t->dropped.count = 0;
     t->has_row = true;
     if (is_end || !lsmi_position_set(&t->gap_start, item->ckey,
-                                     t->cmd->reversed ? BASE_KEY_BEFORE : BASE_KEY_AFTER))
+                                     t->cmd->reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER))
         lsmi_dead_tracker_end(t);
 }
 
-void lsmi_dead_tracker_observe_batch(struct lsmi_dead_tracker *t, const struct base_batch *batch)
+void lsmi_dead_tracker_observe_batch(struct lsmi_dead_tracker *t, const struct model_batch *batch)
 {
     if (t->threshold > 0) /* the read is not watched */
         return;
     const bool reversed = t->cmd->reversed;
     t->has_row = true;
     base_buf_reset(&t->end);
-    if (base_buf_reserve(&t->end, base_columnar_get_ckey_capacity(batch->block)) != BASE_OK ||
+    if (base_buf_reserve(&t->end, model_columnar_get_ckey_capacity(batch->block)) != BASE_OK ||
         base_buf_put_slice(&t->end, batch->block->ckey_prefix) != BASE_OK ||
         !lsmi_position_set(&t->gap_start,
-                           base_columnar_get_ckey(
+                           model_columnar_get_ckey(
                                batch->block, reversed ? batch->begin : batch->end - 1, t->end.data),
-                           reversed ? BASE_KEY_BEFORE : BASE_KEY_AFTER))
+                           reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER))
         lsmi_dead_tracker_end(t);
 }

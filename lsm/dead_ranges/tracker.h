@@ -4,20 +4,20 @@
 #ifndef LSM_DEAD_RANGES_TRACKER_H
 #define LSM_DEAD_RANGES_TRACKER_H
 
-#include "model/row/read.h"
 #include "lsm/dead_ranges/cache.h"
+#include "model/row/read.h"
 
 struct lsmi_dead_tracker {
     /* The merge counts what it drops here. lsmi_dead_tracker_observe() has nothing to do while
      * dropped.count is less than `threshold`. */
-    struct base_dropped dropped;
+    struct model_dropped dropped;
     uint64_t threshold;
     struct lsmi_dead_cache *cache;
-    const struct base_read *cmd;
+    const struct model_read *cmd;
     struct lsmi_dead_watch watch;
     struct lsmi_range_set known; /* the dead ranges when the read began */
-    struct base_read narrowed;   /* `cmd` without those ranges */
-    struct base_range *slices;   /* storage for narrowed.slices */
+    struct model_read narrowed;  /* `cmd` without those ranges */
+    struct model_range *slices;  /* storage for narrowed.slices */
     size_t slice_cap;
     /* The position after the last live row in reading order, or the start of the slice. */
     struct base_buf gap_start;
@@ -34,22 +34,22 @@ void lsmi_dead_tracker_fini(struct lsmi_dead_tracker *t);
 /* Starts tracking a read of live rows, unless tracking cannot help it. `cmd` is borrowed until
  * lsmi_dead_tracker_end(). Returns whether the caller should call lsmi_dead_tracker_watch(). */
 bool lsmi_dead_tracker_begin(struct lsmi_dead_tracker *t, struct lsmi_dead_cache *cache,
-                             const struct base_read *cmd);
+                             const struct model_read *cmd);
 /* Opens the tracker's watch, under the rules of lsmi_dead_watch_open(). `uncommitted` is as in
  * struct lsmi_dead_query. Returns false if the cache does not have the partition. */
-bool lsmi_dead_tracker_watch(struct lsmi_dead_tracker *t, struct base_range uncommitted);
+bool lsmi_dead_tracker_watch(struct lsmi_dead_tracker *t, struct model_range uncommitted);
 /* Returns the command that the store's sources should execute for a watched read. It yields the
  * same live rows as the original one, and is valid until lsmi_dead_tracker_end(). */
-const struct base_read *lsmi_dead_tracker_narrow(struct lsmi_dead_tracker *t);
+const struct model_read *lsmi_dead_tracker_narrow(struct lsmi_dead_tracker *t);
 /* Processes a live row, the end of the partition, or the dead item that ends a `live_only` read. */
-void lsmi_dead_tracker_observe(struct lsmi_dead_tracker *t, const struct base_item *item);
+void lsmi_dead_tracker_observe(struct lsmi_dead_tracker *t, const struct model_item *item);
 /* Returns whether the read may continue with a batch, of which the tracker sees only the end. */
 static inline bool lsmi_dead_tracker_allows_batch(const struct lsmi_dead_tracker *t)
 {
     return t->threshold > 0 || (!t->collects_keys && t->dropped.count == 0);
 }
 /* Processes a batch of live rows that is not empty. */
-void lsmi_dead_tracker_observe_batch(struct lsmi_dead_tracker *t, const struct base_batch *batch);
+void lsmi_dead_tracker_observe_batch(struct lsmi_dead_tracker *t, const struct model_batch *batch);
 /* Stops tracking. It does not access the command, and may be called repeatedly. */
 void lsmi_dead_tracker_end(struct lsmi_dead_tracker *t);
 

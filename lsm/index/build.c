@@ -16,10 +16,10 @@
 #include <stdio.h>
 
 #include "base/fs.h"
-#include "model/row/index_terms.h"
 #include "lsm/compaction/compaction.h"
 #include "lsm/core/index_key.h"
 #include "lsm/sstable/sink.h"
+#include "model/row/index_terms.h"
 
 enum { PATH_MAX_ = 4096, RUNS_MAX = 4096 };
 
@@ -116,44 +116,44 @@ static int spill_runs(struct lsmi_index_build *b, struct base_err *err);
 /* Adds the index terms of the partition key's columns, if they have not been added yet. This is
  * deferred until the first row or static row, so that a partition that holds only tombstones is not
  * indexed. */
-static int add_key_terms(struct lsmi_index_build *b, const struct base_index_emit *emit)
+static int add_key_terms(struct lsmi_index_build *b, const struct model_index_emit *emit)
 {
     if (!b->needs_key_terms)
         return BASE_OK;
     b->needs_key_terms = false;
-    return base_indexer_emit_key_terms(b->config.indexer, base_buf_view(&b->pkey), emit);
+    return model_indexer_emit_key_terms(b->config.indexer, base_buf_view(&b->pkey), emit);
 }
 
-int lsmi_index_build_partition(struct lsmi_index_build *b, const struct base_partition *p,
+int lsmi_index_build_partition(struct lsmi_index_build *b, const struct model_partition *p,
                                struct base_err *err)
 {
     struct row_context row_context = {.build = b};
-    struct base_index_emit emit = {add_key, &row_context, &b->scratch};
+    struct model_index_emit emit = {add_key, &row_context, &b->scratch};
     BASE_ASSERT(!b->finishing);
     base_buf_reset(&b->pkey);
-    b->needs_key_terms = base_indexer_has_key_terms(b->config.indexer);
+    b->needs_key_terms = model_indexer_has_key_terms(b->config.indexer);
     int rc = base_buf_put_slice(&b->pkey, p->pkey);
     if (rc == BASE_OK && p->static_row.len) {
         rc = add_key_terms(b, &emit);
         if (rc == BASE_OK)
-            rc = base_indexer_emit_static_terms(b->config.indexer, p->static_row, &emit);
+            rc = model_indexer_emit_static_terms(b->config.indexer, p->static_row, &emit);
     }
     if (rc == BASE_OK && memory_used(b) > b->config.memory_max)
         return spill_runs(b, err);
     return wrap_error(rc, err);
 }
 
-int lsmi_index_build_item(struct lsmi_index_build *b, const struct base_item *item,
+int lsmi_index_build_item(struct lsmi_index_build *b, const struct model_item *item,
                           struct base_err *err)
 {
     struct row_context row_context = {.build = b};
-    struct base_index_emit emit = {add_key, &row_context, &b->scratch};
-    if (item->kind != BASE_ITEM_ROW)
+    struct model_index_emit emit = {add_key, &row_context, &b->scratch};
+    if (item->kind != MODEL_ITEM_ROW)
         return BASE_OK;
     int rc = add_key_terms(b, &emit);
     row_context.ckey = item->ckey;
     if (rc == BASE_OK)
-        rc = base_indexer_emit_row_terms(b->config.indexer, item->ckey, item->row, &emit);
+        rc = model_indexer_emit_row_terms(b->config.indexer, item->ckey, item->row, &emit);
     if (rc == BASE_OK && memory_used(b) > b->config.memory_max)
         return spill_runs(b, err);
     return wrap_error(rc, err);
@@ -199,7 +199,7 @@ static struct lsmi_sst_params make_sstable_params(const struct lsmi_index_build 
     params.partition_count_hint = terms;
     params.commitlog_from = params.commitlog_upto = 0;
     params.direct = false;
-    params.columnar = BASE_COLUMNAR_NEVER; /* postings have keys but no columns */
+    params.columnar = MODEL_COLUMNAR_NEVER; /* postings have keys but no columns */
     return params;
 }
 
@@ -215,8 +215,8 @@ static int compare_records(const void *a, const void *b)
 /* Writes a row key as a component row, which has liveness information and no cells. */
 static int write_row_key(struct lsmi_sst_writer *w, struct base_slice row_key, struct base_err *err)
 {
-    static const uint8_t row[BASE_ROW_HEAD_LEN] = {BASE_ROW_LIVENESS};
-    struct base_item item = {.kind = BASE_ITEM_ROW, .ckey = row_key, .row = {row, sizeof row}};
+    static const uint8_t row[MODEL_ROW_HEAD_LEN] = {MODEL_ROW_LIVENESS};
+    struct model_item item = {.kind = MODEL_ITEM_ROW, .ckey = row_key, .row = {row, sizeof row}};
     return lsmi_sst_writer_item(w, &item, err);
 }
 
@@ -231,8 +231,8 @@ static int write_sorted(struct lsmi_sst_writer *w, const struct sort_entry *item
         if (last && compare_records(&items[i - 1], &items[i]) == 0)
             continue;
         if (!last || last->term_len != r->term_len || memcmp(last->key, r->key, r->term_len) != 0) {
-            struct base_partition p = {.pkey = {r->key, r->term_len},
-                                       .deletion = BASE_DELETION_NONE};
+            struct model_partition p = {.pkey = {r->key, r->term_len},
+                                        .deletion = MODEL_DELETION_NONE};
             rc = lsmi_sst_writer_partition(w, &p, err);
         }
         if (rc == BASE_OK)
@@ -401,14 +401,14 @@ int lsmi_index_build_finish(struct lsmi_index_build *b, size_t step_bytes, bool 
 
 /* Opening and closing. */
 
-static int sink_partition(struct lsmi_sink *sink, const struct base_partition *partition,
+static int sink_partition(struct lsmi_sink *sink, const struct model_partition *partition,
                           struct base_err *err)
 {
     return lsmi_index_build_partition(BASE_CONTAINER(sink, struct lsmi_index_build, sink),
                                       partition, err);
 }
 
-static int sink_item(struct lsmi_sink *sink, const struct base_item *item, struct base_err *err)
+static int sink_item(struct lsmi_sink *sink, const struct model_item *item, struct base_err *err)
 {
     return lsmi_index_build_item(BASE_CONTAINER(sink, struct lsmi_index_build, sink), item, err);
 }
@@ -433,21 +433,21 @@ int lsmi_index_build_open(const struct lsmi_index_config *config, struct lsmi_in
         return base_err_no_memory(err, "index build");
     b->sink = (struct lsmi_sink){sink_partition, sink_item, sink_finish};
     b->config = *config;
-    base_indexer_acquire(config->indexer);
+    model_indexer_acquire(config->indexer);
     base_arena_init(&b->arena);
     base_buf_init(&b->scratch, (size_t)1 << 30);
     base_buf_init(&b->key, (size_t)1 << 20);
     base_buf_init(&b->pkey, (size_t)1 << 20);
     b->dir = strdup(config->dir);
     b->name = strdup(config->sst.table_name ? config->sst.table_name : "");
-    b->indexes = calloc(base_indexer_count(config->indexer), sizeof *b->indexes);
+    b->indexes = calloc(model_indexer_count(config->indexer), sizeof *b->indexes);
     if (!b->dir || !b->name || !b->indexes) {
         lsmi_index_build_close(b);
         return base_err_no_memory(err, "index build");
     }
-    b->index_count = base_indexer_count(config->indexer);
+    b->index_count = model_indexer_count(config->indexer);
     for (size_t i = 0; i < b->index_count; i++) {
-        uint32_t id = base_indexer_id(config->indexer, i);
+        uint32_t id = model_indexer_id(config->indexer, i);
         b->indexes[i] = (struct index_state){
             .id = id, .wanted = !config->wanted || config->wanted(config->ctx, id)};
     }
@@ -504,7 +504,7 @@ void lsmi_index_build_close(struct lsmi_index_build *b)
         remove_files(b, &b->indexes[i]);
         free(b->indexes[i].records);
     }
-    base_indexer_release(b->config.indexer);
+    model_indexer_release(b->config.indexer);
     base_arena_fini(&b->arena);
     base_buf_fini(&b->scratch);
     base_buf_fini(&b->key);

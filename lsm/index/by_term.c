@@ -13,9 +13,9 @@
  * sorts them for each input. */
 #include "lsm/index/index.h"
 
+#include "lsm/core/index_key.h"
 #include "model/row/index_terms.h"
 #include "model/type/key.h"
-#include "lsm/core/index_key.h"
 
 enum { PAGE_KEYS = 64, EXACT_COUNT_MAX = 256, INPUT_MEMORY_MIN = 1024 };
 
@@ -39,17 +39,17 @@ struct input {
 struct term_lookup {
     struct lsmi_row_keys row_keys;
     struct lsmi_lookup_config config;
-    struct base_index_lookup lookup;
+    struct model_index_lookup lookup;
     bool is_estimate; /* skip memtables and SSTables that lack the index */
     double estimate;  /* of a lookup that is not for a single term */
     struct base_arena arena;
-    struct base_slices terms; /* the lookup as ranges of term keys, in the arena */
-    struct base_slice term;   /* the key of its only term, or empty */
-    struct base_buf lo;       /* inclusive lower bound of the row keys */
-    uint8_t hi[8];            /* greatest token, inclusive */
-    struct base_read cmd;     /* command for reading the components */
-    struct base_range range;  /* the only slice of `cmd`: the row keys from `lo` on */
-    struct base_buf last;     /* the last row key returned */
+    struct model_slices terms; /* the lookup as ranges of term keys, in the arena */
+    struct base_slice term;    /* the key of its only term, or empty */
+    struct base_buf lo;        /* inclusive lower bound of the row keys */
+    uint8_t hi[8];             /* greatest token, inclusive */
+    struct model_read cmd;     /* command for reading the components */
+    struct model_range range;  /* the only slice of `cmd`: the row keys from `lo` on */
+    struct base_buf last;      /* the last row key returned */
     struct input *inputs;
     size_t count;
 };
@@ -174,19 +174,19 @@ static int handle_component_error(struct term_lookup *c, struct input *in, int r
 
 static int component_next(struct term_lookup *c, struct input *in, struct base_err *err)
 {
-    struct base_item item;
+    struct model_item item;
     in->row_key = (struct base_slice){0};
     int rc = in->source.source.ops->next(&in->source.source, &item, err);
     if (rc != BASE_OK)
         return handle_component_error(c, in, rc, err);
-    if (item.kind == BASE_ITEM_ROW && !is_past_range(c, item.ckey))
+    if (item.kind == MODEL_ITEM_ROW && !is_past_range(c, item.ckey))
         in->row_key = item.ckey;
     return BASE_OK;
 }
 
 static int component_open(struct term_lookup *c, struct input *in, struct base_err *err)
 {
-    struct base_partition partition;
+    struct model_partition partition;
     if (!lsmi_sst_may_contain(in->component, c->cmd.pkey))
         return BASE_OK;
     int rc = lsmi_sst_source_init(&in->source, in->component, &c->cmd, err);
@@ -256,16 +256,16 @@ static int make_term_bound(struct base_arena *arena, struct base_slice term, boo
 static int set_terms(struct term_lookup *c)
 {
     const size_t count = c->lookup.range_count;
-    struct base_range *keys = base_arena_alloc(&c->arena, (count + 1) * sizeof *keys);
+    struct model_range *keys = base_arena_alloc(&c->arena, (count + 1) * sizeof *keys);
     int rc = keys ? BASE_OK : BASE_E_NOMEM;
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
-        const struct base_term_range *range = &c->lookup.ranges[i];
+        const struct model_term_range *range = &c->lookup.ranges[i];
         rc = make_term_bound(&c->arena, range->lo, range->excludes_lo, &keys[i].lo);
         if (rc == BASE_OK)
             rc = make_term_bound(&c->arena, range->hi, !range->excludes_hi, &keys[i].hi);
     }
-    c->terms = (struct base_slices){keys, count};
-    if (rc == BASE_OK && base_index_lookup_is_single(&c->lookup))
+    c->terms = (struct model_slices){keys, count};
+    if (rc == BASE_OK && model_index_lookup_is_single(&c->lookup))
         c->term = keys[0].lo;
     return rc;
 }
@@ -273,7 +273,7 @@ static int set_terms(struct term_lookup *c)
 /* Computes the lower bound of the command's row keys and the greatest token. */
 static int set_bounds(struct term_lookup *c)
 {
-    const struct base_read *cmd = c->config.cmd;
+    const struct model_read *cmd = c->config.cmd;
     uint8_t token[8];
     /* Start at the partition's token, not at its full key. If a partition key is too long for an
      * index file, the index stores only its token, which stands for all partitions with that token.
@@ -283,9 +283,9 @@ static int set_bounds(struct term_lookup *c)
         memcpy(c->hi, cmd->pkey.data, 8);
         return base_buf_put(&c->lo, cmd->pkey.data, 8);
     }
-    base_token_put(c->hi, cmd->token_upto);
+    model_token_put(c->hi, cmd->token_upto);
     /* The caller guarantees that `token_after` is not the greatest token. */
-    base_token_put(token, cmd->token_after + 1);
+    model_token_put(token, cmd->token_after + 1);
     struct base_slice lo = base_slice(token, 8);
     if (cmd->start_pkey.len >= 8 && memcmp(cmd->start_pkey.data, token, 8) > 0)
         lo = base_slice(cmd->start_pkey.data, 8);
@@ -296,9 +296,9 @@ static int set_bounds(struct term_lookup *c)
 static int add_memtable(struct term_lookup *c, struct lsmi_memtable *mt, const uint64_t *seq,
                         struct base_err *err)
 {
-    uint32_t id = base_indexer_id(c->config.indexer, c->lookup.index);
-    for (size_t k = 0; mt->indexer && k < base_indexer_count(mt->indexer); k++) {
-        if (base_indexer_id(mt->indexer, k) != id)
+    uint32_t id = model_indexer_id(c->config.indexer, c->lookup.index);
+    for (size_t k = 0; mt->indexer && k < model_indexer_count(mt->indexer); k++) {
+        if (model_indexer_id(mt->indexer, k) != id)
             continue;
         struct input *in = &c->inputs[c->count++];
         in->mt = mt;
@@ -313,7 +313,7 @@ static int add_memtable(struct term_lookup *c, struct lsmi_memtable *mt, const u
 /* Adds an SSTable as an input: its component if it has one, and otherwise a scan. */
 static int add_sstable(struct term_lookup *c, struct lsm_sstable *sst, struct base_err *err)
 {
-    uint32_t id = base_indexer_id(c->config.indexer, c->lookup.index);
+    uint32_t id = model_indexer_id(c->config.indexer, c->lookup.index);
     struct lsm_sstable *component = lsmi_component_find(sst, id);
     if (!component)
         return c->is_estimate ? BASE_OK
@@ -390,7 +390,7 @@ static void close_row_keys(struct lsmi_row_keys *row_keys)
 }
 
 static int open_lookup(const struct lsmi_lookup_config *config,
-                       const struct base_index_lookup *lookup, bool is_estimate,
+                       const struct model_index_lookup *lookup, bool is_estimate,
                        struct lsmi_row_keys **out, struct base_err *err)
 {
     *out = NULL;
@@ -413,9 +413,9 @@ static int open_lookup(const struct lsmi_lookup_config *config,
         return base_err_no_memory(err, "read by index");
     }
     c->range.lo = base_buf_view(&c->lo);
-    c->cmd = BASE_READ_INIT;
+    c->cmd = MODEL_READ_INIT;
     c->cmd.pkey = c->term;
-    c->cmd.slices = (struct base_slices){&c->range, 1};
+    c->cmd.slices = (struct model_slices){&c->range, 1};
     rc = add_inputs(c, err);
     if (rc != BASE_OK) {
         close_row_keys(&c->row_keys);
@@ -426,14 +426,14 @@ static int open_lookup(const struct lsmi_lookup_config *config,
 }
 
 int lsmi_row_keys_by_term(const struct lsmi_lookup_config *config,
-                          const struct base_index_lookup *lookup, struct lsmi_row_keys **out,
+                          const struct model_index_lookup *lookup, struct lsmi_row_keys **out,
                           struct base_err *err)
 {
     return open_lookup(config, lookup, false, out, err);
 }
 
 /* Extrapolates to the command's whole token range from `count` row keys found up to `token`. */
-static double extrapolate(const struct base_read *cmd, double count, int64_t token)
+static double extrapolate(const struct model_read *cmd, double count, int64_t token)
 {
     double seen = (double)((uint64_t)token - (uint64_t)cmd->token_after),
            all = (double)((uint64_t)cmd->token_upto - (uint64_t)cmd->token_after);
@@ -441,7 +441,7 @@ static double extrapolate(const struct base_read *cmd, double count, int64_t tok
 }
 
 int lsmi_lookup_estimate(const struct lsmi_lookup_config *config,
-                         const struct base_index_lookup *lookup, double *count,
+                         const struct model_index_lookup *lookup, double *count,
                          struct base_err *err)
 {
     struct lsmi_row_keys *row_keys;

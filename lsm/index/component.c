@@ -15,8 +15,8 @@
 
 #include "base/fs.h"
 #include "base/log.h"
-#include "model/row/index_terms.h"
 #include "lsm/sstable/format.h"
+#include "model/row/index_terms.h"
 
 /* Files. */
 
@@ -38,10 +38,10 @@ bool lsmi_index_name_parse(const char *name, uint64_t *sstable_id, uint32_t *ind
     return index > 0 && index <= UINT32_MAX && strcmp(canonical, name) == 0;
 }
 
-bool lsmi_indexer_has_index(const struct base_indexer *indexer, uint32_t index_id)
+bool lsmi_indexer_has_index(const struct model_indexer *indexer, uint32_t index_id)
 {
-    for (size_t i = 0; indexer && i < base_indexer_count(indexer); i++)
-        if (base_indexer_id(indexer, i) == index_id)
+    for (size_t i = 0; indexer && i < model_indexer_count(indexer); i++)
+        if (model_indexer_id(indexer, i) == index_id)
             return true;
     return false;
 }
@@ -85,14 +85,14 @@ static int open_component(struct base_fs *fs, const char *path, struct base_log 
 
 int lsmi_components_open(struct base_fs *fs, const char *dir, struct base_log *log,
                          struct lsmi_cache *cache, struct lsm_sstable *sst,
-                         const struct base_indexer *indexer, struct base_err *err)
+                         const struct model_indexer *indexer, struct base_err *err)
 {
     int rc = BASE_OK;
     struct base_err own = {0};
     err = err ? err : &own;
-    for (size_t i = 0; indexer && i < base_indexer_count(indexer) && rc == BASE_OK; i++) {
+    for (size_t i = 0; indexer && i < model_indexer_count(indexer) && rc == BASE_OK; i++) {
         char path[4096];
-        uint32_t id = base_indexer_id(indexer, i);
+        uint32_t id = model_indexer_id(indexer, i);
         lsmi_index_path(dir, lsmi_sst_info(sst)->id, id, path, sizeof path);
         rc = open_component(fs, path, log, cache, sst, id, err);
     }
@@ -170,7 +170,7 @@ int lsmi_component_attach(struct lsm_sstable *sst, uint32_t index_id, struct lsm
     return is_attached ? BASE_OK : base_err_no_memory(err, "attach an index file");
 }
 
-void lsmi_components_prune(struct lsm_sstable *sst, const struct base_indexer *indexer)
+void lsmi_components_prune(struct lsm_sstable *sst, const struct model_indexer *indexer)
 {
     for (;;) {
         struct lsm_sstable *file = NULL;

@@ -29,10 +29,10 @@
 
 struct base_arena;
 struct base_fs;
-struct base_index_lookup;
-struct base_indexer;
+struct model_index_lookup;
+struct model_indexer;
 struct base_log;
-struct base_read;
+struct model_read;
 struct lsm_sstable;
 struct lsmi_cache;
 struct lsm_row_key;
@@ -54,7 +54,7 @@ bool lsmi_component_belongs_to(const struct lsm_sstable *component, const struct
  * SSTable is logged and removed, to be rebuilt later. Returns NOMEM or IO on failure. */
 BASE_MUST int lsmi_components_open(struct base_fs *fs, const char *dir, struct base_log *log,
                                    struct lsmi_cache *cache, struct lsm_sstable *sst,
-                                   const struct base_indexer *indexer, struct base_err *err);
+                                   const struct model_indexer *indexer, struct base_err *err);
 /* Returns a new reference to the SSTable's component for an index, or NULL if it is not built. */
 struct lsm_sstable *lsmi_component_find(struct lsm_sstable *sst, uint32_t index_id);
 bool lsmi_component_exists(struct lsm_sstable *sst, uint32_t index_id);
@@ -64,11 +64,11 @@ BASE_MUST int lsmi_component_attach(struct lsm_sstable *sst, uint32_t index_id,
                                     struct lsm_sstable *component, struct base_err *err);
 /* Detaches the components of indexes that are not in `indexer`, or all components if it is NULL.
  * Each file is deleted when its last reader finishes. */
-void lsmi_components_prune(struct lsm_sstable *sst, const struct base_indexer *indexer);
+void lsmi_components_prune(struct lsm_sstable *sst, const struct model_indexer *indexer);
 /* Detaches a corrupt component. Its file remains until a rebuilt component replaces it. */
 void lsmi_component_drop(struct lsm_sstable *sst, const struct lsm_sstable *component);
 /* Returns true if `indexer`, which may be NULL, has an index with this id. */
-bool lsmi_indexer_has_index(const struct base_indexer *indexer, uint32_t index_id);
+bool lsmi_indexer_has_index(const struct model_indexer *indexer, uint32_t index_id);
 
 /* Building (build.c). */
 
@@ -76,8 +76,8 @@ struct lsmi_index_config {
     /* Parameters of the indexed SSTable (file system, id, table, compressor and so on). The path is
      * ignored. */
     struct lsmi_sst_params sst;
-    const char *dir;              /* copied */
-    struct base_indexer *indexer; /* defines the table's indexes and computes the terms of a row */
+    const char *dir;               /* copied */
+    struct model_indexer *indexer; /* defines the table's indexes and computes the terms of a row */
     bool (*wanted)(void *ctx, uint32_t index_id); /* selects the indexes to build; NULL for all */
     void *ctx;
     /* The indexed SSTable if it is already open, or NULL. A finished file is never deleted while
@@ -95,9 +95,9 @@ BASE_MUST int lsmi_index_build_open(const struct lsmi_index_config *config,
 struct lsmi_sink *lsmi_index_build_sink(struct lsmi_index_build *b);
 /* These add a partition or an item directly, as the sink's operations do. */
 BASE_MUST int lsmi_index_build_partition(struct lsmi_index_build *b,
-                                         const struct base_partition *partition,
+                                         const struct model_partition *partition,
                                          struct base_err *err);
-BASE_MUST int lsmi_index_build_item(struct lsmi_index_build *b, const struct base_item *item,
+BASE_MUST int lsmi_index_build_item(struct lsmi_index_build *b, const struct model_item *item,
                                     struct base_err *err);
 /* Performs about `step_bytes` of the work that remains after the last item. Call it until it sets
  * *done, which means that the component files and their directory entries are durable. */
@@ -135,10 +135,10 @@ struct lsmi_lookup_config {
     size_t memtable_count;
     struct lsm_sstable *const *sstables;
     size_t sstable_count;
-    struct base_indexer *indexer;
+    struct model_indexer *indexer;
     /* Restricts the row keys to the command's partition, or to its token range, which must not be
      * empty, and `start_pkey`. */
-    const struct base_read *cmd;
+    const struct model_read *cmd;
     size_t memory_max; /* bytes in which one lookup sorts row keys */
     /* Called when a component turns out to be corrupt. */
     void (*on_corrupt)(void *ctx, struct lsm_sstable *sst, const struct lsm_sstable *component);
@@ -157,13 +157,13 @@ BASE_MUST int lsmi_index_estimate_filters(const struct lsmi_lookup_config *confi
 /* Opens an iterator over the row keys of a lookup (by_term.c). The lookup's ranges must outlive it,
  * and the caller must close *out. */
 BASE_MUST int lsmi_row_keys_by_term(const struct lsmi_lookup_config *config,
-                                    const struct base_index_lookup *lookup,
+                                    const struct model_index_lookup *lookup,
                                     struct lsmi_row_keys **out, struct base_err *err);
 /* Estimates the number of row keys of a lookup, counting only memtables and SSTables that have the
  * index. For a single term, it counts within the command's token range: a small count is exact, and
  * a larger one is extrapolated from the first keys. For other lookups, it covers all tokens. */
 BASE_MUST int lsmi_lookup_estimate(const struct lsmi_lookup_config *config,
-                                   const struct base_index_lookup *lookup, double *count,
+                                   const struct model_index_lookup *lookup, double *count,
                                    struct base_err *err);
 /* Replaces *row_keys by its intersection with `other` (intersect.c). Takes ownership of `other`
  * even on failure, which is NOMEM and leaves *row_keys unchanged. */
@@ -171,7 +171,7 @@ BASE_MUST int lsmi_row_keys_intersect(struct lsmi_row_keys **row_keys, struct ls
                                       struct base_err *err);
 /* Opens an iterator over the row keys listed in `cmd->row_keys` (model/row/read.h, key_list.c).
  * `cmd` must outlive it. */
-BASE_MUST int lsmi_row_keys_from_list(const struct base_read *cmd, struct lsmi_row_keys **out,
+BASE_MUST int lsmi_row_keys_from_list(const struct model_read *cmd, struct lsmi_row_keys **out,
                                       struct base_err *err);
 
 /* Reading many terms from one memtable or component (range.c). */
@@ -181,7 +181,7 @@ struct lsmi_range_config {
     struct lsmi_memtable *memtable; /* exactly one of `memtable` and `component` is set */
     size_t index;                   /* position of the index in the memtable's own indexer */
     struct lsm_sstable *component;
-    struct base_slices terms;  /* ranges [lo, hi) of term keys; an empty bound is none */
+    struct model_slices terms; /* ranges [lo, hi) of term keys; an empty bound is none */
     struct base_slice from;    /* inclusive lower bound of the row keys; at least a token */
     const uint8_t *last_token; /* their greatest token, encoded in 8 bytes */
     size_t memory_max;         /* bytes for a batch of keys; a batch always holds at least one */
@@ -209,10 +209,10 @@ struct lsmi_index_scan_config {
     struct lsmi_memtable *memtable; /* exactly one of `memtable` and `sst` is set */
     struct lsm_sstable *sst;
     const uint64_t *seq; /* the memtable's snapshot, LSMI_SHARDS_MAX entries */
-    struct base_indexer *indexer;
-    const struct base_index_lookup *lookup;
+    struct model_indexer *indexer;
+    const struct model_index_lookup *lookup;
     /* supplies the partition (or token range and `start_pkey`) and the slices */
-    const struct base_read *cmd;
+    const struct model_read *cmd;
 };
 /* Opens a scan. Everything that `config` points to must outlive it. Sets *out to NULL if the
  * memtable or SSTable has no data for the command. */

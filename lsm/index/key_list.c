@@ -1,13 +1,13 @@
 /* Iterator over the row keys that a read command lists explicitly (lsm/index/index.h). The list
  * comes from another node, so it is untrusted. It is decoded and validated on demand. */
-#include "model/row/read.h"
-#include "model/type/key.h"
 #include "lsm/core/index_key.h"
 #include "lsm/index/index.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 
 struct key_list {
     struct lsmi_row_keys row_keys;
-    const struct base_read *cmd;
+    const struct model_read *cmd;
     struct base_reader list;
 };
 
@@ -15,7 +15,7 @@ static int next(struct lsmi_row_keys *row_keys, struct lsm_row_key *out, bool *e
                 struct base_err *err)
 {
     struct key_list *n = BASE_CONTAINER(row_keys, struct key_list, row_keys);
-    const struct base_read *cmd = n->cmd;
+    const struct model_read *cmd = n->cmd;
     *end = false;
     while (base_reader_left(&n->list)) {
         if (!base_get_bytes(&n->list, &out->pkey) || !base_get_bytes(&n->list, &out->ckey) ||
@@ -23,7 +23,7 @@ static int next(struct lsmi_row_keys *row_keys, struct lsm_row_key *out, bool *e
             return base_err_set(err, BASE_E_CORRUPT,
                                 "read by row keys: malformed key list (%zu bytes)",
                                 cmd->row_keys.len);
-        out->token = base_token_get(out->pkey.data);
+        out->token = model_token_get(out->pkey.data);
         if (cmd->pkey.len || (out->token > cmd->token_after && out->token <= cmd->token_upto))
             return BASE_OK;
     }
@@ -37,7 +37,7 @@ static void close_row_keys(struct lsmi_row_keys *row_keys)
     free(BASE_CONTAINER(row_keys, struct key_list, row_keys));
 }
 
-int lsmi_row_keys_from_list(const struct base_read *cmd, struct lsmi_row_keys **out,
+int lsmi_row_keys_from_list(const struct model_read *cmd, struct lsmi_row_keys **out,
                             struct base_err *err)
 {
     struct key_list *n = malloc(sizeof *n);

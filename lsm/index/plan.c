@@ -24,7 +24,7 @@ enum {
 };
 
 struct candidate {
-    struct base_index_lookup lookup;
+    struct model_index_lookup lookup;
     double matches;        /* in the command's token range */
     double selectivity;    /* from 0 to 1 */
     double unindexed_rows; /* in the whole table; they have to be scanned */
@@ -46,7 +46,7 @@ struct coverage {
 
 static struct coverage measure_coverage(const struct lsmi_lookup_config *config, size_t index)
 {
-    const uint32_t id = base_indexer_id(config->indexer, index);
+    const uint32_t id = model_indexer_id(config->indexer, index);
     struct coverage coverage = {0};
     for (size_t i = 0; i < config->memtable_count; i++) {
         struct lsmi_memtable *mt = config->memtables[i];
@@ -71,7 +71,7 @@ static struct coverage measure_coverage(const struct lsmi_lookup_config *config,
 static void measure_table(struct planner *p)
 {
     const struct lsmi_lookup_config *config = p->config;
-    const struct base_read *cmd = config->cmd;
+    const struct model_read *cmd = config->cmd;
     p->rows = p->partitions = 1;
     for (size_t i = 0; i < config->memtable_count; i++) {
         uint64_t partitions, rows;
@@ -95,7 +95,7 @@ static int find_candidate(const struct lsmi_lookup_config *config, size_t at,
                           struct base_err *err)
 {
     *c = (struct candidate){0};
-    if (base_indexer_find_lookup(config->indexer, config->cmd, at, arena, &c->lookup) != BASE_OK)
+    if (model_indexer_find_lookup(config->indexer, config->cmd, at, arena, &c->lookup) != BASE_OK)
         return base_err_no_memory(err, "read by index");
     if (!c->lookup.ranges)
         return BASE_OK;
@@ -110,22 +110,22 @@ static int estimate_matches(const struct planner *p, struct candidate *c,
                             const struct coverage *coverage, struct base_err *err)
 {
     const int rc = lsmi_lookup_estimate(p->config, &c->lookup, &c->matches, err);
-    if (!base_index_lookup_is_single(&c->lookup))
+    if (!model_index_lookup_is_single(&c->lookup))
         c->matches *= p->token_share;
     if (coverage->missing_bytes) /* assume the same density in unindexed data */
         c->matches *= 1 + (double)coverage->missing_bytes / (double)coverage->bytes;
     const bool finds_partitions =
-        base_indexer_is_partition_level(p->config->indexer, c->lookup.index);
+        model_indexer_is_partition_level(p->config->indexer, c->lookup.index);
     c->selectivity =
         fmin(1, c->matches / (p->token_share * (finds_partitions ? p->partitions : p->rows)));
     return rc;
 }
 
 /* Returns whether filter number `at` has the same lookup as an earlier one. */
-static bool repeats_lookup(const struct base_read *cmd, size_t at)
+static bool repeats_lookup(const struct model_read *cmd, size_t at)
 {
     for (size_t i = 0; i < at; i++)
-        if (base_index_bounds_same_column(&cmd->filters[i], &cmd->filters[at]))
+        if (model_index_bounds_same_column(&cmd->filters[i], &cmd->filters[at]))
             return true;
     return false;
 }
@@ -143,7 +143,7 @@ static void add_candidate(struct planner *p, const struct candidate *c)
 
 static int collect_candidates(struct planner *p, struct base_arena *arena, struct base_err *err)
 {
-    const struct base_read *cmd = p->config->cmd;
+    const struct model_read *cmd = p->config->cmd;
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < cmd->filter_count && p->count < CANDIDATES_MAX; i++) {
         struct candidate c;
@@ -154,7 +154,7 @@ static int collect_candidates(struct planner *p, struct base_arena *arena, struc
         if (rc != BASE_OK || !c.lookup.ranges)
             continue;
         /* A single term is always looked up, so on its own it needs no estimate. */
-        if (cmd->filter_count > 1 || !base_index_lookup_is_single(&c.lookup))
+        if (cmd->filter_count > 1 || !model_index_lookup_is_single(&c.lookup))
             rc = estimate_matches(p, &c, &coverage, err);
         add_candidate(p, &c);
     }
@@ -167,7 +167,7 @@ static double estimate_lookup_cost(const struct planner *p, const struct candida
 {
     const double consumed = c->matches * p->limit_share,
                  unindexed = c->unindexed_rows * p->token_share * p->limit_share * SCAN_COST;
-    if (base_index_lookup_is_single(&c->lookup))
+    if (model_index_lookup_is_single(&c->lookup))
         return unindexed + consumed * KEY_COST;
     const double passes = 1 + consumed * BATCH_BYTES_PER_KEY / (double)p->config->memory_max;
     return unindexed + passes * c->matches / p->token_share * KEY_COST;
@@ -187,7 +187,7 @@ static size_t choose_candidates(struct planner *p)
     for (size_t i = 0; i < p->count && chosen < INTERSECTED_MAX; i++) {
         const struct candidate c = p->candidates[i];
         const double cost = estimate_lookup_cost(p, &c);
-        const bool is_safe_start = chosen == 0 && (base_index_lookup_is_single(&c.lookup) ||
+        const bool is_safe_start = chosen == 0 && (model_index_lookup_is_single(&c.lookup) ||
                                                    c.matches / p->token_share <= SMALL_LOOKUP_KEYS);
         if (!is_safe_start &&
             cost >= (chosen ? fetched * (1 - c.selectivity) * FETCH_COST : scanned * SCAN_COST))

@@ -104,12 +104,12 @@ static int add_key(struct lsmi_range_reader *r, struct base_slice row_key, struc
     return rc == BASE_OK ? rc : base_err_no_memory(err, "read by index");
 }
 
-static bool is_past_terms(struct base_range terms, struct base_slice key)
+static bool is_past_terms(struct model_range terms, struct base_slice key)
 {
     return terms.hi.len && base_slice_compare(key, terms.hi) >= 0;
 }
 
-static int collect_from_shard(struct lsmi_range_reader *r, unsigned shard, struct base_range terms,
+static int collect_from_shard(struct lsmi_range_reader *r, unsigned shard, struct model_range terms,
                               struct base_err *err)
 {
     struct base_slice page[PAGE_KEYS], position = terms.lo;
@@ -119,7 +119,7 @@ static int collect_from_shard(struct lsmi_range_reader *r, unsigned shard, struc
         for (size_t i = 0; i < count; i++) {
             if (is_past_terms(terms, page[i]))
                 return BASE_OK;
-            const size_t term_len = base_pkey_len(page[i]);
+            const size_t term_len = model_pkey_len(page[i]);
             const struct base_slice row_key = {page[i].data + term_len, page[i].len - term_len};
             if (is_past_batch(r, row_key) ||
                 base_slice_compare(row_key, base_buf_view(&r->from)) < 0)
@@ -147,24 +147,24 @@ static int collect_from_memtable(struct lsmi_range_reader *r, struct base_err *e
 }
 
 /* In a component, each term is a partition whose rows are the row keys. */
-static int collect_from_component(struct lsmi_range_reader *r, struct base_range terms,
+static int collect_from_component(struct lsmi_range_reader *r, struct model_range terms,
                                   struct base_err *err)
 {
-    const struct base_range row_keys = {.lo = base_buf_view(&r->from)};
-    struct base_source *source = &r->source.source;
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_partition term;
-    struct base_item item;
+    const struct model_range row_keys = {.lo = base_buf_view(&r->from)};
+    struct model_source *source = &r->source.source;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_partition term;
+    struct model_item item;
     cmd.start_pkey = terms.lo;
-    cmd.token_upto = terms.hi.len ? base_token_get(terms.hi.data) : INT64_MAX;
-    cmd.slices = (struct base_slices){&row_keys, 1};
+    cmd.token_upto = terms.hi.len ? model_token_get(terms.hi.data) : INT64_MAX;
+    cmd.slices = (struct model_slices){&row_keys, 1};
     int rc = lsmi_sst_source_init(&r->source, r->config.component, &cmd, err);
     if (rc != BASE_OK)
         return rc;
     while (rc == BASE_OK && (rc = source->ops->partition(source, &term, err)) == BASE_OK &&
            term.pkey.len && !is_past_terms(terms, term.pkey))
         while (rc == BASE_OK && (rc = source->ops->next(source, &item, err)) == BASE_OK &&
-               item.kind == BASE_ITEM_ROW && !is_past_batch(r, item.ckey))
+               item.kind == MODEL_ITEM_ROW && !is_past_batch(r, item.ckey))
             rc = add_key(r, item.ckey, err);
     source->ops->close(source);
     return rc;
@@ -232,7 +232,7 @@ int lsmi_range_estimate(const struct lsmi_range_config *config, double *count, s
     int rc = BASE_OK;
     *count = 0;
     for (size_t i = 0; rc == BASE_OK && i < sampled; i++) {
-        const struct base_range terms = config->terms.ranges[i * total / sampled];
+        const struct model_range terms = config->terms.ranges[i * total / sampled];
         double keys = 0;
         if (config->memtable)
             keys = lsmi_mt_index_estimate_keys(config->memtable, config->index, terms);

@@ -13,16 +13,16 @@
  *  2. After LSMI_INDEX_SCAN_MISSES_MAX misses, a row key is returned even though it does not match.
  *     Otherwise a single call could scan a whole SSTable. The caller finds that the row does not
  *     match, counts it as wasted work, and can stop at its limit. */
+#include "lsm/index/index.h"
 #include "model/row/index_terms.h"
 #include "model/type/key.h"
-#include "lsm/index/index.h"
 
 struct lsmi_index_scan {
     struct lsmi_index_scan_config config;
-    struct base_read cmd;
+    struct model_read cmd;
     struct lsmi_sst_source sst;
     struct lsmi_mt_source mt;
-    struct base_source *source; /* points into `sst` or `mt` */
+    struct model_source *source; /* points into `sst` or `mt` */
     struct base_buf scratch, pkey, row_key;
     unsigned misses; /* rows and partitions examined since the last row key was returned */
     /* `needs_key_terms`: the partition key's terms have yet to be checked. `hit`: the current row
@@ -34,14 +34,14 @@ static int match_term(void *ctx, size_t index, struct base_slice term)
 {
     struct lsmi_index_scan *s = ctx;
     s->hit |=
-        index == s->config.lookup->index && base_index_lookup_has_term(s->config.lookup, term);
+        index == s->config.lookup->index && model_index_lookup_has_term(s->config.lookup, term);
     return BASE_OK;
 }
 
 /* Returns the callback through which the indexer passes terms to match_term(). */
-static struct base_index_emit make_term_callback(struct lsmi_index_scan *s)
+static struct model_index_emit make_term_callback(struct lsmi_index_scan *s)
 {
-    return (struct base_index_emit){match_term, s, &s->scratch};
+    return (struct model_index_emit){match_term, s, &s->scratch};
 }
 
 static int wrap_indexer_error(const struct lsmi_index_scan *s, int rc, struct base_err *err)
@@ -61,7 +61,7 @@ static int emit_row_key(struct lsmi_index_scan *s, struct base_slice ckey,
     int rc = base_buf_put_slice(&s->row_key, base_buf_view(&s->pkey));
     if (rc == BASE_OK)
         rc = ckey.len ? base_buf_put_slice(&s->row_key, ckey)
-                      : base_buf_put_u8(&s->row_key, BASE_KEY_AT);
+                      : base_buf_put_u8(&s->row_key, MODEL_KEY_AT);
     *row_key = base_buf_view(&s->row_key);
     s->misses = 0;
     return rc;
@@ -72,34 +72,34 @@ static int emit_row_key(struct lsmi_index_scan *s, struct base_slice ckey,
  * not match. */
 static int match_partition_key(struct lsmi_index_scan *s)
 {
-    struct base_index_emit emit = make_term_callback(s);
+    struct model_index_emit emit = make_term_callback(s);
     if (!s->needs_key_terms)
         return BASE_OK;
     s->needs_key_terms = false;
-    return base_indexer_emit_key_terms(s->config.indexer, base_buf_view(&s->pkey), &emit);
+    return model_indexer_emit_key_terms(s->config.indexer, base_buf_view(&s->pkey), &emit);
 }
 
 /* Starts a partition and checks the terms of its static row, if it has one. */
-static int match_partition(struct lsmi_index_scan *s, const struct base_partition *p)
+static int match_partition(struct lsmi_index_scan *s, const struct model_partition *p)
 {
-    struct base_index_emit emit = make_term_callback(s);
+    struct model_index_emit emit = make_term_callback(s);
     s->in_partition = true;
-    s->needs_key_terms = base_indexer_has_key_terms(s->config.indexer);
+    s->needs_key_terms = model_indexer_has_key_terms(s->config.indexer);
     base_buf_reset(&s->pkey);
     int rc = base_buf_put_slice(&s->pkey, p->pkey);
     if (rc != BASE_OK || !p->static_row.len)
         return rc;
     rc = match_partition_key(s);
-    return rc == BASE_OK ? base_indexer_emit_static_terms(s->config.indexer, p->static_row, &emit)
+    return rc == BASE_OK ? model_indexer_emit_static_terms(s->config.indexer, p->static_row, &emit)
                          : rc;
 }
 
-static int match_row(struct lsmi_index_scan *s, const struct base_item *item)
+static int match_row(struct lsmi_index_scan *s, const struct model_item *item)
 {
-    struct base_index_emit emit = make_term_callback(s);
+    struct model_index_emit emit = make_term_callback(s);
     int rc = match_partition_key(s);
     if (rc == BASE_OK && !s->hit)
-        rc = base_indexer_emit_row_terms(s->config.indexer, item->ckey, item->row, &emit);
+        rc = model_indexer_emit_row_terms(s->config.indexer, item->ckey, item->row, &emit);
     s->misses += !s->hit;
     return rc;
 }
@@ -108,14 +108,14 @@ int lsmi_index_scan_next(struct lsmi_index_scan *s, struct base_slice *row_key,
                          struct base_err *err)
 {
     bool is_partition_level =
-        base_indexer_is_partition_level(s->config.indexer, s->config.lookup->index);
+        model_indexer_is_partition_level(s->config.indexer, s->config.lookup->index);
     *row_key = (struct base_slice){0};
     for (;;) {
-        struct base_item item = {.kind = BASE_ITEM_END};
+        struct model_item item = {.kind = MODEL_ITEM_END};
         int rc;
         s->hit = false;
         if (!s->in_partition) {
-            struct base_partition p;
+            struct model_partition p;
             rc = s->source->ops->partition(s->source, &p, err);
             if (rc != BASE_OK || p.pkey.len == 0)
                 return rc;
@@ -125,8 +125,8 @@ int lsmi_index_scan_next(struct lsmi_index_scan *s, struct base_slice *row_key,
             rc = s->source->ops->next(s->source, &item, err);
             if (rc != BASE_OK)
                 return rc;
-            s->in_partition = item.kind != BASE_ITEM_END;
-            if (item.kind == BASE_ITEM_ROW)
+            s->in_partition = item.kind != MODEL_ITEM_END;
+            if (item.kind == MODEL_ITEM_ROW)
                 rc = match_row(s, &item);
         }
         if (rc != BASE_OK)
@@ -136,7 +136,7 @@ int lsmi_index_scan_next(struct lsmi_index_scan *s, struct base_slice *row_key,
              * so the remaining rows cannot change the result. */
             s->in_partition = false;
         bool at_miss_limit = s->misses >= LSMI_INDEX_SCAN_MISSES_MAX &&
-                             (is_partition_level || item.kind == BASE_ITEM_ROW);
+                             (is_partition_level || item.kind == MODEL_ITEM_ROW);
         if (!s->hit && !at_miss_limit)
             continue;
         rc = emit_row_key(s, is_partition_level ? (struct base_slice){0} : item.ckey, row_key);
@@ -168,15 +168,15 @@ int lsmi_index_scan_open(const struct lsmi_index_scan_config *config, struct lsm
     struct lsmi_index_scan *s = calloc(1, sizeof *s);
     if (!s)
         return base_err_no_memory(err, "read by index");
-    const struct base_read *cmd = config->cmd;
+    const struct model_read *cmd = config->cmd;
     s->config = *config;
-    s->cmd = BASE_READ_INIT;
+    s->cmd = MODEL_READ_INIT;
     s->cmd.pkey = cmd->pkey;
     s->cmd.token_after = cmd->token_after;
     s->cmd.token_upto = cmd->token_upto;
     s->cmd.start_pkey = cmd->start_pkey;
-    s->cmd.slices = base_indexer_is_partition_level(config->indexer, config->lookup->index)
-                        ? base_slices_all
+    s->cmd.slices = model_indexer_is_partition_level(config->indexer, config->lookup->index)
+                        ? model_slices_all
                         : cmd->slices;
     base_buf_init(&s->scratch, (size_t)1 << 30);
     base_buf_init(&s->pkey, (size_t)1 << 20);

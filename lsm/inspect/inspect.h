@@ -6,11 +6,11 @@
 #ifndef LSM_INSPECT_INSPECT_H
 #define LSM_INSPECT_INSPECT_H
 
-#include "model/type/key_range.h"
 #include "lsm/core/index_key.h"
 #include "lsm/core/record.h"
 #include "lsm/core/visitors.h"
 #include "lsm/sstable/sstable.h"
+#include "model/type/key_range.h"
 
 struct base_fs;
 
@@ -39,10 +39,10 @@ BASE_MUST int lsm_sstable_visit(struct base_fs *fs, const char *path,
  * range (token_after, token_upto]. It returns tombstones and expired data unchanged, and fails at
  * the first corruption. The SSTables must stay open until the source is closed. */
 BASE_MUST int lsm_sstables_read(struct lsm_sstable *const *sstables, size_t count,
-                                int64_t token_after, int64_t token_upto, struct base_source **out,
+                                int64_t token_after, int64_t token_upto, struct model_source **out,
                                 struct base_err *err);
 
 /* In an index file, the partition keys are index terms (model/row/index_terms.h; decode them with
- * base_pkey_decode) and the rows are row keys (decode them with lsm_index_get_row_key). */
+ * model_pkey_decode) and the rows are row keys (decode them with lsm_index_get_row_key). */
 
 #endif

@@ -85,9 +85,9 @@ int lsmi_edit_add_file(struct base_buf *edit, const struct lsm_sstable_info *inf
 }
 
 /* Appends the bytes of a bound that follow its token, without the `padding` at their end. */
-static int put_bound(struct base_buf *edit, const struct base_key_bound *bound, uint8_t padding)
+static int put_bound(struct base_buf *edit, const struct model_key_bound *bound, uint8_t padding)
 {
-    size_t end = BASE_KEY_BOUND_LEN;
+    size_t end = MODEL_KEY_BOUND_LEN;
     while (end > sizeof(int64_t) && bound->bytes[end - 1] == padding)
         end--;
     return base_buf_put_bytes(edit,
@@ -179,10 +179,10 @@ static bool get_tokens(struct base_reader *in, struct lsm_edit *out)
 }
 
 /* Reads what put_bound wrote into a bound that has its token and padding already. */
-static bool get_bound(struct base_reader *in, struct base_key_bound *bound)
+static bool get_bound(struct base_reader *in, struct model_key_bound *bound)
 {
     struct base_slice rest;
-    if (!base_get_bytes(in, &rest) || rest.len > BASE_KEY_BOUND_LEN - sizeof(int64_t))
+    if (!base_get_bytes(in, &rest) || rest.len > MODEL_KEY_BOUND_LEN - sizeof(int64_t))
         return false;
     if (rest.len)
         memcpy(bound->bytes + sizeof(int64_t), rest.data, rest.len);
@@ -193,9 +193,9 @@ static bool get_fence(struct base_reader *in, struct lsm_edit *out)
 {
     if (!get_uuid(in, &out->table) || !get_tokens(in, out) || out->first == INT64_MIN)
         return false;
-    out->keys = base_key_range_from_tokens(out->first, out->last);
+    out->keys = model_key_range_from_tokens(out->first, out->last);
     return get_bound(in, &out->keys.first) && get_bound(in, &out->keys.last) &&
-           base_key_bound_compare(&out->keys.first, &out->keys.last) <= 0;
+           model_key_bound_compare(&out->keys.first, &out->keys.last) <= 0;
 }
 
 /* Tags from LSM_EDIT_UNKNOWN upwards have a length-prefixed payload, so that a reader can skip

@@ -5,19 +5,19 @@
  * incoming row only. This suffices because the other values of the merged row were indexed when
  * they arrived. Keys made stale by an update or a deletion remain until the memtable is freed, so
  * an index may return false positives. */
-#include "model/row/index_terms.h"
-#include "model/row/mutation.h"
 #include "lsm/core/index_key.h"
 #include "lsm/memtable/memtable.h"
+#include "model/row/index_terms.h"
+#include "model/row/mutation.h"
 
 struct item {
     struct lsmi_btree_item head;
     uint8_t key[];
 };
 
-bool lsmi_mt_indexes_new(struct lsmi_memtable *mt, struct base_indexer *indexer)
+bool lsmi_mt_indexes_new(struct lsmi_memtable *mt, struct model_indexer *indexer)
 {
-    size_t count = base_indexer_count(indexer);
+    size_t count = model_indexer_count(indexer);
     BASE_ASSERT(!mt->indexer && count > 0);
     for (unsigned i = 0; i < mt->shard_count; i++) {
         struct lsmi_mt_indexes *indexes =
@@ -28,7 +28,7 @@ bool lsmi_mt_indexes_new(struct lsmi_memtable *mt, struct base_indexer *indexer)
         base_buf_init(&indexes->key, (size_t)1 << 20);
         mt->shards[i].indexes = indexes;
     }
-    mt->indexer = base_indexer_acquire(indexer);
+    mt->indexer = model_indexer_acquire(indexer);
     return true;
 }
 
@@ -43,7 +43,7 @@ void lsmi_mt_indexes_free(struct lsmi_memtable *mt)
         free(indexes);
         mt->shards[i].indexes = NULL;
     }
-    base_indexer_release(mt->indexer);
+    model_indexer_release(mt->indexer);
     mt->indexer = NULL;
 }
 
@@ -77,21 +77,21 @@ static int add_key(void *ctx, size_t index, struct base_slice term)
 }
 
 int lsmi_mt_index_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard,
-                        const struct base_mutation *m)
+                        const struct model_mutation *m)
 {
     struct row_context row_context = {.shard = shard, .pkey = m->pkey};
-    struct base_index_emit emit = {add_key, &row_context, &shard->indexes->scratch};
+    struct model_index_emit emit = {add_key, &row_context, &shard->indexes->scratch};
     int rc = BASE_OK;
     if (m->static_row.len || m->row_count)
-        rc = base_indexer_emit_key_terms(mt->indexer, m->pkey, &emit);
+        rc = model_indexer_emit_key_terms(mt->indexer, m->pkey, &emit);
     if (rc == BASE_OK)
-        rc = base_indexer_emit_static_terms(mt->indexer, m->static_row, &emit);
+        rc = model_indexer_emit_static_terms(mt->indexer, m->static_row, &emit);
     struct base_reader rows = m->rows;
     for (uint64_t i = 0; i < m->row_count && rc == BASE_OK; i++) {
         struct base_slice row;
-        if (!base_mutation_next_row(&rows, &row_context.ckey, &row))
+        if (!model_mutation_next_row(&rows, &row_context.ckey, &row))
             return BASE_E_CORRUPT;
-        rc = base_indexer_emit_row_terms(mt->indexer, row_context.ckey, row, &emit);
+        rc = model_indexer_emit_row_terms(mt->indexer, row_context.ckey, row, &emit);
     }
     return rc;
 }
@@ -117,7 +117,7 @@ size_t lsmi_mt_index_read_page(struct lsmi_memtable *mt, unsigned number, size_t
     return n;
 }
 
-double lsmi_mt_index_estimate_keys(struct lsmi_memtable *mt, size_t index, struct base_range keys)
+double lsmi_mt_index_estimate_keys(struct lsmi_memtable *mt, size_t index, struct model_range keys)
 {
     double count = 0;
     for (struct lsmi_mt_shard *shard = mt->shards; shard < mt->shards + mt->shard_count; shard++) {

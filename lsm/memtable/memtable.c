@@ -8,8 +8,8 @@
  *     rollback leaves these behind.
  *  4. The bytes reachable from a version are immutable, so readers use them without the lock.
  *
- * An update merges the incoming row with the newest version (base_row_merge()), so a reader finds a
- * single encoded row however often the row was written. */
+ * An update merges the incoming row with the newest version (model_row_merge()), so a reader finds
+ * a single encoded row however often the row was written. */
 #include "lsm/memtable/memtable.h"
 #include "model/row/mutation.h"
 
@@ -48,7 +48,7 @@ struct lsmi_memtable *lsmi_memtable_new(unsigned shard_count, _Atomic uint64_t *
 }
 
 struct lsmi_memtable *lsmi_memtable_new_indexed(unsigned shard_count, _Atomic uint64_t *size_total,
-                                                struct base_indexer *indexer)
+                                                struct model_indexer *indexer)
 {
     struct lsmi_memtable *mt = lsmi_memtable_new(shard_count, size_total);
     if (mt && indexer && !lsmi_mt_indexes_new(mt, indexer)) {
@@ -161,7 +161,7 @@ static int merge_row_version(struct lsmi_memtable *mt, struct lsmi_mt_shard *sha
         return version_push(mt, shard, seq, slot, row.data, row.len);
     struct base_slice versions[2] = {{(*slot)->bytes, (*slot)->len}, row};
     base_buf_reset(&shard->scratch);
-    int rc = base_row_merge(versions, 2, BASE_DELETION_NONE, &shard->scratch);
+    int rc = model_row_merge(versions, 2, MODEL_DELETION_NONE, &shard->scratch);
     if (rc != BASE_OK || shard->scratch.len == 0) /* an empty merge result needs no version */
         return rc;
     return version_push(mt, shard, seq, slot, shard->scratch.data, shard->scratch.len);
@@ -181,12 +181,12 @@ static void note_times(struct lsmi_memtable *mt, int64_t ts, int64_t local_s)
 
 static void note_row_times(struct lsmi_memtable *mt, struct base_slice row)
 {
-    if (BASE_LIKELY(row.len >= BASE_ROW_HEAD_LEN && !(row.data[0] & ~BASE_ROW_LIVENESS))) {
+    if (BASE_LIKELY(row.len >= MODEL_ROW_HEAD_LEN && !(row.data[0] & ~MODEL_ROW_LIVENESS))) {
         note_times(mt, (int64_t)base_get_le64(row.data + 1), INT64_MAX);
         return;
     }
-    struct base_row_stats stats = BASE_ROW_STATS_INIT;
-    if (base_row_stats(row, &stats))
+    struct model_row_stats stats = MODEL_ROW_STATS_INIT;
+    if (model_row_stats(row, &stats))
         note_times(mt, stats.ts_min, stats.permanent_count ? INT64_MAX : stats.local_s_max);
     else
         note_times(mt, INT64_MIN, INT64_MAX);
@@ -194,7 +194,7 @@ static void note_row_times(struct lsmi_memtable *mt, struct base_slice row)
 
 /* Applies the mutation's partition tombstone, static row and range tombstones. */
 static int apply_partition_data(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, uint64_t seq,
-                                struct lsmi_mt_partition *part, const struct base_mutation *m)
+                                struct lsmi_mt_partition *part, const struct model_mutation *m)
 {
     if (!part->extra) {
         part->extra = base_arena_zalloc(&shard->arena, sizeof *part->extra);
@@ -203,13 +203,13 @@ static int apply_partition_data(struct lsmi_memtable *mt, struct lsmi_mt_shard *
     }
     struct lsmi_mt_extra *extra = part->extra;
     int rc = BASE_OK;
-    if (!base_deletion_is_none(m->deletion)) {
-        struct base_deletion deletion = m->deletion;
+    if (!model_deletion_is_none(m->deletion)) {
+        struct model_deletion deletion = m->deletion;
         note_times(mt, deletion.ts, deletion.local_s);
         if (extra->deletion) {
-            struct base_deletion old;
+            struct model_deletion old;
             memcpy(&old, extra->deletion->bytes, sizeof old);
-            deletion = base_deletion_max(old, deletion);
+            deletion = model_deletion_max(old, deletion);
         }
         rc = version_push(mt, shard, seq, &extra->deletion, &deletion, sizeof deletion);
     }
@@ -224,8 +224,8 @@ static int apply_partition_data(struct lsmi_memtable *mt, struct lsmi_mt_shard *
         memcpy(&list, extra->ranges->bytes, sizeof list);
     struct base_reader ranges = m->ranges;
     for (uint64_t i = 0; i < m->range_count; i++) {
-        struct base_range_deletion range;
-        if (!base_mutation_next_range(&ranges, &range))
+        struct model_range_deletion range;
+        if (!model_mutation_next_range(&ranges, &range))
             return BASE_E_CORRUPT;
         note_times(mt, range.deletion.ts, range.deletion.local_s);
         if (!(list = lsmi_mt_run_push(&shard->arena, list, &range)))
@@ -238,7 +238,7 @@ static int apply_partition_data(struct lsmi_memtable *mt, struct lsmi_mt_shard *
  * number `seq`. A single-shard memtable finds them in its undo list. Other memtables have no such
  * list, so the mutation's partition and rows are looked up again. */
 static void undo_partial_mutation(struct lsmi_mt_shard *shard, uint64_t seq,
-                                  const struct base_mutation *m)
+                                  const struct model_mutation *m)
 {
     for (; shard->undo && (*shard->undo->slot)->seq == seq; shard->undo = shard->undo->prev)
         *shard->undo->slot = (*shard->undo->slot)->prev;
@@ -254,7 +254,7 @@ static void undo_partial_mutation(struct lsmi_mt_shard *shard, uint64_t seq,
     }
     struct base_reader rows = m->rows;
     struct base_slice ckey, bytes;
-    for (uint64_t i = 0; i < m->row_count && base_mutation_next_row(&rows, &ckey, &bytes); i++) {
+    for (uint64_t i = 0; i < m->row_count && model_mutation_next_row(&rows, &ckey, &bytes); i++) {
         struct lsmi_mt_row *row = (void *)lsmi_btree_find(&part->rows, ckey);
         while (row && row->head && row->head->seq == seq)
             row->head = row->head->prev;
@@ -263,16 +263,16 @@ static void undo_partial_mutation(struct lsmi_mt_shard *shard, uint64_t seq,
 
 /* Adds all of the mutation's index keys and versions under the sequence number `seq`. */
 static int shard_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, uint64_t seq,
-                       struct lsmi_mt_partition *part, const struct base_mutation *m)
+                       struct lsmi_mt_partition *part, const struct model_mutation *m)
 {
     int rc = shard->indexes ? lsmi_mt_index_apply(mt, shard, m) : BASE_OK;
     if (rc == BASE_OK &&
-        (!base_deletion_is_none(m->deletion) || m->static_row.len || m->range_count))
+        (!model_deletion_is_none(m->deletion) || m->static_row.len || m->range_count))
         rc = apply_partition_data(mt, shard, seq, part, m);
     struct base_reader rows = m->rows;
     for (uint64_t i = 0; i < m->row_count && rc == BASE_OK; i++) {
         struct base_slice ckey, bytes;
-        if (!base_mutation_next_row(&rows, &ckey, &bytes))
+        if (!model_mutation_next_row(&rows, &ckey, &bytes))
             return BASE_E_CORRUPT;
         note_row_times(mt, bytes);
         struct lsmi_mt_row *row = find_or_add_row(shard, part, ckey);
@@ -292,13 +292,13 @@ struct lsmi_mt_batch lsmi_mt_batch_begin(struct lsmi_memtable *mt, struct base_s
                                   .size_before = shard->arena.size_bytes};
 }
 
-static int reject_key(const struct base_mutation *m, struct base_err *err)
+static int reject_key(const struct model_mutation *m, struct base_err *err)
 {
     return base_err_set(err, BASE_E_CORRUPT, "mutation: invalid partition key length of %zu bytes",
                         m->pkey.len);
 }
 
-int lsmi_mt_batch_add(struct lsmi_mt_batch *batch, const struct base_mutation *m,
+int lsmi_mt_batch_add(struct lsmi_mt_batch *batch, const struct model_mutation *m,
                       struct base_err *err)
 {
     if (m->pkey.len <= 8)
@@ -344,7 +344,7 @@ void lsmi_memtable_unlock_shard(struct lsmi_memtable *mt, struct base_slice pkey
     pthread_rwlock_unlock(&get_shard(mt, pkey)->lock);
 }
 
-int lsmi_memtable_apply(struct lsmi_memtable *mt, const struct base_mutation *m,
+int lsmi_memtable_apply(struct lsmi_memtable *mt, const struct model_mutation *m,
                         struct base_err *err)
 {
     if (m->pkey.len <= 8)

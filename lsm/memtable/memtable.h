@@ -15,12 +15,12 @@
 #include <stdatomic.h>
 
 #include "base/arena.h"
-#include "model/row/merge.h"
 #include "lsm/memtable/btree.h"
+#include "model/row/merge.h"
 
-struct base_indexer;
-struct base_mutation;
-struct base_read;
+struct model_indexer;
+struct model_mutation;
+struct model_read;
 struct lsm_overlay;
 
 enum { LSMI_SHARDS_MAX = 8, LSMI_PAGE_ROWS_FIRST = 8, LSMI_PAGE_ROWS = 64 };
@@ -40,7 +40,7 @@ struct lsmi_mt_row {
 };
 /* Partition-level data, allocated separately because few partitions have any. */
 struct lsmi_mt_extra {
-    struct lsmi_row_version *deletion; /* struct base_deletion */
+    struct lsmi_row_version *deletion; /* struct model_deletion */
     struct lsmi_row_version *static_row;
     struct lsmi_row_version *ranges; /* pointer to the newest struct lsmi_mt_run (ranges.c) */
 };
@@ -77,7 +77,7 @@ struct lsmi_memtable {
     _Atomic uint64_t *size_total; /* size of all memtables of the store, or NULL */
     /* Defines the indexes that are maintained from the first mutation on; NULL if there are
      * none. */
-    struct base_indexer *indexer;
+    struct model_indexer *indexer;
     /* Bounds over all mutations that were applied, including overwritten ones. `local_s_max` is the
      * time at which everything has expired or been deleted, in seconds since 1970. It is INT64_MAX
      * if some data has no TTL. An empty memtable has INT64_MAX and INT64_MIN. */
@@ -98,12 +98,12 @@ struct lsmi_memtable *lsmi_memtable_new(unsigned shard_count, _Atomic uint64_t *
 /* Creates a memtable like lsmi_memtable_new() that also maintains the indexes of `indexer`, which
  * may be NULL. */
 struct lsmi_memtable *lsmi_memtable_new_indexed(unsigned shard_count, _Atomic uint64_t *size_total,
-                                                struct base_indexer *indexer);
+                                                struct model_indexer *indexer);
 struct lsmi_memtable *lsmi_memtable_acquire(struct lsmi_memtable *mt);
 void lsmi_memtable_release(struct lsmi_memtable *mt);
 /* Applies a mutation atomically; on failure, none of it is applied. Returns CORRUPT if it cannot be
  * decoded, NOMEM or LIMIT. */
-BASE_MUST int lsmi_memtable_apply(struct lsmi_memtable *mt, const struct base_mutation *m,
+BASE_MUST int lsmi_memtable_apply(struct lsmi_memtable *mt, const struct model_mutation *m,
                                   struct base_err *err);
 /* A batch applies several mutations of one shard so that a reader sees all of them or none. It
  * holds the shard's write lock from lsmi_mt_batch_begin to lsmi_mt_batch_publish, so the caller
@@ -119,7 +119,7 @@ struct lsmi_mt_batch {
 struct lsmi_mt_batch lsmi_mt_batch_begin(struct lsmi_memtable *mt, struct base_slice pkey);
 /* Adds a mutation that belongs to the batch's shard. Fails like lsmi_memtable_apply; the earlier
  * mutations then stay in the batch. */
-BASE_MUST int lsmi_mt_batch_add(struct lsmi_mt_batch *batch, const struct base_mutation *m,
+BASE_MUST int lsmi_mt_batch_add(struct lsmi_mt_batch *batch, const struct model_mutation *m,
                                 struct base_err *err);
 /* Makes the mutations visible and ends the batch. */
 void lsmi_mt_batch_publish(struct lsmi_mt_batch *batch);
@@ -142,8 +142,8 @@ void lsmi_overlay_check(const struct lsm_overlay *overlay);
 /* Sets *rows to the keys of the first and last row that an unread source of lsm_overlay_read() has
  * in the partition `pkey`, or to empty keys if there is none. Returns false if the overlay may also
  * affect other rows, or if `source` is of another kind. */
-bool lsmi_overlay_get_row_span(const struct base_source *source, struct base_slice pkey,
-                               struct base_range *rows);
+bool lsmi_overlay_get_row_span(const struct model_source *source, struct base_slice pkey,
+                               struct model_range *rows);
 
 /* Reading. */
 
@@ -151,9 +151,9 @@ bool lsmi_overlay_get_row_span(const struct base_source *source, struct base_sli
  * everything that `cmd` points to must outlive it. Closing it frees nothing, so the struct can be
  * reused; lsmi_mt_source_fini() frees its memory. */
 struct lsmi_mt_source {
-    struct base_source source;
+    struct model_source source;
     struct lsmi_memtable *mt;
-    const struct base_read *cmd;
+    const struct model_read *cmd;
     uint64_t seq[LSMI_SHARDS_MAX];  /* snapshot: the sequence number of each shard */
     unsigned shard;                 /* current shard */
     bool exhausted;                 /* there are no more partitions */
@@ -164,20 +164,20 @@ struct lsmi_mt_source {
     /* The item count of the shard's tree when `part_cursor` was last positioned. If it has changed,
      * an insert has invalidated the cursor. */
     uint32_t part_count;
-    struct base_partition head; /* its key, tombstone and static row */
+    struct model_partition head; /* its key, tombstone and static row */
     /* The partition's range tombstones, as markers. */
     struct base_arena arena;
-    struct base_marker *markers;
+    struct model_marker *markers;
     size_t marker_count, marker_at;
-    struct base_deletion open; /* range tombstone in effect at the current position */
+    struct model_deletion open; /* range tombstone in effect at the current position */
     /* The current slice. */
     size_t slice; /* index in read order */
     /* ENTER: the slice's first page has yet to be loaded. OPEN: the marker at its start, if any,
      * has yet to be returned. INSIDE: its rows and markers are being returned. */
     enum { LSMI_MT_SLICE_ENTER, LSMI_MT_SLICE_OPEN, LSMI_MT_SLICE_INSIDE } state;
     /* Keys of the markers that open and close a range tombstone at the slice's bounds. A clustering
-     * key's last byte places it before, at (BASE_KEY_AT) or after a row. Markers lie between rows,
-     * so these keys never end with BASE_KEY_AT. */
+     * key's last byte places it before, at (MODEL_KEY_AT) or after a row. Markers lie between rows,
+     * so these keys never end with MODEL_KEY_AT. */
     struct base_slice bound_first, bound_last;
     struct base_slice slice_last; /* the slice's end bound in read order, unmodified */
     /* The current page of rows. */
@@ -193,11 +193,11 @@ struct lsmi_mt_source {
  * data for the command, in which case the source need not be closed. `src` must be zeroed before
  * its first use, and retains its memory between uses until lsmi_mt_source_fini(). */
 bool lsmi_mt_source_init(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
-                         const struct base_read *cmd);
+                         const struct model_read *cmd);
 /* Opens a source like lsmi_mt_source_init(), on a snapshot taken by
  * lsmi_memtable_take_snapshot(). */
 bool lsmi_mt_source_init_at(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
-                            const struct base_read *cmd, const uint64_t seq[LSMI_SHARDS_MAX]);
+                            const struct model_read *cmd, const uint64_t seq[LSMI_SHARDS_MAX]);
 /* Takes a snapshot by storing each shard's current sequence number in `seq`. */
 void lsmi_memtable_take_snapshot(struct lsmi_memtable *mt, uint64_t seq[LSMI_SHARDS_MAX]);
 void lsmi_mt_source_fini(struct lsmi_mt_source *src);
@@ -205,9 +205,9 @@ void lsmi_mt_source_fini(struct lsmi_mt_source *src);
 /* Adds a mutation's index keys to the shard's trees (index_trees.c). Call it under the shard's
  * write lock, before adding the mutation's versions. Returns CORRUPT or NOMEM on failure. */
 BASE_MUST int lsmi_mt_index_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard,
-                                  const struct base_mutation *m);
+                                  const struct model_mutation *m);
 /* Creates the index trees of every shard. Returns false if out of memory. */
-bool lsmi_mt_indexes_new(struct lsmi_memtable *mt, struct base_indexer *indexer);
+bool lsmi_mt_indexes_new(struct lsmi_memtable *mt, struct model_indexer *indexer);
 void lsmi_mt_indexes_free(struct lsmi_memtable *mt);
 /* Stores up to `max` keys of an index tree in `out`, in order, and returns their number. Starts at
  * `from`, which is excluded if `after` is true. The keys remain valid for the lifetime of the
@@ -216,7 +216,7 @@ size_t lsmi_mt_index_read_page(struct lsmi_memtable *mt, unsigned shard, size_t 
                                struct base_slice from, bool after, struct base_slice *out,
                                size_t max);
 /* Estimates the number of an index's keys in [keys.lo, keys.hi), where an empty bound is none. */
-double lsmi_mt_index_estimate_keys(struct lsmi_memtable *mt, size_t index, struct base_range keys);
+double lsmi_mt_index_estimate_keys(struct lsmi_memtable *mt, size_t index, struct model_range keys);
 /* Returns the number of the shard that holds an encoded token. Shards are in token order. */
 static inline unsigned lsmi_mt_shard_number(const struct lsmi_memtable *mt, const uint8_t token[8])
 {
@@ -230,11 +230,11 @@ struct lsmi_mt_run;
 /* Returns a new list that consists of `list` and `range`, or NULL if out of memory. Copies the
  * range's bounds into `arena`. */
 const struct lsmi_mt_run *lsmi_mt_run_push(struct base_arena *arena, const struct lsmi_mt_run *list,
-                                           const struct base_range_deletion *range);
+                                           const struct model_range_deletion *range);
 /* Sets *out to the normalized markers of all range tombstones that intersect [lo, hi]. An empty
  * bound means unbounded. The array is allocated in `arena`. */
 BASE_MUST int lsmi_mt_run_get_markers(const struct lsmi_mt_run *list, struct base_slice lo,
                                       struct base_slice hi, struct base_arena *arena,
-                                      struct base_marker **out, size_t *out_count);
+                                      struct model_marker **out, size_t *out_count);
 
 #endif

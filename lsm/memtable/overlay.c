@@ -7,10 +7,10 @@
  *  1. One sequence numbers the mutations of all tables, so a single mark identifies a savepoint.
  *  2. No memtable's sequence number exceeds the overlay's.
  *  3. An open source holds a reference to its memtable and may outlive the overlay. */
-#include "model/row/mutation.h"
-#include "model/row/read.h"
 #include "lsm/lsm.h"
 #include "lsm/memtable/memtable.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
 
 struct overlay_table {
     struct base_uuid id;
@@ -46,8 +46,8 @@ static struct lsmi_memtable *get_memtable(struct lsm_overlay *overlay, struct ba
 int lsm_overlay_apply(struct lsm_overlay *overlay, struct base_slice mutation, struct base_err *err)
 {
     struct base_reader in = base_reader(mutation);
-    struct base_mutation m;
-    if (!base_mutation_decode(&in, &m) || base_reader_left(&in))
+    struct model_mutation m;
+    if (!model_mutation_decode(&in, &m) || base_reader_left(&in))
         return base_err_set(err, BASE_E_CORRUPT, "overlay: expected exactly one complete mutation");
     struct lsmi_memtable *memtable = get_memtable(overlay, m.table_id);
     if (!memtable)
@@ -81,25 +81,25 @@ void lsmi_overlay_check(const struct lsm_overlay *overlay)
 }
 
 struct overlay_source {
-    struct base_source source;
+    struct model_source source;
     struct lsmi_memtable *mt;
     struct lsmi_mt_source inner;
 };
 
-static int overlay_partition(struct base_source *base, struct base_partition *out,
+static int overlay_partition(struct model_source *base, struct model_partition *out,
                              struct base_err *err)
 {
     struct overlay_source *src = BASE_CONTAINER(base, struct overlay_source, source);
     return src->inner.source.ops->partition(&src->inner.source, out, err);
 }
 
-static int overlay_next(struct base_source *base, struct base_item *out, struct base_err *err)
+static int overlay_next(struct model_source *base, struct model_item *out, struct base_err *err)
 {
     struct overlay_source *src = BASE_CONTAINER(base, struct overlay_source, source);
     return src->inner.source.ops->next(&src->inner.source, out, err);
 }
 
-static void overlay_close(struct base_source *base)
+static void overlay_close(struct model_source *base)
 {
     struct overlay_source *src = BASE_CONTAINER(base, struct overlay_source, source);
     lsmi_mt_source_fini(&src->inner);
@@ -107,11 +107,11 @@ static void overlay_close(struct base_source *base)
     free(src);
 }
 
-static const struct base_source_ops overlay_ops = {
+static const struct model_source_ops overlay_ops = {
     .partition = overlay_partition, .next = overlay_next, .close = overlay_close};
 
-int lsm_overlay_read(struct lsm_overlay *overlay, const struct base_read *cmd,
-                     struct base_source **out, struct base_err *err)
+int lsm_overlay_read(struct lsm_overlay *overlay, const struct model_read *cmd,
+                     struct model_source **out, struct base_err *err)
 {
     *out = NULL;
     struct lsmi_memtable *memtable = get_memtable(overlay, cmd->table_id);
@@ -127,10 +127,10 @@ int lsm_overlay_read(struct lsm_overlay *overlay, const struct base_read *cmd,
     return BASE_OK;
 }
 
-bool lsmi_overlay_get_row_span(const struct base_source *source, struct base_slice pkey,
-                               struct base_range *rows)
+bool lsmi_overlay_get_row_span(const struct model_source *source, struct base_slice pkey,
+                               struct model_range *rows)
 {
-    *rows = (struct base_range){{0}, {0}};
+    *rows = (struct model_range){{0}, {0}};
     if (source->ops != &overlay_ops)
         return false;
     const struct lsmi_memtable *mt = ((const struct overlay_source *)source)->mt;

@@ -15,11 +15,11 @@ struct lsmi_mt_run {
     const struct lsmi_mt_run *next; /* has the same or a higher level */
     unsigned level;
     size_t count;
-    struct base_marker markers[];
+    struct model_marker markers[];
 };
 
 static const struct lsmi_mt_run *run_new(struct base_arena *arena, const struct lsmi_mt_run *next,
-                                         unsigned level, const struct base_marker *markers,
+                                         unsigned level, const struct model_marker *markers,
                                          size_t count)
 {
     struct lsmi_mt_run *run = base_arena_alloc(arena, sizeof *run + count * sizeof *markers);
@@ -48,17 +48,17 @@ static size_t run_seek(const struct lsmi_mt_run *run, struct base_slice lo)
 /* Returns the number of the run's range tombstones that intersect [lo, hi], and stores them in
  * `out` unless it is NULL. */
 static size_t collect_run_ranges(const struct lsmi_mt_run *run, struct base_slice lo,
-                                 struct base_slice hi, struct base_range_deletion *out)
+                                 struct base_slice hi, struct model_range_deletion *out)
 {
     size_t n = 0;
     for (size_t i = lo.len ? run_seek(run, lo) : 0; i + 1 < run->count; i++) {
-        const struct base_marker *from = &run->markers[i], *upto = &run->markers[i + 1];
+        const struct model_marker *from = &run->markers[i], *upto = &run->markers[i + 1];
         if (hi.len && base_slice_compare(from->ckey, hi) > 0)
             break;
-        if (base_deletion_is_none(from->after))
+        if (model_deletion_is_none(from->after))
             continue;
         if (out)
-            out[n] = (struct base_range_deletion){from->ckey, upto->ckey, from->after};
+            out[n] = (struct model_range_deletion){from->ckey, upto->ckey, from->after};
         n++;
     }
     return n;
@@ -68,7 +68,7 @@ static size_t collect_run_ranges(const struct lsmi_mt_run *run, struct base_slic
  * excluding, `end`. */
 static int compute_markers(const struct lsmi_mt_run *list, const struct lsmi_mt_run *end,
                            struct base_slice lo, struct base_slice hi, struct base_arena *arena,
-                           struct base_marker **out, size_t *out_count)
+                           struct model_marker **out, size_t *out_count)
 {
     *out = NULL;
     *out_count = 0;
@@ -77,19 +77,19 @@ static int compute_markers(const struct lsmi_mt_run *list, const struct lsmi_mt_
         n += collect_run_ranges(run, lo, hi, NULL);
     if (n == 0)
         return BASE_OK;
-    struct base_range_deletion *ranges = base_arena_alloc(arena, n * sizeof *ranges);
+    struct model_range_deletion *ranges = base_arena_alloc(arena, n * sizeof *ranges);
     if (!ranges)
         return BASE_E_NOMEM;
     size_t at = 0;
     for (const struct lsmi_mt_run *run = list; run != end; run = run->next)
         at += collect_run_ranges(run, lo, hi, ranges + at);
     BASE_ASSERT(at == n);
-    return base_markers_normalize(arena, ranges, n, out, out_count);
+    return model_markers_normalize(arena, ranges, n, out, out_count);
 }
 
 int lsmi_mt_run_get_markers(const struct lsmi_mt_run *list, struct base_slice lo,
                             struct base_slice hi, struct base_arena *arena,
-                            struct base_marker **out, size_t *out_count)
+                            struct model_marker **out, size_t *out_count)
 {
     return compute_markers(list, NULL, lo, hi, arena, out, out_count);
 }
@@ -108,7 +108,7 @@ static const struct lsmi_mt_run *merge_leading_runs(struct base_arena *arena,
             n++;
         if (n < FANOUT)
             break;
-        struct base_marker *markers;
+        struct model_marker *markers;
         size_t count;
         const struct base_slice open = {0};
         int rc = compute_markers(list, end, open, open, &scratch, &markers, &count);
@@ -122,14 +122,14 @@ static const struct lsmi_mt_run *merge_leading_runs(struct base_arena *arena,
 }
 
 const struct lsmi_mt_run *lsmi_mt_run_push(struct base_arena *arena, const struct lsmi_mt_run *list,
-                                           const struct base_range_deletion *range)
+                                           const struct model_range_deletion *range)
 {
     struct base_slice lo, hi;
     if (base_arena_copy(arena, range->lo, &lo) != BASE_OK ||
         base_arena_copy(arena, range->hi, &hi) != BASE_OK)
         return NULL;
-    struct base_marker markers[2] = {{lo, BASE_DELETION_NONE, range->deletion},
-                                     {hi, range->deletion, BASE_DELETION_NONE}};
+    struct model_marker markers[2] = {{lo, MODEL_DELETION_NONE, range->deletion},
+                                      {hi, range->deletion, MODEL_DELETION_NONE}};
     list = run_new(arena, list, 0, markers, BASE_COUNT(markers));
     return list ? merge_leading_runs(arena, list) : NULL;
 }

@@ -11,8 +11,8 @@
  *  1. Only versions up to seq[shard] are visible.
  *  2. Within a slice, `open` is the range tombstone in effect at the last position emitted.
  *  3. A row and a marker never compare equal. The last byte of a clustering key is its position,
- *     which is BASE_KEY_AT for a row and BASE_KEY_BEFORE or BASE_KEY_AFTER for a marker. If a slice
- *     bound is a row's key, the marker that cuts a range tombstone at that bound is therefore
+ *     which is MODEL_KEY_AT for a row and MODEL_KEY_BEFORE or MODEL_KEY_AFTER for a marker. If a
+ *     slice bound is a row's key, the marker that cuts a range tombstone at that bound is therefore
  *     placed just before or after the row. */
 #include "lsm/memtable/memtable.h"
 
@@ -43,9 +43,9 @@ static void shard_unlock(struct lsmi_mt_source *src)
 }
 
 /* Returns the current slice. `src->slice` counts in read order. */
-static const struct base_range *get_current_slice(const struct lsmi_mt_source *src)
+static const struct model_range *get_current_slice(const struct lsmi_mt_source *src)
 {
-    const struct base_slices *slices = &src->cmd->slices;
+    const struct model_slices *slices = &src->cmd->slices;
     BASE_ASSERT(src->slice < slices->count);
     return &slices->ranges[src->cmd->reversed ? slices->count - 1 - src->slice : src->slice];
 }
@@ -65,7 +65,7 @@ static void page_add(struct lsmi_mt_source *src, struct lsmi_mt_row *row)
 
 /* Fills the page with up to `cap` rows of `range` that follow the key `last`, or from the start of
  * the range if `last` is empty. */
-static void page_fill_forward(struct lsmi_mt_source *src, struct base_range range, unsigned cap,
+static void page_fill_forward(struct lsmi_mt_source *src, struct model_range range, unsigned cap,
                               struct base_slice last)
 {
     const struct lsmi_btree *rows = &src->part->rows;
@@ -90,7 +90,7 @@ static void page_fill_forward(struct lsmi_mt_source *src, struct base_range rang
 }
 
 /* Like page_fill_forward(), in descending order. */
-static void page_fill_reverse(struct lsmi_mt_source *src, struct base_range range, unsigned cap,
+static void page_fill_reverse(struct lsmi_mt_source *src, struct model_range range, unsigned cap,
                               struct base_slice last)
 {
     const struct lsmi_btree *rows = &src->part->rows;
@@ -154,13 +154,13 @@ static size_t count_markers_below(const struct lsmi_mt_source *src, struct base_
     return from;
 }
 
-/* Sets *out to `bound`, with a final BASE_KEY_AT replaced by `position`. A modified bound is copied
- * to the source's arena. */
+/* Sets *out to `bound`, with a final MODEL_KEY_AT replaced by `position`. A modified bound is
+ * copied to the source's arena. */
 static int set_bound_position(struct lsmi_mt_source *src, struct base_slice bound, uint8_t position,
                               struct base_slice *out)
 {
     *out = bound;
-    if (bound.len == 0 || bound.data[bound.len - 1] != BASE_KEY_AT)
+    if (bound.len == 0 || bound.data[bound.len - 1] != MODEL_KEY_AT)
         return BASE_OK;
     uint8_t *copy = base_arena_alloc_aligned(&src->arena, bound.len, 1);
     if (!copy)
@@ -175,14 +175,14 @@ static int set_bound_position(struct lsmi_mt_source *src, struct base_slice boun
  * slice whose bounds are the same position between two rows is empty and opens no tombstone. */
 static int seek_slice_markers(struct lsmi_mt_source *src)
 {
-    src->open = BASE_DELETION_NONE;
+    src->open = MODEL_DELETION_NONE;
     if (src->marker_count == 0)
         return BASE_OK;
-    const struct base_range *range = get_current_slice(src);
+    const struct model_range *range = get_current_slice(src);
     struct base_slice lo, hi;
-    int rc = set_bound_position(src, range->lo, BASE_KEY_BEFORE, &lo);
+    int rc = set_bound_position(src, range->lo, MODEL_KEY_BEFORE, &lo);
     if (rc == BASE_OK)
-        rc = set_bound_position(src, range->hi, BASE_KEY_AFTER, &hi);
+        rc = set_bound_position(src, range->hi, MODEL_KEY_AFTER, &hi);
     if (rc != BASE_OK)
         return rc;
     if (lo.len && base_slice_equal(lo, hi)) {
@@ -209,9 +209,9 @@ static int seek_slice_markers(struct lsmi_mt_source *src)
 }
 
 /* Returns the next marker inside the slice, or NULL. */
-static const struct base_marker *marker_peek(const struct lsmi_mt_source *src)
+static const struct model_marker *marker_peek(const struct lsmi_mt_source *src)
 {
-    const struct base_marker *marker;
+    const struct model_marker *marker;
     if (src->cmd->reversed) {
         if (src->marker_count == 0 || src->marker_at == 0)
             return NULL;
@@ -230,21 +230,22 @@ static const struct base_marker *marker_peek(const struct lsmi_mt_source *src)
 
 /* Sets *out to a marker at which the range tombstone changes from `from` to `to` in read order. */
 static void emit_marker(struct lsmi_mt_source *src, struct base_slice ckey,
-                        struct base_deletion from, struct base_deletion to, struct base_item *out)
+                        struct model_deletion from, struct model_deletion to,
+                        struct model_item *out)
 {
-    *out = (struct base_item){.kind = BASE_ITEM_MARKER, .ckey = ckey};
+    *out = (struct model_item){.kind = MODEL_ITEM_MARKER, .ckey = ckey};
     out->before = src->cmd->reversed ? to : from;
     out->after = src->cmd->reversed ? from : to;
     src->open = to;
 }
 
-static int source_next(struct base_source *base, struct base_item *out, struct base_err *err)
+static int source_next(struct model_source *base, struct model_item *out, struct base_err *err)
 {
     struct lsmi_mt_source *src = BASE_CONTAINER(base, struct lsmi_mt_source, source);
     for (;;) {
         if (src->state == LSMI_MT_SLICE_ENTER) {
             if (!src->part || src->slice == src->cmd->slices.count) {
-                *out = (struct base_item){.kind = BASE_ITEM_END};
+                *out = (struct model_item){.kind = MODEL_ITEM_END};
                 return BASE_OK;
             }
             shard_lock(src);
@@ -256,9 +257,9 @@ static int source_next(struct base_source *base, struct base_item *out, struct b
         }
         if (src->state == LSMI_MT_SLICE_OPEN) {
             src->state = LSMI_MT_SLICE_INSIDE;
-            if (!base_deletion_is_none(src->open)) {
+            if (!model_deletion_is_none(src->open)) {
                 BASE_ASSERT(src->bound_first.len);
-                emit_marker(src, src->bound_first, BASE_DELETION_NONE, src->open, out);
+                emit_marker(src, src->bound_first, MODEL_DELETION_NONE, src->open, out);
                 return BASE_OK;
             }
         }
@@ -268,13 +269,13 @@ static int source_next(struct base_source *base, struct base_item *out, struct b
             shard_unlock(src);
             continue;
         }
-        const struct base_marker *marker = src->marker_count ? marker_peek(src) : NULL;
+        const struct model_marker *marker = src->marker_count ? marker_peek(src) : NULL;
         if (src->page_at < src->page_count) {
             struct base_slice ckey = src->page[src->page_at].ckey;
             int c = marker ? base_slice_compare(ckey, marker->ckey) : -1;
             if (!marker || (src->cmd->reversed ? c > 0 : c < 0)) {
-                *out = (struct base_item){
-                    .kind = BASE_ITEM_ROW, .ckey = ckey, .row = src->page[src->page_at].row};
+                *out = (struct model_item){
+                    .kind = MODEL_ITEM_ROW, .ckey = ckey, .row = src->page[src->page_at].row};
                 src->page_at++;
                 return BASE_OK;
             }
@@ -289,9 +290,9 @@ static int source_next(struct base_source *base, struct base_item *out, struct b
         }
         src->slice++;
         src->state = LSMI_MT_SLICE_ENTER;
-        if (!base_deletion_is_none(src->open)) {
+        if (!model_deletion_is_none(src->open)) {
             BASE_ASSERT(src->bound_last.len);
-            emit_marker(src, src->bound_last, src->open, BASE_DELETION_NONE, out);
+            emit_marker(src, src->bound_last, src->open, MODEL_DELETION_NONE, out);
             return BASE_OK;
         }
     }
@@ -306,8 +307,8 @@ static void partition_load(struct lsmi_mt_source *src, struct lsmi_mt_partition 
 {
     uint64_t seq = src->seq[src->shard];
     src->part = part;
-    src->head = (struct base_partition){.pkey = lsmi_btree_key(&part->item),
-                                        .deletion = BASE_DELETION_NONE};
+    src->head = (struct model_partition){.pkey = lsmi_btree_key(&part->item),
+                                         .deletion = MODEL_DELETION_NONE};
     src->slice = 0;
     src->state = LSMI_MT_SLICE_ENTER;
     src->marker_count = 0;
@@ -334,7 +335,7 @@ static void partition_load(struct lsmi_mt_source *src, struct lsmi_mt_partition 
  * partition has no data for the command. */
 static int partition_open(struct lsmi_mt_source *src, const struct lsmi_mt_run *runs, bool *any)
 {
-    const struct base_slices *slices = &src->cmd->slices;
+    const struct model_slices *slices = &src->cmd->slices;
     base_arena_reset(&src->arena);
     if (runs) {
         int rc = lsmi_mt_run_get_markers(runs, slices->ranges[0].lo,
@@ -349,8 +350,8 @@ static int partition_open(struct lsmi_mt_source *src, const struct lsmi_mt_run *
         if (rc != BASE_OK)
             return rc;
     }
-    bool head =
-        src->head.static_row.len || src->marker_count || !base_deletion_is_none(src->head.deletion);
+    bool head = src->head.static_row.len || src->marker_count ||
+                !model_deletion_is_none(src->head.deletion);
     while (!head && slices->count && src->page_count == 0 && src->slice + 1 < slices->count) {
         src->slice++;
         shard_lock(src);
@@ -362,9 +363,9 @@ static int partition_open(struct lsmi_mt_source *src, const struct lsmi_mt_run *
 }
 
 /* Returns the key at which a range read begins. The result may point into `token`. */
-static struct base_slice get_range_start(const struct base_read *cmd, uint8_t token[8])
+static struct base_slice get_range_start(const struct model_read *cmd, uint8_t token[8])
 {
-    base_token_put(token, cmd->token_after + 1);
+    model_token_put(token, cmd->token_after + 1);
     struct base_slice start = base_slice(token, 8);
     return base_slice_compare(cmd->start_pkey, start) > 0 ? cmd->start_pkey : start;
 }
@@ -387,7 +388,7 @@ static void load_next_partition(struct lsmi_mt_source *src, const struct lsmi_mt
         }
         src->part_count = tree->count;
         struct lsmi_mt_partition *part = (void *)lsmi_btree_get_current(&src->part_cursor);
-        bool past = part && base_token_get(part->key) > src->cmd->token_upto;
+        bool past = part && model_token_get(part->key) > src->cmd->token_upto;
         if (part && !past)
             partition_load(src, part, runs);
         shard_unlock(src);
@@ -400,11 +401,11 @@ static void load_next_partition(struct lsmi_mt_source *src, const struct lsmi_mt
     src->exhausted = true;
 }
 
-static int source_partition(struct base_source *base, struct base_partition *out,
+static int source_partition(struct model_source *base, struct model_partition *out,
                             struct base_err *err)
 {
     struct lsmi_mt_source *src = BASE_CONTAINER(base, struct lsmi_mt_source, source);
-    *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+    *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     if (src->failed)
         return base_err_no_memory(err, "memtable");
     bool any = src->ready;
@@ -424,14 +425,14 @@ static int source_partition(struct base_source *base, struct base_partition *out
     return BASE_OK;
 }
 
-static void source_close(struct base_source *base)
+static void source_close(struct model_source *base)
 {
     struct lsmi_mt_source *src = BASE_CONTAINER(base, struct lsmi_mt_source, source);
     src->part = NULL;
     src->exhausted = true;
 }
 
-static const struct base_source_ops source_ops = {
+static const struct model_source_ops source_ops = {
     .partition = source_partition, .next = source_next, .close = source_close};
 
 void lsmi_memtable_take_snapshot(struct lsmi_memtable *mt, uint64_t seq[LSMI_SHARDS_MAX])
@@ -441,13 +442,13 @@ void lsmi_memtable_take_snapshot(struct lsmi_memtable *mt, uint64_t seq[LSMI_SHA
 }
 
 bool lsmi_mt_source_init(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
-                         const struct base_read *cmd)
+                         const struct model_read *cmd)
 {
     return lsmi_mt_source_init_at(src, mt, cmd, NULL);
 }
 
 bool lsmi_mt_source_init_at(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
-                            const struct base_read *cmd, const uint64_t seq[LSMI_SHARDS_MAX])
+                            const struct model_read *cmd, const uint64_t seq[LSMI_SHARDS_MAX])
 {
     src->source.ops = &source_ops;
     src->mt = mt;

@@ -9,11 +9,11 @@
 
 #include <stdlib.h>
 
-#include "model/type/key.h"
 #include "lsm/compaction/window_split.h"
 #include "lsm/index/index.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/sink.h"
+#include "model/type/key.h"
 
 /* The indexes of a time window get this fraction of index_memory_max, except for the first
  * window, which is usually the only one. */
@@ -41,7 +41,7 @@ struct lsmi_output {
 
 /* One SSTable. */
 
-static int write_partition(struct lsmi_sink *sink, const struct base_partition *partition,
+static int write_partition(struct lsmi_sink *sink, const struct model_partition *partition,
                            struct base_err *err)
 {
     struct file *file = BASE_CONTAINER(sink, struct file, sink);
@@ -50,7 +50,7 @@ static int write_partition(struct lsmi_sink *sink, const struct base_partition *
                                         : rc;
 }
 
-static int write_item(struct lsmi_sink *sink, const struct base_item *item, struct base_err *err)
+static int write_item(struct lsmi_sink *sink, const struct model_item *item, struct base_err *err)
 {
     struct file *file = BASE_CONTAINER(sink, struct file, sink);
     int rc = lsmi_sst_writer_item(file->writer, item, err);
@@ -72,7 +72,7 @@ static void free_file(struct file *file)
 static double get_fp_chance(const struct lsmi_output_config *config)
 {
     const double wanted = config->desc->bloom_fp_chance, upper_level_max = 0.01;
-    const bool is_upper_level = config->desc->compaction.strategy == BASE_STRATEGY_LEVELED &&
+    const bool is_upper_level = config->desc->compaction.strategy == MODEL_STRATEGY_LEVELED &&
                                 config->layout.level < LSM_LEVEL_COUNT - 1;
     return is_upper_level && wanted > upper_level_max && wanted < 1 ? upper_level_max : wanted;
 }
@@ -176,13 +176,13 @@ static bool begins_file(const struct lsmi_output *o, int64_t token)
            lsmi_sst_writer_get_size(o->files[o->count - 1]->writer) >= layout->size_max;
 }
 
-static int add_partition(struct lsmi_sink *sink, const struct base_partition *partition,
+static int add_partition(struct lsmi_sink *sink, const struct model_partition *partition,
                          struct base_err *err)
 {
     struct lsmi_output *o = BASE_CONTAINER(sink, struct lsmi_output, sink);
     if (o->split)
         return lsmi_window_split_partition(o->split, partition, err);
-    const int64_t token = base_token_get(partition->pkey.data);
+    const int64_t token = model_token_get(partition->pkey.data);
     if (begins_file(o, token)) {
         o->ended = o->count;
         int rc = open_file(o, false, &sink, err);
@@ -193,7 +193,7 @@ static int add_partition(struct lsmi_sink *sink, const struct base_partition *pa
     return write_partition(&o->files[o->count - 1]->sink, partition, err);
 }
 
-static int add_item(struct lsmi_sink *sink, const struct base_item *item, struct base_err *err)
+static int add_item(struct lsmi_sink *sink, const struct model_item *item, struct base_err *err)
 {
     struct lsmi_output *o = BASE_CONTAINER(sink, struct lsmi_output, sink);
     return o->split ? lsmi_window_split_item(o->split, item, err)

@@ -12,11 +12,11 @@
 #include "lsm/spill/spill.h"
 
 #include "base/compress.h"
-#include "model/row/mutation.h"
-#include "model/row/read.h"
 #include "lsm/compaction/compaction.h"
 #include "lsm/memtable/memtable.h"
 #include "lsm/spill/temp_file.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
 
 /* The number of runs of one level that are merged into one of the next. A wide merge rewrites the
  * data least often. A narrow one leaves fewer runs for each read to search, and the narrowest saves
@@ -47,7 +47,7 @@ struct lsm_spill {
     char dir[];                               /* where files are created */
 };
 
-static const struct base_merge_options keep_everything = {
+static const struct model_merge_options keep_everything = {
     .keep_tombstones = true,
     .purge = {.now_s = INT64_MIN, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN},
 };
@@ -200,24 +200,24 @@ static struct lsmi_memtable *get_stage(struct lsm_spill *spill, struct base_uuid
     return memtable;
 }
 
-int lsm_spill_stage(struct lsm_spill *spill, const struct base_mutation *m, enum lsm_guard guard,
+int lsm_spill_stage(struct lsm_spill *spill, const struct model_mutation *m, enum lsm_guard guard,
                     struct base_err *err)
 {
     struct lsmi_memtable *memtable = get_stage(spill, m->table_id, guard);
     return memtable ? lsmi_memtable_apply(memtable, m, err) : base_err_no_memory(err, NULL);
 }
 
-static int copy_source(struct base_source *source, struct lsmi_sst_writer *writer,
+static int copy_source(struct model_source *source, struct lsmi_sst_writer *writer,
                        struct base_err *err)
 {
-    struct base_partition partition;
-    struct base_item item;
+    struct model_partition partition;
+    struct model_item item;
     int rc;
     while ((rc = source->ops->partition(source, &partition, err)) == BASE_OK &&
            partition.pkey.len) {
         rc = lsmi_sst_writer_partition(writer, &partition, err);
         while (rc == BASE_OK && (rc = source->ops->next(source, &item, err)) == BASE_OK &&
-               item.kind != BASE_ITEM_END)
+               item.kind != MODEL_ITEM_END)
             rc = lsmi_sst_writer_item(writer, &item, err);
         if (rc != BASE_OK)
             break;
@@ -229,12 +229,12 @@ static int copy_source(struct base_source *source, struct lsmi_sst_writer *write
 static int copy_memtable(struct lsmi_memtable *memtable, struct lsmi_sst_writer *writer,
                          struct base_err *err)
 {
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     struct lsmi_mt_source rows = {0};
-    struct base_source *source = &rows.source, *merge;
-    cmd.slices = base_slices_all;
+    struct model_source *source = &rows.source, *merge;
+    cmd.slices = model_slices_all;
     const bool has_data = lsmi_mt_source_init(&rows, memtable, &cmd);
-    int rc = base_merge_open(&source, has_data ? 1 : 0, &keep_everything, &merge, err);
+    int rc = model_merge_open(&source, has_data ? 1 : 0, &keep_everything, &merge, err);
     if (rc == BASE_OK) {
         rc = copy_source(merge, writer, err);
         merge->ops->close(merge);
@@ -402,27 +402,27 @@ int lsm_spill_compact(struct lsm_spill *spill, const uint64_t *savepoints, size_
 /* Reading. */
 
 struct spill_source {
-    struct base_source source;
+    struct model_source source;
     struct lsm_spill *spill;
-    struct base_source *merge;
+    struct model_source *merge;
     size_t run_count;
     struct lsmi_sst_source runs[];
 };
 
-static int read_partition(struct base_source *base, struct base_partition *out,
+static int read_partition(struct model_source *base, struct model_partition *out,
                           struct base_err *err)
 {
-    struct base_source *merge = BASE_CONTAINER(base, struct spill_source, source)->merge;
+    struct model_source *merge = BASE_CONTAINER(base, struct spill_source, source)->merge;
     return merge->ops->partition(merge, out, err);
 }
 
-static int read_item(struct base_source *base, struct base_item *out, struct base_err *err)
+static int read_item(struct model_source *base, struct model_item *out, struct base_err *err)
 {
-    struct base_source *merge = BASE_CONTAINER(base, struct spill_source, source)->merge;
+    struct model_source *merge = BASE_CONTAINER(base, struct spill_source, source)->merge;
     return merge->ops->next(merge, out, err);
 }
 
-static void close_source(struct base_source *base)
+static void close_source(struct model_source *base)
 {
     struct spill_source *s = BASE_CONTAINER(base, struct spill_source, source);
     if (s->merge)
@@ -433,19 +433,19 @@ static void close_source(struct base_source *base)
     free(s);
 }
 
-static bool may_have_data(const struct lsm_spill_run *run, const struct base_read *cmd)
+static bool may_have_data(const struct lsm_spill_run *run, const struct model_read *cmd)
 {
     return base_uuid_equal(run->table_id, cmd->table_id) &&
            (!cmd->pkey.len || lsmi_sst_may_contain(run->sstable, cmd->pkey));
 }
 
 /* Opens s->merge over `other` and the runs from index `first` on. Takes ownership of `other`. */
-static int open_merge(struct spill_source *s, size_t first, const struct base_read *cmd,
-                      struct base_source *other, struct base_err *err)
+static int open_merge(struct spill_source *s, size_t first, const struct model_read *cmd,
+                      struct model_source *other, struct base_err *err)
 {
     const struct lsm_spill *spill = s->spill;
-    struct base_source **sources = malloc((spill->run_count + 1) * sizeof *sources);
-    struct base_merge_options options = keep_everything;
+    struct model_source **sources = malloc((spill->run_count + 1) * sizeof *sources);
+    struct model_merge_options options = keep_everything;
     size_t count = 0;
     int rc = BASE_OK;
     if (!sources) {
@@ -463,7 +463,7 @@ static int open_merge(struct spill_source *s, size_t first, const struct base_re
             sources[count++] = &run->source;
     }
     if (rc == BASE_OK)
-        rc = base_merge_open(sources, count, &options, &s->merge, err);
+        rc = model_merge_open(sources, count, &options, &s->merge, err);
     else
         for (size_t i = 0; i < count; i++)
             sources[i]->ops->close(sources[i]);
@@ -471,12 +471,12 @@ static int open_merge(struct spill_source *s, size_t first, const struct base_re
     return rc;
 }
 
-int lsm_spill_read(struct lsm_spill *spill, const struct base_read *cmd,
-                   struct base_source **source, struct base_err *err)
+int lsm_spill_read(struct lsm_spill *spill, const struct model_read *cmd,
+                   struct model_source **source, struct base_err *err)
 {
-    static const struct base_source_ops ops = {
+    static const struct model_source_ops ops = {
         .partition = read_partition, .next = read_item, .close = close_source};
-    struct base_source *other = *source;
+    struct model_source *other = *source;
     size_t first = 0;
     while (first < spill->run_count && !may_have_data(&spill->runs[first], cmd))
         first++;

@@ -16,10 +16,10 @@
 struct base_err;
 struct base_file;
 struct base_fs;
-struct base_mutation;
+struct model_mutation;
 struct base_random;
-struct base_read;
-struct base_source;
+struct model_read;
+struct model_source;
 struct lsm_spill;
 struct lsm_sstable;
 struct lsm_wait;
@@ -60,7 +60,7 @@ struct lsm_spill *lsm_spill_new(const struct lsm_spill_options *options);
 void lsm_spill_release(struct lsm_spill *spill);
 
 /* Copies a mutation into memory, where it waits for lsm_spill_flush and is not yet readable. */
-BASE_MUST int lsm_spill_stage(struct lsm_spill *spill, const struct base_mutation *m,
+BASE_MUST int lsm_spill_stage(struct lsm_spill *spill, const struct model_mutation *m,
                               enum lsm_guard guard, struct base_err *err);
 /* Writes the staged mutations as runs at `position`. After a failure, some of the runs may exist,
  * and lsm_spill_rollback removes them. */
@@ -76,8 +76,8 @@ void lsm_spill_rollback(struct lsm_spill *spill, uint64_t position);
 /* Replaces *source, which yields the writer's other uncommitted data for `cmd`, with its merge with
  * the runs, including tombstones. `cmd` must outlive the source. On failure *source is closed and
  * set to NULL. */
-BASE_MUST int lsm_spill_read(struct lsm_spill *spill, const struct base_read *cmd,
-                             struct base_source **source, struct base_err *err);
+BASE_MUST int lsm_spill_read(struct lsm_spill *spill, const struct model_read *cmd,
+                             struct model_source **source, struct base_err *err);
 
 /* Returns the runs, in no particular order. The array is valid until the spill changes. */
 const struct lsm_spill_run *lsm_spill_get_runs(const struct lsm_spill *spill, size_t *count);

@@ -11,8 +11,8 @@
  *     heads are ordered by the length and remaining bytes in their records (compare_suffix()). */
 #include "lsm/sstable/block.h"
 
-#include "model/row/merge.h"
 #include "lsm/sstable/block_layout.h"
+#include "model/row/merge.h"
 
 static uint32_t get_offset(const struct lsmi_block *b, const uint8_t *offsets, uint32_t i)
 {
@@ -249,25 +249,26 @@ int64_t lsmi_index_token(const struct lsmi_block *b, uint32_t i)
 {
     uint8_t token[8];
     lsmi_index_copy_separator(b, i, token, sizeof token);
-    return base_token_get(token);
+    return model_token_get(token);
 }
 
 /* Decodes a tombstone. Returns false if it is truncated or denotes no deletion. */
-static bool get_deletion(struct base_reader *in, struct base_deletion *d)
+static bool get_deletion(struct base_reader *in, struct model_deletion *d)
 {
     uint64_t ts, local_s;
-    *d = BASE_DELETION_NONE;
+    *d = MODEL_DELETION_NONE;
     if (!base_get_varint(in, &ts) || !base_get_varint(in, &local_s))
         return false;
-    *d = (struct base_deletion){base_unzigzag(ts), base_unzigzag(local_s)};
-    return !base_deletion_is_none(*d);
+    *d = (struct model_deletion){base_unzigzag(ts), base_unzigzag(local_s)};
+    return !model_deletion_is_none(*d);
 }
 
 bool lsmi_extras_decode(struct base_slice extras, struct lsmi_block_partition *p)
 {
     struct base_reader in = base_reader(extras);
     uint8_t flags = 0;
-    *p = (struct lsmi_block_partition){.deletion = BASE_DELETION_NONE, .open = BASE_DELETION_NONE};
+    *p =
+        (struct lsmi_block_partition){.deletion = MODEL_DELETION_NONE, .open = MODEL_DELETION_NONE};
     if (!base_get_u8(&in, &flags))
         return true;
     if (flags == 0 || (flags & ~LSMI_PARTITION_FLAGS))
@@ -293,7 +294,7 @@ bool lsmi_partition_decode(struct base_slice body, bool extra, struct lsmi_block
     struct base_slice ckey_prefix;
     uint64_t row_begin;
     if (!base_get_varint(&in, &row_begin) || row_begin > UINT32_MAX ||
-        !base_get_bytes(&in, &ckey_prefix) || ckey_prefix.len > BASE_CKEY_LEN_MAX ||
+        !base_get_bytes(&in, &ckey_prefix) || ckey_prefix.len > MODEL_CKEY_LEN_MAX ||
         extra != (base_reader_left(&in) > 0) ||
         !lsmi_extras_decode(base_slice(in.p, base_reader_left(&in)), p))
         return false;
@@ -335,7 +336,7 @@ uint32_t lsmi_block_find_row(const struct lsmi_block *b, const struct lsmi_block
     struct base_slice suffix;
     bool equal;
     if (b->columnar)
-        return base_columnar_find_row(b->columnar, ckey, past);
+        return model_columnar_find_row(b->columnar, ckey, past);
     int c = strip_prefix(p->ckey_prefix, ckey, &suffix);
     if (c)
         return c < 0 ? p->row_begin : p->row_end;
@@ -348,12 +349,12 @@ bool lsmi_block_is_marker(const struct lsmi_block *b, uint32_t row)
     return !b->columnar && b->bytes[get_offset(b, b->rows.offsets, row)] & 1;
 }
 
-bool lsmi_marker_decode(struct base_slice body, struct base_deletion *before,
-                        struct base_deletion *after)
+bool lsmi_marker_decode(struct base_slice body, struct model_deletion *before,
+                        struct model_deletion *after)
 {
     struct base_reader in = base_reader(body);
     uint8_t flags;
-    *before = *after = BASE_DELETION_NONE;
+    *before = *after = MODEL_DELETION_NONE;
     if (!base_get_u8(&in, &flags) || flags == 0 ||
         (flags & ~(LSMI_MARKER_BEFORE | LSMI_MARKER_AFTER)))
         return false;
@@ -364,8 +365,8 @@ bool lsmi_marker_decode(struct base_slice body, struct base_deletion *before,
     return base_reader_left(&in) == 0;
 }
 
-void lsmi_block_get_marker(const struct lsmi_block *b, uint32_t row, struct base_deletion *before,
-                           struct base_deletion *after)
+void lsmi_block_get_marker(const struct lsmi_block *b, uint32_t row, struct model_deletion *before,
+                           struct model_deletion *after)
 {
     struct record r = get_record(b, &b->rows, row);
     BASE_ASSERT(r.flag_bit);
@@ -374,14 +375,14 @@ void lsmi_block_get_marker(const struct lsmi_block *b, uint32_t row, struct base
 }
 
 void lsmi_block_get_item(const struct lsmi_block *b, uint32_t row, uint8_t *ckey, size_t prefix_len,
-                         struct base_item *out)
+                         struct model_item *out)
 {
     if (b->columnar) {
-        out->kind = BASE_ITEM_ROW;
-        out->ckey = base_columnar_get_ckey(b->columnar, row, ckey);
-        out->row = base_columnar_get_row(b->columnar, row,
-                                         ckey + base_columnar_get_ckey_capacity(b->columnar));
-        out->before = out->after = BASE_DELETION_NONE;
+        out->kind = MODEL_ITEM_ROW;
+        out->ckey = model_columnar_get_ckey(b->columnar, row, ckey);
+        out->row = model_columnar_get_row(b->columnar, row,
+                                          ckey + model_columnar_get_ckey_capacity(b->columnar));
+        out->before = out->after = MODEL_DELETION_NONE;
         return;
     }
     struct record r = get_record(b, &b->rows, row);
@@ -391,11 +392,11 @@ void lsmi_block_get_item(const struct lsmi_block *b, uint32_t row, uint8_t *ckey
         memcpy(at + LSMI_HEAD_LEN, r.rest, r.suffix_len - LSMI_HEAD_LEN);
     out->ckey = base_slice(ckey, prefix_len + r.suffix_len);
     if (BASE_LIKELY(!r.flag_bit)) {
-        out->kind = BASE_ITEM_ROW;
+        out->kind = MODEL_ITEM_ROW;
         out->row = body_of(&r);
-        out->before = out->after = BASE_DELETION_NONE;
+        out->before = out->after = MODEL_DELETION_NONE;
     } else {
-        out->kind = BASE_ITEM_MARKER;
+        out->kind = MODEL_ITEM_MARKER;
         out->row = (struct base_slice){0};
         bool ok = lsmi_marker_decode(body_of(&r), &out->before, &out->after);
         BASE_ASSERT(ok);
@@ -458,7 +459,7 @@ static bool check_records(const struct lsmi_block *b, const struct lsmi_keys *ke
         struct base_reader in = {b->bytes + from, b->bytes + upto};
         uint64_t v;
         struct base_slice rest;
-        if (!base_get_varint(&in, &v) || (v >> 1) > BASE_PKEY_LEN_MAX + BASE_CKEY_LEN_MAX ||
+        if (!base_get_varint(&in, &v) || (v >> 1) > MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX ||
             !base_get_raw(&in, rest_len((uint32_t)(v >> 1)), &rest))
             return false;
     }

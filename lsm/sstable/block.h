@@ -20,7 +20,7 @@
 #include "model/row/row.h"
 #include "model/type/key.h"
 
-struct base_item;
+struct model_item;
 
 /* A sorted array of key suffixes that follow a common prefix. */
 struct lsmi_keys {
@@ -49,7 +49,7 @@ struct lsmi_block {
     struct base_slice prefix; /* common prefix of all entries of `keys` */
     /* The rows of a columnar block, with the same numbers, or NULL for any other block. It is owned
      * by the block. Of `keys` and `rows` only the counts are then set, and `prefix` is the pkey. */
-    struct base_columnar *columnar;
+    struct model_columnar *columnar;
     struct base_slice
         extras;             /* columnar blocks: the partition's flags, tombstones and static row */
     uint32_t expanded_size; /* data blocks: `size`, or the bytes of a columnar block's rows */
@@ -102,14 +102,14 @@ bool lsmi_block_has_padded_heads(const struct lsmi_block *b);
 struct lsmi_block_partition {
     /* token and partition key; builder only, readers call lsmi_block_copy_pkey() */
     struct base_slice pkey;
-    uint32_t row_begin, row_end;   /* readers only: its rows in this block */
-    struct base_slice ckey_prefix; /* readers only: common prefix of those rows */
-    bool continued;                /* the partition began in an earlier block */
-    bool has_markers;              /* readers only: some of those rows are markers */
-    bool static_elsewhere;         /* continued, and its first block has a static row */
-    struct base_slice static_row;  /* only if not continued */
-    struct base_deletion deletion; /* partition tombstone */
-    struct base_deletion open;     /* if continued: range tombstone open before the first row */
+    uint32_t row_begin, row_end;    /* readers only: its rows in this block */
+    struct base_slice ckey_prefix;  /* readers only: common prefix of those rows */
+    bool continued;                 /* the partition began in an earlier block */
+    bool has_markers;               /* readers only: some of those rows are markers */
+    bool static_elsewhere;          /* continued, and its first block has a static row */
+    struct base_slice static_row;   /* only if not continued */
+    struct model_deletion deletion; /* partition tombstone */
+    struct model_deletion open;     /* if continued: range tombstone open before the first row */
 };
 
 /* Returns true if the last partition continues in the next block. */
@@ -127,22 +127,22 @@ uint32_t lsmi_block_find_row(const struct lsmi_block *b, const struct lsmi_block
                              struct base_slice ckey, bool past);
 bool lsmi_block_is_marker(const struct lsmi_block *b, uint32_t row);
 /* Returns the deletions in effect before and after the range tombstone marker at `row`. */
-void lsmi_block_get_marker(const struct lsmi_block *b, uint32_t row, struct base_deletion *before,
-                           struct base_deletion *after);
+void lsmi_block_get_marker(const struct lsmi_block *b, uint32_t row, struct model_deletion *before,
+                           struct model_deletion *after);
 /* Returns the size of the buffer that lsmi_block_get_item() needs. */
 static inline size_t lsmi_block_item_capacity(const struct lsmi_block *b)
 {
     if (b->columnar)
-        return base_columnar_get_ckey_capacity(b->columnar) + b->columnar->row_len_max;
+        return model_columnar_get_ckey_capacity(b->columnar) + b->columnar->row_len_max;
     /* keys fit in the block */
-    return (b->size < BASE_CKEY_LEN_MAX ? b->size : BASE_CKEY_LEN_MAX) + 8;
+    return (b->size < MODEL_CKEY_LEN_MAX ? b->size : MODEL_CKEY_LEN_MAX) + 8;
 }
 /* Returns a row or marker as an item that borrows from the block and from `ckey`. `ckey` must have
  * lsmi_block_item_capacity() bytes and already begin with the partition's ckey_prefix of
  * `prefix_len` bytes, because only the suffix is copied. The row of a columnar block is
  * rebuilt in the same buffer, so the next call overwrites it. */
 void lsmi_block_get_item(const struct lsmi_block *b, uint32_t row, uint8_t *ckey, size_t prefix_len,
-                         struct base_item *out);
+                         struct model_item *out);
 
 /* Returns the last child whose separator is <= key, or 0 if all separators are greater. */
 uint32_t lsmi_index_find(const struct lsmi_block *b, struct base_slice key);
@@ -199,7 +199,7 @@ BASE_MUST int lsmi_builder_add_partition(struct lsmi_block_builder *b,
                                          const struct lsmi_block_partition *p);
 /* Appends a row or marker to the last partition added. Returns CORRUPT if a row is shorter than its
  * header. */
-BASE_MUST int lsmi_builder_add(struct lsmi_block_builder *b, const struct base_item *item);
+BASE_MUST int lsmi_builder_add(struct lsmi_block_builder *b, const struct model_item *item);
 /* Appends the packed block to `out` and resets the builder. `continues` specifies that the last
  * partition continues in the next block. */
 BASE_MUST int lsmi_builder_finish(struct lsmi_block_builder *b, bool continues,

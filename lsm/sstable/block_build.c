@@ -12,8 +12,8 @@
  *  2. A block is smaller than 2 GiB, so offsets and lengths fit in a u32. */
 #include "lsm/sstable/block.h"
 
-#include "model/row/merge.h"
 #include "lsm/sstable/block_layout.h"
+#include "model/row/merge.h"
 
 #define BLOCK_LEN_MAX 0x7fffff00u
 #define DELETION_LEN_MAX (2 * BASE_VARINT_LEN_MAX)
@@ -73,7 +73,7 @@ int lsmi_builder_add_partition(struct lsmi_block_builder *b, const struct lsmi_b
     return BASE_OK;
 }
 
-static uint8_t *put_deletion(uint8_t *at, struct base_deletion d)
+static uint8_t *put_deletion(uint8_t *at, struct model_deletion d)
 {
     return base_put_varint(base_put_varint(at, base_zigzag(d.ts)), base_zigzag(d.local_s));
 }
@@ -97,19 +97,19 @@ static void account_row_key(struct lsmi_block_builder *b, struct base_slice ckey
     p->prefix_len = (uint32_t)prefix;
 }
 
-int lsmi_builder_add(struct lsmi_block_builder *b, const struct base_item *item)
+int lsmi_builder_add(struct lsmi_block_builder *b, const struct model_item *item)
 {
     BASE_ASSERT(b->partition_count > 0);
-    BASE_ASSERT(item->kind == BASE_ITEM_ROW || item->kind == BASE_ITEM_MARKER);
+    BASE_ASSERT(item->kind == MODEL_ITEM_ROW || item->kind == MODEL_ITEM_MARKER);
     int rc = base_array_reserve((void **)&b->rows, &b->row_cap, b->row_count + 1, sizeof *b->rows);
     if (rc)
         return rc;
-    bool marker = item->kind == BASE_ITEM_MARKER;
+    bool marker = item->kind == MODEL_ITEM_MARKER;
     uint8_t body[1 + 2 * DELETION_LEN_MAX], *end = body;
     struct base_slice payload = item->row;
     if (marker) {
-        bool before = !base_deletion_is_none(item->before),
-             after = !base_deletion_is_none(item->after);
+        bool before = !model_deletion_is_none(item->before),
+             after = !model_deletion_is_none(item->after);
         BASE_ASSERT(before || after);
         *end++ = (uint8_t)((before ? LSMI_MARKER_BEFORE : 0) | (after ? LSMI_MARKER_AFTER : 0));
         end = before ? put_deletion(end, item->before) : end;
@@ -137,8 +137,8 @@ int lsmi_builder_add(struct lsmi_block_builder *b, const struct base_item *item)
 
 static uint8_t partition_flags(const struct lsmi_block_partition *p, struct base_slice static_row)
 {
-    return (uint8_t)((base_deletion_is_none(p->deletion) ? 0 : LSMI_PARTITION_DELETION) |
-                     (base_deletion_is_none(p->open) ? 0 : LSMI_PARTITION_OPEN) |
+    return (uint8_t)((model_deletion_is_none(p->deletion) ? 0 : LSMI_PARTITION_DELETION) |
+                     (model_deletion_is_none(p->open) ? 0 : LSMI_PARTITION_OPEN) |
                      (static_row.len ? LSMI_PARTITION_STATIC : 0) |
                      (p->static_elsewhere ? LSMI_PARTITION_STATIC_ELSEWHERE : 0) |
                      (p->continued ? LSMI_PARTITION_CONTINUED : 0) |
@@ -217,7 +217,7 @@ struct plan {
     uint64_t first_flags, first_ts, first_bytes, mismatch, shortest;
     int64_t ts_min;
     size_t common_len; /* length of the prefix that all rows share after their headers */
-    bool at;           /* every row's ckey ends with BASE_KEY_AT, which can then be omitted */
+    bool at;           /* every row's ckey ends with MODEL_KEY_AT, which can then be omitted */
 };
 
 /* Returns the first 8 bytes after a row's header, zero-padded. */
@@ -252,7 +252,7 @@ static void plan_rows(const struct lsmi_block_builder *b, size_t begin, size_t e
         columns[LSMI_COLUMN_TS][i] = ts;
         plan->ts_min = (int64_t)ts < plan->ts_min ? (int64_t)ts : plan->ts_min;
         /* The ckey directly precedes the payload in `bytes`, so payload[-1] is its last byte. */
-        plan->at &= len == 0 || payload[-1] == BASE_KEY_AT;
+        plan->at &= len == 0 || payload[-1] == MODEL_KEY_AT;
         plan->mismatch |= first_bytes(payload, r->payload_len) ^ plan->first_bytes;
         plan->shortest = after < plan->shortest ? after : plan->shortest;
     }

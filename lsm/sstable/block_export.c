@@ -1,11 +1,11 @@
 /* Export of raw data blocks for streaming (runs.h). A run is a sequence of contiguous data blocks.
  * It is located through the index and read in a single call. Only the checksums are verified here,
  * so that corruption is detected by the store that holds the block. */
-#include "model/type/key.h"
 #include "lsm/core/table_desc.h"
 #include "lsm/sstable/cursor.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/runs.h"
+#include "model/type/key.h"
 
 /* The blocks collected for a run so far. */
 struct block_run {
@@ -22,7 +22,7 @@ enum stop_reason { RUN_FULL, RANGE_ENDS, FILE_ENDS };
 static int put_first_key(struct lsmi_sst_cursor *c, struct base_buf *key)
 {
     struct lsmi_block_partition head;
-    struct base_item item;
+    struct model_item item;
     int rc = lsmi_block_copy_pkey(c->data, 0, key);
     lsmi_block_get_partition(c->data, 0, &head);
     if (rc != BASE_OK || !head.continued || head.row_begin == head.row_end)
@@ -41,7 +41,7 @@ static int seek_to_position(struct lsmi_sst_cursor *c, const struct lsmi_run_pos
                             const struct lsm_token_range *span, struct base_err *err)
 {
     uint8_t token[8];
-    base_token_put(token, span->after + 1);
+    model_token_put(token, span->after + 1);
     struct base_slice key =
         position->key->len ? base_buf_view(position->key) : base_slice(token, sizeof token);
     int rc = lsmi_cursor_set_target(c, key, (struct base_slice){0}, false);
@@ -58,7 +58,7 @@ static int collect_blocks(struct lsmi_sst_cursor *c, const struct lsm_token_rang
     uint8_t token[8];
     struct base_slice end = {0};
     if (span->upto != INT64_MAX) {
-        base_token_put(token, span->upto + 1);
+        model_token_put(token, span->upto + 1);
         end = base_slice(token, sizeof token);
     }
     for (;;) {

@@ -7,17 +7,17 @@
  *  2. A block is copied unchanged if all its partitions are in an imported range. Its rows are
  *     re-encoded instead if it straddles a range boundary or refers to a static row in an earlier
  *     block. */
-#include "model/type/key.h"
 #include "lsm/core/table_desc.h"
 #include "lsm/sstable/block.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/runs.h"
+#include "model/type/key.h"
 
 void lsmi_run_importer_init(struct lsmi_run_importer *in, const struct lsm_token_range *tokens,
                             size_t count)
 {
     *in = (struct lsmi_run_importer){.tokens = tokens, .count = count};
-    base_buf_init(&in->pkey, BASE_PKEY_LEN_MAX + 64);
+    base_buf_init(&in->pkey, MODEL_PKEY_LEN_MAX + 64);
 }
 
 void lsmi_run_importer_fini(struct lsmi_run_importer *in)
@@ -67,13 +67,13 @@ static bool is_wanted(struct lsmi_run_importer *in, int64_t token)
 static int check_all_wanted(struct lsmi_run_importer *in, const struct lsmi_block *b, bool *all)
 {
     struct base_buf pkey;
-    base_buf_init(&pkey, BASE_PKEY_LEN_MAX + 64);
+    base_buf_init(&pkey, MODEL_PKEY_LEN_MAX + 64);
     *all = false;
     int rc = lsmi_block_copy_pkey(b, 0, &pkey);
     bool long_enough = rc == BASE_OK && pkey.len >= 8;
-    if (long_enough && is_wanted(in, base_token_get(pkey.data))) {
+    if (long_enough && is_wanted(in, model_token_get(pkey.data))) {
         rc = lsmi_block_copy_pkey(b, b->keys.count - 1, &pkey);
-        *all = rc == BASE_OK && pkey.len >= 8 && base_token_get(pkey.data) <= in->tokens->upto;
+        *all = rc == BASE_OK && pkey.len >= 8 && model_token_get(pkey.data) <= in->tokens->upto;
     }
     base_buf_fini(&pkey);
     return rc;
@@ -103,8 +103,8 @@ static int import_rows(struct lsmi_run_importer *in, const struct lsmi_block *b,
                 break;
             if (in->pkey.len < 8)
                 return base_err_set(err, BASE_E_CORRUPT, "streamed partition has no token");
-            in->skips = !is_wanted(in, base_token_get(in->pkey.data));
-            struct base_partition p = {base_buf_view(&in->pkey), head.deletion, head.static_row};
+            in->skips = !is_wanted(in, model_token_get(in->pkey.data));
+            struct model_partition p = {base_buf_view(&in->pkey), head.deletion, head.static_row};
             if (!in->skips && (rc = lsmi_sst_writer_partition(writer, &p, err)) != BASE_OK)
                 return rc;
         }
@@ -113,7 +113,7 @@ static int import_rows(struct lsmi_run_importer *in, const struct lsmi_block *b,
         if (head.ckey_prefix.len)
             memcpy(in->ckey, head.ckey_prefix.data, head.ckey_prefix.len);
         for (uint32_t row = head.row_begin; row < head.row_end; row++) {
-            struct base_item item;
+            struct model_item item;
             lsmi_block_get_item(b, row, in->ckey, head.ckey_prefix.len, &item);
             if ((rc = lsmi_sst_writer_item(writer, &item, err)) != BASE_OK)
                 return rc;
@@ -134,13 +134,13 @@ static int check_continuation(struct lsmi_run_importer *in, const struct lsmi_bl
     lsmi_block_get_partition(b, 0, &head);
     if (!head.continued)
         return BASE_OK;
-    base_buf_init(&pkey, BASE_PKEY_LEN_MAX + 64);
+    base_buf_init(&pkey, MODEL_PKEY_LEN_MAX + 64);
     int rc = lsmi_block_copy_pkey(b, 0, &pkey);
     if (rc == BASE_OK && !base_slice_equal(base_buf_view(&pkey), base_buf_view(&in->pkey))) {
         in->skips = true;
         base_buf_reset(&in->pkey);
         rc = base_buf_put_slice(&in->pkey, base_buf_view(&pkey));
-        if (rc == BASE_OK && (pkey.len < 8 || is_wanted(in, base_token_get(pkey.data))))
+        if (rc == BASE_OK && (pkey.len < 8 || is_wanted(in, model_token_get(pkey.data))))
             rc = BASE_E_CORRUPT;
     }
     base_buf_fini(&pkey);

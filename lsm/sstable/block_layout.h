@@ -5,7 +5,7 @@
 
 #include "base/bytes.h"
 
-struct base_deletion;
+struct model_deletion;
 struct lsmi_block_partition;
 
 enum {
@@ -24,7 +24,7 @@ enum {
 enum {                              /* block flags */
        LSMI_BLOCK_WIDE = 0x01,      /* index: offsets are u32 */
        LSMI_BLOCK_CONTINUES = 0x02, /* the last partition continues in the next block */
-       /* Every row's clustering key (ckey) ends with the position byte BASE_KEY_AT, which is not
+       /* Every row's clustering key (ckey) ends with the position byte MODEL_KEY_AT, which is not
         * stored. */
        LSMI_BLOCK_OMITS_KEY_AT = 0x04,
        LSMI_BLOCK_KEY_FORMAT_MASK = 0x18, /* mask of the bits that hold an enum lsmi_key_format */
@@ -92,8 +92,8 @@ size_t lsmi_common_prefix(const uint8_t *a, const uint8_t *b, size_t n);
  * malformed input, so they serve for validation as well as access. out->row_end is not set. */
 BASE_MUST bool lsmi_partition_decode(struct base_slice body, bool extra,
                                      struct lsmi_block_partition *out);
-BASE_MUST bool lsmi_marker_decode(struct base_slice body, struct base_deletion *before,
-                                  struct base_deletion *after);
+BASE_MUST bool lsmi_marker_decode(struct base_slice body, struct model_deletion *before,
+                                  struct model_deletion *after);
 
 /* Like lsmi_partition_decode(), for the flags and optional fields alone, which may be empty. */
 BASE_MUST bool lsmi_extras_decode(struct base_slice extras, struct lsmi_block_partition *out);

@@ -15,9 +15,9 @@
  *     by at most LSMI_READ_SLACK bytes, and writes by at most LSMI_WRITE_SLACK bytes.
  *  2. The size in the header determines the allocation. It is bounded by the largest size to which
  *     the packed bytes can expand, and the records must fill it exactly. */
-#include "model/row/merge.h"
 #include "lsm/sstable/block.h"
 #include "lsm/sstable/block_layout.h"
+#include "model/row/merge.h"
 
 struct unpack {
     /* from the header: the two counts, and the unpacked size in bytes */
@@ -81,7 +81,7 @@ bool lsmi_key_derive(enum lsmi_key_format key_format, struct base_slice escaped,
         escaped = base_slice(scratch, len);
     }
     if (key_format == LSMI_KEYS_TOKEN) {
-        base_token_put(out, base_token(escaped));
+        model_token_put(out, model_token(escaped));
     } else {
         memset(out, 0, 8);
         memcpy(out, escaped.data, escaped.len < 8 ? escaped.len : 8);
@@ -249,7 +249,7 @@ static bool lay_out_arrays(struct unpack *u, struct base_slice *prefix)
 static uint8_t *put_key(uint8_t *at, uint8_t *head, struct base_slice key, size_t prefix_len,
                         bool extra)
 {
-    if (key.len < LSMI_PKEY_LEN_MIN || key.len < prefix_len || key.len > BASE_PKEY_LEN_MAX)
+    if (key.len < LSMI_PKEY_LEN_MIN || key.len < prefix_len || key.len > MODEL_PKEY_LEN_MAX)
         return NULL;
     struct base_slice suffix = base_slice(key.data + prefix_len, key.len - prefix_len);
     base_put_be32(head, lsmi_key_head(suffix));
@@ -297,7 +297,7 @@ static bool put_partitions(struct unpack *u, size_t prefix_len)
          * common prefix is stored once for the block, so only the rest needs space here. Asking for
          * the whole key could reject a valid block, because the output has no spare room. */
         size_t key_capacity = key_len + 10 > prefix_len ? key_len + 10 - prefix_len : 0;
-        if (ckey_len > BASE_CKEY_LEN_MAX ||
+        if (ckey_len > MODEL_CKEY_LEN_MAX ||
             !has_capacity(u, at, key_capacity + ckey_len + extra_len))
             return false;
         at = use_fast_path ? put_token_key(at, head, pkeys, key_len, prefix_len, extra_len > 0)
@@ -330,7 +330,7 @@ static bool put_partitions(struct unpack *u, size_t prefix_len)
 }
 
 /* Writes a ckey suffix of `len` bytes: its first four bytes to `head` and the remainder to `at`. If
- * `lacks_position_byte`, the last byte is a BASE_KEY_AT that was not stored. */
+ * `lacks_position_byte`, the last byte is a MODEL_KEY_AT that was not stored. */
 static inline uint8_t *put_suffix(uint8_t *at, uint8_t *head, const uint8_t *from, size_t len,
                                   bool lacks_position_byte)
 {
@@ -338,7 +338,7 @@ static inline uint8_t *put_suffix(uint8_t *at, uint8_t *head, const uint8_t *fro
     if (BASE_LIKELY(len <= 8)) {
         uint64_t v = base_get_le64(from);
         v &= stored == 8 ? UINT64_MAX : ((uint64_t)1 << 8 * stored) - 1;
-        v |= lacks_position_byte ? (uint64_t)BASE_KEY_AT << 8 * stored : 0;
+        v |= lacks_position_byte ? (uint64_t)MODEL_KEY_AT << 8 * stored : 0;
         base_put_le32(head, (uint32_t)v);
         base_put_le64(at, v >> 32);
         return at + (len > LSMI_HEAD_LEN ? len - LSMI_HEAD_LEN : 0);
@@ -346,7 +346,7 @@ static inline uint8_t *put_suffix(uint8_t *at, uint8_t *head, const uint8_t *fro
     memcpy(head, from, LSMI_HEAD_LEN);
     at = copy_by_words(at, from + LSMI_HEAD_LEN, stored - LSMI_HEAD_LEN);
     if (lacks_position_byte)
-        *at++ = BASE_KEY_AT;
+        *at++ = MODEL_KEY_AT;
     return at;
 }
 
@@ -385,7 +385,7 @@ static bool put_rows(struct unpack *u, uint64_t row, size_t n, size_t prefix_len
     for (size_t i = 0; i < n; i++, head += LSMI_HEAD_LEN) {
         size_t len = lens[i] >> 1, body_len = body_lens[i];
         bool marker = lens[i] & 1, lacks_position_byte = omits_key_at && !marker && len > 0;
-        if (prefix_len + len - 1 >= BASE_CKEY_LEN_MAX ||
+        if (prefix_len + len - 1 >= MODEL_CKEY_LEN_MAX ||
             len - lacks_position_byte > (size_t)(end - suffixes) ||
             !has_capacity(u, at, len + body_len))
             return false;
@@ -399,7 +399,7 @@ static bool put_rows(struct unpack *u, uint64_t row, size_t n, size_t prefix_len
             base_put_le64(at + LSMI_ROW_HEADER_LEN, common);
             at += head_len;
         } else {
-            struct base_deletion before, after;
+            struct model_deletion before, after;
             if (!markers || !lsmi_marker_decode(base_slice(bodies, body_len), &before, &after))
                 return false;
         }
@@ -454,10 +454,10 @@ static int parse_columnar(struct lsmi_block *b)
     if (!base_get_u8(&in, &b->flags) || (b->flags & ~LSMI_BLOCK_CONTINUES) ||
         !base_get_varint(&in, &expanded_size) || expanded_size > INT32_MAX ||
         !base_get_bytes(&in, &b->prefix) || b->prefix.len < LSMI_PKEY_LEN_MIN ||
-        b->prefix.len > BASE_PKEY_LEN_MAX || !base_get_bytes(&in, &b->extras) ||
+        b->prefix.len > MODEL_PKEY_LEN_MAX || !base_get_bytes(&in, &b->extras) ||
         !lsmi_extras_decode(b->extras, &p) || p.has_markers)
         return BASE_E_CORRUPT;
-    const int rc = base_columnar_parse(base_slice(in.p, base_reader_left(&in)), &b->columnar);
+    const int rc = model_columnar_parse(base_slice(in.p, base_reader_left(&in)), &b->columnar);
     if (rc)
         return rc;
     b->expanded_size = (uint32_t)expanded_size;

@@ -39,9 +39,9 @@ int lsmi_cursor_new(struct lsmi_sst_cursor **out)
     struct lsmi_sst_cursor *c = *out = calloc(1, sizeof *c);
     if (!c)
         return BASE_E_NOMEM;
-    base_buf_init(&c->target, BASE_PKEY_LEN_MAX + BASE_CKEY_LEN_MAX + 1);
-    base_buf_init(&c->pkey, BASE_PKEY_LEN_MAX + 64);
-    base_buf_init(&c->bound, BASE_CKEY_LEN_MAX);
+    base_buf_init(&c->target, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX + 1);
+    base_buf_init(&c->pkey, MODEL_PKEY_LEN_MAX + 64);
+    base_buf_init(&c->bound, MODEL_CKEY_LEN_MAX);
     return BASE_OK;
 }
 
@@ -256,29 +256,30 @@ int lsmi_cursor_fetch_by_key(struct lsmi_sst_cursor *c, struct base_slice key,
         at = *out;
     }
     if (rc == BASE_E_CORRUPT)
-        lsmi_sst_report_corruption(c->sst, base_token_get(key.data), base_token_get(key.data), err);
+        lsmi_sst_report_corruption(c->sst, model_token_get(key.data), model_token_get(key.data),
+                                   err);
     return rc;
 }
 
-struct base_key_range lsmi_cursor_get_key_range(const struct lsmi_sst_cursor *c, uint32_t level)
+struct model_key_range lsmi_cursor_get_key_range(const struct lsmi_sst_cursor *c, uint32_t level)
 {
     const struct lsmi_sst_path_entry *step = &c->path[level - 1];
-    struct base_key_range keys = {.last = base_key_bound_end_token(c->sst->info.token_max)};
-    lsmi_index_copy_separator(step->block, step->at, keys.first.bytes, BASE_KEY_BOUND_LEN);
+    struct model_key_range keys = {.last = model_key_bound_end_token(c->sst->info.token_max)};
+    lsmi_index_copy_separator(step->block, step->at, keys.first.bytes, MODEL_KEY_BOUND_LEN);
     for (; level <= c->sst->footer.levels; level++, step++) {
         if (step->at + 1 >= step->block->keys.count)
             continue;
         /* The child's keys end just before the next separator, but a bound holds only
-         * BASE_KEY_BOUND_LEN bytes. If the separator fits, the inclusive upper bound is its
+         * MODEL_KEY_BOUND_LEN bytes. If the separator fits, the inclusive upper bound is its
          * predecessor. If it was truncated, keys of this child may begin with the same bytes, so
          * the truncated value itself is the bound. */
         if (lsmi_index_copy_separator(step->block, step->at + 1, keys.last.bytes,
-                                      BASE_KEY_BOUND_LEN) <= BASE_KEY_BOUND_LEN &&
-            base_key_bound_compare(&keys.last, &keys.first) > 0)
-            keys.last = base_key_bound_decrement(&keys.last);
+                                      MODEL_KEY_BOUND_LEN) <= MODEL_KEY_BOUND_LEN &&
+            model_key_bound_compare(&keys.last, &keys.first) > 0)
+            keys.last = model_key_bound_decrement(&keys.last);
         break;
     }
-    if (base_key_bound_compare(&keys.last, &keys.first) < 0) /* the index is malformed */
+    if (model_key_bound_compare(&keys.last, &keys.first) < 0) /* the index is malformed */
         keys.last = keys.first;
     return keys;
 }
@@ -287,9 +288,9 @@ int lsmi_cursor_report_corruption(const struct lsmi_sst_cursor *c, uint32_t leve
                                   struct base_err *err)
 {
     if (rc == BASE_E_CORRUPT) {
-        const struct base_key_range keys = lsmi_cursor_get_key_range(c, level);
-        lsmi_sst_report_corruption(c->sst, base_key_bound_get_token(&keys.first),
-                                   base_key_bound_get_token(&keys.last), err);
+        const struct model_key_range keys = lsmi_cursor_get_key_range(c, level);
+        lsmi_sst_report_corruption(c->sst, model_key_bound_get_token(&keys.first),
+                                   model_key_bound_get_token(&keys.last), err);
     }
     return rc;
 }
@@ -427,7 +428,7 @@ static int estimate_offset(struct lsmi_sst_cursor *c, struct base_slice pkey, do
     return BASE_OK;
 }
 
-int lsmi_sst_estimate_rows(struct lsm_sstable *sst, struct base_range pkeys, double *rows,
+int lsmi_sst_estimate_rows(struct lsm_sstable *sst, struct model_range pkeys, double *rows,
                            struct base_err *err)
 {
     const double size = (double)sst->footer.index_offset;

@@ -4,11 +4,11 @@
 #ifndef LSM_SSTABLE_CURSOR_H
 #define LSM_SSTABLE_CURSOR_H
 
-#include "model/type/key_range.h"
 #include "lsm/sstable/block.h"
 #include "lsm/sstable/block_layout.h"
+#include "model/type/key_range.h"
 
-struct base_read;
+struct model_read;
 struct lsm_sstable;
 
 /* The cursor's position at one level of the block index. */
@@ -44,8 +44,8 @@ struct lsmi_sst_cursor {
     struct base_buf target; /* the key to seek to */
 
     /* Iterator state, managed by source.c: */
-    const struct base_read *cmd; /* the read command; borrowed */
-    int failed;                  /* the error that ended the source */
+    const struct model_read *cmd; /* the read command; borrowed */
+    int failed;                   /* the error that ended the source */
     enum lsmi_sst_state state;
     uint32_t part;                    /* index of the current partition in `data` */
     struct lsmi_block_partition head; /* its record in `data` */
@@ -59,8 +59,8 @@ struct lsmi_sst_cursor {
     /* In a forward read, the next row and one past the slice's last row in this block. In a
      * reversed read, one past the next row, and the last row to return. */
     uint32_t row, stop;
-    struct base_deletion open; /* range tombstone in effect at `row` */
-    size_t prefix_len;         /* length of the prefix already in `ckey` */
+    struct model_deletion open; /* range tombstone in effect at `row` */
+    size_t prefix_len;          /* length of the prefix already in `ckey` */
     /* The buffer of lsmi_block_get_item(), which begins with the current row's clustering key. It
      * is large enough for every block visited. */
     uint8_t *ckey;
@@ -101,7 +101,7 @@ BASE_MUST int lsmi_cursor_move(struct lsmi_sst_cursor *c, int direction, bool *m
  * (-1) certainly has no keys >= c->target. */
 bool lsmi_cursor_neighbour_may_hold(const struct lsmi_sst_cursor *c, int direction);
 /* Returns the key range that the current child of path[level - 1] can hold. */
-struct base_key_range lsmi_cursor_get_key_range(const struct lsmi_sst_cursor *c, uint32_t level);
+struct model_key_range lsmi_cursor_get_key_range(const struct lsmi_sst_cursor *c, uint32_t level);
 /* If `rc` is CORRUPT, reports the tokens of the current child of path[level - 1] as unreadable to
  * the store that owns the SSTable, through lsmi_sst_report_corruption(). Returns `rc`. */
 int lsmi_cursor_report_corruption(const struct lsmi_sst_cursor *c, uint32_t level, int rc,

@@ -12,9 +12,9 @@
 
 #include "base/checksum.h"
 #include "base/compress.h"
-#include "model/type/key.h"
 #include "lsm/sstable/block_layout.h"
 #include "lsm/sstable/format.h"
+#include "model/type/key.h"
 
 #include <stddef.h>
 
@@ -170,7 +170,7 @@ void lsmi_expiry_sample_add(struct lsmi_expiry_sample *sample, int64_t local_s)
     const uint64_t n = sample->offered++;
     const uint64_t slot = n < LSMI_EXPIRY_SAMPLE_MAX ? n : mix(n) % (n + 1);
     if (slot < LSMI_EXPIRY_SAMPLE_MAX)
-        sample->times_s[slot] = (uint32_t)local_s; /* at most BASE_EXPIRES_MAX */
+        sample->times_s[slot] = (uint32_t)local_s; /* at most MODEL_EXPIRES_MAX */
 }
 
 static int compare_times(const void *a, const void *b)
@@ -465,7 +465,7 @@ const char *lsmi_metadata_difference(const struct lsm_sstable_info *a,
 
 /* Statistics. */
 
-static const struct base_row_stats no_rows = {
+static const struct model_row_stats no_rows = {
     .ts_min = INT64_MAX, .ts_max = INT64_MIN, .local_s_min = INT64_MAX, .local_s_max = INT64_MIN};
 
 void lsmi_collector_begin(struct lsmi_stats_collector *c, struct lsm_sstable_info *info)
@@ -492,9 +492,9 @@ static void fold_row_stats(struct lsmi_stats_collector *c)
     c->rows = no_rows;
 }
 
-static void count_deletion(struct lsmi_stats_collector *c, struct base_deletion d)
+static void count_deletion(struct lsmi_stats_collector *c, struct model_deletion d)
 {
-    if (base_deletion_is_none(d))
+    if (model_deletion_is_none(d))
         return;
     c->rows.ts_min = d.ts < c->rows.ts_min ? d.ts : c->rows.ts_min;
     c->rows.ts_max = d.ts > c->rows.ts_max ? d.ts : c->rows.ts_max;
@@ -508,12 +508,12 @@ static void count_deletion(struct lsmi_stats_collector *c, struct base_deletion 
  * Returns false if the row is malformed. */
 static bool count_row(struct lsmi_stats_collector *c, struct base_slice row)
 {
-    struct base_row_stats *rows = &c->rows;
+    struct model_row_stats *rows = &c->rows;
     const int64_t local_s_max = rows->local_s_max;
     const uint32_t tombstones_before = rows->tombstone_count;
     rows->local_s_max = INT64_MIN;
     rows->expiring_count = rows->permanent_count = 0;
-    const bool ok = base_row_stats(row, rows);
+    const bool ok = model_row_stats(row, rows);
     c->info->expiry.permanent_count += rows->permanent_count;
     if (rows->local_s_max != INT64_MIN) {
         c->info->expiry.temporary_count +=
@@ -525,25 +525,25 @@ static bool count_row(struct lsmi_stats_collector *c, struct base_slice row)
     return ok;
 }
 
-bool lsmi_collector_add_partition(struct lsmi_stats_collector *c, const struct base_partition *p)
+bool lsmi_collector_add_partition(struct lsmi_stats_collector *c, const struct model_partition *p)
 {
-    int64_t token = base_token_get(p->pkey.data);
+    int64_t token = model_token_get(p->pkey.data);
     c->info->token_min = token < c->info->token_min ? token : c->info->token_min;
     c->info->token_max = token > c->info->token_max ? token : c->info->token_max;
     c->info->partition_count++;
     lsmi_bounds_add_partition(&c->bounds, p);
     c->partition_bytes = p->pkey.len + p->static_row.len;
     count_deletion(c, p->deletion);
-    c->info->tombstone_count += !base_deletion_is_none(p->deletion);
+    c->info->tombstone_count += !model_deletion_is_none(p->deletion);
     return p->static_row.len == 0 || count_row(c, p->static_row);
 }
 
-bool lsmi_collector_add_item(struct lsmi_stats_collector *c, const struct base_item *item)
+bool lsmi_collector_add_item(struct lsmi_stats_collector *c, const struct model_item *item)
 {
     c->partition_bytes += item->ckey.len + item->row.len;
     if (!c->bounds.is_unbounded)
         lsmi_bounds_add_key(&c->bounds, item->ckey);
-    if (item->kind == BASE_ITEM_MARKER) {
+    if (item->kind == MODEL_ITEM_MARKER) {
         count_deletion(c, item->before);
         count_deletion(c, item->after);
         c->info->marker_count++;

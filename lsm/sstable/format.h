@@ -14,7 +14,7 @@
 
 struct base_file;
 struct base_fs;
-struct base_read;
+struct model_read;
 struct lsm_sstable;
 struct lsmi_block;
 struct lsmi_cache;
@@ -126,18 +126,18 @@ BASE_MUST bool lsmi_expiry_stats_decode(struct base_slice bytes, struct lsm_expi
 struct lsmi_stats_collector {
     struct lsm_sstable_info *info;
     struct lsmi_bounds_collector bounds;
-    struct base_row_stats rows; /* added to `info` periodically, as its counters are u32 */
-    uint64_t partition_bytes;   /* size of the current partition so far */
-    uint64_t cells_before;      /* info->cell_count when the current partition began */
+    struct model_row_stats rows; /* added to `info` periodically, as its counters are u32 */
+    uint64_t partition_bytes;    /* size of the current partition so far */
+    uint64_t cells_before;       /* info->cell_count when the current partition began */
     struct base_histogram partition_sizes, cell_counts; /* see struct lsmi_metadata */
     struct lsmi_expiry_sample expiry_sample;
 };
 void lsmi_collector_begin(struct lsmi_stats_collector *c, struct lsm_sstable_info *info);
 /* These two add to the statistics and return false if a row is malformed. */
 BASE_MUST bool lsmi_collector_add_partition(struct lsmi_stats_collector *c,
-                                            const struct base_partition *p);
+                                            const struct model_partition *p);
 BASE_MUST bool lsmi_collector_add_item(struct lsmi_stats_collector *c,
-                                       const struct base_item *item);
+                                       const struct model_item *item);
 /* Counts a data block, given its `expanded_size` (struct lsmi_block). */
 void lsmi_collector_add_block(struct lsmi_stats_collector *c, size_t expanded_size,
                               bool is_columnar);
@@ -322,7 +322,7 @@ bool lsmi_sst_writer_is_empty(const struct lsmi_sst_writer *w);
 /* Like lsmi_sst_source_init(), but bypasses the cache for data blocks and reads ahead from the
  * start. Used by compaction, verification and tools. */
 BASE_MUST int lsmi_sst_source_init_scan(struct lsmi_sst_source *src, struct lsm_sstable *sst,
-                                        const struct base_read *cmd, struct base_err *err);
+                                        const struct model_read *cmd, struct base_err *err);
 /* Returns the source's byte offset in the data section, for progress reporting. */
 uint64_t lsmi_sst_source_position(const struct lsmi_sst_source *src);
 

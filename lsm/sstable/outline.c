@@ -5,10 +5,10 @@
  * same times. Only values differ, so both make the same rows live in any merge. */
 #include "lsm/sstable/outline.h"
 
-#include "model/page/projection.h"
-#include "model/row/read.h"
 #include "lsm/sstable/block.h"
 #include "lsm/sstable/block_layout.h"
+#include "model/page/projection.h"
+#include "model/row/read.h"
 
 enum {
     /* A block must be this many times as large as its outline. This bounds the growth of the index,
@@ -23,7 +23,7 @@ static uint64_t column_bit(uint32_t column)
     return (uint64_t)1 << column % 64;
 }
 
-uint64_t lsmi_outline_get_needed_columns(const struct base_read *cmd)
+uint64_t lsmi_outline_get_needed_columns(const struct model_read *cmd)
 {
     uint64_t needed = 0;
     if (!cmd->omits_values || !cmd->columns)
@@ -44,25 +44,25 @@ struct encoder {
 };
 
 /* Empties a large value, and adds its column to the set at `ctx`. */
-static enum base_cell_fate choose_fate(void *ctx, const struct base_cell *cell)
+static enum model_cell_fate choose_fate(void *ctx, const struct model_cell *cell)
 {
     uint64_t *omitted = ctx;
     if (cell->value.len < LSMI_LARGE_VALUE_MIN)
-        return BASE_CELL_FATE_KEEP;
+        return MODEL_CELL_FATE_KEEP;
     *omitted |= column_bit(cell->column);
-    return BASE_CELL_FATE_EMPTY;
+    return MODEL_CELL_FATE_EMPTY;
 }
 
 /* If the row has large values, points *encoded to a copy in e->row in which they are empty. */
 static int empty_large_values(struct encoder *e, struct base_slice *encoded)
 {
-    struct base_row row;
+    struct model_row row;
     uint64_t omitted = 0;
     if (encoded->len < LSMI_LARGE_VALUE_MIN)
         return BASE_OK;
-    if (!base_row_decode(*encoded, &row))
+    if (!model_row_decode(*encoded, &row))
         return BASE_E_CORRUPT;
-    const int rc = base_row_project(&row, choose_fate, &omitted, &e->row);
+    const int rc = model_row_project(&row, choose_fate, &omitted, &e->row);
     if (rc != BASE_OK)
         return rc;
     if (omitted)
@@ -85,9 +85,9 @@ static int add_partition(struct encoder *e, const struct lsmi_block *b, uint32_t
     if (p.ckey_prefix.len)
         memcpy(e->ckey.data, p.ckey_prefix.data, p.ckey_prefix.len);
     for (uint32_t row = p.row_begin; row < p.row_end && rc == BASE_OK; row++) {
-        struct base_item item;
+        struct model_item item;
         lsmi_block_get_item(b, row, e->ckey.data, p.ckey_prefix.len, &item);
-        if (item.kind == BASE_ITEM_ROW)
+        if (item.kind == MODEL_ITEM_ROW)
             rc = empty_large_values(e, &item.row);
         if (rc == BASE_OK)
             rc = lsmi_builder_add(&e->builder, &item);
@@ -101,7 +101,7 @@ static int encode_outline(const struct lsmi_block *b, struct base_buf *out)
 {
     struct encoder e = {0};
     lsmi_builder_init(&e.builder);
-    base_buf_init(&e.pkey, BASE_PKEY_LEN_MAX + 64);
+    base_buf_init(&e.pkey, MODEL_PKEY_LEN_MAX + 64);
     base_buf_init(&e.ckey, INT32_MAX);
     base_buf_init(&e.row, INT32_MAX);
     base_buf_reset(out);

@@ -10,7 +10,7 @@
 
 #include "base/bytes.h"
 
-struct base_read;
+struct model_read;
 struct lsmi_block;
 
 enum { LSMI_LARGE_VALUE_MIN = 4096 }; /* bytes; part of the file format */
@@ -34,7 +34,7 @@ BASE_MUST int lsmi_outliner_make_from_packed(struct lsmi_outliner *o, struct bas
 
 /* Returns the set of columns whose values `cmd` needs: those that it requests or filters on, or all
  * columns unless it allows values to be omitted. */
-uint64_t lsmi_outline_get_needed_columns(const struct base_read *cmd);
+uint64_t lsmi_outline_get_needed_columns(const struct model_read *cmd);
 /* Returns true if `outline`, which comes from lsmi_index_outline(), is not empty and has all values
  * of the set of columns `needed`. */
 bool lsmi_outline_suffices(struct base_slice outline, uint64_t needed);

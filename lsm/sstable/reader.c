@@ -412,7 +412,7 @@ struct base_slice lsmi_sst_pkey_max(const struct lsm_sstable *sst)
     return sst->pkey_max;
 }
 
-bool lsmi_sst_may_match(const struct lsm_sstable *sst, struct base_slices slices)
+bool lsmi_sst_may_match(const struct lsm_sstable *sst, struct model_slices slices)
 {
     return lsmi_bounds_may_match(&sst->bounds, slices);
 }
@@ -508,7 +508,7 @@ static const struct lsmi_filter *get_or_load_filter(struct lsm_sstable *sst)
 void lsmi_sst_prefetch_filter(const struct lsm_sstable *sst, struct base_slice pkey)
 {
     const struct lsmi_filter *filter = atomic_load_explicit(&sst->filter, memory_order_acquire);
-    const int64_t token = base_token_get(pkey.data);
+    const int64_t token = model_token_get(pkey.data);
     if (token >= sst->info.token_min && token <= sst->info.token_max && filter && filter->bytes)
         lsmi_bloom_prefetch(&filter->bloom, token);
 }
@@ -516,7 +516,7 @@ void lsmi_sst_prefetch_filter(const struct lsm_sstable *sst, struct base_slice p
 bool lsmi_sst_may_contain(struct lsm_sstable *sst, struct base_slice pkey)
 {
     BASE_ASSERT(pkey.len >= 8);
-    int64_t token = base_token_get(pkey.data);
+    int64_t token = model_token_get(pkey.data);
     if (sst->info.partition_count == 0 || token < sst->info.token_min ||
         token > sst->info.token_max)
         return false;

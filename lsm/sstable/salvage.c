@@ -29,7 +29,7 @@ int lsmi_walk_init(struct lsmi_walk *walk, struct lsm_sstable *sst, struct lsmi_
                                .last = INT64_MAX,
                                .level = sst->footer.levels,
                                .token = sst->info.token_min};
-    base_buf_init(&walk->pkey, BASE_PKEY_LEN_MAX + 64);
+    base_buf_init(&walk->pkey, MODEL_PKEY_LEN_MAX + 64);
     if (lsmi_cursor_new(&walk->cursor) != BASE_OK)
         return base_err_no_memory(err, sst->path);
     lsmi_cursor_attach(walk->cursor, sst, true);
@@ -47,7 +47,7 @@ void lsmi_walk_fini(struct lsmi_walk *walk)
     *walk = (struct lsmi_walk){0};
 }
 
-static int report_loss(struct lsmi_walk *walk, struct base_key_range keys, struct base_err *err)
+static int report_loss(struct lsmi_walk *walk, struct model_key_range keys, struct base_err *err)
 {
     walk->losses++;
     walk->lost = keys;
@@ -158,7 +158,7 @@ static int get_token(struct lsmi_walk *walk, const struct lsmi_block *block, uin
 {
     if (lsmi_block_copy_pkey(block, partition, &walk->pkey) != BASE_OK)
         return base_err_no_memory(err, walk->cursor->sst->path);
-    *token = base_token_get(walk->pkey.data);
+    *token = model_token_get(walk->pkey.data);
     return BASE_OK;
 }
 
@@ -178,7 +178,7 @@ static int search_region(struct lsmi_walk *walk, uint64_t end, int64_t last,
     if (rc == BASE_OK && (!block || block->offset > walk->offset)) {
         lsmi_sst_fail_corrupt(sst, "data", walk->offset, "no readable block", &walk->fault);
         last = last < walk->token ? walk->token : last;
-        rc = report_loss(walk, base_key_range_from_tokens(walk->token, last), err);
+        rc = report_loss(walk, model_key_range_from_tokens(walk->token, last), err);
     }
     walk->offset = is_data ? block->offset + block->frame_len : end;
     if (rc == BASE_OK && is_data)
@@ -200,9 +200,9 @@ static int visit_child(struct lsmi_walk *walk, bool may_scan, struct lsmi_block 
 {
     struct lsmi_sst_path_entry *step = &walk->cursor->path[walk->level - 1];
     struct lsmi_block *block = NULL;
-    const struct base_key_range keys = lsmi_cursor_get_key_range(walk->cursor, walk->level);
-    const int64_t first = base_key_bound_get_token(&keys.first);
-    const int64_t last = base_key_bound_get_token(&keys.last);
+    const struct model_key_range keys = lsmi_cursor_get_key_range(walk->cursor, walk->level);
+    const int64_t first = model_key_bound_get_token(&keys.first);
+    const int64_t last = model_key_bound_get_token(&keys.last);
     uint64_t offset;
     uint32_t len;
     lsmi_index_child(step->block, step->at, &offset, &len);
@@ -257,15 +257,15 @@ int lsmi_walk_next(struct lsmi_walk *walk, struct lsmi_block **out, struct base_
  * before a gap, and opens one only at the first item after it. */
 
 struct salvage {
-    struct base_source source;
+    struct model_source source;
     struct lsmi_walk *walk;
     struct lsmi_block *block, *ahead; /* pinned; NULL at the end */
     bool started, in_partition;
-    bool gap_before, gap_after;                    /* data was lost before or after `block` */
-    struct base_key_range lost_before, lost_after; /* the last range reported for each gap */
+    bool gap_before, gap_after;                     /* data was lost before or after `block` */
+    struct model_key_range lost_before, lost_after; /* the last range reported for each gap */
     uint32_t part, row;               /* the current partition and the next row in `block` */
     struct lsmi_block_partition head; /* record of `part` */
-    struct base_deletion open;        /* the range tombstone that the output has left open */
+    struct model_deletion open;       /* the range tombstone that the output has left open */
     struct base_buf pkey, static_row;
     struct base_buf ckey; /* of the last item */
 };
@@ -299,28 +299,29 @@ static int enter_partition(struct salvage *s, uint32_t part, struct base_err *er
 
 /* Returns a marker before or after the row whose key is in s->ckey, and sets the open range
  * tombstone to `after`. */
-static struct base_item make_marker(struct salvage *s, uint8_t position, struct base_deletion after)
+static struct model_item make_marker(struct salvage *s, uint8_t position,
+                                     struct model_deletion after)
 {
     s->ckey.data[s->ckey.len - 1] = position;
-    struct base_item item = {BASE_ITEM_MARKER, base_buf_view(&s->ckey), {0}, s->open, after};
+    struct model_item item = {MODEL_ITEM_MARKER, base_buf_view(&s->ckey), {0}, s->open, after};
     s->open = after;
     return item;
 }
 
 /* Reports `gap`, extended to the current item, as lost. A range tombstone that reached into the gap
  * has been cut off at this item, so the keys between the two have lost their deletion. */
-static int report_lost_deletion(struct salvage *s, struct base_key_range gap, struct base_err *err)
+static int report_lost_deletion(struct salvage *s, struct model_key_range gap, struct base_err *err)
 {
-    const struct base_key_bound key =
-        base_key_bound_make(base_buf_view(&s->pkey), base_buf_view(&s->ckey));
-    base_key_range_extend(&gap, &(struct base_key_range){key, key});
+    const struct model_key_bound key =
+        model_key_bound_make(base_buf_view(&s->pkey), base_buf_view(&s->ckey));
+    model_key_range_extend(&gap, &(struct model_key_range){key, key});
     return s->walk->sink.lost(s->walk->sink.ctx, &gap, &s->walk->fault, err);
 }
 
 /* Returns the next row or marker of the current block, adjusting range tombstones so that none
  * extends into a gap. A marker may then have equal deletions on both sides, and the caller skips
  * it. */
-static int read_item(struct salvage *s, bool gap_follows, struct base_item *out,
+static int read_item(struct salvage *s, bool gap_follows, struct model_item *out,
                      struct base_err *err)
 {
     int rc = BASE_OK;
@@ -331,26 +332,26 @@ static int read_item(struct salvage *s, bool gap_follows, struct base_item *out,
     lsmi_block_get_item(s->block, s->row, s->ckey.data, s->head.ckey_prefix.len, out);
     s->ckey.len = out->ckey.len;
     bool follows_gap = s->gap_before && s->row == 0 && s->head.continued;
-    if (follows_gap && !base_deletion_equal(s->open, s->head.open)) {
+    if (follows_gap && !model_deletion_equal(s->open, s->head.open)) {
         rc = report_lost_deletion(s, s->lost_before, err);
-        if (out->kind == BASE_ITEM_ROW) {
-            *out = make_marker(s, BASE_KEY_BEFORE, s->head.open);
+        if (out->kind == MODEL_ITEM_ROW) {
+            *out = make_marker(s, MODEL_KEY_BEFORE, s->head.open);
             return rc;
         }
     }
     s->row++;
-    if (rc != BASE_OK || out->kind == BASE_ITEM_ROW)
+    if (rc != BASE_OK || out->kind == MODEL_ITEM_ROW)
         return rc;
     out->before = s->open;
-    if (gap_follows && s->row == s->head.row_end && !base_deletion_is_none(out->after)) {
-        out->after = BASE_DELETION_NONE;
+    if (gap_follows && s->row == s->head.row_end && !model_deletion_is_none(out->after)) {
+        out->after = MODEL_DELETION_NONE;
         rc = report_lost_deletion(s, s->lost_after, err);
     }
     s->open = out->after;
     return rc;
 }
 
-static int salvage_next(struct base_source *source, struct base_item *out, struct base_err *err)
+static int salvage_next(struct model_source *source, struct model_item *out, struct base_err *err)
 {
     struct salvage *s = BASE_CONTAINER(source, struct salvage, source);
     int rc = BASE_OK;
@@ -358,12 +359,12 @@ static int salvage_next(struct base_source *source, struct base_item *out, struc
         bool is_last = s->part + 1 == s->block->keys.count, continues = false;
         if (s->row < s->head.row_end) {
             rc = read_item(s, is_last && s->gap_after, out, err);
-            if (out->kind == BASE_ITEM_ROW || !base_deletion_equal(out->before, out->after))
+            if (out->kind == MODEL_ITEM_ROW || !model_deletion_equal(out->before, out->after))
                 return rc;
             continue;
         }
-        if (is_last && s->gap_after && s->ckey.len && !base_deletion_is_none(s->open)) {
-            *out = make_marker(s, BASE_KEY_AFTER, BASE_DELETION_NONE);
+        if (is_last && s->gap_after && s->ckey.len && !model_deletion_is_none(s->open)) {
+            *out = make_marker(s, MODEL_KEY_AFTER, MODEL_DELETION_NONE);
             return report_lost_deletion(s, s->lost_after, err);
         }
         if (is_last && s->ahead)
@@ -372,18 +373,18 @@ static int salvage_next(struct base_source *source, struct base_item *out, struc
         if (continues && (rc = advance_block(s, err)) == BASE_OK)
             rc = enter_partition(s, 0, err);
     }
-    *out = (struct base_item){.kind = BASE_ITEM_END};
+    *out = (struct model_item){.kind = MODEL_ITEM_END};
     return rc;
 }
 
-static int salvage_partition(struct base_source *source, struct base_partition *out,
+static int salvage_partition(struct model_source *source, struct model_partition *out,
                              struct base_err *err)
 {
     struct salvage *s = BASE_CONTAINER(source, struct salvage, source);
-    struct base_item skipped;
+    struct model_item skipped;
     int rc = s->started ? BASE_OK : advance_block(s, err);
     s->started = true;
-    *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+    *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     while (rc == BASE_OK && s->in_partition)
         rc = salvage_next(source, &skipped, err);
     uint32_t part = s->block && s->part + 1 < s->block->keys.count ? s->part + 1 : 0;
@@ -396,13 +397,13 @@ static int salvage_partition(struct base_source *source, struct base_partition *
         base_buf_put_slice(&s->static_row, s->head.static_row) != BASE_OK)
         return base_err_no_memory(err, "salvage");
     s->in_partition = true;
-    s->open = BASE_DELETION_NONE;
-    *out = (struct base_partition){base_buf_view(&s->pkey), s->head.deletion,
-                                   base_buf_view(&s->static_row)};
+    s->open = MODEL_DELETION_NONE;
+    *out = (struct model_partition){base_buf_view(&s->pkey), s->head.deletion,
+                                    base_buf_view(&s->static_row)};
     return BASE_OK;
 }
 
-static void salvage_close(struct base_source *source)
+static void salvage_close(struct model_source *source)
 {
     struct salvage *s = BASE_CONTAINER(source, struct salvage, source);
     lsmi_block_unpin(s->block);
@@ -413,9 +414,10 @@ static void salvage_close(struct base_source *source)
     free(s);
 }
 
-int lsmi_salvage_source_open(struct lsmi_walk *walk, struct base_source **out, struct base_err *err)
+int lsmi_salvage_source_open(struct lsmi_walk *walk, struct model_source **out,
+                             struct base_err *err)
 {
-    static const struct base_source_ops ops = {
+    static const struct model_source_ops ops = {
         .partition = salvage_partition, .next = salvage_next, .close = salvage_close};
     struct salvage *s = calloc(1, sizeof *s);
     *out = NULL;
@@ -423,7 +425,7 @@ int lsmi_salvage_source_open(struct lsmi_walk *walk, struct base_source **out, s
         return base_err_no_memory(err, "salvage");
     s->source.ops = &ops;
     s->walk = walk;
-    base_buf_init(&s->pkey, BASE_PKEY_LEN_MAX + 64);
+    base_buf_init(&s->pkey, MODEL_PKEY_LEN_MAX + 64);
     base_buf_init(&s->static_row, (size_t)1 << 31);
     base_buf_init(&s->ckey, (size_t)1 << 31);
     *out = &s->source;

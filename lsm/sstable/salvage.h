@@ -6,11 +6,11 @@
 
 #include "lsm/sstable/cursor.h"
 
-struct base_source;
+struct model_source;
 
 /* Receives the keys of unreadable blocks. An error ends the walk. */
 struct lsmi_loss_sink {
-    int (*lost)(void *ctx, const struct base_key_range *keys, const struct base_err *cause,
+    int (*lost)(void *ctx, const struct model_key_range *keys, const struct base_err *cause,
                 struct base_err *err);
     void *ctx;
 };
@@ -24,9 +24,9 @@ struct lsmi_walk {
      * caller narrows the range before the first lsmi_walk_next(), the walk does not scan for
      * frames. */
     int64_t first, last;
-    uint64_t offset;            /* the data before it has been returned or reported as lost */
-    uint64_t losses;            /* the number of ranges reported */
-    struct base_key_range lost; /* the range reported last */
+    uint64_t offset;             /* the data before it has been returned or reported as lost */
+    uint64_t losses;             /* the number of ranges reported */
+    struct model_key_range lost; /* the range reported last */
     /* the error of the last unreadable data or index block; its code is 0 if there was none */
     struct base_err fault;
     /* Private: */
@@ -52,7 +52,7 @@ BASE_MUST int lsmi_walk_next(struct lsmi_walk *walk, struct lsmi_block **out, st
  * If a range tombstone reaches into a lost block, its true bound is unknown, and guessing could
  * delete live rows. It is therefore shortened to the rows known to be inside it. The keys that it
  * no longer covers have lost their deletion, so they too are reported to the walk's sink. */
-BASE_MUST int lsmi_salvage_source_open(struct lsmi_walk *walk, struct base_source **out,
+BASE_MUST int lsmi_salvage_source_open(struct lsmi_walk *walk, struct model_source **out,
                                        struct base_err *err);
 
 #endif

@@ -8,13 +8,13 @@
 #include <stddef.h>
 
 struct base_err;
-struct base_item;
-struct base_partition;
+struct model_item;
+struct model_partition;
 
 struct lsmi_sink {
-    int (*partition)(struct lsmi_sink *sink, const struct base_partition *partition,
+    int (*partition)(struct lsmi_sink *sink, const struct model_partition *partition,
                      struct base_err *err);
-    int (*item)(struct lsmi_sink *sink, const struct base_item *item, struct base_err *err);
+    int (*item)(struct lsmi_sink *sink, const struct model_item *item, struct base_err *err);
     /* Called repeatedly after the last item. Does about `step_bytes` of the remaining work and sets
      * *done when it is complete. */
     int (*finish)(struct lsmi_sink *sink, size_t step_bytes, bool *done, struct base_err *err);

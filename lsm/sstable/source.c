@@ -1,5 +1,5 @@
-/* Partition iterator over an SSTable. It implements the source interface of model/row/merge.h on top
- * of lsm/sstable/cursor.h.
+/* Partition iterator over an SSTable. It implements the source interface of model/row/merge.h on
+ * top of lsm/sstable/cursor.h.
  *
  * A block that begins inside a partition repeats the partition tombstone, the open range tombstone
  * and whether there is a static row. Iteration can therefore start at any block that the index
@@ -14,12 +14,12 @@
  *     with its prefix.
  *  2. `open` is the range tombstone in effect just before `row`.
  *  3. `target` may be used as scratch between slices. `pkey` is the partition's key. */
-#include "model/row/read.h"
 #include "lsm/sstable/cursor.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/outline.h"
+#include "model/row/read.h"
 
-static struct lsmi_sst_source *to_sst_source(struct base_source *src)
+static struct lsmi_sst_source *to_sst_source(struct model_source *src)
 {
     return BASE_CONTAINER(src, struct lsmi_sst_source, source);
 }
@@ -111,12 +111,12 @@ static int seek_within_partition(struct lsmi_sst_cursor *c, struct base_slice ck
 }
 
 /* Returns the range tombstone in effect just before `row`. */
-static struct base_deletion tombstone_open_before(const struct lsmi_sst_cursor *c, uint32_t row)
+static struct model_deletion tombstone_open_before(const struct lsmi_sst_cursor *c, uint32_t row)
 {
     if (c->head.has_markers) {
         while (row-- > c->head.row_begin) {
             if (lsmi_block_is_marker(c->data, row)) {
-                struct base_deletion before, after;
+                struct model_deletion before, after;
                 lsmi_block_get_marker(c->data, row, &before, &after);
                 return after;
             }
@@ -127,7 +127,7 @@ static struct base_deletion tombstone_open_before(const struct lsmi_sst_cursor *
 
 /* Slices. */
 
-static const struct base_range *current_slice(const struct lsmi_sst_cursor *c)
+static const struct model_range *current_slice(const struct lsmi_sst_cursor *c)
 {
     return &c->cmd->slices.ranges[c->slice];
 }
@@ -146,8 +146,8 @@ static void next_slice(struct lsmi_sst_cursor *c)
 /* Generates a marker at a slice bound. If the bound is a row's key, the marker is placed before the
  * row for a lower bound (`lo`) and after it for an upper bound. */
 static int make_bound_marker(struct lsmi_sst_cursor *c, struct base_slice bound, bool lo,
-                             struct base_deletion before, struct base_deletion after,
-                             struct base_item *out, struct base_err *err)
+                             struct model_deletion before, struct model_deletion after,
+                             struct model_item *out, struct base_err *err)
 {
     BASE_ASSERT(bound.len > 0);
     base_buf_reset(&c->bound);
@@ -155,16 +155,16 @@ static int make_bound_marker(struct lsmi_sst_cursor *c, struct base_slice bound,
     if (rc)
         return fail_no_memory(c, rc, err);
     uint8_t *position = &c->bound.data[c->bound.len - 1];
-    if (*position == BASE_KEY_AT)
-        *position = lo ? BASE_KEY_BEFORE : BASE_KEY_AFTER;
-    *out = (struct base_item){BASE_ITEM_MARKER, base_buf_view(&c->bound), {0}, before, after};
+    if (*position == MODEL_KEY_AT)
+        *position = lo ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER;
+    *out = (struct model_item){MODEL_ITEM_MARKER, base_buf_view(&c->bound), {0}, before, after};
     return BASE_OK;
 }
 
 /* Sets c->stop to the row of the current block at which the slice ends in reading order. */
 static void set_stop(struct lsmi_sst_cursor *c)
 {
-    const struct base_range *slice = current_slice(c);
+    const struct model_range *slice = current_slice(c);
     if (c->cmd->reversed)
         c->stop = slice->lo.len ? lsmi_block_find_row(c->data, &c->head, slice->lo, false)
                                 : c->head.row_begin;
@@ -240,15 +240,15 @@ static int seek_slice_start(struct lsmi_sst_cursor *c, struct base_err *err)
 
 /* Begins a slice. Sets *emitted if *out is a marker for a range tombstone that is open at the near
  * bound. */
-static int enter_slice(struct lsmi_sst_cursor *c, struct base_item *out, bool *emitted,
+static int enter_slice(struct lsmi_sst_cursor *c, struct model_item *out, bool *emitted,
                        struct base_err *err)
 {
-    const struct base_range *slice = current_slice(c);
+    const struct model_range *slice = current_slice(c);
     bool reversed = c->cmd->reversed;
     struct base_slice near = reversed ? slice->hi : slice->lo;
     *emitted = false;
     int width = slice->lo.len && slice->hi.len ? base_slice_compare(slice->hi, slice->lo) : 1;
-    if (width < 0 || (width == 0 && slice->lo.data[slice->lo.len - 1] != BASE_KEY_AT)) {
+    if (width < 0 || (width == 0 && slice->lo.data[slice->lo.len - 1] != MODEL_KEY_AT)) {
         next_slice(c); /* the slice is empty */
         return BASE_OK;
     }
@@ -269,42 +269,42 @@ static int enter_slice(struct lsmi_sst_cursor *c, struct base_item *out, bool *e
             c->row = reversed ? first : first + 1;
         }
     }
-    if (base_deletion_is_none(c->open))
+    if (model_deletion_is_none(c->open))
         return BASE_OK;
     *emitted = true;
-    return reversed ? make_bound_marker(c, near, false, c->open, BASE_DELETION_NONE, out, err)
-                    : make_bound_marker(c, near, true, BASE_DELETION_NONE, c->open, out, err);
+    return reversed ? make_bound_marker(c, near, false, c->open, MODEL_DELETION_NONE, out, err)
+                    : make_bound_marker(c, near, true, MODEL_DELETION_NONE, c->open, out, err);
 }
 
 /* Ends a slice, emitting a marker that closes any range tombstone open at the far bound. */
-static int leave_slice(struct lsmi_sst_cursor *c, struct base_item *out, bool *emitted,
+static int leave_slice(struct lsmi_sst_cursor *c, struct model_item *out, bool *emitted,
                        struct base_err *err)
 {
     bool reversed = c->cmd->reversed;
     struct base_slice far = reversed ? current_slice(c)->lo : current_slice(c)->hi;
-    struct base_deletion open = c->open;
-    *emitted = !base_deletion_is_none(open);
-    c->open = BASE_DELETION_NONE;
+    struct model_deletion open = c->open;
+    *emitted = !model_deletion_is_none(open);
+    c->open = MODEL_DELETION_NONE;
     next_slice(c);
     if (!*emitted)
         return BASE_OK;
     if (far.len == 0)
         return fail_corrupt(c, "unterminated range tombstone", err);
-    return reversed ? make_bound_marker(c, far, true, BASE_DELETION_NONE, open, out, err)
-                    : make_bound_marker(c, far, false, open, BASE_DELETION_NONE, out, err);
+    return reversed ? make_bound_marker(c, far, true, MODEL_DELETION_NONE, open, out, err)
+                    : make_bound_marker(c, far, false, open, MODEL_DELETION_NONE, out, err);
 }
 
 /* Updates the open range tombstone for a marker inside the slice. If the marker lies exactly at the
  * far bound, its deletion on the side outside the slice is cleared, so that it only closes a
  * tombstone. Returns false if that leaves nothing to emit. */
-static bool track_marker(struct lsmi_sst_cursor *c, struct base_item *item)
+static bool track_marker(struct lsmi_sst_cursor *c, struct model_item *item)
 {
     bool reversed = c->cmd->reversed;
     struct base_slice far = reversed ? current_slice(c)->lo : current_slice(c)->hi;
     if (far.len && base_slice_equal(item->ckey, far)) {
-        *(reversed ? &item->before : &item->after) = BASE_DELETION_NONE;
-        c->open = BASE_DELETION_NONE;
-        return !base_deletion_is_none(reversed ? item->after : item->before);
+        *(reversed ? &item->before : &item->after) = MODEL_DELETION_NONE;
+        c->open = MODEL_DELETION_NONE;
+        return !model_deletion_is_none(reversed ? item->after : item->before);
     }
     c->open = reversed ? item->before : item->after;
     return true;
@@ -316,8 +316,8 @@ static inline bool has_row_in_block(const struct lsmi_sst_cursor *c)
     return c->cmd->reversed ? c->row > c->stop : c->row < c->stop;
 }
 
-/* Returns the next row or marker of the current partition, or BASE_ITEM_END. */
-static int source_next(struct base_source *src, struct base_item *out, struct base_err *err)
+/* Returns the next row or marker of the current partition, or MODEL_ITEM_END. */
+static int source_next(struct model_source *src, struct model_item *out, struct base_err *err)
 {
     struct lsmi_sst_cursor *c = to_sst_source(src)->cursor;
     bool emitted = false;
@@ -327,7 +327,7 @@ static int source_next(struct base_source *src, struct base_item *out, struct ba
             if (BASE_LIKELY(has_row_in_block(c))) {
                 uint32_t row = c->cmd->reversed ? --c->row : c->row++;
                 lsmi_block_get_item(c->data, row, c->ckey, c->prefix_len, out);
-                if (BASE_LIKELY(out->kind == BASE_ITEM_ROW) || track_marker(c, out))
+                if (BASE_LIKELY(out->kind == MODEL_ITEM_ROW) || track_marker(c, out))
                     return BASE_OK;
                 continue;
             }
@@ -344,24 +344,24 @@ static int source_next(struct base_source *src, struct base_item *out, struct ba
             break;
         }
         if (rc) {
-            *out = (struct base_item){.kind = BASE_ITEM_END};
+            *out = (struct model_item){.kind = MODEL_ITEM_END};
             return record_failure(c, rc);
         }
         if (emitted)
             return BASE_OK;
     }
-    *out = (struct base_item){.kind = BASE_ITEM_END};
+    *out = (struct model_item){.kind = MODEL_ITEM_END};
     return c->failed ? fail_after_earlier_error(c, err) : BASE_OK;
 }
 
 /* Returns the next rows of the slice as a batch if they are in a columnar block. Such a block has
  * no markers, so `open` does not change. */
-static int source_batch(struct base_source *src, const struct base_batch_limits *limits,
-                        struct base_batch *out, struct base_err *err)
+static int source_batch(struct model_source *src, const struct model_batch_limits *limits,
+                        struct model_batch *out, struct base_err *err)
 {
     struct lsmi_sst_cursor *c = to_sst_source(src)->cursor;
     const bool reversed = c->cmd->reversed;
-    *out = (struct base_batch){0};
+    *out = (struct model_batch){0};
     if (c->state != LSMI_SST_PARTITION || c->failed || c->phase != LSMI_SLICE_ROWS)
         return BASE_OK;
     if (!has_row_in_block(c) && c->stop == (reversed ? c->head.row_begin : c->head.row_end)) {
@@ -372,8 +372,8 @@ static int source_batch(struct base_source *src, const struct base_batch_limits 
     }
     if (!c->data->columnar || !has_row_in_block(c))
         return BASE_OK;
-    *out = base_columnar_get_batch(c->data->columnar, reversed ? c->stop : c->row,
-                                   reversed ? c->row : c->stop, reversed, limits);
+    *out = model_columnar_get_batch(c->data->columnar, reversed ? c->stop : c->row,
+                                    reversed ? c->row : c->stop, reversed, limits);
     if (out->begin < out->end)
         c->row = reversed ? out->begin : out->end;
     return BASE_OK;
@@ -408,30 +408,30 @@ static int load_static_row(struct lsmi_sst_cursor *c, struct base_slice *out, st
 }
 
 /* Starts reading the partition at `part`. c->pkey must already be set. */
-static int open_partition(struct lsmi_sst_cursor *c, uint32_t part, struct base_partition *out,
+static int open_partition(struct lsmi_sst_cursor *c, uint32_t part, struct model_partition *out,
                           struct base_err *err)
 {
     int rc = select_partition(c, part, err);
     if (rc)
         return rc;
     c->state = LSMI_SST_PARTITION;
-    c->open = BASE_DELETION_NONE;
+    c->open = MODEL_DELETION_NONE;
     c->phase = c->cmd->slices.count ? LSMI_SLICE_ENTER : LSMI_SLICE_NONE;
     c->slice = c->cmd->reversed && c->cmd->slices.count ? c->cmd->slices.count - 1 : 0;
     struct base_slice static_row;
     rc = load_static_row(c, &static_row, err);
     if (rc)
         return rc;
-    *out = (struct base_partition){base_buf_view(&c->pkey), c->head.deletion, static_row};
+    *out = (struct model_partition){base_buf_view(&c->pkey), c->head.deletion, static_row};
     return BASE_OK;
 }
 
 /* Opens the partition of a single-partition read, seeking directly to the start of its first slice
  * in reading order. */
-static int open_single_partition(struct lsmi_sst_cursor *c, struct base_partition *out,
+static int open_single_partition(struct lsmi_sst_cursor *c, struct model_partition *out,
                                  struct base_err *err)
 {
-    const struct base_read *cmd = c->cmd;
+    const struct model_read *cmd = c->cmd;
     struct base_slice near = {0};
     if (cmd->slices.count)
         near =
@@ -462,10 +462,10 @@ static int open_single_partition(struct lsmi_sst_cursor *c, struct base_partitio
  * partition. */
 static int seek_range(struct lsmi_sst_cursor *c, uint32_t *part, struct base_err *err)
 {
-    const struct base_read *cmd = c->cmd;
+    const struct model_read *cmd = c->cmd;
     uint8_t first[8];
     bool equal;
-    base_token_put(first, cmd->token_after + 1);
+    model_token_put(first, cmd->token_after + 1);
     struct base_slice start = base_slice(first, sizeof first);
     if (cmd->start_pkey.len && base_slice_compare(cmd->start_pkey, start) > 0)
         start = cmd->start_pkey;
@@ -493,7 +493,7 @@ static bool range_continues(const struct lsmi_sst_cursor *c)
 
 /* Opens the next partition of a token range scan, skipping the rest of the current one. Sets the
  * state to LSMI_SST_END if there is none. */
-static int open_next_in_range(struct lsmi_sst_cursor *c, struct base_partition *out,
+static int open_next_in_range(struct lsmi_sst_cursor *c, struct model_partition *out,
                               struct base_err *err)
 {
     uint32_t part = 0;
@@ -525,7 +525,7 @@ static int open_next_in_range(struct lsmi_sst_cursor *c, struct base_partition *
     }
     if ((rc = lsmi_block_copy_pkey(c->data, part, &c->pkey)))
         return fail_no_memory(c, rc, err);
-    if (base_token_get(c->pkey.data) > c->cmd->token_upto) {
+    if (model_token_get(c->pkey.data) > c->cmd->token_upto) {
         c->state = LSMI_SST_END;
         return BASE_OK;
     }
@@ -537,11 +537,11 @@ static int open_next_in_range(struct lsmi_sst_cursor *c, struct base_partition *
 }
 
 /* Opens the next partition. At the end, out->pkey is empty. */
-static int source_partition(struct base_source *src, struct base_partition *out,
+static int source_partition(struct model_source *src, struct model_partition *out,
                             struct base_err *err)
 {
     struct lsmi_sst_cursor *c = to_sst_source(src)->cursor;
-    *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+    *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     if (c->failed)
         return fail_after_earlier_error(c, err);
     if (c->state == LSMI_SST_END)
@@ -553,7 +553,7 @@ static int source_partition(struct base_source *src, struct base_partition *out,
     int rc =
         c->cmd->pkey.len ? open_single_partition(c, out, err) : open_next_in_range(c, out, err);
     if (rc) {
-        *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+        *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
         return record_failure(c, rc);
     }
     return BASE_OK;
@@ -561,7 +561,7 @@ static int source_partition(struct base_source *src, struct base_partition *out,
 
 /* Opening and closing. */
 
-static void source_close(struct base_source *src)
+static void source_close(struct model_source *src)
 {
     struct lsmi_sst_source *s = to_sst_source(src);
     if (s->cursor)
@@ -569,12 +569,12 @@ static void source_close(struct base_source *src)
     s->sst = NULL;
 }
 
-static const struct base_source_ops source_ops = {.partition = source_partition,
-                                                  .next = source_next,
-                                                  .close = source_close,
-                                                  .batch = source_batch};
+static const struct model_source_ops source_ops = {.partition = source_partition,
+                                                   .next = source_next,
+                                                   .close = source_close,
+                                                   .batch = source_batch};
 static int init_source(struct lsmi_sst_source *src, struct lsm_sstable *sst,
-                       const struct base_read *cmd, bool scan, struct base_err *err)
+                       const struct model_read *cmd, bool scan, struct base_err *err)
 {
     if (!src->cursor) {
         int rc = lsmi_cursor_new(&src->cursor);
@@ -597,13 +597,13 @@ static int init_source(struct lsmi_sst_source *src, struct lsm_sstable *sst,
 }
 
 int lsmi_sst_source_init(struct lsmi_sst_source *src, struct lsm_sstable *sst,
-                         const struct base_read *cmd, struct base_err *err)
+                         const struct model_read *cmd, struct base_err *err)
 {
     return init_source(src, sst, cmd, false, err);
 }
 
 int lsmi_sst_source_init_scan(struct lsmi_sst_source *src, struct lsm_sstable *sst,
-                              const struct base_read *cmd, struct base_err *err)
+                              const struct model_read *cmd, struct base_err *err)
 {
     return init_source(src, sst, cmd, true, err);
 }
@@ -613,64 +613,65 @@ int lsmi_sst_source_init_scan(struct lsmi_sst_source *src, struct lsm_sstable *s
  * source. Most deferred sources are closed before that. */
 
 /* Returns the clustering bound at which the read reaches the SSTable's data. */
-static struct base_slice get_near_bound(const struct lsm_sstable *sst, const struct base_read *cmd)
+static struct base_slice get_near_bound(const struct lsm_sstable *sst, const struct model_read *cmd)
 {
     return lsmi_key_prefix_view(cmd->reversed ? &sst->bounds.above : &sst->bounds.below);
 }
 
-static void close_deferred(struct base_source *src)
+static void close_deferred(struct model_source *src)
 {
     to_sst_source(src)->sst = NULL;
 }
 
-static int skip_deferred_partition(struct base_source *src, struct base_partition *out,
+static int skip_deferred_partition(struct model_source *src, struct model_partition *out,
                                    struct base_err *err)
 {
     (void)src, (void)err;
-    *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+    *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     return BASE_OK;
 }
 
-static int open_deferred_partition(struct base_source *src, struct base_item *out,
+static int open_deferred_partition(struct model_source *src, struct model_item *out,
                                    struct base_err *err)
 {
     struct lsmi_sst_source *s = to_sst_source(src);
-    struct base_partition partition;
-    *out = (struct base_item){.kind = BASE_ITEM_END};
+    struct model_partition partition;
+    *out = (struct model_item){.kind = MODEL_ITEM_END};
     int rc = init_source(s, s->sst, s->cmd, false, err);
     if (rc == BASE_OK)
         rc = source_partition(src, &partition, err);
     return rc == BASE_OK ? source_next(src, out, err) : rc;
 }
 
-static int return_placeholder(struct base_source *src, struct base_item *out, struct base_err *err)
+static int return_placeholder(struct model_source *src, struct model_item *out,
+                              struct base_err *err)
 {
-    static const struct base_source_ops ops = {.partition = skip_deferred_partition,
-                                               .next = open_deferred_partition,
-                                               .close = close_deferred};
+    static const struct model_source_ops ops = {.partition = skip_deferred_partition,
+                                                .next = open_deferred_partition,
+                                                .close = close_deferred};
     const struct lsmi_sst_source *s = to_sst_source(src);
     (void)err;
-    *out = (struct base_item){.kind = BASE_ITEM_MARKER,
-                              .ckey = get_near_bound(s->sst, s->cmd),
-                              .before = BASE_DELETION_NONE,
-                              .after = BASE_DELETION_NONE};
+    *out = (struct model_item){.kind = MODEL_ITEM_MARKER,
+                               .ckey = get_near_bound(s->sst, s->cmd),
+                               .before = MODEL_DELETION_NONE,
+                               .after = MODEL_DELETION_NONE};
     src->ops = &ops;
     return BASE_OK;
 }
 
-static int assume_partition(struct base_source *src, struct base_partition *out,
+static int assume_partition(struct model_source *src, struct model_partition *out,
                             struct base_err *err)
 {
-    static const struct base_source_ops ops = {
+    static const struct model_source_ops ops = {
         .partition = skip_deferred_partition, .next = return_placeholder, .close = close_deferred};
     (void)err;
-    *out = (struct base_partition){to_sst_source(src)->cmd->pkey, BASE_DELETION_NONE, {0}};
+    *out = (struct model_partition){to_sst_source(src)->cmd->pkey, MODEL_DELETION_NONE, {0}};
     src->ops = &ops;
     return BASE_OK;
 }
 
 /* Returns whether the read is of one partition and starts outside the SSTable's bounds. */
-static bool can_defer(const struct lsm_sstable *sst, const struct base_read *cmd)
+static bool can_defer(const struct lsm_sstable *sst, const struct model_read *cmd)
 {
     const struct base_slice bound = get_near_bound(sst, cmd);
     if (!bound.len || !cmd->pkey.len || !cmd->slices.count)
@@ -681,9 +682,9 @@ static bool can_defer(const struct lsm_sstable *sst, const struct base_read *cmd
 }
 
 int lsmi_sst_source_init_lazy(struct lsmi_sst_source *src, struct lsm_sstable *sst,
-                              const struct base_read *cmd, struct base_err *err)
+                              const struct model_read *cmd, struct base_err *err)
 {
-    static const struct base_source_ops ops = {
+    static const struct model_source_ops ops = {
         .partition = assume_partition, .next = return_placeholder, .close = close_deferred};
     if (!can_defer(sst, cmd))
         return init_source(src, sst, cmd, false, err);

@@ -8,8 +8,8 @@
 #include "model/row/merge.h"
 
 struct base_fs;
-struct base_read;
-struct base_size_watch;
+struct model_read;
+struct model_size_watch;
 struct lsm_sstable;
 struct lsmi_sst_cursor;
 
@@ -83,9 +83,9 @@ struct lsmi_sst_params {
     struct base_uuid table_id, host_id;
     const char *table_name;
     int compressor, compression_level;
-    uint32_t block_size;             /* target size before compression */
-    enum base_columnar_use columnar; /* does not apply to blocks that are copied whole */
-    bool outlines;                   /* blocks with large values get outlines (outline.h) */
+    uint32_t block_size;              /* target size before compression */
+    enum model_columnar_use columnar; /* does not apply to blocks that are copied whole */
+    bool outlines;                    /* blocks with large values get outlines (outline.h) */
     double bloom_fp_chance;
     /* Upper estimate, used to size the Bloom filter if the writer cannot buffer all tokens. */
     uint64_t partition_count_hint;
@@ -97,8 +97,8 @@ struct lsmi_sst_params {
     uint64_t commitlog_from, commitlog_upto; /* commit log positions covered */
     int64_t repaired_at_ms;
     struct base_uuid pending_repair;
-    int64_t written_s, purged_before_s;       /* see struct lsm_expiry_stats */
-    const struct base_size_watch *size_watch; /* see struct lsm_options; may be NULL */
+    int64_t written_s, purged_before_s;        /* see struct lsm_expiry_stats */
+    const struct model_size_watch *size_watch; /* see struct lsm_options; may be NULL */
 };
 struct lsmi_sst_writer;
 /* Creates an SSTable file and its writer. Pass it normalized input in key order, calling
@@ -108,9 +108,9 @@ struct lsmi_sst_writer;
 BASE_MUST int lsmi_sst_writer_open(const struct lsmi_sst_params *params,
                                    struct lsmi_sst_writer **out, struct base_err *err);
 BASE_MUST int lsmi_sst_writer_partition(struct lsmi_sst_writer *w,
-                                        const struct base_partition *partition,
+                                        const struct model_partition *partition,
                                         struct base_err *err);
-BASE_MUST int lsmi_sst_writer_item(struct lsmi_sst_writer *w, const struct base_item *item,
+BASE_MUST int lsmi_sst_writer_item(struct lsmi_sst_writer *w, const struct model_item *item,
                                    struct base_err *err);
 /* Writes the index, filter, statistics and footer, and syncs the file. On success, returns the
  * statistics in *info and frees `w`. The caller must then sync the directory before it adds the
@@ -143,11 +143,11 @@ void lsmi_sst_add_histograms(const struct lsm_sstable *sst, struct base_histogra
 struct base_slice lsmi_sst_pkey_min(const struct lsm_sstable *sst);
 struct base_slice lsmi_sst_pkey_max(const struct lsm_sstable *sst);
 /* Checks the clustering bounds. Returns false if no partition has data for these slices. */
-bool lsmi_sst_may_match(const struct lsm_sstable *sst, struct base_slices slices);
+bool lsmi_sst_may_match(const struct lsm_sstable *sst, struct model_slices slices);
 /* Estimates the number of rows in the partitions [pkeys.lo, pkeys.hi) from their positions in the
  * file. An empty bound is none. Reads up to two data blocks, and fails as a read does. */
-BASE_MUST int lsmi_sst_estimate_rows(struct lsm_sstable *sst, struct base_range pkeys, double *rows,
-                                     struct base_err *err);
+BASE_MUST int lsmi_sst_estimate_rows(struct lsm_sstable *sst, struct model_range pkeys,
+                                     double *rows, struct base_err *err);
 /* Checks the token bounds and the Bloom filter. Returns false if the partition is certainly absent.
  * A filter that cannot be loaded excludes nothing. Filter checks are counted. */
 bool lsmi_sst_may_contain(struct lsm_sstable *sst, struct base_slice pkey);
@@ -162,22 +162,22 @@ void lsmi_sst_bloom_counts(struct lsm_sstable *sst, uint64_t *checks, uint64_t *
  * need not allocate its sources. It holds a reference to the SSTable and pins its current blocks.
  * close() releases both but does not free the struct. */
 struct lsmi_sst_source {
-    struct base_source source;
+    struct model_source source;
     struct lsm_sstable *sst;
-    const struct base_read *cmd;
+    const struct model_read *cmd;
     /* If not NULL, reused by the next lsmi_sst_source_init(). Freed by lsmi_sst_source_fini(). */
     struct lsmi_sst_cursor *cursor;
 };
 /* Opens a source for the partitions and slices of `cmd`, which is borrowed until the source is
  * closed. `src` must be zeroed or closed. Fails with NOMEM. */
 BASE_MUST int lsmi_sst_source_init(struct lsmi_sst_source *src, struct lsm_sstable *sst,
-                                   const struct base_read *cmd, struct base_err *err);
+                                   const struct model_read *cmd, struct base_err *err);
 /* Like lsmi_sst_source_init(), for an input of the merge. If the read is of one partition and
  * starts outside the SSTable's clustering bounds, the source reads nothing until the merge gets
  * there. It assumes that it has the partition, and returns a placeholder (model/row/merge.h). The
  * caller keeps a reference to `sst` until the source is closed. */
 BASE_MUST int lsmi_sst_source_init_lazy(struct lsmi_sst_source *src, struct lsm_sstable *sst,
-                                        const struct base_read *cmd, struct base_err *err);
+                                        const struct model_read *cmd, struct base_err *err);
 /* Returns whether such a source has not yet had to search its SSTable. */
 bool lsmi_sst_source_is_deferred(const struct lsmi_sst_source *src);
 /* Frees the memory kept for reuse. `src` must be closed or zeroed. */

@@ -23,9 +23,10 @@ struct verify {
     /* pkey and ckey of the last entry seen; `ckey` is empty until the partition's first item. `key`
      * holds the key that is being checked. */
     struct base_buf pkey, ckey, key;
-    bool continues;                      /* the previous block's last partition continues */
-    struct base_deletion deletion, open; /* the partition tombstone, and the open range tombstone */
-    struct base_slice static_row;        /* points into static_buf */
+    bool continues; /* the previous block's last partition continues */
+    struct model_deletion deletion,
+        open;                     /* the partition tombstone, and the open range tombstone */
+    struct base_slice static_row; /* points into static_buf */
     struct base_buf static_buf;
 };
 
@@ -109,7 +110,7 @@ static int check_separator(struct verify *v, const struct lsmi_block_partition *
     const struct lsmi_sst_path_entry *leaf = &v->cursor->path[0];
     struct lsmi_sst_cursor *c = v->cursor;
     struct base_slice ckey = {0};
-    struct base_item item;
+    struct model_item item;
     int rc;
     if (v->recomputed.block_count > 1) {
         if ((rc = lsmi_cursor_set_target(c, base_buf_view(&v->pkey), base_buf_view(&v->ckey),
@@ -137,7 +138,7 @@ static int end_partition(struct verify *v, struct base_err *err)
 {
     if (v->pkey.len == 0)
         return BASE_OK;
-    if (!base_deletion_is_none(v->open))
+    if (!model_deletion_is_none(v->open))
         return fail_corrupt_block(v, "unterminated range tombstone", err);
     lsmi_collector_end_partition(&v->count);
     return BASE_OK;
@@ -150,8 +151,8 @@ static int check_continued(struct verify *v, const struct lsmi_block_partition *
 {
     if (!base_slice_equal(base_buf_view(&v->key), base_buf_view(&v->pkey)))
         return fail_corrupt_block(v, "continued partition has a different key", err);
-    if (!base_deletion_equal(head->deletion, v->deletion) ||
-        !base_deletion_equal(head->open, v->open))
+    if (!model_deletion_equal(head->deletion, v->deletion) ||
+        !model_deletion_equal(head->open, v->open))
         return fail_corrupt_block(v, "continued partition has different tombstones", err);
     if (head->static_elsewhere != (v->static_row.len > 0))
         return fail_corrupt_block(v, "continued partition has an inconsistent static row flag",
@@ -171,9 +172,9 @@ static int check_new_partition(struct verify *v, const struct lsmi_block_partiti
         return rc;
     if (base_slice_compare(pkey, base_buf_view(&v->pkey)) <= 0)
         return fail_corrupt_block(v, "partitions out of order", err);
-    if (base_pkey_len(pkey) != pkey.len)
+    if (model_pkey_len(pkey) != pkey.len)
         return fail_corrupt_block(v, "malformed partition key", err);
-    if (v->filter->bytes && !lsmi_bloom_may_contain(&v->filter->bloom, base_token_get(pkey.data)))
+    if (v->filter->bytes && !lsmi_bloom_may_contain(&v->filter->bloom, model_token_get(pkey.data)))
         return lsmi_sst_fail_corrupt(v->sst, "filter", v->sst->footer.filter_offset,
                                      "a partition is missing from the Bloom filter", err);
     if ((rc = set_buffer(v, &v->pkey, pkey, err)) ||
@@ -181,34 +182,34 @@ static int check_new_partition(struct verify *v, const struct lsmi_block_partiti
         return rc;
     v->static_row = base_buf_view(&v->static_buf);
     v->deletion = head->deletion;
-    v->open = BASE_DELETION_NONE;
+    v->open = MODEL_DELETION_NONE;
     base_buf_reset(&v->ckey);
     if (v->recomputed.partition_count == 0 && !base_slice_equal(pkey, v->sst->pkey_min))
         return lsmi_sst_fail_corrupt(v->sst, "metadata", v->sst->footer.metadata_offset,
                                      "pkey_min is not the first partition", err);
-    struct base_partition p = {pkey, head->deletion, v->static_row};
-    if (p.static_row.len && !base_row_check(p.static_row))
+    struct model_partition p = {pkey, head->deletion, v->static_row};
+    if (p.static_row.len && !model_row_check(p.static_row))
         return fail_corrupt_block(v, "malformed static row", err);
     return lsmi_collector_add_partition(&v->count, &p)
                ? BASE_OK
                : fail_corrupt_block(v, "malformed static row", err);
 }
 
-static int check_item(struct verify *v, const struct base_item *item, struct base_err *err)
+static int check_item(struct verify *v, const struct model_item *item, struct base_err *err)
 {
     if (v->ckey.len && base_slice_compare(item->ckey, base_buf_view(&v->ckey)) <= 0)
         return fail_corrupt_block(v, "rows out of order", err);
     uint8_t position = item->ckey.data[item->ckey.len - 1];
-    if (item->kind == BASE_ITEM_ROW) {
-        if (!base_row_check(item->row))
+    if (item->kind == MODEL_ITEM_ROW) {
+        if (!model_row_check(item->row))
             return fail_corrupt_block(v, "malformed row", err);
-        if (position != BASE_KEY_AT)
+        if (position != MODEL_KEY_AT)
             return fail_corrupt_block(v, "invalid position byte in row key", err);
     } else {
-        if (!base_deletion_equal(item->before, v->open) ||
-            base_deletion_equal(item->before, item->after))
+        if (!model_deletion_equal(item->before, v->open) ||
+            model_deletion_equal(item->before, item->after))
             return fail_corrupt_block(v, "mismatched range tombstone markers", err);
-        if (position != BASE_KEY_BEFORE && position != BASE_KEY_AFTER)
+        if (position != MODEL_KEY_BEFORE && position != MODEL_KEY_AFTER)
             return fail_corrupt_block(v, "invalid position byte in range tombstone marker", err);
         v->open = item->after;
     }
@@ -217,12 +218,12 @@ static int check_item(struct verify *v, const struct base_item *item, struct bas
     return set_buffer(v, &v->ckey, item->ckey, err);
 }
 
-static int check_columnar_block(struct verify *v, const struct base_columnar *b,
+static int check_columnar_block(struct verify *v, const struct model_columnar *b,
                                 struct base_err *err)
 {
     if (!(v->sst->info.features & LSM_SSTABLE_COLUMNAR))
         return fail_corrupt_block(v, "the metadata does not declare columnar blocks", err);
-    const int rc = base_columnar_verify(b);
+    const int rc = model_columnar_verify(b);
     if (rc == BASE_E_CORRUPT)
         return fail_corrupt_block(v, "the rows do not match the block's statistics", err);
     return rc ? fail_no_memory(v, rc, err) : BASE_OK;
@@ -244,7 +245,7 @@ static int check_data_block(struct verify *v, struct base_err *err)
         return columnar_rc;
     for (uint32_t i = 0; i < b->keys.count; i++) {
         struct lsmi_block_partition head;
-        struct base_item item;
+        struct model_item item;
         bool any_marker = false;
         int rc;
         lsmi_block_get_partition(b, i, &head);
@@ -260,7 +261,7 @@ static int check_data_block(struct verify *v, struct base_err *err)
         memcpy(c->ckey, head.ckey_prefix.data, head.ckey_prefix.len);
         for (uint32_t row = head.row_begin; row < head.row_end; row++) {
             lsmi_block_get_item(b, row, c->ckey, head.ckey_prefix.len, &item);
-            any_marker |= item.kind == BASE_ITEM_MARKER;
+            any_marker |= item.kind == MODEL_ITEM_MARKER;
             if ((rc = check_item(v, &item, err)))
                 return rc;
         }
@@ -348,7 +349,7 @@ static int compare_statistics(const struct verify *v, struct base_err *err)
 
 int lsm_sstable_verify(struct lsm_sstable *sst, const struct lsm_wait *wait, struct base_err *err)
 {
-    struct verify v = {.wait = wait, .deletion = BASE_DELETION_NONE, .open = BASE_DELETION_NONE};
+    struct verify v = {.wait = wait, .deletion = MODEL_DELETION_NONE, .open = MODEL_DELETION_NONE};
     struct base_buf *bufs[] = {&v.pkey, &v.ckey, &v.key, &v.static_buf};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         base_buf_init(bufs[i], (size_t)4 << 30);

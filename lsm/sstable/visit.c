@@ -4,10 +4,10 @@
  * whereas inspection continues with the next. A block that begins inside a partition repeats the
  * state that precedes it, so each block can be reported independently. */
 #include "base/fs.h"
-#include "model/type/key.h"
 #include "lsm/inspect/inspect.h"
 #include "lsm/sstable/cursor.h"
 #include "lsm/sstable/format.h"
+#include "model/type/key.h"
 
 struct visit {
     const struct lsm_sstable_visitor *visitor;
@@ -50,10 +50,10 @@ static int visit_data(struct visit *v, struct lsmi_block *b)
     c->data = NULL;
     for (uint32_t i = 0; i < b->keys.count && rc == BASE_OK; i++) {
         struct lsmi_block_partition head;
-        struct base_item item;
+        struct model_item item;
         lsmi_block_get_partition(b, i, &head);
         rc = lsmi_block_copy_pkey(b, i, &v->pkey);
-        struct base_partition p = {base_buf_view(&v->pkey), head.deletion, head.static_row};
+        struct model_partition p = {base_buf_view(&v->pkey), head.deletion, head.static_row};
         if (rc == BASE_OK)
             rc = v->visitor->partition(v->visitor->ctx, &p, head.continued);
         if (rc == BASE_OK && head.ckey_prefix.len)
@@ -95,9 +95,9 @@ static int visit_index(struct visit *v, const struct lsmi_block *b, struct base_
 static bool is_secondary_index_file(const struct lsm_sstable *sst)
 {
     struct base_buf term;
-    base_buf_init(&term, BASE_PKEY_LEN_MAX);
+    base_buf_init(&term, MODEL_PKEY_LEN_MAX);
     uint8_t first[8] = {0};
-    bool found = sst->pkey_min.len > 8 && base_pkey_decode(sst->pkey_min, &term, NULL) == BASE_OK;
+    bool found = sst->pkey_min.len > 8 && model_pkey_decode(sst->pkey_min, &term, NULL) == BASE_OK;
     if (found) {
         memcpy(first, term.data, term.len < 8 ? term.len : 8);
         found = memcmp(first, sst->pkey_min.data, 8) == 0;

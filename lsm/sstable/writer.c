@@ -21,11 +21,11 @@
 #include "base/checksum.h"
 #include "base/compress.h"
 #include "base/fs.h"
-#include "model/guardrail/size_watch.h"
 #include "lsm/sstable/block.h"
 #include "lsm/sstable/block_layout.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/outline.h"
+#include "model/guardrail/size_watch.h"
 
 enum {
     CHUNK_SIZE = 256 * 1024,
@@ -58,14 +58,14 @@ struct lsmi_sst_writer {
     struct lsm_sstable_info info;
     struct lsmi_stats_collector count; /* accumulates the statistics in `info` */
     struct lsmi_bloom_builder bloom;
-    const struct base_size_watch *size_watch; /* may be NULL */
+    const struct model_size_watch *size_watch; /* may be NULL */
 
     uint8_t *chunk; /* write buffer of CHUNK_SIZE bytes */
     size_t chunk_len;
     uint64_t offset; /* file size, including the buffered bytes */
 
     struct lsmi_block_builder block;
-    struct base_cutter cutter;   /* the current partition's latest rows, which follow `block` */
+    struct model_cutter cutter;  /* the current partition's latest rows, which follow `block` */
     struct base_buf columnar;    /* what the cutter has cut */
     struct base_buf raw, packed; /* the finished block, and its frame */
     struct base_buf last_key;    /* pkey + ckey of the previous block's last entry */
@@ -79,8 +79,9 @@ struct lsmi_sst_writer {
      * `partition_placed`: its beginning is in the block builder or the file. */
     bool in_partition, partition_begun, partition_placed;
     struct base_buf pkey, static_row, ckey; /* `ckey` is that of the last item */
-    struct base_deletion deletion, open; /* the partition tombstone, and the open range tombstone */
-    struct base_buf pkey_min, key;       /* `key` is scratch */
+    struct model_deletion deletion,
+        open;                      /* the partition tombstone, and the open range tombstone */
+    struct base_buf pkey_min, key; /* `key` is scratch */
     /* The last copied block ended inside the partition, so more of its rows must follow. */
     bool expects_continuation;
     struct base_buf row_keys[2]; /* current and previous ckey of a copied block */
@@ -349,7 +350,7 @@ static struct lsmi_block_partition get_head(const struct lsmi_sst_writer *w)
         .pkey = base_buf_view(&w->pkey),
         .continued = continued,
         .deletion = w->deletion,
-        .open = continued ? w->open : BASE_DELETION_NONE,
+        .open = continued ? w->open : MODEL_DELETION_NONE,
         .static_row = continued ? (struct base_slice){0} : base_buf_view(&w->static_row),
         .static_elsewhere = continued && w->static_row.len > 0,
     };
@@ -371,7 +372,7 @@ static int make_room(struct lsmi_sst_writer *w, size_t item_size, struct base_er
     return rc ? fail_write(w, rc, "partition", err) : BASE_OK;
 }
 
-static int add_to_row_block(struct lsmi_sst_writer *w, const struct base_item *item,
+static int add_to_row_block(struct lsmi_sst_writer *w, const struct model_item *item,
                             struct base_err *err)
 {
     int rc = make_room(w, item->ckey.len + item->row.len + 8, err);
@@ -386,8 +387,8 @@ static int write_columnar_block(struct lsmi_sst_writer *w, size_t count, bool co
                                 struct base_err *err)
 {
     const struct lsmi_block_partition head = get_head(w);
-    const struct base_item *rows = w->cutter.rows;
-    const size_t expanded_size = base_cutter_get_input_size(&w->cutter, count);
+    const struct model_item *rows = w->cutter.rows;
+    const size_t expanded_size = model_cutter_get_input_size(&w->cutter, count);
     int rc = write_block(w, head.continued, err);
     if (rc)
         return rc;
@@ -410,7 +411,7 @@ static int cut_block(struct lsmi_sst_writer *w, bool has_ended, bool continues,
                      struct base_err *err)
 {
     size_t count;
-    int rc = base_cutter_cut(&w->cutter, has_ended, &w->columnar, &count);
+    int rc = model_cutter_cut(&w->cutter, has_ended, &w->columnar, &count);
     if (rc)
         return fail_write(w, rc, "data block", err);
     if (w->columnar.len)
@@ -418,7 +419,7 @@ static int cut_block(struct lsmi_sst_writer *w, bool has_ended, bool continues,
     else
         for (size_t i = 0; i < count && !rc; i++)
             rc = add_to_row_block(w, &w->cutter.rows[i], err);
-    base_cutter_drop(&w->cutter, count);
+    model_cutter_drop(&w->cutter, count);
     return rc;
 }
 
@@ -431,32 +432,34 @@ static int end_run(struct lsmi_sst_writer *w, bool continues, struct base_err *e
     return rc;
 }
 
-static int place_item(struct lsmi_sst_writer *w, const struct base_item *item, struct base_err *err)
+static int place_item(struct lsmi_sst_writer *w, const struct model_item *item,
+                      struct base_err *err)
 {
     int rc;
-    if (!base_cutter_accepts(&w->cutter, item))
+    if (!model_cutter_accepts(&w->cutter, item))
         return (rc = end_run(w, true, err)) ? rc : add_to_row_block(w, item, err);
-    if (base_cutter_is_full(&w->cutter) && (rc = cut_block(w, false, true, err)))
+    if (model_cutter_is_full(&w->cutter) && (rc = cut_block(w, false, true, err)))
         return rc;
-    rc = base_cutter_add(&w->cutter, item);
+    rc = model_cutter_add(&w->cutter, item);
     return rc ? fail_write(w, rc, "row", err) : BASE_OK;
 }
 
 static void watch_row(const struct lsmi_sst_writer *w, struct base_slice row)
 {
     if (BASE_UNLIKELY(w->size_watch))
-        base_size_watch_check_row(w->size_watch, w->info.table_id, base_buf_view(&w->pkey), row);
+        model_size_watch_check_row(w->size_watch, w->info.table_id, base_buf_view(&w->pkey), row);
 }
 
 /* Counts the current partition, now that it is known to be non-empty. */
 static int begin_partition(struct lsmi_sst_writer *w, struct base_err *err)
 {
-    struct base_partition p = {base_buf_view(&w->pkey), w->deletion, base_buf_view(&w->static_row)};
+    struct model_partition p = {base_buf_view(&w->pkey), w->deletion,
+                                base_buf_view(&w->static_row)};
     if (!lsmi_collector_add_partition(&w->count, &p))
         return fail_write(w, BASE_E_CORRUPT, "static row", err);
     if (w->info.partition_count == 1 && base_buf_put_slice(&w->pkey_min, p.pkey))
         return fail_write(w, BASE_E_NOMEM, "partition", err);
-    if (lsmi_bloom_builder_add(&w->bloom, base_token_get(p.pkey.data)))
+    if (lsmi_bloom_builder_add(&w->bloom, model_token_get(p.pkey.data)))
         return fail_write(w, BASE_E_NOMEM, "Bloom filter", err);
     watch_row(w, p.static_row);
     w->partition_begun = true;
@@ -471,29 +474,29 @@ static int end_partition(struct lsmi_sst_writer *w, struct base_err *err)
         return BASE_OK;
     if (w->expects_continuation)
         return fail_write(w, BASE_E_CORRUPT, "incomplete partition", err);
-    if (!base_deletion_is_none(w->open))
+    if (!model_deletion_is_none(w->open))
         return fail_write(w, BASE_E_CORRUPT, "unterminated range tombstone", err);
-    bool has_content = w->static_row.len || !base_deletion_is_none(w->deletion);
+    bool has_content = w->static_row.len || !model_deletion_is_none(w->deletion);
     int rc = end_run(w, false, err);
     if (!rc && !w->partition_begun && has_content && !(rc = begin_partition(w, err)))
         rc = make_room(w, 0, err);
     if (w->partition_begun)
         lsmi_collector_end_partition(&w->count);
     if (w->partition_begun && w->size_watch)
-        base_size_watch_check_partition(w->size_watch, w->info.table_id, base_buf_view(&w->pkey),
-                                        w->count.partition_bytes);
+        model_size_watch_check_partition(w->size_watch, w->info.table_id, base_buf_view(&w->pkey),
+                                         w->count.partition_bytes);
     w->in_partition = false;
     return rc;
 }
 
-int lsmi_sst_writer_partition(struct lsmi_sst_writer *w, const struct base_partition *partition,
+int lsmi_sst_writer_partition(struct lsmi_sst_writer *w, const struct model_partition *partition,
                               struct base_err *err)
 {
     int rc = end_partition(w, err);
     if (rc)
         return rc;
     struct base_slice pkey = partition->pkey;
-    if (pkey.len < LSMI_PKEY_LEN_MIN || pkey.len > BASE_PKEY_LEN_MAX ||
+    if (pkey.len < LSMI_PKEY_LEN_MIN || pkey.len > MODEL_PKEY_LEN_MAX ||
         base_slice_compare(pkey, base_buf_view(&w->pkey)) <= 0)
         return fail_write(w, BASE_E_CORRUPT, "partition out of order", err);
     base_buf_reset(&w->pkey);
@@ -505,32 +508,32 @@ int lsmi_sst_writer_partition(struct lsmi_sst_writer *w, const struct base_parti
     if (rc)
         return fail_write(w, rc, "partition", err);
     w->deletion = partition->deletion;
-    w->open = BASE_DELETION_NONE;
+    w->open = MODEL_DELETION_NONE;
     w->in_partition = true;
     w->partition_begun = w->partition_placed = false;
-    base_cutter_begin_partition(&w->cutter);
+    model_cutter_begin_partition(&w->cutter);
     return BASE_OK;
 }
 
 /* Checks the item's order, its lengths and the normal form of markers. Returns NULL, or a
  * description of the error. */
-static const char *check_item(const struct lsmi_sst_writer *w, const struct base_item *item)
+static const char *check_item(const struct lsmi_sst_writer *w, const struct model_item *item)
 {
-    if (item->ckey.len == 0 || item->ckey.len > BASE_CKEY_LEN_MAX)
+    if (item->ckey.len == 0 || item->ckey.len > MODEL_CKEY_LEN_MAX)
         return "invalid clustering key length";
     if (base_slice_compare(item->ckey, base_buf_view(&w->ckey)) <= 0)
         return "row or range tombstone marker out of order";
-    if (item->kind == BASE_ITEM_ROW)
+    if (item->kind == MODEL_ITEM_ROW)
         return item->row.len ? NULL : "empty row";
-    if (base_deletion_equal(item->before, item->after) ||
-        !base_deletion_equal(item->before, w->open))
+    if (model_deletion_equal(item->before, item->after) ||
+        !model_deletion_equal(item->before, w->open))
         return "mismatched range tombstone markers";
-    return item->ckey.data[item->ckey.len - 1] == BASE_KEY_AT
+    return item->ckey.data[item->ckey.len - 1] == MODEL_KEY_AT
                ? "range tombstone marker at a row position"
                : NULL;
 }
 
-int lsmi_sst_writer_item(struct lsmi_sst_writer *w, const struct base_item *item,
+int lsmi_sst_writer_item(struct lsmi_sst_writer *w, const struct model_item *item,
                          struct base_err *err)
 {
     BASE_ASSERT(w->in_partition);
@@ -543,7 +546,7 @@ int lsmi_sst_writer_item(struct lsmi_sst_writer *w, const struct base_item *item
     w->expects_continuation = false;
     if (!lsmi_collector_add_item(&w->count, item))
         return fail_write(w, BASE_E_CORRUPT, "row", err);
-    if (item->kind == BASE_ITEM_MARKER)
+    if (item->kind == MODEL_ITEM_MARKER)
         w->open = item->after;
     else
         watch_row(w, item->row);
@@ -562,7 +565,7 @@ static int check_and_count_rows(struct lsmi_sst_writer *w, const struct lsmi_blo
 {
     for (uint32_t row = head->row_begin; row < head->row_end; row++) {
         struct base_buf *key = &w->row_keys[row & 1];
-        struct base_item item;
+        struct model_item item;
         base_buf_reset(key);
         if (base_buf_reserve(key, lsmi_block_item_capacity(b)))
             return fail_write(w, BASE_E_NOMEM, "row", err);
@@ -580,7 +583,7 @@ static int check_and_count_rows(struct lsmi_sst_writer *w, const struct lsmi_blo
         w->ckey = last;
         if (problem || !lsmi_collector_add_item(&w->count, &item))
             return fail_write(w, BASE_E_CORRUPT, problem ? problem : "a row", err);
-        if (item.kind == BASE_ITEM_MARKER)
+        if (item.kind == MODEL_ITEM_MARKER)
             w->open = item.after;
         else
             watch_row(w, item.row);
@@ -599,8 +602,8 @@ static bool is_valid_continuation(const struct lsmi_sst_writer *w,
     return w->in_partition && w->partition_begun && head->row_end > head->row_begin &&
            !w->static_row.len && !head->static_elsewhere &&
            base_slice_equal(pkey, base_buf_view(&w->pkey)) &&
-           base_deletion_equal(head->deletion, w->deletion) &&
-           base_deletion_equal(head->open, w->open);
+           model_deletion_equal(head->deletion, w->deletion) &&
+           model_deletion_equal(head->open, w->open);
 }
 
 /* Makes a partition that begins in a copied block the current partition, and counts it. `pkey` must
@@ -609,7 +612,7 @@ static int enter_copied_partition(struct lsmi_sst_writer *w,
                                   const struct lsmi_block_partition *head, struct base_slice pkey,
                                   struct base_err *err)
 {
-    struct base_partition p = {pkey, head->deletion, head->static_row};
+    struct model_partition p = {pkey, head->deletion, head->static_row};
     int rc = lsmi_sst_writer_partition(w, &p, err);
     w->partition_placed = true;
     w->has_large_row |= head->static_row.len >= LSMI_LARGE_VALUE_MIN;
@@ -621,7 +624,7 @@ static int enter_copied_partition(struct lsmi_sst_writer *w,
 static int check_and_count_copied_block(struct lsmi_sst_writer *w, const struct lsmi_block *b,
                                         struct base_err *err)
 {
-    const int columnar_rc = b->columnar ? base_columnar_verify(b->columnar) : BASE_OK;
+    const int columnar_rc = b->columnar ? model_columnar_verify(b->columnar) : BASE_OK;
     if (columnar_rc)
         return fail_write(w, columnar_rc, "columnar block", err);
     for (uint32_t i = 0; i < b->keys.count; i++) {
@@ -652,7 +655,7 @@ static int set_copied_block_separator(struct lsmi_sst_writer *w, const struct ls
     lsmi_block_get_partition(b, 0, &head);
     int rc = lsmi_block_copy_pkey(b, 0, &w->key);
     if (!rc && head.continued && head.row_begin < head.row_end) {
-        struct base_item item;
+        struct model_item item;
         struct base_buf *key = &w->row_keys[0];
         base_buf_reset(key);
         if (!(rc = base_buf_reserve(key, lsmi_block_item_capacity(b)))) {
@@ -715,7 +718,7 @@ static void free_writer(struct lsmi_sst_writer *w)
     base_file_close(w->file);
     lsmi_builder_fini(&w->block);
     lsmi_outliner_fini(&w->outliner);
-    base_cutter_fini(&w->cutter);
+    model_cutter_fini(&w->cutter);
     lsmi_bloom_builder_fini(&w->bloom);
     struct base_buf *bufs[] = {&w->raw,        &w->packed,      &w->last_key,    &w->pkey,
                                &w->static_row, &w->ckey,        &w->pkey_min,    &w->key,
@@ -756,7 +759,7 @@ static void set_info(struct lsmi_sst_writer *w, const struct lsmi_sst_params *pa
     info->repaired_at_ms = params->repaired_at_ms;
     info->pending_repair = params->pending_repair;
     info->compressor = params->compressor;
-    info->is_columnar_checked = params->columnar != BASE_COLUMNAR_NEVER;
+    info->is_columnar_checked = params->columnar != MODEL_COLUMNAR_NEVER;
     info->level = params->level;
     info->window_length = params->window_length;
     info->expiry.written_s = params->written_s;
@@ -780,14 +783,14 @@ int lsmi_sst_writer_open(const struct lsmi_sst_params *params, struct lsmi_sst_w
     w->writes_outlines = params->outlines;
     w->size_watch = params->size_watch;
     lsmi_outliner_init(&w->outliner);
-    base_cutter_init(&w->cutter, params->columnar, w->block_size);
+    model_cutter_init(&w->cutter, params->columnar, w->block_size);
     lsmi_bloom_builder_init(&w->bloom, params->bloom_fp_chance, params->partition_count_hint);
     struct base_buf *bufs[] = {&w->raw,        &w->packed,      &w->last_key,    &w->pkey,
                                &w->static_row, &w->ckey,        &w->pkey_min,    &w->key,
                                &w->separators, &w->row_keys[0], &w->row_keys[1], &w->columnar};
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         base_buf_init(bufs[i], (size_t)4 << 30);
-    w->deletion = w->open = BASE_DELETION_NONE;
+    w->deletion = w->open = MODEL_DELETION_NONE;
     w->path = strdup(params->path);
     w->chunk = aligned_alloc(CHUNK_ALIGN, CHUNK_SIZE);
     w->levels = calloc(LSMI_LEVELS_MAX, sizeof *w->levels);
@@ -821,7 +824,7 @@ bool lsmi_sst_writer_is_empty(const struct lsmi_sst_writer *w)
 {
     /* The current partition is not counted until its first item or its end. */
     bool pending = w->in_partition && !w->partition_begun &&
-                   (w->static_row.len || !base_deletion_is_none(w->deletion));
+                   (w->static_row.len || !model_deletion_is_none(w->deletion));
     return w->info.partition_count == 0 && !pending;
 }
 
@@ -857,7 +860,7 @@ static int write_filter_and_metadata(struct lsmi_sst_writer *w, struct base_err 
     m.needs = lsmi_features_encode(m.info.features, needs);
     if (m.info.partition_count)
         m.pkey_max = base_buf_view(&w->last_key); /* truncated to its pkey below */
-    m.pkey_max.len = base_pkey_len(m.pkey_max);
+    m.pkey_max.len = model_pkey_len(m.pkey_max);
     m.bounds = lsmi_bounds_finish(&w->count.bounds);
     w->footer.metadata_offset = w->offset;
     base_buf_reset(&w->raw);

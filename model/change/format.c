@@ -15,11 +15,11 @@
 #include "model/type/kind.h"
 
 struct formatter {
-    const struct base_event_view *view;
-    const struct base_event *event;
-    const struct base_table *table;
+    const struct model_event_view *view;
+    const struct model_event *event;
+    const struct model_table *table;
     struct base_json_writer json;
-    enum basei_json_style style;
+    enum modeli_json_style style;
     struct base_buf value; /* a decoded key component, element or collection */
     struct base_buf text;  /* the text of one JSON value */
     int rc;
@@ -43,10 +43,10 @@ static bool check_decoded(struct formatter *f, bool is_decoded)
 
 /* Values. */
 
-static void put_value(struct formatter *f, const struct base_type *type, struct base_slice value)
+static void put_value(struct formatter *f, const struct model_type *type, struct base_slice value)
 {
     base_buf_reset(&f->text);
-    if (f->rc == BASE_OK && check(f, basei_value_put_json(type, value, f->style, &f->text, NULL)))
+    if (f->rc == BASE_OK && check(f, modeli_value_put_json(type, value, f->style, &f->text, NULL)))
         base_json_raw(&f->json, base_buf_view(&f->text));
     else
         base_json_null(&f->json);
@@ -83,7 +83,7 @@ static void put_hex_member(struct formatter *f, const char *name, struct base_sl
     put_string_member(f, name, base_buf_view(&f->text));
 }
 
-static int put_id(const struct base_event_view *view, struct base_buf *out)
+static int put_id(const struct model_event_view *view, struct base_buf *out)
 {
     char id[37];
     base_uuid_print(view->origin->id, id);
@@ -92,7 +92,7 @@ static int put_id(const struct base_event_view *view, struct base_buf *out)
 
 /* Keys. */
 
-typedef void put_component_fn(struct formatter *f, const struct base_column *column,
+typedef void put_component_fn(struct formatter *f, const struct model_column *column,
                               struct base_slice value);
 
 static void put_partition_key(struct formatter *f, put_component_fn *put)
@@ -101,8 +101,8 @@ static void put_partition_key(struct formatter *f, put_component_fn *put)
     struct base_slice *values = calloc(count, sizeof *values);
     base_buf_reset(&f->value);
     if (check(f, values ? BASE_OK : BASE_E_NOMEM) &&
-        check(f, base_pkey_decode(f->event->pkey, &f->value, NULL)) &&
-        check(f, base_pk_split(base_buf_view(&f->value), values, count, NULL)))
+        check(f, model_pkey_decode(f->event->pkey, &f->value, NULL)) &&
+        check(f, model_pk_split(base_buf_view(&f->value), values, count, NULL)))
         for (size_t i = 0; i < count; i++)
             put(f, &f->table->columns[i], values[i]);
     free(values);
@@ -114,13 +114,13 @@ static void put_clustering(struct formatter *f, struct base_slice ckey, struct b
                            put_component_fn *put)
 {
     struct base_reader in = base_reader(ckey), written = base_reader(originals);
-    const struct base_column *column = f->table->columns + f->table->partition_key_count;
+    const struct model_column *column = f->table->columns + f->table->partition_key_count;
     for (size_t i = 0; i < f->table->clustering_count && base_reader_left(&in) > 1; i++, column++) {
         uint8_t position;
         bool is_empty;
         base_buf_reset(&f->value);
-        if (!check(f, base_ckey_get(column->type, column->descending, &in, &f->value, &is_empty,
-                                    &position, NULL)) ||
+        if (!check(f, model_ckey_get(column->type, column->descending, &in, &f->value, &is_empty,
+                                     &position, NULL)) ||
             !check_decoded(f, position == 0))
             return;
         struct base_slice value = base_buf_view(&f->value);
@@ -134,11 +134,11 @@ static void put_clustering(struct formatter *f, struct base_slice ckey, struct b
 static void put_key_columns(struct formatter *f, put_component_fn *put)
 {
     put_partition_key(f, put);
-    if (f->event->op != BASE_EVENT_DELETE_RANGE)
+    if (f->event->op != MODEL_EVENT_DELETE_RANGE)
         put_clustering(f, f->event->ckey, f->event->row.originals, put);
 }
 
-static void put_plain_component(struct formatter *f, const struct base_column *column,
+static void put_plain_component(struct formatter *f, const struct model_column *column,
                                 struct base_slice value)
 {
     base_json_key_slice(&f->json, column->name);
@@ -152,7 +152,7 @@ static void put_key(struct formatter *f)
     base_json_close_object(&f->json);
 }
 
-static void put_bound_component(struct formatter *f, const struct base_column *column,
+static void put_bound_component(struct formatter *f, const struct model_column *column,
                                 struct base_slice value)
 {
     base_json_open_object(&f->json);
@@ -160,7 +160,7 @@ static void put_bound_component(struct formatter *f, const struct base_column *c
     base_json_key(&f->json, "value");
     put_value(f, column->type, value);
     base_buf_reset(&f->text);
-    check(f, base_type_print(column->type, &f->text));
+    check(f, model_type_print(column->type, &f->text));
     put_string_member(f, "type", base_buf_view(&f->text));
     base_json_key(&f->json, "descending");
     base_json_bool(&f->json, column->descending);
@@ -169,7 +169,8 @@ static void put_bound_component(struct formatter *f, const struct base_column *c
 
 static bool is_inclusive(struct base_slice bound, bool is_start)
 {
-    return bound.len && bound.data[bound.len - 1] == (is_start ? BASE_KEY_BEFORE : BASE_KEY_AFTER);
+    return bound.len &&
+           bound.data[bound.len - 1] == (is_start ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER);
 }
 
 static void put_bound(struct formatter *f, struct base_slice bound, bool is_start)
@@ -192,45 +193,45 @@ static void put_bound(struct formatter *f, struct base_slice bound, bool is_star
 /* The cells that an event has for one column, without those that a DROP of the column or a
  * deletion in the same change hides. */
 struct column_cells {
-    const struct base_column *column;
-    struct base_cells rest; /* the iterator's position in the row */
-    int64_t hidden_ts;      /* cells up to this timestamp are hidden */
+    const struct model_column *column;
+    struct model_cells rest; /* the iterator's position in the row */
+    int64_t hidden_ts;       /* cells up to this timestamp are hidden */
 };
 
 /* Advances to the column's next cell, and returns false if there is none. */
-static bool next_cell(struct column_cells *cells, struct base_cell *cell)
+static bool next_cell(struct column_cells *cells, struct model_cell *cell)
 {
-    while (base_cells_next(&cells->rest, cell) > 0 && cell->column == cells->column->id)
+    while (model_cells_next(&cells->rest, cell) > 0 && cell->column == cells->column->id)
         if (cell->ts > cells->hidden_ts) {
-            if (cell->flags & BASE_CELL_COMPLEX_DELETION)
+            if (cell->flags & MODEL_CELL_COMPLEX_DELETION)
                 cells->hidden_ts = cell->ts;
             return true;
         }
     return false;
 }
 
-static bool is_live(const struct base_cell *cell)
+static bool is_live(const struct model_cell *cell)
 {
-    return !(cell->flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION));
+    return !(cell->flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION));
 }
 
 /* Writes the members that say when a live cell or a row marker was written and when it expires. */
-static void put_lifetime(struct formatter *f, const struct base_cell *cell)
+static void put_lifetime(struct formatter *f, const struct model_cell *cell)
 {
     put_integer_member(f, "writetime", cell->ts);
-    if (cell->flags & BASE_CELL_EXPIRING) {
+    if (cell->flags & MODEL_CELL_EXPIRING) {
         put_integer_member(f, "ttl", cell->ttl);
         put_integer_member(f, "expires", cell->local_s);
     }
 }
 
 /* Writes the serialization of a live value, by which a tie is decided, unless the JSON shows it. */
-static void put_bytes(struct formatter *f, const struct base_type *type, struct base_slice value)
+static void put_bytes(struct formatter *f, const struct model_type *type, struct base_slice value)
 {
-    static const bool is_evident[BASE_TYPE_KINDS] = {
-        [BASE_TYPE_ASCII] = true,   [BASE_TYPE_TEXT] = true,     [BASE_TYPE_BLOB] = true,
-        [BASE_TYPE_TINYINT] = true, [BASE_TYPE_SMALLINT] = true, [BASE_TYPE_INT] = true,
-        [BASE_TYPE_BIGINT] = true,  [BASE_TYPE_COUNTER] = true};
+    static const bool is_evident[MODEL_TYPE_KINDS] = {
+        [MODEL_TYPE_ASCII] = true,   [MODEL_TYPE_TEXT] = true,     [MODEL_TYPE_BLOB] = true,
+        [MODEL_TYPE_TINYINT] = true, [MODEL_TYPE_SMALLINT] = true, [MODEL_TYPE_INT] = true,
+        [MODEL_TYPE_BIGINT] = true,  [MODEL_TYPE_COUNTER] = true};
     if (!is_evident[type->kind])
         put_hex_member(f, "bytes", value, (struct base_slice){0});
 }
@@ -238,7 +239,7 @@ static void put_bytes(struct formatter *f, const struct base_type *type, struct 
 static void put_deletion_ts(struct formatter *f, int64_t ts)
 {
     base_json_key(&f->json, "deletion_ts");
-    if (ts == BASE_TS_NONE)
+    if (ts == MODEL_TS_NONE)
         base_json_null(&f->json);
     else
         base_json_i64(&f->json, ts);
@@ -255,14 +256,14 @@ static void put_column_state(struct formatter *f, int64_t deletion_ts)
 static void put_shards(struct formatter *f, struct base_slice context)
 {
     struct base_reader in = base_reader(context);
-    struct base_counter_shard shard = {0};
+    struct model_counter_shard shard = {0};
     int more;
     base_json_key(&f->json, "shards");
     base_json_open_array(&f->json);
-    while ((more = base_counter_next_shard(&in, &shard)) > 0) {
+    while ((more = model_counter_next_shard(&in, &shard)) > 0) {
         base_json_open_object(&f->json);
         base_json_key(&f->json, "id");
-        put_value(f, base_type_scalar(BASE_TYPE_UUID), shard.host);
+        put_value(f, model_type_scalar(MODEL_TYPE_UUID), shard.host);
         put_integer_member(f, "clock", shard.clock);
         put_integer_member(f, "total", shard.count);
         base_json_close_object(&f->json);
@@ -272,25 +273,25 @@ static void put_shards(struct formatter *f, struct base_slice context)
 }
 
 /* Writes one element of a collection or one field of a user-defined type. */
-static void put_element(struct formatter *f, const struct base_type *type,
-                        const struct base_cell *cell)
+static void put_element(struct formatter *f, const struct model_type *type,
+                        const struct model_cell *cell)
 {
-    const struct base_type *key_type, *value_type;
+    const struct model_type *key_type, *value_type;
     struct base_slice key;
-    if (type->kind == BASE_TYPE_UDT) {
+    if (type->kind == MODEL_TYPE_UDT) {
         uint16_t field;
-        if (!check_decoded(f, base_path_get_field(cell->path, &field)) ||
+        if (!check_decoded(f, model_path_get_field(cell->path, &field)) ||
             field >= type->param_count)
             return;
         key = type->field_names[field];
-        key_type = base_type_scalar(BASE_TYPE_TEXT);
+        key_type = model_type_scalar(MODEL_TYPE_TEXT);
         value_type = type->params[field];
     } else {
         base_buf_reset(&f->value);
-        if (!check(f, base_path_get(type, cell, &f->value, &key, NULL)))
+        if (!check(f, model_path_get(type, cell, &f->value, &key, NULL)))
             return;
-        key_type =
-            type->kind == BASE_TYPE_LIST ? base_type_scalar(BASE_TYPE_TIMEUUID) : type->params[0];
+        key_type = type->kind == MODEL_TYPE_LIST ? model_type_scalar(MODEL_TYPE_TIMEUUID)
+                                                 : type->params[0];
         value_type = type->params[type->param_count - 1];
     }
     base_json_open_object(&f->json);
@@ -298,13 +299,13 @@ static void put_element(struct formatter *f, const struct base_type *type,
     put_value(f, key_type, key);
     base_json_key(&f->json, "value");
     if (is_live(cell))
-        put_value(f, value_type, type->kind == BASE_TYPE_SET ? key : cell->value);
+        put_value(f, value_type, type->kind == MODEL_TYPE_SET ? key : cell->value);
     else
         base_json_null(&f->json);
-    put_deletion_ts(f, is_live(cell) ? BASE_TS_NONE : cell->ts);
+    put_deletion_ts(f, is_live(cell) ? MODEL_TS_NONE : cell->ts);
     if (is_live(cell))
         put_lifetime(f, cell);
-    if (is_live(cell) && type->kind != BASE_TYPE_SET)
+    if (is_live(cell) && type->kind != MODEL_TYPE_SET)
         put_bytes(f, value_type, cell->value);
     put_hex_member(f, "position", cell->path, (struct base_slice){0});
     base_json_close_object(&f->json);
@@ -312,11 +313,11 @@ static void put_element(struct formatter *f, const struct base_type *type,
 
 static void put_elements(struct formatter *f, struct column_cells cells)
 {
-    struct base_cell cell;
+    struct model_cell cell;
     base_json_key(&f->json, "elements");
     base_json_open_array(&f->json);
     while (next_cell(&cells, &cell))
-        if (!(cell.flags & BASE_CELL_COMPLEX_DELETION))
+        if (!(cell.flags & MODEL_CELL_COMPLEX_DELETION))
             put_element(f, cells.column->type, &cell);
     base_json_close_array(&f->json);
 }
@@ -324,15 +325,15 @@ static void put_elements(struct formatter *f, struct column_cells cells)
 /* Writes the value that consists of the live elements, or null. */
 static void put_collection(struct formatter *f, struct column_cells cells)
 {
-    struct base_cell_assembler assembler;
-    struct base_cell cell;
+    struct model_cell_assembler assembler;
+    struct model_cell cell;
     bool is_null = true;
     base_buf_reset(&f->value);
-    check(f, base_cell_assembler_begin(&assembler, cells.column->type, &f->value, NULL));
+    check(f, model_cell_assembler_begin(&assembler, cells.column->type, &f->value, NULL));
     while (f->rc == BASE_OK && next_cell(&cells, &cell))
-        if (!(cell.flags & BASE_CELL_COMPLEX_DELETION))
-            check(f, base_cell_assembler_add(&assembler, &cell, NULL));
-    if (f->rc == BASE_OK && check(f, base_cell_assembler_end(&assembler, &is_null, NULL)) &&
+        if (!(cell.flags & MODEL_CELL_COMPLEX_DELETION))
+            check(f, model_cell_assembler_add(&assembler, &cell, NULL));
+    if (f->rc == BASE_OK && check(f, model_cell_assembler_end(&assembler, &is_null, NULL)) &&
         !is_null)
         put_value(f, cells.column->type, base_buf_view(&f->value));
     else
@@ -340,22 +341,22 @@ static void put_collection(struct formatter *f, struct column_cells cells)
 }
 
 /* Returns the timestamp at which the whole column is deleted, given its first cell. */
-static int64_t get_column_deletion_ts(const struct base_cell *first)
+static int64_t get_column_deletion_ts(const struct model_cell *first)
 {
-    return is_live(first) || first->path.len ? BASE_TS_NONE : first->ts;
+    return is_live(first) || first->path.len ? MODEL_TS_NONE : first->ts;
 }
 
 /* Writes the value that the event's own cells give the column. */
 static void put_written_value(struct formatter *f, struct column_cells cells,
-                              const struct base_cell *first)
+                              const struct model_cell *first)
 {
     int64_t total;
-    if (base_type_is_multicell(cells.column->type)) {
+    if (model_type_is_multicell(cells.column->type)) {
         put_collection(f, cells);
     } else if (!is_live(first)) {
         base_json_null(&f->json);
-    } else if (first->flags & BASE_CELL_COUNTER) {
-        check_decoded(f, base_counter_total(first->value, &total));
+    } else if (first->flags & MODEL_CELL_COUNTER) {
+        check_decoded(f, model_counter_total(first->value, &total));
         base_json_i64(&f->json, total);
     } else {
         put_value(f, cells.column->type, first->value);
@@ -363,22 +364,23 @@ static void put_written_value(struct formatter *f, struct column_cells cells,
 }
 
 /* Writes the member that lists the parts of a collection or a counter. */
-static void put_parts(struct formatter *f, struct column_cells cells, const struct base_cell *first)
+static void put_parts(struct formatter *f, struct column_cells cells,
+                      const struct model_cell *first)
 {
-    if (base_type_is_multicell(cells.column->type))
+    if (model_type_is_multicell(cells.column->type))
         put_elements(f, cells);
-    else if (first->flags & BASE_CELL_COUNTER)
+    else if (first->flags & MODEL_CELL_COUNTER)
         put_shards(f, first->value);
 }
 
 typedef void put_column_fn(struct formatter *f, struct column_cells cells,
-                           const struct base_cell *first);
+                           const struct model_cell *first);
 
 /* Writes a column of `cells`: its new value, or its parts if it is changed only in part. */
 static void put_plain_column(struct formatter *f, struct column_cells cells,
-                             const struct base_cell *first)
+                             const struct model_cell *first)
 {
-    if (first->path.len || (first->flags & BASE_CELL_COUNTER)) {
+    if (first->path.len || (first->flags & MODEL_CELL_COUNTER)) {
         base_json_open_object(&f->json);
         put_parts(f, cells, first);
         base_json_close_object(&f->json);
@@ -389,7 +391,7 @@ static void put_plain_column(struct formatter *f, struct column_cells cells,
 
 /* Writes a column of `after`. */
 static void put_detailed_column(struct formatter *f, struct column_cells cells,
-                                const struct base_cell *first)
+                                const struct model_cell *first)
 {
     base_json_open_object(&f->json);
     base_json_key(&f->json, "value");
@@ -403,27 +405,27 @@ static void put_detailed_column(struct formatter *f, struct column_cells cells,
     base_json_close_object(&f->json);
 }
 
-static int64_t get_dropped_ts(const struct base_table *table, uint32_t column)
+static int64_t get_dropped_ts(const struct model_table *table, uint32_t column)
 {
     for (size_t i = 0; i < table->dropped_count; i++)
         if (table->dropped[i].id == column)
             return table->dropped[i].dropped_us;
-    return BASE_TS_NONE;
+    return MODEL_TS_NONE;
 }
 
 /* Writes a member for each column of which the event has a visible cell. */
 static void put_columns(struct formatter *f, put_column_fn *put)
 {
-    struct base_cells all = base_cells_begin(&f->event->row), before = all;
-    struct base_cell cell, first;
-    uint32_t previous = BASE_COLUMN_VIEW_LIVENESS;
-    for (; f->rc == BASE_OK && base_cells_next(&all, &cell) > 0; before = all) {
+    struct model_cells all = model_cells_begin(&f->event->row), before = all;
+    struct model_cell cell, first;
+    uint32_t previous = MODEL_COLUMN_VIEW_LIVENESS;
+    for (; f->rc == BASE_OK && model_cells_next(&all, &cell) > 0; before = all) {
         if (cell.column == previous)
             continue;
         previous = cell.column;
         const int64_t dropped_ts = get_dropped_ts(f->table, cell.column),
                       deleted_ts = f->event->deleted_ts;
-        const struct column_cells cells = {base_table_column_by_id(f->table, cell.column), before,
+        const struct column_cells cells = {model_table_column_by_id(f->table, cell.column), before,
                                            dropped_ts > deleted_ts ? dropped_ts : deleted_ts};
         struct column_cells probe = cells;
         if (cells.column && next_cell(&probe, &first)) {
@@ -442,24 +444,24 @@ static void put_cells(struct formatter *f)
 
 /* The envelope. */
 
-static void put_detailed_component(struct formatter *f, const struct base_column *column,
+static void put_detailed_component(struct formatter *f, const struct model_column *column,
                                    struct base_slice value)
 {
     base_json_key_slice(&f->json, column->name);
     base_json_open_object(&f->json);
     base_json_key(&f->json, "value");
     put_value(f, column->type, value);
-    put_column_state(f, base_event_has_cells(f->event) ? BASE_TS_NONE : f->event->writetime_us);
+    put_column_state(f, model_event_has_cells(f->event) ? MODEL_TS_NONE : f->event->writetime_us);
     base_json_close_object(&f->json);
 }
 
 static void put_mutation_members(struct formatter *f)
 {
-    const struct base_event *event = f->event;
+    const struct model_event *event = f->event;
     base_json_key(&f->json, "key");
     put_key(f);
     put_integer_member(f, "writetime", event->writetime_us);
-    if (event->op == BASE_EVENT_INSERT) {
+    if (event->op == MODEL_EVENT_INSERT) {
         base_json_key(&f->json, "marker");
         base_json_open_object(&f->json);
         put_lifetime(f, &event->marker);
@@ -468,9 +470,9 @@ static void put_mutation_members(struct formatter *f)
     base_json_key(&f->json, "after");
     base_json_open_object(&f->json);
     put_key_columns(f, put_detailed_component);
-    if (base_event_has_cells(event))
+    if (model_event_has_cells(event))
         put_columns(f, put_detailed_column);
-    if (event->op == BASE_EVENT_DELETE_RANGE) {
+    if (event->op == MODEL_EVENT_DELETE_RANGE) {
         put_bound(f, event->ckey, true);
         put_bound(f, event->end_ckey, false);
     }
@@ -497,21 +499,21 @@ static void put_schema_members(struct formatter *f)
 static int64_t get_time_ms(const struct formatter *f)
 {
     const int64_t us =
-        base_event_has_key(f->event) ? f->event->writetime_us : f->view->origin->captured_us;
+        model_event_has_key(f->event) ? f->event->writetime_us : f->view->origin->captured_us;
     return us / 1000 - (us % 1000 < 0);
 }
 
 static void put_envelope(struct formatter *f)
 {
     static const char debezium_ops[] = {
-        [BASE_EVENT_INSERT] = 'i',           [BASE_EVENT_UPDATE] = 'u',
-        [BASE_EVENT_DELETE] = 'd',           [BASE_EVENT_DELETE_RANGE] = 'r',
-        [BASE_EVENT_DELETE_PARTITION] = 'd', [BASE_EVENT_TRUNCATE] = 't',
-        [BASE_EVENT_SCHEMA] = 's',
+        [MODEL_EVENT_INSERT] = 'i',           [MODEL_EVENT_UPDATE] = 'u',
+        [MODEL_EVENT_DELETE] = 'd',           [MODEL_EVENT_DELETE_RANGE] = 'r',
+        [MODEL_EVENT_DELETE_PARTITION] = 'd', [MODEL_EVENT_TRUNCATE] = 't',
+        [MODEL_EVENT_SCHEMA] = 's',
     };
     base_json_open_object(&f->json);
     put_string_member(f, "op", base_slice(&debezium_ops[f->event->op], 1));
-    put_string_member(f, "kind", base_slice_str(base_event_get_op_name(f->event->op)));
+    put_string_member(f, "kind", base_slice_str(model_event_get_op_name(f->event->op)));
     base_buf_reset(&f->text);
     check(f, put_id(f->view, &f->text));
     put_string_member(f, "id", base_buf_view(&f->text));
@@ -525,9 +527,9 @@ static void put_envelope(struct formatter *f)
     base_json_close_object(&f->json);
     base_json_key(&f->json, "generation");
     base_json_u64(&f->json, f->view->origin->truncated_epoch);
-    if (base_event_has_key(f->event))
+    if (model_event_has_key(f->event))
         put_mutation_members(f);
-    else if (f->event->op == BASE_EVENT_SCHEMA)
+    else if (f->event->op == MODEL_EVENT_SCHEMA)
         put_schema_members(f);
     put_string_member(f, "cursor", f->view->cursor);
     base_json_close_object(&f->json);
@@ -556,23 +558,23 @@ static void put_summary_bound(struct formatter *f, struct base_slice bound, bool
 
 static void put_summary(struct formatter *f)
 {
-    const struct base_event *event = f->event;
+    const struct model_event *event = f->event;
     uint8_t time_ms[8];
     base_put_be64(time_ms, (uint64_t)get_time_ms(f));
-    check(f, base_value_to_text(base_type_scalar(BASE_TYPE_TIMESTAMP), base_slice(time_ms, 8),
-                                f->json.out, NULL));
-    check(f, base_buf_printf(f->json.out, " %s", base_event_get_op_name(event->op)));
-    if (base_event_has_key(event)) {
+    check(f, model_value_to_text(model_type_scalar(MODEL_TYPE_TIMESTAMP), base_slice(time_ms, 8),
+                                 f->json.out, NULL));
+    check(f, base_buf_printf(f->json.out, " %s", model_event_get_op_name(event->op)));
+    if (model_event_has_key(event)) {
         put_text(f, " ");
         put_key(f);
     }
-    if (base_event_has_cells(event)) {
+    if (model_event_has_cells(event)) {
         put_text(f, " ");
         put_cells(f);
-    } else if (event->op == BASE_EVENT_DELETE_RANGE) {
+    } else if (event->op == MODEL_EVENT_DELETE_RANGE) {
         put_summary_bound(f, event->ckey, true);
         put_summary_bound(f, event->end_ckey, false);
-    } else if (event->op == BASE_EVENT_SCHEMA) {
+    } else if (event->op == MODEL_EVENT_SCHEMA) {
         put_text(f, " ");
         base_json_string(&f->json, f->view->origin->definition);
     }
@@ -580,36 +582,36 @@ static void put_summary(struct formatter *f)
         check(f, base_buf_printf(f->json.out, " ttl %" PRId32, event->ttl_s));
 }
 
-int base_event_format(const struct base_event_view *view, enum base_event_form form,
-                      struct base_buf *out, struct base_err *err)
+int model_event_format(const struct model_event_view *view, enum model_event_form form,
+                       struct base_buf *out, struct base_err *err)
 {
     struct formatter f = {.view = view, .event = view->event, .table = view->table, .err = err};
     const size_t start = out->len;
-    f.style = form == BASE_EVENT_KEY || form == BASE_EVENT_CELLS
-                  ? BASEI_JSON_SQL /* SQL's columns */
-                  : BASEI_JSON_LOSSLESS;
+    f.style = form == MODEL_EVENT_KEY || form == MODEL_EVENT_CELLS
+                  ? MODELI_JSON_SQL /* SQL's columns */
+                  : MODELI_JSON_LOSSLESS;
     base_json_writer_init(&f.json, out);
     base_buf_init(&f.value, out->len_max);
     base_buf_init(&f.text, out->len_max);
     switch (form) {
-    case BASE_EVENT_ID:
+    case MODEL_EVENT_ID:
         check(&f, put_id(view, out));
         break;
-    case BASE_EVENT_KEY:
+    case MODEL_EVENT_KEY:
         put_key(&f);
         break;
-    case BASE_EVENT_CELLS:
+    case MODEL_EVENT_CELLS:
         put_cells(&f);
         break;
-    case BASE_EVENT_POSITION:
-    case BASE_EVENT_END_POSITION:
+    case MODEL_EVENT_POSITION:
+    case MODEL_EVENT_END_POSITION:
         check(&f, put_hex(f.event->pkey, out));
-        check(&f, put_hex(form == BASE_EVENT_POSITION ? f.event->ckey : f.event->end_ckey, out));
+        check(&f, put_hex(form == MODEL_EVENT_POSITION ? f.event->ckey : f.event->end_ckey, out));
         break;
-    case BASE_EVENT_ENVELOPE:
+    case MODEL_EVENT_ENVELOPE:
         put_envelope(&f);
         break;
-    case BASE_EVENT_SUMMARY:
+    case MODEL_EVENT_SUMMARY:
         put_summary(&f);
         break;
     }

@@ -14,25 +14,25 @@ enum {
 
 struct parser {
     struct base_reader in;
-    struct base_numbers_pool pool;
+    struct model_numbers_pool pool;
     size_t row_count;
 };
 
-static bool parse_numbers(struct parser *p, const struct base_numbers **out)
+static bool parse_numbers(struct parser *p, const struct model_numbers **out)
 {
-    return (*out = base_numbers_pool_parse(&p->pool, &p->in, p->row_count)) != NULL;
+    return (*out = model_numbers_pool_parse(&p->pool, &p->in, p->row_count)) != NULL;
 }
 
-static bool parse_strings(struct parser *p, struct base_strings *out)
+static bool parse_strings(struct parser *p, struct model_strings *out)
 {
-    return base_strings_parse(&p->in, p->row_count, &p->pool, out);
+    return model_strings_parse(&p->in, p->row_count, &p->pool, out);
 }
 
-static bool parse_times(struct parser *p, struct base_columnar_times *out)
+static bool parse_times(struct parser *p, struct model_columnar_times *out)
 {
-    const struct base_numbers **vectors[] = {&out->ts, &out->ttl, &out->local_s};
+    const struct model_numbers **vectors[] = {&out->ts, &out->ttl, &out->local_s};
     uint8_t mask;
-    *out = (struct base_columnar_times){0};
+    *out = (struct model_columnar_times){0};
     if (!base_get_u8(&p->in, &mask) || mask >> BASE_COUNT(vectors))
         return false;
     for (size_t k = 0; k < BASE_COUNT(vectors); k++)
@@ -41,46 +41,47 @@ static bool parse_times(struct parser *p, struct base_columnar_times *out)
     return true;
 }
 
-static bool parse_summary(struct base_reader *in, struct base_columnar_summary *out)
+static bool parse_summary(struct base_reader *in, struct model_columnar_summary *out)
 {
     uint64_t ts_min, expires_s;
     if (!base_get_u8(in, &out->flags) ||
-        out->flags & ~(BASE_COLUMNAR_IRREGULAR | BASE_COLUMNAR_HAS_TOMBSTONES) ||
+        out->flags & ~(MODEL_COLUMNAR_IRREGULAR | MODEL_COLUMNAR_HAS_TOMBSTONES) ||
         !base_get_varint(in, &ts_min) || !base_get_varint(in, &expires_s) ||
-        expires_s > BASE_EXPIRES_MAX + 1)
+        expires_s > MODEL_EXPIRES_MAX + 1)
         return false;
     out->ts_min = base_unzigzag(ts_min);
     out->expires_s = expires_s ? (int64_t)expires_s - 1 : INT64_MAX;
     return true;
 }
 
-static bool are_forms_valid(const struct base_numbers *forms, size_t row_count)
+static bool are_forms_valid(const struct model_numbers *forms, size_t row_count)
 {
-    const uint64_t complex = BASE_CELL_PATH | BASE_CELL_PATH_ORIGINAL | BASE_CELL_COMPLEX_DELETION;
-    for (size_t i = 0; i < (base_numbers_is_constant(forms) ? 1 : row_count); i++) {
-        const uint64_t form = base_numbers_get(forms, i);
-        if (form > BASE_COLUMNAR_ENCODED || form & complex)
+    const uint64_t complex =
+        MODEL_CELL_PATH | MODEL_CELL_PATH_ORIGINAL | MODEL_CELL_COMPLEX_DELETION;
+    for (size_t i = 0; i < (model_numbers_is_constant(forms) ? 1 : row_count); i++) {
+        const uint64_t form = model_numbers_get(forms, i);
+        if (form > MODEL_COLUMNAR_ENCODED || form & complex)
             return false;
     }
     return true;
 }
 
 /* Sets the head of a column, and returns true, if all its cells begin with the same few bytes. */
-static bool find_head(struct base_columnar_column *column, uint32_t previous_id)
+static bool find_head(struct model_columnar_column *column, uint32_t previous_id)
 {
     const uint64_t form = column->forms->base, step = column->id - previous_id;
     const uint8_t encoding = column->values.encoding;
     column->head[0] = (uint8_t)step;
     column->head[1] = (uint8_t)form;
     column->head[2] = (uint8_t)column->values.len_max;
-    column->head_len = encoding == BASE_STRINGS_FIXED || encoding == BASE_STRINGS_DECIMAL ? 3 : 2;
-    return column->forms->is_constant && step < 0x80 && form < BASE_COLUMNAR_ABSENT &&
-           base_columnar_has_value(form) && !(form & (BASE_CELL_OWN_TS | BASE_CELL_EXPIRING));
+    column->head_len = encoding == MODEL_STRINGS_FIXED || encoding == MODEL_STRINGS_DECIMAL ? 3 : 2;
+    return column->forms->is_constant && step < 0x80 && form < MODEL_COLUMNAR_ABSENT &&
+           model_columnar_has_value(form) && !(form & (MODEL_CELL_OWN_TS | MODEL_CELL_EXPIRING));
 }
 
 /* Parses what follows the id of a column of `b`. */
-static bool parse_column(struct parser *p, const struct base_columnar *b,
-                         struct base_columnar_column *column)
+static bool parse_column(struct parser *p, const struct model_columnar *b,
+                         struct model_columnar_column *column)
 {
     column->forms_at = (uint32_t)(p->in.p - b->bytes.data);
     if (!parse_numbers(p, &column->forms) || !are_forms_valid(column->forms, p->row_count))
@@ -95,17 +96,17 @@ static bool parse_column(struct parser *p, const struct base_columnar *b,
     return true;
 }
 
-static bool parse_vectors(struct parser *p, struct base_columnar *b)
+static bool parse_vectors(struct parser *p, struct model_columnar *b)
 {
     if (!parse_summary(&p->in, &b->summary) || !base_get_bytes(&p->in, &b->ckey_prefix) ||
         !parse_strings(p, &b->ckeys) ||
-        b->ckey_prefix.len + b->ckeys.len_max >= BASE_CKEY_LEN_MAX ||
+        b->ckey_prefix.len + b->ckeys.len_max >= MODEL_CKEY_LEN_MAX ||
         !parse_numbers(p, &b->flags) || !parse_times(p, &b->times) || !parse_strings(p, &b->extras))
         return false;
-    b->row_len_max = (size_t)HEADER_LEN_MAX + b->extras.len_max + BASE_COLUMNAR_PADDING;
+    b->row_len_max = (size_t)HEADER_LEN_MAX + b->extras.len_max + MODEL_COLUMNAR_PADDING;
     b->is_uniform = true;
     for (size_t k = 0; k < b->column_count; k++) {
-        struct base_columnar_column *column = &b->columns[k];
+        struct model_columnar_column *column = &b->columns[k];
         uint64_t id;
         if (!base_get_varint(&p->in, &id) || id > UINT32_MAX || (k > 0 && id <= column[-1].id) ||
             !parse_column(p, b, column))
@@ -117,25 +118,25 @@ static bool parse_vectors(struct parser *p, struct base_columnar *b)
     return base_reader_left(&p->in) == 0 && p->pool.next == p->pool.end;
 }
 
-int base_columnar_parse(struct base_slice bytes, struct base_columnar **out)
+int model_columnar_parse(struct base_slice bytes, struct model_columnar **out)
 {
     struct base_slice counts;
     *out = NULL;
-    if (bytes.len < BASE_COLUMNAR_PADDING || bytes.len > UINT32_MAX)
+    if (bytes.len < MODEL_COLUMNAR_PADDING || bytes.len > UINT32_MAX)
         return BASE_E_CORRUPT;
     struct parser p = {.in =
-                           base_reader(base_slice(bytes.data, bytes.len - BASE_COLUMNAR_PADDING))};
+                           base_reader(base_slice(bytes.data, bytes.len - MODEL_COLUMNAR_PADDING))};
     if (!base_get_raw(&p.in, 3 * sizeof(uint16_t), &counts))
         return BASE_E_CORRUPT;
     p.row_count = base_get_le16(counts.data);
     const size_t column_count = base_get_le16(counts.data + 2),
                  numbers_count = base_get_le16(counts.data + 4);
-    if (p.row_count == 0 || p.row_count > BASE_COLUMNAR_ROWS_MAX || column_count > numbers_count ||
+    if (p.row_count == 0 || p.row_count > MODEL_COLUMNAR_ROWS_MAX || column_count > numbers_count ||
         numbers_count > bytes.len / NUMBERS_LEN_MIN)
         return BASE_E_CORRUPT;
     const size_t size = sizeof **out + column_count * sizeof(*out)->columns[0] +
                         numbers_count * sizeof *p.pool.next;
-    struct base_columnar *b = malloc(size);
+    struct model_columnar *b = malloc(size);
     if (!b)
         return BASE_E_NOMEM;
     b->bytes = bytes;
@@ -155,30 +156,30 @@ int base_columnar_parse(struct base_slice bytes, struct base_columnar **out)
 /* Keys. */
 
 /* Returns whether the strings are FIXED and fit into a word. */
-static inline bool is_word(const struct base_strings *v)
+static inline bool is_word(const struct model_strings *v)
 {
-    return v->encoding == BASE_STRINGS_FIXED && v->len_max <= sizeof(uint64_t);
+    return v->encoding == MODEL_STRINGS_FIXED && v->len_max <= sizeof(uint64_t);
 }
 
-/* Writes string i, and up to BASE_COLUMNAR_PADDING further bytes. Returns its end. */
+/* Writes string i, and up to MODEL_COLUMNAR_PADDING further bytes. Returns its end. */
 static inline __attribute__((always_inline)) uint8_t *
-write_string(uint8_t *p, const struct base_strings *v, uint32_t i)
+write_string(uint8_t *p, const struct model_strings *v, uint32_t i)
 {
-    if (is_word(v) || v->encoding == BASE_STRINGS_DECIMAL) {
-        base_put_be64(p, is_word(v) ? base_strings_get_fixed_word(v, i)
-                                    : base_strings_get_decimal_word(v, i));
+    if (is_word(v) || v->encoding == MODEL_STRINGS_DECIMAL) {
+        base_put_be64(p, is_word(v) ? model_strings_get_fixed_word(v, i)
+                                    : model_strings_get_decimal_word(v, i));
         return p + v->len_max;
     }
-    const struct base_slice s = base_strings_get(v, i, p);
+    const struct base_slice s = model_strings_get(v, i, p);
     if (s.data != p)
         memcpy(p, s.data, s.len);
     return p + s.len;
 }
 
-struct base_slice base_columnar_get_ckey(const struct base_columnar *b, uint32_t i, uint8_t *out)
+struct base_slice model_columnar_get_ckey(const struct model_columnar *b, uint32_t i, uint8_t *out)
 {
     uint8_t *p = write_string(out + b->ckey_prefix.len, &b->ckeys, i);
-    *p++ = BASE_KEY_AT;
+    *p++ = MODEL_KEY_AT;
     return (struct base_slice){out, (size_t)(p - out)};
 }
 
@@ -190,12 +191,12 @@ static inline int compare_ckey(struct base_slice stored, struct base_slice rest)
         k++;
     if (k == rest.len)
         return 1;
-    const int order = (k < stored.len ? stored.data[k] : BASE_KEY_AT) - rest.data[k];
+    const int order = (k < stored.len ? stored.data[k] : MODEL_KEY_AT) - rest.data[k];
     return order != 0 ? order : -(rest.len > k + 1);
 }
 
-/* Does the work of base_columnar_find_row() by comparing words. The keys have 1 to 8 bytes. */
-static uint32_t find_word(const struct base_strings *keys, uint32_t count, struct base_slice rest,
+/* Does the work of model_columnar_find_row() by comparing words. The keys have 1 to 8 bytes. */
+static uint32_t find_word(const struct model_strings *keys, uint32_t count, struct base_slice rest,
                           bool past)
 {
     const size_t len = keys->len_max, unused_bits = 64 - 8 * len;
@@ -207,7 +208,7 @@ static uint32_t find_word(const struct base_strings *keys, uint32_t count, struc
     uint32_t lo = 0, hi = count;
     while (lo < hi) {
         const uint32_t middle = (lo + hi) / 2;
-        const uint64_t key = base_strings_get_fixed_word(keys, middle) >> unused_bits;
+        const uint64_t key = model_strings_get_fixed_word(keys, middle) >> unused_bits;
         if (key < target || (key == target && skips_equal))
             lo = middle + 1;
         else
@@ -216,9 +217,9 @@ static uint32_t find_word(const struct base_strings *keys, uint32_t count, struc
     return lo;
 }
 
-uint32_t base_columnar_find_row(const struct base_columnar *b, struct base_slice ckey, bool past)
+uint32_t model_columnar_find_row(const struct model_columnar *b, struct base_slice ckey, bool past)
 {
-    uint8_t scratch[BASE_STRINGS_SCRATCH_LEN];
+    uint8_t scratch[MODEL_STRINGS_SCRATCH_LEN];
     const size_t prefix_len = b->ckey_prefix.len;
     const int order = base_slice_compare(
         base_slice(ckey.data, ckey.len < prefix_len ? ckey.len : prefix_len), b->ckey_prefix);
@@ -230,7 +231,7 @@ uint32_t base_columnar_find_row(const struct base_columnar *b, struct base_slice
     uint32_t lo = 0, hi = b->row_count;
     while (lo < hi) {
         const uint32_t middle = (lo + hi) / 2;
-        if (compare_ckey(base_strings_get(&b->ckeys, middle, scratch), rest) < (past ? 1 : 0))
+        if (compare_ckey(model_strings_get(&b->ckeys, middle, scratch), rest) < (past ? 1 : 0))
             lo = middle + 1;
         else
             hi = middle;
@@ -238,26 +239,26 @@ uint32_t base_columnar_find_row(const struct base_columnar *b, struct base_slice
     return lo;
 }
 
-int base_columnar_check_order(const struct base_columnar *b, uint32_t begin, uint32_t end,
-                              bool *ascend)
+int model_columnar_check_order(const struct model_columnar *b, uint32_t begin, uint32_t end,
+                               bool *ascend)
 {
-    const struct base_strings *keys = &b->ckeys;
+    const struct model_strings *keys = &b->ckeys;
     uint32_t i = begin + 1;
     if (is_word(keys) && keys->len_max > 0) {
         const size_t unused_bits = 64 - 8 * keys->len_max;
-        uint64_t previous = base_strings_get_fixed_word(keys, begin) >> unused_bits, key;
-        for (; i < end && (key = base_strings_get_fixed_word(keys, i) >> unused_bits) > previous;
+        uint64_t previous = model_strings_get_fixed_word(keys, begin) >> unused_bits, key;
+        for (; i < end && (key = model_strings_get_fixed_word(keys, i) >> unused_bits) > previous;
              i++)
             previous = key;
     } else {
-        uint8_t scratch[BASE_STRINGS_SCRATCH_LEN];
-        uint8_t *key = malloc(keys->len_max + 1 + BASE_COLUMNAR_PADDING);
+        uint8_t scratch[MODEL_STRINGS_SCRATCH_LEN];
+        uint8_t *key = malloc(keys->len_max + 1 + MODEL_COLUMNAR_PADDING);
         if (!key)
             return BASE_E_NOMEM;
         for (; i < end; i++) {
             uint8_t *last = write_string(key, keys, i);
-            *last = BASE_KEY_AT;
-            if (compare_ckey(base_strings_get(keys, i - 1, scratch),
+            *last = MODEL_KEY_AT;
+            if (compare_ckey(model_strings_get(keys, i - 1, scratch),
                              base_slice(key, (size_t)(last + 1 - key))) >= 0)
                 break;
         }
@@ -273,83 +274,84 @@ struct row_times {
     uint64_t ts, ttl, expires_s; /* the last two are 0 without a TTL */
 };
 
-static inline uint64_t get_or_zero(const struct base_numbers *v, uint32_t i)
+static inline uint64_t get_or_zero(const struct model_numbers *v, uint32_t i)
 {
-    return v ? base_numbers_get(v, i) : 0;
+    return v ? model_numbers_get(v, i) : 0;
 }
 
-static uint8_t *write_cell_times(uint8_t *p, const struct base_columnar_times *times, uint32_t i,
+static uint8_t *write_cell_times(uint8_t *p, const struct model_columnar_times *times, uint32_t i,
                                  uint64_t form, const struct row_times *row)
 {
-    const uint64_t age = form & BASE_CELL_OWN_TS ? get_or_zero(times->ts, i) : 0;
-    const uint64_t ttl = form & BASE_CELL_EXPIRING ? row->ttl + get_or_zero(times->ttl, i) : 0;
-    if (form & BASE_CELL_OWN_TS)
+    const uint64_t age = form & MODEL_CELL_OWN_TS ? get_or_zero(times->ts, i) : 0;
+    const uint64_t ttl = form & MODEL_CELL_EXPIRING ? row->ttl + get_or_zero(times->ttl, i) : 0;
+    if (form & MODEL_CELL_OWN_TS)
         p = base_put_varint(p, base_zigzag((int64_t)age));
-    if (form & BASE_CELL_EXPIRING)
+    if (form & MODEL_CELL_EXPIRING)
         p = base_put_varint(p, ttl);
-    if (form & (BASE_CELL_EXPIRING | BASE_CELL_DEAD)) {
-        const uint64_t predicted = form & BASE_CELL_EXPIRING && row->ttl
+    if (form & (MODEL_CELL_EXPIRING | MODEL_CELL_DEAD)) {
+        const uint64_t predicted = form & MODEL_CELL_EXPIRING && row->ttl
                                        ? row->expires_s
-                                       : base_columnar_predict_local_s(row->ts - age, ttl);
+                                       : model_columnar_predict_local_s(row->ts - age, ttl);
         p = base_put_varint(p, predicted + get_or_zero(times->local_s, i));
     }
     return p;
 }
 
 /* Writes a row's cells in one column, after the column's number. Returns their end. */
-static inline uint8_t *write_cells(uint8_t *p, const struct base_columnar_column *column,
+static inline uint8_t *write_cells(uint8_t *p, const struct model_columnar_column *column,
                                    uint32_t i, uint64_t form, const struct row_times *row)
 {
-    const struct base_strings *values = &column->values;
-    if (form == BASE_COLUMNAR_ENCODED)
+    const struct model_strings *values = &column->values;
+    if (form == MODEL_COLUMNAR_ENCODED)
         return write_string(p, values, i);
     *p++ = (uint8_t)form;
-    if (form & (BASE_CELL_OWN_TS | BASE_CELL_EXPIRING | BASE_CELL_DEAD))
+    if (form & (MODEL_CELL_OWN_TS | MODEL_CELL_EXPIRING | MODEL_CELL_DEAD))
         p = write_cell_times(p, &column->times, i, form, row);
-    if (!base_columnar_has_value(form))
+    if (!model_columnar_has_value(form))
         return p;
-    if (values->encoding == BASE_STRINGS_PLAIN || values->encoding == BASE_STRINGS_DICTIONARY)
-        return base_put_bytes(p, base_strings_get(values, i, NULL));
+    if (values->encoding == MODEL_STRINGS_PLAIN || values->encoding == MODEL_STRINGS_DICTIONARY)
+        return base_put_bytes(p, model_strings_get(values, i, NULL));
     *p = (uint8_t)values->len_max; /* a varint of one byte */
     return write_string(p + 1, values, i);
 }
 
 /* Writes all cells of row i of a block that is uniform. Returns their end. */
-static uint8_t *write_uniform_cells(uint8_t *p, const struct base_columnar *b, uint32_t i)
+static uint8_t *write_uniform_cells(uint8_t *p, const struct model_columnar *b, uint32_t i)
 {
-    const struct base_columnar_column *const end = b->columns + b->column_count;
-    for (const struct base_columnar_column *c = b->columns; c < end; c++) {
+    const struct model_columnar_column *const end = b->columns + b->column_count;
+    for (const struct model_columnar_column *c = b->columns; c < end; c++) {
         memcpy(p, c->head, sizeof c->head);
         if (c->head_len == sizeof c->head)
             p = write_string(p + sizeof c->head, &c->values, i);
-        else if (c->values.encoding == BASE_STRINGS_PLAIN)
-            p = base_put_bytes(p + c->head_len, base_strings_get_plain(&c->values, i));
+        else if (c->values.encoding == MODEL_STRINGS_PLAIN)
+            p = base_put_bytes(p + c->head_len, model_strings_get_plain(&c->values, i));
         else
-            p = base_put_bytes(p + c->head_len, base_strings_get_entry(&c->values, i));
+            p = base_put_bytes(p + c->head_len, model_strings_get_entry(&c->values, i));
     }
     return p;
 }
 
-struct base_slice base_columnar_get_row(const struct base_columnar *b, uint32_t i, uint8_t *out)
+struct base_slice model_columnar_get_row(const struct model_columnar *b, uint32_t i, uint8_t *out)
 {
     struct row_times row = {.ts = get_or_zero(b->times.ts, i)};
-    uint8_t *p = out + BASE_ROW_HEAD_LEN;
-    out[0] = (uint8_t)base_numbers_get(b->flags, i);
+    uint8_t *p = out + MODEL_ROW_HEAD_LEN;
+    out[0] = (uint8_t)model_numbers_get(b->flags, i);
     base_put_le64(out + 1, row.ts);
-    if (out[0] & BASE_ROW_LIVENESS_TTL) {
+    if (out[0] & MODEL_ROW_LIVENESS_TTL) {
         row.ttl = get_or_zero(b->times.ttl, i);
         row.expires_s =
-            base_columnar_predict_local_s(row.ts, row.ttl) + get_or_zero(b->times.local_s, i);
+            model_columnar_predict_local_s(row.ts, row.ttl) + get_or_zero(b->times.local_s, i);
         p = base_put_varint(base_put_varint(p, row.ttl), row.expires_s);
     }
-    if (out[0] & (BASE_ROW_DELETION | BASE_ROW_ORIGINALS | BASE_ROW_LATER))
+    if (out[0] & (MODEL_ROW_DELETION | MODEL_ROW_ORIGINALS | MODEL_ROW_LATER))
         p = write_string(p, &b->extras, i);
     if (b->is_uniform)
         return (struct base_slice){out, (size_t)(write_uniform_cells(p, b, i) - out)};
     uint32_t previous_id = 0;
-    for (const struct base_columnar_column *c = b->columns; c < b->columns + b->column_count; c++) {
-        const uint64_t form = base_numbers_get(c->forms, i);
-        if (form == BASE_COLUMNAR_ABSENT)
+    for (const struct model_columnar_column *c = b->columns; c < b->columns + b->column_count;
+         c++) {
+        const uint64_t form = model_numbers_get(c->forms, i);
+        if (form == MODEL_COLUMNAR_ABSENT)
             continue;
         p = write_cells(base_put_varint(p, c->id - previous_id), c, i, form, &row);
         previous_id = c->id;
@@ -360,49 +362,49 @@ struct base_slice base_columnar_get_row(const struct base_columnar *b, uint32_t 
 /* Batches. */
 
 /* Returns whether the summary shows that all rows are live and keep their values. */
-static bool is_unaffected(const struct base_columnar *b, const struct base_batch_limits *limits)
+static bool is_unaffected(const struct model_columnar *b, const struct model_batch_limits *limits)
 {
-    const struct base_columnar_summary *summary = &b->summary;
-    const struct base_purge *purge = limits->purge;
-    if (summary->flags & BASE_COLUMNAR_IRREGULAR || summary->ts_min <= limits->deleted_ts ||
-        (limits->excludes_tombstones && summary->flags & BASE_COLUMNAR_HAS_TOMBSTONES))
+    const struct model_columnar_summary *summary = &b->summary;
+    const struct model_purge *purge = limits->purge;
+    if (summary->flags & MODEL_COLUMNAR_IRREGULAR || summary->ts_min <= limits->deleted_ts ||
+        (limits->excludes_tombstones && summary->flags & MODEL_COLUMNAR_HAS_TOMBSTONES))
         return false;
     if (!purge)
         return true;
     for (size_t i = 0; i < purge->drop_filter_count; i++) {
-        const struct base_drop_filter *dropped = &purge->drop_filters[i];
+        const struct model_drop_filter *dropped = &purge->drop_filters[i];
         if ((!dropped->is_readded || summary->ts_min <= dropped->ts_max) &&
-            base_columnar_find_column(b, dropped->id))
+            model_columnar_find_column(b, dropped->id))
             return false;
     }
     return summary->expires_s > purge->now_s;
 }
 
-struct base_batch base_columnar_get_batch(const struct base_columnar *b, uint32_t begin,
-                                          uint32_t end, bool reversed,
-                                          const struct base_batch_limits *limits)
+struct model_batch model_columnar_get_batch(const struct model_columnar *b, uint32_t begin,
+                                            uint32_t end, bool reversed,
+                                            const struct model_batch_limits *limits)
 {
     if (limits->ckey.len && reversed) {
-        const uint32_t first = base_columnar_find_row(b, limits->ckey, true);
+        const uint32_t first = model_columnar_find_row(b, limits->ckey, true);
         begin = first > begin ? first : begin;
     } else if (limits->ckey.len) {
-        const uint32_t stop = base_columnar_find_row(b, limits->ckey, false);
+        const uint32_t stop = model_columnar_find_row(b, limits->ckey, false);
         end = stop < end ? stop : end;
     }
     if (begin >= end || !is_unaffected(b, limits))
-        return (struct base_batch){0};
+        return (struct model_batch){0};
     const uint32_t count =
         end - begin < limits->rows_max ? end - begin : (uint32_t)limits->rows_max;
     if (limits->is_large && count < b->row_count / 4)
-        return (struct base_batch){0};
-    return reversed ? (struct base_batch){b, end - count, end}
-                    : (struct base_batch){b, begin, begin + count};
+        return (struct model_batch){0};
+    return reversed ? (struct model_batch){b, end - count, end}
+                    : (struct model_batch){b, begin, begin + count};
 }
 
 /* Columns. */
 
-const struct base_columnar_column *base_columnar_find_column(const struct base_columnar *b,
-                                                             uint32_t id)
+const struct model_columnar_column *model_columnar_find_column(const struct model_columnar *b,
+                                                               uint32_t id)
 {
     for (size_t k = 0; k < b->column_count && b->columns[k].id <= id; k++)
         if (b->columns[k].id == id)
@@ -410,94 +412,96 @@ const struct base_columnar_column *base_columnar_find_column(const struct base_c
     return NULL;
 }
 
-int base_columnar_decode_column(const struct base_columnar_column *column, uint32_t begin,
-                                uint32_t end, struct base_slice *out, struct base_buf *scratch)
+int model_columnar_decode_column(const struct model_columnar_column *column, uint32_t begin,
+                                 uint32_t end, struct base_slice *out, struct base_buf *scratch)
 {
     if (!column) {
         memset(out, 0, (end - begin) * sizeof *out);
         return BASE_OK;
     }
-    const struct base_numbers *forms = column->forms;
-    const int rc = base_strings_decode(&column->values, begin, end, out, scratch);
-    if (rc != BASE_OK || (base_numbers_is_constant(forms) && forms->base != BASE_COLUMNAR_ENCODED &&
-                          base_columnar_has_value(forms->base)))
+    const struct model_numbers *forms = column->forms;
+    const int rc = model_strings_decode(&column->values, begin, end, out, scratch);
+    if (rc != BASE_OK ||
+        (model_numbers_is_constant(forms) && forms->base != MODEL_COLUMNAR_ENCODED &&
+         model_columnar_has_value(forms->base)))
         return rc;
     for (uint32_t i = begin; i < end; i++) {
-        const uint64_t form = base_numbers_get(forms, i);
-        if (form == BASE_COLUMNAR_ENCODED)
+        const uint64_t form = model_numbers_get(forms, i);
+        if (form == MODEL_COLUMNAR_ENCODED)
             return BASE_E_CORRUPT;
-        if (!base_columnar_has_value(form))
-            out[i - begin] = form & BASE_CELL_EMPTY ? BASE_SLICE_LIT("") : (struct base_slice){0};
+        if (!model_columnar_has_value(form))
+            out[i - begin] = form & MODEL_CELL_EMPTY ? BASE_SLICE_LIT("") : (struct base_slice){0};
     }
     return BASE_OK;
 }
 
 /* Summaries and verification. */
 
-bool base_columnar_summarize(struct base_slice encoded, struct base_columnar_summary *s)
+bool model_columnar_summarize(struct base_slice encoded, struct model_columnar_summary *s)
 {
-    struct base_row row;
-    if (!base_row_decode(encoded, &row))
+    struct model_row row;
+    if (!model_row_decode(encoded, &row))
         return false;
-    bool is_live = row.flags & BASE_ROW_LIVENESS;
+    bool is_live = row.flags & MODEL_ROW_LIVENESS;
     int64_t ts_min = is_live ? row.row_ts : INT64_MAX;
-    if (row.flags & BASE_ROW_LIVENESS_TTL && row.expires_s < s->expires_s)
+    if (row.flags & MODEL_ROW_LIVENESS_TTL && row.expires_s < s->expires_s)
         s->expires_s = row.expires_s;
-    for (struct base_cells it = base_cells_begin(&row); base_reader_left(&it.reader);) {
-        struct base_cell cell;
+    for (struct model_cells it = model_cells_begin(&row); base_reader_left(&it.reader);) {
+        struct model_cell cell;
         struct base_slice value;
-        if (base_cells_next_plain(&it, &value)) {
+        if (model_cells_next_plain(&it, &value)) {
             is_live = true;
-            if (it.column == BASE_COLUMN_VIEW_LIVENESS)
-                s->flags |= BASE_COLUMNAR_IRREGULAR;
+            if (it.column == MODEL_COLUMN_VIEW_LIVENESS)
+                s->flags |= MODEL_COLUMNAR_IRREGULAR;
             ts_min = row.row_ts < ts_min ? row.row_ts : ts_min;
             continue;
         }
-        if (base_cells_next_slow(&it, &cell) <= 0)
+        if (model_cells_next_slow(&it, &cell) <= 0)
             return false;
-        if (cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION))
-            s->flags |= BASE_COLUMNAR_HAS_TOMBSTONES;
+        if (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION))
+            s->flags |= MODEL_COLUMNAR_HAS_TOMBSTONES;
         else
             is_live = true;
-        if (cell.column == BASE_COLUMN_VIEW_LIVENESS)
-            s->flags |= BASE_COLUMNAR_IRREGULAR;
+        if (cell.column == MODEL_COLUMN_VIEW_LIVENESS)
+            s->flags |= MODEL_COLUMNAR_IRREGULAR;
         ts_min = cell.ts < ts_min ? cell.ts : ts_min;
-        if (cell.flags & BASE_CELL_EXPIRING && cell.local_s < s->expires_s)
+        if (cell.flags & MODEL_CELL_EXPIRING && cell.local_s < s->expires_s)
             s->expires_s = cell.local_s;
     }
     s->ts_min = ts_min < s->ts_min ? ts_min : s->ts_min;
     /* INSERT OR REPLACE writes a row deletion that is older than the rest of the row. */
-    if (!is_live || ts_min <= row.deletion.ts || row.flags & (BASE_ROW_ORIGINALS | BASE_ROW_LATER))
-        s->flags |= BASE_COLUMNAR_IRREGULAR;
+    if (!is_live || ts_min <= row.deletion.ts ||
+        row.flags & (MODEL_ROW_ORIGINALS | MODEL_ROW_LATER))
+        s->flags |= MODEL_COLUMNAR_IRREGULAR;
     return true;
 }
 
 /* Returns whether no residual exceeds the stated greatest one, from which bounds are derived. */
-static bool has_true_bounds(const struct base_numbers *v, size_t count)
+static bool has_true_bounds(const struct model_numbers *v, size_t count)
 {
-    struct base_numbers residuals = *v;
+    struct model_numbers residuals = *v;
     residuals.base = residuals.slope = 0;
     residuals.factor = 1;
     residuals.is_constant = residuals.width == 0;
     for (size_t i = 0; i < count; i++)
-        if (base_numbers_get(&residuals, i) > v->greatest)
+        if (model_numbers_get(&residuals, i) > v->greatest)
             return false;
     return true;
 }
 
-int base_columnar_verify(const struct base_columnar *b)
+int model_columnar_verify(const struct model_columnar *b)
 {
-    struct base_columnar_summary summary = BASE_COLUMNAR_SUMMARY_INIT;
+    struct model_columnar_summary summary = MODEL_COLUMNAR_SUMMARY_INIT;
     uint8_t *row = malloc(b->row_len_max);
     bool ok = true;
     if (!row)
         return BASE_E_NOMEM;
     for (uint32_t i = 0; ok && i < b->row_count; i++)
-        ok = base_columnar_summarize(base_columnar_get_row(b, i, row), &summary);
+        ok = model_columnar_summarize(model_columnar_get_row(b, i, row), &summary);
     free(row);
     for (size_t k = 0; ok && k < b->column_count; k++) {
-        const struct base_strings *values = &b->columns[k].values;
-        ok = (values->encoding != BASE_STRINGS_DECIMAL && values->lane_count != 1) ||
+        const struct model_strings *values = &b->columns[k].values;
+        ok = (values->encoding != MODEL_STRINGS_DECIMAL && values->lane_count != 1) ||
              has_true_bounds(values->numbers, b->row_count);
     }
     return ok && summary.flags == b->summary.flags && summary.ts_min == b->summary.ts_min &&

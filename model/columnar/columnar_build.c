@@ -9,7 +9,7 @@
 #include "model/type/key.h"
 
 enum {
-    ROWS_MAX = BASE_COLUMNAR_ROWS_MAX,
+    ROWS_MAX = MODEL_COLUMNAR_ROWS_MAX,
     NUMBERS_MAX = UINT16_MAX, /* vectors of numbers in a block */
     COUNTS_LEN = 3 * sizeof(uint16_t),
 };
@@ -19,8 +19,8 @@ enum time_kind { TIME_TS, TIME_TTL, TIME_LOCAL_S, TIME_KINDS };
 
 /* A reader is small, so that those of a whole block fit in the processor's first-level cache. */
 struct row_reader {
-    struct base_cells cells; /* positioned before the next cell to store */
-    uint64_t column;         /* that cell's column, or NO_COLUMN after the last cell */
+    struct model_cells cells; /* positioned before the next cell to store */
+    uint64_t column;          /* that cell's column, or NO_COLUMN after the last cell */
 };
 
 struct builder {
@@ -54,39 +54,39 @@ static inline void set_time(struct builder *b, enum time_kind kind, size_t i, ui
 /* Appends the forms, times and strings that have been collected, and resets the times. */
 static int put_vectors(struct builder *b)
 {
-    int rc = base_numbers_put(b->out, b->forms, b->count);
+    int rc = model_numbers_put(b->out, b->forms, b->count);
     b->numbers_count++;
     if (rc == BASE_OK)
         rc = base_buf_put_u8(b->out, (uint8_t)b->time_mask);
     for (size_t kind = 0; kind < TIME_KINDS; kind++) {
         if (rc == BASE_OK && b->time_mask >> kind & 1) {
-            base_numbers_fill_gaps(b->times[kind], b->has_time[kind], b->count);
-            rc = base_numbers_put(b->out, b->times[kind], b->count);
+            model_numbers_fill_gaps(b->times[kind], b->has_time[kind], b->count);
+            rc = model_numbers_put(b->out, b->times[kind], b->count);
             b->numbers_count++;
         }
         memset(b->has_time[kind], 0, b->count);
     }
     b->time_mask = 0;
-    return rc == BASE_OK ? base_strings_put(b->out, b->strings, b->count, &b->numbers_count) : rc;
+    return rc == BASE_OK ? model_strings_put(b->out, b->strings, b->count, &b->numbers_count) : rc;
 }
 
 /* Keys and headers. */
 
-static int put_summary(struct builder *b, const struct base_item *rows)
+static int put_summary(struct builder *b, const struct model_item *rows)
 {
-    struct base_columnar_summary summary = BASE_COLUMNAR_SUMMARY_INIT;
+    struct model_columnar_summary summary = MODEL_COLUMNAR_SUMMARY_INIT;
     uint8_t bytes[COUNTS_LEN + 1 + 2 * BASE_VARINT_LEN_MAX] = {0}; /* the counts are set last */
     for (size_t i = 0; b->is_exact && i < b->count; i++)
-        b->is_exact = base_columnar_summarize(rows[i].row, &summary) && rows[i].ckey.len > 0 &&
-                      rows[i].ckey.len <= BASE_CKEY_LEN_MAX &&
-                      rows[i].ckey.data[rows[i].ckey.len - 1] == BASE_KEY_AT;
+        b->is_exact = model_columnar_summarize(rows[i].row, &summary) && rows[i].ckey.len > 0 &&
+                      rows[i].ckey.len <= MODEL_CKEY_LEN_MAX &&
+                      rows[i].ckey.data[rows[i].ckey.len - 1] == MODEL_KEY_AT;
     bytes[COUNTS_LEN] = summary.flags;
     uint8_t *p = base_put_varint(bytes + COUNTS_LEN + 1, base_zigzag(summary.ts_min));
     p = base_put_varint(p, summary.expires_s == INT64_MAX ? 0 : (uint64_t)summary.expires_s + 1);
     return base_buf_put(b->out, bytes, (size_t)(p - bytes));
 }
 
-static int put_ckeys(struct builder *b, const struct base_item *rows)
+static int put_ckeys(struct builder *b, const struct model_item *rows)
 {
     struct base_slice prefix = {rows[0].ckey.data, rows[0].ckey.len - 1};
     for (size_t i = 1; i < b->count; i++) {
@@ -100,7 +100,7 @@ static int put_ckeys(struct builder *b, const struct base_item *rows)
         b->strings[i] =
             (struct base_slice){rows[i].ckey.data + prefix.len, rows[i].ckey.len - prefix.len - 1};
     const int rc = base_buf_put_bytes(b->out, prefix);
-    return rc == BASE_OK ? base_strings_put(b->out, b->strings, b->count, &b->numbers_count) : rc;
+    return rc == BASE_OK ? model_strings_put(b->out, b->strings, b->count, &b->numbers_count) : rc;
 }
 
 /* Sets r->column for the reader's position. The summary has shown that the row decodes. The reader
@@ -114,28 +114,28 @@ static inline void peek_column(struct row_reader *r)
     r->column = has_cell ? (uint32_t)(r->cells.column + delta) : NO_COLUMN;
 }
 
-static void read_cell(struct row_reader *r, struct base_cell *cell)
+static void read_cell(struct row_reader *r, struct model_cell *cell)
 {
-    const int count = base_cells_next(&r->cells, cell);
+    const int count = model_cells_next(&r->cells, cell);
     BASE_ASSERT(count == 1);
     peek_column(r);
 }
 
 static void collect_header(struct builder *b, size_t i, struct base_slice encoded)
 {
-    struct base_row row;
-    const bool is_decoded = base_row_decode(encoded, &row);
+    struct model_row row;
+    const bool is_decoded = model_row_decode(encoded, &row);
     BASE_ASSERT(is_decoded);
     const uint64_t ts = (uint64_t)row.row_ts, ttl = (uint64_t)row.ttl,
                    expires_s = (uint64_t)row.expires_s;
-    const uint8_t *extras = encoded.data + BASE_ROW_HEAD_LEN;
+    const uint8_t *extras = encoded.data + MODEL_ROW_HEAD_LEN;
     b->forms[i] = row.flags;
     b->liveness[i].ttl = ttl;
     b->liveness[i].expires_s = expires_s;
     set_time(b, TIME_TS, i, ts);
-    if (row.flags & BASE_ROW_LIVENESS_TTL) {
+    if (row.flags & MODEL_ROW_LIVENESS_TTL) {
         set_time(b, TIME_TTL, i, ttl);
-        set_time(b, TIME_LOCAL_S, i, expires_s - base_columnar_predict_local_s(ts, ttl));
+        set_time(b, TIME_LOCAL_S, i, expires_s - model_columnar_predict_local_s(ts, ttl));
         extras += get_varint_len(ttl);
         b->is_exact &= extras[-1] < 0x80;
         extras += get_varint_len(expires_s);
@@ -143,30 +143,30 @@ static void collect_header(struct builder *b, size_t i, struct base_slice encode
     }
     const size_t extras_len = (size_t)(encoded.data + encoded.len - row.cells.len - extras);
     b->strings[i] = (struct base_slice){extras_len ? extras : NULL, extras_len};
-    b->readers[i].cells = base_cells_begin(&row);
+    b->readers[i].cells = model_cells_begin(&row);
     peek_column(&b->readers[i]);
 }
 
 /* Columns. */
 
 /* Collects the times of row i's cell, and returns the bytes that they take in the row. */
-static size_t collect_cell_times(struct builder *b, size_t i, const struct base_cell *cell)
+static size_t collect_cell_times(struct builder *b, size_t i, const struct model_cell *cell)
 {
     const uint64_t age = (uint64_t)b->readers[i].cells.row_ts - (uint64_t)cell->ts;
     const uint64_t ttl = (uint64_t)cell->ttl, row_ttl = b->liveness[i].ttl;
     size_t len = 0;
-    if (cell->flags & BASE_CELL_OWN_TS) {
+    if (cell->flags & MODEL_CELL_OWN_TS) {
         set_time(b, TIME_TS, i, age);
         len += get_varint_len(base_zigzag((int64_t)age));
     }
-    if (cell->flags & BASE_CELL_EXPIRING) {
+    if (cell->flags & MODEL_CELL_EXPIRING) {
         set_time(b, TIME_TTL, i, ttl - row_ttl);
         len += get_varint_len(ttl);
     }
-    if (cell->flags & (BASE_CELL_EXPIRING | BASE_CELL_DEAD)) {
-        const uint64_t predicted = cell->flags & BASE_CELL_EXPIRING && row_ttl
+    if (cell->flags & (MODEL_CELL_EXPIRING | MODEL_CELL_DEAD)) {
+        const uint64_t predicted = cell->flags & MODEL_CELL_EXPIRING && row_ttl
                                        ? b->liveness[i].expires_s
-                                       : base_columnar_predict_local_s((uint64_t)cell->ts, ttl);
+                                       : model_columnar_predict_local_s((uint64_t)cell->ts, ttl);
         set_time(b, TIME_LOCAL_S, i, (uint64_t)cell->local_s - predicted);
         len += get_varint_len((uint64_t)cell->local_s);
     }
@@ -180,25 +180,25 @@ static void collect_cells(struct builder *b, size_t i)
     const uint64_t column = r->column;
     const uint8_t *after_column =
         r->cells.reader.p + get_varint_len((uint32_t)column - r->cells.column);
-    struct base_cell cell;
+    struct model_cell cell;
     read_cell(r, &cell);
     const uint8_t flags = cell.flags;
     size_t len = 1;
     b->is_exact &= after_column[-1] < 0x80;
     b->forms[i] = flags;
     b->strings[i] = (struct base_slice){0};
-    if (flags & (BASE_CELL_OWN_TS | BASE_CELL_EXPIRING | BASE_CELL_DEAD) &&
-        !(flags & (BASE_CELL_PATH | BASE_CELL_COMPLEX_DELETION)))
+    if (flags & (MODEL_CELL_OWN_TS | MODEL_CELL_EXPIRING | MODEL_CELL_DEAD) &&
+        !(flags & (MODEL_CELL_PATH | MODEL_CELL_COMPLEX_DELETION)))
         len += collect_cell_times(b, i, &cell);
-    if (base_columnar_has_value(flags)) {
+    if (model_columnar_has_value(flags)) {
         b->strings[i] = cell.value.len ? cell.value : BASE_SLICE_LIT("");
         len += get_varint_len(cell.value.len) + cell.value.len;
     }
     while (r->column == column)
         read_cell(r, &cell);
     const size_t actual_len = (size_t)(r->cells.reader.p - after_column);
-    if (flags & (BASE_CELL_PATH | BASE_CELL_COMPLEX_DELETION)) {
-        b->forms[i] = BASE_COLUMNAR_ENCODED;
+    if (flags & (MODEL_CELL_PATH | MODEL_CELL_COMPLEX_DELETION)) {
+        b->forms[i] = MODEL_COLUMNAR_ENCODED;
         b->strings[i] = (struct base_slice){after_column, actual_len};
     } else {
         b->is_exact &= actual_len == len;
@@ -218,9 +218,9 @@ static int put_column(struct builder *b, uint64_t column)
     for (size_t i = 0; i < b->count; i++) {
         struct row_reader *r = &b->readers[i];
         if (r->column != column) {
-            b->forms[i] = BASE_COLUMNAR_ABSENT;
+            b->forms[i] = MODEL_COLUMNAR_ABSENT;
             b->strings[i] = (struct base_slice){0};
-        } else if (base_cells_next_plain(&r->cells, &b->strings[i])) {
+        } else if (model_cells_next_plain(&r->cells, &b->strings[i])) {
             b->forms[i] = 0;
             peek_column(r);
             b->is_exact &= r->column != column;
@@ -235,10 +235,10 @@ static int put_column(struct builder *b, uint64_t column)
 /* The block. */
 
 /* Appends the block, and sets *is_complete unless it gives up. */
-static int put_block(struct builder *b, const struct base_item *rows, size_t len_max,
+static int put_block(struct builder *b, const struct model_item *rows, size_t len_max,
                      bool *is_complete)
 {
-    static const uint8_t padding[BASE_COLUMNAR_PADDING];
+    static const uint8_t padding[MODEL_COLUMNAR_PADDING];
     const size_t start = b->out->len;
     int rc = put_summary(b, rows);
     if (rc != BASE_OK || !b->is_exact || (rc = put_ckeys(b, rows)) != BASE_OK)
@@ -263,8 +263,8 @@ static int put_block(struct builder *b, const struct base_item *rows, size_t len
     return rc;
 }
 
-int base_columnar_build(const struct base_item *rows, size_t count, size_t len_max,
-                        struct base_buf *out)
+int model_columnar_build(const struct model_item *rows, size_t count, size_t len_max,
+                         struct base_buf *out)
 {
     BASE_ASSERT(count >= 1 && count <= ROWS_MAX);
     const size_t start = out->len;
@@ -288,20 +288,20 @@ int base_columnar_build(const struct base_item *rows, size_t count, size_t len_m
 
 /* Sets forms[] to the column's forms with empty values in place of all others. Returns false if the
  * column has a counter or the cells of a collection, whose bytes are more than a value. */
-static bool get_emptied_forms(const struct base_columnar_column *column, size_t count,
+static bool get_emptied_forms(const struct model_columnar_column *column, size_t count,
                               uint64_t *forms)
 {
     for (size_t i = 0; i < count; i++) {
-        const uint64_t form = base_numbers_get(column->forms, i);
-        if (form == BASE_COLUMNAR_ENCODED || form & BASE_CELL_COUNTER)
+        const uint64_t form = model_numbers_get(column->forms, i);
+        if (form == MODEL_COLUMNAR_ENCODED || form & MODEL_CELL_COUNTER)
             return false;
-        forms[i] = base_columnar_has_value(form) ? form | BASE_CELL_EMPTY : form;
+        forms[i] = model_columnar_has_value(form) ? form | MODEL_CELL_EMPTY : form;
     }
     return true;
 }
 
 /* Appends the bytes of `b` from *copied up to `end`, and continues at `resume`. */
-static int copy_part(const struct base_columnar *b, size_t *copied, size_t end, size_t resume,
+static int copy_part(const struct model_columnar *b, size_t *copied, size_t end, size_t resume,
                      struct base_buf *out)
 {
     const size_t begin = *copied;
@@ -309,31 +309,31 @@ static int copy_part(const struct base_columnar *b, size_t *copied, size_t end, 
     return base_buf_put(out, b->bytes.data + begin, end - begin);
 }
 
-int base_columnar_project(const struct base_columnar *b, const uint32_t *ids, size_t count,
-                          struct base_buf *out)
+int model_columnar_project(const struct model_columnar *b, const uint32_t *ids, size_t count,
+                           struct base_buf *out)
 {
-    static const uint8_t no_values[] = {BASE_STRINGS_FIXED, 0, 0}; /* no template and no lanes */
+    static const uint8_t no_values[] = {MODEL_STRINGS_FIXED, 0, 0}; /* no template and no lanes */
     const uint32_t *const ids_end = ids + count;
     const size_t start = out->len;
     size_t copied = 0, numbers_count = base_get_le16(b->bytes.data + 4);
     uint64_t forms[ROWS_MAX];
     int rc = BASE_OK;
     for (size_t k = 0; rc == BASE_OK && k < b->column_count; k++) {
-        const struct base_columnar_column *column = &b->columns[k];
+        const struct model_columnar_column *column = &b->columns[k];
         /* A constant vector has the same encoding for any number of elements. */
-        const size_t form_count = base_numbers_is_constant(column->forms) ? 1 : b->row_count;
+        const size_t form_count = model_numbers_is_constant(column->forms) ? 1 : b->row_count;
         while (ids < ids_end && *ids < column->id)
             ids++;
         if ((ids < ids_end && *ids == column->id) || !get_emptied_forms(column, form_count, forms))
             continue;
         rc = copy_part(b, &copied, column->forms_at, column->times_at, out);
         if (rc == BASE_OK)
-            rc = base_numbers_put(out, forms, form_count);
+            rc = model_numbers_put(out, forms, form_count);
         if (rc == BASE_OK)
             rc = copy_part(b, &copied, column->values_at, column->end_at, out);
         if (rc == BASE_OK)
             rc = base_buf_put(out, no_values, sizeof no_values);
-        numbers_count -= base_strings_count_numbers(&column->values);
+        numbers_count -= model_strings_count_numbers(&column->values);
     }
     if (rc == BASE_OK)
         rc = copy_part(b, &copied, b->bytes.len, b->bytes.len, out);

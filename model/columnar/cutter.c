@@ -18,34 +18,34 @@ enum {
     LONG_VALUE_REFUSALS = 15, /* rows that are refused unseen after one with a long value */
 };
 
-void base_cutter_init(struct base_cutter *c, enum base_columnar_use use, size_t block_size)
+void model_cutter_init(struct model_cutter *c, enum model_columnar_use use, size_t block_size)
 {
-    *c = (struct base_cutter){
+    *c = (struct model_cutter){
         .use = use, .block_size = block_size, .input_size = RATIO_MAX * block_size};
     base_buf_init(&c->bytes, INT32_MAX);
 }
 
-void base_cutter_fini(struct base_cutter *c)
+void model_cutter_fini(struct model_cutter *c)
 {
     base_buf_fini(&c->bytes);
     free(c->rows);
 }
 
-bool base_cutter_may_begin(struct base_cutter *c, struct base_slice encoded)
+bool model_cutter_may_begin(struct model_cutter *c, struct base_slice encoded)
 {
-    struct base_row row;
-    struct base_cell cell;
-    if (encoded.len < LONG_VALUE_LEN || !base_row_decode(encoded, &row))
+    struct model_row row;
+    struct model_cell cell;
+    if (encoded.len < LONG_VALUE_LEN || !model_row_decode(encoded, &row))
         return true;
-    struct base_cells cells = base_cells_begin(&row);
-    if (base_cells_next(&cells, &cell) <= 0 || cell.value.len < LONG_VALUE_LEN ||
-        base_cells_next(&cells, &cell) != 0)
+    struct model_cells cells = model_cells_begin(&row);
+    if (model_cells_next(&cells, &cell) <= 0 || cell.value.len < LONG_VALUE_LEN ||
+        model_cells_next(&cells, &cell) != 0)
         return true;
     c->refusals = LONG_VALUE_REFUSALS;
     return false;
 }
 
-int base_cutter_add(struct base_cutter *c, const struct base_item *row)
+int model_cutter_add(struct model_cutter *c, const struct model_item *row)
 {
     int rc = base_array_reserve((void **)&c->rows, &c->cap, c->count + 1, sizeof *c->rows);
     if (rc != BASE_OK || (rc = base_buf_reserve(&c->bytes, row->ckey.len + row->row.len)))
@@ -58,31 +58,31 @@ int base_cutter_add(struct base_cutter *c, const struct base_item *row)
     return BASE_OK;
 }
 
-static size_t get_rows_min(const struct base_cutter *c)
+static size_t get_rows_min(const struct model_cutter *c)
 {
-    return c->use == BASE_COLUMNAR_ALWAYS ? 1 : BASE_CUTTER_ROWS_MIN;
+    return c->use == MODEL_COLUMNAR_ALWAYS ? 1 : MODEL_CUTTER_ROWS_MIN;
 }
 
-bool base_cutter_is_full(const struct base_cutter *c)
+bool model_cutter_is_full(const struct model_cutter *c)
 {
-    return c->count >= BASE_COLUMNAR_ROWS_MAX + BASE_COLUMNAR_ROWS_MAX / 4 ||
+    return c->count >= MODEL_COLUMNAR_ROWS_MAX + MODEL_COLUMNAR_ROWS_MAX / 4 ||
            (c->bytes.len >= c->input_size + c->input_size / 4 && c->count >= 2 * get_rows_min(c));
 }
 
-size_t base_cutter_get_input_size(const struct base_cutter *c, size_t count)
+size_t model_cutter_get_input_size(const struct model_cutter *c, size_t count)
 {
     const struct base_slice last = c->rows[count - 1].row;
     return (size_t)(last.data + last.len - c->bytes.data);
 }
 
 /* Returns the number of rows for the next block, such that enough remain for another or none. */
-static size_t choose_count(const struct base_cutter *c, bool has_ended)
+static size_t choose_count(const struct model_cutter *c, bool has_ended)
 {
     const size_t least = get_rows_min(c);
-    size_t count = c->count < BASE_COLUMNAR_ROWS_MAX ? c->count : BASE_COLUMNAR_ROWS_MAX;
+    size_t count = c->count < MODEL_COLUMNAR_ROWS_MAX ? c->count : MODEL_COLUMNAR_ROWS_MAX;
     if (c->count < 2 * least)
         return c->count;
-    while (count > least && base_cutter_get_input_size(c, count) > c->input_size)
+    while (count > least && model_cutter_get_input_size(c, count) > c->input_size)
         count--;
     if (has_ended && count == c->count)
         return count;
@@ -93,28 +93,29 @@ static size_t choose_count(const struct base_cutter *c, bool has_ended)
 
 /* Returns the greatest length at which a block of the first `count` rows saves space. A row block
  * stores the common prefix of the keys once, and packs each row's header into a few bytes. */
-static size_t get_worthwhile_len(const struct base_cutter *c, size_t count)
+static size_t get_worthwhile_len(const struct model_cutter *c, size_t count)
 {
     const struct base_slice first = c->rows[0].ckey, last = c->rows[count - 1].ckey;
     size_t prefix_len = 0;
     while (prefix_len < first.len && prefix_len < last.len &&
            first.data[prefix_len] == last.data[prefix_len])
         prefix_len++;
-    const size_t size = base_cutter_get_input_size(c, count),
-                 saved = (count - 1) * (prefix_len + BASE_ROW_HEAD_LEN - 2) + BLOCK_OVERHEAD;
+    const size_t size = model_cutter_get_input_size(c, count),
+                 saved = (count - 1) * (prefix_len + MODEL_ROW_HEAD_LEN - 2) + BLOCK_OVERHEAD;
     return size > saved ? size - saved : 0;
 }
 
 /* Builds a block of the first `count` rows, if that saves space, and corrects the prediction. A
  * short block of a short run says little, because much of it is headers. */
-static int build_block(struct base_cutter *c, size_t count, struct base_buf *block)
+static int build_block(struct model_cutter *c, size_t count, struct base_buf *block)
 {
-    const size_t len_max = c->use == BASE_COLUMNAR_ALWAYS ? SIZE_MAX : get_worthwhile_len(c, count);
+    const size_t len_max =
+        c->use == MODEL_COLUMNAR_ALWAYS ? SIZE_MAX : get_worthwhile_len(c, count);
     base_buf_reset(block);
-    const int rc = base_columnar_build(c->rows, count, len_max, block);
+    const int rc = model_columnar_build(c->rows, count, len_max, block);
     if (block->len > c->block_size || (block->len > 0 && count < c->count)) {
         const uint64_t size =
-            (uint64_t)base_cutter_get_input_size(c, count) * c->block_size / block->len;
+            (uint64_t)model_cutter_get_input_size(c, count) * c->block_size / block->len;
         c->input_size = size < RATIO_MAX * c->block_size ? (size_t)size : RATIO_MAX * c->block_size;
     }
     return rc;
@@ -122,18 +123,18 @@ static int build_block(struct base_cutter *c, size_t count, struct base_buf *blo
 
 /* A block costs a fixed time for each column. For a few small rows it would save a third of the
  * space, but take twice as long to write. */
-static bool is_too_short(const struct base_cutter *c)
+static bool is_too_short(const struct model_cutter *c)
 {
     const bool is_small =
-        c->use != BASE_COLUMNAR_ALWAYS && !c->has_cut && c->bytes.len < c->block_size / 2;
+        c->use != MODEL_COLUMNAR_ALWAYS && !c->has_cut && c->bytes.len < c->block_size / 2;
     return c->count < (is_small ? 2 : 1) * get_rows_min(c);
 }
 
-int base_cutter_cut(struct base_cutter *c, bool has_ended, struct base_buf *block, size_t *count)
+int model_cutter_cut(struct model_cutter *c, bool has_ended, struct base_buf *block, size_t *count)
 {
-    BASE_ASSERT(c->count > 0 && (has_ended || base_cutter_is_full(c)));
+    BASE_ASSERT(c->count > 0 && (has_ended || model_cutter_is_full(c)));
     const uint8_t *p = c->bytes.data;
-    for (struct base_item *row = c->rows; row < c->rows + c->count; row++) {
+    for (struct model_item *row = c->rows; row < c->rows + c->count; row++) {
         row->ckey.data = p;
         row->row.data = p + row->ckey.len;
         p += row->ckey.len + row->row.len;
@@ -153,7 +154,7 @@ int base_cutter_cut(struct base_cutter *c, bool has_ended, struct base_buf *bloc
         if (block->len <= c->block_size + c->block_size / 4)
             break;
     }
-    if (block->len > 0 && (block->len <= 2 * c->block_size || c->use == BASE_COLUMNAR_ALWAYS)) {
+    if (block->len > 0 && (block->len <= 2 * c->block_size || c->use == MODEL_COLUMNAR_ALWAYS)) {
         *count = tried;
     } else {
         base_buf_reset(block);
@@ -162,10 +163,10 @@ int base_cutter_cut(struct base_cutter *c, bool has_ended, struct base_buf *bloc
     return BASE_OK;
 }
 
-void base_cutter_drop(struct base_cutter *c, size_t count)
+void model_cutter_drop(struct model_cutter *c, size_t count)
 {
     BASE_ASSERT(count >= 1 && count <= c->count);
-    const size_t size = base_cutter_get_input_size(c, count);
+    const size_t size = model_cutter_get_input_size(c, count);
     c->count -= count;
     c->bytes.len -= size;
     c->has_cut = c->count > 0;

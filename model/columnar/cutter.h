@@ -10,29 +10,29 @@
 #include "model/columnar/numbers.h"
 #include "model/row/merge.h"
 
-enum base_columnar_use {
-    BASE_COLUMNAR_NEVER,
-    BASE_COLUMNAR_IF_SMALLER, /* for runs of at least BASE_CUTTER_ROWS_MIN rows */
-    BASE_COLUMNAR_ALWAYS,     /* even for a single row, so that tests need little data */
+enum model_columnar_use {
+    MODEL_COLUMNAR_NEVER,
+    MODEL_COLUMNAR_IF_SMALLER, /* for runs of at least MODEL_CUTTER_ROWS_MIN rows */
+    MODEL_COLUMNAR_ALWAYS,     /* even for a single row, so that tests need little data */
 };
-enum { BASE_CUTTER_ROWS_MIN = 16 };
+enum { MODEL_CUTTER_ROWS_MIN = 16 };
 
-struct base_cutter {
-    enum base_columnar_use use;
-    size_t block_size;      /* the intended length of a block */
-    size_t input_size;      /* bytes of keys and rows that are expected to fill a block */
-    size_t refusals;        /* rows still to refuse, because the last ones were unsuitable */
-    bool has_cut;           /* the rows are the rest of a run of which a block has been made */
-    struct base_buf bytes;  /* the key and the encoding of each row */
-    struct base_item *rows; /* their slices are set by base_cutter_cut() */
+struct model_cutter {
+    enum model_columnar_use use;
+    size_t block_size;       /* the intended length of a block */
+    size_t input_size;       /* bytes of keys and rows that are expected to fill a block */
+    size_t refusals;         /* rows still to refuse, because the last ones were unsuitable */
+    bool has_cut;            /* the rows are the rest of a run of which a block has been made */
+    struct base_buf bytes;   /* the key and the encoding of each row */
+    struct model_item *rows; /* their slices are set by model_cutter_cut() */
     size_t count, cap;
 };
 
-void base_cutter_init(struct base_cutter *c, enum base_columnar_use use, size_t block_size);
-void base_cutter_fini(struct base_cutter *c);
+void model_cutter_init(struct model_cutter *c, enum model_columnar_use use, size_t block_size);
+void model_cutter_fini(struct model_cutter *c);
 
 /* Tells an empty cutter that the following rows belong to another partition. */
-static inline void base_cutter_begin_partition(struct base_cutter *c)
+static inline void model_cutter_begin_partition(struct model_cutter *c)
 {
     c->refusals = 0;
 }
@@ -40,35 +40,35 @@ static inline void base_cutter_begin_partition(struct base_cutter *c)
 /* Returns whether a run may begin with this row. It may not if the row consists of one long value.
  * Such rows have no other columns that a scan could skip, and a columnar block would save little
  * space but copy each value for every reader of rows. The next few rows are then refused too. */
-bool base_cutter_may_begin(struct base_cutter *c, struct base_slice row);
+bool model_cutter_may_begin(struct model_cutter *c, struct base_slice row);
 
 /* Returns whether the next item may be added. Otherwise it ends the run. Markers, large rows and
  * the only row of a partition without clustering columns are never accepted. */
-static inline bool base_cutter_accepts(struct base_cutter *c, const struct base_item *item)
+static inline bool model_cutter_accepts(struct model_cutter *c, const struct model_item *item)
 {
-    if (c->use != BASE_COLUMNAR_IF_SMALLER)
-        return c->use == BASE_COLUMNAR_ALWAYS && item->kind == BASE_ITEM_ROW;
+    if (c->use != MODEL_COLUMNAR_IF_SMALLER)
+        return c->use == MODEL_COLUMNAR_ALWAYS && item->kind == MODEL_ITEM_ROW;
     if (c->refusals > 0) {
         c->refusals--;
         return false;
     }
-    return item->ckey.len > 1 && item->kind == BASE_ITEM_ROW &&
+    return item->ckey.len > 1 && item->kind == MODEL_ITEM_ROW &&
            item->ckey.len + item->row.len <= c->block_size / 2 &&
-           (c->count > 0 || base_cutter_may_begin(c, item->row));
+           (c->count > 0 || model_cutter_may_begin(c, item->row));
 }
 
 /* Copies a row. Fails with NOMEM or LIMIT. */
-BASE_MUST int base_cutter_add(struct base_cutter *c, const struct base_item *row);
-bool base_cutter_is_full(const struct base_cutter *c);
+BASE_MUST int model_cutter_add(struct model_cutter *c, const struct model_item *row);
+bool model_cutter_is_full(const struct model_cutter *c);
 
 /* Takes the first *count rows, at least one, of a cutter that is full or whose run has ended. They
- * are c->rows[0, *count) until base_cutter_drop(). Replaces the contents of `block` with their
+ * are c->rows[0, *count) until model_cutter_drop(). Replaces the contents of `block` with their
  * columnar block, or with nothing if they should be stored as rows. Fails with NOMEM or LIMIT. */
-BASE_MUST int base_cutter_cut(struct base_cutter *c, bool has_ended, struct base_buf *block,
-                              size_t *count);
+BASE_MUST int model_cutter_cut(struct model_cutter *c, bool has_ended, struct base_buf *block,
+                               size_t *count);
 /* Returns the bytes of the keys and encodings of the first `count` rows that were taken. */
-size_t base_cutter_get_input_size(const struct base_cutter *c, size_t count);
-/* Removes the `count` rows that base_cutter_cut() took. */
-void base_cutter_drop(struct base_cutter *c, size_t count);
+size_t model_cutter_get_input_size(const struct model_cutter *c, size_t count);
+/* Removes the `count` rows that model_cutter_cut() took. */
+void model_cutter_drop(struct model_cutter *c, size_t count);
 
 #endif

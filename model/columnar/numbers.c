@@ -80,10 +80,10 @@ static uint8_t *pack_residuals(uint8_t *p, const uint64_t *steps, size_t count, 
     return p + (pending_bits > 0);
 }
 
-int base_numbers_put(struct base_buf *out, const uint64_t *numbers, size_t count)
+int model_numbers_put(struct base_buf *out, const uint64_t *numbers, size_t count)
 {
-    BASE_ASSERT(count >= 1 && count <= BASE_COLUMNAR_ROWS_MAX);
-    uint64_t steps[BASE_COLUMNAR_ROWS_MAX]; /* differences from the first number, in factors */
+    BASE_ASSERT(count >= 1 && count <= MODEL_COLUMNAR_ROWS_MAX);
+    uint64_t steps[MODEL_COLUMNAR_ROWS_MAX]; /* differences from the first number, in factors */
     const uint64_t factor = find_factor(numbers, count);
     for (size_t i = 0; factor == 1 && i < count; i++)
         steps[i] = numbers[i] - numbers[0];
@@ -106,7 +106,7 @@ int base_numbers_put(struct base_buf *out, const uint64_t *numbers, size_t count
     return BASE_OK;
 }
 
-bool base_numbers_parse(struct base_reader *in, size_t count, struct base_numbers *out)
+bool model_numbers_parse(struct base_reader *in, size_t count, struct model_numbers *out)
 {
     uint64_t base, slope, greatest, factor = 0;
     struct base_slice residuals;
@@ -114,18 +114,18 @@ bool base_numbers_parse(struct base_reader *in, size_t count, struct base_number
         !base_get_varint(in, &greatest) || (greatest > 0 && !base_get_varint(in, &factor)))
         return false;
     const uint32_t width = get_width(greatest);
-    *out = (struct base_numbers){.residuals = in->p,
-                                 .base = (uint64_t)base_unzigzag(base),
-                                 .slope = (uint64_t)base_unzigzag(slope),
-                                 .factor = factor,
-                                 .greatest = greatest,
-                                 .mask = width == 64 ? UINT64_MAX : ((uint64_t)1 << width) - 1,
-                                 .width = width,
-                                 .is_constant = width == 0 && slope == 0};
+    *out = (struct model_numbers){.residuals = in->p,
+                                  .base = (uint64_t)base_unzigzag(base),
+                                  .slope = (uint64_t)base_unzigzag(slope),
+                                  .factor = factor,
+                                  .greatest = greatest,
+                                  .mask = width == 64 ? UINT64_MAX : ((uint64_t)1 << width) - 1,
+                                  .width = width,
+                                  .is_constant = width == 0 && slope == 0};
     return base_get_raw(in, (count * width + 7) / 8, &residuals);
 }
 
-void base_numbers_fill_gaps(uint64_t *numbers, const bool *is_present, size_t count)
+void model_numbers_fill_gaps(uint64_t *numbers, const bool *is_present, size_t count)
 {
     size_t first = 0;
     if (!memchr(is_present, false, count))

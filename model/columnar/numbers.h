@@ -10,12 +10,12 @@
 #include "base/bytes.h"
 
 enum {
-    BASE_COLUMNAR_ROWS_MAX = 512, /* elements in a vector, and rows in a block */
+    MODEL_COLUMNAR_ROWS_MAX = 512, /* elements in a vector, and rows in a block */
     /* Vectors are read in whole words, so this many bytes after their end must be readable. */
-    BASE_COLUMNAR_PADDING = 8,
+    MODEL_COLUMNAR_PADDING = 8,
 };
 
-struct base_numbers {
+struct model_numbers {
     const uint8_t *residuals; /* borrowed from the encoded vector */
     uint64_t base, slope, factor;
     uint64_t greatest; /* the greatest residual, according to the writer */
@@ -24,13 +24,13 @@ struct base_numbers {
     bool is_constant;  /* every number is `base` */
 };
 
-/* Appends a vector of 1 to BASE_COLUMNAR_ROWS_MAX numbers. Fails with NOMEM or LIMIT. */
-BASE_MUST int base_numbers_put(struct base_buf *out, const uint64_t *numbers, size_t count);
+/* Appends a vector of 1 to MODEL_COLUMNAR_ROWS_MAX numbers. Fails with NOMEM or LIMIT. */
+BASE_MUST int model_numbers_put(struct base_buf *out, const uint64_t *numbers, size_t count);
 /* Reads a vector of `count` numbers from untrusted bytes. Returns false if it is truncated. */
-BASE_MUST bool base_numbers_parse(struct base_reader *in, size_t count, struct base_numbers *out);
+BASE_MUST bool model_numbers_parse(struct base_reader *in, size_t count, struct model_numbers *out);
 
 /* Returns number i, which must be below the count that the vector was parsed with. */
-static inline uint64_t base_numbers_get(const struct base_numbers *v, size_t i)
+static inline uint64_t model_numbers_get(const struct model_numbers *v, size_t i)
 {
     if (v->is_constant)
         return v->base;
@@ -39,19 +39,19 @@ static inline uint64_t base_numbers_get(const struct base_numbers *v, size_t i)
     return v->base + v->slope * i + v->factor * residual;
 }
 
-static inline bool base_numbers_is_constant(const struct base_numbers *v)
+static inline bool model_numbers_is_constant(const struct model_numbers *v)
 {
     return v->is_constant;
 }
 
 /* Sets *span so that every number is v->base plus at most *span, modulo 2^64. Returns false if the
  * vector has a slope or the span does not fit into 64 bits. */
-static inline bool base_numbers_get_span(const struct base_numbers *v, uint64_t *span)
+static inline bool model_numbers_get_span(const struct model_numbers *v, uint64_t *span)
 {
     return v->slope == 0 && !__builtin_mul_overflow(v->factor, v->greatest, span);
 }
 
 /* Replaces each number that is not `is_present` by a neighbour, which packs best. */
-void base_numbers_fill_gaps(uint64_t *numbers, const bool *is_present, size_t count);
+void model_numbers_fill_gaps(uint64_t *numbers, const bool *is_present, size_t count);
 
 #endif

@@ -14,7 +14,7 @@ enum {
 struct input {
     const struct base_slice *strings;
     size_t count;
-    bool is_present[BASE_COLUMNAR_ROWS_MAX];
+    bool is_present[MODEL_COLUMNAR_ROWS_MAX];
     struct base_slice first; /* the first string that is present, or an empty one */
     bool has_one_length;
 };
@@ -24,18 +24,18 @@ typedef int encoder(struct base_buf *out, const struct input *in, size_t *number
 
 static int put_present_numbers(struct base_buf *out, const struct input *in, uint64_t *numbers)
 {
-    base_numbers_fill_gaps(numbers, in->is_present, in->count);
-    return base_numbers_put(out, numbers, in->count);
+    model_numbers_fill_gaps(numbers, in->is_present, in->count);
+    return model_numbers_put(out, numbers, in->count);
 }
 
 /* PLAIN and DICTIONARY. */
 
 static int put_concatenation(struct base_buf *out, const struct base_slice *strings, size_t count)
 {
-    uint64_t ends[BASE_COLUMNAR_ROWS_MAX] = {0}, end = 0;
+    uint64_t ends[MODEL_COLUMNAR_ROWS_MAX] = {0}, end = 0;
     for (size_t i = 0; i < count; i++)
         ends[i] = end += strings[i].len;
-    int rc = end <= UINT32_MAX ? base_numbers_put(out, ends, count) : BASE_E_LIMIT;
+    int rc = end <= UINT32_MAX ? model_numbers_put(out, ends, count) : BASE_E_LIMIT;
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
         rc = base_buf_put_slice(out, strings[i]);
     return rc;
@@ -43,7 +43,7 @@ static int put_concatenation(struct base_buf *out, const struct base_slice *stri
 
 static int put_plain(struct base_buf *out, const struct input *in, size_t *numbers_count)
 {
-    const int rc = base_buf_put_u8(out, BASE_STRINGS_PLAIN);
+    const int rc = base_buf_put_u8(out, MODEL_STRINGS_PLAIN);
     *numbers_count = 1;
     return rc == BASE_OK ? put_concatenation(out, in->strings, in->count) : rc;
 }
@@ -65,7 +65,7 @@ static int put_dictionary(struct base_buf *out, const struct input *in, size_t *
 {
     struct base_slice entries[DICTIONARY_SLOTS / 2];
     uint8_t slots[DICTIONARY_SLOTS] = {0}; /* a code plus one, or 0 if free */
-    uint64_t codes[BASE_COLUMNAR_ROWS_MAX];
+    uint64_t codes[MODEL_COLUMNAR_ROWS_MAX];
     size_t entry_count = 0;
     for (size_t i = 0; i < in->count; i++) {
         if (!in->is_present[i])
@@ -83,7 +83,7 @@ static int put_dictionary(struct base_buf *out, const struct input *in, size_t *
     }
     if (entry_count == 0)
         return BASE_OK;
-    int rc = base_buf_put_u8(out, BASE_STRINGS_DICTIONARY);
+    int rc = base_buf_put_u8(out, MODEL_STRINGS_DICTIONARY);
     if (rc == BASE_OK)
         rc = base_buf_put_varint(out, entry_count);
     if (rc == BASE_OK)
@@ -108,14 +108,14 @@ static inline uint64_t get_unsigned(const uint8_t *bytes, size_t len)
 /* Returns a - b for numbers of `len` bytes, as the signed difference of the least magnitude. */
 static inline int64_t subtract(uint64_t a, uint64_t b, size_t len)
 {
-    return base_strings_get_signed((a - b) << (64 - 8 * len), len);
+    return model_strings_get_signed((a - b) << (64 - 8 * len), len);
 }
 
 /* Sets `lanes` to the offsets and lengths of the runs of bytes that differ among the strings. A
  * long run is cut from its end, where a number ends. Returns the number of lanes. */
-static size_t find_lanes(const struct input *in, uint8_t lanes[2 * BASE_STRINGS_FIXED_LEN_MAX])
+static size_t find_lanes(const struct input *in, uint8_t lanes[2 * MODEL_STRINGS_FIXED_LEN_MAX])
 {
-    uint8_t differences[BASE_STRINGS_FIXED_LEN_MAX] = {0};
+    uint8_t differences[MODEL_STRINGS_FIXED_LEN_MAX] = {0};
     size_t count = 0;
     for (size_t i = 0; i < in->count; i++)
         for (size_t k = 0; k < in->strings[i].len; k++)
@@ -135,7 +135,7 @@ static size_t find_lanes(const struct input *in, uint8_t lanes[2 * BASE_STRINGS_
  * than 8 bytes stay close together when they cross zero. Only a lane's own bytes are decoded. */
 static int put_lane(struct base_buf *out, const struct input *in, size_t offset, size_t len)
 {
-    uint64_t numbers[BASE_COLUMNAR_ROWS_MAX];
+    uint64_t numbers[MODEL_COLUMNAR_ROWS_MAX];
     const uint64_t first = get_unsigned(in->first.data + offset, len);
     for (size_t i = 0; i < in->count; i++)
         if (in->is_present[i])
@@ -162,17 +162,17 @@ static size_t estimate_compressed_len(const struct input *in)
 
 static int put_fixed(struct base_buf *out, const struct input *in, size_t *numbers_count)
 {
-    uint8_t common[BASE_STRINGS_FIXED_LEN_MAX], lanes[2 * BASE_STRINGS_FIXED_LEN_MAX];
+    uint8_t common[MODEL_STRINGS_FIXED_LEN_MAX], lanes[2 * MODEL_STRINGS_FIXED_LEN_MAX];
     if (!in->has_one_length || in->first.len > sizeof common)
         return BASE_OK;
     const size_t lane_count = find_lanes(in, lanes);
-    if (lane_count > BASE_STRINGS_LANES_MAX)
+    if (lane_count > MODEL_STRINGS_LANES_MAX)
         return BASE_OK;
     memcpy(common, in->first.data, in->first.len);
     for (size_t k = 0; k < lane_count; k++)
         memset(common + lanes[2 * k], 0, lanes[2 * k + 1]);
     const size_t start = out->len;
-    int rc = base_buf_put_u8(out, BASE_STRINGS_FIXED);
+    int rc = base_buf_put_u8(out, MODEL_STRINGS_FIXED);
     if (rc == BASE_OK)
         rc = base_buf_put_bytes(out, base_slice(common, in->first.len));
     if (rc == BASE_OK)
@@ -194,7 +194,7 @@ static int put_fixed(struct base_buf *out, const struct input *in, size_t *numbe
 static inline int64_t get_correction(struct base_slice s, uint64_t integer, size_t exponent)
 {
     return subtract(s.len == sizeof(double) ? base_get_be64(s.data) : base_get_be32(s.data),
-                    base_strings_get_decimal_bits(integer, exponent, s.len), s.len);
+                    model_strings_get_decimal_bits(integer, exponent, s.len), s.len);
 }
 
 /* Returns whether the float or double `s` is nearly *integer / 10^exponent. A small integer looks
@@ -202,8 +202,8 @@ static inline int64_t get_correction(struct base_slice s, uint64_t integer, size
 static inline bool fit_decimal(struct base_slice s, size_t exponent, uint64_t *integer,
                                uint64_t *correction)
 {
-    const double value = base_strings_get_real(s.data, s.len);
-    const double scaled = value * base_strings_powers[exponent];
+    const double value = model_strings_get_real(s.data, s.len);
+    const double scaled = value * model_strings_powers[exponent];
     const double limit = s.len == sizeof(double) ? 0x1p46 : 0x1p21; /* leaves 7 or 3 bits to save */
     if (!(scaled > -limit && scaled < limit))
         return false;
@@ -222,10 +222,10 @@ static bool find_exponent(const struct input *in, size_t *exponent, bool *fits, 
     *exponent = 0;
     for (size_t i = 0; i < in->count; i++) {
         size_t e = *exponent;
-        while (in->is_present[i] && e <= BASE_STRINGS_EXPONENT_MAX &&
+        while (in->is_present[i] && e <= MODEL_STRINGS_EXPONENT_MAX &&
                !fit_decimal(in->strings[i], e, &integers[i], &corrections[i]))
             e++;
-        fits[i] = in->is_present[i] && e <= BASE_STRINGS_EXPONENT_MAX;
+        fits[i] = in->is_present[i] && e <= MODEL_STRINGS_EXPONENT_MAX;
         if (in->is_present[i] && !fits[i] && ++misfits > 2 + i / 8)
             return false;
         has_nonzero |= fits[i] && integers[i] != 0;
@@ -241,8 +241,8 @@ static bool find_exponent(const struct input *in, size_t *exponent, bool *fits, 
 
 static int put_decimal(struct base_buf *out, const struct input *in, size_t *numbers_count)
 {
-    uint64_t integers[BASE_COLUMNAR_ROWS_MAX], corrections[BASE_COLUMNAR_ROWS_MAX];
-    bool fits[BASE_COLUMNAR_ROWS_MAX];
+    uint64_t integers[MODEL_COLUMNAR_ROWS_MAX], corrections[MODEL_COLUMNAR_ROWS_MAX];
+    bool fits[MODEL_COLUMNAR_ROWS_MAX];
     size_t exponent, model = 0;
     const size_t len = in->first.len;
     if (!in->has_one_length || (len != sizeof(float) && len != sizeof(double)) ||
@@ -257,7 +257,7 @@ static int put_decimal(struct base_buf *out, const struct input *in, size_t *num
         integers[i] = integers[model];
         corrections[i] = (uint64_t)get_correction(in->strings[i], integers[i], exponent);
     }
-    const uint8_t header[] = {BASE_STRINGS_DECIMAL, (uint8_t)len, (uint8_t)exponent};
+    const uint8_t header[] = {MODEL_STRINGS_DECIMAL, (uint8_t)len, (uint8_t)exponent};
     int rc = base_buf_put(out, header, sizeof header);
     if (rc == BASE_OK)
         rc = put_present_numbers(out, in, integers);
@@ -281,15 +281,15 @@ static void describe_input(struct input *in, const struct base_slice *strings, s
     in->first = first ? *first : BASE_SLICE_LIT("");
 }
 
-int base_strings_put(struct base_buf *out, const struct base_slice *strings, size_t count,
-                     size_t *numbers_count)
+int model_strings_put(struct base_buf *out, const struct base_slice *strings, size_t count,
+                      size_t *numbers_count)
 {
     /* An encoder is skipped if the best attempt so far takes at most this many bits per string. */
     static const struct {
         encoder *put;
         size_t enough_bits;
     } encoders[] = {{put_decimal, 0}, {put_fixed, 16}, {put_dictionary, 12}, {put_plain, SIZE_MAX}};
-    BASE_ASSERT(count >= 1 && count <= BASE_COLUMNAR_ROWS_MAX);
+    BASE_ASSERT(count >= 1 && count <= MODEL_COLUMNAR_ROWS_MAX);
     struct input in;
     const size_t start = out->len;
     size_t best_len = 0, best_numbers_count = 0;

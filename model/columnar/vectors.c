@@ -7,13 +7,13 @@
 
 #define SCRATCH_LEN_MAX ((size_t)1 << 30)
 
-void base_vectors_init(struct base_vectors *v, const struct base_table *table)
+void model_vectors_init(struct model_vectors *v, const struct model_table *table)
 {
-    *v = (struct base_vectors){.table = table};
+    *v = (struct model_vectors){.table = table};
     base_buf_init(&v->ckey, SCRATCH_LEN_MAX);
 }
 
-void base_vectors_fini(struct base_vectors *v)
+void model_vectors_fini(struct model_vectors *v)
 {
     for (size_t i = 0; v->columns && i < v->table->column_count; i++) {
         free(v->columns[i].values);
@@ -22,24 +22,24 @@ void base_vectors_fini(struct base_vectors *v)
     free(v->columns);
     free(v->rows);
     base_buf_fini(&v->ckey);
-    *v = (struct base_vectors){0};
+    *v = (struct model_vectors){0};
 }
 
-bool base_vectors_supports(const struct base_column *column)
+bool model_vectors_supports(const struct model_column *column)
 {
-    return column->kind != BASE_COLUMN_REGULAR ||
-           (!base_type_is_multicell(column->type) && column->type->kind != BASE_TYPE_COUNTER);
+    return column->kind != MODEL_COLUMN_REGULAR ||
+           (!model_type_is_multicell(column->type) && column->type->kind != MODEL_TYPE_COUNTER);
 }
 
 /* Decoding. */
 
-struct base_slice base_vectors_get_ckey(struct base_vectors *v, uint32_t row)
+struct base_slice model_vectors_get_ckey(struct model_vectors *v, uint32_t row)
 {
-    return base_columnar_get_ckey(v->batch.block, row, v->ckey.data);
+    return model_columnar_get_ckey(v->batch.block, row, v->ckey.data);
 }
 
 /* Appends the value of a clustering column in `ckey` to `out`. */
-static int put_clustering_value(const struct base_column *column, struct base_slice ckey,
+static int put_clustering_value(const struct model_column *column, struct base_slice ckey,
                                 struct base_buf *out)
 {
     struct base_reader in = base_reader(ckey);
@@ -47,34 +47,34 @@ static int put_clustering_value(const struct base_column *column, struct base_sl
     int64_t integer;
     int rc = BASE_OK;
     if (column->position == 0 &&
-        base_ckey_first_integer(column->type, column->descending, ckey, &integer)) {
-        const size_t len = column->type->kind == BASE_TYPE_INT ? sizeof(int32_t) : sizeof integer;
+        model_ckey_first_integer(column->type, column->descending, ckey, &integer)) {
+        const size_t len = column->type->kind == MODEL_TYPE_INT ? sizeof(int32_t) : sizeof integer;
         if ((rc = base_buf_reserve(out, sizeof integer)) != BASE_OK)
             return rc;
         base_put_be64(out->data + start, (uint64_t)integer << (64 - 8 * len));
         out->len += len;
         return BASE_OK;
     }
-    for (const struct base_column *c = column - column->position; rc == BASE_OK && c <= column;
+    for (const struct model_column *c = column - column->position; rc == BASE_OK && c <= column;
          c++) {
         uint8_t position;
         bool empty;
         out->len = start;
-        rc = base_ckey_get(c->type, c->descending, &in, out, &empty, &position, NULL);
+        rc = model_ckey_get(c->type, c->descending, &in, out, &empty, &position, NULL);
         if (rc == BASE_OK && position)
             rc = BASE_E_CORRUPT;
     }
     return rc;
 }
 
-static int decode_clustering(struct base_vectors *v, const struct base_column *column,
-                             struct base_vector *out)
+static int decode_clustering(struct model_vectors *v, const struct model_column *column,
+                             struct model_vector *out)
 {
     base_buf_reset(&out->scratch);
     int rc = base_buf_reserve(&out->scratch, 1); /* an empty value must not look like null */
     for (uint32_t i = 0; rc == BASE_OK && i < v->count; i++) {
         const size_t start = out->scratch.len;
-        rc = put_clustering_value(column, base_vectors_get_ckey(v, v->rows[i]), &out->scratch);
+        rc = put_clustering_value(column, model_vectors_get_ckey(v, v->rows[i]), &out->scratch);
         out->values[v->rows[i]].len = out->scratch.len - start;
     }
     const uint8_t *p = out->scratch.data; /* the buffer no longer moves */
@@ -83,32 +83,33 @@ static int decode_clustering(struct base_vectors *v, const struct base_column *c
     return rc;
 }
 
-static int decode(struct base_vectors *v, const struct base_column *column, struct base_vector *out)
+static int decode(struct model_vectors *v, const struct model_column *column,
+                  struct model_vector *out)
 {
-    const struct base_batch *batch = &v->batch;
+    const struct model_batch *batch = &v->batch;
     if (!out->values) {
         base_buf_init(&out->scratch, SCRATCH_LEN_MAX);
-        if (!(out->values = malloc(BASE_COLUMNAR_ROWS_MAX * sizeof *out->values)))
+        if (!(out->values = malloc(MODEL_COLUMNAR_ROWS_MAX * sizeof *out->values)))
             return BASE_E_NOMEM;
     }
-    if (column->kind == BASE_COLUMN_CLUSTERING)
+    if (column->kind == MODEL_COLUMN_CLUSTERING)
         return decode_clustering(v, column, out);
-    return base_columnar_decode_column(base_columnar_find_column(batch->block, column->id),
-                                       batch->begin, batch->end, out->values + batch->begin,
-                                       &out->scratch);
+    return model_columnar_decode_column(model_columnar_find_column(batch->block, column->id),
+                                        batch->begin, batch->end, out->values + batch->begin,
+                                        &out->scratch);
 }
 
-static int fail_column(const struct base_vectors *v, const struct base_column *column, int rc,
+static int fail_column(const struct model_vectors *v, const struct model_column *column, int rc,
                        struct base_err *err)
 {
     return base_err_set(err, rc, "read column %.*s of table %.*s: %s", BASE_SLICE_ARG(column->name),
                         BASE_SLICE_ARG(v->table->name), base_err_describe(rc));
 }
 
-int base_vectors_get_column(struct base_vectors *v, const struct base_column *column,
-                            const struct base_slice **values, struct base_err *err)
+int model_vectors_get_column(struct model_vectors *v, const struct model_column *column,
+                             const struct base_slice **values, struct base_err *err)
 {
-    struct base_vector *vector = &v->columns[column - v->table->columns];
+    struct model_vector *vector = &v->columns[column - v->table->columns];
     const int rc = vector->number == v->number ? BASE_OK : decode(v, column, vector);
     *values = vector->values;
     if (rc != BASE_OK)
@@ -135,18 +136,18 @@ static inline int64_t get_integer(const uint8_t *bytes, size_t len)
                       : (int8_t)bytes[0];
 }
 
-static struct number get_operand(const struct base_predicate *p)
+static struct number get_operand(const struct model_predicate *p)
 {
-    const enum base_type_kind kind = p->column->type->kind;
+    const enum model_type_kind kind = p->column->type->kind;
     const size_t len = p->operand.len;
-    const bool is_real = kind == BASE_TYPE_DOUBLE || kind == BASE_TYPE_FLOAT;
-    const bool is_integer = kind == BASE_TYPE_BIGINT || kind == BASE_TYPE_INT ||
-                            kind == BASE_TYPE_SMALLINT || kind == BASE_TYPE_TINYINT ||
-                            kind == BASE_TYPE_TIMESTAMP;
-    if ((!is_real && !is_integer) || len != base_type_traits[kind]->size)
+    const bool is_real = kind == MODEL_TYPE_DOUBLE || kind == MODEL_TYPE_FLOAT;
+    const bool is_integer = kind == MODEL_TYPE_BIGINT || kind == MODEL_TYPE_INT ||
+                            kind == MODEL_TYPE_SMALLINT || kind == MODEL_TYPE_TINYINT ||
+                            kind == MODEL_TYPE_TIMESTAMP;
+    if ((!is_real && !is_integer) || len != model_type_traits[kind]->size)
         return (struct number){0};
     return (struct number){len, is_real, get_integer(p->operand.data, len),
-                           is_real ? base_strings_get_real(p->operand.data, len) : 0};
+                           is_real ? model_strings_get_real(p->operand.data, len) : 0};
 }
 
 /* Returns -1 if the value is less than the operand, 1 if it is greater, and 0 if it is equal or
@@ -156,7 +157,7 @@ static inline int compare_with_operand(struct base_slice value, struct number op
     if (value.len != operand.len || value.len == 0)
         return 0;
     if (operand.is_real) {
-        const double real = base_strings_get_real(value.data, value.len);
+        const double real = model_strings_get_real(value.data, value.len);
         return (real > operand.real) - (real < operand.real);
     }
     const int64_t integer = get_integer(value.data, value.len);
@@ -165,33 +166,33 @@ static inline int compare_with_operand(struct base_slice value, struct number op
 
 /* Returns what compare_with_operand() would return for all values of the vector, if its bounds show
  * that they agree, and otherwise 0. */
-static int compare_bounds(const struct base_strings *values, struct number operand)
+static int compare_bounds(const struct model_strings *values, struct number operand)
 {
     int64_t least, greatest;
     double least_real, greatest_real;
     if (values->len_max != operand.len)
         return 0;
-    if (operand.is_real && base_strings_get_real_bounds(values, &least_real, &greatest_real))
+    if (operand.is_real && model_strings_get_real_bounds(values, &least_real, &greatest_real))
         return (least_real > operand.real) - (greatest_real < operand.real);
-    if (!operand.is_real && base_strings_get_integer_bounds(values, &least, &greatest))
+    if (!operand.is_real && model_strings_get_integer_bounds(values, &least, &greatest))
         return (least > operand.integer) - (greatest < operand.integer);
     return 0;
 }
 
 /* Applies a predicate on a regular column without decoding it. Returns false if that is not
  * possible. The bounds say nothing about nulls and empty values. */
-static bool select_by_bounds(struct base_vectors *v, const struct base_predicate *p,
+static bool select_by_bounds(struct model_vectors *v, const struct model_predicate *p,
                              struct number operand)
 {
-    const struct base_columnar_column *column =
-        base_columnar_find_column(v->batch.block, p->column->id);
+    const struct model_columnar_column *column =
+        model_columnar_find_column(v->batch.block, p->column->id);
     bool holds_if_empty;
     if (column) {
         const int order = compare_bounds(&column->values, operand);
         if (order == 0)
             return false;
-        const bool is_full =
-            base_numbers_is_constant(column->forms) && base_columnar_has_value(column->forms->base);
+        const bool is_full = model_numbers_is_constant(column->forms) &&
+                             model_columnar_has_value(column->forms->base);
         if (order < 0 ? p->holds_below : p->holds_above)
             return is_full;
         if (!is_full &&
@@ -202,14 +203,14 @@ static bool select_by_bounds(struct base_vectors *v, const struct base_predicate
     return true;
 }
 
-int base_vectors_select(struct base_vectors *v, const struct base_predicate *p,
-                        struct base_err *err)
+int model_vectors_select(struct model_vectors *v, const struct model_predicate *p,
+                         struct base_err *err)
 {
     const struct number operand = get_operand(p);
     const struct base_slice *values;
-    if (p->column->kind == BASE_COLUMN_REGULAR && select_by_bounds(v, p, operand))
+    if (p->column->kind == MODEL_COLUMN_REGULAR && select_by_bounds(v, p, operand))
         return BASE_OK;
-    int rc = base_vectors_get_column(v, p->column, &values, err);
+    int rc = model_vectors_get_column(v, p->column, &values, err);
     if (rc != BASE_OK)
         return rc;
     struct base_slice tested = {0}; /* equal entries of a dictionary have the same address */
@@ -235,23 +236,23 @@ int base_vectors_select(struct base_vectors *v, const struct base_predicate *p,
 /* Reading. */
 
 /* Selects all rows of v->batch. */
-static int begin_batch(struct base_vectors *v, bool reversed, struct base_err *err)
+static int begin_batch(struct model_vectors *v, bool reversed, struct base_err *err)
 {
-    const struct base_batch batch = v->batch;
+    const struct model_batch batch = v->batch;
     if (!v->columns)
         v->columns = calloc(v->table->column_count, sizeof *v->columns);
     if (!v->rows)
-        v->rows = malloc(BASE_COLUMNAR_ROWS_MAX * sizeof *v->rows);
+        v->rows = malloc(MODEL_COLUMNAR_ROWS_MAX * sizeof *v->rows);
     base_buf_reset(&v->ckey);
     if (!v->columns || !v->rows ||
-        base_buf_reserve(&v->ckey, base_columnar_get_ckey_capacity(batch.block)) != BASE_OK ||
+        base_buf_reserve(&v->ckey, model_columnar_get_ckey_capacity(batch.block)) != BASE_OK ||
         base_buf_put_slice(&v->ckey, batch.block->ckey_prefix) != BASE_OK)
         return base_err_no_memory(err, "read");
     v->number++;
     v->count = batch.end - batch.begin;
     /* The inner loop has a constant length, so that the compiler vectorizes it. */
     enum { RUN = 16 };
-    _Static_assert(BASE_COLUMNAR_ROWS_MAX % RUN == 0, "the last run must fit");
+    _Static_assert(MODEL_COLUMNAR_ROWS_MAX % RUN == 0, "the last run must fit");
     const uint16_t step = reversed ? UINT16_MAX : 1;
     uint16_t row = (uint16_t)(reversed ? batch.end - 1 : batch.begin);
     for (uint16_t *p = v->rows, *end = p + v->count; p < end; p += RUN)
@@ -261,59 +262,59 @@ static int begin_batch(struct base_vectors *v, bool reversed, struct base_err *e
 }
 
 struct command_filter {
-    struct base_rows *rows;
+    struct model_rows *rows;
     size_t index;
 };
 
 static int test_command_filter(const void *ctx, struct base_slice value, bool *holds)
 {
     const struct command_filter *filter = ctx;
-    return base_rows_test_value(filter->rows, filter->index, value, holds);
+    return model_rows_test_value(filter->rows, filter->index, value, holds);
 }
 
-/* Applies the command's filters on rows. base_rows has applied those on the partition. */
-static int apply_command_filters(struct base_vectors *v, struct base_rows *rows,
+/* Applies the command's filters on rows. model_rows has applied those on the partition. */
+static int apply_command_filters(struct model_vectors *v, struct model_rows *rows,
                                  struct base_err *err)
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && v->count && i < rows->cmd->filter_count; i++) {
-        const struct base_filter *filter = &rows->cmd->filters[i];
-        const enum base_filter_op op = filter->op;
-        const struct base_predicate predicate = {
-            .column = base_table_column_by_id(v->table, filter->column),
+        const struct model_filter *filter = &rows->cmd->filters[i];
+        const enum model_filter_op op = filter->op;
+        const struct model_predicate predicate = {
+            .column = model_table_column_by_id(v->table, filter->column),
             .test = test_command_filter,
             .ctx = &(struct command_filter){rows, i},
-            .operand = op == BASE_FILTER_IN ? (struct base_slice){0} : filter->operand,
-            .holds_below = op == BASE_FILTER_LT || op == BASE_FILTER_LE || op == BASE_FILTER_NE,
-            .holds_above = op == BASE_FILTER_GT || op == BASE_FILTER_GE || op == BASE_FILTER_NE,
+            .operand = op == MODEL_FILTER_IN ? (struct base_slice){0} : filter->operand,
+            .holds_below = op == MODEL_FILTER_LT || op == MODEL_FILTER_LE || op == MODEL_FILTER_NE,
+            .holds_above = op == MODEL_FILTER_GT || op == MODEL_FILTER_GE || op == MODEL_FILTER_NE,
         };
-        if (predicate.column->kind == BASE_COLUMN_REGULAR ||
-            predicate.column->kind == BASE_COLUMN_CLUSTERING)
-            rc = base_vectors_select(v, &predicate, err);
+        if (predicate.column->kind == MODEL_COLUMN_REGULAR ||
+            predicate.column->kind == MODEL_COLUMN_CLUSTERING)
+            rc = model_vectors_select(v, &predicate, err);
     }
     return rc;
 }
 
-bool base_vectors_supports_filters(const struct base_table *table, const struct base_read *cmd)
+bool model_vectors_supports_filters(const struct model_table *table, const struct model_read *cmd)
 {
     for (size_t i = 0; i < cmd->filter_count; i++) {
-        const struct base_column *column = base_table_column_by_id(table, cmd->filters[i].column);
-        if (!column || !base_vectors_supports(column))
+        const struct model_column *column = model_table_column_by_id(table, cmd->filters[i].column);
+        if (!column || !model_vectors_supports(column))
             return false;
     }
     return true;
 }
 
 /* This is not inlined, so that reading a single row needs no stack frame. */
-__attribute__((noinline)) static int read_row_or_batch(struct base_vectors *v,
-                                                       struct base_rows *rows,
-                                                       struct base_live_row *out,
+__attribute__((noinline)) static int read_row_or_batch(struct model_vectors *v,
+                                                       struct model_rows *rows,
+                                                       struct model_live_row *out,
                                                        struct base_err *err)
 {
-    if (!base_vectors_supports_filters(rows->table, rows->cmd))
-        return base_rows_next(rows, out, err);
+    if (!model_vectors_supports_filters(rows->table, rows->cmd))
+        return model_rows_next(rows, out, err);
     while (v->count == 0) {
-        int rc = base_rows_next_or_batch(rows, out, &v->batch, err);
+        int rc = model_rows_next_or_batch(rows, out, &v->batch, err);
         if (rc != BASE_OK || v->batch.begin == v->batch.end)
             return rc;
         BASE_ASSERT(v->table == rows->table);
@@ -325,17 +326,17 @@ __attribute__((noinline)) static int read_row_or_batch(struct base_vectors *v,
             return rc;
         }
     }
-    base_rows_count_batch(rows, v->count);
+    model_rows_count_batch(rows, v->count);
     return BASE_OK;
 }
 
-int base_vectors_next(struct base_vectors *v, struct base_rows *rows, struct base_live_row *out,
-                      struct base_err *err)
+int model_vectors_next(struct model_vectors *v, struct model_rows *rows, struct model_live_row *out,
+                       struct base_err *err)
 {
     v->count = 0;
     /* With filters, one call may pass many rows, so it must be able to switch to batches. */
     if (rows->batch_wait == 0 || rows->cmd->filter_count)
         return read_row_or_batch(v, rows, out, err);
     rows->batch_wait--;
-    return base_rows_next(rows, out, err);
+    return model_rows_next(rows, out, err);
 }

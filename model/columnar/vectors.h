@@ -1,62 +1,62 @@
-/* The consumer's side of batches (struct base_batch): reads a struct base_rows a batch at a time,
+/* The consumer's side of batches (struct model_batch): reads a struct model_rows a batch at a time,
  * applies filters to whole columns, and decodes each column when it is first used.
  *
  * Rows of a batch are identified by their index in its block. Batches provide clustering and
  * regular columns, but no timestamps or TTLs. The partition key and the static row are those of the
- * struct base_live_row that accompanies the batch. */
+ * struct model_live_row that accompanies the batch. */
 #ifndef MODEL_COLUMNAR_VECTORS_H
 #define MODEL_COLUMNAR_VECTORS_H
 
 #include "model/row/read.h"
 
-struct base_column;
+struct model_column;
 
 /* The decoded values of one column. */
-struct base_vector {
+struct model_vector {
     uint64_t number;           /* of the batch for which `values` are valid */
     struct base_slice *values; /* serialized, by row; a NULL `data` means null */
     struct base_buf scratch;
 };
 
-struct base_vectors {
-    const struct base_table *table;
-    struct base_batch batch;
+struct model_vectors {
+    const struct model_table *table;
+    struct model_batch batch;
     uint64_t number; /* counts the batches */
     /* The selected rows of the batch, in reading order. `count` is 0 if there is no batch. */
     uint16_t *rows;
     uint32_t count;
-    struct base_vector *columns; /* indexed like table->columns; NULL before the first batch */
+    struct model_vector *columns; /* indexed like table->columns; NULL before the first batch */
     struct base_buf ckey;
 };
 
 /* Initializes the struct without allocating. It may be moved, and reused for any number of reads of
  * `table`, which must outlive it. */
-void base_vectors_init(struct base_vectors *v, const struct base_table *table);
-void base_vectors_fini(struct base_vectors *v);
+void model_vectors_init(struct model_vectors *v, const struct model_table *table);
+void model_vectors_fini(struct model_vectors *v);
 
 /* Returns whether a reader that uses this column can accept batches. It cannot if the value has to
  * be assembled from the cells of a collection or the shards of a counter. */
-bool base_vectors_supports(const struct base_column *column);
+bool model_vectors_supports(const struct model_column *column);
 /* Returns whether all filters of `cmd` are on such columns of `table`. */
-bool base_vectors_supports_filters(const struct base_table *table, const struct base_read *cmd);
+bool model_vectors_supports_filters(const struct model_table *table, const struct model_read *cmd);
 
-/* Works like base_rows_next(), but may return a batch in place of a row. In that case v->count is
+/* Works like model_rows_next(), but may return a batch in place of a row. In that case v->count is
  * not 0, and `out` has only the partition key and the static row. The selected rows have passed the
  * command's filters and count against its limits. The batch is valid as long as a row would be. */
-BASE_MUST int base_vectors_next(struct base_vectors *v, struct base_rows *rows,
-                                struct base_live_row *out, struct base_err *err);
+BASE_MUST int model_vectors_next(struct model_vectors *v, struct model_rows *rows,
+                                 struct model_live_row *out, struct base_err *err);
 
 /* Sets *values to the values of a clustering column or a supported regular column, which are valid
  * for the selected rows of the current batch. Fails with CORRUPT, NOMEM or LIMIT. */
-BASE_MUST int base_vectors_get_column(struct base_vectors *v, const struct base_column *column,
-                                      const struct base_slice **values, struct base_err *err);
+BASE_MUST int model_vectors_get_column(struct model_vectors *v, const struct model_column *column,
+                                       const struct base_slice **values, struct base_err *err);
 /* Returns the ckey of a row. It is valid until the next call, or until a clustering column is
  * decoded. */
-struct base_slice base_vectors_get_ckey(struct base_vectors *v, uint32_t row);
+struct base_slice model_vectors_get_ckey(struct model_vectors *v, uint32_t row);
 
 /* A condition on the values of a column. Null never satisfies it. */
-struct base_predicate {
-    const struct base_column *column;
+struct model_predicate {
+    const struct model_column *column;
     /* Defines the condition. Returns a BASE_E_* code. */
     int (*test)(const void *ctx, struct base_slice value, bool *holds);
     const void *ctx;
@@ -67,8 +67,8 @@ struct base_predicate {
     bool holds_below, holds_above;
 };
 /* Deselects the rows that do not satisfy the predicate, which may leave none. Fails as
- * base_vectors_get_column() or the predicate's `test` does. */
-BASE_MUST int base_vectors_select(struct base_vectors *v, const struct base_predicate *predicate,
-                                  struct base_err *err);
+ * model_vectors_get_column() or the predicate's `test` does. */
+BASE_MUST int model_vectors_select(struct model_vectors *v, const struct model_predicate *predicate,
+                                   struct base_err *err);
 
 #endif

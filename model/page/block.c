@@ -3,14 +3,14 @@
 
 #include "model/columnar/columnar.h"
 
-int base_page_block_encode(const struct base_batch *batch, bool reversed, const uint32_t *columns,
-                           size_t column_count, struct base_buf *payload,
-                           struct base_buf *last_ckey)
+int model_page_block_encode(const struct model_batch *batch, bool reversed, const uint32_t *columns,
+                            size_t column_count, struct base_buf *payload,
+                            struct base_buf *last_ckey)
 {
-    const struct base_columnar *b = batch->block;
+    const struct model_columnar *b = batch->block;
     base_buf_reset(payload);
     base_buf_reset(last_ckey);
-    int rc = base_buf_reserve(last_ckey, base_columnar_get_ckey_capacity(b));
+    int rc = base_buf_reserve(last_ckey, model_columnar_get_ckey_capacity(b));
     if (rc == BASE_OK)
         rc = base_buf_put_slice(last_ckey, b->ckey_prefix);
     if (rc == BASE_OK)
@@ -20,32 +20,32 @@ int base_page_block_encode(const struct base_batch *batch, bool reversed, const 
     if (rc != BASE_OK)
         return rc;
     last_ckey->len =
-        base_columnar_get_ckey(b, reversed ? batch->begin : batch->end - 1, last_ckey->data).len;
-    return columns ? base_columnar_project(b, columns, column_count, payload)
+        model_columnar_get_ckey(b, reversed ? batch->begin : batch->end - 1, last_ckey->data).len;
+    return columns ? model_columnar_project(b, columns, column_count, payload)
                    : base_buf_put_slice(payload, b->bytes);
 }
 
-void base_page_block_close(struct base_page_block *b)
+void model_page_block_close(struct model_page_block *b)
 {
     if (!b->columnar)
         return;
     free(b->columnar);
     free(b->ckey);
-    *b = (struct base_page_block){0};
+    *b = (struct model_page_block){0};
 }
 
-int base_page_block_open(struct base_page_block *b, struct base_slice payload, bool reversed)
+int model_page_block_open(struct model_page_block *b, struct base_slice payload, bool reversed)
 {
     struct base_reader in = base_reader(payload);
-    struct base_columnar *columnar;
+    struct model_columnar *columnar;
     uint64_t begin, end;
-    base_page_block_close(b);
+    model_page_block_close(b);
     if (!base_get_varint(&in, &begin) || !base_get_varint(&in, &end) || begin >= end)
         return BASE_E_CORRUPT;
-    const int rc = base_columnar_parse(base_slice(in.p, base_reader_left(&in)), &columnar);
+    const int rc = model_columnar_parse(base_slice(in.p, base_reader_left(&in)), &columnar);
     if (rc != BASE_OK)
         return rc;
-    const size_t ckey_capacity = base_columnar_get_ckey_capacity(columnar);
+    const size_t ckey_capacity = model_columnar_get_ckey_capacity(columnar);
     const bool is_in_block = end <= columnar->row_count;
     uint8_t *space = is_in_block ? malloc(ckey_capacity + columnar->row_len_max) : NULL;
     if (!space) {
@@ -54,45 +54,45 @@ int base_page_block_open(struct base_page_block *b, struct base_slice payload, b
     }
     if (columnar->ckey_prefix.len)
         memcpy(space, columnar->ckey_prefix.data, columnar->ckey_prefix.len);
-    *b = (struct base_page_block){.columnar = columnar,
-                                  .begin = (uint32_t)begin,
-                                  .end = (uint32_t)end,
-                                  .reversed = reversed,
-                                  .ckey = space,
-                                  .row = space + ckey_capacity};
+    *b = (struct model_page_block){.columnar = columnar,
+                                   .begin = (uint32_t)begin,
+                                   .end = (uint32_t)end,
+                                   .reversed = reversed,
+                                   .ckey = space,
+                                   .row = space + ckey_capacity};
     return BASE_OK;
 }
 
-int base_page_block_check_keys(struct base_page_block *b, struct base_slice previous_ckey,
-                               struct base_slice last_ckey)
+int model_page_block_check_keys(struct model_page_block *b, struct base_slice previous_ckey,
+                                struct base_slice last_ckey)
 {
     const uint32_t first = b->reversed ? b->end - 1 : b->begin,
                    last = b->reversed ? b->begin : b->end - 1;
     const int order =
-        base_slice_compare(previous_ckey, base_columnar_get_ckey(b->columnar, first, b->ckey));
+        base_slice_compare(previous_ckey, model_columnar_get_ckey(b->columnar, first, b->ckey));
     if ((previous_ckey.len && (b->reversed ? order <= 0 : order >= 0)) ||
-        !base_slice_equal(base_columnar_get_ckey(b->columnar, last, b->ckey), last_ckey))
+        !base_slice_equal(model_columnar_get_ckey(b->columnar, last, b->ckey), last_ckey))
         return BASE_E_CORRUPT;
     bool ascend;
-    const int rc = base_columnar_check_order(b->columnar, b->begin, b->end, &ascend);
+    const int rc = model_columnar_check_order(b->columnar, b->begin, b->end, &ascend);
     return rc == BASE_OK && !ascend ? BASE_E_CORRUPT : rc;
 }
 
-bool base_page_block_take_row(struct base_page_block *b, struct base_slice *ckey,
-                              struct base_slice *row)
+bool model_page_block_take_row(struct model_page_block *b, struct base_slice *ckey,
+                               struct base_slice *row)
 {
-    BASE_ASSERT(base_page_block_has_rows(b));
+    BASE_ASSERT(model_page_block_has_rows(b));
     const uint32_t i = b->reversed ? --b->end : b->begin++;
-    *ckey = base_columnar_get_ckey(b->columnar, i, b->ckey);
-    *row = base_columnar_get_row(b->columnar, i, b->row);
-    return base_row_check(*row);
+    *ckey = model_columnar_get_ckey(b->columnar, i, b->ckey);
+    *row = model_columnar_get_row(b->columnar, i, b->row);
+    return model_row_check(*row);
 }
 
-struct base_batch base_page_block_take_batch(struct base_page_block *b,
-                                             const struct base_batch_limits *limits)
+struct model_batch model_page_block_take_batch(struct model_page_block *b,
+                                               const struct model_batch_limits *limits)
 {
-    const struct base_batch batch =
-        base_columnar_get_batch(b->columnar, b->begin, b->end, b->reversed, limits);
+    const struct model_batch batch =
+        model_columnar_get_batch(b->columnar, b->begin, b->end, b->reversed, limits);
     if (b->reversed)
         b->end -= batch.end - batch.begin;
     else

@@ -8,38 +8,39 @@
 /* Replaces the contents of `payload` with the encoding of a batch that is not empty, and those of
  * `last_ckey` with the ckey of its last row in reading order. If `columns` is not NULL, only the
  * `column_count` columns with these ascending ids keep their values. Fails with NOMEM or LIMIT. */
-BASE_MUST int base_page_block_encode(const struct base_batch *batch, bool reversed,
-                                     const uint32_t *columns, size_t column_count,
-                                     struct base_buf *payload, struct base_buf *last_ckey);
+BASE_MUST int model_page_block_encode(const struct model_batch *batch, bool reversed,
+                                      const uint32_t *columns, size_t column_count,
+                                      struct base_buf *payload, struct base_buf *last_ckey);
 
 /* Reads the rows of a payload. A zeroed struct is closed and has no rows. */
-struct base_page_block {
-    struct base_columnar *columnar;
+struct model_page_block {
+    struct model_columnar *columnar;
     uint32_t begin, end; /* the rows that have not been read yet */
     bool reversed;
     uint8_t *ckey, *row; /* space for one row, in one allocation */
 };
 /* Closes `b` and opens it on an untrusted payload, which it borrows. Fails with CORRUPT or NOMEM,
  * and `b` is then closed. */
-BASE_MUST int base_page_block_open(struct base_page_block *b, struct base_slice payload,
-                                   bool reversed);
-void base_page_block_close(struct base_page_block *b);
+BASE_MUST int model_page_block_open(struct model_page_block *b, struct base_slice payload,
+                                    bool reversed);
+void model_page_block_close(struct model_page_block *b);
 
-static inline bool base_page_block_has_rows(const struct base_page_block *b)
+static inline bool model_page_block_has_rows(const struct model_page_block *b)
 {
     return b->begin < b->end;
 }
 /* Checks that the ckeys of a newly opened block are in reading order, follow `previous_ckey` unless
  * that is empty, and end with `last_ckey`. Fails with CORRUPT or NOMEM. */
-BASE_MUST int base_page_block_check_keys(struct base_page_block *b, struct base_slice previous_ckey,
-                                         struct base_slice last_ckey);
+BASE_MUST int model_page_block_check_keys(struct model_page_block *b,
+                                          struct base_slice previous_ckey,
+                                          struct base_slice last_ckey);
 /* Consumes the next row, which must exist, and sets *ckey and *row to it until the next call.
  * Returns false if the row is malformed. */
-BASE_MUST bool base_page_block_take_row(struct base_page_block *b, struct base_slice *ckey,
-                                        struct base_slice *row);
+BASE_MUST bool model_page_block_take_row(struct model_page_block *b, struct base_slice *ckey,
+                                         struct base_slice *row);
 /* Consumes and returns as many of the next rows as `limits` allows, which may be none. The batch is
  * valid until `b` is closed. */
-struct base_batch base_page_block_take_batch(struct base_page_block *b,
-                                             const struct base_batch_limits *limits);
+struct model_batch model_page_block_take_batch(struct model_page_block *b,
+                                               const struct model_batch_limits *limits);
 
 #endif

@@ -18,31 +18,31 @@ enum {
     READ_BY_INDEX = 0x20,
     READ_ROW_KEYS = 0x40,
     READ_COUNT = 0x80,
-    READ_SUBRANGE_DIGESTS = READ_COUNT | BASE_COMMAND_DIGEST, /* only without READ_BY_INDEX */
+    READ_SUBRANGE_DIGESTS = READ_COUNT | MODEL_COMMAND_DIGEST, /* only without READ_BY_INDEX */
 };
 /* The flags of the optional `options` byte. */
 enum {
     OPTION_LIVE_ONLY = 0x01,
     OPTION_SKIP_PAXOS_WAIT = 0x02,
     OPTION_COLUMNS = 0x04,
-    OPTION_BLOCKS_SHIFT = 3, /* the remaining bits hold an enum base_page_blocks */
+    OPTION_BLOCKS_SHIFT = 3, /* the remaining bits hold an enum model_page_blocks */
 };
 #define NOW_MAX ((int64_t)1 << 40) /* seconds */
 #define SHORT_READ_ROWS 100 /* so few rows do not repay the cost of copying and parsing a block */
 
-enum base_page_blocks base_command_choose_blocks(const struct base_command *r,
-                                                 const struct base_table *table)
+enum model_page_blocks model_command_choose_blocks(const struct model_command *r,
+                                                   const struct model_table *table)
 {
     if (!r->cmd.takes_batches || r->limits.rows_max <= SHORT_READ_ROWS ||
         r->limits.partition_rows_max <= SHORT_READ_ROWS ||
-        !base_vectors_supports_filters(table, &r->cmd))
-        return BASE_PAGE_BLOCKS_NONE;
-    return r->cmd.tombstones ? BASE_PAGE_BLOCKS_WITHOUT_TOMBSTONES : BASE_PAGE_BLOCKS_ANY;
+        !model_vectors_supports_filters(table, &r->cmd))
+        return MODEL_PAGE_BLOCKS_NONE;
+    return r->cmd.tombstones ? MODEL_PAGE_BLOCKS_WITHOUT_TOMBSTONES : MODEL_PAGE_BLOCKS_ANY;
 }
 
-bool base_command_names_rows(const struct base_read *cmd)
+bool model_command_names_rows(const struct model_read *cmd)
 {
-    const struct base_range *range = cmd->slices.ranges;
+    const struct model_range *range = cmd->slices.ranges;
     for (size_t i = 0; i < cmd->slices.count; i++)
         if (!range[i].lo.len || !base_slice_equal(range[i].lo, range[i].hi))
             return false;
@@ -60,7 +60,7 @@ static uint64_t decode_limit(uint64_t v)
     return v - 1;
 }
 
-static int put_key_range(const struct base_command *r, struct base_buf *out)
+static int put_key_range(const struct model_command *r, struct base_buf *out)
 {
     int rc;
     if (r->cmd.pkey.len)
@@ -71,7 +71,7 @@ static int put_key_range(const struct base_command *r, struct base_buf *out)
     return base_buf_put_bytes(out, r->cmd.start_pkey);
 }
 
-static int put_slices(const struct base_slices *slices, struct base_buf *out)
+static int put_slices(const struct model_slices *slices, struct base_buf *out)
 {
     int rc = base_buf_put_varint(out, slices->count);
     for (size_t i = 0; rc == BASE_OK && i < slices->count; i++) {
@@ -85,19 +85,19 @@ static int put_slices(const struct base_slices *slices, struct base_buf *out)
 /* A filter's operator is in the low bits of a byte, and its analysis in the others. */
 enum { FILTER_OP_BITS = 4 };
 
-static int put_filter(const struct base_filter *filter, struct base_buf *out)
+static int put_filter(const struct model_filter *filter, struct base_buf *out)
 {
     int rc = base_buf_put_varint(out, filter->column);
     if (rc == BASE_OK)
         rc = base_buf_put_u8(out, (uint8_t)(filter->op | filter->analysis << FILTER_OP_BITS));
     if (rc == BASE_OK)
         rc = base_buf_put_bytes(out, filter->operand);
-    return rc == BASE_OK && filter->op == BASE_FILTER_ENTRY
+    return rc == BASE_OK && filter->op == MODEL_FILTER_ENTRY
                ? base_buf_put_bytes(out, filter->element)
                : rc;
 }
 
-static int put_filters(const struct base_command *r, struct base_buf *out)
+static int put_filters(const struct model_command *r, struct base_buf *out)
 {
     int rc = base_buf_put_varint(out, r->index_count);
     for (size_t i = 0; rc == BASE_OK && i < r->index_count; i++)
@@ -105,7 +105,7 @@ static int put_filters(const struct base_command *r, struct base_buf *out)
     return rc;
 }
 
-static int put_position(const struct base_command *r, struct base_buf *out)
+static int put_position(const struct model_command *r, struct base_buf *out)
 {
     int rc = base_buf_put_bytes(out, r->after_pkey);
     if (rc == BASE_OK)
@@ -113,7 +113,7 @@ static int put_position(const struct base_command *r, struct base_buf *out)
     return rc == BASE_OK ? base_buf_put_varint(out, r->rows_before) : rc;
 }
 
-static int put_columns(const struct base_read *cmd, struct base_buf *out)
+static int put_columns(const struct model_read *cmd, struct base_buf *out)
 {
     int rc = base_buf_put_varint(out, cmd->column_count);
     for (size_t i = 0; rc == BASE_OK && i < cmd->column_count; i++)
@@ -122,7 +122,7 @@ static int put_columns(const struct base_read *cmd, struct base_buf *out)
 }
 
 /* Appends the optional fields, which earlier versions of the protocol do not have. */
-static int put_options(const struct base_command *r, struct base_buf *out)
+static int put_options(const struct model_command *r, struct base_buf *out)
 {
     const int options = (r->cmd.live_only ? OPTION_LIVE_ONLY : 0) |
                         (r->is_projected ? OPTION_COLUMNS : 0) |
@@ -137,10 +137,10 @@ static int put_options(const struct base_command *r, struct base_buf *out)
     return rc == BASE_OK && r->is_projected ? put_columns(&r->cmd, out) : rc;
 }
 
-int base_command_encode(const struct base_command *r, struct base_buf *out)
+int model_command_encode(const struct model_command *r, struct base_buf *out)
 {
     uint8_t flags =
-        (uint8_t)((r->digest ? BASE_COMMAND_DIGEST : 0) | (r->cmd.pkey.len ? 0 : READ_RANGE) |
+        (uint8_t)((r->digest ? MODEL_COMMAND_DIGEST : 0) | (r->cmd.pkey.len ? 0 : READ_RANGE) |
                   (r->cmd.reversed ? READ_REVERSED : 0) | (r->after_pkey.len ? READ_POSITION : 0) |
                   (r->limits.count_static_only ? READ_COUNT_STATIC_ONLY : 0) |
                   (r->by_index ? READ_BY_INDEX : 0) | (r->cmd.row_keys.len ? READ_ROW_KEYS : 0) |
@@ -172,20 +172,20 @@ int base_command_encode(const struct base_command *r, struct base_buf *out)
 
 static bool is_valid_pkey(struct base_slice pkey)
 {
-    return pkey.len >= 10 && pkey.len <= BASE_PKEY_LEN_MAX && base_pkey_len(pkey) == pkey.len;
+    return pkey.len >= 10 && pkey.len <= MODEL_PKEY_LEN_MAX && model_pkey_len(pkey) == pkey.len;
 }
 
 /* Returns whether `ckey` has a valid length and ends with a position byte. */
 static bool is_valid_ckey(struct base_slice ckey)
 {
-    if (ckey.len == 0 || ckey.len > BASE_CKEY_LEN_MAX)
+    if (ckey.len == 0 || ckey.len > MODEL_CKEY_LEN_MAX)
         return false;
     uint8_t end = ckey.data[ckey.len - 1];
-    return end == BASE_KEY_BEFORE || end == BASE_KEY_AT || end == BASE_KEY_AFTER;
+    return end == MODEL_KEY_BEFORE || end == MODEL_KEY_AT || end == MODEL_KEY_AFTER;
 }
 
 /* Decodes the token range and start key if `range` is set, and otherwise the partition key. */
-static bool get_key_range(struct base_reader *in, bool range, struct base_read *cmd)
+static bool get_key_range(struct base_reader *in, bool range, struct model_read *cmd)
 {
     uint64_t after, upto;
     if (!range)
@@ -195,12 +195,12 @@ static bool get_key_range(struct base_reader *in, bool range, struct base_read *
         return false;
     cmd->token_after = (int64_t)after;
     cmd->token_upto = (int64_t)upto;
-    return cmd->token_after < cmd->token_upto && cmd->start_pkey.len <= BASE_PKEY_LEN_MAX + 1;
+    return cmd->token_after < cmd->token_upto && cmd->start_pkey.len <= MODEL_PKEY_LEN_MAX + 1;
 }
 
 /* Returns whether slice `i` is valid. Slices must ascend without overlapping, and only the
  * outermost bounds may be empty. */
-static bool is_valid_slice(const struct base_range *ranges, size_t i, size_t count)
+static bool is_valid_slice(const struct model_range *ranges, size_t i, size_t count)
 {
     struct base_slice lo = ranges[i].lo, hi = ranges[i].hi;
     if ((lo.len ? !is_valid_ckey(lo) : i > 0) || (hi.len ? !is_valid_ckey(hi) : i + 1 < count))
@@ -210,15 +210,15 @@ static bool is_valid_slice(const struct base_range *ranges, size_t i, size_t cou
     if (i == 0)
         return true;
     int c = base_slice_compare(ranges[i - 1].hi, lo);
-    return c < 0 || (c == 0 && lo.data[lo.len - 1] != BASE_KEY_AT);
+    return c < 0 || (c == 0 && lo.data[lo.len - 1] != MODEL_KEY_AT);
 }
 
-static int get_slices(struct base_reader *in, struct base_arena *arena, struct base_slices *out)
+static int get_slices(struct base_reader *in, struct base_arena *arena, struct model_slices *out)
 {
     uint64_t count;
     if (!base_get_varint(in, &count) || count > base_reader_left(in) / 2)
         return BASE_E_CORRUPT;
-    struct base_range *ranges = base_arena_alloc(arena, (size_t)(count + 1) * sizeof *ranges);
+    struct model_range *ranges = base_arena_alloc(arena, (size_t)(count + 1) * sizeof *ranges);
     if (!ranges)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < count; i++) {
@@ -229,12 +229,12 @@ static int get_slices(struct base_reader *in, struct base_arena *arena, struct b
         if (!is_valid_slice(ranges, i, (size_t)count))
             return BASE_E_CORRUPT;
     }
-    *out = (struct base_slices){ranges, (size_t)count};
+    *out = (struct model_slices){ranges, (size_t)count};
     return BASE_OK;
 }
 
 /* Decodes the truncation time, the read time, the page limits and the tombstone purge time. */
-static bool get_limits(struct base_reader *in, struct base_command *out)
+static bool get_limits(struct base_reader *in, struct model_command *out)
 {
     uint64_t truncated, now, rows, partition_rows, bytes, gc_before;
     if (!base_get_varint(in, &truncated) || !base_get_varint(in, &now) ||
@@ -251,7 +251,7 @@ static bool get_limits(struct base_reader *in, struct base_command *out)
            out->limits.partition_rows_max > 0 && out->limits.bytes_max > 0;
 }
 
-static bool get_filter(struct base_reader *in, struct base_filter *filter)
+static bool get_filter(struct base_reader *in, struct model_filter *filter)
 {
     uint64_t column;
     uint8_t op;
@@ -259,19 +259,19 @@ static bool get_filter(struct base_reader *in, struct base_filter *filter)
         !base_get_bytes(in, &filter->operand) || column > UINT32_MAX)
         return false;
     filter->column = (uint32_t)column;
-    filter->op = (enum base_filter_op)(op & ((1u << FILTER_OP_BITS) - 1));
+    filter->op = (enum model_filter_op)(op & ((1u << FILTER_OP_BITS) - 1));
     filter->analysis = op >> FILTER_OP_BITS;
-    return filter->op <= BASE_FILTER_IN && filter->analysis <= BASE_ANALYSIS_ALL &&
-           (filter->op != BASE_FILTER_ENTRY || base_get_bytes(in, &filter->element));
+    return filter->op <= MODEL_FILTER_IN && filter->analysis <= MODEL_ANALYSIS_ALL &&
+           (filter->op != MODEL_FILTER_ENTRY || base_get_bytes(in, &filter->element));
 }
 
-/* Decodes the filters. They are validated against the schema later, by base_filter_check(). */
-static int get_filters(struct base_reader *in, struct base_arena *arena, struct base_command *out)
+/* Decodes the filters. They are validated against the schema later, by model_filter_check(). */
+static int get_filters(struct base_reader *in, struct base_arena *arena, struct model_command *out)
 {
     uint64_t count;
     if (!base_get_varint(in, &count) || count == 0 || count > base_reader_left(in) / 3)
         return BASE_E_CORRUPT;
-    struct base_filter *filters = base_arena_zalloc(arena, (size_t)count * sizeof *filters);
+    struct model_filter *filters = base_arena_zalloc(arena, (size_t)count * sizeof *filters);
     if (!filters)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < count; i++)
@@ -304,7 +304,7 @@ static bool get_row_keys(struct base_reader *in, struct base_slice *out)
 
 /* Decodes the position to resume after, which must lie within the command's partition or token
  * range. */
-static bool get_position(struct base_reader *in, struct base_command *out)
+static bool get_position(struct base_reader *in, struct model_command *out)
 {
     if (!base_get_bytes(in, &out->after_pkey) || !base_get_bytes(in, &out->after_ckey) ||
         !base_get_varint(in, &out->rows_before) || !is_valid_pkey(out->after_pkey) ||
@@ -312,12 +312,12 @@ static bool get_position(struct base_reader *in, struct base_command *out)
         return false;
     if (out->cmd.pkey.len)
         return base_slice_equal(out->cmd.pkey, out->after_pkey);
-    int64_t token = base_token_get(out->after_pkey.data);
+    int64_t token = model_token_get(out->after_pkey.data);
     return token > out->cmd.token_after && token <= out->cmd.token_upto;
 }
 
 /* Decodes the ids of the requested columns, which must be strictly ascending. */
-static int get_columns(struct base_reader *in, struct base_arena *arena, struct base_read *cmd)
+static int get_columns(struct base_reader *in, struct base_arena *arena, struct model_read *cmd)
 {
     uint64_t count, id;
     if (!base_get_varint(in, &count) || count > base_reader_left(in))
@@ -337,7 +337,7 @@ static int get_columns(struct base_reader *in, struct base_arena *arena, struct 
 }
 
 /* Decodes the optional fields at the end of the command. */
-static int get_options(struct base_reader *in, struct base_arena *arena, struct base_command *out)
+static int get_options(struct base_reader *in, struct base_arena *arena, struct model_command *out)
 {
     uint64_t unrepaired;
     uint8_t options;
@@ -352,24 +352,24 @@ static int get_options(struct base_reader *in, struct base_arena *arena, struct 
     out->cmd.live_only = options & OPTION_LIVE_ONLY;
     out->skip_paxos_wait = options & OPTION_SKIP_PAXOS_WAIT;
     out->is_projected = options & OPTION_COLUMNS;
-    if (unrepaired || options >> OPTION_BLOCKS_SHIFT > BASE_PAGE_BLOCKS_ANY ||
+    if (unrepaired || options >> OPTION_BLOCKS_SHIFT > MODEL_PAGE_BLOCKS_ANY ||
         !(options & ~OPTION_SKIP_PAXOS_WAIT) || (out->cmd.live_only && !out->cmd.pkey.len))
         return BASE_E_CORRUPT;
-    out->blocks = (enum base_page_blocks)(options >> OPTION_BLOCKS_SHIFT);
+    out->blocks = (enum model_page_blocks)(options >> OPTION_BLOCKS_SHIFT);
     const int rc = out->is_projected ? get_columns(in, arena, &out->cmd) : BASE_OK;
     return rc == BASE_OK && base_reader_left(in) ? BASE_E_CORRUPT : rc;
 }
 
-int base_command_decode(struct base_slice body, struct base_arena *arena, struct base_command *out,
-                        struct base_err *err)
+int model_command_decode(struct base_slice body, struct base_arena *arena,
+                         struct model_command *out, struct base_err *err)
 {
     struct base_reader in = base_reader(body);
     struct base_slice id;
     uint8_t flags;
-    *out = (struct base_command){.cmd = BASE_READ_INIT};
+    *out = (struct model_command){.cmd = MODEL_READ_INIT};
     bool ok =
         base_get_u8(&in, &flags) && base_get_raw(&in, 16, &id) &&
-        (!(flags & READ_COUNT) || !(flags & READ_BY_INDEX) == !!(flags & BASE_COMMAND_DIGEST));
+        (!(flags & READ_COUNT) || !(flags & READ_BY_INDEX) == !!(flags & MODEL_COMMAND_DIGEST));
     if (ok)
         memcpy(out->cmd.table_id.b, id.data, 16);
     ok = ok && get_key_range(&in, flags & READ_RANGE, &out->cmd);
@@ -390,10 +390,10 @@ int base_command_decode(struct base_slice body, struct base_arena *arena, struct
     if (rc == BASE_OK)
         rc = get_options(&in, arena, out);
     out->cmd.reversed = flags & READ_REVERSED;
-    out->digest = (flags & BASE_COMMAND_DIGEST) && !out->subrange_digests;
+    out->digest = (flags & MODEL_COMMAND_DIGEST) && !out->subrange_digests;
     out->limits.count_static_only = flags & READ_COUNT_STATIC_ONLY;
     if (rc == BASE_OK)
         return rc;
-    *out = (struct base_command){0};
+    *out = (struct model_command){0};
     return base_err_set(err, rc, "decode read command: %s", base_err_describe(rc));
 }

@@ -6,12 +6,12 @@
 #include "model/page/page.h"
 #include "model/row/read.h"
 
-struct base_command {
+struct model_command {
     /* A partition or a token range. Its filters are not encoded, because the consumer of the
      * page applies them. Only the filters in `index` are sent. Its columns are encoded only with
      * `is_projected`. */
-    struct base_read cmd;
-    struct base_page_limits limits;
+    struct model_read cmd;
+    struct model_page_limits limits;
     /* The read resumes after this position. Empty to start from the beginning. */
     struct base_slice after_pkey, after_ckey;
     /* The number of live rows that earlier pages returned from the partition `after_pkey`. */
@@ -28,35 +28,35 @@ struct base_command {
     /* Do not wait for writes that Paxos may have chosen. Set for consistency levels that do not
      * guarantee the latest data, and never for a repair. */
     bool skip_paxos_wait;
-    /* Return subrange digests (base_page_subrange_digests()) instead of the page. Token ranges
+    /* Return subrange digests (model_page_subrange_digests()) instead of the page. Token ranges
      * only. */
     bool subrange_digests;
     /* Return the number of index matches for each filter in `index` instead of the page. */
     bool count;
-    /* Return only the values of cmd.columns (base_page_project()). Decoding such a command also
+    /* Return only the values of cmd.columns (model_page_project()). Decoding such a command also
      * sets cmd.omits_values. Not allowed with cmd.unrepaired_s. */
     bool is_projected;
-    /* The columnar blocks that the page may contain (base_page_allow_blocks()). None are allowed
+    /* The columnar blocks that the page may contain (model_page_allow_blocks()). None are allowed
      * with cmd.unrepaired_s. */
-    enum base_page_blocks blocks;
+    enum model_page_blocks blocks;
     /* The filters that the replica answers from its secondary indexes, if `by_index` is set. */
-    const struct base_filter *index;
+    const struct model_filter *index;
     size_t index_count;
 };
 /* Returns the blocks that suit the reader of request->cmd, which reads `table`, and pages within
  * request->limits. The caller must not use the result if it compares or merges pages. */
-enum base_page_blocks base_command_choose_blocks(const struct base_command *request,
-                                                 const struct base_table *table);
+enum model_page_blocks model_command_choose_blocks(const struct model_command *request,
+                                                   const struct model_table *table);
 /* Returns whether `cmd` selects only rows of one partition by their whole keys, or only its static
  * row, so that the number of rows does not depend on the data. */
-bool base_command_names_rows(const struct base_read *cmd);
+bool model_command_names_rows(const struct model_read *cmd);
 /* A flag in the first byte of the encoding. A sender may set or clear it in place. */
-#define BASE_COMMAND_DIGEST 0x01
+#define MODEL_COMMAND_DIGEST 0x01
 /* Appends the encoding of `request` to `out`. */
-BASE_MUST int base_command_encode(const struct base_command *request, struct base_buf *out);
+BASE_MUST int model_command_encode(const struct model_command *request, struct base_buf *out);
 /* Decodes and validates a command. The result points into `body` and `arena`. Returns CORRUPT or
  * NOMEM on failure. */
-BASE_MUST int base_command_decode(struct base_slice body, struct base_arena *arena,
-                                  struct base_command *out, struct base_err *err);
+BASE_MUST int model_command_decode(struct base_slice body, struct base_arena *arena,
+                                   struct model_command *out, struct base_err *err);
 
 #endif

@@ -2,7 +2,7 @@
  * page.
  *
  * Invariants:
- *  1. Pages come from peers, so every access is bounds-checked. base_page_validate() validates the
+ *  1. Pages come from peers, so every access is bounds-checked. model_page_validate() validates the
  *     whole page once, after which a source over it can fail only for lack of memory, or at a
  *     malformed row of a columnar block. Such rows are validated only if they are rebuilt.
  *  2. A source that stops at `upto` closes the range tombstone that is open there, at the same key
@@ -17,50 +17,51 @@
 /* One decoded record of a page. */
 
 struct record {
-    enum base_page_tag tag;
+    enum model_page_tag tag;
     /* For PARTITION, `row` is the static row. For BLOCK, it is the payload, and `ckey` is the key
      * of the last row. */
     struct base_slice pkey, ckey, row;
-    struct base_deletion before, after; /* for PARTITION, `before` is its deletion */
+    struct model_deletion before, after; /* for PARTITION, `before` is its deletion */
     uint64_t rows, partition_rows;
 };
 
-static bool get_deletion(struct base_reader *in, bool is_present, struct base_deletion *deletion)
+static bool get_deletion(struct base_reader *in, bool is_present, struct model_deletion *deletion)
 {
-    *deletion = BASE_DELETION_NONE;
-    return !is_present || base_deletion_get(in, deletion);
+    *deletion = MODEL_DELETION_NONE;
+    return !is_present || model_deletion_get(in, deletion);
 }
 
 /* Decodes the next record. Returns false if it is malformed or the input is exhausted. */
 static bool get_record(struct base_reader *in, struct record *out)
 {
     uint8_t tag;
-    *out = (struct record){.before = BASE_DELETION_NONE, .after = BASE_DELETION_NONE};
+    *out = (struct record){.before = MODEL_DELETION_NONE, .after = MODEL_DELETION_NONE};
     if (!base_get_u8(in, &tag))
         return false;
-    out->tag = (enum base_page_tag)(tag & 0x0F);
-    unsigned known = out->tag == BASE_PAGE_PARTITION || out->tag == BASE_PAGE_MARKER ? 0x3F : 0x0F;
+    out->tag = (enum model_page_tag)(tag & 0x0F);
+    unsigned known =
+        out->tag == MODEL_PAGE_PARTITION || out->tag == MODEL_PAGE_MARKER ? 0x3F : 0x0F;
     if (tag & ~known)
         return false;
-    bool first = tag & BASE_PAGE_DELETION, second = tag & BASE_PAGE_STATIC;
+    bool first = tag & MODEL_PAGE_DELETION, second = tag & MODEL_PAGE_STATIC;
     switch (out->tag) {
-    case BASE_PAGE_PARTITION:
+    case MODEL_PAGE_PARTITION:
         return base_get_bytes(in, &out->pkey) && get_deletion(in, first, &out->before) &&
                (!second || (base_get_bytes(in, &out->row) && out->row.len > 0));
-    case BASE_PAGE_ROW:
-    case BASE_PAGE_BLOCK:
+    case MODEL_PAGE_ROW:
+    case MODEL_PAGE_BLOCK:
         return base_get_bytes(in, &out->ckey) && base_get_bytes(in, &out->row);
-    case BASE_PAGE_MARKER:
+    case MODEL_PAGE_MARKER:
         return base_get_bytes(in, &out->ckey) && get_deletion(in, first, &out->before) &&
                get_deletion(in, second, &out->after);
-    case BASE_PAGE_END:
+    case MODEL_PAGE_END:
         return base_get_varint(in, &out->rows);
-    case BASE_PAGE_MORE:
+    case MODEL_PAGE_MORE:
         return base_get_varint(in, &out->rows) && base_get_bytes(in, &out->pkey) &&
                base_get_bytes(in, &out->ckey) &&
                (!out->ckey.len || base_get_varint(in, &out->partition_rows));
-    case BASE_PAGE_AFTER:
-    case BASE_PAGE_BEFORE:
+    case MODEL_PAGE_AFTER:
+    case MODEL_PAGE_BEFORE:
         break; /* these are flags, not record types */
     }
     return false;
@@ -70,10 +71,11 @@ static bool get_record(struct base_reader *in, struct record *out)
  * range bound (otherwise). */
 static bool is_valid_ckey(struct base_slice ckey, bool at)
 {
-    if (ckey.len == 0 || ckey.len > BASE_CKEY_LEN_MAX)
+    if (ckey.len == 0 || ckey.len > MODEL_CKEY_LEN_MAX)
         return false;
     uint8_t position = ckey.data[ckey.len - 1];
-    return at ? position == BASE_KEY_AT : position == BASE_KEY_BEFORE || position == BASE_KEY_AFTER;
+    return at ? position == MODEL_KEY_AT
+              : position == MODEL_KEY_BEFORE || position == MODEL_KEY_AFTER;
 }
 
 /* Compares two clustering keys in the direction of the read. */
@@ -88,8 +90,8 @@ static int compare_in_read_order(struct base_slice a, struct base_slice b, bool 
 static struct base_slice make_closing_key(struct base_slice ckey, bool reversed, uint8_t *out)
 {
     memcpy(out, ckey.data, ckey.len);
-    if (out[ckey.len - 1] == BASE_KEY_AT)
-        out[ckey.len - 1] = reversed ? BASE_KEY_BEFORE : BASE_KEY_AFTER;
+    if (out[ckey.len - 1] == MODEL_KEY_AT)
+        out[ckey.len - 1] = reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER;
     return base_slice(out, ckey.len);
 }
 
@@ -99,7 +101,7 @@ struct validator {
     bool reversed, in_partition, has_content;
     /* the last partition key, and the last clustering key in that partition */
     struct base_slice pkey, ckey;
-    struct base_deletion open; /* the range tombstone that is open at the last position */
+    struct model_deletion open; /* the range tombstone that is open at the last position */
     uint64_t block_rows;
 };
 
@@ -107,40 +109,41 @@ struct validator {
  * range tombstone. */
 static bool can_end_partition(const struct validator *c)
 {
-    return !c->in_partition || (c->has_content && base_deletion_is_none(c->open));
+    return !c->in_partition || (c->has_content && model_deletion_is_none(c->open));
 }
 
 /* Validates a partition record and makes it the current partition. */
 static bool check_partition(struct validator *c, const struct record *record)
 {
-    if (!can_end_partition(c) || base_pkey_len(record->pkey) != record->pkey.len ||
-        record->pkey.len == 0 || record->pkey.len > BASE_PKEY_LEN_MAX ||
+    if (!can_end_partition(c) || model_pkey_len(record->pkey) != record->pkey.len ||
+        record->pkey.len == 0 || record->pkey.len > MODEL_PKEY_LEN_MAX ||
         (c->in_partition && base_slice_compare(c->pkey, record->pkey) >= 0))
         return false;
     if (record->row.len &&
-        (!base_row_check(record->row) ||
-         (record->row.data[0] & (BASE_ROW_LIVENESS | BASE_ROW_DELETION | BASE_ROW_ORIGINALS))))
+        (!model_row_check(record->row) ||
+         (record->row.data[0] & (MODEL_ROW_LIVENESS | MODEL_ROW_DELETION | MODEL_ROW_ORIGINALS))))
         return false;
     c->in_partition = true;
-    c->has_content = record->row.len || !base_deletion_is_none(record->before);
+    c->has_content = record->row.len || !model_deletion_is_none(record->before);
     c->pkey = record->pkey;
     c->ckey = (struct base_slice){0};
-    c->open = BASE_DELETION_NONE;
+    c->open = MODEL_DELETION_NONE;
     return true;
 }
 
 /* Validates a row or a range tombstone marker, including its order in the partition. */
 static bool check_item(struct validator *c, const struct record *record)
 {
-    if (!c->in_partition || !is_valid_ckey(record->ckey, record->tag == BASE_PAGE_ROW) ||
+    if (!c->in_partition || !is_valid_ckey(record->ckey, record->tag == MODEL_PAGE_ROW) ||
         (c->ckey.len && compare_in_read_order(c->ckey, record->ckey, c->reversed) >= 0))
         return false;
     c->ckey = record->ckey;
     c->has_content = true;
-    if (record->tag == BASE_PAGE_ROW)
-        return base_row_check(record->row);
-    struct base_deletion closed = c->reversed ? record->after : record->before;
-    if (base_deletion_equal(record->before, record->after) || !base_deletion_equal(closed, c->open))
+    if (record->tag == MODEL_PAGE_ROW)
+        return model_row_check(record->row);
+    struct model_deletion closed = c->reversed ? record->after : record->before;
+    if (model_deletion_equal(record->before, record->after) ||
+        !model_deletion_equal(closed, c->open))
         return false;
     c->open = c->reversed ? record->before : record->after;
     return true;
@@ -149,15 +152,15 @@ static bool check_item(struct validator *c, const struct record *record)
 /* Validates the structure and the keys of a columnar block. Fails with CORRUPT or NOMEM. */
 static int check_block(struct validator *c, const struct record *record)
 {
-    struct base_page_block block = {0};
+    struct model_page_block block = {0};
     int rc =
-        c->in_partition ? base_page_block_open(&block, record->row, c->reversed) : BASE_E_CORRUPT;
+        c->in_partition ? model_page_block_open(&block, record->row, c->reversed) : BASE_E_CORRUPT;
     if (rc == BASE_OK)
-        rc = base_page_block_check_keys(&block, c->ckey, record->ckey);
+        rc = model_page_block_check_keys(&block, c->ckey, record->ckey);
     c->block_rows += block.end - block.begin;
     c->ckey = record->ckey;
     c->has_content = true;
-    base_page_block_close(&block);
+    model_page_block_close(&block);
     return rc;
 }
 
@@ -167,11 +170,11 @@ static bool check_end(const struct validator *c, const struct record *record)
 {
     if (!can_end_partition(c))
         return false;
-    if (record->tag == BASE_PAGE_END)
+    if (record->tag == MODEL_PAGE_END)
         return true;
     int order = c->in_partition ? base_slice_compare(record->pkey, c->pkey) : 1;
-    if (base_pkey_len(record->pkey) != record->pkey.len || record->pkey.len == 0 ||
-        record->pkey.len > BASE_PKEY_LEN_MAX || order < 0)
+    if (model_pkey_len(record->pkey) != record->pkey.len || record->pkey.len == 0 ||
+        record->pkey.len > MODEL_PKEY_LEN_MAX || order < 0)
         return false;
     if (!record->ckey.len)
         return true;
@@ -181,92 +184,92 @@ static bool check_end(const struct validator *c, const struct record *record)
         return true;
     size_t len = record->ckey.len; /* allow the closing marker directly after the row */
     return c->ckey.len == len && memcmp(c->ckey.data, record->ckey.data, len - 1) == 0 &&
-           record->ckey.data[len - 1] == BASE_KEY_AT &&
-           c->ckey.data[len - 1] == (c->reversed ? BASE_KEY_BEFORE : BASE_KEY_AFTER);
+           record->ckey.data[len - 1] == MODEL_KEY_AT &&
+           c->ckey.data[len - 1] == (c->reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER);
 }
 
-int base_page_validate(struct base_slice page, bool reversed, bool allows_blocks,
-                       struct base_page_end *end)
+int model_page_validate(struct base_slice page, bool reversed, bool allows_blocks,
+                        struct model_page_end *end)
 {
     struct base_reader in = base_reader(page);
-    struct validator c = {.reversed = reversed, .open = BASE_DELETION_NONE};
+    struct validator c = {.reversed = reversed, .open = MODEL_DELETION_NONE};
     struct record record;
-    *end = (struct base_page_end){0};
+    *end = (struct model_page_end){0};
     for (;;) {
         size_t at = page.len - base_reader_left(&in);
         if (!get_record(&in, &record))
             return BASE_E_CORRUPT;
         switch (record.tag) {
-        case BASE_PAGE_PARTITION:
+        case MODEL_PAGE_PARTITION:
             if (!check_partition(&c, &record))
                 return BASE_E_CORRUPT;
             break;
-        case BASE_PAGE_ROW:
-        case BASE_PAGE_MARKER:
+        case MODEL_PAGE_ROW:
+        case MODEL_PAGE_MARKER:
             if (!check_item(&c, &record))
                 return BASE_E_CORRUPT;
             break;
-        case BASE_PAGE_BLOCK: {
+        case MODEL_PAGE_BLOCK: {
             const int rc = allows_blocks ? check_block(&c, &record) : BASE_E_CORRUPT;
             if (rc != BASE_OK)
                 return rc;
             break;
         }
-        case BASE_PAGE_END:
-        case BASE_PAGE_MORE:
-        case BASE_PAGE_BEFORE:
-        case BASE_PAGE_AFTER:
+        case MODEL_PAGE_END:
+        case MODEL_PAGE_MORE:
+        case MODEL_PAGE_BEFORE:
+        case MODEL_PAGE_AFTER:
             if (!check_end(&c, &record) || base_reader_left(&in))
                 return BASE_E_CORRUPT;
-            *end = (struct base_page_end){
-                record.tag == BASE_PAGE_MORE, record.pkey, record.ckey, record.rows,
-                record.partition_rows,        c.pkey,      at,          c.block_rows};
+            *end = (struct model_page_end){
+                record.tag == MODEL_PAGE_MORE, record.pkey, record.ckey, record.rows,
+                record.partition_rows,         c.pkey,      at,          c.block_rows};
             return BASE_OK;
         }
     }
 }
 
-bool base_page_check(struct base_slice page, bool reversed, struct base_page_end *end)
+bool model_page_check(struct base_slice page, bool reversed, struct model_page_end *end)
 {
-    return base_page_validate(page, reversed, false, end) == BASE_OK;
+    return model_page_validate(page, reversed, false, end) == BASE_OK;
 }
 
 static uint64_t subrange_width(uint64_t span)
 {
-    return span / BASE_PAGE_SUBRANGES + 1;
+    return span / MODEL_PAGE_SUBRANGES + 1;
 }
 
-uint64_t base_page_subrange_offset(uint64_t span, uint64_t i)
+uint64_t model_page_subrange_offset(uint64_t span, uint64_t i)
 {
-    uint64_t at = i < BASE_PAGE_SUBRANGES ? i * subrange_width(span) : span;
+    uint64_t at = i < MODEL_PAGE_SUBRANGES ? i * subrange_width(span) : span;
     return at < span ? at : span;
 }
 
-void base_page_subrange_digests(struct base_slice page, int64_t after, int64_t upto,
-                                uint64_t digests[BASE_PAGE_SUBRANGES])
+void model_page_subrange_digests(struct base_slice page, int64_t after, int64_t upto,
+                                 uint64_t digests[MODEL_PAGE_SUBRANGES])
 {
     struct base_reader in = base_reader(page);
     struct record record;
     uint64_t width = subrange_width((uint64_t)upto - (uint64_t)after), subrange = 0;
-    memset(digests, 0, BASE_PAGE_SUBRANGES * sizeof *digests);
+    memset(digests, 0, MODEL_PAGE_SUBRANGES * sizeof *digests);
     for (const uint8_t *at = in.p; get_record(&in, &record); at = in.p) {
-        if (record.tag == BASE_PAGE_END || record.tag == BASE_PAGE_MORE)
+        if (record.tag == MODEL_PAGE_END || record.tag == MODEL_PAGE_MORE)
             return;
-        if (record.tag == BASE_PAGE_PARTITION)
-            subrange = ((uint64_t)base_token_get(record.pkey.data) - (uint64_t)after - 1) / width;
-        if (subrange < BASE_PAGE_SUBRANGES) /* the digest depends on record order */
+        if (record.tag == MODEL_PAGE_PARTITION)
+            subrange = ((uint64_t)model_token_get(record.pkey.data) - (uint64_t)after - 1) / width;
+        if (subrange < MODEL_PAGE_SUBRANGES) /* the digest depends on record order */
             digests[subrange] = digests[subrange] * 31 + base_checksum(at, (size_t)(in.p - at));
     }
 }
 
-void base_page_digest(struct base_slice page, uint8_t digest[BASE_PAGE_DIGEST_LEN])
+void model_page_digest(struct base_slice page, uint8_t digest[MODEL_PAGE_DIGEST_LEN])
 {
-    _Static_assert(BASE_PAGE_DIGEST_LEN == BASE_DIGEST_LEN, "one kind of digest");
+    _Static_assert(MODEL_PAGE_DIGEST_LEN == BASE_DIGEST_LEN, "one kind of digest");
     base_digest(page.data, page.len, digest);
 }
 
-int base_page_end_compare(const struct base_page_end *a, const struct base_page_end *b,
-                          bool reversed)
+int model_page_end_compare(const struct model_page_end *a, const struct model_page_end *b,
+                           bool reversed)
 {
     if (!a->more || !b->more)
         return (int)b->more - (int)a->more;
@@ -281,15 +284,15 @@ int base_page_end_compare(const struct base_page_end *a, const struct base_page_
 /* A page as a source. */
 
 struct page_source {
-    struct base_source source;
+    struct model_source source;
     struct base_reader in;
     bool reversed, bounded, items_ended, at_end;
     /* If `bounded`, where to stop. An empty `closing_ckey` includes the whole partition. */
     struct base_slice upto_pkey, closing_ckey;
     bool in_last_partition; /* the current partition is `upto_pkey` */
-    struct base_deletion open;
-    struct base_page_block block; /* the BLOCK record before `in`, if it still has rows */
-    uint8_t key[];                /* storage for `upto_pkey` and `closing_ckey` */
+    struct model_deletion open;
+    struct model_page_block block; /* the BLOCK record before `in`, if it still has rows */
+    uint8_t key[];                 /* storage for `upto_pkey` and `closing_ckey` */
 };
 
 static int fail_corrupt(struct page_source *s, struct base_err *err)
@@ -300,25 +303,25 @@ static int fail_corrupt(struct page_source *s, struct base_err *err)
 
 static bool is_item(const struct record *record)
 {
-    return record->tag == BASE_PAGE_ROW || record->tag == BASE_PAGE_MARKER ||
-           record->tag == BASE_PAGE_BLOCK;
+    return record->tag == MODEL_PAGE_ROW || record->tag == MODEL_PAGE_MARKER ||
+           record->tag == MODEL_PAGE_BLOCK;
 }
 
 static int open_block(struct page_source *s, const struct record *record, struct base_err *err)
 {
-    const int rc = base_page_block_open(&s->block, record->row, s->reversed);
+    const int rc = model_page_block_open(&s->block, record->row, s->reversed);
     if (rc != BASE_E_NOMEM)
         return rc == BASE_OK ? rc : fail_corrupt(s, err);
     s->at_end = s->items_ended = true;
     return base_err_no_memory(err, "page");
 }
 
-static int page_next_partition(struct base_source *source, struct base_partition *out,
+static int page_next_partition(struct model_source *source, struct model_partition *out,
                                struct base_err *err)
 {
     struct page_source *s = BASE_CONTAINER(source, struct page_source, source);
     struct record record;
-    *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+    *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     s->items_ended = true;
     s->block.begin = s->block.end;
     while (!s->at_end) {
@@ -327,14 +330,14 @@ static int page_next_partition(struct base_source *source, struct base_partition
         if (is_item(&record))
             continue;
         int order = s->bounded ? base_slice_compare(record.pkey, s->upto_pkey) : -1;
-        if (record.tag != BASE_PAGE_PARTITION || order > 0) {
+        if (record.tag != MODEL_PAGE_PARTITION || order > 0) {
             s->at_end = true;
             break;
         }
         s->items_ended = false;
         s->in_last_partition = order == 0;
-        s->open = BASE_DELETION_NONE;
-        *out = (struct base_partition){
+        s->open = MODEL_DELETION_NONE;
+        *out = (struct model_partition){
             .pkey = record.pkey, .deletion = record.before, .static_row = record.row};
         break;
     }
@@ -342,15 +345,15 @@ static int page_next_partition(struct base_source *source, struct base_partition
 }
 
 /* Ends the partition at `upto`, and emits a closing marker if a range tombstone is open. */
-static int close_at_upto(struct page_source *s, struct base_item *out)
+static int close_at_upto(struct page_source *s, struct model_item *out)
 {
     s->items_ended = true;
-    if (base_deletion_is_none(s->open))
+    if (model_deletion_is_none(s->open))
         return BASE_OK;
-    *out = (struct base_item){.kind = BASE_ITEM_MARKER,
-                              .ckey = s->closing_ckey,
-                              .before = s->reversed ? BASE_DELETION_NONE : s->open,
-                              .after = s->reversed ? s->open : BASE_DELETION_NONE};
+    *out = (struct model_item){.kind = MODEL_ITEM_MARKER,
+                               .ckey = s->closing_ckey,
+                               .before = s->reversed ? MODEL_DELETION_NONE : s->open,
+                               .after = s->reversed ? s->open : MODEL_DELETION_NONE};
     return BASE_OK;
 }
 
@@ -366,28 +369,28 @@ static bool is_past_upto(const struct page_source *s, struct base_slice ckey)
 }
 
 /* Rebuilds the next row of the open block. */
-static int next_block_row(struct page_source *s, struct base_item *out, struct base_err *err)
+static int next_block_row(struct page_source *s, struct model_item *out, struct base_err *err)
 {
     struct base_slice ckey, row;
-    if (!base_page_block_take_row(&s->block, &ckey, &row))
+    if (!model_page_block_take_row(&s->block, &ckey, &row))
         return fail_corrupt(s, err);
     if (is_past_upto(s, ckey))
         return close_at_upto(s, out);
-    out->kind = BASE_ITEM_ROW;
+    out->kind = MODEL_ITEM_ROW;
     out->ckey = ckey;
     out->row = row;
     return BASE_OK;
 }
 
-static int page_next(struct base_source *source, struct base_item *out, struct base_err *err)
+static int page_next(struct model_source *source, struct model_item *out, struct base_err *err)
 {
     struct page_source *s = BASE_CONTAINER(source, struct page_source, source);
     struct record record;
-    *out = (struct base_item){
-        .kind = BASE_ITEM_END, .before = BASE_DELETION_NONE, .after = BASE_DELETION_NONE};
+    *out = (struct model_item){
+        .kind = MODEL_ITEM_END, .before = MODEL_DELETION_NONE, .after = MODEL_DELETION_NONE};
     if (s->items_ended)
         return BASE_OK;
-    if (base_page_block_has_rows(&s->block))
+    if (model_page_block_has_rows(&s->block))
         return next_block_row(s, out, err);
     struct base_reader before = s->in;
     if (!get_record(&s->in, &record))
@@ -397,55 +400,55 @@ static int page_next(struct base_source *source, struct base_item *out, struct b
         s->items_ended = true;
         return BASE_OK;
     }
-    if (record.tag == BASE_PAGE_BLOCK) {
+    if (record.tag == MODEL_PAGE_BLOCK) {
         const int rc = open_block(s, &record, err);
         return rc == BASE_OK ? next_block_row(s, out, err) : rc;
     }
     if (is_past_upto(s, record.ckey))
         return close_at_upto(s, out);
-    bool marker = record.tag == BASE_PAGE_MARKER;
+    bool marker = record.tag == MODEL_PAGE_MARKER;
     if (marker)
         s->open = s->reversed ? record.before : record.after;
-    *out = (struct base_item){.kind = marker ? BASE_ITEM_MARKER : BASE_ITEM_ROW,
-                              .ckey = record.ckey,
-                              .row = record.row,
-                              .before = record.before,
-                              .after = record.after};
+    *out = (struct model_item){.kind = marker ? MODEL_ITEM_MARKER : MODEL_ITEM_ROW,
+                               .ckey = record.ckey,
+                               .row = record.row,
+                               .before = record.before,
+                               .after = record.after};
     return BASE_OK;
 }
 
-static int page_batch(struct base_source *source, const struct base_batch_limits *limits,
-                      struct base_batch *out, struct base_err *err)
+static int page_batch(struct model_source *source, const struct model_batch_limits *limits,
+                      struct model_batch *out, struct base_err *err)
 {
     struct page_source *s = BASE_CONTAINER(source, struct page_source, source);
     struct record record;
-    *out = (struct base_batch){0};
+    *out = (struct model_batch){0};
     if (s->items_ended || is_partition_cut(s))
         return BASE_OK;
-    if (!base_page_block_has_rows(&s->block)) {
-        if (!base_reader_left(&s->in) || *s->in.p != BASE_PAGE_BLOCK)
+    if (!model_page_block_has_rows(&s->block)) {
+        if (!base_reader_left(&s->in) || *s->in.p != MODEL_PAGE_BLOCK)
             return BASE_OK;
         const int rc =
             get_record(&s->in, &record) ? open_block(s, &record, err) : fail_corrupt(s, err);
         if (rc != BASE_OK)
             return rc;
     }
-    *out = base_page_block_take_batch(&s->block, limits);
+    *out = model_page_block_take_batch(&s->block, limits);
     return BASE_OK;
 }
 
-static void page_close(struct base_source *source)
+static void page_close(struct model_source *source)
 {
     struct page_source *s = BASE_CONTAINER(source, struct page_source, source);
-    base_page_block_close(&s->block);
+    model_page_block_close(&s->block);
     free(s);
 }
 
-static const struct base_source_ops page_source_ops = {
+static const struct model_source_ops page_source_ops = {
     .partition = page_next_partition, .next = page_next, .close = page_close, .batch = page_batch};
 
-int base_page_open_source(struct base_slice page, bool reversed, const struct base_page_end *upto,
-                          struct base_source **out, struct base_err *err)
+int model_page_open_source(struct base_slice page, bool reversed, const struct model_page_end *upto,
+                           struct model_source **out, struct base_err *err)
 {
     bool bounded = upto && upto->more;
     size_t key_size = bounded ? upto->pkey.len + upto->ckey.len : 0;
@@ -458,7 +461,7 @@ int base_page_open_source(struct base_slice page, bool reversed, const struct ba
                               .reversed = reversed,
                               .bounded = bounded,
                               .items_ended = true,
-                              .open = BASE_DELETION_NONE};
+                              .open = MODEL_DELETION_NONE};
     if (bounded) {
         memcpy(s->key, upto->pkey.data, upto->pkey.len);
         s->upto_pkey = base_slice(s->key, upto->pkey.len);
@@ -478,10 +481,10 @@ static bool range_is_empty(struct base_slice lo, struct base_slice hi)
 }
 
 /* Stores in `out` the parts of the command's slices that follow the bound `at` in read order. */
-static int narrow_slices(const struct base_read *cmd, struct base_slice at,
-                         struct base_arena *arena, struct base_slices *out)
+static int narrow_slices(const struct model_read *cmd, struct base_slice at,
+                         struct base_arena *arena, struct model_slices *out)
 {
-    struct base_range *ranges = base_arena_alloc(arena, (cmd->slices.count + 1) * sizeof *ranges);
+    struct model_range *ranges = base_arena_alloc(arena, (cmd->slices.count + 1) * sizeof *ranges);
     size_t count = 0;
     if (!ranges)
         return BASE_E_NOMEM;
@@ -494,33 +497,34 @@ static int narrow_slices(const struct base_read *cmd, struct base_slice at,
         /* A slice that consists of this one bound has no rows. */
         bool is_single_bound = base_slice_equal(lo, hi) && base_slice_equal(lo, at);
         if (!is_single_bound && !range_is_empty(lo, hi))
-            ranges[count++] = (struct base_range){lo, hi};
+            ranges[count++] = (struct model_range){lo, hi};
     }
-    *out = (struct base_slices){ranges, count};
+    *out = (struct model_slices){ranges, count};
     return BASE_OK;
 }
 
 /* Sets `*range` to the part of the range read `cmd` that follows the partition `pkey`. */
-static int narrow_token_range(const struct base_read *cmd, struct base_slice pkey,
-                              struct base_arena *arena, struct base_read *range)
+static int narrow_token_range(const struct model_read *cmd, struct base_slice pkey,
+                              struct base_arena *arena, struct model_read *range)
 {
     struct base_buf next;
-    base_buf_init_in_arena(&next, arena, BASE_PKEY_LEN_MAX);
-    if (base_pkey_put_after(pkey, &next) != BASE_OK)
+    base_buf_init_in_arena(&next, arena, MODEL_PKEY_LEN_MAX);
+    if (model_pkey_put_after(pkey, &next) != BASE_OK)
         return BASE_E_NOMEM;
     *range = *cmd;
     range->start_pkey = base_buf_view(&next);
     if (base_slice_compare(cmd->start_pkey, range->start_pkey) > 0)
         range->start_pkey = cmd->start_pkey;
-    int64_t token = base_token_get(pkey.data);
+    int64_t token = model_token_get(pkey.data);
     if (token > INT64_MIN && token - 1 > range->token_after)
         range->token_after = token - 1; /* other keys may have this token */
     return BASE_OK;
 }
 
-int base_page_continue(const struct base_read *cmd, struct base_slice pkey, struct base_slice ckey,
-                       struct base_arena *arena, struct base_read *partition, bool *has_partition,
-                       struct base_read *range, bool *has_range)
+int model_page_continue(const struct model_read *cmd, struct base_slice pkey,
+                        struct base_slice ckey, struct base_arena *arena,
+                        struct model_read *partition, bool *has_partition, struct model_read *range,
+                        bool *has_range)
 {
     BASE_ASSERT(pkey.len >= 8);
     *has_partition = *has_range = false;

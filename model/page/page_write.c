@@ -23,44 +23,45 @@
 #define END_RESERVE_BYTES 128 /* bytes kept free for the page's end, not counting keys */
 /* One row must not end a projected page. That would cause a digest mismatch with a replica whose
  * source has omitted the values already, and all replicas would then send the whole row. */
-#define OMITTED_ROW_BYTES_MAX (BASE_PAGE_OMITTED_BYTES_MAX / 16)
+#define OMITTED_ROW_BYTES_MAX (MODEL_PAGE_OMITTED_BYTES_MAX / 16)
 #define LARGE_ROW_BYTES ((size_t)4 << 20)
 #define LARGE_STATIC_BYTES ((size_t)64 << 10)
 #define BATCH_BACKOFF_MAX 32 /* the most items between two requests for a batch */
 
-void base_page_begin(struct base_page_writer *w, bool reversed, int64_t now_s, int64_t gc_before_s,
-                     const struct base_page_limits *limits, struct base_buf *out)
+void model_page_begin(struct model_page_writer *w, bool reversed, int64_t now_s,
+                      int64_t gc_before_s, const struct model_page_limits *limits,
+                      struct base_buf *out)
 {
-    *w = (struct base_page_writer){
+    *w = (struct model_page_writer){
         .out = out,
         .limits = *limits,
         .purge = {.now_s = now_s, .gc_before_s = gc_before_s, .purgeable_ts = INT64_MAX},
         .reversed = reversed,
         .start = out->len,
-        .open = BASE_DELETION_NONE,
-        .marker_closes = BASE_DELETION_NONE,
+        .open = MODEL_DELETION_NONE,
+        .marker_closes = MODEL_DELETION_NONE,
     };
     base_buf_init(&w->scratch, ROW_LEN_MAX);
     base_buf_init(&w->projected, ROW_LEN_MAX);
 }
 
-void base_page_project(struct base_page_writer *w, const uint32_t *columns, size_t count)
+void model_page_project(struct model_page_writer *w, const uint32_t *columns, size_t count)
 {
     BASE_ASSERT(columns && !w->has_content);
     w->columns = columns;
     w->column_count = count;
 }
 
-void base_page_allow_blocks(struct base_page_writer *w, enum base_page_blocks blocks)
+void model_page_allow_blocks(struct model_page_writer *w, enum model_page_blocks blocks)
 {
     BASE_ASSERT(!w->has_content);
     w->blocks = blocks;
     w->batch_wait = w->batch_backoff = 1;
 }
 
-bool base_page_counts_static_only(const struct base_read *cmd)
+bool model_page_counts_static_only(const struct model_read *cmd)
 {
-    const struct base_slices *slices = &cmd->slices;
+    const struct model_slices *slices = &cmd->slices;
     return slices->count == 0 ||
            (slices->count == 1 && !slices->ranges[0].lo.len && !slices->ranges[0].hi.len);
 }
@@ -69,7 +70,7 @@ bool base_page_counts_static_only(const struct base_read *cmd)
 
 /* Reserves space for an item of `bytes` bytes plus its tag, lengths and deletions. Returns LIMIT if
  * the item and an end record with keys of the given lengths would not both fit. */
-static int reserve_item(struct base_page_writer *w, size_t bytes, size_t pkey_len, size_t ckey_len)
+static int reserve_item(struct model_page_writer *w, size_t bytes, size_t pkey_len, size_t ckey_len)
 {
     size_t need = bytes + 8 * BASE_VARINT_LEN_MAX,
            end = pkey_len + 2 * ckey_len + END_RESERVE_BYTES;
@@ -78,32 +79,32 @@ static int reserve_item(struct base_page_writer *w, size_t bytes, size_t pkey_le
     return base_buf_reserve(w->out, need);
 }
 
-static void put_marker(struct base_page_writer *w, struct base_slice ckey,
-                       struct base_deletion before, struct base_deletion after)
+static void put_marker(struct model_page_writer *w, struct base_slice ckey,
+                       struct model_deletion before, struct model_deletion after)
 {
     uint8_t *tag = w->out->data + w->out->len, *p = base_put_bytes(tag + 1, ckey);
-    *tag = BASE_PAGE_MARKER;
-    if (!base_deletion_is_none(before)) {
-        *tag |= BASE_PAGE_BEFORE;
-        p = base_deletion_put(p, before);
+    *tag = MODEL_PAGE_MARKER;
+    if (!model_deletion_is_none(before)) {
+        *tag |= MODEL_PAGE_BEFORE;
+        p = model_deletion_put(p, before);
     }
-    if (!base_deletion_is_none(after)) {
-        *tag |= BASE_PAGE_AFTER;
-        p = base_deletion_put(p, after);
+    if (!model_deletion_is_none(after)) {
+        *tag |= MODEL_PAGE_AFTER;
+        p = model_deletion_put(p, after);
     }
     w->out->len = (size_t)(p - w->out->data);
 }
 
-static struct base_slice last_ckey(const struct base_page_writer *w)
+static struct base_slice last_ckey(const struct model_page_writer *w)
 {
     return base_slice(w->out->data + w->ckey_at, w->ckey_len);
 }
 
 /* Closes the range tombstone that is open at the last position, if any. Space for this is
  * guaranteed (END_RESERVE_BYTES). */
-static int close_open_tombstone(struct base_page_writer *w)
+static int close_open_tombstone(struct model_page_writer *w)
 {
-    if (base_deletion_is_none(w->open))
+    if (model_deletion_is_none(w->open))
         return BASE_OK;
     struct base_buf *key = &w->scratch;
     base_buf_reset(key);
@@ -113,49 +114,49 @@ static int close_open_tombstone(struct base_page_writer *w)
     if (rc != BASE_OK)
         return rc;
     BASE_ASSERT(key->len > 0);
-    struct base_deletion ending = w->open;
+    struct model_deletion ending = w->open;
     /* Rewrite the last marker so that it only closes. It does close a tombstone, by invariant 2. */
     if (w->marker_at) {
-        BASE_ASSERT(!base_deletion_is_none(w->marker_closes));
+        BASE_ASSERT(!model_deletion_is_none(w->marker_closes));
         ending = w->marker_closes;
         w->out->len = w->marker_at;
     } else {
-        key->data[key->len - 1] = w->reversed ? BASE_KEY_BEFORE : BASE_KEY_AFTER;
+        key->data[key->len - 1] = w->reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER;
     }
-    put_marker(w, base_buf_view(key), w->reversed ? BASE_DELETION_NONE : ending,
-               w->reversed ? ending : BASE_DELETION_NONE);
-    w->open = BASE_DELETION_NONE;
+    put_marker(w, base_buf_view(key), w->reversed ? MODEL_DELETION_NONE : ending,
+               w->reversed ? ending : MODEL_DELETION_NONE);
+    w->open = MODEL_DELETION_NONE;
     return BASE_OK;
 }
 
 /* Limits. */
 
-static bool is_full(const struct base_page_writer *w)
+static bool is_full(const struct model_page_writer *w)
 {
     const size_t len = w->out->len - w->start;
     return w->has_content &&
            (w->rows >= w->limits.rows_max ||
             (len >= w->free_bytes && len - w->free_bytes >= w->limits.bytes_max) ||
-            w->omitted_bytes >= BASE_PAGE_OMITTED_BYTES_MAX);
+            w->omitted_bytes >= MODEL_PAGE_OMITTED_BYTES_MAX);
 }
 
 /* Returns whether the page may end at the last position (invariant 2). */
-static bool can_end_page(const struct base_page_writer *w)
+static bool can_end_page(const struct model_page_writer *w)
 {
-    return w->has_content && (!w->marker_at || !base_deletion_is_none(w->marker_closes));
+    return w->has_content && (!w->marker_at || !model_deletion_is_none(w->marker_closes));
 }
 
 /* Rows. */
 
 /* Stores in `out` the canonical form of the row after expiry and purging. The result is empty if
  * nothing is left. */
-static int canonicalize_row(struct base_page_writer *w, struct base_slice row,
+static int canonicalize_row(struct model_page_writer *w, struct base_slice row,
                             struct base_slice *out, bool *live)
 {
-    const uint8_t plain = BASE_ROW_LIVENESS | BASE_ROW_ORIGINALS;
+    const uint8_t plain = MODEL_ROW_LIVENESS | MODEL_ROW_ORIGINALS;
     *out = (struct base_slice){0};
     *live = false;
-    if (row.len < BASE_ROW_HEAD_LEN)
+    if (row.len < MODEL_ROW_HEAD_LEN)
         return BASE_E_CORRUPT;
     if (BASE_LIKELY(
             /* A row with one timestamp and no TTL or tombstone is already canonical. */
@@ -165,7 +166,7 @@ static int canonicalize_row(struct base_page_writer *w, struct base_slice row,
         return BASE_OK;
     }
     base_buf_reset(&w->scratch);
-    int rc = base_row_purge(row, &w->purge, &w->scratch, NULL, live);
+    int rc = model_row_purge(row, &w->purge, &w->scratch, NULL, live);
     if (rc == BASE_OK)
         *out = base_buf_view(&w->scratch);
     return rc;
@@ -174,32 +175,32 @@ static int canonicalize_row(struct base_page_writer *w, struct base_slice row,
 /* The state of projecting one row. */
 struct projection {
     const uint32_t *wanted, *end; /* the requested columns that the cells have not passed yet */
-    enum base_cell_fate others;   /* the fate of the cells of all other columns */
+    enum model_cell_fate others;  /* the fate of the cells of all other columns */
 };
 
-static enum base_cell_fate choose_fate(void *ctx, const struct base_cell *cell)
+static enum model_cell_fate choose_fate(void *ctx, const struct model_cell *cell)
 {
     struct projection *p = ctx;
     while (p->wanted < p->end && *p->wanted < cell->column)
         p->wanted++;
-    return p->wanted < p->end && *p->wanted == cell->column ? BASE_CELL_FATE_KEEP : p->others;
+    return p->wanted < p->end && *p->wanted == cell->column ? MODEL_CELL_FATE_KEEP : p->others;
 }
 
-/* Replaces the canonical row *encoded by its projection (base_page_project()).
+/* Replaces the canonical row *encoded by its projection (model_page_project()).
  *
  * If a row has permanent liveness, and only permanent cells with the same timestamp, the liveness
  * stands for the cells that are not requested. Any other row keeps these cells with their times.
  * They may be what makes it live, and a replica that has missed a write to them must have a
  * different digest. */
-static int project_row(struct base_page_writer *w, struct base_slice *encoded)
+static int project_row(struct model_page_writer *w, struct base_slice *encoded)
 {
-    struct base_row row;
-    if (!base_row_decode(*encoded, &row))
+    struct model_row row;
+    if (!model_row_decode(*encoded, &row))
         return BASE_E_CORRUPT;
-    const bool is_uniform = (row.flags & ~BASE_ROW_ORIGINALS) == BASE_ROW_LIVENESS;
+    const bool is_uniform = (row.flags & ~MODEL_ROW_ORIGINALS) == MODEL_ROW_LIVENESS;
     struct projection projection = {w->columns, w->columns + w->column_count,
-                                    is_uniform ? BASE_CELL_FATE_DROP : BASE_CELL_FATE_EMPTY};
-    const int rc = base_row_project(&row, choose_fate, &projection, &w->projected);
+                                    is_uniform ? MODEL_CELL_FATE_DROP : MODEL_CELL_FATE_EMPTY};
+    const int rc = model_row_project(&row, choose_fate, &projection, &w->projected);
     if (rc != BASE_OK)
         return rc;
     const size_t omitted = encoded->len > w->projected.len ? encoded->len - w->projected.len : 0;
@@ -209,7 +210,7 @@ static int project_row(struct base_page_writer *w, struct base_slice *encoded)
 }
 
 /* Stores in `out` the row as the page has it. The result is empty if nothing is left. */
-static int prepare_row(struct base_page_writer *w, struct base_slice row, struct base_slice *out,
+static int prepare_row(struct model_page_writer *w, struct base_slice row, struct base_slice *out,
                        bool *live)
 {
     const int rc = canonicalize_row(w, row, out, live);
@@ -217,10 +218,10 @@ static int prepare_row(struct base_page_writer *w, struct base_slice row, struct
 }
 
 /* Returns `deletion`, or none if it is old enough to be purged. */
-static struct base_deletion purge_deletion(const struct base_page_writer *w,
-                                           struct base_deletion deletion)
+static struct model_deletion purge_deletion(const struct model_page_writer *w,
+                                            struct model_deletion deletion)
 {
-    return deletion.local_s < w->purge.gc_before_s ? BASE_DELETION_NONE : deletion;
+    return deletion.local_s < w->purge.gc_before_s ? MODEL_DELETION_NONE : deletion;
 }
 
 /* Partitions. */
@@ -228,26 +229,26 @@ static struct base_deletion purge_deletion(const struct base_page_writer *w,
 /* The partition being added. Its record is written only once it is known to have content. */
 struct partition {
     struct base_slice pkey, static_row;
-    struct base_deletion deletion;
+    struct model_deletion deletion;
     bool written, static_live;
 };
 
 /* Writes the partition record. The caller must have reserved the space. */
-static void put_partition(struct base_page_writer *w, struct partition *partition)
+static void put_partition(struct model_page_writer *w, struct partition *partition)
 {
     uint8_t *tag = w->out->data + w->out->len, *p = tag + 1;
-    *tag = BASE_PAGE_PARTITION;
+    *tag = MODEL_PAGE_PARTITION;
     p = base_put_varint(p, partition->pkey.len);
     w->pkey_at = (size_t)(p - w->out->data);
     w->pkey_len = partition->pkey.len;
     memcpy(p, partition->pkey.data, partition->pkey.len);
     p += partition->pkey.len;
-    if (!base_deletion_is_none(partition->deletion)) {
-        *tag |= BASE_PAGE_DELETION;
-        p = base_deletion_put(p, partition->deletion);
+    if (!model_deletion_is_none(partition->deletion)) {
+        *tag |= MODEL_PAGE_DELETION;
+        p = model_deletion_put(p, partition->deletion);
     }
     if (partition->static_row.len) {
-        *tag |= BASE_PAGE_STATIC;
+        *tag |= MODEL_PAGE_STATIC;
         p = base_put_bytes(p, partition->static_row);
     }
     w->out->len = (size_t)(p - w->out->data);
@@ -258,11 +259,11 @@ static void put_partition(struct base_page_writer *w, struct partition *partitio
 
 /* Writes a record of type `tag` and makes item->ckey the last position. `row` is the row or the
  * payload of a block. The caller must have reserved the space. */
-static void put_item(struct base_page_writer *w, enum base_page_tag tag,
-                     const struct base_item *item, struct base_slice row)
+static void put_item(struct model_page_writer *w, enum model_page_tag tag,
+                     const struct model_item *item, struct base_slice row)
 {
     size_t at = w->out->len;
-    if (tag == BASE_PAGE_MARKER) {
+    if (tag == MODEL_PAGE_MARKER) {
         put_marker(w, item->ckey, item->before, item->after);
         w->marker_at = at;
         w->marker_closes = w->reversed ? item->after : item->before;
@@ -284,21 +285,22 @@ static void put_item(struct base_page_writer *w, enum base_page_tag tag,
 }
 
 /* Sets `err` for a failure to reserve space for a row of `bytes` bytes, and returns `rc`. */
-static int report_reserve_error(const struct base_page_writer *w, const struct partition *partition,
-                                int rc, size_t bytes, struct base_err *err)
+static int report_reserve_error(const struct model_page_writer *w,
+                                const struct partition *partition, int rc, size_t bytes,
+                                struct base_err *err)
 {
     return rc == BASE_E_LIMIT
                ? base_err_set(err, rc,
                               "a row of %zu bytes in the partition with token %lld exceeds the "
                               "limit of %zu bytes; upgrade all nodes, or delete part of the row",
                               bytes + partition->static_row.len,
-                              (long long)base_token_get(partition->pkey.data), w->out->len_max)
+                              (long long)model_token_get(partition->pkey.data), w->out->len_max)
                : base_err_set(err, rc, "encode page: %s", base_err_describe(rc));
 }
 
 /* Reserves space for an item, and for its partition record if that is not written yet. Sets
  * w->ended instead if the page ends before this item. */
-static int reserve_or_end_page(struct base_page_writer *w, const struct partition *partition,
+static int reserve_or_end_page(struct model_page_writer *w, const struct partition *partition,
                                size_t ckey_len, size_t row_len, struct base_err *err)
 {
     /* the page must not end before a partition's first item */
@@ -318,8 +320,9 @@ static int reserve_or_end_page(struct base_page_writer *w, const struct partitio
     return rc == BASE_OK ? rc : report_reserve_error(w, partition, rc, bytes, err);
 }
 
-static int add_item(struct base_page_writer *w, struct partition *partition, enum base_page_tag tag,
-                    const struct base_item *item, struct base_slice row, struct base_err *err)
+static int add_item(struct model_page_writer *w, struct partition *partition,
+                    enum model_page_tag tag, const struct model_item *item, struct base_slice row,
+                    struct base_err *err)
 {
     int rc = reserve_or_end_page(w, partition, item->ckey.len, row.len, err);
     if (rc != BASE_OK || w->ended)
@@ -332,24 +335,24 @@ static int add_item(struct base_page_writer *w, struct partition *partition, enu
 }
 
 /* Removes purgeable tombstones from a marker. Returns false if the marker then has no effect. */
-static bool purge_marker(const struct base_page_writer *w, struct base_item *item)
+static bool purge_marker(const struct model_page_writer *w, struct model_item *item)
 {
     item->before = purge_deletion(w, item->before);
     item->after = purge_deletion(w, item->after);
-    return !base_deletion_equal(item->before, item->after);
+    return !model_deletion_equal(item->before, item->after);
 }
 
 /* Asks the source for a batch within the page's limits, and decides when to ask again. The page
  * gets the whole block of a batch, so a small part of a block is better sent as rows. */
-static int request_batch(struct base_page_writer *w, struct base_source *source,
-                         struct base_batch *batch, struct base_err *err)
+static int request_batch(struct model_page_writer *w, struct model_source *source,
+                         struct model_batch *batch, struct base_err *err)
 {
     const uint64_t rows_left = w->limits.rows_max - w->rows,
                    partition_rows_left = w->limits.partition_rows_max - w->partition_rows;
-    const struct base_batch_limits limits = {
-        .deleted_ts = BASE_TS_NONE,
+    const struct model_batch_limits limits = {
+        .deleted_ts = MODEL_TS_NONE,
         .rows_max = rows_left < partition_rows_left ? rows_left : partition_rows_left,
-        .excludes_tombstones = w->blocks == BASE_PAGE_BLOCKS_WITHOUT_TOMBSTONES,
+        .excludes_tombstones = w->blocks == MODEL_PAGE_BLOCKS_WITHOUT_TOMBSTONES,
         .is_large = true};
     const int rc = source->ops->batch && !is_full(w)
                        ? source->ops->batch(source, &limits, batch, err)
@@ -364,41 +367,41 @@ static int request_batch(struct base_page_writer *w, struct base_source *source,
 }
 
 /* Adds a batch as a columnar block, unless the page ends before it. */
-static int add_block(struct base_page_writer *w, struct partition *partition,
-                     const struct base_batch *batch, struct base_err *err)
+static int add_block(struct model_page_writer *w, struct partition *partition,
+                     const struct model_batch *batch, struct base_err *err)
 {
-    const int rc = base_page_block_encode(batch, w->reversed, w->columns, w->column_count,
-                                          &w->projected, &w->scratch);
+    const int rc = model_page_block_encode(batch, w->reversed, w->columns, w->column_count,
+                                           &w->projected, &w->scratch);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "encode page: %s", base_err_describe(rc));
     if (batch->block->bytes.len > w->projected.len)
         w->omitted_bytes += batch->block->bytes.len - w->projected.len;
-    const struct base_item last = {.kind = BASE_ITEM_ROW, .ckey = base_buf_view(&w->scratch)};
-    return add_item(w, partition, BASE_PAGE_BLOCK, &last, base_buf_view(&w->projected), err);
+    const struct model_item last = {.kind = MODEL_ITEM_ROW, .ckey = base_buf_view(&w->scratch)};
+    return add_item(w, partition, MODEL_PAGE_BLOCK, &last, base_buf_view(&w->projected), err);
 }
 
 /* Adds a row or a marker, unless nothing is left of it or the page ends before it. Sets *live if it
  * is a live row. */
-static int add_row_or_marker(struct base_page_writer *w, struct partition *partition,
-                             struct base_item *item, bool *live, struct base_err *err)
+static int add_row_or_marker(struct model_page_writer *w, struct partition *partition,
+                             struct model_item *item, bool *live, struct base_err *err)
 {
     struct base_slice row = {0};
-    if (item->kind == BASE_ITEM_MARKER)
-        return purge_marker(w, item) ? add_item(w, partition, BASE_PAGE_MARKER, item, row, err)
+    if (item->kind == MODEL_ITEM_MARKER)
+        return purge_marker(w, item) ? add_item(w, partition, MODEL_PAGE_MARKER, item, row, err)
                                      : BASE_OK;
     const int rc = prepare_row(w, item->row, &row, live);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "encode page: cannot read a row");
-    return row.len ? add_item(w, partition, BASE_PAGE_ROW, item, row, err) : BASE_OK;
+    return row.len ? add_item(w, partition, MODEL_PAGE_ROW, item, row, err) : BASE_OK;
 }
 
 /* Adds the rows and markers of the current partition until it ends or a limit is reached. */
-static int add_items(struct base_page_writer *w, struct base_source *source,
+static int add_items(struct model_page_writer *w, struct model_source *source,
                      struct partition *partition, struct base_err *err)
 {
     for (;;) {
-        struct base_batch batch = {0};
-        struct base_item item;
+        struct model_batch batch = {0};
+        struct model_item item;
         bool live = false;
         int rc = w->blocks && w->batch_wait == 0 ? request_batch(w, source, &batch, err) : BASE_OK;
         if (rc == BASE_OK && batch.begin < batch.end) {
@@ -406,7 +409,7 @@ static int add_items(struct base_page_writer *w, struct base_source *source,
         } else if (rc == BASE_OK) {
             w->batch_wait -= w->batch_wait > 0;
             rc = source->ops->next(source, &item, err);
-            if (rc != BASE_OK || item.kind == BASE_ITEM_END)
+            if (rc != BASE_OK || item.kind == MODEL_ITEM_END)
                 return rc;
             rc = add_row_or_marker(w, partition, &item, &live, err);
         }
@@ -422,7 +425,7 @@ static int add_items(struct base_page_writer *w, struct base_source *source,
 
 /* Starts a partition. Applies expiry and purging to its deletion and static row, and writes the
  * partition record now if either of them requires it. */
-static int begin_partition(struct base_page_writer *w, const struct base_partition *from,
+static int begin_partition(struct model_page_writer *w, const struct model_partition *from,
                            struct partition *partition, struct base_buf *static_row,
                            struct base_err *err)
 {
@@ -449,7 +452,7 @@ static int begin_partition(struct base_page_writer *w, const struct base_partiti
      * remaining rows. */
     bool wants_rows = w->partition_rows == 0 || w->partition_rows < w->limits.partition_rows_max;
     bool is_needed =
-        !base_deletion_is_none(partition->deletion) || (partition->static_row.len && wants_rows);
+        !model_deletion_is_none(partition->deletion) || (partition->static_row.len && wants_rows);
     if (!is_needed)
         return BASE_OK; /* the partition is written with its first item, if any */
     rc = reserve_or_end_page(w, partition, 0, 0, err);
@@ -458,12 +461,12 @@ static int begin_partition(struct base_page_writer *w, const struct base_partiti
     return rc;
 }
 
-static int add_partition(struct base_page_writer *w, struct base_source *source,
-                         const struct base_partition *from, struct base_buf *static_row,
+static int add_partition(struct model_page_writer *w, struct model_source *source,
+                         const struct model_partition *from, struct base_buf *static_row,
                          struct base_err *err)
 {
     struct partition partition = {0};
-    w->open = BASE_DELETION_NONE;
+    w->open = MODEL_DELETION_NONE;
     int rc = begin_partition(w, from, &partition, static_row, err);
     if (rc != BASE_OK || w->ended)
         return rc;
@@ -481,10 +484,10 @@ static int add_partition(struct base_page_writer *w, struct base_source *source,
     return BASE_OK;
 }
 
-int base_page_add(struct base_page_writer *w, struct base_source *source,
-                  struct base_slice continued, uint64_t rows_before, struct base_err *err)
+int model_page_add(struct model_page_writer *w, struct model_source *source,
+                   struct base_slice continued, uint64_t rows_before, struct base_err *err)
 {
-    struct base_partition from;
+    struct model_partition from;
     struct base_buf static_row;
     int rc = BASE_OK;
     w->continued = continued;
@@ -521,27 +524,27 @@ static int put_keyed_record(struct base_buf *out, uint8_t tag, struct base_slice
     return BASE_OK;
 }
 
-int base_page_put_partition(struct base_buf *out, struct base_slice pkey,
-                            struct base_slice static_row)
+int model_page_put_partition(struct base_buf *out, struct base_slice pkey,
+                             struct base_slice static_row)
 {
-    return put_keyed_record(out, BASE_PAGE_PARTITION | (static_row.len ? BASE_PAGE_STATIC : 0),
+    return put_keyed_record(out, MODEL_PAGE_PARTITION | (static_row.len ? MODEL_PAGE_STATIC : 0),
                             pkey, static_row);
 }
 
-int base_page_put_row(struct base_buf *out, struct base_slice ckey, struct base_slice row)
+int model_page_put_row(struct base_buf *out, struct base_slice ckey, struct base_slice row)
 {
-    return put_keyed_record(out, BASE_PAGE_ROW, ckey, row);
+    return put_keyed_record(out, MODEL_PAGE_ROW, ckey, row);
 }
 
 /* The end record. */
 
-int base_page_put_end(struct base_buf *out, const struct base_page_end *end)
+int model_page_put_end(struct base_buf *out, const struct model_page_end *end)
 {
     int rc = base_buf_reserve(out, 5 * BASE_VARINT_LEN_MAX + end->pkey.len + end->ckey.len);
     if (rc != BASE_OK)
         return rc;
     uint8_t *p = out->data + out->len;
-    *p++ = end->more ? BASE_PAGE_MORE : BASE_PAGE_END;
+    *p++ = end->more ? MODEL_PAGE_MORE : MODEL_PAGE_END;
     p = base_put_varint(p, end->rows);
     if (end->more) {
         p = base_put_bytes(p, end->pkey);
@@ -553,10 +556,10 @@ int base_page_put_end(struct base_buf *out, const struct base_page_end *end)
     return BASE_OK;
 }
 
-int base_page_finish(struct base_page_writer *w, const struct base_page_end *end,
-                     struct base_err *err)
+int model_page_finish(struct model_page_writer *w, const struct model_page_end *end,
+                      struct base_err *err)
 {
-    struct base_page_end position = {.more = w->ended, .rows = w->rows};
+    struct model_page_end position = {.more = w->ended, .rows = w->rows};
     int rc = BASE_OK;
     if (end) {
         position.more = end->more;
@@ -583,7 +586,7 @@ int base_page_finish(struct base_page_writer *w, const struct base_page_end *end
         position.partition_rows = w->partition_rows;
     }
     if (rc == BASE_OK)
-        rc = base_page_put_end(w->out, &position);
+        rc = model_page_put_end(w->out, &position);
     base_buf_fini(&w->scratch);
     base_buf_fini(&w->projected);
     if (rc == BASE_OK)
@@ -592,24 +595,24 @@ int base_page_finish(struct base_page_writer *w, const struct base_page_end *end
     return base_err_set(err, rc, "encode page: %s", base_err_describe(rc));
 }
 
-void base_page_abandon(struct base_page_writer *w)
+void model_page_abandon(struct model_page_writer *w)
 {
     base_buf_fini(&w->scratch);
     base_buf_fini(&w->projected);
     w->out->len = w->start;
 }
 
-int base_page_write(struct base_source *source, bool reversed, int64_t now_s, int64_t gc_before_s,
-                    const struct base_page_limits *limits, struct base_buf *out,
-                    struct base_err *err)
+int model_page_write(struct model_source *source, bool reversed, int64_t now_s, int64_t gc_before_s,
+                     const struct model_page_limits *limits, struct base_buf *out,
+                     struct base_err *err)
 {
-    struct base_page_writer w;
-    base_page_begin(&w, reversed, now_s, gc_before_s, limits, out);
+    struct model_page_writer w;
+    model_page_begin(&w, reversed, now_s, gc_before_s, limits, out);
     w.spares_large_rows = true;
-    int rc = base_page_add(&w, source, (struct base_slice){0}, 0, err);
+    int rc = model_page_add(&w, source, (struct base_slice){0}, 0, err);
     if (rc == BASE_OK)
-        rc = base_page_finish(&w, NULL, err);
+        rc = model_page_finish(&w, NULL, err);
     else
-        base_page_abandon(&w);
+        model_page_abandon(&w);
     return rc;
 }

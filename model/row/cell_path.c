@@ -5,27 +5,27 @@
 #include "model/row/row.h"
 #include "model/type/key.h"
 
-static const struct base_type *path_type(const struct base_type *type)
+static const struct model_type *path_type(const struct model_type *type)
 {
-    BASE_ASSERT(base_type_is_collection(type));
-    return type->kind == BASE_TYPE_LIST ? base_type_scalar(BASE_TYPE_TIMEUUID) : type->params[0];
+    BASE_ASSERT(model_type_is_collection(type));
+    return type->kind == MODEL_TYPE_LIST ? model_type_scalar(MODEL_TYPE_TIMEUUID) : type->params[0];
 }
 
-int base_path_put(const struct base_type *type, struct base_slice element, struct base_buf *out,
-                  bool *exact, struct base_err *err)
+int model_path_put(const struct model_type *type, struct base_slice element, struct base_buf *out,
+                   bool *exact, struct base_err *err)
 {
-    return base_ckey_put(path_type(type), false, element, out, exact, err);
+    return model_ckey_put(path_type(type), false, element, out, exact, err);
 }
 
-int base_path_put_field(uint16_t field, struct base_buf *out)
+int model_path_put_field(uint16_t field, struct base_buf *out)
 {
     uint8_t bytes[2];
     base_put_be16(bytes, field);
     return base_buf_put(out, bytes, sizeof bytes);
 }
 
-int base_path_get(const struct base_type *type, const struct base_cell *cell,
-                  struct base_buf *scratch, struct base_slice *element, struct base_err *err)
+int model_path_get(const struct model_type *type, const struct model_cell *cell,
+                   struct base_buf *scratch, struct base_slice *element, struct base_err *err)
 {
     *element = cell->path_original;
     if (element->len)
@@ -34,7 +34,7 @@ int base_path_get(const struct base_type *type, const struct base_cell *cell,
     size_t start = scratch->len;
     bool empty;
     uint8_t position;
-    int rc = base_ckey_get(path_type(type), false, &in, scratch, &empty, &position, err);
+    int rc = model_ckey_get(path_type(type), false, &in, scratch, &empty, &position, err);
     if (rc != BASE_OK)
         return rc;
     if (position != 0 || base_reader_left(&in) != 0) {
@@ -47,7 +47,7 @@ int base_path_get(const struct base_type *type, const struct base_cell *cell,
     return BASE_OK;
 }
 
-bool base_path_get_field(struct base_slice path, uint16_t *field)
+bool model_path_get_field(struct base_slice path, uint16_t *field)
 {
     *field = path.len == 2 ? base_get_be16(path.data) : 0;
     return path.len == 2;

@@ -1,8 +1,8 @@
 /* Encoding and evaluation of LWT conditions (Cassandra's ColumnCondition).
  *
  * Invariants:
- *  1. Conditions that pass base_conditions_check() always decode, so evaluation can find corruption
- *     only in rows.
+ *  1. Conditions that pass model_conditions_check() always decode, so evaluation can find
+ *     corruption only in rows.
  *  2. Only =, != and IN compare with null; every other operator is false for it. A multi-cell
  *     collection without elements is null, also as an operand.
  *  3. The result of an evaluation depends only on the given rows. */
@@ -20,34 +20,34 @@
 
 /* Encoding. */
 
-int base_condition_put_row(struct base_buf *out, enum base_condition_kind kind,
-                           struct base_slice ckey)
+int model_condition_put_row(struct base_buf *out, enum model_condition_kind kind,
+                            struct base_slice ckey)
 {
     int rc = base_buf_put_u8(out, (uint8_t)kind);
     return rc == BASE_OK ? base_buf_put_bytes(out, ckey) : rc;
 }
 
-static int put_operand(struct base_buf *out, const struct base_condition_operand *operand)
+static int put_operand(struct base_buf *out, const struct model_condition_operand *operand)
 {
     int rc = base_buf_put_u8(out, !operand->is_null);
     return rc == BASE_OK && !operand->is_null ? base_buf_put_bytes(out, operand->value) : rc;
 }
 
-int base_condition_put_column(struct base_buf *out, struct base_slice ckey, uint32_t column,
-                              enum base_condition_op op, enum base_condition_element element,
-                              struct base_slice path, uint32_t index,
-                              const struct base_condition_operand *operands, size_t operand_count)
+int model_condition_put_column(struct base_buf *out, struct base_slice ckey, uint32_t column,
+                               enum model_condition_op op, enum model_condition_element element,
+                               struct base_slice path, uint32_t index,
+                               const struct model_condition_operand *operands, size_t operand_count)
 {
-    int rc = base_condition_put_row(out, BASE_CONDITION_COLUMN, ckey);
+    int rc = model_condition_put_row(out, MODEL_CONDITION_COLUMN, ckey);
     if (rc == BASE_OK)
         rc = base_buf_put_varint(out, column);
     if (rc == BASE_OK)
         rc = base_buf_put_u8(out, (uint8_t)op);
     if (rc == BASE_OK)
         rc = base_buf_put_u8(out, (uint8_t)element);
-    if (rc == BASE_OK && element == BASE_CONDITION_PATH)
+    if (rc == BASE_OK && element == MODEL_CONDITION_PATH)
         rc = base_buf_put_bytes(out, path);
-    if (rc == BASE_OK && element == BASE_CONDITION_INDEX)
+    if (rc == BASE_OK && element == MODEL_CONDITION_INDEX)
         rc = base_buf_put_le32(out, index);
     if (rc == BASE_OK)
         rc = base_buf_put_varint(out, operand_count);
@@ -58,34 +58,34 @@ int base_condition_put_column(struct base_buf *out, struct base_slice ckey, uint
 
 /* Decoding. */
 
-static bool next_operand(struct base_reader *in, struct base_condition_operand *out)
+static bool next_operand(struct base_reader *in, struct model_condition_operand *out)
 {
     uint8_t is_present;
-    *out = (struct base_condition_operand){.is_null = true};
+    *out = (struct model_condition_operand){.is_null = true};
     if (!base_get_u8(in, &is_present) || is_present > 1)
         return base_reader_fail(in);
     out->is_null = !is_present;
     return !is_present || base_get_bytes(in, &out->value);
 }
 
-static bool decode_column(struct base_reader *in, struct base_condition *out)
+static bool decode_column(struct base_reader *in, struct model_condition *out)
 {
-    struct base_condition_operand operand;
+    struct model_condition_operand operand;
     uint64_t column;
     uint8_t op, element;
     if (!base_get_varint(in, &column) || column > UINT32_MAX || !base_get_u8(in, &op) ||
-        op > BASE_CONDITION_CONTAINS_KEY || !base_get_u8(in, &element) ||
-        element > BASE_CONDITION_INDEX)
+        op > MODEL_CONDITION_CONTAINS_KEY || !base_get_u8(in, &element) ||
+        element > MODEL_CONDITION_INDEX)
         return false;
     out->column = (uint32_t)column;
-    out->op = (enum base_condition_op)op;
-    out->element = (enum base_condition_element)element;
-    if (element == BASE_CONDITION_PATH && (!base_get_bytes(in, &out->path) || out->path.len == 0))
+    out->op = (enum model_condition_op)op;
+    out->element = (enum model_condition_element)element;
+    if (element == MODEL_CONDITION_PATH && (!base_get_bytes(in, &out->path) || out->path.len == 0))
         return false;
-    if (element == BASE_CONDITION_INDEX && !base_get_u32le(in, &out->index))
+    if (element == MODEL_CONDITION_INDEX && !base_get_u32le(in, &out->index))
         return false;
     if (!base_get_varint(in, &out->operand_count) ||
-        (out->operand_count != 1 && op != BASE_CONDITION_IN))
+        (out->operand_count != 1 && op != MODEL_CONDITION_IN))
         return false;
     out->operands = *in;
     for (uint64_t i = 0; i < out->operand_count; i++)
@@ -95,18 +95,18 @@ static bool decode_column(struct base_reader *in, struct base_condition *out)
     return true;
 }
 
-bool base_condition_decode(struct base_reader *in, struct base_condition *out)
+bool model_condition_decode(struct base_reader *in, struct model_condition *out)
 {
     uint8_t kind;
-    *out = (struct base_condition){0};
-    if (!base_get_u8(in, &kind) || kind < BASE_CONDITION_EXISTS || kind > BASE_CONDITION_FETCH ||
+    *out = (struct model_condition){0};
+    if (!base_get_u8(in, &kind) || kind < MODEL_CONDITION_EXISTS || kind > MODEL_CONDITION_FETCH ||
         !base_get_bytes(in, &out->ckey) ||
         (out->ckey.len &&
-         (out->ckey.len > BASE_CKEY_LEN_MAX || out->ckey.data[out->ckey.len - 1] != BASE_KEY_AT)))
+         (out->ckey.len > MODEL_CKEY_LEN_MAX || out->ckey.data[out->ckey.len - 1] != MODEL_KEY_AT)))
         return base_reader_fail(in);
-    out->kind = (enum base_condition_kind)kind;
-    if (out->kind == BASE_CONDITION_COLUMN && !decode_column(in, out)) {
-        *out = (struct base_condition){0};
+    out->kind = (enum model_condition_kind)kind;
+    if (out->kind == MODEL_CONDITION_COLUMN && !decode_column(in, out)) {
+        *out = (struct model_condition){0};
         return base_reader_fail(in);
     }
     return true;
@@ -116,101 +116,101 @@ bool base_condition_decode(struct base_reader *in, struct base_condition *out)
 
 /* Returns the type of the column or element that the condition compares, or NULL if the condition
  * does not suit the column. */
-static const struct base_type *compared_type(const struct base_condition *c,
-                                             const struct base_type *type)
+static const struct model_type *compared_type(const struct model_condition *c,
+                                              const struct model_type *type)
 {
     switch (c->element) {
-    case BASE_CONDITION_WHOLE:
+    case MODEL_CONDITION_WHOLE:
         return type;
-    case BASE_CONDITION_INDEX:
-        return type->kind == BASE_TYPE_LIST ? type->params[0] : NULL;
-    case BASE_CONDITION_PATH:
+    case MODEL_CONDITION_INDEX:
+        return type->kind == MODEL_TYPE_LIST ? type->params[0] : NULL;
+    case MODEL_CONDITION_PATH:
         break;
     }
     uint16_t field;
-    if (type->kind == BASE_TYPE_MAP)
+    if (type->kind == MODEL_TYPE_MAP)
         return type->params[1];
-    if (type->kind != BASE_TYPE_UDT || !base_path_get_field(c->path, &field) ||
+    if (type->kind != MODEL_TYPE_UDT || !model_path_get_field(c->path, &field) ||
         field >= type->param_count)
         return NULL;
     return type->params[field];
 }
 
 /* Returns the type that the operands must have, or NULL if the operator does not apply. */
-static const struct base_type *operand_type(const struct base_condition *c,
-                                            const struct base_type *compared)
+static const struct model_type *operand_type(const struct model_condition *c,
+                                             const struct model_type *compared)
 {
-    bool map = compared->kind == BASE_TYPE_MAP;
+    bool map = compared->kind == MODEL_TYPE_MAP;
     switch (c->op) {
-    case BASE_CONDITION_CONTAINS:
+    case MODEL_CONDITION_CONTAINS:
         return map ? compared->params[1]
-               : compared->kind == BASE_TYPE_LIST || compared->kind == BASE_TYPE_SET
+               : compared->kind == MODEL_TYPE_LIST || compared->kind == MODEL_TYPE_SET
                    ? compared->params[0]
                    : NULL;
-    case BASE_CONDITION_CONTAINS_KEY:
+    case MODEL_CONDITION_CONTAINS_KEY:
         return map ? compared->params[0] : NULL;
     default:
         return compared;
     }
 }
 
-static bool accepts_null(enum base_condition_op op)
+static bool accepts_null(enum model_condition_op op)
 {
-    return op == BASE_CONDITION_EQ || op == BASE_CONDITION_NE || op == BASE_CONDITION_IN;
+    return op == MODEL_CONDITION_EQ || op == MODEL_CONDITION_NE || op == MODEL_CONDITION_IN;
 }
 
 /* Checks that the path of a condition on a map element decodes to a key of the map's type. */
-static int check_path(const struct base_condition *c, const struct base_type *type,
+static int check_path(const struct model_condition *c, const struct model_type *type,
                       struct base_err *err)
 {
     struct base_buf scratch;
     struct base_slice key;
-    if (c->element != BASE_CONDITION_PATH || type->kind != BASE_TYPE_MAP)
+    if (c->element != MODEL_CONDITION_PATH || type->kind != MODEL_TYPE_MAP)
         return BASE_OK;
-    base_buf_init(&scratch, BASE_PATH_LEN_MAX);
-    int rc = base_path_get(type, &(struct base_cell){.path = c->path}, &scratch, &key, err);
+    base_buf_init(&scratch, MODEL_PATH_LEN_MAX);
+    int rc = model_path_get(type, &(struct model_cell){.path = c->path}, &scratch, &key, err);
     base_buf_fini(&scratch);
     return rc == BASE_E_CORRUPT ? BASE_E_INVALID : rc;
 }
 
-static int check_column(const struct base_condition *c, const struct base_table *table,
+static int check_column(const struct model_condition *c, const struct model_table *table,
                         struct base_err *err)
 {
-    const struct base_column *column = base_table_column_by_id(table, c->column);
-    if (!column || (column->kind != BASE_COLUMN_REGULAR && column->kind != BASE_COLUMN_STATIC))
+    const struct model_column *column = model_table_column_by_id(table, c->column);
+    if (!column || (column->kind != MODEL_COLUMN_REGULAR && column->kind != MODEL_COLUMN_STATIC))
         return base_err_set(err, BASE_E_INVALID, "condition refers to an unknown column");
-    const struct base_type *compared = compared_type(c, column->type);
-    const struct base_type *type = compared ? operand_type(c, compared) : NULL;
-    if (!type || (column->kind == BASE_COLUMN_STATIC) != (c->ckey.len == 0) ||
-        column->type->kind == BASE_TYPE_COUNTER)
+    const struct model_type *compared = compared_type(c, column->type);
+    const struct model_type *type = compared ? operand_type(c, compared) : NULL;
+    if (!type || (column->kind == MODEL_COLUMN_STATIC) != (c->ckey.len == 0) ||
+        column->type->kind == MODEL_TYPE_COUNTER)
         return base_err_set(err, BASE_E_INVALID, "condition is not valid for column %.*s",
                             BASE_SLICE_ARG(column->name));
     struct base_reader operands = c->operands;
     for (uint64_t i = 0; i < c->operand_count; i++) {
-        struct base_condition_operand operand;
+        struct model_condition_operand operand;
         if (!next_operand(&operands, &operand) || (operand.is_null && !accepts_null(c->op)))
             return base_err_set(err, BASE_E_INVALID,
                                 "invalid comparison with null in condition on %.*s",
                                 BASE_SLICE_ARG(column->name));
-        int rc = operand.is_null ? BASE_OK : base_value_validate(type, operand.value, err);
+        int rc = operand.is_null ? BASE_OK : model_value_validate(type, operand.value, err);
         if (rc != BASE_OK)
             return base_err_wrap(err, rc, "condition on %.*s", BASE_SLICE_ARG(column->name));
     }
     return check_path(c, column->type, err);
 }
 
-int base_conditions_check(struct base_slice conditions, const struct base_table *table,
-                          struct base_err *err)
+int model_conditions_check(struct base_slice conditions, const struct model_table *table,
+                           struct base_err *err)
 {
     struct base_reader in = base_reader(conditions);
     uint64_t count;
     if (!base_get_varint(&in, &count) || count == 0)
         return base_err_set(err, BASE_E_INVALID, "conditions are missing or malformed");
     for (uint64_t i = 0; i < count; i++) {
-        struct base_condition c;
-        if (!base_condition_decode(&in, &c))
+        struct model_condition c;
+        if (!model_condition_decode(&in, &c))
             return base_err_set(err, BASE_E_INVALID, "malformed conditions");
-        int rc = c.kind == BASE_CONDITION_COLUMN ? check_column(&c, table, err) : BASE_OK;
+        int rc = c.kind == MODEL_CONDITION_COLUMN ? check_column(&c, table, err) : BASE_OK;
         if (rc != BASE_OK)
             return rc;
     }
@@ -219,7 +219,7 @@ int base_conditions_check(struct base_slice conditions, const struct base_table 
                : BASE_OK;
 }
 
-bool base_conditions_check_current_rows(struct base_slice current)
+bool model_conditions_check_current_rows(struct base_slice current)
 {
     struct base_reader in = base_reader(current);
     struct base_slice ckey, row, last = {0};
@@ -229,7 +229,7 @@ bool base_conditions_check_current_rows(struct base_slice current)
     for (uint64_t i = 0; i < count; i++) {
         if (!base_get_bytes(&in, &ckey) || !base_get_bytes(&in, &row) ||
             (i && base_slice_compare(last, ckey) >= 0) ||
-            (ckey.len && ckey.data[ckey.len - 1] != BASE_KEY_AT) || !base_row_check(row))
+            (ckey.len && ckey.data[ckey.len - 1] != MODEL_KEY_AT) || !model_row_check(row))
             return false;
         last = ckey;
     }
@@ -240,52 +240,52 @@ bool base_conditions_check_current_rows(struct base_slice current)
 
 static int compare_lower_bounds(const void *a, const void *b)
 {
-    return base_slice_compare(((const struct base_range *)a)->lo,
-                              ((const struct base_range *)b)->lo);
+    return base_slice_compare(((const struct model_range *)a)->lo,
+                              ((const struct model_range *)b)->lo);
 }
 
-int base_conditions_compute_slices(struct base_arena *arena, struct base_slice conditions,
-                                   struct base_slice mutation, struct base_slices *out,
-                                   struct base_err *err)
+int model_conditions_compute_slices(struct base_arena *arena, struct base_slice conditions,
+                                    struct base_slice mutation, struct model_slices *out,
+                                    struct base_err *err)
 {
     struct base_reader in = base_reader(conditions), bytes = base_reader(mutation);
-    struct base_mutation m = {0};
+    struct model_mutation m = {0};
     struct base_slice ckey, row;
     uint64_t count;
-    *out = (struct base_slices){0};
+    *out = (struct model_slices){0};
     if (!base_get_varint(&in, &count) || count > conditions.len ||
-        (mutation.len && !base_mutation_decode(&bytes, &m)))
+        (mutation.len && !model_mutation_decode(&bytes, &m)))
         return base_err_set(err, BASE_E_CORRUPT, "malformed conditions");
     size_t n = 0, kept = 0;
-    struct base_range *ranges =
+    struct model_range *ranges =
         base_arena_alloc(arena, (size_t)(count + m.row_count + 1) * sizeof *ranges);
     if (!ranges)
         return base_err_no_memory(err, "conditions");
     for (uint64_t i = 0; i < count; i++) {
-        struct base_condition c;
-        if (!base_condition_decode(&in, &c))
+        struct model_condition c;
+        if (!model_condition_decode(&in, &c))
             return base_err_set(err, BASE_E_CORRUPT, "malformed conditions");
         if (c.ckey.len)
-            ranges[n++] = (struct base_range){c.ckey, c.ckey};
+            ranges[n++] = (struct model_range){c.ckey, c.ckey};
     }
     while (m.row_count-- > 0) {
-        if (!base_mutation_next_row(&m.rows, &ckey, &row))
+        if (!model_mutation_next_row(&m.rows, &ckey, &row))
             return base_err_set(err, BASE_E_CORRUPT, "malformed mutation");
-        ranges[n++] = (struct base_range){ckey, ckey};
+        ranges[n++] = (struct model_range){ckey, ckey};
     }
     if (n)
         qsort(ranges, n, sizeof *ranges, compare_lower_bounds);
     for (size_t i = 0; i < n; i++)
         if (kept == 0 || !base_slice_equal(ranges[kept - 1].lo, ranges[i].lo))
             ranges[kept++] = ranges[i];
-    *out = (struct base_slices){ranges, kept};
+    *out = (struct model_slices){ranges, kept};
     return BASE_OK;
 }
 
 /* Evaluation. */
 
 struct evaluator {
-    const struct base_table *table;
+    const struct model_table *table;
     struct base_buf scratch;
     struct base_err *err;
 };
@@ -296,23 +296,24 @@ static int report_corrupt_row(struct evaluator *eval)
 }
 
 /* Looks up the element that the condition names in a multi-cell column. */
-static int find_cell(struct evaluator *eval, const struct base_condition *c,
+static int find_cell(struct evaluator *eval, const struct model_condition *c,
                      struct base_slice encoded, struct base_slice *value, bool *is_null)
 {
-    struct base_row row;
-    struct base_cell cell;
+    struct model_row row;
+    struct model_cell cell;
     uint32_t index = 0;
     int n = 0;
     if (encoded.len == 0)
         return BASE_OK;
-    if (!base_row_decode(encoded, &row))
+    if (!model_row_decode(encoded, &row))
         return report_corrupt_row(eval);
-    struct base_cells it = base_cells_begin(&row);
-    while ((n = base_cells_next(&it, &cell)) > 0 && cell.column <= c->column) {
-        if (cell.column < c->column || (cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION)))
+    struct model_cells it = model_cells_begin(&row);
+    while ((n = model_cells_next(&it, &cell)) > 0 && cell.column <= c->column) {
+        if (cell.column < c->column ||
+            (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)))
             continue;
-        if (c->element == BASE_CONDITION_INDEX ? index++ == c->index
-                                               : base_slice_equal(cell.path, c->path)) {
+        if (c->element == MODEL_CONDITION_INDEX ? index++ == c->index
+                                                : base_slice_equal(cell.path, c->path)) {
             *value = cell.value;
             *is_null = false;
             return BASE_OK;
@@ -322,37 +323,37 @@ static int find_cell(struct evaluator *eval, const struct base_condition *c,
 }
 
 /* Looks up the element or field that the condition names in a frozen value. */
-static int find_frozen_element(struct evaluator *eval, const struct base_condition *c,
-                               const struct base_type *type, struct base_slice frozen_value,
+static int find_frozen_element(struct evaluator *eval, const struct model_condition *c,
+                               const struct model_type *type, struct base_slice frozen_value,
                                struct base_slice *value, bool *is_null)
 {
-    struct base_elements it;
+    struct model_elements it;
     struct base_slice element, map_value, key = {0};
     bool null, map_value_is_null = false;
     uint16_t field = 0;
     size_t start = eval->scratch.len;
-    if (type->kind == BASE_TYPE_MAP) {
-        int rc = base_path_get(type, &(struct base_cell){.path = c->path}, &eval->scratch, &key,
-                               eval->err);
+    if (type->kind == MODEL_TYPE_MAP) {
+        int rc = model_path_get(type, &(struct model_cell){.path = c->path}, &eval->scratch, &key,
+                                eval->err);
         if (rc != BASE_OK)
             return rc;
-    } else if (type->kind == BASE_TYPE_UDT && !base_path_get_field(c->path, &field)) {
+    } else if (type->kind == MODEL_TYPE_UDT && !model_path_get_field(c->path, &field)) {
         return report_corrupt_row(eval);
     }
     eval->scratch.len = start; /* nothing else is appended while `key` is in use */
-    if (!base_elements_begin(&it, type, frozen_value))
+    if (!model_elements_begin(&it, type, frozen_value))
         return report_corrupt_row(eval);
     for (uint32_t i = 0; it.left > 0; i++) {
-        if (!base_elements_next(&it, &element, &null) ||
-            (type->kind == BASE_TYPE_MAP &&
-             !base_elements_next(&it, &map_value, &map_value_is_null)))
+        if (!model_elements_next(&it, &element, &null) ||
+            (type->kind == MODEL_TYPE_MAP &&
+             !model_elements_next(&it, &map_value, &map_value_is_null)))
             return report_corrupt_row(eval);
-        bool found = type->kind == BASE_TYPE_MAP
-                         ? base_value_compare(type->params[0], element, key) == 0
-                         : i == (type->kind == BASE_TYPE_UDT ? field : c->index);
+        bool found = type->kind == MODEL_TYPE_MAP
+                         ? model_value_compare(type->params[0], element, key) == 0
+                         : i == (type->kind == MODEL_TYPE_UDT ? field : c->index);
         if (found) {
-            *value = type->kind == BASE_TYPE_MAP ? map_value : element;
-            *is_null = type->kind == BASE_TYPE_MAP ? map_value_is_null : null;
+            *value = type->kind == MODEL_TYPE_MAP ? map_value : element;
+            *is_null = type->kind == MODEL_TYPE_MAP ? map_value_is_null : null;
             return BASE_OK;
         }
     }
@@ -361,17 +362,17 @@ static int find_frozen_element(struct evaluator *eval, const struct base_conditi
 
 /* Looks up the column, element or field of `row` that the condition compares. `*value` may point
  * into the evaluator's scratch buffer. */
-static int find_value(struct evaluator *eval, const struct base_condition *c,
-                      const struct base_type *type, struct base_slice row, struct base_slice *value,
-                      bool *is_null)
+static int find_value(struct evaluator *eval, const struct model_condition *c,
+                      const struct model_type *type, struct base_slice row,
+                      struct base_slice *value, bool *is_null)
 {
-    bool is_multicell = base_type_is_multicell(type);
+    bool is_multicell = model_type_is_multicell(type);
     *value = (struct base_slice){0};
     *is_null = true;
-    if (is_multicell && c->element != BASE_CONDITION_WHOLE)
+    if (is_multicell && c->element != MODEL_CONDITION_WHOLE)
         return find_cell(eval, c, row, value, is_null);
-    int rc = base_row_get_column(row, c->column, type, &eval->scratch, value, is_null, eval->err);
-    if (rc != BASE_OK || c->element == BASE_CONDITION_WHOLE || *is_null)
+    int rc = model_row_get_column(row, c->column, type, &eval->scratch, value, is_null, eval->err);
+    if (rc != BASE_OK || c->element == MODEL_CONDITION_WHOLE || *is_null)
         return rc;
     struct base_slice frozen_value = *value;
     *is_null = true;
@@ -380,80 +381,80 @@ static int find_value(struct evaluator *eval, const struct base_condition *c,
 
 /* Evaluates CONTAINS or CONTAINS KEY on the serialized collection `value`. `*holds` must be false
  * on entry. */
-static int evaluate_contains(struct evaluator *eval, const struct base_condition *c,
-                             const struct base_type *type, struct base_slice value,
+static int evaluate_contains(struct evaluator *eval, const struct model_condition *c,
+                             const struct model_type *type, struct base_slice value,
                              struct base_slice operand, bool *holds)
 {
-    struct base_elements it;
+    struct model_elements it;
     struct base_slice element;
-    bool is_null, map = type->kind == BASE_TYPE_MAP;
-    bool values = map && c->op == BASE_CONDITION_CONTAINS;
-    if (!base_elements_begin(&it, type, value))
+    bool is_null, map = type->kind == MODEL_TYPE_MAP;
+    bool values = map && c->op == MODEL_CONDITION_CONTAINS;
+    if (!model_elements_begin(&it, type, value))
         return report_corrupt_row(eval);
     for (uint32_t i = 0; !*holds && it.left > 0; i++) {
-        if (!base_elements_next(&it, &element, &is_null))
+        if (!model_elements_next(&it, &element, &is_null))
             return report_corrupt_row(eval);
         if (!is_null && (!map || (i & 1) == values))
-            *holds = base_value_compare(operand_type(c, type), element, operand) == 0;
+            *holds = model_value_compare(operand_type(c, type), element, operand) == 0;
     }
     return BASE_OK;
 }
 
-static bool order_satisfies(enum base_condition_op op, int order)
+static bool order_satisfies(enum model_condition_op op, int order)
 {
     switch (op) {
-    case BASE_CONDITION_EQ:
-    case BASE_CONDITION_IN:
+    case MODEL_CONDITION_EQ:
+    case MODEL_CONDITION_IN:
         return order == 0;
-    case BASE_CONDITION_NE:
+    case MODEL_CONDITION_NE:
         return order != 0;
-    case BASE_CONDITION_LT:
+    case MODEL_CONDITION_LT:
         return order < 0;
-    case BASE_CONDITION_LE:
+    case MODEL_CONDITION_LE:
         return order <= 0;
-    case BASE_CONDITION_GT:
+    case MODEL_CONDITION_GT:
         return order > 0;
-    case BASE_CONDITION_GE:
+    case MODEL_CONDITION_GE:
         return order >= 0;
-    case BASE_CONDITION_CONTAINS:
-    case BASE_CONDITION_CONTAINS_KEY:
+    case MODEL_CONDITION_CONTAINS:
+    case MODEL_CONDITION_CONTAINS_KEY:
         break;
     }
     return false;
 }
 
-static int evaluate_operand(struct evaluator *eval, const struct base_condition *c,
-                            const struct base_type *type, struct base_slice value, bool is_null,
-                            const struct base_condition_operand *operand, bool *holds)
+static int evaluate_operand(struct evaluator *eval, const struct model_condition *c,
+                            const struct model_type *type, struct base_slice value, bool is_null,
+                            const struct model_condition_operand *operand, bool *holds)
 {
     *holds = false;
     if (operand->is_null || is_null) {
         bool both = operand->is_null && is_null;
-        *holds = c->op == BASE_CONDITION_NE ? !both : both && accepts_null(c->op);
+        *holds = c->op == MODEL_CONDITION_NE ? !both : both && accepts_null(c->op);
         return BASE_OK;
     }
-    if (c->op == BASE_CONDITION_CONTAINS || c->op == BASE_CONDITION_CONTAINS_KEY)
+    if (c->op == MODEL_CONDITION_CONTAINS || c->op == MODEL_CONDITION_CONTAINS_KEY)
         return evaluate_contains(eval, c, type, value, operand->value, holds);
-    *holds = order_satisfies(c->op, base_value_compare(type, value, operand->value));
+    *holds = order_satisfies(c->op, model_value_compare(type, value, operand->value));
     return BASE_OK;
 }
 
 /* Evaluates a condition on a column of `row`, which is empty if the row does not exist. The
  * condition holds if any of its operands matches. */
-static int evaluate_column(struct evaluator *eval, const struct base_condition *c,
+static int evaluate_column(struct evaluator *eval, const struct model_condition *c,
                            struct base_slice row, bool *holds)
 {
-    const struct base_column *column = base_table_column_by_id(eval->table, c->column);
+    const struct model_column *column = model_table_column_by_id(eval->table, c->column);
     struct base_reader operands = c->operands;
     struct base_slice value;
     bool is_null;
     BASE_ASSERT(column);
-    const struct base_type *type = compared_type(c, column->type);
+    const struct model_type *type = compared_type(c, column->type);
     base_buf_reset(&eval->scratch);
     int rc = find_value(eval, c, column->type, row, &value, &is_null);
     *holds = false;
     for (uint64_t i = 0; rc == BASE_OK && !*holds && i < c->operand_count; i++) {
-        struct base_condition_operand operand;
+        struct model_condition_operand operand;
         bool decoded = next_operand(&operands, &operand);
         BASE_ASSERT(decoded);
         rc = evaluate_operand(eval, c, type, value, is_null, &operand, holds);
@@ -462,7 +463,7 @@ static int evaluate_column(struct evaluator *eval, const struct base_condition *
 }
 
 /* Returns the encoded row with `ckey` by binary search, or an empty slice. */
-static struct base_slice find_row(const struct base_condition_row *rows, size_t row_count,
+static struct base_slice find_row(const struct model_condition_row *rows, size_t row_count,
                                   struct base_slice ckey)
 {
     for (size_t lo = 0, hi = row_count; lo < hi;) {
@@ -482,20 +483,20 @@ static struct base_slice find_row(const struct base_condition_row *rows, size_t 
 static bool is_referenced(struct base_slice conditions, struct base_slice ckey)
 {
     struct base_reader in = base_reader(conditions);
-    struct base_condition c;
+    struct model_condition c;
     uint64_t count;
     if (ckey.len == 0)
         return true;
     bool decoded = base_get_varint(&in, &count);
     BASE_ASSERT(decoded);
-    while (count-- > 0 && base_condition_decode(&in, &c))
+    while (count-- > 0 && model_condition_decode(&in, &c))
         if (base_slice_equal(c.ckey, ckey))
             return true;
     return false;
 }
 
 /* Appends the existing rows to which the conditions refer, as the result of a failed LWT. */
-static int put_current_rows(struct base_slice conditions, const struct base_condition_row *rows,
+static int put_current_rows(struct base_slice conditions, const struct model_condition_row *rows,
                             size_t row_count, struct base_buf *out)
 {
     size_t count = 0;
@@ -512,9 +513,9 @@ static int put_current_rows(struct base_slice conditions, const struct base_cond
     return rc;
 }
 
-int base_conditions_evaluate(struct base_slice conditions, const struct base_table *table,
-                             const struct base_condition_row *rows, size_t row_count, bool *hold,
-                             struct base_buf *current, struct base_err *err)
+int model_conditions_evaluate(struct base_slice conditions, const struct model_table *table,
+                              const struct model_condition_row *rows, size_t row_count, bool *hold,
+                              struct base_buf *current, struct base_err *err)
 {
     struct base_reader in = base_reader(conditions);
     struct evaluator eval = {.table = table, .err = err};
@@ -525,14 +526,14 @@ int base_conditions_evaluate(struct base_slice conditions, const struct base_tab
     BASE_ASSERT(*hold && count > 0);
     base_buf_init(&eval.scratch, SIZE_MAX / 2);
     while (rc == BASE_OK && *hold && count-- > 0) {
-        struct base_condition c;
-        bool decoded = base_condition_decode(&in, &c);
+        struct model_condition c;
+        bool decoded = model_condition_decode(&in, &c);
         BASE_ASSERT(decoded);
         struct base_slice row = find_row(rows, row_count, c.ckey);
-        if (c.kind == BASE_CONDITION_COLUMN)
+        if (c.kind == MODEL_CONDITION_COLUMN)
             rc = evaluate_column(&eval, &c, row, hold);
-        else if (c.kind != BASE_CONDITION_FETCH)
-            *hold = (row.len > 0) == (c.kind == BASE_CONDITION_EXISTS);
+        else if (c.kind != MODEL_CONDITION_FETCH)
+            *hold = (row.len > 0) == (c.kind == MODEL_CONDITION_EXISTS);
     }
     base_buf_fini(&eval.scratch);
     if (rc == BASE_OK && !*hold) {
@@ -548,12 +549,12 @@ int base_conditions_evaluate(struct base_slice conditions, const struct base_tab
     return rc;
 }
 
-int base_condition_rows_append(struct base_condition_rows *rows, struct base_arena *arena,
-                               struct base_slice ckey, struct base_slice row)
+int model_condition_rows_append(struct model_condition_rows *rows, struct base_arena *arena,
+                                struct base_slice ckey, struct base_slice row)
 {
     if (base_arena_array_reserve(arena, (void **)&rows->items, &rows->cap, rows->count + 1,
                                  sizeof *rows->items) != BASE_OK)
         return BASE_E_NOMEM;
-    rows->items[rows->count++] = (struct base_condition_row){ckey, row};
+    rows->items[rows->count++] = (struct model_condition_row){ckey, row};
     return BASE_OK;
 }

@@ -5,7 +5,7 @@
 #include "model/row/counter_add.h"
 #include "model/row/row.h"
 
-int base_counter_next_shard(struct base_reader *in, struct base_counter_shard *shard)
+int model_counter_next_shard(struct base_reader *in, struct model_counter_shard *shard)
 {
     if (base_reader_left(in) == 0)
         return 0;
@@ -23,13 +23,13 @@ int base_counter_next_shard(struct base_reader *in, struct base_counter_shard *s
     return 1;
 }
 
-int base_counter_merge(struct base_slice a, struct base_slice b, struct base_buf *out)
+int model_counter_merge(struct base_slice a, struct base_slice b, struct base_buf *out)
 {
     size_t start = out->len;
     struct base_reader in_a = base_reader(a), in_b = base_reader(b);
-    struct base_counter_shard sa = {0}, sb = {0};
-    int more_a = base_counter_next_shard(&in_a, &sa), more_b = base_counter_next_shard(&in_b, &sb),
-        rc = BASE_OK;
+    struct model_counter_shard sa = {0}, sb = {0};
+    int more_a = model_counter_next_shard(&in_a, &sa),
+        more_b = model_counter_next_shard(&in_b, &sb), rc = BASE_OK;
     while (rc == BASE_OK && more_a >= 0 && more_b >= 0 && more_a + more_b > 0) {
         int c = !more_a ? 1 : !more_b ? -1 : memcmp(sa.host.data, sb.host.data, 16);
         bool take_a = c < 0;
@@ -37,9 +37,9 @@ int base_counter_merge(struct base_slice a, struct base_slice b, struct base_buf
             take_a = sa.clock != sb.clock ? sa.clock > sb.clock : sa.count >= sb.count;
         rc = base_buf_put_slice(out, take_a ? sa.encoded : sb.encoded);
         if (c <= 0)
-            more_a = base_counter_next_shard(&in_a, &sa);
+            more_a = model_counter_next_shard(&in_a, &sa);
         if (c >= 0)
-            more_b = base_counter_next_shard(&in_b, &sb);
+            more_b = model_counter_next_shard(&in_b, &sb);
     }
     if (rc == BASE_OK && (more_a < 0 || more_b < 0))
         rc = BASE_E_CORRUPT;
@@ -48,30 +48,30 @@ int base_counter_merge(struct base_slice a, struct base_slice b, struct base_buf
     return rc;
 }
 
-size_t base_counter_encode(const uint8_t host[16], int64_t clock, int64_t count,
-                           uint8_t out[BASE_COUNTER_SHARD_LEN_MAX])
+size_t model_counter_encode(const uint8_t host[16], int64_t clock, int64_t count,
+                            uint8_t out[MODEL_COUNTER_SHARD_LEN_MAX])
 {
     memcpy(out, host, 16);
     uint8_t *p = base_put_varint(out + 16, base_zigzag(clock));
     return (size_t)(base_put_varint(p, base_zigzag(count)) - out);
 }
 
-int base_counter_put(const uint8_t host[16], int64_t clock, int64_t count, struct base_buf *out)
+int model_counter_put(const uint8_t host[16], int64_t clock, int64_t count, struct base_buf *out)
 {
-    int rc = base_buf_reserve(out, BASE_COUNTER_SHARD_LEN_MAX);
+    int rc = base_buf_reserve(out, MODEL_COUNTER_SHARD_LEN_MAX);
     if (rc == BASE_OK)
-        out->len += base_counter_encode(host, clock, count, out->data + out->len);
+        out->len += model_counter_encode(host, clock, count, out->data + out->len);
     return rc;
 }
 
-bool base_counter_get_shard(struct base_slice context, const uint8_t host[16], int64_t *clock,
-                            int64_t *count)
+bool model_counter_get_shard(struct base_slice context, const uint8_t host[16], int64_t *clock,
+                             int64_t *count)
 {
     struct base_reader in = base_reader(context);
-    struct base_counter_shard shard = {0};
+    struct model_counter_shard shard = {0};
     int more;
     *clock = *count = 0;
-    while ((more = base_counter_next_shard(&in, &shard)) > 0)
+    while ((more = model_counter_next_shard(&in, &shard)) > 0)
         if (memcmp(shard.host.data, host, 16) == 0) {
             *clock = shard.clock;
             *count = shard.count;
@@ -79,13 +79,13 @@ bool base_counter_get_shard(struct base_slice context, const uint8_t host[16], i
     return more == 0;
 }
 
-bool base_counter_total(struct base_slice context, int64_t *total)
+bool model_counter_total(struct base_slice context, int64_t *total)
 {
     struct base_reader in = base_reader(context);
-    struct base_counter_shard shard = {0};
+    struct model_counter_shard shard = {0};
     uint64_t sum = 0;
     int more;
-    while ((more = base_counter_next_shard(&in, &shard)) > 0)
+    while ((more = model_counter_next_shard(&in, &shard)) > 0)
         sum += (uint64_t)shard.count;
     *total = more == 0 ? (int64_t)sum : 0;
     return more == 0;

@@ -2,7 +2,7 @@
  *
  * Invariants:
  *  1. Every row that can match a filter has the filter's term, because equal values encode to equal
- *     bytes (base_order_encode()) and both sides are truncated to the same length.
+ *     bytes (model_order_encode()) and both sides are truncated to the same length.
  *     Truncation preserves the order of terms, but may make them equal, so a truncated bound is
  *     always inclusive.
  *  2. The path of a collection's cell is already its element or key as a clustering component. */
@@ -19,18 +19,18 @@
 /* One index and the column that it covers. */
 struct index_def {
     uint32_t id, column;
-    enum base_column_kind kind;
+    enum model_column_kind kind;
     uint32_t position; /* of a key column, within the partition key or the clustering key */
-    enum base_index_target target;
+    enum model_index_target target;
     uint8_t analysis;
-    const struct base_type *type;
+    const struct model_type *type;
 };
 /* One clustering column. */
 struct component {
-    const struct base_type *type;
+    const struct model_type *type;
     bool descending;
 };
-struct base_indexer {
+struct model_indexer {
     atomic_int refs;
     struct base_arena arena;
     struct index_def *entries; /* ascending by id */
@@ -46,10 +46,10 @@ struct base_indexer {
 /* Construction. */
 
 /* Inserts a copy of the index's definition in id order. Returns false if memory is exhausted. */
-static bool add_index(struct base_indexer *ix, const struct base_table *table,
-                      const struct base_index *index)
+static bool add_index(struct model_indexer *ix, const struct model_table *table,
+                      const struct model_index *index)
 {
-    const struct base_column *column = base_table_column_by_id(table, index->column);
+    const struct model_column *column = model_table_column_by_id(table, index->column);
     BASE_ASSERT(column);
     struct index_def index_def = {.id = index->id,
                                   .column = column->id,
@@ -57,7 +57,7 @@ static bool add_index(struct base_indexer *ix, const struct base_table *table,
                                   .position = column->position,
                                   .target = index->target,
                                   .analysis = index->analysis,
-                                  .type = base_type_copy(&ix->arena, column->type)};
+                                  .type = model_type_copy(&ix->arena, column->type)};
     if (!index_def.type)
         return false;
     size_t at = ix->count++;
@@ -65,31 +65,31 @@ static bool add_index(struct base_indexer *ix, const struct base_table *table,
         ix->entries[at] = ix->entries[at - 1];
     ix->entries[at] = index_def;
     switch (column->kind) {
-    case BASE_COLUMN_PARTITION_KEY:
+    case MODEL_COLUMN_PARTITION_KEY:
         ix->has_key_index = true;
         break;
-    case BASE_COLUMN_CLUSTERING:
+    case MODEL_COLUMN_CLUSTERING:
         ix->has_clustering_index = true;
         if (column->position >= ix->clustering_used)
             ix->clustering_used = column->position + 1;
         break;
-    case BASE_COLUMN_STATIC:
+    case MODEL_COLUMN_STATIC:
         ix->has_static_index = true;
         break;
-    case BASE_COLUMN_REGULAR:
+    case MODEL_COLUMN_REGULAR:
         ix->has_regular_index = true;
         break;
     }
     return true;
 }
 
-int base_indexer_new(const struct base_table *table, struct base_indexer **out,
-                     struct base_err *err)
+int model_indexer_new(const struct model_table *table, struct model_indexer **out,
+                      struct base_err *err)
 {
     *out = NULL;
     if (table->index_count == 0)
         return BASE_OK;
-    struct base_indexer *ix = calloc(1, sizeof *ix);
+    struct model_indexer *ix = calloc(1, sizeof *ix);
     if (!ix)
         return base_err_no_memory(err, "indexes");
     atomic_init(&ix->refs, 1);
@@ -101,29 +101,29 @@ int base_indexer_new(const struct base_table *table, struct base_indexer **out,
         base_arena_zalloc(&ix->arena, (table->clustering_count + 1) * sizeof *ix->clustering);
     bool ok = ix->entries && ix->clustering;
     for (size_t i = 0; ok && i < table->clustering_count; i++) {
-        const struct base_column *column = &table->columns[table->partition_key_count + i];
+        const struct model_column *column = &table->columns[table->partition_key_count + i];
         ix->clustering[i] =
-            (struct component){base_type_copy(&ix->arena, column->type), column->descending};
+            (struct component){model_type_copy(&ix->arena, column->type), column->descending};
         ok = ix->clustering[i].type != NULL;
     }
     for (size_t i = 0; ok && i < table->index_count; i++)
         ok = add_index(ix, table, &table->indexes[i]);
     if (!ok) {
-        base_indexer_release(ix);
+        model_indexer_release(ix);
         return base_err_no_memory(err, "indexes");
     }
     *out = ix;
     return BASE_OK;
 }
 
-struct base_indexer *base_indexer_acquire(struct base_indexer *ix)
+struct model_indexer *model_indexer_acquire(struct model_indexer *ix)
 {
     if (ix)
         atomic_fetch_add_explicit(&ix->refs, 1, memory_order_relaxed);
     return ix;
 }
 
-void base_indexer_release(struct base_indexer *ix)
+void model_indexer_release(struct model_indexer *ix)
 {
     if (!ix || atomic_fetch_sub_explicit(&ix->refs, 1, memory_order_acq_rel) > 1)
         return;
@@ -131,25 +131,25 @@ void base_indexer_release(struct base_indexer *ix)
     free(ix);
 }
 
-size_t base_indexer_count(const struct base_indexer *ix)
+size_t model_indexer_count(const struct model_indexer *ix)
 {
     return ix->count;
 }
 
-uint32_t base_indexer_id(const struct base_indexer *ix, size_t index)
+uint32_t model_indexer_id(const struct model_indexer *ix, size_t index)
 {
     BASE_ASSERT(index < ix->count);
     return ix->entries[index].id;
 }
 
-bool base_indexer_is_partition_level(const struct base_indexer *ix, size_t index)
+bool model_indexer_is_partition_level(const struct model_indexer *ix, size_t index)
 {
     BASE_ASSERT(index < ix->count);
-    return ix->entries[index].kind == BASE_COLUMN_PARTITION_KEY ||
-           ix->entries[index].kind == BASE_COLUMN_STATIC;
+    return ix->entries[index].kind == MODEL_COLUMN_PARTITION_KEY ||
+           ix->entries[index].kind == MODEL_COLUMN_STATIC;
 }
 
-bool base_indexer_has_key_terms(const struct base_indexer *ix)
+bool model_indexer_has_key_terms(const struct model_indexer *ix)
 {
     return ix->has_key_index;
 }
@@ -158,35 +158,35 @@ bool base_indexer_has_key_terms(const struct base_indexer *ix)
 
 /* Returns true for a legacy index. Cassandra stores those as tables keyed by the indexed value, so
  * the key size limit applies. */
-static bool is_legacy_index(const struct base_index *index)
+static bool is_legacy_index(const struct model_index *index)
 {
     return index->index_class.len == 0;
 }
 
 /* Computes the length of the key that a legacy index would use: the value, the element, the map
  * key, or a composite of key and value. */
-static int indexed_len(const struct base_type *type, enum base_index_target target,
-                       const struct base_cell *cell, struct base_buf *scratch, size_t *len)
+static int indexed_len(const struct model_type *type, enum model_index_target target,
+                       const struct model_cell *cell, struct base_buf *scratch, size_t *len)
 {
     struct base_slice element;
-    bool indexes_path = target == BASE_INDEX_KEYS || target == BASE_INDEX_ENTRIES ||
-                        (target == BASE_INDEX_VALUES && type->kind == BASE_TYPE_SET);
+    bool indexes_path = target == MODEL_INDEX_KEYS || target == MODEL_INDEX_ENTRIES ||
+                        (target == MODEL_INDEX_VALUES && type->kind == MODEL_TYPE_SET);
     *len = cell->value.len;
     if (!indexes_path)
         return BASE_OK;
     base_buf_reset(scratch);
-    int rc = base_path_get(type, cell, scratch, &element, NULL);
-    *len = target == BASE_INDEX_ENTRIES ? element.len + cell->value.len + 6 : element.len;
+    int rc = model_path_get(type, cell, scratch, &element, NULL);
+    *len = target == MODEL_INDEX_ENTRIES ? element.len + cell->value.len + 6 : element.len;
     return rc;
 }
 
 /* Returns INVALID if the cell is too large for a legacy index on its column. */
-static int check_cell(const struct base_table *table, const struct base_cell *cell,
+static int check_cell(const struct model_table *table, const struct model_cell *cell,
                       struct base_buf *scratch, struct base_err *err)
 {
     for (size_t i = 0; i < table->index_count; i++) {
-        const struct base_index *index = &table->indexes[i];
-        const struct base_column *column = base_table_column_by_id(table, cell->column);
+        const struct model_index *index = &table->indexes[i];
+        const struct model_column *column = model_table_column_by_id(table, cell->column);
         size_t len;
         if (index->column != cell->column || !is_legacy_index(index) || !column)
             continue;
@@ -194,41 +194,41 @@ static int check_cell(const struct base_table *table, const struct base_cell *ce
         if (rc != BASE_OK)
             return base_err_set(err, rc, "index %.*s: %s", BASE_SLICE_ARG(index->name),
                                 base_err_describe(rc));
-        if (len >= BASE_KEY_LEN_MAX)
+        if (len >= MODEL_KEY_LEN_MAX)
             return base_err_set(err, BASE_E_INVALID,
                                 "Cannot index value of size %zu for index %.*s on %.*s.%.*s(%.*s) "
                                 "(maximum allowed size=%d)",
                                 len, BASE_SLICE_ARG(index->name), BASE_SLICE_ARG(table->keyspace),
                                 BASE_SLICE_ARG(table->name), BASE_SLICE_ARG(column->name),
-                                BASE_KEY_LEN_MAX);
+                                MODEL_KEY_LEN_MAX);
     }
     return BASE_OK;
 }
 
-int base_index_check_row(const struct base_table *table, struct base_slice encoded,
-                         struct base_err *err)
+int model_index_check_row(const struct model_table *table, struct base_slice encoded,
+                          struct base_err *err)
 {
-    struct base_row row;
-    struct base_cell cell;
+    struct model_row row;
+    struct model_cell cell;
     struct base_buf scratch;
     int rc = BASE_OK, more = 0;
-    if (table->index_count == 0 || encoded.len < BASE_KEY_LEN_MAX / 2)
+    if (table->index_count == 0 || encoded.len < MODEL_KEY_LEN_MAX / 2)
         return BASE_OK;
-    if (!base_row_decode(encoded, &row))
+    if (!model_row_decode(encoded, &row))
         return base_err_set(err, BASE_E_CORRUPT, "corrupt row");
     base_buf_init(&scratch, SCRATCH_LEN_MAX);
-    struct base_cells it = base_cells_begin(&row);
-    while (rc == BASE_OK && (more = base_cells_next(&it, &cell)) > 0)
-        if (!(cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION)))
+    struct model_cells it = model_cells_begin(&row);
+    while (rc == BASE_OK && (more = model_cells_next(&it, &cell)) > 0)
+        if (!(cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)))
             rc = check_cell(table, &cell, &scratch, err);
     base_buf_fini(&scratch);
     return more < 0 ? base_err_set(err, BASE_E_CORRUPT, "corrupt row") : rc;
 }
 
-int base_index_check_operand(const struct base_table *table, uint32_t column,
-                             struct base_slice operand, struct base_err *err)
+int model_index_check_operand(const struct model_table *table, uint32_t column,
+                              struct base_slice operand, struct base_err *err)
 {
-    for (size_t i = 0; operand.len > BASE_KEY_LEN_MAX && i < table->index_count; i++)
+    for (size_t i = 0; operand.len > MODEL_KEY_LEN_MAX && i < table->index_count; i++)
         if (table->indexes[i].column == column && is_legacy_index(&table->indexes[i]))
             return base_err_set(err, BASE_E_INVALID,
                                 "Index expression values may not be larger than 64K");
@@ -238,29 +238,29 @@ int base_index_check_operand(const struct base_table *table, uint32_t column,
 /* Terms. */
 
 /* Appends `value` as a clustering component, truncating a long string to the term limit. */
-static int put_component(const struct base_type *type, struct base_slice value,
+static int put_component(const struct model_type *type, struct base_slice value,
                          struct base_buf *out)
 {
     /* An empty tuple or UDT means that every field is null. */
-    bool fields = base_type_has_fields(type);
-    bool string = base_type_is_string(type);
+    bool fields = model_type_has_fields(type);
+    bool string = model_type_is_string(type);
     if (value.len == 0 && !fields)
-        return base_buf_put_u8(out, BASE_KEY_NEXT_EMPTY);
-    if (string && value.len > BASE_INDEX_TERM_LEN_MAX)
-        value.len = BASE_INDEX_TERM_LEN_MAX;
-    int rc = base_buf_put_u8(out, BASE_KEY_NEXT);
-    return rc == BASE_OK ? base_order_encode(type, value, out, NULL, NULL) : rc;
+        return base_buf_put_u8(out, MODEL_KEY_NEXT_EMPTY);
+    if (string && value.len > MODEL_INDEX_TERM_LEN_MAX)
+        value.len = MODEL_INDEX_TERM_LEN_MAX;
+    int rc = base_buf_put_u8(out, MODEL_KEY_NEXT);
+    return rc == BASE_OK ? model_order_encode(type, value, out, NULL, NULL) : rc;
 }
 
 /* Like put_component(), but applies the index's analysis first. */
-static int put_analyzed(const struct index_def *e, const struct base_type *type,
+static int put_analyzed(const struct index_def *e, const struct model_type *type,
                         struct base_slice value, struct base_buf *out)
 {
     struct base_buf analyzed;
     if (!e->analysis)
         return put_component(type, value, out);
     base_buf_init(&analyzed, SIZE_MAX);
-    int rc = base_analyze_text(e->analysis, value, &analyzed);
+    int rc = model_analyze_text(e->analysis, value, &analyzed);
     if (rc == BASE_OK)
         rc = put_component(type, base_buf_view(&analyzed), out);
     base_buf_fini(&analyzed);
@@ -269,8 +269,8 @@ static int put_analyzed(const struct index_def *e, const struct base_type *type,
 
 static struct base_slice truncate_term(struct base_slice term)
 {
-    if (term.len > BASE_INDEX_TERM_LEN_MAX)
-        term.len = BASE_INDEX_TERM_LEN_MAX;
+    if (term.len > MODEL_INDEX_TERM_LEN_MAX)
+        term.len = MODEL_INDEX_TERM_LEN_MAX;
     return term;
 }
 
@@ -279,8 +279,8 @@ static bool is_out_of_memory(int rc)
     return rc == BASE_E_NOMEM;
 }
 
-static int emit_value(const struct base_index_emit *emit, size_t index, const struct index_def *e,
-                      const struct base_type *type, struct base_slice value)
+static int emit_value(const struct model_index_emit *emit, size_t index, const struct index_def *e,
+                      const struct model_type *type, struct base_slice value)
 {
     base_buf_reset(emit->scratch);
     int rc = put_analyzed(e, type, value, emit->scratch);
@@ -290,15 +290,15 @@ static int emit_value(const struct base_index_emit *emit, size_t index, const st
 }
 
 /* Emits the term of a set element or map key. */
-static int emit_path(const struct base_index_emit *emit, size_t index, const struct index_def *e,
-                     const struct base_cell *cell)
+static int emit_path(const struct model_index_emit *emit, size_t index, const struct index_def *e,
+                     const struct model_cell *cell)
 {
     struct base_buf decoded;
     struct base_slice element;
     if (!e->analysis)
         return emit->fn(emit->ctx, index, truncate_term(cell->path));
     base_buf_init(&decoded, SCRATCH_LEN_MAX);
-    int rc = base_path_get(e->type, cell, &decoded, &element, NULL);
+    int rc = model_path_get(e->type, cell, &decoded, &element, NULL);
     if (rc == BASE_OK)
         rc = emit_value(emit, index, e, e->type->params[0], element);
     else if (!is_out_of_memory(rc)) /* the path is corrupt, so no filter can match it */
@@ -308,22 +308,22 @@ static int emit_path(const struct base_index_emit *emit, size_t index, const str
 }
 
 /* Emits the term of a live cell of the indexed column. */
-static int emit_cell(const struct base_index_emit *emit, size_t index, const struct index_def *e,
-                     const struct base_cell *cell)
+static int emit_cell(const struct model_index_emit *emit, size_t index, const struct index_def *e,
+                     const struct model_cell *cell)
 {
-    const struct base_type *type = e->type;
+    const struct model_type *type = e->type;
     switch (e->target) {
-    case BASE_INDEX_VALUE:
-    case BASE_INDEX_FULL:
+    case MODEL_INDEX_VALUE:
+    case MODEL_INDEX_FULL:
         return emit_value(emit, index, e, type, cell->value);
-    case BASE_INDEX_VALUES:
-        if (type->kind == BASE_TYPE_SET)
+    case MODEL_INDEX_VALUES:
+        if (type->kind == MODEL_TYPE_SET)
             return emit_path(emit, index, e, cell);
-        return emit_value(emit, index, e, type->params[type->kind == BASE_TYPE_MAP ? 1 : 0],
+        return emit_value(emit, index, e, type->params[type->kind == MODEL_TYPE_MAP ? 1 : 0],
                           cell->value);
-    case BASE_INDEX_KEYS:
+    case MODEL_INDEX_KEYS:
         return emit_path(emit, index, e, cell);
-    case BASE_INDEX_ENTRIES: {
+    case MODEL_INDEX_ENTRIES: {
         base_buf_reset(emit->scratch);
         int rc = base_buf_put_slice(emit->scratch, cell->path);
         if (rc == BASE_OK)
@@ -338,17 +338,17 @@ static int emit_cell(const struct base_index_emit *emit, size_t index, const str
 
 /* Emits the terms of the row's indexed columns of `kind`. Sets `*live` to whether the row has
  * liveness or a cell that is not a tombstone. */
-static int emit_cells(const struct base_indexer *ix, enum base_column_kind kind,
-                      const struct base_row *row, bool *live, const struct base_index_emit *emit)
+static int emit_cells(const struct model_indexer *ix, enum model_column_kind kind,
+                      const struct model_row *row, bool *live, const struct model_index_emit *emit)
 {
-    struct base_cells it = base_cells_begin(row);
-    struct base_cell cell;
+    struct model_cells it = model_cells_begin(row);
+    struct model_cell cell;
     int more, rc = BASE_OK;
-    *live = row->flags & BASE_ROW_LIVENESS;
-    while (rc == BASE_OK && (more = base_cells_next(&it, &cell)) != 0) {
+    *live = row->flags & MODEL_ROW_LIVENESS;
+    while (rc == BASE_OK && (more = model_cells_next(&it, &cell)) != 0) {
         if (more < 0)
             return BASE_E_CORRUPT;
-        if (cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION))
+        if (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION))
             continue;
         *live = true;
         for (size_t i = 0; i < ix->count && rc == BASE_OK; i++)
@@ -358,19 +358,19 @@ static int emit_cells(const struct base_indexer *ix, enum base_column_kind kind,
     return rc;
 }
 
-int base_indexer_emit_static_terms(const struct base_indexer *ix, struct base_slice encoded,
-                                   const struct base_index_emit *emit)
+int model_indexer_emit_static_terms(const struct model_indexer *ix, struct base_slice encoded,
+                                    const struct model_index_emit *emit)
 {
-    struct base_row row;
+    struct model_row row;
     bool live;
     if (!ix->has_static_index || encoded.len == 0)
         return BASE_OK;
-    return base_row_decode(encoded, &row) ? emit_cells(ix, BASE_COLUMN_STATIC, &row, &live, emit)
-                                          : BASE_E_CORRUPT;
+    return model_row_decode(encoded, &row) ? emit_cells(ix, MODEL_COLUMN_STATIC, &row, &live, emit)
+                                           : BASE_E_CORRUPT;
 }
 
-int base_indexer_emit_key_terms(const struct base_indexer *ix, struct base_slice pkey,
-                                const struct base_index_emit *emit)
+int model_indexer_emit_key_terms(const struct model_indexer *ix, struct base_slice pkey,
+                                 const struct model_index_emit *emit)
 {
     if (!ix->has_key_index)
         return BASE_OK;
@@ -381,11 +381,11 @@ int base_indexer_emit_key_terms(const struct base_indexer *ix, struct base_slice
     if (ix->partition_key_count > BASE_COUNT(inline_values) &&
         !(values = calloc(ix->partition_key_count, sizeof *values)))
         return BASE_E_NOMEM;
-    int rc = base_pkey_decode(pkey, &pk, NULL);
+    int rc = model_pkey_decode(pkey, &pk, NULL);
     if (rc == BASE_OK)
-        rc = base_pk_split(base_buf_view(&pk), values, ix->partition_key_count, NULL);
+        rc = model_pk_split(base_buf_view(&pk), values, ix->partition_key_count, NULL);
     for (size_t i = 0; i < ix->count && rc == BASE_OK && emit_rc == BASE_OK; i++)
-        if (ix->entries[i].kind == BASE_COLUMN_PARTITION_KEY)
+        if (ix->entries[i].kind == MODEL_COLUMN_PARTITION_KEY)
             emit_rc = emit_value(emit, i, &ix->entries[i], ix->entries[i].type,
                                  values[ix->entries[i].position]);
     base_buf_fini(&pk);
@@ -397,8 +397,8 @@ int base_indexer_emit_key_terms(const struct base_indexer *ix, struct base_slice
 }
 
 /* Emits the terms of the indexed clustering columns, decoding only up to the last of them. */
-static int emit_clustering(const struct base_indexer *ix, struct base_slice ckey,
-                           const struct base_index_emit *emit)
+static int emit_clustering(const struct model_indexer *ix, struct base_slice ckey,
+                           const struct model_index_emit *emit)
 {
     struct base_reader in = base_reader(ckey);
     struct base_buf value;
@@ -408,15 +408,15 @@ static int emit_clustering(const struct base_indexer *ix, struct base_slice ckey
         bool empty;
         uint8_t position;
         base_buf_reset(&value);
-        rc = base_ckey_get(ix->clustering[k].type, ix->clustering[k].descending, &in, &value,
-                           &empty, &position, NULL);
+        rc = model_ckey_get(ix->clustering[k].type, ix->clustering[k].descending, &in, &value,
+                            &empty, &position, NULL);
         if (rc != BASE_OK ||
             position != 0) { /* not a valid row key for this table, so no filter matches */
             rc = is_out_of_memory(rc) ? rc : BASE_OK;
             break;
         }
         for (size_t i = 0; i < ix->count && rc == BASE_OK; i++)
-            if (ix->entries[i].kind == BASE_COLUMN_CLUSTERING && ix->entries[i].position == k)
+            if (ix->entries[i].kind == MODEL_COLUMN_CLUSTERING && ix->entries[i].position == k)
                 rc = emit_value(emit, i, &ix->entries[i], ix->entries[i].type,
                                 base_buf_view(&value));
     }
@@ -424,16 +424,16 @@ static int emit_clustering(const struct base_indexer *ix, struct base_slice ckey
     return rc;
 }
 
-int base_indexer_emit_row_terms(const struct base_indexer *ix, struct base_slice ckey,
-                                struct base_slice encoded, const struct base_index_emit *emit)
+int model_indexer_emit_row_terms(const struct model_indexer *ix, struct base_slice ckey,
+                                 struct base_slice encoded, const struct model_index_emit *emit)
 {
-    struct base_row row;
+    struct model_row row;
     bool live;
     if (!ix->has_regular_index && !ix->has_clustering_index)
         return BASE_OK;
-    if (!base_row_decode(encoded, &row))
+    if (!model_row_decode(encoded, &row))
         return BASE_E_CORRUPT;
-    int rc = emit_cells(ix, BASE_COLUMN_REGULAR, &row, &live, emit);
+    int rc = emit_cells(ix, MODEL_COLUMN_REGULAR, &row, &live, emit);
     if (rc == BASE_OK && ix->has_clustering_index && live)
         rc = emit_clustering(ix, ckey, emit);
     return rc;
@@ -441,53 +441,53 @@ int base_indexer_emit_row_terms(const struct base_indexer *ix, struct base_slice
 
 /* Lookup. */
 
-bool base_index_is_lower_bound(enum base_filter_op op)
+bool model_index_is_lower_bound(enum model_filter_op op)
 {
-    return op == BASE_FILTER_GT || op == BASE_FILTER_GE;
+    return op == MODEL_FILTER_GT || op == MODEL_FILTER_GE;
 }
 
-static bool is_bound(enum base_filter_op op)
+static bool is_bound(enum model_filter_op op)
 {
-    return base_index_is_lower_bound(op) || op == BASE_FILTER_LT || op == BASE_FILTER_LE;
+    return model_index_is_lower_bound(op) || op == MODEL_FILTER_LT || op == MODEL_FILTER_LE;
 }
 
-bool base_index_bounds_same_column(const struct base_filter *a, const struct base_filter *b)
+bool model_index_bounds_same_column(const struct model_filter *a, const struct model_filter *b)
 {
     return a->column == b->column && is_bound(a->op) && is_bound(b->op);
 }
 
-bool base_index_supports_match(const struct base_index *index, enum base_filter_op op)
+bool model_index_supports_match(const struct model_index *index, enum model_filter_op op)
 {
     switch (index->target) {
-    case BASE_INDEX_VALUE:
-    case BASE_INDEX_FULL:
-        return op == BASE_FILTER_EQ;
-    case BASE_INDEX_VALUES:
-        return op == BASE_FILTER_CONTAINS;
-    case BASE_INDEX_KEYS:
-        return op == BASE_FILTER_CONTAINS_KEY;
-    case BASE_INDEX_ENTRIES:
-        return op == BASE_FILTER_ENTRY;
+    case MODEL_INDEX_VALUE:
+    case MODEL_INDEX_FULL:
+        return op == MODEL_FILTER_EQ;
+    case MODEL_INDEX_VALUES:
+        return op == MODEL_FILTER_CONTAINS;
+    case MODEL_INDEX_KEYS:
+        return op == MODEL_FILTER_CONTAINS_KEY;
+    case MODEL_INDEX_ENTRIES:
+        return op == MODEL_FILTER_ENTRY;
     }
     return false;
 }
 
-static bool index_serves(const struct base_index *index, const struct base_type *type,
-                         const struct base_filter *filter)
+static bool index_serves(const struct model_index *index, const struct model_type *type,
+                         const struct model_filter *filter)
 {
-    const enum base_filter_op op = filter->op;
+    const enum model_filter_op op = filter->op;
     if (index->column != filter->column ||
         (filter->analysis && filter->analysis != index->analysis))
         return false;
-    return base_index_supports_match(index, op) ||
-           (index->target == BASE_INDEX_VALUE && type->param_count == 0 &&
-            (op == BASE_FILTER_IN || (is_bound(op) && !index->analysis)));
+    return model_index_supports_match(index, op) ||
+           (index->target == MODEL_INDEX_VALUE && type->param_count == 0 &&
+            (op == MODEL_FILTER_IN || (is_bound(op) && !index->analysis)));
 }
 
-const struct base_index *base_index_find(const struct base_table *table,
-                                         const struct base_filter *filter)
+const struct model_index *model_index_find(const struct model_table *table,
+                                           const struct model_filter *filter)
 {
-    const struct base_column *column = base_table_column_by_id(table, filter->column);
+    const struct model_column *column = model_table_column_by_id(table, filter->column);
     for (size_t i = 0; column && i < table->index_count; i++)
         if (index_serves(&table->indexes[i], column->type, filter))
             return &table->indexes[i];
@@ -495,21 +495,21 @@ const struct base_index *base_index_find(const struct base_table *table,
 }
 
 /* Appends the term that rows matching `filter` have in the index `e`. */
-static int put_lookup_term(const struct index_def *e, const struct base_filter *filter,
+static int put_lookup_term(const struct index_def *e, const struct model_filter *filter,
                            struct base_buf *term)
 {
-    const struct base_type *type = e->type;
+    const struct model_type *type = e->type;
     switch (e->target) {
-    case BASE_INDEX_VALUE:
-    case BASE_INDEX_FULL:
+    case MODEL_INDEX_VALUE:
+    case MODEL_INDEX_FULL:
         break;
-    case BASE_INDEX_VALUES:
-        type = type->params[type->kind == BASE_TYPE_MAP ? 1 : 0];
+    case MODEL_INDEX_VALUES:
+        type = type->params[type->kind == MODEL_TYPE_MAP ? 1 : 0];
         break;
-    case BASE_INDEX_KEYS:
+    case MODEL_INDEX_KEYS:
         type = type->params[0];
         break;
-    case BASE_INDEX_ENTRIES: {
+    case MODEL_INDEX_ENTRIES: {
         int rc = put_component(type->params[0], filter->element, term);
         if (rc != BASE_OK)
             return rc;
@@ -521,7 +521,7 @@ static int put_lookup_term(const struct index_def *e, const struct base_filter *
 }
 
 /* Sets *out to the term of the filter's operand, in the arena. */
-static int make_term(const struct index_def *e, const struct base_filter *filter,
+static int make_term(const struct index_def *e, const struct model_filter *filter,
                      struct base_arena *arena, struct base_slice *out)
 {
     struct base_buf term;
@@ -532,12 +532,12 @@ static int make_term(const struct index_def *e, const struct base_filter *filter
 }
 
 /* Narrows the range by a lower or upper bound. */
-static void apply_bound(struct base_term_range *range, enum base_filter_op op,
+static void apply_bound(struct model_term_range *range, enum model_filter_op op,
                         struct base_slice term)
 {
-    const bool is_lower = base_index_is_lower_bound(op),
-               is_strict = (op == BASE_FILTER_GT || op == BASE_FILTER_LT) &&
-                           term.len < BASE_INDEX_TERM_LEN_MAX;
+    const bool is_lower = model_index_is_lower_bound(op),
+               is_strict = (op == MODEL_FILTER_GT || op == MODEL_FILTER_LT) &&
+                           term.len < MODEL_INDEX_TERM_LEN_MAX;
     struct base_slice *bound = is_lower ? &range->lo : &range->hi;
     bool *excludes = is_lower ? &range->excludes_lo : &range->excludes_hi;
     const int tighter = !bound->len ? 1
@@ -550,11 +550,11 @@ static void apply_bound(struct base_term_range *range, enum base_filter_op op,
 }
 
 /* Builds the lookup of one term, or of the range between all bounds on the filter's column. */
-static int build_range(const struct index_def *e, const struct base_read *cmd,
-                       const struct base_filter *filter, struct base_arena *arena,
-                       struct base_index_lookup *out)
+static int build_range(const struct index_def *e, const struct model_read *cmd,
+                       const struct model_filter *filter, struct base_arena *arena,
+                       struct model_index_lookup *out)
 {
-    struct base_term_range *range = out->ranges = base_arena_zalloc(arena, sizeof *range);
+    struct model_term_range *range = out->ranges = base_arena_zalloc(arena, sizeof *range);
     int rc = range ? BASE_OK : BASE_E_NOMEM;
     if (rc == BASE_OK && !is_bound(filter->op)) {
         rc = make_term(e, filter, arena, &range->lo);
@@ -562,7 +562,7 @@ static int build_range(const struct index_def *e, const struct base_read *cmd,
     }
     for (size_t i = 0; rc == BASE_OK && i < cmd->filter_count; i++) {
         struct base_slice term;
-        if (base_index_bounds_same_column(&cmd->filters[i], filter) &&
+        if (model_index_bounds_same_column(&cmd->filters[i], filter) &&
             (rc = make_term(e, &cmd->filters[i], arena, &term)) == BASE_OK)
             apply_bound(range, cmd->filters[i].op, term);
     }
@@ -575,56 +575,56 @@ static int build_range(const struct index_def *e, const struct base_read *cmd,
 }
 
 /* Builds the lookup of the values of IN. Analysis and truncation can reorder or merge them. */
-static int build_term_list(const struct index_def *e, const struct base_filter *in,
-                           struct base_arena *arena, struct base_index_lookup *out)
+static int build_term_list(const struct index_def *e, const struct model_filter *in,
+                           struct base_arena *arena, struct model_index_lookup *out)
 {
     struct base_slice *values;
     size_t count;
-    int rc = base_filter_get_values(in, e->type, arena, &values, &count);
+    int rc = model_filter_get_values(in, e->type, arena, &values, &count);
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
-        rc = make_term(e, &(struct base_filter){.operand = values[i]}, arena, &values[i]);
+        rc = make_term(e, &(struct model_filter){.operand = values[i]}, arena, &values[i]);
     if (rc != BASE_OK)
         return rc;
-    out->range_count = base_values_sort(base_type_scalar(BASE_TYPE_BLOB), values, count);
+    out->range_count = model_values_sort(model_type_scalar(MODEL_TYPE_BLOB), values, count);
     if (!(out->ranges = base_arena_alloc(arena, (count + 1) * sizeof *out->ranges)))
         return BASE_E_NOMEM;
     for (size_t i = 0; i < out->range_count; i++)
-        out->ranges[i] = (struct base_term_range){.lo = values[i], .hi = values[i]};
+        out->ranges[i] = (struct model_term_range){.lo = values[i], .hi = values[i]};
     return BASE_OK;
 }
 
-int base_indexer_find_lookup(const struct base_indexer *ix, const struct base_read *cmd, size_t at,
-                             struct base_arena *arena, struct base_index_lookup *out)
+int model_indexer_find_lookup(const struct model_indexer *ix, const struct model_read *cmd,
+                              size_t at, struct base_arena *arena, struct model_index_lookup *out)
 {
-    const struct base_filter *filter = &cmd->filters[at];
+    const struct model_filter *filter = &cmd->filters[at];
     for (size_t i = 0; i < ix->count; i++) {
         const struct index_def *e = &ix->entries[i];
-        const struct base_index index = {
+        const struct model_index index = {
             .column = e->column, .target = e->target, .analysis = e->analysis};
         if (!index_serves(&index, e->type, filter) ||
-            (cmd->pkey.len && base_indexer_is_partition_level(ix, i)))
+            (cmd->pkey.len && model_indexer_is_partition_level(ix, i)))
             continue;
-        *out = (struct base_index_lookup){.index = i};
-        const int rc = filter->op == BASE_FILTER_IN ? build_term_list(e, filter, arena, out)
-                                                    : build_range(e, cmd, filter, arena, out);
+        *out = (struct model_index_lookup){.index = i};
+        const int rc = filter->op == MODEL_FILTER_IN ? build_term_list(e, filter, arena, out)
+                                                     : build_range(e, cmd, filter, arena, out);
         if (rc == BASE_OK || is_out_of_memory(rc)) /* an operand without a term needs a scan */
             return rc;
     }
-    *out = (struct base_index_lookup){0};
+    *out = (struct model_index_lookup){0};
     return BASE_OK;
 }
 
-bool base_index_lookup_is_single(const struct base_index_lookup *lookup)
+bool model_index_lookup_is_single(const struct model_index_lookup *lookup)
 {
     return lookup->range_count == 1 && lookup->ranges[0].lo.len &&
            base_slice_equal(lookup->ranges[0].lo, lookup->ranges[0].hi);
 }
 
-bool base_index_lookup_has_term(const struct base_index_lookup *lookup, struct base_slice term)
+bool model_index_lookup_has_term(const struct model_index_lookup *lookup, struct base_slice term)
 {
     for (size_t from = 0, upto = lookup->range_count; from < upto;) {
         const size_t middle = from + (upto - from) / 2;
-        const struct base_term_range *range = &lookup->ranges[middle];
+        const struct model_term_range *range = &lookup->ranges[middle];
         if (base_slice_compare(term, range->lo) < (int)range->excludes_lo)
             upto = middle;
         else if (range->hi.len && base_slice_compare(range->hi, term) < (int)range->excludes_hi)
@@ -636,26 +636,26 @@ bool base_index_lookup_has_term(const struct base_index_lookup *lookup, struct b
 }
 
 /* Returns whether a filter on the column selects rows rather than whole partitions. */
-static bool is_row_level(const struct base_column *column)
+static bool is_row_level(const struct model_column *column)
 {
-    return column->kind == BASE_COLUMN_REGULAR || column->kind == BASE_COLUMN_CLUSTERING;
+    return column->kind == MODEL_COLUMN_REGULAR || column->kind == MODEL_COLUMN_CLUSTERING;
 }
 
-bool base_index_can_narrow(const struct base_table *table, const struct base_read *cmd,
-                           const struct base_filter *filter)
+bool model_index_can_narrow(const struct model_table *table, const struct model_read *cmd,
+                            const struct model_filter *filter)
 {
-    return base_index_find(table, filter) &&
-           (!cmd->pkey.len || is_row_level(base_table_column_by_id(table, filter->column)));
+    return model_index_find(table, filter) &&
+           (!cmd->pkey.len || is_row_level(model_table_column_by_id(table, filter->column)));
 }
 
-const struct base_filter *base_index_choose_filter(const struct base_table *table,
-                                                   const struct base_read *cmd)
+const struct model_filter *model_index_choose_filter(const struct model_table *table,
+                                                     const struct model_read *cmd)
 {
-    const struct base_filter *partition_filter = NULL;
+    const struct model_filter *partition_filter = NULL;
     for (size_t i = 0; i < cmd->filter_count && !cmd->no_index; i++) {
-        if (!base_index_can_narrow(table, cmd, &cmd->filters[i]))
+        if (!model_index_can_narrow(table, cmd, &cmd->filters[i]))
             continue;
-        if (is_row_level(base_table_column_by_id(table, cmd->filters[i].column)))
+        if (is_row_level(model_table_column_by_id(table, cmd->filters[i].column)))
             return &cmd->filters[i];
         if (!partition_filter)
             partition_filter = &cmd->filters[i];

@@ -3,9 +3,9 @@
  * A term is an indexed value, element or key encoded as one ascending clustering component
  * (model/type/key.h); a map entry is two components. Terms therefore compare with memcmp() as their
  * values do, and no term is a prefix of another. An index with an analysis (model/text/analyzer.h)
- * encodes the analyzed text instead. Terms are truncated to BASE_INDEX_TERM_LEN_MAX
+ * encodes the analyzed text instead. Terms are truncated to MODEL_INDEX_TERM_LEN_MAX
  * bytes, so a lookup may return extra rows but never misses one. The reader must filter the rows
- * again, as base_rows does with the command's filters.
+ * again, as model_rows does with the command's filters.
  *
  * An indexer describes a table's indexes to the store, which does not know the column types. It is
  * immutable. The functions are thread-safe and do no I/O. */
@@ -15,93 +15,93 @@
 #include "model/row/read.h"
 #include "model/schema/schema.h"
 
-#define BASE_INDEX_TERM_LEN_MAX 1024
+#define MODEL_INDEX_TERM_LEN_MAX 1024
 
 /* Checks the size of the indexed values of a row before it is written. Returns INVALID for a value
  * longer than 65,534 bytes, as Cassandra does. Storage-attached indexes have no limit. */
-BASE_MUST int base_index_check_row(const struct base_table *table, struct base_slice row,
-                                   struct base_err *err);
+BASE_MUST int model_index_check_row(const struct model_table *table, struct base_slice row,
+                                    struct base_err *err);
 /* Checks the size of a query operand for an indexed column in the same way. Returns INVALID if it
  * is longer than 65,535 bytes. */
-BASE_MUST int base_index_check_operand(const struct base_table *table, uint32_t column,
-                                       struct base_slice operand, struct base_err *err);
+BASE_MUST int model_index_check_operand(const struct model_table *table, uint32_t column,
+                                        struct base_slice operand, struct base_err *err);
 
-struct base_indexer;
+struct model_indexer;
 /* Creates an indexer with one reference from a deep copy of the table's index definitions. Succeeds
  * with `*out` set to NULL if the table has no indexes. Fails with NOMEM. */
-BASE_MUST int base_indexer_new(const struct base_table *table, struct base_indexer **out,
-                               struct base_err *err);
-struct base_indexer *base_indexer_acquire(struct base_indexer *ix); /* accepts NULL */
-void base_indexer_release(struct base_indexer *ix);
+BASE_MUST int model_indexer_new(const struct model_table *table, struct model_indexer **out,
+                                struct base_err *err);
+struct model_indexer *model_indexer_acquire(struct model_indexer *ix); /* accepts NULL */
+void model_indexer_release(struct model_indexer *ix);
 
 /* Returns the number of indexes. They are numbered from 0 in order of ascending id. */
-size_t base_indexer_count(const struct base_indexer *ix);
-uint32_t base_indexer_id(const struct base_indexer *ix, size_t index);
+size_t model_indexer_count(const struct model_indexer *ix);
+uint32_t model_indexer_id(const struct model_indexer *ix, size_t index);
 /* Returns whether the index finds whole partitions rather than rows, that is, whether it is on a
  * partition key component or a static column. */
-bool base_indexer_is_partition_level(const struct base_indexer *ix, size_t index);
+bool model_indexer_is_partition_level(const struct model_indexer *ix, size_t index);
 
 /* Callback that receives each term at least once. `term` is valid only during the call. A result
  * other than BASE_OK ends the iteration. */
-typedef int base_index_emit_fn(void *ctx, size_t index, struct base_slice term);
-struct base_index_emit {
-    base_index_emit_fn *fn;
+typedef int model_index_emit_fn(void *ctx, size_t index, struct base_slice term);
+struct model_index_emit {
+    model_index_emit_fn *fn;
     void *ctx;
     struct base_buf *scratch; /* working space; its contents are overwritten */
 };
 /* These three functions emit the terms of a partition key, a static row and a row. Dead cells and
  * values that are invalid for their type have no terms. Expiry is ignored. They fail with NOMEM,
  * CORRUPT (the row does not decode) or the result of `fn`. */
-BASE_MUST int base_indexer_emit_key_terms(const struct base_indexer *ix, struct base_slice pkey,
-                                          const struct base_index_emit *emit);
-BASE_MUST int base_indexer_emit_static_terms(const struct base_indexer *ix, struct base_slice row,
-                                             const struct base_index_emit *emit);
-BASE_MUST int base_indexer_emit_row_terms(const struct base_indexer *ix, struct base_slice ckey,
-                                          struct base_slice row,
-                                          const struct base_index_emit *emit);
+BASE_MUST int model_indexer_emit_key_terms(const struct model_indexer *ix, struct base_slice pkey,
+                                           const struct model_index_emit *emit);
+BASE_MUST int model_indexer_emit_static_terms(const struct model_indexer *ix, struct base_slice row,
+                                              const struct model_index_emit *emit);
+BASE_MUST int model_indexer_emit_row_terms(const struct model_indexer *ix, struct base_slice ckey,
+                                           struct base_slice row,
+                                           const struct model_index_emit *emit);
 /* Returns whether any index is on a partition key component. */
-bool base_indexer_has_key_terms(const struct base_indexer *ix);
+bool model_indexer_has_key_terms(const struct model_indexer *ix);
 
 /* Returns whether `index` finds the rows for `op`, which is EQ, CONTAINS, CONTAINS KEY or ENTRY. */
-bool base_index_supports_match(const struct base_index *index, enum base_filter_op op);
-bool base_index_is_lower_bound(enum base_filter_op op); /* GT or GE */
+bool model_index_supports_match(const struct model_index *index, enum model_filter_op op);
+bool model_index_is_lower_bound(enum model_filter_op op); /* GT or GE */
 /* Returns an index of the table that finds all rows that match `filter`, or NULL. The operand is
  * not examined. Bounds and IN are served on scalar columns; bounds only if the index has no
  * analysis. An analyzed index also serves an exact comparison, because equal texts have equal
  * analyzed forms. */
-const struct base_index *base_index_find(const struct base_table *table,
-                                         const struct base_filter *filter);
+const struct model_index *model_index_find(const struct model_table *table,
+                                           const struct model_filter *filter);
 /* Returns whether both filters are bounds on the same column, which one lookup serves together. */
-bool base_index_bounds_same_column(const struct base_filter *a, const struct base_filter *b);
+bool model_index_bounds_same_column(const struct model_filter *a, const struct model_filter *b);
 /* Returns whether the table has an index that serves `filter` and would narrow the command. An
  * index of whole partitions does not narrow a single-partition read. */
-bool base_index_can_narrow(const struct base_table *table, const struct base_read *cmd,
-                           const struct base_filter *filter);
+bool model_index_can_narrow(const struct model_table *table, const struct model_read *cmd,
+                            const struct model_filter *filter);
 /* Chooses the filter for an index read when no match counts are available. Returns the first filter
  * that an index serves, preferring indexes of rows to those of partitions. Returns NULL if there is
  * none or `no_index` is set. */
-const struct base_filter *base_index_choose_filter(const struct base_table *table,
-                                                   const struct base_read *cmd);
+const struct model_filter *model_index_choose_filter(const struct model_table *table,
+                                                     const struct model_read *cmd);
 
 /* A range of terms. An empty bound means that there is none. */
-struct base_term_range {
+struct model_term_range {
     struct base_slice lo, hi;
     bool excludes_lo, excludes_hi;
 };
 /* A search in one index. Every matching row has a term in one of the ranges. */
-struct base_index_lookup {
-    size_t index;                   /* position of the index in the indexer */
-    struct base_term_range *ranges; /* ascending, disjoint and not empty */
-    size_t range_count;             /* 0 if no row can match */
+struct model_index_lookup {
+    size_t index;                    /* position of the index in the indexer */
+    struct model_term_range *ranges; /* ascending, disjoint and not empty */
+    size_t range_count;              /* 0 if no row can match */
 };
 /* Sets *out to the lookup that serves the command's filter number `at`, together with all other
  * bounds on its column if it is a bound. The result is allocated in the arena. out->ranges is NULL
  * if no index would narrow the command. Fails with NOMEM. */
-BASE_MUST int base_indexer_find_lookup(const struct base_indexer *ix, const struct base_read *cmd,
-                                       size_t at, struct base_arena *arena,
-                                       struct base_index_lookup *out);
+BASE_MUST int model_indexer_find_lookup(const struct model_indexer *ix,
+                                        const struct model_read *cmd, size_t at,
+                                        struct base_arena *arena, struct model_index_lookup *out);
 /* Returns whether the lookup is for exactly one term, ranges[0].lo. */
-bool base_index_lookup_is_single(const struct base_index_lookup *lookup);
-bool base_index_lookup_has_term(const struct base_index_lookup *lookup, struct base_slice term);
+bool model_index_lookup_is_single(const struct model_index_lookup *lookup);
+bool model_index_lookup_has_term(const struct model_index_lookup *lookup, struct base_slice term);
 
 #endif

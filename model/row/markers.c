@@ -8,16 +8,16 @@
 #include "model/row/merge.h"
 
 struct sweep {
-    const struct base_range_deletion **by_lo; /* all deletions, by lower bound */
+    const struct model_range_deletion **by_lo; /* all deletions, by lower bound */
     size_t count;
-    const struct base_slice **bounds;        /* all bounds, ascending, with duplicates */
-    const struct base_range_deletion **heap; /* max-heap by (ts, local_s) */
+    const struct base_slice **bounds;         /* all bounds, ascending, with duplicates */
+    const struct model_range_deletion **heap; /* max-heap by (ts, local_s) */
     size_t heap_count;
 };
 
 static int compare_lo(const void *a, const void *b)
 {
-    const struct base_range_deletion *const *x = a, *const *y = b;
+    const struct model_range_deletion *const *x = a, *const *y = b;
     return base_slice_compare((*x)->lo, (*y)->lo);
 }
 
@@ -28,13 +28,13 @@ static int compare_bound(const void *a, const void *b)
 }
 
 /* Returns whether the deletion of `a` takes precedence over that of `b`. */
-static bool supersedes(const struct base_range_deletion *a, const struct base_range_deletion *b)
+static bool supersedes(const struct model_range_deletion *a, const struct model_range_deletion *b)
 {
     return a->deletion.ts > b->deletion.ts ||
            (a->deletion.ts == b->deletion.ts && a->deletion.local_s > b->deletion.local_s);
 }
 
-static void heap_push(struct sweep *s, const struct base_range_deletion *range)
+static void heap_push(struct sweep *s, const struct model_range_deletion *range)
 {
     size_t i = s->heap_count++;
     while (i > 0 && supersedes(range, s->heap[(i - 1) / 2])) {
@@ -47,7 +47,7 @@ static void heap_push(struct sweep *s, const struct base_range_deletion *range)
 static void heap_pop(struct sweep *s)
 {
     BASE_ASSERT(s->heap_count > 0);
-    const struct base_range_deletion *last = s->heap[--s->heap_count];
+    const struct model_range_deletion *last = s->heap[--s->heap_count];
     size_t i = 0, child;
     while ((child = 2 * i + 1) < s->heap_count) {
         if (child + 1 < s->heap_count && supersedes(s->heap[child + 1], s->heap[child]))
@@ -62,7 +62,7 @@ static void heap_pop(struct sweep *s)
 
 /* Collects and sorts the ranges that delete something. Returns false if memory is exhausted. */
 static bool sweep_init(struct sweep *s, struct base_arena *arena,
-                       const struct base_range_deletion *ranges, size_t n)
+                       const struct model_range_deletion *ranges, size_t n)
 {
     s->by_lo = base_arena_alloc(arena, n * sizeof *s->by_lo);
     s->heap = base_arena_alloc(arena, n * sizeof *s->heap);
@@ -71,8 +71,9 @@ static bool sweep_init(struct sweep *s, struct base_arena *arena,
         return false;
     s->count = s->heap_count = 0;
     for (size_t i = 0; i < n; i++) {
-        const struct base_range_deletion *range = &ranges[i];
-        if (base_deletion_is_none(range->deletion) || base_slice_compare(range->lo, range->hi) >= 0)
+        const struct model_range_deletion *range = &ranges[i];
+        if (model_deletion_is_none(range->deletion) ||
+            base_slice_compare(range->lo, range->hi) >= 0)
             continue; /* deletes nothing */
         s->bounds[2 * s->count] = &range->lo;
         s->bounds[2 * s->count + 1] = &range->hi;
@@ -85,19 +86,19 @@ static bool sweep_init(struct sweep *s, struct base_arena *arena,
     return true;
 }
 
-int base_markers_normalize(struct base_arena *arena, const struct base_range_deletion *ranges,
-                           size_t n, struct base_marker **out, size_t *out_count)
+int model_markers_normalize(struct base_arena *arena, const struct model_range_deletion *ranges,
+                            size_t n, struct model_marker **out, size_t *out_count)
 {
     *out = NULL;
     *out_count = 0;
     if (n == 0)
         return BASE_OK;
     struct sweep s;
-    struct base_marker *markers = base_arena_alloc(arena, 2 * n * sizeof *markers);
+    struct model_marker *markers = base_arena_alloc(arena, 2 * n * sizeof *markers);
     if (!markers || !sweep_init(&s, arena, ranges, n))
         return BASE_E_NOMEM;
     size_t count = 0, begun = 0;
-    struct base_deletion open = BASE_DELETION_NONE;
+    struct model_deletion open = MODEL_DELETION_NONE;
     for (size_t i = 0; i < 2 * s.count; i++) {
         struct base_slice at = *s.bounds[i];
         if (i + 1 < 2 * s.count && base_slice_equal(at, *s.bounds[i + 1]))
@@ -106,13 +107,13 @@ int base_markers_normalize(struct base_arena *arena, const struct base_range_del
             heap_push(&s, s.by_lo[begun++]);
         while (s.heap_count > 0 && base_slice_compare(s.heap[0]->hi, at) <= 0)
             heap_pop(&s);
-        struct base_deletion after = s.heap_count ? s.heap[0]->deletion : BASE_DELETION_NONE;
-        if (base_deletion_equal(open, after))
+        struct model_deletion after = s.heap_count ? s.heap[0]->deletion : MODEL_DELETION_NONE;
+        if (model_deletion_equal(open, after))
             continue;
-        markers[count++] = (struct base_marker){.ckey = at, .before = open, .after = after};
+        markers[count++] = (struct model_marker){.ckey = at, .before = open, .after = after};
         open = after;
     }
-    BASE_ASSERT(base_deletion_is_none(open));
+    BASE_ASSERT(model_deletion_is_none(open));
     *out = markers;
     *out_count = count;
     return BASE_OK;

@@ -21,16 +21,16 @@
 #include "model/type/key.h"
 
 #define ROW_LEN_MAX ((size_t)1 << 30)
-#define ROW_NEEDS_PURGE (BASE_ROW_MORTAL | BASE_ROW_DELETION | BASE_ROW_LIVENESS_TTL)
+#define ROW_NEEDS_PURGE (MODEL_ROW_MORTAL | MODEL_ROW_DELETION | MODEL_ROW_LIVENESS_TTL)
 
-const struct base_slices base_slices_all = {.ranges = &(const struct base_range){{0}, {0}},
-                                            .count = 1};
+const struct model_slices model_slices_all = {.ranges = &(const struct model_range){{0}, {0}},
+                                              .count = 1};
 
 struct input {
-    struct base_source *src;
-    struct base_partition partition; /* current partition; pkey is empty at the end */
-    struct base_item item;
-    struct base_deletion open; /* range deletion open at the input's position */
+    struct model_source *src;
+    struct model_partition partition; /* current partition; pkey is empty at the end */
+    struct model_item item;
+    struct model_deletion open; /* range deletion open at the input's position */
 };
 
 /* A queue entry. `prefix` is the first eight bytes of the key as an integer, which decides most
@@ -51,8 +51,8 @@ struct scratch {
 };
 
 struct merge {
-    struct base_source source;
-    struct base_merge_options options;
+    struct model_source source;
+    struct model_merge_options options;
     struct input *inputs;
     size_t input_count, input_cap; /* input_cap also applies to the arrays below */
     struct queue partitions, rows;
@@ -63,10 +63,10 @@ struct merge {
     struct base_slice *versions; /* the versions of the row being reconciled */
     struct scratch rows_scratch, static_scratch;
     struct base_slice pkey;
-    struct base_deletion partition_deletion;
-    struct base_deletion open;     /* greatest open range deletion of the inputs */
-    struct base_deletion covering; /* greater of partition_deletion and open */
-    struct base_item first;        /* read ahead by merge_partition() */
+    struct model_deletion partition_deletion;
+    struct model_deletion open;     /* greatest open range deletion of the inputs */
+    struct model_deletion covering; /* greater of partition_deletion and open */
+    struct model_item first;        /* read ahead by merge_partition() */
     bool has_first;
     bool at_end;          /* the partition has no more items */
     bool purgeable_known; /* `purgeable_ts` has been fetched for the current partition */
@@ -149,46 +149,46 @@ static int64_t merge_purgeable_ts(struct merge *m)
 }
 
 /* Returns whether `deletion` exists and may be omitted from the output. */
-static bool merge_can_purge(struct merge *m, struct base_deletion deletion)
+static bool merge_can_purge(struct merge *m, struct model_deletion deletion)
 {
-    return !base_deletion_is_none(deletion) &&
+    return !model_deletion_is_none(deletion) &&
            (!m->options.keep_tombstones || (deletion.local_s < m->options.purge.gc_before_s &&
                                             deletion.ts < merge_purgeable_ts(m)));
 }
 
 static bool has_too_many_tombstones(const struct merge *m)
 {
-    const struct base_tombstone_counter *counter = m->options.tombstones;
+    const struct model_tombstone_counter *counter = m->options.tombstones;
     return counter && counter->count > counter->max;
 }
 
 /* Reconciles `n` versions of a row, applies `covering` and purges the result. `*out` is empty if
  * nothing remains. */
 static int resolve_row_slow(struct merge *m, const struct base_slice *versions, size_t n,
-                            struct base_deletion covering, struct scratch *scratch,
+                            struct model_deletion covering, struct scratch *scratch,
                             struct base_slice *out)
 {
     struct base_slice row = versions[0];
     *out = (struct base_slice){0};
-    if (n > 1 || !base_deletion_is_none(covering)) {
+    if (n > 1 || !model_deletion_is_none(covering)) {
         base_buf_reset(&scratch->merged);
-        int rc = base_row_merge(versions, n, covering, &scratch->merged);
+        int rc = model_row_merge(versions, n, covering, &scratch->merged);
         if (rc != BASE_OK || scratch->merged.len == 0)
             return rc;
         row = base_buf_view(&scratch->merged);
     }
     if ((row.data[0] & ROW_NEEDS_PURGE) || m->options.purge.drop_filter_count) {
-        struct base_purge purge = m->options.purge;
+        struct model_purge purge = m->options.purge;
         purge.live_only = !m->options.keep_tombstones;
         if (purge.live_only && m->options.tombstones)
             purge.tombstone_count = &m->options.tombstones->count;
         if (!purge.live_only && m->options.purgeable_ts && purge.gc_before_s > 0)
             purge.purgeable_ts = merge_purgeable_ts(m);
-        if (m->options.dropped && (row.data[0] & (BASE_ROW_MORTAL | BASE_ROW_LIVENESS_TTL)))
+        if (m->options.dropped && (row.data[0] & (MODEL_ROW_MORTAL | MODEL_ROW_LIVENESS_TTL)))
             m->options.dropped->depends_on_time = true;
         bool changed, live;
         base_buf_reset(&scratch->purged);
-        int rc = base_row_purge(row, &purge, &scratch->purged, &changed, &live);
+        int rc = model_row_purge(row, &purge, &scratch->purged, &changed, &live);
         if (rc == BASE_OK && has_too_many_tombstones(m))
             rc = BASE_E_LIMIT;
         if (rc != BASE_OK || (purge.live_only && !live))
@@ -203,18 +203,18 @@ static int resolve_row_slow(struct merge *m, const struct base_slice *versions, 
 /* Returns whether a single version of a row is unaffected by deletions, expiry and dropped columns,
  * so that it can be passed through. */
 static inline bool can_pass_through(const struct merge *m, struct base_slice row,
-                                    struct base_deletion covering)
+                                    struct model_deletion covering)
 {
-    if (row.len < BASE_ROW_HEAD_LEN || (row.data[0] & ROW_NEEDS_PURGE) ||
+    if (row.len < MODEL_ROW_HEAD_LEN || (row.data[0] & ROW_NEEDS_PURGE) ||
         m->options.purge.drop_filter_count)
         return false;
-    return base_deletion_is_none(covering) ||
-           (!(row.data[0] & BASE_ROW_OWN_TS) && (int64_t)base_get_le64(row.data + 1) > covering.ts);
+    return model_deletion_is_none(covering) || (!(row.data[0] & MODEL_ROW_OWN_TS) &&
+                                                (int64_t)base_get_le64(row.data + 1) > covering.ts);
 }
 
 /* Like resolve_row_slow(), but passes a single unaffected version through without copying it. */
 static int resolve_row(struct merge *m, const struct base_slice *versions, size_t n,
-                       struct base_deletion covering, struct scratch *scratch,
+                       struct model_deletion covering, struct scratch *scratch,
                        struct base_slice *out)
 {
     if (BASE_LIKELY(n == 1 && can_pass_through(m, versions[0], covering))) {
@@ -222,7 +222,7 @@ static int resolve_row(struct merge *m, const struct base_slice *versions, size_
         return BASE_OK;
     }
     for (size_t i = 0; i < n; i++) {
-        if (versions[i].len < BASE_ROW_HEAD_LEN) {
+        if (versions[i].len < MODEL_ROW_HEAD_LEN) {
             *out = (struct base_slice){0};
             return BASE_E_CORRUPT;
         }
@@ -241,21 +241,21 @@ static int report_row_error(const struct merge *m, int rc, struct base_err *err)
     return base_err_set(err, rc,
                         "a row of the partition with token %lld exceeds the limit of %zu MiB; "
                         "delete the row or its largest collection",
-                        (long long)base_token_get(m->pkey.data), ROW_LEN_MAX >> 20);
+                        (long long)model_token_get(m->pkey.data), ROW_LEN_MAX >> 20);
 }
 
 /* Items of a partition. */
 
 /* Ends the merge permanently with `rc`, which it returns. */
-static int merge_fail(struct merge *m, int rc, struct base_item *out)
+static int merge_fail(struct merge *m, int rc, struct model_item *out)
 {
     m->failed = rc;
-    *out = (struct base_item){.kind = BASE_ITEM_END};
+    *out = (struct model_item){.kind = MODEL_ITEM_END};
     return rc;
 }
 
 /* Like merge_fail(), but also sets `err`. */
-static int merge_error(struct merge *m, struct base_item *out, struct base_err *err, int rc,
+static int merge_error(struct merge *m, struct model_item *out, struct base_err *err, int rc,
                        const char *what)
 {
     merge_fail(m, rc, out);
@@ -268,79 +268,79 @@ static bool apply_markers(struct merge *m, struct input *const *group, size_t n)
 {
     bool reversed = m->options.reversed;
     for (size_t i = 0; i < n; i++) {
-        const struct base_item *item = &group[i]->item;
-        if (item->kind != BASE_ITEM_MARKER ||
-            !base_deletion_equal(group[i]->open, reversed ? item->after : item->before))
+        const struct model_item *item = &group[i]->item;
+        if (item->kind != MODEL_ITEM_MARKER ||
+            !model_deletion_equal(group[i]->open, reversed ? item->after : item->before))
             return false;
         if (m->options.dropped)
-            m->options.dropped->count += !base_deletion_equal(item->before, item->after);
+            m->options.dropped->count += !model_deletion_equal(item->before, item->after);
         group[i]->open = reversed ? item->before : item->after;
     }
-    m->open = BASE_DELETION_NONE;
+    m->open = MODEL_DELETION_NONE;
     for (size_t i = 0; i < m->active_count; i++)
-        m->open = base_deletion_max(m->open, m->active[i]->open);
-    m->covering = base_deletion_max(m->partition_deletion, m->open);
+        m->open = model_deletion_max(m->open, m->active[i]->open);
+    m->covering = model_deletion_max(m->partition_deletion, m->open);
     return true;
 }
 
 /* Returns the range deletion, or none if the partition deletion covers it or it can be purged. */
-static struct base_deletion get_visible_deletion(struct merge *m, struct base_deletion open)
+static struct model_deletion get_visible_deletion(struct merge *m, struct model_deletion open)
 {
-    struct base_deletion partition_tombstone = m->partition_deletion;
+    struct model_deletion partition_tombstone = m->partition_deletion;
     bool supersedes =
         open.ts > partition_tombstone.ts ||
         (open.ts == partition_tombstone.ts && open.local_s > partition_tombstone.local_s);
-    return !supersedes || merge_can_purge(m, open) ? BASE_DELETION_NONE : open;
+    return !supersedes || merge_can_purge(m, open) ? MODEL_DELETION_NONE : open;
 }
 
 /* Counts a marker that a read of live rows drops, where the open deletion changes from
  * `previous_open` to m->open. Returns false if the read has then passed too many tombstones. */
-static bool count_marker(struct merge *m, struct base_deletion previous_open)
+static bool count_marker(struct merge *m, struct model_deletion previous_open)
 {
     const int64_t gc_before_s = m->options.purge.gc_before_s;
     if (!m->options.tombstones || m->options.keep_tombstones ||
-        base_deletion_equal(previous_open, m->open))
+        model_deletion_equal(previous_open, m->open))
         return true;
     m->options.tombstones->count +=
-        (!base_deletion_is_none(previous_open) && previous_open.local_s >= gc_before_s) ||
-        (!base_deletion_is_none(m->open) && m->open.local_s >= gc_before_s);
+        (!model_deletion_is_none(previous_open) && previous_open.local_s >= gc_before_s) ||
+        (!model_deletion_is_none(m->open) && m->open.local_s >= gc_before_s);
     return !has_too_many_tombstones(m);
 }
 
 /* Builds the output for an input's `marker`, at which the open deletion changes from
  * `previous_open` to m->open. Returns false if no marker is needed there. */
-static bool build_marker(struct merge *m, struct base_deletion previous_open,
-                         const struct base_item *marker, struct base_item *out)
+static bool build_marker(struct merge *m, struct model_deletion previous_open,
+                         const struct model_item *marker, struct model_item *out)
 {
     if (!m->options.keep_tombstones) {
-        *out = (struct base_item){.kind = BASE_ITEM_MARKER,
-                                  .ckey = marker->ckey,
-                                  .before = BASE_DELETION_NONE,
-                                  .after = BASE_DELETION_NONE};
+        *out = (struct model_item){.kind = MODEL_ITEM_MARKER,
+                                   .ckey = marker->ckey,
+                                   .before = MODEL_DELETION_NONE,
+                                   .after = MODEL_DELETION_NONE};
         /* A placeholder is not returned, because its key may lie outside the slices. */
-        return m->options.keep_empty && !base_deletion_equal(marker->before, marker->after);
+        return m->options.keep_empty && !model_deletion_equal(marker->before, marker->after);
     }
-    struct base_deletion old_deletion = get_visible_deletion(m, previous_open),
-                         new_deletion = get_visible_deletion(m, m->open);
-    if (base_deletion_equal(old_deletion, new_deletion))
+    struct model_deletion old_deletion = get_visible_deletion(m, previous_open),
+                          new_deletion = get_visible_deletion(m, m->open);
+    if (model_deletion_equal(old_deletion, new_deletion))
         return false;
     bool reversed = m->options.reversed;
-    *out = (struct base_item){.kind = BASE_ITEM_MARKER,
-                              .ckey = marker->ckey,
-                              .before = reversed ? new_deletion : old_deletion,
-                              .after = reversed ? old_deletion : new_deletion};
+    *out = (struct model_item){.kind = MODEL_ITEM_MARKER,
+                               .ckey = marker->ckey,
+                               .before = reversed ? new_deletion : old_deletion,
+                               .after = reversed ? old_deletion : new_deletion};
     return true;
 }
 
 /* Returns the next item of a partition that only one input has. Rows are decoded only if needed. */
-static int next_single(struct merge *m, struct base_item *out, struct base_err *err)
+static int next_single(struct merge *m, struct model_item *out, struct base_err *err)
 {
     struct input *input = m->active[0];
     for (;;) {
         int rc = input->src->ops->next(input->src, out, err);
         if (BASE_UNLIKELY(rc != BASE_OK))
             return merge_fail(m, rc, out);
-        if (BASE_LIKELY(out->kind == BASE_ITEM_ROW)) {
+        if (BASE_LIKELY(out->kind == MODEL_ITEM_ROW)) {
             if (BASE_LIKELY(can_pass_through(m, out->row, m->covering)))
                 return BASE_OK;
             struct base_slice row = out->row;
@@ -349,8 +349,8 @@ static int next_single(struct merge *m, struct base_item *out, struct base_err *
                 return merge_fail(m, report_row_error(m, rc, err), out);
             if (out->row.len || m->options.keep_empty)
                 return BASE_OK;
-        } else if (out->kind == BASE_ITEM_MARKER) {
-            struct base_deletion previous_open = m->open;
+        } else if (out->kind == MODEL_ITEM_MARKER) {
+            struct model_deletion previous_open = m->open;
             input->item = *out;
             if (!apply_markers(m, &input, 1))
                 return merge_error(m, out, err, BASE_E_CORRUPT,
@@ -360,7 +360,7 @@ static int next_single(struct merge *m, struct base_item *out, struct base_err *
             if (!count_marker(m, previous_open))
                 return merge_error(m, out, err, BASE_E_LIMIT, "too many tombstones");
         } else {
-            if (!base_deletion_is_none(input->open))
+            if (!model_deletion_is_none(input->open))
                 return merge_error(m, out, err, BASE_E_CORRUPT, "unterminated range tombstone");
             m->at_end = true;
             return BASE_OK;
@@ -379,19 +379,19 @@ static bool precedes_queue(const struct merge *m, struct base_slice key)
 
 /* Advances the inputs of the last returned item, and makes `group` the inputs that have the next
  * key. An input that leads again is not queued, because keys tend to come in runs. */
-static int advance_group(struct merge *m, struct base_item *out, struct base_err *err)
+static int advance_group(struct merge *m, struct model_item *out, struct base_err *err)
 {
     for (size_t i = 0; i < m->group_count; i++) {
         struct input *input = m->group[i];
         int rc = input->src->ops->next(input->src, &input->item, err);
         if (BASE_UNLIKELY(rc != BASE_OK))
             return merge_fail(m, rc, out);
-        if (m->group_count == 1 && input->item.kind == BASE_ITEM_ROW &&
+        if (m->group_count == 1 && input->item.kind == MODEL_ITEM_ROW &&
             precedes_queue(m, input->item.ckey))
             return BASE_OK;
-        if (input->item.kind != BASE_ITEM_END)
+        if (input->item.kind != MODEL_ITEM_END)
             queue_put(&m->rows, input, input->item.ckey, m->options.reversed);
-        else if (!base_deletion_is_none(input->open))
+        else if (!model_deletion_is_none(input->open))
             return merge_error(m, out, err, BASE_E_CORRUPT, "unterminated range tombstone");
     }
     m->group_count = queue_take(&m->rows, m->group);
@@ -399,7 +399,7 @@ static int advance_group(struct merge *m, struct base_item *out, struct base_err
 }
 
 /* Returns the next item of a partition that several inputs have. */
-static int next_merged(struct merge *m, struct base_item *out, struct base_err *err)
+static int next_merged(struct merge *m, struct model_item *out, struct base_err *err)
 {
     for (;;) {
         int rc = advance_group(m, out, err);
@@ -408,12 +408,12 @@ static int next_merged(struct merge *m, struct base_item *out, struct base_err *
         size_t n = m->group_count;
         if (n == 0) {
             m->at_end = true;
-            *out = (struct base_item){.kind = BASE_ITEM_END};
+            *out = (struct model_item){.kind = MODEL_ITEM_END};
             return BASE_OK;
         }
-        const struct base_item *item = &m->group[0]->item;
-        if (BASE_UNLIKELY(item->kind == BASE_ITEM_MARKER)) {
-            struct base_deletion previous_open = m->open;
+        const struct model_item *item = &m->group[0]->item;
+        if (BASE_UNLIKELY(item->kind == MODEL_ITEM_MARKER)) {
+            struct model_deletion previous_open = m->open;
             if (!apply_markers(m, m->group, n))
                 return merge_error(m, out, err, BASE_E_CORRUPT,
                                    "mismatched range tombstone markers");
@@ -424,12 +424,12 @@ static int next_merged(struct merge *m, struct base_item *out, struct base_err *
             continue;
         }
         for (size_t i = 0; i < n; i++) {
-            if (m->group[i]->item.kind != BASE_ITEM_ROW)
+            if (m->group[i]->item.kind != MODEL_ITEM_ROW)
                 return merge_error(m, out, err, BASE_E_CORRUPT,
                                    "range tombstone marker has the same key as a row");
             m->versions[i] = m->group[i]->item.row;
         }
-        *out = (struct base_item){.kind = BASE_ITEM_ROW, .ckey = item->ckey};
+        *out = (struct model_item){.kind = MODEL_ITEM_ROW, .ckey = item->ckey};
         rc = resolve_row(m, m->versions, n, m->covering, &m->rows_scratch, &out->row);
         if (BASE_UNLIKELY(rc != BASE_OK))
             return merge_fail(m, report_row_error(m, rc, err), out);
@@ -438,11 +438,11 @@ static int next_merged(struct merge *m, struct base_item *out, struct base_err *
     }
 }
 
-static int merge_next(struct base_source *src, struct base_item *out, struct base_err *err)
+static int merge_next(struct model_source *src, struct model_item *out, struct base_err *err)
 {
     struct merge *m = BASE_CONTAINER(src, struct merge, source);
     if (BASE_UNLIKELY(m->failed)) {
-        *out = (struct base_item){.kind = BASE_ITEM_END};
+        *out = (struct model_item){.kind = MODEL_ITEM_END};
         return base_err_set(err, m->failed, "cannot continue reading after an earlier error");
     }
     if (BASE_UNLIKELY(m->has_first)) {
@@ -451,7 +451,7 @@ static int merge_next(struct base_source *src, struct base_item *out, struct bas
         return BASE_OK;
     }
     if (BASE_UNLIKELY(m->at_end)) {
-        *out = (struct base_item){.kind = BASE_ITEM_END};
+        *out = (struct model_item){.kind = MODEL_ITEM_END};
         return BASE_OK;
     }
     return m->active_count == 1 ? next_single(m, out, err) : next_merged(m, out, err);
@@ -460,17 +460,17 @@ static int merge_next(struct base_source *src, struct base_item *out, struct bas
 /* Passes the request to the input that produced the last item. Its rows need no merging as long as
  * they precede the next key of every other input, because no other version of them exists and
  * `covering` cannot change. */
-static int merge_batch(struct base_source *src, const struct base_batch_limits *limits,
-                       struct base_batch *out, struct base_err *err)
+static int merge_batch(struct model_source *src, const struct model_batch_limits *limits,
+                       struct model_batch *out, struct base_err *err)
 {
     struct merge *m = BASE_CONTAINER(src, struct merge, source);
-    *out = (struct base_batch){0};
+    *out = (struct model_batch){0};
     if (m->failed || m->at_end || m->has_first || m->group_count != 1 || limits->purge)
         return BASE_OK;
-    struct base_source *input = m->group[0]->src;
+    struct model_source *input = m->group[0]->src;
     if (!input->ops->batch)
         return BASE_OK;
-    struct base_batch_limits tighter = *limits;
+    struct model_batch_limits tighter = *limits;
     tighter.purge = &m->options.purge;
     tighter.excludes_tombstones |= m->options.tombstones != NULL;
     if (m->covering.ts > tighter.deleted_ts)
@@ -501,7 +501,7 @@ static int activate_next_partition(struct merge *m, struct base_err *err)
     return BASE_OK;
 }
 
-static int merge_static_rows(struct merge *m, struct base_partition *out, struct base_err *err)
+static int merge_static_rows(struct merge *m, struct model_partition *out, struct base_err *err)
 {
     size_t n = 0;
     for (size_t i = 0; i < m->active_count; i++) {
@@ -516,33 +516,34 @@ static int merge_static_rows(struct merge *m, struct base_partition *out, struct
 }
 
 /* Starts the active inputs' partition and merges its deletion and static row into `*out`. */
-static int enter_partition(struct merge *m, struct base_partition *out, struct base_err *err)
+static int enter_partition(struct merge *m, struct model_partition *out, struct base_err *err)
 {
-    *out = (struct base_partition){.pkey = m->active[0]->partition.pkey,
-                                   .deletion = BASE_DELETION_NONE};
+    *out = (struct model_partition){.pkey = m->active[0]->partition.pkey,
+                                    .deletion = MODEL_DELETION_NONE};
     m->pkey = out->pkey;
-    m->partition_deletion = BASE_DELETION_NONE;
+    m->partition_deletion = MODEL_DELETION_NONE;
     m->purgeable_known = m->has_first = m->at_end = false;
     m->rows.count = 0;
     m->group_count = 0;
     for (size_t i = 0; i < m->active_count; i++) {
         struct input *input = m->active[i];
-        m->partition_deletion = base_deletion_max(m->partition_deletion, input->partition.deletion);
-        input->open = BASE_DELETION_NONE;
+        m->partition_deletion =
+            model_deletion_max(m->partition_deletion, input->partition.deletion);
+        input->open = MODEL_DELETION_NONE;
         m->group[m->group_count++] = input; /* every input must fetch its first item */
     }
-    m->open = BASE_DELETION_NONE;
+    m->open = MODEL_DELETION_NONE;
     m->covering = m->partition_deletion;
     if (m->options.keep_tombstones && !merge_can_purge(m, m->partition_deletion))
         out->deletion = m->partition_deletion;
     return merge_static_rows(m, out, err);
 }
 
-static int merge_partition(struct base_source *src, struct base_partition *out,
+static int merge_partition(struct model_source *src, struct model_partition *out,
                            struct base_err *err)
 {
     struct merge *m = BASE_CONTAINER(src, struct merge, source);
-    *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+    *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     if (m->failed)
         return base_err_set(err, m->failed, "cannot continue reading after an earlier error");
     for (;;) {
@@ -555,26 +556,26 @@ static int merge_partition(struct base_source *src, struct base_partition *out,
         if (rc == BASE_OK)
             rc = enter_partition(m, out, err);
         bool empty = m->options.keep_tombstones && !m->options.keep_empty &&
-                     base_deletion_is_none(out->deletion) && out->static_row.len == 0;
+                     model_deletion_is_none(out->deletion) && out->static_row.len == 0;
         if (rc == BASE_OK && empty) { /* skip the partition unless it has an item */
             rc = merge_next(src, &m->first, err);
-            m->has_first = rc == BASE_OK && m->first.kind != BASE_ITEM_END;
+            m->has_first = rc == BASE_OK && m->first.kind != MODEL_ITEM_END;
             empty = !m->has_first;
         }
         if (rc != BASE_OK) {
             m->failed = rc;
-            *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+            *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
             return rc;
         }
         if (!empty)
             return BASE_OK;
-        *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+        *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     }
 }
 
 /* Opening and closing. */
 
-static void close_sources(struct base_source *const *sources, size_t n)
+static void close_sources(struct model_source *const *sources, size_t n)
 {
     for (size_t i = 0; i < n; i++)
         sources[i]->ops->close(sources[i]);
@@ -588,7 +589,7 @@ static void close_inputs(struct merge *m)
     m->partitions.count = m->rows.count = 0;
 }
 
-static void merge_close(struct base_source *src)
+static void merge_close(struct model_source *src)
 {
     struct merge *m = BASE_CONTAINER(src, struct merge, source);
     close_inputs(m);
@@ -605,7 +606,7 @@ static void merge_close(struct base_source *src)
     free(m);
 }
 
-static const struct base_source_ops merge_ops = {
+static const struct model_source_ops merge_ops = {
     .partition = merge_partition, .next = merge_next, .close = merge_close, .batch = merge_batch};
 
 /* Ensures that every array has capacity for `n` inputs. The arrays must be empty. */
@@ -631,8 +632,8 @@ static bool merge_reserve(struct merge *m, size_t n)
     return true;
 }
 
-int base_merge_reopen(struct base_source *merge, struct base_source *const *sources, size_t n,
-                      const struct base_merge_options *options, struct base_err *err)
+int model_merge_reopen(struct model_source *merge, struct model_source *const *sources, size_t n,
+                       const struct model_merge_options *options, struct base_err *err)
 {
     BASE_ASSERT(merge->ops == &merge_ops);
     struct merge *m = BASE_CONTAINER(merge, struct merge, source);
@@ -653,9 +654,9 @@ int base_merge_reopen(struct base_source *merge, struct base_source *const *sour
     return BASE_OK;
 }
 
-int base_merge_open(struct base_source *const *sources, size_t n,
-                    const struct base_merge_options *options, struct base_source **out,
-                    struct base_err *err)
+int model_merge_open(struct model_source *const *sources, size_t n,
+                     const struct model_merge_options *options, struct model_source **out,
+                     struct base_err *err)
 {
     *out = NULL;
     struct merge *m = calloc(1, sizeof *m);
@@ -668,7 +669,7 @@ int base_merge_open(struct base_source *const *sources, size_t n,
     base_buf_init(&m->rows_scratch.purged, ROW_LEN_MAX);
     base_buf_init(&m->static_scratch.merged, ROW_LEN_MAX);
     base_buf_init(&m->static_scratch.purged, ROW_LEN_MAX);
-    int rc = base_merge_reopen(&m->source, sources, n, options, err);
+    int rc = model_merge_reopen(&m->source, sources, n, options, err);
     if (rc != BASE_OK)
         merge_close(&m->source);
     else

@@ -29,96 +29,96 @@
 #include "model/row/row.h"
 
 struct base_arena;
-struct base_columnar;
-struct base_source_ops;
+struct model_columnar;
+struct model_source_ops;
 
-enum base_item_kind { BASE_ITEM_END, BASE_ITEM_ROW, BASE_ITEM_MARKER };
+enum model_item_kind { MODEL_ITEM_END, MODEL_ITEM_ROW, MODEL_ITEM_MARKER };
 
-struct base_item {
-    enum base_item_kind kind;
-    struct base_slice ckey;             /* includes the position byte */
-    struct base_slice row;              /* for ROW: the encoded row, never empty */
-    struct base_deletion before, after; /* for MARKER */
+struct model_item {
+    enum model_item_kind kind;
+    struct base_slice ckey;              /* includes the position byte */
+    struct base_slice row;               /* for ROW: the encoded row, never empty */
+    struct model_deletion before, after; /* for MARKER */
 };
 
-struct base_partition {
-    struct base_slice pkey;        /* empty after the last partition */
-    struct base_deletion deletion; /* partition tombstone, or none */
-    struct base_slice static_row;  /* encoded, or empty */
+struct model_partition {
+    struct base_slice pkey;         /* empty after the last partition */
+    struct model_deletion deletion; /* partition tombstone, or none */
+    struct base_slice static_row;   /* encoded, or empty */
 };
 
 /* Consecutive rows of a partition in columnar form: the rows [begin, end) of a block
  * (model/columnar/columnar.h). A reversed source yields them from the last to the first. Each is a
  * live row whose cells hold exactly the values that the merge would have returned. Its dead cells
  * have not been purged. */
-struct base_batch {
-    const struct base_columnar *block;
+struct model_batch {
+    const struct model_columnar *block;
     uint32_t begin, end;
 };
 /* What a batch must satisfy. Each layer between the consumer and a block may tighten the limits. */
-struct base_batch_limits {
-    struct base_slice ckey;         /* all rows precede this in reading order; empty for no limit */
-    int64_t deleted_ts;             /* all timestamps are greater; BASE_TS_NONE for no limit */
-    const struct base_purge *purge; /* removes no value; or NULL */
+struct model_batch_limits {
+    struct base_slice ckey; /* all rows precede this in reading order; empty for no limit */
+    int64_t deleted_ts;     /* all timestamps are greater; MODEL_TS_NONE for no limit */
+    const struct model_purge *purge; /* removes no value; or NULL */
     uint64_t rows_max;
     bool excludes_tombstones; /* no cell is dead, because the reader counts such cells */
     bool is_large;            /* the batch has at least a quarter of its block's rows */
 };
 
-struct base_source {
-    const struct base_source_ops *ops;
+struct model_source {
+    const struct model_source_ops *ops;
 };
-struct base_source_ops {
+struct model_source_ops {
     /* Skips the rest of the current partition and advances to the next one that has data in the
      * range. `out->pkey` is empty at the end. */
-    int (*partition)(struct base_source *src, struct base_partition *out, struct base_err *err);
+    int (*partition)(struct model_source *src, struct model_partition *out, struct base_err *err);
     /* Returns the next item of the current partition, or END after the last. */
-    int (*next)(struct base_source *src, struct base_item *out, struct base_err *err);
+    int (*next)(struct model_source *src, struct model_item *out, struct base_err *err);
     /* Releases all resources, including the struct if the source allocated it. */
-    void (*close)(struct base_source *src);
+    void (*close)(struct model_source *src);
     /* Consumes some of the rows that next() would return now, and returns them as a batch, which is
      * valid as long as an item would be. The source may return an empty batch at any time, and then
      * consumes nothing. NULL if the source has no batches. */
-    int (*batch)(struct base_source *src, const struct base_batch_limits *limits,
-                 struct base_batch *out, struct base_err *err);
+    int (*batch)(struct model_source *src, const struct model_batch_limits *limits,
+                 struct model_batch *out, struct base_err *err);
 };
 
 /* Slices of a partition. */
 
 /* A clustering range with inclusive bounds, which are encoded positions. For a single row, both are
  * its AT key. An empty bound is unlimited. */
-struct base_range {
+struct model_range {
     struct base_slice lo, hi;
 };
 /* Ascending ranges that neither overlap nor touch; otherwise a deletion that spans two would close
  * and reopen at the same position. A count of 0 selects only the static row. One range with empty
  * bounds selects the whole partition. */
-struct base_slices {
-    const struct base_range *ranges;
+struct model_slices {
+    const struct model_range *ranges;
     size_t count;
 };
-extern const struct base_slices base_slices_all;
+extern const struct model_slices model_slices_all;
 
 /* Merge. */
 
 /* Counts the tombstones that a read has passed over. Rows count as described at
- * base_purge.tombstone_count, and each bound of a range deletion counts as one. */
-struct base_tombstone_counter {
+ * model_purge.tombstone_count, and each bound of a range deletion counts as one. */
+struct model_tombstone_counter {
     uint64_t count;
     uint64_t max; /* the read fails with LIMIT as soon as `count` exceeds this */
 };
 
 /* What a merge has left out of its output. */
-struct base_dropped {
+struct model_dropped {
     uint64_t count;       /* rows that are not live, and bounds of range deletions */
     bool depends_on_time; /* a row was met that may have had more live data at an earlier time */
 };
 
-struct base_merge_options {
+struct model_merge_options {
     bool reversed;
-    struct base_dropped *dropped; /* updated by the merge; may be NULL */
-    /* Parameters for expiry and tombstone purging (base_row_purge()). */
-    struct base_purge purge;
+    struct model_dropped *dropped; /* updated by the merge; may be NULL */
+    /* Parameters for expiry and tombstone purging (model_row_purge()). */
+    struct model_purge purge;
     bool keep_tombstones; /* output markers and deletions, for compaction and replica reads */
     /* Also return partitions and rows of which nothing remains, the latter with an empty `row`. The
      * consumer thus keeps control while much data is purged. Without `keep_tombstones`, dropped
@@ -129,13 +129,13 @@ struct base_merge_options {
     int64_t (*purgeable_ts)(void *ctx, struct base_slice pkey);
     void *ctx;
     /* Counts the tombstones that are dropped because `keep_tombstones` is false. May be NULL. */
-    struct base_tombstone_counter *tombstones;
+    struct model_tombstone_counter *tombstones;
 };
 
 /* Creates a source that merges `n` sources (`n` may be 0). Takes ownership of them: they are closed
  * with the merge, or immediately if this call fails.
  *
- * Rows with equal ckeys are reconciled under the merged deletions (base_row_merge()) and then
+ * Rows with equal ckeys are reconciled under the merged deletions (model_row_merge()) and then
  * purged according to options->purge, whose `live_only` is ignored in favor of `keep_tombstones`.
  * Rows that become empty are skipped, redundant markers and deletions are dropped, and the output
  * is normalized. Reading fails with CORRUPT if a source has inconsistent markers or leaves a range
@@ -147,30 +147,30 @@ struct base_merge_options {
  *
  * A row from a single source is returned without copying if no deletion affects it and it has no
  * dead or expiring cells. */
-BASE_MUST int base_merge_open(struct base_source *const *sources, size_t n,
-                              const struct base_merge_options *options, struct base_source **out,
-                              struct base_err *err);
-/* Closes the sources of `merge` and reuses it for new ones, as base_merge_open() does. Allocates
+BASE_MUST int model_merge_open(struct model_source *const *sources, size_t n,
+                               const struct model_merge_options *options, struct model_source **out,
+                               struct base_err *err);
+/* Closes the sources of `merge` and reuses it for new ones, as model_merge_open() does. Allocates
  * only if its arrays must grow. */
-BASE_MUST int base_merge_reopen(struct base_source *merge, struct base_source *const *sources,
-                                size_t n, const struct base_merge_options *options,
-                                struct base_err *err);
+BASE_MUST int model_merge_reopen(struct model_source *merge, struct model_source *const *sources,
+                                 size_t n, const struct model_merge_options *options,
+                                 struct base_err *err);
 
 /* A range tombstone over [lo, hi]. Memtables and transactions convert sets of these to markers with
- * base_markers_normalize(). */
-struct base_range_deletion {
+ * model_markers_normalize(). */
+struct model_range_deletion {
     struct base_slice lo, hi; /* positions, never AT */
-    struct base_deletion deletion;
+    struct model_deletion deletion;
 };
-struct base_marker {
+struct model_marker {
     struct base_slice ckey;
-    struct base_deletion before, after;
+    struct model_deletion before, after;
 };
 /* Converts `n` range deletions, in any order, to sorted and normalized markers. `*out` is allocated
  * in `arena` and borrows its ckeys from the input. Empty ranges (lo >= hi) are skipped. Fails with
  * NOMEM. */
-BASE_MUST int base_markers_normalize(struct base_arena *arena,
-                                     const struct base_range_deletion *ranges, size_t n,
-                                     struct base_marker **out, size_t *out_count);
+BASE_MUST int model_markers_normalize(struct base_arena *arena,
+                                      const struct model_range_deletion *ranges, size_t n,
+                                      struct model_marker **out, size_t *out_count);
 
 #endif

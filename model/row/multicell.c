@@ -1,7 +1,7 @@
 /* Conversion between multi-cell values and cells (model/row/multicell.h).
  *
  * Invariant: the elements of a value have ascending paths, because the order-preserving encoding
- * agrees with base_value_compare(). base_cell_splitter_next() checks this, so that a row's cells
+ * agrees with model_value_compare(). model_cell_splitter_next() checks this, so that a row's cells
  * stay sorted. */
 #include "model/row/multicell.h"
 
@@ -9,19 +9,19 @@
 #include "model/row/row.h"
 #include "model/type/kind.h"
 
-static int fail(const struct base_type *type, int rc, struct base_err *err)
+static int fail(const struct model_type *type, int rc, struct base_err *err)
 {
     char name[200];
     if (rc == BASE_E_CORRUPT)
         return base_err_set(err, rc, "corrupt cell of type %s",
-                            basei_format_type(type, name, sizeof name));
-    return base_err_set(err, rc, "%s value: %s", base_type_traits[type->kind]->name,
+                            modeli_format_type(type, name, sizeof name));
+    return base_err_set(err, rc, "%s value: %s", model_type_traits[type->kind]->name,
                         base_err_describe(rc));
 }
 
 #define UUID_EPOCH_TICKS INT64_C(0x01B21DD213814000) /* 1582-10-15 to 1970, in 100 ns units */
 
-struct base_uuid base_list_position(int64_t ticks, const uint8_t node[8])
+struct base_uuid model_list_position(int64_t ticks, const uint8_t node[8])
 {
     struct base_uuid id;
     uint64_t since = (uint64_t)ticks + (uint64_t)UUID_EPOCH_TICKS;
@@ -33,7 +33,7 @@ struct base_uuid base_list_position(int64_t ticks, const uint8_t node[8])
     return id;
 }
 
-int64_t base_list_position_ticks(struct base_uuid position)
+int64_t model_list_position_ticks(struct base_uuid position)
 {
     uint64_t since = (uint64_t)base_get_be32(position.b) |
                      (uint64_t)base_get_be16(position.b + 4) << 32 |
@@ -43,18 +43,18 @@ int64_t base_list_position_ticks(struct base_uuid position)
 
 /* Value to cells. */
 
-int base_cell_splitter_begin(struct base_cell_splitter *it, const struct base_type *type,
-                             struct base_slice value, struct base_err *err)
+int model_cell_splitter_begin(struct model_cell_splitter *it, const struct model_type *type,
+                              struct base_slice value, struct base_err *err)
 {
-    BASE_ASSERT(base_type_is_multicell(type));
-    *it = (struct base_cell_splitter){.type = type};
-    base_buf_init(&it->path, BASE_PATH_LEN_MAX);
-    base_buf_init(&it->previous_path, BASE_PATH_LEN_MAX);
-    return base_elements_begin(&it->elements, type, value) ? BASE_OK
-                                                           : fail(type, BASE_E_CORRUPT, err);
+    BASE_ASSERT(model_type_is_multicell(type));
+    *it = (struct model_cell_splitter){.type = type};
+    base_buf_init(&it->path, MODEL_PATH_LEN_MAX);
+    base_buf_init(&it->previous_path, MODEL_PATH_LEN_MAX);
+    return model_elements_begin(&it->elements, type, value) ? BASE_OK
+                                                            : fail(type, BASE_E_CORRUPT, err);
 }
 
-void base_cell_splitter_fini(struct base_cell_splitter *it)
+void model_cell_splitter_fini(struct model_cell_splitter *it)
 {
     base_buf_fini(&it->path);
     base_buf_fini(&it->previous_path);
@@ -62,7 +62,7 @@ void base_cell_splitter_fini(struct base_cell_splitter *it)
 
 /* Sets the cell's path from a set element, map key or list timeuuid, and checks that it is greater
  * than the previous path. */
-static int next_path(struct base_cell_splitter *it, struct base_slice key, struct base_cell *cell,
+static int next_path(struct model_cell_splitter *it, struct base_slice key, struct model_cell *cell,
                      struct base_err *err)
 {
     struct base_buf swap = it->path;
@@ -70,13 +70,13 @@ static int next_path(struct base_cell_splitter *it, struct base_slice key, struc
     it->path = it->previous_path;
     it->previous_path = swap;
     it->path.len = 0;
-    int rc = base_path_put(it->type, key, &it->path, &exact, err);
+    int rc = model_path_put(it->type, key, &it->path, &exact, err);
     if (rc != BASE_OK)
         return rc;
     cell->path = base_buf_view(&it->path);
     if (it->index && base_slice_compare(base_buf_view(&it->previous_path), cell->path) >= 0)
         return base_err_set(err, BASE_E_INVALID, "the elements of a %s must be sorted and unique",
-                            base_type_traits[it->type->kind]->name);
+                            model_type_traits[it->type->kind]->name);
     if (!exact)
         cell->path_original = key;
     return BASE_OK;
@@ -84,29 +84,29 @@ static int next_path(struct base_cell_splitter *it, struct base_slice key, struc
 
 /* Sets the cell's path and value from `element`. For a map, `element` is the key, and the value is
  * read from the iterator. */
-static int next_cell(struct base_cell_splitter *it, struct base_slice element,
-                     const struct base_uuid *list_item, struct base_cell *cell,
+static int next_cell(struct model_cell_splitter *it, struct base_slice element,
+                     const struct base_uuid *list_item, struct model_cell *cell,
                      struct base_err *err)
 {
     bool is_null;
     int rc;
     switch (it->type->kind) {
-    case BASE_TYPE_SET:
+    case MODEL_TYPE_SET:
         return next_path(it, element, cell, err);
-    case BASE_TYPE_MAP:
+    case MODEL_TYPE_MAP:
         rc = next_path(it, element, cell, err);
         if (rc != BASE_OK)
             return rc;
-        return base_elements_next(&it->elements, &cell->value, &is_null) && !is_null
+        return model_elements_next(&it->elements, &cell->value, &is_null) && !is_null
                    ? BASE_OK
                    : fail(it->type, BASE_E_CORRUPT, err);
-    case BASE_TYPE_LIST:
+    case MODEL_TYPE_LIST:
         BASE_ASSERT(list_item);
         cell->value = element;
         return next_path(it, base_slice(list_item->b, 16), cell, err);
     default: /* UDT */
         it->path.len = 0;
-        rc = base_path_put_field((uint16_t)it->index, &it->path);
+        rc = model_path_put_field((uint16_t)it->index, &it->path);
         if (rc != BASE_OK)
             return fail(it->type, rc, err);
         cell->path = base_buf_view(&it->path);
@@ -115,8 +115,8 @@ static int next_cell(struct base_cell_splitter *it, struct base_slice element,
     }
 }
 
-int base_cell_splitter_next(struct base_cell_splitter *it, const struct base_uuid *list_item,
-                            struct base_cell *cell, bool *end, struct base_err *err)
+int model_cell_splitter_next(struct model_cell_splitter *it, const struct base_uuid *list_item,
+                             struct model_cell *cell, bool *end, struct base_err *err)
 {
     struct base_slice element;
     bool is_null;
@@ -127,8 +127,8 @@ int base_cell_splitter_next(struct base_cell_splitter *it, const struct base_uui
             *end = true;
             return BASE_OK;
         }
-        if (!base_elements_next(&it->elements, &element, &is_null) ||
-            (is_null && it->type->kind != BASE_TYPE_UDT))
+        if (!model_elements_next(&it->elements, &element, &is_null) ||
+            (is_null && it->type->kind != MODEL_TYPE_UDT))
             return fail(it->type, BASE_E_CORRUPT, err);
         if (!is_null)
             break;
@@ -140,12 +140,12 @@ int base_cell_splitter_next(struct base_cell_splitter *it, const struct base_uui
 
 /* Cells to value. */
 
-int base_cell_assembler_begin(struct base_cell_assembler *im, const struct base_type *type,
-                              struct base_buf *out, struct base_err *err)
+int model_cell_assembler_begin(struct model_cell_assembler *im, const struct model_type *type,
+                               struct base_buf *out, struct base_err *err)
 {
-    BASE_ASSERT(base_type_is_multicell(type));
-    *im = (struct base_cell_assembler){.type = type, .out = out, .start = out->len};
-    int rc = type->kind == BASE_TYPE_UDT ? BASE_OK : base_buf_put(out, "\0\0\0\0", 4);
+    BASE_ASSERT(model_type_is_multicell(type));
+    *im = (struct model_cell_assembler){.type = type, .out = out, .start = out->len};
+    int rc = type->kind == MODEL_TYPE_UDT ? BASE_OK : base_buf_put(out, "\0\0\0\0", 4);
     return rc == BASE_OK ? rc : fail(type, rc, err);
 }
 
@@ -163,7 +163,7 @@ static int put_length_prefixed(struct base_buf *out, struct base_slice value)
 
 /* Appends the length-prefixed element or key of the cell's path. It is decoded directly into the
  * output, or copied from `path_original`. */
-static int add_key(struct base_cell_assembler *im, const struct base_cell *cell,
+static int add_key(struct model_cell_assembler *im, const struct model_cell *cell,
                    struct base_err *err)
 {
     size_t at = im->out->len;
@@ -171,7 +171,7 @@ static int add_key(struct base_cell_assembler *im, const struct base_cell *cell,
     int rc = base_buf_put(im->out, "\0\0\0\0", 4);
     if (rc != BASE_OK)
         return fail(im->type, rc, err);
-    rc = base_path_get(im->type, cell, im->out, &key, err);
+    rc = model_path_get(im->type, cell, im->out, &key, err);
     if (rc == BASE_OK && im->out->len == at + 4 && key.len) { /* borrowed, so not yet appended */
         rc = base_buf_put_slice(im->out, key);
         if (rc != BASE_OK)
@@ -183,7 +183,7 @@ static int add_key(struct base_cell_assembler *im, const struct base_cell *cell,
 }
 
 /* Appends null for each missing field before `field`. */
-static int add_nulls(struct base_cell_assembler *im, uint32_t field)
+static int add_nulls(struct model_cell_assembler *im, uint32_t field)
 {
     int rc = BASE_OK;
     for (; rc == BASE_OK && im->count < field; im->count++)
@@ -191,27 +191,27 @@ static int add_nulls(struct base_cell_assembler *im, uint32_t field)
     return rc;
 }
 
-int base_cell_assembler_add(struct base_cell_assembler *im, const struct base_cell *cell,
-                            struct base_err *err)
+int model_cell_assembler_add(struct model_cell_assembler *im, const struct model_cell *cell,
+                             struct base_err *err)
 {
     int rc = BASE_OK;
-    if (cell->flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION))
+    if (cell->flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION))
         return BASE_OK;
     switch (im->type->kind) {
-    case BASE_TYPE_SET:
-    case BASE_TYPE_MAP:
+    case MODEL_TYPE_SET:
+    case MODEL_TYPE_MAP:
         rc = add_key(im, cell, err);
         if (rc != BASE_OK)
             return rc;
-        if (im->type->kind == BASE_TYPE_MAP)
+        if (im->type->kind == MODEL_TYPE_MAP)
             rc = put_length_prefixed(im->out, cell->value);
         break;
-    case BASE_TYPE_LIST:
+    case MODEL_TYPE_LIST:
         rc = cell->path.len ? put_length_prefixed(im->out, cell->value) : BASE_E_CORRUPT;
         break;
     default: { /* UDT */
         uint16_t field;
-        if (!base_path_get_field(cell->path, &field))
+        if (!model_path_get_field(cell->path, &field))
             return fail(im->type, BASE_E_CORRUPT, err);
         if (field >= im->type->param_count)
             return BASE_OK; /* ignore a field that a newer schema added */
@@ -228,14 +228,14 @@ int base_cell_assembler_add(struct base_cell_assembler *im, const struct base_ce
     return BASE_OK;
 }
 
-int base_cell_assembler_end(struct base_cell_assembler *im, bool *is_null, struct base_err *err)
+int model_cell_assembler_end(struct model_cell_assembler *im, bool *is_null, struct base_err *err)
 {
     *is_null = !im->has_live_cell;
     if (!im->has_live_cell) {
         im->out->len = im->start;
         return BASE_OK;
     }
-    if (im->type->kind != BASE_TYPE_UDT) {
+    if (im->type->kind != MODEL_TYPE_UDT) {
         base_put_be32(im->out->data + im->start, im->count);
         return BASE_OK;
     }
@@ -251,7 +251,7 @@ static int put_total(struct base_slice context, struct base_buf *scratch, struct
 {
     uint8_t bytes[8];
     int64_t total;
-    if (!base_counter_total(context, &total))
+    if (!model_counter_total(context, &total))
         return base_err_set(err, BASE_E_CORRUPT, "corrupt counter");
     base_put_be64(bytes, (uint64_t)total);
     int rc = base_buf_put(scratch, bytes, sizeof bytes);
@@ -261,30 +261,30 @@ static int put_total(struct base_slice context, struct base_buf *scratch, struct
     return BASE_OK;
 }
 
-int base_row_get_column(struct base_slice encoded, uint32_t column, const struct base_type *type,
-                        struct base_buf *scratch, struct base_slice *value, bool *is_null,
-                        struct base_err *err)
+int model_row_get_column(struct base_slice encoded, uint32_t column, const struct model_type *type,
+                         struct base_buf *scratch, struct base_slice *value, bool *is_null,
+                         struct base_err *err)
 {
-    struct base_row row;
-    struct base_cell_assembler assembler;
-    struct base_cell cell;
-    bool is_multicell = base_type_is_multicell(type);
+    struct model_row row;
+    struct model_cell_assembler assembler;
+    struct model_cell cell;
+    bool is_multicell = model_type_is_multicell(type);
     int n = 0, rc = BASE_OK;
     *value = (struct base_slice){0};
     *is_null = true;
     if (encoded.len == 0)
         return BASE_OK;
-    if (!base_row_decode(encoded, &row))
+    if (!model_row_decode(encoded, &row))
         return base_err_set(err, BASE_E_CORRUPT, "corrupt row");
-    struct base_cells it = base_cells_begin(&row);
+    struct model_cells it = model_cells_begin(&row);
     if (is_multicell)
-        rc = base_cell_assembler_begin(&assembler, type, scratch, err);
-    while (rc == BASE_OK && (n = base_cells_next(&it, &cell)) > 0 && cell.column <= column) {
-        if (cell.column < column || (cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION)))
+        rc = model_cell_assembler_begin(&assembler, type, scratch, err);
+    while (rc == BASE_OK && (n = model_cells_next(&it, &cell)) > 0 && cell.column <= column) {
+        if (cell.column < column || (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)))
             continue;
         if (is_multicell) {
-            rc = base_cell_assembler_add(&assembler, &cell, err);
-        } else if (cell.flags & BASE_CELL_COUNTER) {
+            rc = model_cell_assembler_add(&assembler, &cell, err);
+        } else if (cell.flags & MODEL_CELL_COUNTER) {
             rc = put_total(cell.value, scratch, value, err);
             *is_null = rc != BASE_OK;
         } else {
@@ -296,7 +296,7 @@ int base_row_get_column(struct base_slice encoded, uint32_t column, const struct
         rc = base_err_set(err, BASE_E_CORRUPT, "corrupt cells");
     if (rc != BASE_OK || !is_multicell)
         return rc;
-    rc = base_cell_assembler_end(&assembler, is_null, err);
+    rc = model_cell_assembler_end(&assembler, is_null, err);
     if (rc == BASE_OK && !*is_null)
         *value = base_slice(scratch->data + assembler.start, scratch->len - assembler.start);
     return rc;

@@ -1,7 +1,7 @@
 /* Encoding, decoding and validation of mutations (docs/formats/mutation.md).
  *
  * Decoding checks all lengths once, so iterating over a decoded mutation's ranges and rows fails
- * only on corruption. The contents of rows are validated by base_mutation_check(). */
+ * only on corruption. The contents of rows are validated by model_mutation_check(). */
 #include "model/row/mutation.h"
 
 #include <stdlib.h>
@@ -11,22 +11,22 @@
 #include "model/type/key.h"
 
 #define MUTATION_FLAGS_KNOWN                                                                       \
-    (BASE_MUTATION_PARTITION_DELETION | BASE_MUTATION_STATIC | BASE_MUTATION_RANGES |              \
-     BASE_MUTATION_ROWS | BASE_MUTATION_EPOCH)
+    (MODEL_MUTATION_PARTITION_DELETION | MODEL_MUTATION_STATIC | MODEL_MUTATION_RANGES |           \
+     MODEL_MUTATION_ROWS | MODEL_MUTATION_EPOCH)
 
-bool base_mutation_next_range(struct base_reader *ranges, struct base_range_deletion *out)
+bool model_mutation_next_range(struct base_reader *ranges, struct model_range_deletion *out)
 {
-    struct base_range_deletion range;
-    *out = (struct base_range_deletion){.deletion = BASE_DELETION_NONE};
+    struct model_range_deletion range;
+    *out = (struct model_range_deletion){.deletion = MODEL_DELETION_NONE};
     if (!base_get_bytes(ranges, &range.lo) || !base_get_bytes(ranges, &range.hi) ||
-        !base_deletion_get(ranges, &range.deletion))
+        !model_deletion_get(ranges, &range.deletion))
         return false;
     *out = range;
     return true;
 }
 
-bool base_mutation_next_row(struct base_reader *rows, struct base_slice *ckey,
-                            struct base_slice *row)
+bool model_mutation_next_row(struct base_reader *rows, struct base_slice *ckey,
+                             struct base_slice *row)
 {
     if (base_get_bytes(rows, ckey) && base_get_bytes(rows, row))
         return true;
@@ -35,7 +35,7 @@ bool base_mutation_next_row(struct base_reader *rows, struct base_slice *ckey,
 }
 
 /* Decodes into the empty mutation `m`, which may be partly filled after a failure. */
-static bool decode_mutation(struct base_reader *in, struct base_mutation *m)
+static bool decode_mutation(struct base_reader *in, struct model_mutation *m)
 {
     struct base_slice id;
     uint8_t flags;
@@ -43,25 +43,25 @@ static bool decode_mutation(struct base_reader *in, struct base_mutation *m)
         !base_get_u8(in, &flags) || (flags & ~MUTATION_FLAGS_KNOWN))
         return false;
     memcpy(m->table_id.b, id.data, 16);
-    if ((flags & BASE_MUTATION_EPOCH) && (!base_get_varint(in, &m->epoch) || m->epoch == 0))
+    if ((flags & MODEL_MUTATION_EPOCH) && (!base_get_varint(in, &m->epoch) || m->epoch == 0))
         return false;
-    if ((flags & BASE_MUTATION_PARTITION_DELETION) && !base_deletion_get(in, &m->deletion))
+    if ((flags & MODEL_MUTATION_PARTITION_DELETION) && !model_deletion_get(in, &m->deletion))
         return false;
-    if ((flags & BASE_MUTATION_STATIC) &&
+    if ((flags & MODEL_MUTATION_STATIC) &&
         (!base_get_bytes(in, &m->static_row) || m->static_row.len == 0))
         return false;
-    if (flags & BASE_MUTATION_RANGES) {
+    if (flags & MODEL_MUTATION_RANGES) {
         if (!base_get_varint(in, &m->range_count) || m->range_count == 0)
             return false;
         m->ranges.p = in->p;
-        struct base_range_deletion range;
+        struct model_range_deletion range;
         for (uint64_t i = 0; i < m->range_count; i++) {
-            if (!base_mutation_next_range(in, &range))
+            if (!model_mutation_next_range(in, &range))
                 return false;
         }
         m->ranges.end = in->p;
     }
-    if (flags & BASE_MUTATION_ROWS) {
+    if (flags & MODEL_MUTATION_ROWS) {
         if (!base_get_varint(in, &m->row_count) || m->row_count == 0)
             return false;
         m->rows.p = in->p;
@@ -75,9 +75,9 @@ static bool decode_mutation(struct base_reader *in, struct base_mutation *m)
     return true;
 }
 
-bool base_mutation_decode(struct base_reader *in, struct base_mutation *out)
+bool model_mutation_decode(struct base_reader *in, struct model_mutation *out)
 {
-    static const struct base_mutation empty = {.deletion.ts = BASE_TS_NONE};
+    static const struct model_mutation empty = {.deletion.ts = MODEL_TS_NONE};
     *out = empty;
     if (BASE_LIKELY(decode_mutation(in, out)))
         return true;
@@ -89,22 +89,22 @@ bool base_mutation_decode(struct base_reader *in, struct base_mutation *out)
  * components are not decoded, because that requires the schema. */
 static bool is_valid_ckey(struct base_slice ckey, bool is_row)
 {
-    if (ckey.len == 0 || ckey.len > BASE_CKEY_LEN_MAX)
+    if (ckey.len == 0 || ckey.len > MODEL_CKEY_LEN_MAX)
         return false;
     uint8_t position = ckey.data[ckey.len - 1];
-    return is_row ? position == BASE_KEY_AT
-                  : position == BASE_KEY_BEFORE || position == BASE_KEY_AFTER;
+    return is_row ? position == MODEL_KEY_AT
+                  : position == MODEL_KEY_BEFORE || position == MODEL_KEY_AFTER;
 }
 
 /* Validates a static row. As in Cassandra, it has only cells, without liveness or a row deletion.
  * It has no clustering key, so it cannot have original clustering values either. */
 static bool is_valid_static_row(struct base_slice row)
 {
-    return base_row_check(row) &&
-           !(row.data[0] & (BASE_ROW_LIVENESS | BASE_ROW_DELETION | BASE_ROW_ORIGINALS));
+    return model_row_check(row) &&
+           !(row.data[0] & (MODEL_ROW_LIVENESS | MODEL_ROW_DELETION | MODEL_ROW_ORIGINALS));
 }
 
-bool base_mutation_check(const struct base_mutation *m)
+bool model_mutation_check(const struct model_mutation *m)
 {
     size_t end = m->pkey.len;
     if (end < 8 + 2 || m->pkey.data[end - 2] != 0x00 || m->pkey.data[end - 1] != 0x01)
@@ -113,8 +113,8 @@ bool base_mutation_check(const struct base_mutation *m)
         return false;
     struct base_reader in = m->ranges;
     for (uint64_t i = 0; i < m->range_count; i++) {
-        struct base_range_deletion range;
-        if (!base_mutation_next_range(&in, &range) || !is_valid_ckey(range.lo, false) ||
+        struct model_range_deletion range;
+        if (!model_mutation_next_range(&in, &range) || !is_valid_ckey(range.lo, false) ||
             !is_valid_ckey(range.hi, false) || base_slice_compare(range.lo, range.hi) >= 0)
             return false;
     }
@@ -122,19 +122,19 @@ bool base_mutation_check(const struct base_mutation *m)
     struct base_slice last = {0};
     for (uint64_t i = 0; i < m->row_count; i++) {
         struct base_slice ckey, row;
-        if (!base_mutation_next_row(&in, &ckey, &row) || !is_valid_ckey(ckey, true) ||
-            !base_row_check(row) || base_slice_compare(last, ckey) >= 0)
+        if (!model_mutation_next_row(&in, &ckey, &row) || !is_valid_ckey(ckey, true) ||
+            !model_row_check(row) || base_slice_compare(last, ckey) >= 0)
             return false;
         last = ckey;
     }
     return true;
 }
 
-int base_mutation_put_row(struct base_buf *out, struct base_uuid table_id, struct base_slice pkey,
-                          struct base_slice ckey, struct base_slice row)
+int model_mutation_put_row(struct base_buf *out, struct base_uuid table_id, struct base_slice pkey,
+                           struct base_slice ckey, struct base_slice row)
 {
     BASE_ASSERT(pkey.len > 0);
-    BASE_ASSERT(row.len >= BASE_ROW_HEAD_LEN);
+    BASE_ASSERT(row.len >= MODEL_ROW_HEAD_LEN);
     int rc =
         base_buf_reserve(out, 16 + 2 + 3 * BASE_VARINT_LEN_MAX + pkey.len + ckey.len + row.len);
     if (rc != BASE_OK)
@@ -142,7 +142,7 @@ int base_mutation_put_row(struct base_buf *out, struct base_uuid table_id, struc
     uint8_t *p = out->data + out->len;
     memcpy(p, table_id.b, 16);
     p = base_put_bytes(p + 16, pkey);
-    *p++ = BASE_MUTATION_ROWS;
+    *p++ = MODEL_MUTATION_ROWS;
     *p++ = 1;
     p = base_put_bytes(p, ckey);
     p = base_put_bytes(p, row);
@@ -150,11 +150,11 @@ int base_mutation_put_row(struct base_buf *out, struct base_uuid table_id, struc
     return BASE_OK;
 }
 
-/* Returns an upper bound on the encoded size, so that base_mutation_put() can fail before
+/* Returns an upper bound on the encoded size, so that model_mutation_put() can fail before
  * writing. */
 static size_t max_encoded_size(struct base_slice pkey, struct base_slice static_row,
-                               const struct base_range_deletion *ranges, size_t range_count,
-                               const struct base_mutation_row_part *rows, size_t row_count)
+                               const struct model_range_deletion *ranges, size_t range_count,
+                               const struct model_mutation_row_part *rows, size_t row_count)
 {
     size_t need = 16 + 1 + 6 * BASE_VARINT_LEN_MAX + pkey.len + static_row.len;
     for (size_t i = 0; i < range_count; i++)
@@ -164,10 +164,10 @@ static size_t max_encoded_size(struct base_slice pkey, struct base_slice static_
     return need;
 }
 
-int base_mutation_put(struct base_buf *out, struct base_uuid table_id, struct base_slice pkey,
-                      struct base_deletion deletion, struct base_slice static_row,
-                      const struct base_range_deletion *ranges, size_t range_count,
-                      const struct base_mutation_row_part *rows, size_t row_count)
+int model_mutation_put(struct base_buf *out, struct base_uuid table_id, struct base_slice pkey,
+                       struct model_deletion deletion, struct base_slice static_row,
+                       const struct model_range_deletion *ranges, size_t range_count,
+                       const struct model_mutation_row_part *rows, size_t row_count)
 {
     BASE_ASSERT(pkey.len > 0);
     int rc = base_buf_reserve(
@@ -177,12 +177,12 @@ int base_mutation_put(struct base_buf *out, struct base_uuid table_id, struct ba
     uint8_t *p = out->data + out->len;
     memcpy(p, table_id.b, 16);
     p = base_put_bytes(p + 16, pkey);
-    *p++ =
-        (uint8_t)((base_deletion_is_none(deletion) ? 0 : BASE_MUTATION_PARTITION_DELETION) |
-                  (static_row.len ? BASE_MUTATION_STATIC : 0) |
-                  (range_count ? BASE_MUTATION_RANGES : 0) | (row_count ? BASE_MUTATION_ROWS : 0));
-    if (!base_deletion_is_none(deletion))
-        p = base_deletion_put(p, deletion);
+    *p++ = (uint8_t)((model_deletion_is_none(deletion) ? 0 : MODEL_MUTATION_PARTITION_DELETION) |
+                     (static_row.len ? MODEL_MUTATION_STATIC : 0) |
+                     (range_count ? MODEL_MUTATION_RANGES : 0) |
+                     (row_count ? MODEL_MUTATION_ROWS : 0));
+    if (!model_deletion_is_none(deletion))
+        p = model_deletion_put(p, deletion);
     if (static_row.len)
         p = base_put_bytes(p, static_row);
     if (range_count)
@@ -190,7 +190,7 @@ int base_mutation_put(struct base_buf *out, struct base_uuid table_id, struct ba
     for (size_t i = 0; i < range_count; i++) {
         p = base_put_bytes(p, ranges[i].lo);
         p = base_put_bytes(p, ranges[i].hi);
-        p = base_deletion_put(p, ranges[i].deletion);
+        p = model_deletion_put(p, ranges[i].deletion);
     }
     if (row_count)
         p = base_put_varint(p, row_count);
@@ -203,15 +203,16 @@ int base_mutation_put(struct base_buf *out, struct base_uuid table_id, struct ba
     return BASE_OK;
 }
 
-int base_mutations_put_with_epoch(struct base_buf *out, struct base_slice mutations, uint64_t epoch)
+int model_mutations_put_with_epoch(struct base_buf *out, struct base_slice mutations,
+                                   uint64_t epoch)
 {
     struct base_reader in = base_reader(mutations);
     if (epoch == 0) /* a peer may send 0, but no table exists at that epoch */
         return BASE_E_CORRUPT;
     while (base_reader_left(&in) > 0) {
         const uint8_t *start = in.p;
-        struct base_mutation m;
-        if (!base_mutation_decode(&in, &m))
+        struct model_mutation m;
+        if (!model_mutation_decode(&in, &m))
             return BASE_E_CORRUPT;
         int rc = base_buf_reserve(out, (size_t)(in.p - start) + BASE_VARINT_LEN_MAX);
         if (rc != BASE_OK)
@@ -221,7 +222,7 @@ int base_mutations_put_with_epoch(struct base_buf *out, struct base_slice mutati
         uint8_t *p = out->data + out->len;
         memcpy(p, start, head_len);
         p += head_len;
-        *p++ = *flags | BASE_MUTATION_EPOCH;
+        *p++ = *flags | MODEL_MUTATION_EPOCH;
         if (m.epoch == 0)
             p = base_put_varint(p, epoch);
         memcpy(p, flags + 1, tail_len);
@@ -230,27 +231,27 @@ int base_mutations_put_with_epoch(struct base_buf *out, struct base_slice mutati
     return BASE_OK;
 }
 
-bool base_mutation_get_timestamp_range(const struct base_mutation *m, int64_t *oldest,
-                                       int64_t *newest)
+bool model_mutation_get_timestamp_range(const struct model_mutation *m, int64_t *oldest,
+                                        int64_t *newest)
 {
-    struct base_row_stats stats = BASE_ROW_STATS_INIT;
+    struct model_row_stats stats = MODEL_ROW_STATS_INIT;
     struct base_reader ranges = m->ranges, rows = m->rows;
-    struct base_range_deletion range = {.deletion = m->deletion};
-    bool ok = !m->static_row.len || base_row_stats(m->static_row, &stats);
+    struct model_range_deletion range = {.deletion = m->deletion};
+    bool ok = !m->static_row.len || model_row_stats(m->static_row, &stats);
     *oldest = INT64_MAX;
-    *newest = BASE_TS_NONE;
+    *newest = MODEL_TS_NONE;
     for (uint64_t i = 0; ok; i++) { /* the partition deletion first, then the ranges */
-        if (!base_deletion_is_none(range.deletion)) {
+        if (!model_deletion_is_none(range.deletion)) {
             *oldest = range.deletion.ts < *oldest ? range.deletion.ts : *oldest;
             *newest = range.deletion.ts > *newest ? range.deletion.ts : *newest;
         }
         if (i == m->range_count)
             break;
-        ok = base_mutation_next_range(&ranges, &range);
+        ok = model_mutation_next_range(&ranges, &range);
     }
     for (uint64_t i = 0; i < m->row_count && ok; i++) {
         struct base_slice ckey, row;
-        ok = base_mutation_next_row(&rows, &ckey, &row) && base_row_stats(row, &stats);
+        ok = model_mutation_next_row(&rows, &ckey, &row) && model_row_stats(row, &stats);
     }
     *oldest = stats.ts_min < *oldest ? stats.ts_min : *oldest;
     *newest = stats.ts_max > *newest ? stats.ts_max : *newest;
@@ -261,12 +262,12 @@ bool base_mutation_get_timestamp_range(const struct base_mutation *m, int64_t *o
 
 static int compare_ckeys(const void *a, const void *b)
 {
-    const struct base_mutation_row_part *x = a, *y = b;
+    const struct model_mutation_row_part *x = a, *y = b;
     return base_slice_compare(x->ckey, y->ckey);
 }
 
 /* Sorts `rows` by ckey, merges those with equal keys and updates `*count`. */
-static int merge_rows(struct base_mutation_row_part *rows, size_t *count, struct base_arena *arena)
+static int merge_rows(struct model_mutation_row_part *rows, size_t *count, struct base_arena *arena)
 {
     struct base_slice *versions = base_arena_alloc(arena, (*count + 1) * sizeof *versions);
     size_t kept = 0;
@@ -280,7 +281,7 @@ static int merge_rows(struct base_mutation_row_part *rows, size_t *count, struct
         rows[kept] = rows[i];
         if (n > 1) {
             base_buf_init_in_arena(&merged, arena, SIZE_MAX / 2);
-            rc = base_row_merge(versions, n, BASE_DELETION_NONE, &merged);
+            rc = model_row_merge(versions, n, MODEL_DELETION_NONE, &merged);
             rows[kept].row = base_buf_view(&merged);
         }
         kept += rows[kept].row.len > 0;
@@ -289,23 +290,23 @@ static int merge_rows(struct base_mutation_row_part *rows, size_t *count, struct
     return rc;
 }
 
-int base_mutation_put_merged(struct base_buf *out, const struct base_mutation *all, size_t count,
-                             struct base_arena *arena)
+int model_mutation_put_merged(struct base_buf *out, const struct model_mutation *all, size_t count,
+                              struct base_arena *arena)
 {
-    struct base_deletion deletion = BASE_DELETION_NONE;
-    struct base_mutation_row_part statics = {0};
+    struct model_deletion deletion = MODEL_DELETION_NONE;
+    struct model_mutation_row_part statics = {0};
     size_t range_count = 0, row_count = 0, static_count = 0, r = 0, n = 0;
     BASE_ASSERT(count > 0);
     for (size_t i = 0; i < count; i++) {
-        deletion = base_deletion_max(deletion, all[i].deletion);
+        deletion = model_deletion_max(deletion, all[i].deletion);
         range_count += all[i].range_count;
         row_count += all[i].row_count;
     }
-    struct base_range_deletion *ranges =
+    struct model_range_deletion *ranges =
         base_arena_alloc(arena, (range_count + 1) * sizeof *ranges);
-    struct base_mutation_row_part *rows = base_arena_alloc(arena, (row_count + 1) * sizeof *rows),
-                                  *static_rows =
-                                      base_arena_alloc(arena, count * sizeof *static_rows);
+    struct model_mutation_row_part *rows = base_arena_alloc(arena, (row_count + 1) * sizeof *rows),
+                                   *static_rows =
+                                       base_arena_alloc(arena, count * sizeof *static_rows);
     if (!ranges || !rows || !static_rows)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < count; i++) {
@@ -313,10 +314,10 @@ int base_mutation_put_merged(struct base_buf *out, const struct base_mutation *a
         if (all[i].static_row.len)
             static_rows[static_count++].row = all[i].static_row;
         for (uint64_t k = 0; k < all[i].range_count; k++)
-            if (!base_mutation_next_range(&in_ranges, &ranges[r++]))
+            if (!model_mutation_next_range(&in_ranges, &ranges[r++]))
                 return BASE_E_CORRUPT;
         for (uint64_t k = 0; k < all[i].row_count; k++, n++)
-            if (!base_mutation_next_row(&in_rows, &rows[n].ckey, &rows[n].row))
+            if (!model_mutation_next_row(&in_rows, &rows[n].ckey, &rows[n].row))
                 return BASE_E_CORRUPT;
     }
     for (size_t i = 0; i < static_count; i++)
@@ -326,15 +327,15 @@ int base_mutation_put_merged(struct base_buf *out, const struct base_mutation *a
         statics = static_rows[0];
     if (rc == BASE_OK)
         rc = merge_rows(rows, &row_count, arena);
-    return rc == BASE_OK ? base_mutation_put(out, all->table_id, all->pkey, deletion, statics.row,
-                                             ranges, range_count, rows, row_count)
+    return rc == BASE_OK ? model_mutation_put(out, all->table_id, all->pkey, deletion, statics.row,
+                                              ranges, range_count, rows, row_count)
                          : rc;
 }
 
 /* Splitting a mutation. */
 
 struct splitter {
-    const struct base_mutation *m;
+    const struct model_mutation *m;
     size_t size_bytes;
     int (*emit)(void *ctx, struct base_slice mutation);
     void *ctx;
@@ -349,17 +350,17 @@ static int emit_mutation(struct splitter *s)
 
 static int emit_deletions(struct splitter *s)
 {
-    const struct base_mutation *m = s->m;
+    const struct model_mutation *m = s->m;
     struct base_reader in = m->ranges;
-    if (!m->range_count && base_deletion_is_none(m->deletion))
+    if (!m->range_count && model_deletion_is_none(m->deletion))
         return BASE_OK;
-    struct base_range_deletion *ranges = calloc((size_t)m->range_count + 1, sizeof *ranges);
+    struct model_range_deletion *ranges = calloc((size_t)m->range_count + 1, sizeof *ranges);
     int rc = ranges ? BASE_OK : BASE_E_NOMEM;
     for (size_t i = 0; rc == BASE_OK && i < m->range_count; i++)
-        rc = base_mutation_next_range(&in, &ranges[i]) ? BASE_OK : BASE_E_CORRUPT;
+        rc = model_mutation_next_range(&in, &ranges[i]) ? BASE_OK : BASE_E_CORRUPT;
     if (rc == BASE_OK)
-        rc = base_mutation_put(&s->mutation, m->table_id, m->pkey, m->deletion,
-                               (struct base_slice){0}, ranges, (size_t)m->range_count, NULL, 0);
+        rc = model_mutation_put(&s->mutation, m->table_id, m->pkey, m->deletion,
+                                (struct base_slice){0}, ranges, (size_t)m->range_count, NULL, 0);
     free(ranges);
     return rc == BASE_OK ? emit_mutation(s) : rc;
 }
@@ -367,38 +368,38 @@ static int emit_deletions(struct splitter *s)
 /* Emits s->row under `ckey`, which is empty for the static row. */
 static int emit_part(struct splitter *s, struct base_slice ckey)
 {
-    const struct base_mutation *m = s->m;
+    const struct model_mutation *m = s->m;
     const struct base_slice row = base_buf_view(&s->row);
     base_buf_reset(&s->mutation);
-    const int rc = ckey.len ? base_mutation_put_row(&s->mutation, m->table_id, m->pkey, ckey, row)
-                            : base_mutation_put(&s->mutation, m->table_id, m->pkey,
-                                                BASE_DELETION_NONE, row, NULL, 0, NULL, 0);
+    const int rc = ckey.len ? model_mutation_put_row(&s->mutation, m->table_id, m->pkey, ckey, row)
+                            : model_mutation_put(&s->mutation, m->table_id, m->pkey,
+                                                 MODEL_DELETION_NONE, row, NULL, 0, NULL, 0);
     return rc == BASE_OK ? emit_mutation(s) : rc;
 }
 
 /* Begins a part of `row` in s->row. Only the first part has the liveness and the deletion. Every
  * part has the original clustering values, because a merge takes them from the newest version. */
-static int begin_part(struct splitter *s, const struct base_row *row, bool is_first,
-                      const struct base_cell *first_cell, struct base_row_builder *b)
+static int begin_part(struct splitter *s, const struct model_row *row, bool is_first,
+                      const struct model_cell *first_cell, struct model_row_builder *b)
 {
     base_buf_reset(&s->row);
-    int rc = base_row_begin(b, &s->row, is_first ? row->row_ts : first_cell->ts);
-    if (rc == BASE_OK && is_first && (row->flags & BASE_ROW_LIVENESS))
-        rc = base_row_put_liveness(b, row->ttl, row->expires_s);
+    int rc = model_row_begin(b, &s->row, is_first ? row->row_ts : first_cell->ts);
+    if (rc == BASE_OK && is_first && (row->flags & MODEL_ROW_LIVENESS))
+        rc = model_row_put_liveness(b, row->ttl, row->expires_s);
     if (rc == BASE_OK && is_first)
-        rc = base_row_put_deletion(b, row->deletion);
-    return rc == BASE_OK ? base_row_put_originals(b, row->originals) : rc;
+        rc = model_row_put_deletion(b, row->deletion);
+    return rc == BASE_OK ? model_row_put_originals(b, row->originals) : rc;
 }
 
 static int emit_row(struct splitter *s, struct base_slice ckey, struct base_slice encoded)
 {
-    struct base_row row;
-    struct base_row_builder b;
-    struct base_cell cell;
-    if (!base_row_check(encoded) || !base_row_decode(encoded, &row))
+    struct model_row row;
+    struct model_row_builder b;
+    struct model_cell cell;
+    if (!model_row_check(encoded) || !model_row_decode(encoded, &row))
         return BASE_E_CORRUPT;
-    struct base_cells cells = base_cells_begin(&row);
-    bool has_cell = base_cells_next(&cells, &cell) > 0;
+    struct model_cells cells = model_cells_begin(&row);
+    bool has_cell = model_cells_next(&cells, &cell) > 0;
     int rc = BASE_OK;
     for (bool is_first = true; rc == BASE_OK && (is_first || has_cell); is_first = false) {
         rc = begin_part(s, &row, is_first, &cell, &b);
@@ -407,20 +408,20 @@ static int emit_row(struct splitter *s, struct base_slice ckey, struct base_slic
             if (used &&
                 used + cell.path.len + cell.path_original.len + cell.value.len > s->size_bytes)
                 break;
-            rc = base_row_put_cell(&b, &cell);
-            has_cell = base_cells_next(&cells, &cell) > 0;
+            rc = model_row_put_cell(&b, &cell);
+            has_cell = model_cells_next(&cells, &cell) > 0;
         }
         if (rc == BASE_OK) {
-            base_row_end(&b);
+            model_row_end(&b);
             rc = emit_part(s, ckey);
         }
     }
     return rc;
 }
 
-int base_mutation_split(const struct base_mutation *m, size_t size_bytes,
-                        int (*emit)(void *ctx, struct base_slice mutation), void *ctx,
-                        struct base_err *err)
+int model_mutation_split(const struct model_mutation *m, size_t size_bytes,
+                         int (*emit)(void *ctx, struct base_slice mutation), void *ctx,
+                         struct base_err *err)
 {
     struct splitter s = {.m = m, .size_bytes = size_bytes, .emit = emit, .ctx = ctx};
     struct base_reader rows = m->rows;
@@ -431,7 +432,7 @@ int base_mutation_split(const struct base_mutation *m, size_t size_bytes,
     if (rc == BASE_OK && m->static_row.len)
         rc = emit_row(&s, ckey, m->static_row);
     for (uint64_t i = 0; rc == BASE_OK && i < m->row_count; i++)
-        rc = base_mutation_next_row(&rows, &ckey, &row) ? emit_row(&s, ckey, row) : BASE_E_CORRUPT;
+        rc = model_mutation_next_row(&rows, &ckey, &row) ? emit_row(&s, ckey, row) : BASE_E_CORRUPT;
     base_buf_fini(&s.row);
     base_buf_fini(&s.mutation);
     return rc == s.emit_rc ? rc : base_err_set(err, rc, "split a row: %s", base_err_describe(rc));

@@ -17,90 +17,90 @@
 #include "model/row/row.h"
 
 struct base_arena;
-struct base_range_deletion;
+struct model_range_deletion;
 struct base_shared;
 
-enum base_mutation_flag {
-    BASE_MUTATION_PARTITION_DELETION = 0x01,
-    BASE_MUTATION_STATIC = 0x02,
-    BASE_MUTATION_RANGES = 0x04,
-    BASE_MUTATION_ROWS = 0x08,
-    BASE_MUTATION_EPOCH = 0x10,
+enum model_mutation_flag {
+    MODEL_MUTATION_PARTITION_DELETION = 0x01,
+    MODEL_MUTATION_STATIC = 0x02,
+    MODEL_MUTATION_RANGES = 0x04,
+    MODEL_MUTATION_ROWS = 0x08,
+    MODEL_MUTATION_EPOCH = 0x10,
 };
 
 /* A mutation with a decoded header. Rows and ranges remain encoded. All slices borrow from the
  * encoded mutation. */
-struct base_mutation {
+struct model_mutation {
     struct base_uuid table_id;
     struct base_slice pkey;
-    uint64_t epoch; /* see base_mutations_put_with_epoch(); 0 if the mutation has no epoch */
-    struct base_deletion deletion;
+    uint64_t epoch; /* see model_mutations_put_with_epoch(); 0 if the mutation has no epoch */
+    struct model_deletion deletion;
     struct base_slice static_row;
     uint64_t range_count;
     uint64_t row_count;
-    struct base_reader ranges; /* read with base_mutation_next_range(), `range_count` times */
-    struct base_reader rows;   /* read with base_mutation_next_row(), `row_count` times */
+    struct base_reader ranges; /* read with model_mutation_next_range(), `range_count` times */
+    struct base_reader rows;   /* read with model_mutation_next_row(), `row_count` times */
 };
 /* Decodes one mutation and advances the reader past it. Returns false if its structure is
- * malformed. base_mutation_check() also validates the rows. */
-BASE_MUST bool base_mutation_decode(struct base_reader *in, struct base_mutation *m);
-BASE_MUST bool base_mutation_next_range(struct base_reader *ranges,
-                                        struct base_range_deletion *out);
-BASE_MUST bool base_mutation_next_row(struct base_reader *rows, struct base_slice *ckey,
-                                      struct base_slice *row);
+ * malformed. model_mutation_check() also validates the rows. */
+BASE_MUST bool model_mutation_decode(struct base_reader *in, struct model_mutation *m);
+BASE_MUST bool model_mutation_next_range(struct base_reader *ranges,
+                                         struct model_range_deletion *out);
+BASE_MUST bool model_mutation_next_row(struct base_reader *rows, struct base_slice *ckey,
+                                       struct base_slice *row);
 /* Returns whether all keys and rows are valid. Use it on input from a peer or a corrupt log. */
-BASE_MUST bool base_mutation_check(const struct base_mutation *m);
+BASE_MUST bool model_mutation_check(const struct model_mutation *m);
 
 /* Returns whether the mutation has no changes. An empty mutation still identifies the partition to
  * which conditions apply. */
-static inline bool base_mutation_is_empty(const struct base_mutation *m)
+static inline bool model_mutation_is_empty(const struct model_mutation *m)
 {
-    return base_deletion_is_none(m->deletion) && m->static_row.len == 0 && m->range_count == 0 &&
+    return model_deletion_is_none(m->deletion) && m->static_row.len == 0 && m->range_count == 0 &&
            m->row_count == 0;
 }
 
 /* Appends a mutation with one row. This is the hot path. */
-BASE_MUST int base_mutation_put_row(struct base_buf *out, struct base_uuid table_id,
-                                    struct base_slice pkey, struct base_slice ckey,
-                                    struct base_slice row);
-/* One row for base_mutation_put(). */
-struct base_mutation_row_part {
+BASE_MUST int model_mutation_put_row(struct base_buf *out, struct base_uuid table_id,
+                                     struct base_slice pkey, struct base_slice ckey,
+                                     struct base_slice row);
+/* One row for model_mutation_put(). */
+struct model_mutation_row_part {
     struct base_slice ckey, row;
 };
 /* Appends a mutation built from its parts. `ranges` and `rows` may be empty, and `rows` must be
  * strictly ascending by ckey. Fails with NOMEM or LIMIT, leaving `out` unchanged. */
-BASE_MUST int base_mutation_put(struct base_buf *out, struct base_uuid table_id,
-                                struct base_slice pkey, struct base_deletion deletion,
-                                struct base_slice static_row,
-                                const struct base_range_deletion *ranges, size_t range_count,
-                                const struct base_mutation_row_part *rows, size_t row_count);
+BASE_MUST int model_mutation_put(struct base_buf *out, struct base_uuid table_id,
+                                 struct base_slice pkey, struct model_deletion deletion,
+                                 struct base_slice static_row,
+                                 const struct model_range_deletion *ranges, size_t range_count,
+                                 const struct model_mutation_row_part *rows, size_t row_count);
 
 /* Appends the encoded `mutations`, adding `epoch` to each that has none yet. `epoch` is the
  * metadata epoch (not 0) under which the write was accepted. A mutation that is applied later than
  * it was accepted needs it so that a TRUNCATE in between removes the mutation. Functions that build
  * a new mutation from others do not copy the epoch. Returns CORRUPT, NOMEM or LIMIT. */
-BASE_MUST int base_mutations_put_with_epoch(struct base_buf *out, struct base_slice mutations,
-                                            uint64_t epoch);
+BASE_MUST int model_mutations_put_with_epoch(struct base_buf *out, struct base_slice mutations,
+                                             uint64_t epoch);
 /* Returns whether the mutation has an epoch from before a TRUNCATE at `truncated_epoch`. */
-static inline bool base_mutation_is_truncated(const struct base_mutation *m,
-                                              uint64_t truncated_epoch)
+static inline bool model_mutation_is_truncated(const struct model_mutation *m,
+                                               uint64_t truncated_epoch)
 {
     return m->epoch != 0 && m->epoch < truncated_epoch;
 }
 
-/* Computes the smallest and greatest timestamps in the mutation, or INT64_MAX and BASE_TS_NONE if
+/* Computes the smallest and greatest timestamps in the mutation, or INT64_MAX and MODEL_TS_NONE if
  * it has none. Returns false if it is corrupt. */
-bool base_mutation_get_timestamp_range(const struct base_mutation *m, int64_t *oldest,
-                                       int64_t *newest);
+bool model_mutation_get_timestamp_range(const struct model_mutation *m, int64_t *oldest,
+                                        int64_t *newest);
 
 /* Merges `count` mutations of the same partition and appends the result. `arena` is needed only
  * during the call. Fails with CORRUPT, NOMEM or LIMIT. */
-BASE_MUST int base_mutation_put_merged(struct base_buf *out, const struct base_mutation *all,
-                                       size_t count, struct base_arena *arena);
+BASE_MUST int model_mutation_put_merged(struct base_buf *out, const struct model_mutation *all,
+                                        size_t count, struct base_arena *arena);
 
 /* The size from which copies of stored data are split. It is well below the limits on a write, and
  * large enough that few merges rebuild a row. */
-#define BASE_SPLIT_BYTES ((size_t)4 << 20)
+#define MODEL_SPLIT_BYTES ((size_t)4 << 20)
 
 /* Splits a mutation. A row is a set of cells, so its parts merge into the whole in any order.
  *
@@ -111,12 +111,12 @@ BASE_MUST int base_mutation_put_merged(struct base_buf *out, const struct base_m
  * replace each other.
  *
  * Returns CORRUPT, NOMEM or the first error of `emit`, which must set `err` itself. */
-BASE_MUST int base_mutation_split(const struct base_mutation *m, size_t size_bytes,
-                                  int (*emit)(void *ctx, struct base_slice mutation), void *ctx,
-                                  struct base_err *err);
+BASE_MUST int model_mutation_split(const struct model_mutation *m, size_t size_bytes,
+                                   int (*emit)(void *ctx, struct base_slice mutation), void *ctx,
+                                   struct base_err *err);
 
 /* A write request, passed from the code that encodes it to the coordinator. */
-struct base_write {
+struct model_write {
     /* Encoded mutations with their timestamps, for any number of partitions. */
     struct base_slice mutations;
     size_t mutation_count;

@@ -28,9 +28,9 @@ enum {
     BATCH_ROWS_MAX = 1024,
 };
 
-struct base_rows_filter {
-    const struct base_filter *filter;
-    const struct base_column *column;
+struct model_rows_filter {
+    const struct model_filter *filter;
+    const struct model_column *column;
     /* The operand encoded as a cell path, for CONTAINS on a set and CONTAINS KEY on a map. For
      * ENTRY, the key. */
     struct base_slice path;
@@ -46,62 +46,62 @@ struct base_rows_filter {
 
 /* Returns whether the operator looks for a set element or a map key, which a cell stores as its
  * path. */
-static bool needs_path(enum base_filter_op op, const struct base_type *type)
+static bool needs_path(enum model_filter_op op, const struct model_type *type)
 {
-    return (op == BASE_FILTER_CONTAINS && type->kind == BASE_TYPE_SET) ||
-           ((op == BASE_FILTER_CONTAINS_KEY || op == BASE_FILTER_ENTRY) &&
-            type->kind == BASE_TYPE_MAP);
+    return (op == MODEL_FILTER_CONTAINS && type->kind == MODEL_TYPE_SET) ||
+           ((op == MODEL_FILTER_CONTAINS_KEY || op == MODEL_FILTER_ENTRY) &&
+            type->kind == MODEL_TYPE_MAP);
 }
 
-static bool is_op_valid_for_type(enum base_filter_op op, const struct base_type *type)
+static bool is_op_valid_for_type(enum model_filter_op op, const struct model_type *type)
 {
     switch (op) {
-    case BASE_FILTER_CONTAINS:
-        return base_type_is_collection(type);
-    case BASE_FILTER_CONTAINS_KEY:
-        return type->kind == BASE_TYPE_MAP;
-    case BASE_FILTER_ENTRY:
-        return type->kind == BASE_TYPE_MAP && base_type_is_multicell(type);
-    case BASE_FILTER_IN:
-    case BASE_FILTER_EQ:
-    case BASE_FILTER_NE:
-    case BASE_FILTER_LT:
-    case BASE_FILTER_LE:
-    case BASE_FILTER_GT:
-    case BASE_FILTER_GE:
-        return !base_type_is_multicell(type);
+    case MODEL_FILTER_CONTAINS:
+        return model_type_is_collection(type);
+    case MODEL_FILTER_CONTAINS_KEY:
+        return type->kind == MODEL_TYPE_MAP;
+    case MODEL_FILTER_ENTRY:
+        return type->kind == MODEL_TYPE_MAP && model_type_is_multicell(type);
+    case MODEL_FILTER_IN:
+    case MODEL_FILTER_EQ:
+    case MODEL_FILTER_NE:
+    case MODEL_FILTER_LT:
+    case MODEL_FILTER_LE:
+    case MODEL_FILTER_GT:
+    case MODEL_FILTER_GE:
+        return !model_type_is_multicell(type);
     }
     return false;
 }
 
 /* Returns the type of the filter's operand, or of each of its values for IN. */
-static const struct base_type *get_operand_type(enum base_filter_op op,
-                                                const struct base_type *type)
+static const struct model_type *get_operand_type(enum model_filter_op op,
+                                                 const struct model_type *type)
 {
-    if (op == BASE_FILTER_CONTAINS_KEY)
+    if (op == MODEL_FILTER_CONTAINS_KEY)
         return type->params[0];
-    if (op == BASE_FILTER_CONTAINS || op == BASE_FILTER_ENTRY)
-        return type->params[type->kind == BASE_TYPE_MAP ? 1 : 0];
+    if (op == MODEL_FILTER_CONTAINS || op == MODEL_FILTER_ENTRY)
+        return type->params[type->kind == MODEL_TYPE_MAP ? 1 : 0];
     return type;
 }
 
 /* Returns INVALID unless the filter's operator and analysis suit the column. */
-static int check_operator(const struct base_filter *filter, const struct base_column *column,
+static int check_operator(const struct model_filter *filter, const struct model_column *column,
                           struct base_err *err)
 {
-    const enum base_filter_op op = filter->op;
+    const enum model_filter_op op = filter->op;
     if (is_op_valid_for_type(op, column->type) &&
-        (!filter->analysis ||
-         ((op == BASE_FILTER_EQ || op == BASE_FILTER_CONTAINS || op == BASE_FILTER_CONTAINS_KEY) &&
-          base_type_is_textual(get_operand_type(op, column->type)))))
+        (!filter->analysis || ((op == MODEL_FILTER_EQ || op == MODEL_FILTER_CONTAINS ||
+                                op == MODEL_FILTER_CONTAINS_KEY) &&
+                               model_type_is_textual(get_operand_type(op, column->type)))))
         return BASE_OK;
     return base_err_set(err, BASE_E_INVALID,
                         "filter operator %d is not valid for the type of column %.*s", (int)op,
                         BASE_SLICE_ARG(column->name));
 }
 
-int base_filter_get_values(const struct base_filter *filter, const struct base_type *type,
-                           struct base_arena *arena, struct base_slice **values, size_t *count)
+int model_filter_get_values(const struct model_filter *filter, const struct model_type *type,
+                            struct base_arena *arena, struct base_slice **values, size_t *count)
 {
     struct base_slice value;
     size_t n = 0;
@@ -113,17 +113,17 @@ int base_filter_get_values(const struct base_filter *filter, const struct base_t
     n = 0;
     for (struct base_reader in = base_reader(filter->operand); base_get_bytes(&in, &value);)
         (*values)[n++] = value;
-    *count = base_values_sort(type, *values, n);
+    *count = model_values_sort(type, *values, n);
     return BASE_OK;
 }
 
-static int prepare_filter(const struct base_rows *rows, const struct base_filter *filter,
-                          struct base_rows_filter *out, struct base_err *err)
+static int prepare_filter(const struct model_rows *rows, const struct model_filter *filter,
+                          struct model_rows_filter *out, struct base_err *err)
 {
-    const struct base_table *table = rows->table;
+    const struct model_table *table = rows->table;
     out->filter = filter;
-    out->column = base_table_column_by_id(table, filter->column);
-    base_buf_init(&out->path_buf, BASE_PATH_LEN_MAX);
+    out->column = model_table_column_by_id(table, filter->column);
+    base_buf_init(&out->path_buf, MODEL_PATH_LEN_MAX);
     base_buf_init(&out->analyzed_operand, SCRATCH_LEN_MAX);
     base_buf_init(&out->element, SCRATCH_LEN_MAX);
     base_buf_init(&out->analyzed, SCRATCH_LEN_MAX);
@@ -132,19 +132,19 @@ static int prepare_filter(const struct base_rows *rows, const struct base_filter
         return base_err_set(err, BASE_E_INVALID,
                             "filter refers to column %u, which does not exist in table %.*s",
                             filter->column, BASE_SLICE_ARG(table->name));
-    const struct base_type *type = out->column->type;
+    const struct model_type *type = out->column->type;
     int rc = check_operator(filter, out->column, err);
     if (rc != BASE_OK)
         return rc;
     base_err_clear(err);
     if (filter->analysis) {
-        rc = base_analyze_text(filter->analysis, filter->operand, &out->analyzed_operand);
-    } else if (filter->op == BASE_FILTER_IN) {
-        rc = base_filter_get_values(filter, type, &out->arena, &out->values, &out->value_count);
-    } else if (base_type_is_multicell(type) && needs_path(filter->op, type)) {
-        rc =
-            base_path_put(type, filter->op == BASE_FILTER_ENTRY ? filter->element : filter->operand,
-                          &out->path_buf, NULL, err);
+        rc = model_analyze_text(filter->analysis, filter->operand, &out->analyzed_operand);
+    } else if (filter->op == MODEL_FILTER_IN) {
+        rc = model_filter_get_values(filter, type, &out->arena, &out->values, &out->value_count);
+    } else if (model_type_is_multicell(type) && needs_path(filter->op, type)) {
+        rc = model_path_put(type,
+                            filter->op == MODEL_FILTER_ENTRY ? filter->element : filter->operand,
+                            &out->path_buf, NULL, err);
         out->path = base_buf_view(&out->path_buf);
     }
     return rc == BASE_OK
@@ -152,12 +152,12 @@ static int prepare_filter(const struct base_rows *rows, const struct base_filter
                : base_err_wrap(err, rc, "filter on column %.*s", BASE_SLICE_ARG(out->column->name));
 }
 
-static void free_filters(struct base_rows *rows)
+static void free_filters(struct model_rows *rows)
 {
     if (!rows->filters)
         return;
     for (size_t i = 0; i < rows->cmd->filter_count && rows->filters[i].filter; i++) {
-        struct base_rows_filter *f = &rows->filters[i];
+        struct model_rows_filter *f = &rows->filters[i];
         base_buf_fini(&f->path_buf);
         base_buf_fini(&f->analyzed_operand);
         base_buf_fini(&f->element);
@@ -168,7 +168,7 @@ static void free_filters(struct base_rows *rows)
     rows->filters = NULL;
 }
 
-static int prepare_filters(struct base_rows *rows, struct base_err *err)
+static int prepare_filters(struct model_rows *rows, struct base_err *err)
 {
     rows->filters = calloc(rows->cmd->filter_count, sizeof *rows->filters);
     if (!rows->filters)
@@ -186,63 +186,63 @@ static int prepare_filters(struct base_rows *rows, struct base_err *err)
 
 /* Filter evaluation. */
 
-static bool order_satisfies(enum base_filter_op op, int c)
+static bool order_satisfies(enum model_filter_op op, int c)
 {
     switch (op) {
-    case BASE_FILTER_EQ:
+    case MODEL_FILTER_EQ:
         return c == 0;
-    case BASE_FILTER_NE:
+    case MODEL_FILTER_NE:
         return c != 0;
-    case BASE_FILTER_LT:
+    case MODEL_FILTER_LT:
         return c < 0;
-    case BASE_FILTER_LE:
+    case MODEL_FILTER_LE:
         return c <= 0;
-    case BASE_FILTER_GT:
+    case MODEL_FILTER_GT:
         return c > 0;
-    case BASE_FILTER_GE:
+    case MODEL_FILTER_GE:
         return c >= 0;
-    case BASE_FILTER_CONTAINS:
-    case BASE_FILTER_CONTAINS_KEY:
-    case BASE_FILTER_ENTRY:
-    case BASE_FILTER_IN:
+    case MODEL_FILTER_CONTAINS:
+    case MODEL_FILTER_CONTAINS_KEY:
+    case MODEL_FILTER_ENTRY:
+    case MODEL_FILTER_IN:
         break;
     }
     return false;
 }
 
-static bool is_containment(const struct base_rows_filter *f)
+static bool is_containment(const struct model_rows_filter *f)
 {
-    return f->filter->op == BASE_FILTER_CONTAINS || f->filter->op == BASE_FILTER_CONTAINS_KEY;
+    return f->filter->op == MODEL_FILTER_CONTAINS || f->filter->op == MODEL_FILTER_CONTAINS_KEY;
 }
 
 /* Sets *holds to whether a value or element equals the operand, under the filter's analysis. */
-static int equals_operand(struct base_rows_filter *f, struct base_slice value, bool *holds)
+static int equals_operand(struct model_rows_filter *f, struct base_slice value, bool *holds)
 {
     if (!f->filter->analysis) {
-        const struct base_type *type = get_operand_type(f->filter->op, f->column->type);
-        *holds = base_value_compare(type, value, f->filter->operand) == 0;
+        const struct model_type *type = get_operand_type(f->filter->op, f->column->type);
+        *holds = model_value_compare(type, value, f->filter->operand) == 0;
         return BASE_OK;
     }
     base_buf_reset(&f->analyzed);
-    const int rc = base_analyze_text(f->filter->analysis, value, &f->analyzed);
+    const int rc = model_analyze_text(f->filter->analysis, value, &f->analyzed);
     *holds = base_slice_equal(base_buf_view(&f->analyzed), base_buf_view(&f->analyzed_operand));
     return rc;
 }
 
 /* Evaluates CONTAINS or CONTAINS KEY on a frozen collection. In a map, the even elements are
  * keys. */
-static int evaluate_frozen_contains(struct base_rows_filter *f, struct base_slice value,
+static int evaluate_frozen_contains(struct model_rows_filter *f, struct base_slice value,
                                     bool *holds)
 {
-    const struct base_type *type = f->column->type;
-    bool map = type->kind == BASE_TYPE_MAP, keys = f->filter->op == BASE_FILTER_CONTAINS_KEY;
-    struct base_elements it;
-    int rc = base_elements_begin(&it, type, value) ? BASE_OK : BASE_E_CORRUPT;
+    const struct model_type *type = f->column->type;
+    bool map = type->kind == MODEL_TYPE_MAP, keys = f->filter->op == MODEL_FILTER_CONTAINS_KEY;
+    struct model_elements it;
+    int rc = model_elements_begin(&it, type, value) ? BASE_OK : BASE_E_CORRUPT;
     *holds = false;
     for (size_t i = 0; rc == BASE_OK && it.left > 0 && !*holds; i++) {
         struct base_slice element;
         bool is_null;
-        if (!base_elements_next(&it, &element, &is_null))
+        if (!model_elements_next(&it, &element, &is_null))
             return BASE_E_CORRUPT;
         if ((!map || (i % 2 == 0) == keys) && !is_null)
             rc = equals_operand(f, element, holds);
@@ -251,41 +251,41 @@ static int evaluate_frozen_contains(struct base_rows_filter *f, struct base_slic
 }
 
 /* Evaluates the filter on a whole serialized value. */
-static int evaluate_value(struct base_rows_filter *f, struct base_slice value, bool *holds)
+static int evaluate_value(struct model_rows_filter *f, struct base_slice value, bool *holds)
 {
-    const struct base_type *type = f->column->type;
+    const struct model_type *type = f->column->type;
     if (is_containment(f))
         return evaluate_frozen_contains(f, value, holds);
     if (f->filter->analysis)
         return equals_operand(f, value, holds);
     *holds =
-        f->filter->op == BASE_FILTER_IN
-            ? base_values_contain(type, f->values, f->value_count, value)
-            : order_satisfies(f->filter->op, base_value_compare(type, value, f->filter->operand));
+        f->filter->op == MODEL_FILTER_IN
+            ? model_values_contain(type, f->values, f->value_count, value)
+            : order_satisfies(f->filter->op, model_value_compare(type, value, f->filter->operand));
     return BASE_OK;
 }
 
 /* Evaluates the filter on a counter's total, as CQL does. */
-static int evaluate_counter(struct base_rows_filter *f, struct base_slice context, bool *holds)
+static int evaluate_counter(struct model_rows_filter *f, struct base_slice context, bool *holds)
 {
     uint8_t value[8];
     int64_t total;
-    if (!base_counter_total(context, &total))
+    if (!model_counter_total(context, &total))
         return BASE_E_CORRUPT;
     base_put_be64(value, (uint64_t)total);
     return evaluate_value(f, base_slice(value, sizeof value), holds);
 }
 
 /* Evaluates the filter on one cell of a non-frozen collection. */
-static int evaluate_element(struct base_rows_filter *f, const struct base_cell *cell, bool *holds)
+static int evaluate_element(struct model_rows_filter *f, const struct model_cell *cell, bool *holds)
 {
     struct base_slice element = cell->value;
     *holds = f->path.len && base_slice_equal(cell->path, f->path);
-    if (f->path.len && (f->filter->op != BASE_FILTER_ENTRY || !*holds))
+    if (f->path.len && (f->filter->op != MODEL_FILTER_ENTRY || !*holds))
         return BASE_OK;
     if (f->filter->analysis && needs_path(f->filter->op, f->column->type)) {
         base_buf_reset(&f->element);
-        const int rc = base_path_get(f->column->type, cell, &f->element, &element, NULL);
+        const int rc = model_path_get(f->column->type, cell, &f->element, &element, NULL);
         if (rc != BASE_OK)
             return rc;
     }
@@ -293,23 +293,23 @@ static int evaluate_element(struct base_rows_filter *f, const struct base_cell *
 }
 
 /* Evaluates a filter on a regular or static column of the encoded row, which may be empty. */
-static int evaluate_cells(struct base_rows_filter *f, struct base_slice encoded, bool *holds)
+static int evaluate_cells(struct model_rows_filter *f, struct base_slice encoded, bool *holds)
 {
-    struct base_row row;
-    struct base_cell cell;
+    struct model_row row;
+    struct model_cell cell;
     int more;
     *holds = false;
     if (encoded.len == 0)
         return BASE_OK;
-    if (!base_row_decode(encoded, &row))
+    if (!model_row_decode(encoded, &row))
         return BASE_E_CORRUPT;
-    bool multicell = base_type_is_multicell(f->column->type);
-    struct base_cells it = base_cells_begin(&row);
-    while ((more = base_cells_next(&it, &cell)) > 0 && cell.column <= f->column->id) {
+    bool multicell = model_type_is_multicell(f->column->type);
+    struct model_cells it = model_cells_begin(&row);
+    while ((more = model_cells_next(&it, &cell)) > 0 && cell.column <= f->column->id) {
         if (cell.column != f->column->id ||
-            (cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION)))
+            (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)))
             continue;
-        if (cell.flags & BASE_CELL_COUNTER)
+        if (cell.flags & MODEL_CELL_COUNTER)
             return evaluate_counter(f, cell.value, holds);
         if (!multicell)
             return evaluate_value(f, cell.value, holds);
@@ -320,19 +320,19 @@ static int evaluate_cells(struct base_rows_filter *f, struct base_slice encoded,
     return more < 0 ? BASE_E_CORRUPT : BASE_OK;
 }
 
-static int evaluate_clustering(struct base_rows *rows, struct base_rows_filter *f,
+static int evaluate_clustering(struct model_rows *rows, struct model_rows_filter *f,
                                struct base_slice ckey, bool *holds, struct base_err *err)
 {
-    const struct base_table *table = rows->table;
+    const struct model_table *table = rows->table;
     struct base_reader in = base_reader(ckey);
     *holds = false;
     for (size_t i = 0; i <= f->column->position; i++) {
-        const struct base_column *column = &table->columns[table->partition_key_count + i];
+        const struct model_column *column = &table->columns[table->partition_key_count + i];
         bool empty;
         uint8_t position;
         base_buf_reset(&rows->scratch);
-        int rc = base_ckey_get(column->type, column->descending, &in, &rows->scratch, &empty,
-                               &position, err);
+        int rc = model_ckey_get(column->type, column->descending, &in, &rows->scratch, &empty,
+                                &position, err);
         if (rc != BASE_OK)
             return rc;
         if (position != 0)
@@ -344,19 +344,19 @@ static int evaluate_clustering(struct base_rows *rows, struct base_rows_filter *
     return evaluate_value(f, base_buf_view(&rows->scratch), holds);
 }
 
-static int evaluate_partition_key(struct base_rows *rows, struct base_rows_filter *f, bool *holds,
+static int evaluate_partition_key(struct model_rows *rows, struct model_rows_filter *f, bool *holds,
                                   struct base_err *err)
 {
-    const struct base_table *table = rows->table;
+    const struct model_table *table = rows->table;
     struct base_slice inline_values[8], *values = inline_values;
     *holds = false;
     size_t count = table->partition_key_count;
     if (count > BASE_COUNT(inline_values) && !(values = calloc(count, sizeof *values)))
         return base_err_set(err, BASE_E_NOMEM, "split partition key: out of memory");
     base_buf_reset(&rows->scratch);
-    int rc = base_pkey_decode(rows->partition.pkey, &rows->scratch, err);
+    int rc = model_pkey_decode(rows->partition.pkey, &rows->scratch, err);
     if (rc == BASE_OK)
-        rc = base_pk_split(base_buf_view(&rows->scratch), values, count, err);
+        rc = model_pk_split(base_buf_view(&rows->scratch), values, count, err);
     if (rc == BASE_OK)
         rc = evaluate_value(f, values[f->column->position], holds);
     if (values != inline_values)
@@ -364,25 +364,25 @@ static int evaluate_partition_key(struct base_rows *rows, struct base_rows_filte
     return rc;
 }
 
-static bool is_partition_level(const struct base_column *column)
+static bool is_partition_level(const struct model_column *column)
 {
-    return column->kind == BASE_COLUMN_PARTITION_KEY || column->kind == BASE_COLUMN_STATIC;
+    return column->kind == MODEL_COLUMN_PARTITION_KEY || column->kind == MODEL_COLUMN_STATIC;
 }
 
 /* Evaluates the partition-level filters if `row` is NULL, and otherwise the row-level filters. */
-static int evaluate_filters(struct base_rows *rows, const struct base_item *row, bool *all_match,
+static int evaluate_filters(struct model_rows *rows, const struct model_item *row, bool *all_match,
                             struct base_err *err)
 {
     *all_match = true;
     for (size_t i = 0; i < rows->cmd->filter_count && *all_match; i++) {
-        struct base_rows_filter *f = &rows->filters[i];
+        struct model_rows_filter *f = &rows->filters[i];
         int rc = BASE_OK;
         base_err_clear(err);
         if (is_partition_level(f->column) != !row)
             continue;
-        if (f->column->kind == BASE_COLUMN_PARTITION_KEY)
+        if (f->column->kind == MODEL_COLUMN_PARTITION_KEY)
             rc = evaluate_partition_key(rows, f, all_match, err);
-        else if (f->column->kind == BASE_COLUMN_CLUSTERING)
+        else if (f->column->kind == MODEL_COLUMN_CLUSTERING)
             rc = evaluate_clustering(rows, f, row->ckey, all_match, err);
         else
             rc = evaluate_cells(f, row ? row->row : rows->partition.static_row, all_match);
@@ -394,9 +394,9 @@ static int evaluate_filters(struct base_rows *rows, const struct base_item *row,
 
 /* Returns whether a static row may be returned on its own. This requires that the slices select all
  * rows or none, and that no filter needs a row. */
-static bool allows_static_only_row(const struct base_rows *rows)
+static bool allows_static_only_row(const struct model_rows *rows)
 {
-    const struct base_slices *slices = &rows->cmd->slices;
+    const struct model_slices *slices = &rows->cmd->slices;
     if (slices->count > 1 ||
         (slices->count == 1 && (slices->ranges[0].lo.len || slices->ranges[0].hi.len)))
         return false;
@@ -409,7 +409,7 @@ static bool allows_static_only_row(const struct base_rows *rows)
 
 /* Iteration. */
 
-size_t base_read_list_needed_columns(const struct base_read *cmd, uint32_t *ids)
+size_t model_read_list_needed_columns(const struct model_read *cmd, uint32_t *ids)
 {
     size_t count = cmd->column_count;
     memcpy(ids, cmd->columns, count * sizeof *ids);
@@ -426,13 +426,13 @@ size_t base_read_list_needed_columns(const struct base_read *cmd, uint32_t *ids)
     return count;
 }
 
-bool base_read_project(struct base_read *cmd, const struct base_table *table, uint32_t *ids)
+bool model_read_project(struct model_read *cmd, const struct model_table *table, uint32_t *ids)
 {
     const size_t key_count = table->partition_key_count + table->clustering_count;
-    const size_t count = base_read_list_needed_columns(cmd, ids);
+    const size_t count = model_read_list_needed_columns(cmd, ids);
     size_t needed_count = key_count;
     for (size_t i = 0; i < count; i++) {
-        const struct base_column *column = base_table_column_by_id(table, ids[i]);
+        const struct model_column *column = model_table_column_by_id(table, ids[i]);
         needed_count += column && column >= table->columns + key_count;
     }
     if (needed_count == table->column_count)
@@ -442,23 +442,23 @@ bool base_read_project(struct base_read *cmd, const struct base_table *table, ui
     return true;
 }
 
-void base_rows_open(struct base_rows *rows, const struct base_read *cmd,
-                    const struct base_table *table, struct base_source *merged)
+void model_rows_open(struct model_rows *rows, const struct model_read *cmd,
+                     const struct model_table *table, struct model_source *merged)
 {
-    *rows = (struct base_rows){.cmd = cmd,
-                               .table = table,
-                               .source = merged,
-                               .rows_left = cmd->row_limit,
-                               .batch_wait = cmd->row_limit == UINT64_MAX ? BATCH_FIRST_WAIT
-                                                                          : BATCH_LIMITED_WAIT,
-                               .batch_backoff = BATCH_FIRST_BACKOFF,
-                               .batch_rows_max = BATCH_FIRST_ROWS};
+    *rows = (struct model_rows){.cmd = cmd,
+                                .table = table,
+                                .source = merged,
+                                .rows_left = cmd->row_limit,
+                                .batch_wait = cmd->row_limit == UINT64_MAX ? BATCH_FIRST_WAIT
+                                                                           : BATCH_LIMITED_WAIT,
+                                .batch_backoff = BATCH_FIRST_BACKOFF,
+                                .batch_rows_max = BATCH_FIRST_ROWS};
     base_buf_init(&rows->scratch, SCRATCH_LEN_MAX);
     base_buf_init(&rows->last, SCRATCH_LEN_MAX);
     base_buf_init(&rows->last_static, SCRATCH_LEN_MAX);
 }
 
-void base_rows_feed_page(struct base_rows *rows, struct base_source *merged, bool more)
+void model_rows_feed_page(struct model_rows *rows, struct model_source *merged, bool more)
 {
     BASE_ASSERT(!rows->in_partition && !rows->stopped);
     rows->source = merged;
@@ -467,7 +467,7 @@ void base_rows_feed_page(struct base_rows *rows, struct base_source *merged, boo
 
 /* Saves the current partition's key, because the next page may continue it. If `holds` is set, also
  * holds back its static row. */
-static int save_last_partition(struct base_rows *rows, bool holds, struct base_err *err)
+static int save_last_partition(struct model_rows *rows, bool holds, struct base_err *err)
 {
     base_buf_reset(&rows->last);
     base_buf_reset(&rows->last_static);
@@ -481,10 +481,10 @@ static int save_last_partition(struct base_rows *rows, bool holds, struct base_e
 
 /* Returns the held-back static row, after the next page turned out not to continue its
  * partition. */
-static int emit_held_row(struct base_rows *rows, struct base_live_row *out)
+static int emit_held_row(struct model_rows *rows, struct model_live_row *out)
 {
-    *out = (struct base_live_row){.pkey = base_buf_view(&rows->last),
-                                  .static_row = base_buf_view(&rows->last_static)};
+    *out = (struct model_live_row){.pkey = base_buf_view(&rows->last),
+                                   .static_row = base_buf_view(&rows->last_static)};
     rows->holds = false;
     rows->rows_left--;
     rows->size_bytes += out->pkey.len + out->static_row.len;
@@ -492,11 +492,11 @@ static int emit_held_row(struct base_rows *rows, struct base_live_row *out)
 }
 
 /* Returns a row of the current partition in `*out` and counts it against the limits. */
-static inline int emit_row(struct base_rows *rows, struct base_slice ckey, struct base_slice row,
-                           struct base_live_row *out)
+static inline int emit_row(struct model_rows *rows, struct base_slice ckey, struct base_slice row,
+                           struct model_live_row *out)
 {
     *out =
-        (struct base_live_row){rows->partition.pkey, rows->partition.static_row, ckey, row, NULL};
+        (struct model_live_row){rows->partition.pkey, rows->partition.static_row, ckey, row, NULL};
     rows->rows_left--;
     rows->partition_rows_left--;
     rows->partition_rows_seen++;
@@ -508,7 +508,7 @@ static inline int emit_row(struct base_rows *rows, struct base_slice ckey, struc
 
 /* Advances to the next partition that matches the partition-level filters. Clears `in_partition` at
  * the end. */
-static int next_partition(struct base_rows *rows, struct base_err *err)
+static int next_partition(struct model_rows *rows, struct base_err *err)
 {
     bool all_match = true;
     rows->in_partition = false;
@@ -536,10 +536,10 @@ static int next_partition(struct base_rows *rows, struct base_err *err)
 }
 
 /* Asks the source for a batch within the command's limits, and decides when to ask again. */
-static int request_batch(struct base_rows *rows, struct base_batch *batch, struct base_err *err)
+static int request_batch(struct model_rows *rows, struct model_batch *batch, struct base_err *err)
 {
-    struct base_batch_limits limits = {.deleted_ts = BASE_TS_NONE,
-                                       .rows_max = rows->batch_rows_max};
+    struct model_batch_limits limits = {.deleted_ts = MODEL_TS_NONE,
+                                        .rows_max = rows->batch_rows_max};
     int rc = BASE_OK;
     if (rows->rows_left < limits.rows_max)
         limits.rows_max = rows->rows_left;
@@ -559,15 +559,15 @@ static int request_batch(struct base_rows *rows, struct base_batch *batch, struc
     return rc;
 }
 
-/* Implements base_rows_next() if `batch` is NULL, and otherwise base_rows_next_or_batch(). */
-__attribute__((always_inline)) static inline int read_next(struct base_rows *rows,
-                                                           struct base_live_row *out,
-                                                           struct base_batch *batch,
+/* Implements model_rows_next() if `batch` is NULL, and otherwise model_rows_next_or_batch(). */
+__attribute__((always_inline)) static inline int read_next(struct model_rows *rows,
+                                                           struct model_live_row *out,
+                                                           struct model_batch *batch,
                                                            struct base_err *err)
 {
-    const struct base_read *cmd = rows->cmd;
+    const struct model_read *cmd = rows->cmd;
     int rc = BASE_OK;
-    *out = (struct base_live_row){0};
+    *out = (struct model_live_row){0};
     if (BASE_UNLIKELY(cmd->filter_count && !rows->filters) &&
         (rc = prepare_filters(rows, err)) != BASE_OK)
         return rc;
@@ -594,16 +594,16 @@ __attribute__((always_inline)) static inline int read_next(struct base_rows *row
             out->static_row = rows->partition.static_row;
             return rc;
         }
-        struct base_item item;
+        struct model_item item;
         if ((rc = rows->source->ops->next(rows->source, &item, err)) != BASE_OK)
             return rc;
-        if (BASE_LIKELY(item.kind == BASE_ITEM_ROW)) {
+        if (BASE_LIKELY(item.kind == MODEL_ITEM_ROW)) {
             bool all_match = true;
             if (rows->filters && (rc = evaluate_filters(rows, &item, &all_match, err)) != BASE_OK)
                 return rc;
             if (all_match)
                 return emit_row(rows, item.ckey, item.row, out);
-        } else if (item.kind == BASE_ITEM_END) {
+        } else if (item.kind == MODEL_ITEM_END) {
             bool is_static_only = rows->partition_rows_seen == 0 &&
                                   rows->partition.static_row.len && allows_static_only_row(rows);
             rows->in_partition = false;
@@ -615,19 +615,19 @@ __attribute__((always_inline)) static inline int read_next(struct base_rows *row
     }
 }
 
-int base_rows_next(struct base_rows *rows, struct base_live_row *out, struct base_err *err)
+int model_rows_next(struct model_rows *rows, struct model_live_row *out, struct base_err *err)
 {
     return read_next(rows, out, NULL, err);
 }
 
-int base_rows_next_or_batch(struct base_rows *rows, struct base_live_row *out,
-                            struct base_batch *batch, struct base_err *err)
+int model_rows_next_or_batch(struct model_rows *rows, struct model_live_row *out,
+                             struct model_batch *batch, struct base_err *err)
 {
-    *batch = (struct base_batch){0};
+    *batch = (struct model_batch){0};
     return read_next(rows, out, batch, err);
 }
 
-void base_rows_count_batch(struct base_rows *rows, uint32_t count)
+void model_rows_count_batch(struct model_rows *rows, uint32_t count)
 {
     BASE_ASSERT(count <= rows->rows_left && count <= rows->partition_rows_left);
     rows->rows_left -= count;
@@ -635,12 +635,13 @@ void base_rows_count_batch(struct base_rows *rows, uint32_t count)
     rows->partition_rows_seen += count;
 }
 
-int base_rows_test_value(struct base_rows *rows, size_t index, struct base_slice value, bool *holds)
+int model_rows_test_value(struct model_rows *rows, size_t index, struct base_slice value,
+                          bool *holds)
 {
     return evaluate_value(&rows->filters[index], value, holds);
 }
 
-void base_rows_close(struct base_rows *rows)
+void model_rows_close(struct model_rows *rows)
 {
     free_filters(rows);
     if (rows->source)
@@ -648,14 +649,14 @@ void base_rows_close(struct base_rows *rows)
     base_buf_fini(&rows->scratch);
     base_buf_fini(&rows->last);
     base_buf_fini(&rows->last_static);
-    *rows = (struct base_rows){0};
+    *rows = (struct model_rows){0};
 }
 
 /* Filtering source. */
 
 /* Charges one rejected row or partition to the budget. If that exhausts it, records the position,
  * sets `stopped` and returns true. */
-static bool charge_budget(struct base_filtered *f, struct base_slice pkey, struct base_slice ckey,
+static bool charge_budget(struct model_filtered *f, struct base_slice pkey, struct base_slice ckey,
                           int *rc)
 {
     if (--f->left > 0)
@@ -678,13 +679,13 @@ static int report_position_error(int rc, struct base_err *err)
 
 /* Finds the partition's next matching row. Yields END at the partition's end or when the budget is
  * exhausted. */
-static int find_row(struct base_filtered *f, struct base_item *out, struct base_err *err)
+static int find_row(struct model_filtered *f, struct model_item *out, struct base_err *err)
 {
     int rc = BASE_OK;
     while (rc == BASE_OK && !f->stopped) {
         bool all_match;
         rc = f->rows.source->ops->next(f->rows.source, out, err);
-        if (rc != BASE_OK || out->kind == BASE_ITEM_END)
+        if (rc != BASE_OK || out->kind == MODEL_ITEM_END)
             return rc;
         if (out->row.len == 0) { /* the store has ended a `live_only` read at this position */
             f->left = 1;
@@ -700,17 +701,17 @@ static int find_row(struct base_filtered *f, struct base_item *out, struct base_
         if (rc == BASE_OK && charge_budget(f, f->rows.partition.pkey, out->ckey, &rc))
             rc = report_position_error(rc, err);
     }
-    *out = (struct base_item){.kind = BASE_ITEM_END};
+    *out = (struct model_item){.kind = MODEL_ITEM_END};
     return rc;
 }
 
-static int filtered_partition(struct base_source *source, struct base_partition *out,
+static int filtered_partition(struct model_source *source, struct model_partition *out,
                               struct base_err *err)
 {
-    struct base_filtered *f = BASE_CONTAINER(source, struct base_filtered, source);
+    struct model_filtered *f = BASE_CONTAINER(source, struct model_filtered, source);
     int rc = BASE_OK;
-    *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
-    f->ahead = (struct base_item){.kind = BASE_ITEM_END};
+    *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
+    f->ahead = (struct model_item){.kind = MODEL_ITEM_END};
     while (rc == BASE_OK && !f->stopped) {
         bool all_match;
         rc = f->rows.source->ops->partition(f->rows.source, &f->rows.partition, err);
@@ -719,7 +720,7 @@ static int filtered_partition(struct base_source *source, struct base_partition 
         rc = evaluate_filters(&f->rows, NULL, &all_match, err);
         if (rc == BASE_OK && all_match && f->has_row_filter) {
             rc = find_row(f, &f->ahead, err);
-            all_match = f->ahead.kind == BASE_ITEM_ROW;
+            all_match = f->ahead.kind == MODEL_ITEM_ROW;
         }
         if (rc == BASE_OK && all_match) {
             *out = f->rows.partition;
@@ -732,99 +733,99 @@ static int filtered_partition(struct base_source *source, struct base_partition 
     return rc;
 }
 
-static int filtered_next(struct base_source *source, struct base_item *out, struct base_err *err)
+static int filtered_next(struct model_source *source, struct model_item *out, struct base_err *err)
 {
-    struct base_filtered *f = BASE_CONTAINER(source, struct base_filtered, source);
-    if (f->ahead.kind != BASE_ITEM_ROW)
+    struct model_filtered *f = BASE_CONTAINER(source, struct model_filtered, source);
+    if (f->ahead.kind != MODEL_ITEM_ROW)
         return find_row(f, out, err);
     *out = f->ahead;
-    f->ahead.kind = BASE_ITEM_END;
+    f->ahead.kind = MODEL_ITEM_END;
     return BASE_OK;
 }
 
 /* Passes batches on if there are no filters, as in a `live_only` read. */
-static int filtered_batch(struct base_source *source, const struct base_batch_limits *limits,
-                          struct base_batch *out, struct base_err *err)
+static int filtered_batch(struct model_source *source, const struct model_batch_limits *limits,
+                          struct model_batch *out, struct base_err *err)
 {
-    struct base_filtered *f = BASE_CONTAINER(source, struct base_filtered, source);
-    struct base_source *live = f->rows.source;
-    *out = (struct base_batch){0};
+    struct model_filtered *f = BASE_CONTAINER(source, struct model_filtered, source);
+    struct model_source *live = f->rows.source;
+    *out = (struct model_batch){0};
     return f->rows.cmd->filter_count == 0 && !f->stopped && live->ops->batch
                ? live->ops->batch(live, limits, out, err)
                : BASE_OK;
 }
 
-static void filtered_close(struct base_source *source)
+static void filtered_close(struct model_source *source)
 {
     (void)source; /* the caller owns the struct and the underlying source */
 }
 
-static const struct base_source_ops filtered_ops = {.partition = filtered_partition,
-                                                    .next = filtered_next,
-                                                    .close = filtered_close,
-                                                    .batch = filtered_batch};
+static const struct model_source_ops filtered_ops = {.partition = filtered_partition,
+                                                     .next = filtered_next,
+                                                     .close = filtered_close,
+                                                     .batch = filtered_batch};
 
-int base_filtered_init(struct base_filtered *f, const struct base_read *cmd,
-                       const struct base_table *table, struct base_source *live, uint64_t budget,
-                       struct base_err *err)
+int model_filtered_init(struct model_filtered *f, const struct model_read *cmd,
+                        const struct model_table *table, struct model_source *live, uint64_t budget,
+                        struct base_err *err)
 {
     BASE_ASSERT(budget > 0);
-    *f = (struct base_filtered){.source = {&filtered_ops}, .budget = budget, .left = budget};
+    *f = (struct model_filtered){.source = {&filtered_ops}, .budget = budget, .left = budget};
     base_buf_init(&f->pkey, SCRATCH_LEN_MAX);
     base_buf_init(&f->ckey, SCRATCH_LEN_MAX);
-    base_rows_open(&f->rows, cmd, table, live);
+    model_rows_open(&f->rows, cmd, table, live);
     int rc = cmd->filter_count ? prepare_filters(&f->rows, err) : BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < cmd->filter_count; i++)
         f->has_row_filter |= !is_partition_level(f->rows.filters[i].column);
     return rc;
 }
 
-void base_filtered_fini(struct base_filtered *f)
+void model_filtered_fini(struct model_filtered *f)
 {
     f->rows.source = NULL;
-    base_rows_close(&f->rows);
+    model_rows_close(&f->rows);
     base_buf_fini(&f->pkey);
     base_buf_fini(&f->ckey);
 }
 
-static int check_operand(const struct base_filter *filter, const struct base_column *column,
+static int check_operand(const struct model_filter *filter, const struct model_column *column,
                          struct base_err *err)
 {
-    const struct base_type *type = column->type;
-    bool map = type->kind == BASE_TYPE_MAP;
+    const struct model_type *type = column->type;
+    bool map = type->kind == MODEL_TYPE_MAP;
     switch (filter->op) {
-    case BASE_FILTER_CONTAINS:
-        return base_value_validate(type->params[map ? 1 : 0], filter->operand, err);
-    case BASE_FILTER_CONTAINS_KEY:
-        return base_value_validate(type->params[0], filter->operand, err);
-    case BASE_FILTER_ENTRY: {
-        int rc = base_value_validate(type->params[0], filter->element, err);
-        return rc == BASE_OK ? base_value_validate(type->params[1], filter->operand, err) : rc;
+    case MODEL_FILTER_CONTAINS:
+        return model_value_validate(type->params[map ? 1 : 0], filter->operand, err);
+    case MODEL_FILTER_CONTAINS_KEY:
+        return model_value_validate(type->params[0], filter->operand, err);
+    case MODEL_FILTER_ENTRY: {
+        int rc = model_value_validate(type->params[0], filter->element, err);
+        return rc == BASE_OK ? model_value_validate(type->params[1], filter->operand, err) : rc;
     }
-    case BASE_FILTER_IN: {
+    case MODEL_FILTER_IN: {
         struct base_reader in = base_reader(filter->operand);
         struct base_slice one;
         int rc = BASE_OK;
         while (rc == BASE_OK && base_reader_left(&in))
-            rc = base_get_bytes(&in, &one) ? base_value_validate(type, one, err)
+            rc = base_get_bytes(&in, &one) ? model_value_validate(type, one, err)
                                            : base_err_set(err, BASE_E_INVALID, "truncated list");
         return rc;
     }
-    case BASE_FILTER_EQ:
-    case BASE_FILTER_NE:
-    case BASE_FILTER_LT:
-    case BASE_FILTER_LE:
-    case BASE_FILTER_GT:
-    case BASE_FILTER_GE:
-        return base_value_validate(type, filter->operand, err);
+    case MODEL_FILTER_EQ:
+    case MODEL_FILTER_NE:
+    case MODEL_FILTER_LT:
+    case MODEL_FILTER_LE:
+    case MODEL_FILTER_GT:
+    case MODEL_FILTER_GE:
+        return model_value_validate(type, filter->operand, err);
     }
     return base_err_set(err, BASE_E_INVALID, "unknown filter operator %d", (int)filter->op);
 }
 
-int base_filter_check(const struct base_filter *filter, const struct base_table *table,
-                      struct base_err *err)
+int model_filter_check(const struct model_filter *filter, const struct model_table *table,
+                       struct base_err *err)
 {
-    const struct base_column *column = base_table_column_by_id(table, filter->column);
+    const struct model_column *column = model_table_column_by_id(table, filter->column);
     if (!column)
         return base_err_set(err, BASE_E_NOTFOUND,
                             "filter refers to column %u, which does not exist in table %.*s",

@@ -1,42 +1,42 @@
 /* Read commands for replicas and the store (Cassandra's ReadCommand).
  *
- * The store returns a source (model/row/merge.h) for the command's partitions and slices. Limits and
- * filters are applied to the merged result by base_rows_next(), wherever the merge runs. */
+ * The store returns a source (model/row/merge.h) for the command's partitions and slices. Limits
+ * and filters are applied to the merged result by model_rows_next(), wherever the merge runs. */
 #ifndef MODEL_ROW_READ_H
 #define MODEL_ROW_READ_H
 
 #include "model/row/merge.h"
 
 struct base_arena;
-struct base_table;
-struct base_type;
+struct model_table;
+struct model_type;
 
-enum base_filter_op {
-    BASE_FILTER_EQ,
-    BASE_FILTER_NE,
-    BASE_FILTER_LT,
-    BASE_FILTER_LE,
-    BASE_FILTER_GT,
-    BASE_FILTER_GE,
-    BASE_FILTER_CONTAINS,
-    BASE_FILTER_CONTAINS_KEY,
-    BASE_FILTER_ENTRY, /* map[element] = operand, of a map that is not frozen */
-    BASE_FILTER_IN,
+enum model_filter_op {
+    MODEL_FILTER_EQ,
+    MODEL_FILTER_NE,
+    MODEL_FILTER_LT,
+    MODEL_FILTER_LE,
+    MODEL_FILTER_GT,
+    MODEL_FILTER_GE,
+    MODEL_FILTER_CONTAINS,
+    MODEL_FILTER_CONTAINS_KEY,
+    MODEL_FILTER_ENTRY, /* map[element] = operand, of a map that is not frozen */
+    MODEL_FILTER_IN,
 };
 /* A restriction on a column that is not part of the addressed key. All filters must match, and null
  * matches none. */
-struct base_filter {
+struct model_filter {
     uint32_t column; /* column id */
-    enum base_filter_op op;
+    enum model_filter_op op;
     /* Serialized in the column's type, or the element's type for CONTAINS and ENTRY. For IN, any
      * number of values, each as varint length and bytes. */
     struct base_slice operand;
     struct base_slice element; /* for ENTRY: the serialized key */
-    /* enum base_analysis bits with which EQ, CONTAINS and CONTAINS KEY compare text; usually 0 */
+    /* enum model_analysis bits with which EQ, CONTAINS and CONTAINS KEY compare text; usually 0 */
     uint8_t analysis;
 };
 
-struct base_read {
+struct model_read {
     struct base_uuid table_id;
     uint64_t epoch; /* epoch of the schema and placements used to build the command */
     /* The partition to read, or empty for a range read. */
@@ -44,11 +44,11 @@ struct base_read {
     /* For a range read: token_after < token <= token_upto. The range never wraps around. */
     int64_t token_after, token_upto;
     struct base_slice start_pkey; /* pkey at which a range read resumes (inclusive), or empty */
-    struct base_slices slices;    /* the same for every partition */
+    struct model_slices slices;   /* the same for every partition */
     bool reversed;                /* reverse the order of rows within partitions */
     const uint32_t *columns;      /* requested column ids, ascending; NULL for all */
     size_t column_count;
-    const struct base_filter *filters;
+    const struct model_filter *filters;
     size_t filter_count;
     /* If not empty, restricts the read to these rows, although a store may return more. It is a
      * strictly ascending sequence of (pkey, ckey) pairs, each key as varint length and bytes. An
@@ -59,27 +59,27 @@ struct base_read {
     bool no_index;
     /* The reader needs timestamps and TTLs, so a backend whose rows lack them must fetch them. */
     bool times;
-    /* The reader accepts base_live_row.values from a backend that has rows in that form. */
+    /* The reader accepts model_live_row.values from a backend that has rows in that form. */
     bool values;
     /* Cells of columns that are neither in `columns` nor filtered on may be returned with an empty
      * value. They keep their times, so the same rows are live. Such rows must never be stored or
      * cached. */
     bool omits_values;
-    /* The reader takes batches (base_vectors_next()) and does not merge the result with other data,
-     * so a page from another process may contain columnar blocks. */
+    /* The reader takes batches (model_vectors_next()) and does not merge the result with other
+     * data, so a page from another process may contain columnar blocks. */
     bool takes_batches;
     /* A long sequential read must not fill the local block cache. Not sent to other processes. */
     bool spares_cache;
     /* The session's buffered writes hide stored data that is newer. Their timestamps may then be
-     * BASE_OWN_WRITE_SHIFT_US too high. Not sent to other processes. */
+     * MODEL_OWN_WRITE_SHIFT_US too high. Not sent to other processes. */
     bool prefers_own_writes;
     /* If not NULL, the merge that yields the live rows counts its tombstones here, on the reader's
      * thread. Not sent to other processes, whose pages include the tombstones. */
-    struct base_tombstone_counter *tombstones;
+    struct model_tombstone_counter *tombstones;
     /* The reader neither counts tombstones nor merges the result with other data, so a page from
      * another process need not contain them. Only for a single partition. To bound the work for a
      * page, the store's source ends after many dead rows with an item whose `row` is empty. Read it
-     * through base_filtered, which records that position. */
+     * through model_filtered, which records that position. */
     bool live_only;
     /* The reader will probably delete the rows that it reads, in ascending order. A local store
      * uses this hint to learn that their range is empty. Not sent to other processes. */
@@ -93,38 +93,38 @@ struct base_read {
     int64_t unrepaired_s;
 };
 /* Returns whether a page for `cmd` includes tombstones. With filters it has only matching rows. */
-static inline bool base_read_needs_tombstones(const struct base_read *cmd)
+static inline bool model_read_needs_tombstones(const struct model_read *cmd)
 {
     return cmd->filter_count == 0 && !cmd->live_only;
 }
 /* Stores in `ids` the ascending ids of the columns that `cmd` requests or filters on, and returns
  * their number. cmd->columns must not be NULL. `ids` must have room for cmd->column_count +
  * cmd->filter_count entries. */
-size_t base_read_list_needed_columns(const struct base_read *cmd, uint32_t *ids);
+size_t model_read_list_needed_columns(const struct model_read *cmd, uint32_t *ids);
 /* If `cmd` needs fewer values than `table` has, makes cmd->columns the list of needed columns and
- * returns true. `ids` holds that list, as for base_read_list_needed_columns(). */
-bool base_read_project(struct base_read *cmd, const struct base_table *table, uint32_t *ids);
-#define BASE_OWN_WRITE_SHIFT_US (INT64_C(1) << 62) /* see prefers_own_writes */
-#define BASE_READ_INIT                                                                             \
-    ((struct base_read){.token_after = INT64_MIN,                                                  \
-                        .token_upto = INT64_MAX,                                                   \
-                        .slices = {0},                                                             \
-                        .row_limit = UINT64_MAX,                                                   \
-                        .partition_row_limit = UINT64_MAX,                                         \
-                        .size_bytes_max = UINT64_MAX})
+ * returns true. `ids` holds that list, as for model_read_list_needed_columns(). */
+bool model_read_project(struct model_read *cmd, const struct model_table *table, uint32_t *ids);
+#define MODEL_OWN_WRITE_SHIFT_US (INT64_C(1) << 62) /* see prefers_own_writes */
+#define MODEL_READ_INIT                                                                            \
+    ((struct model_read){.token_after = INT64_MIN,                                                 \
+                         .token_upto = INT64_MAX,                                                  \
+                         .slices = {0},                                                            \
+                         .row_limit = UINT64_MAX,                                                  \
+                         .partition_row_limit = UINT64_MAX,                                        \
+                         .size_bytes_max = UINT64_MAX})
 
 /* A live result row. Its bytes are valid until the next call. */
-struct base_live_row {
+struct model_live_row {
     struct base_slice pkey;
     struct base_slice static_row; /* encoded, or empty */
     struct base_slice ckey;       /* empty if the partition has only a static row */
     struct base_slice row;        /* encoded; empty if `ckey` is empty */
-    /* If requested with base_read.values, may replace the three fields above. Holds the serialized
+    /* If requested with model_read.values, may replace the three fields above. Holds the serialized
      * values of all columns, indexed by column id. A NULL `data` means null. */
     const struct base_slice *values;
 };
 
-/* struct base_rows iterates over the live rows of a merged source without tombstones, and applies
+/* struct model_rows iterates over the live rows of a merged source without tombstones, and applies
  * the command's filters and limits.
  *
  * As in Cassandra, a partition with a live static row and no other rows yields one row with an
@@ -132,12 +132,12 @@ struct base_live_row {
  * clustering or regular column.
  *
  * cmd->columns is not applied here. Rows may contain other columns, which the reader must skip. */
-struct base_rows_filter;
-struct base_rows {
-    const struct base_read *cmd;
-    const struct base_table *table;
-    struct base_source *source;
-    struct base_partition partition;
+struct model_rows_filter;
+struct model_rows {
+    const struct model_read *cmd;
+    const struct model_table *table;
+    struct model_source *source;
+    struct model_partition partition;
     /* Progress against the command's limits on rows, rows per partition and bytes. */
     uint64_t rows_left, partition_rows_left, partition_rows_seen, size_bytes;
     /* A batch is requested when `batch_wait` more items have been read. `batch_backoff` is the wait
@@ -149,38 +149,38 @@ struct base_rows {
     /* A static row is held back in `last` and `last_static`. It is returned on its own unless the
      * next page continues its partition. */
     bool holds;
-    struct base_rows_filter *filters; /* prepared by the first base_rows_next() */
+    struct model_rows_filter *filters; /* prepared by the first model_rows_next() */
     struct base_buf scratch;
     /* If `more` is set, the partition that the next page may continue, or empty. */
     struct base_buf last, last_static;
 };
 /* Initializes the iterator and takes ownership of `merged`. `table` and `cmd` must outlive it. The
- * struct may be opened again after base_rows_close(). */
-void base_rows_open(struct base_rows *rows, const struct base_read *cmd,
-                    const struct base_table *table, struct base_source *merged);
+ * struct may be opened again after model_rows_close(). */
+void model_rows_open(struct model_rows *rows, const struct model_read *cmd,
+                     const struct model_table *table, struct model_source *merged);
 /* Supplies a page of input as a merged source; `more` says whether another follows. Call it for the
  * first page, and after each page ends unless `stopped` is set. A partition that continues across
  * pages starts again in the new page. The caller must close the previous page. */
-void base_rows_feed_page(struct base_rows *rows, struct base_source *merged, bool more);
+void model_rows_feed_page(struct model_rows *rows, struct model_source *merged, bool more);
 /* Returns the next row. `out->pkey` is empty at the end, and also at the end of each page. */
-BASE_MUST int base_rows_next(struct base_rows *rows, struct base_live_row *out,
-                             struct base_err *err);
-void base_rows_close(struct base_rows *rows);
+BASE_MUST int model_rows_next(struct model_rows *rows, struct model_live_row *out,
+                              struct base_err *err);
+void model_rows_close(struct model_rows *rows);
 
-/* These serve base_vectors_next() (model/columnar/vectors.h). */
+/* These serve model_vectors_next() (model/columnar/vectors.h). */
 
-/* Works like base_rows_next(), but may return a non-empty `batch` of the partition in `out` in
+/* Works like model_rows_next(), but may return a non-empty `batch` of the partition in `out` in
  * place of a row. The caller must apply the filters on clustering and regular columns to it, and
- * pass the number of matching rows to base_rows_count_batch(). That number cannot exceed the
+ * pass the number of matching rows to model_rows_count_batch(). That number cannot exceed the
  * limits. */
-BASE_MUST int base_rows_next_or_batch(struct base_rows *rows, struct base_live_row *out,
-                                      struct base_batch *batch, struct base_err *err);
-void base_rows_count_batch(struct base_rows *rows, uint32_t count);
+BASE_MUST int model_rows_next_or_batch(struct model_rows *rows, struct model_live_row *out,
+                                       struct model_batch *batch, struct base_err *err);
+void model_rows_count_batch(struct model_rows *rows, uint32_t count);
 /* Evaluates cmd->filters[index] on a serialized value. Fails with CORRUPT, NOMEM or LIMIT. */
-BASE_MUST int base_rows_test_value(struct base_rows *rows, size_t index, struct base_slice value,
-                                   bool *holds);
+BASE_MUST int model_rows_test_value(struct model_rows *rows, size_t index, struct base_slice value,
+                                    bool *holds);
 
-/* A source that applies the command's filters to a source of live rows, for use where base_rows is
+/* A source that applies the command's filters to a source of live rows, for use where model_rows is
  * not the next consumer. If any filter is on rows, only partitions with a matching row are
  * returned.
  *
@@ -188,10 +188,10 @@ BASE_MUST int base_rows_test_value(struct base_rows *rows, size_t index, struct 
  * its end and sets `stopped`. `pkey` and `ckey` then hold the last position examined; an empty ckey
  * means the whole partition. It also stops where the store ends a `live_only` read, which need not
  * have filters. */
-struct base_filtered {
-    struct base_source source;
-    struct base_rows rows;
-    struct base_item ahead; /* the partition's first matching row, read ahead */
+struct model_filtered {
+    struct model_source source;
+    struct model_rows rows;
+    struct model_item ahead; /* the partition's first matching row, read ahead */
     /* the rejections allowed between matching rows, and how many of them remain */
     uint64_t budget, left;
     bool has_row_filter,
@@ -201,19 +201,19 @@ struct base_filtered {
 /* Initializes the source. `table`, `cmd` and `live` must outlive it, and the caller keeps ownership
  * of `live`. `table` may be NULL if there are no filters. Fails with INVALID (a filter does not
  * suit the table) or NOMEM. */
-BASE_MUST int base_filtered_init(struct base_filtered *f, const struct base_read *cmd,
-                                 const struct base_table *table, struct base_source *live,
-                                 uint64_t budget, struct base_err *err);
-void base_filtered_fini(struct base_filtered *f); /* call even after a failed init */
+BASE_MUST int model_filtered_init(struct model_filtered *f, const struct model_read *cmd,
+                                  const struct model_table *table, struct model_source *live,
+                                  uint64_t budget, struct base_err *err);
+void model_filtered_fini(struct model_filtered *f); /* call even after a failed init */
 /* Sets *values to the *count distinct values of an IN filter in ascending order. The array is
  * allocated in the arena and borrows from the filter. Fails with NOMEM, or INVALID if the list is
  * truncated. */
-BASE_MUST int base_filter_get_values(const struct base_filter *filter, const struct base_type *type,
-                                     struct base_arena *arena, struct base_slice **values,
-                                     size_t *count);
+BASE_MUST int model_filter_get_values(const struct model_filter *filter,
+                                      const struct model_type *type, struct base_arena *arena,
+                                      struct base_slice **values, size_t *count);
 /* Validates an untrusted filter's column and operands against `table`. Fails with INVALID, or with
  * NOTFOUND if the column does not exist. */
-BASE_MUST int base_filter_check(const struct base_filter *filter, const struct base_table *table,
-                                struct base_err *err);
+BASE_MUST int model_filter_check(const struct model_filter *filter, const struct model_table *table,
+                                 struct base_err *err);
 
 #endif

@@ -10,10 +10,10 @@
  *     therefore commutative, associative and idempotent.
  *  2. Results are written in one canonical form (`struct emitter`), so equal content yields equal
  *     bytes.
- *  3. Among rows with a view liveness cell (BASE_COLUMN_VIEW_LIVENESS), the later cell wins
+ *  3. Among rows with a view liveness cell (MODEL_COLUMN_VIEW_LIVENESS), the later cell wins
  *     together with its whole row. Rows with equal ones merge normally. These cells are totally
  *     ordered, so the three properties of invariant 1 still hold.
- *  4. Only base_row_purge() depends on the current time. A merge gives the same result whenever it
+ *  4. Only model_row_purge() depends on the current time. A merge gives the same result whenever it
  *     runs. */
 #include "model/row/row.h"
 #include "model/schema/schema.h"
@@ -27,19 +27,20 @@ static int compare_i64(int64_t a, int64_t b)
 
 /* Precedence. */
 
-/* Returns >0 if `a` wins, which is the opposite of base_cell_compare()'s convention. */
-static int cell_rank(const struct base_cell *a, const struct base_cell *b)
+/* Returns >0 if `a` wins, which is the opposite of model_cell_compare()'s convention. */
+static int cell_rank(const struct model_cell *a, const struct model_cell *b)
 {
     uint8_t kinds = a->flags | b->flags;
-    bool a_dead = a->flags & BASE_CELL_DEAD, b_dead = b->flags & BASE_CELL_DEAD;
-    if (BASE_UNLIKELY((kinds & BASE_CELL_COUNTER) && a_dead != b_dead))
+    bool a_dead = a->flags & MODEL_CELL_DEAD, b_dead = b->flags & MODEL_CELL_DEAD;
+    if (BASE_UNLIKELY((kinds & MODEL_CELL_COUNTER) && a_dead != b_dead))
         return a_dead ? 1 : -1;
     if (a->ts != b->ts)
         return a->ts > b->ts ? 1 : -1;
-    if (kinds & (BASE_CELL_DEAD | BASE_CELL_EXPIRING)) {
+    if (kinds & (MODEL_CELL_DEAD | MODEL_CELL_EXPIRING)) {
         if (a_dead != b_dead)
             return a_dead ? 1 : -1;
-        bool a_expiring = a->flags & BASE_CELL_EXPIRING, b_expiring = b->flags & BASE_CELL_EXPIRING;
+        bool a_expiring = a->flags & MODEL_CELL_EXPIRING,
+             b_expiring = b->flags & MODEL_CELL_EXPIRING;
         if (a_expiring != b_expiring)
             return a_expiring ? 1 : -1;
         if (a->local_s != b->local_s)
@@ -51,20 +52,20 @@ static int cell_rank(const struct base_cell *a, const struct base_cell *b)
     return c ? c : base_slice_compare(a->path_original, b->path_original);
 }
 
-int base_cell_compare(const struct base_cell *a, const struct base_cell *b)
+int model_cell_compare(const struct model_cell *a, const struct model_cell *b)
 {
     return -cell_rank(a, b);
 }
 
 struct liveness {
-    int64_t ts; /* BASE_TS_NONE if there is no liveness */
+    int64_t ts; /* MODEL_TS_NONE if there is no liveness */
     int64_t expires_s;
     int32_t ttl; /* 0: does not expire */
 };
 
-static struct liveness liveness_of(const struct base_row *row)
+static struct liveness liveness_of(const struct model_row *row)
 {
-    return (struct liveness){base_row_liveness_ts(row), row->expires_s, row->ttl};
+    return (struct liveness){model_row_liveness_ts(row), row->expires_s, row->ttl};
 }
 
 /* Follows Cassandra's LivenessInfo.supersedes. As for cells, the smaller TTL breaks the last
@@ -80,7 +81,7 @@ static bool liveness_supersedes(const struct liveness *a, const struct liveness 
     return a->ttl < b->ttl;
 }
 
-static bool deletion_supersedes(struct base_deletion a, struct base_deletion b)
+static bool deletion_supersedes(struct model_deletion a, struct model_deletion b)
 {
     return a.ts > b.ts || (a.ts == b.ts && a.local_s > b.local_s);
 }
@@ -91,28 +92,28 @@ static bool deletion_supersedes(struct base_deletion a, struct base_deletion b)
  * `row_ts` is the timestamp of the liveness, or else of the first cell, or else of the deletion. */
 struct emitter {
     struct base_buf *out;
-    struct base_row_builder builder;
+    struct model_row_builder builder;
     struct liveness liveness;
-    struct base_deletion deletion;
+    struct model_deletion deletion;
     struct base_slice originals;
     bool begun;
 };
 
 static int emit_header(struct emitter *e, int64_t row_ts)
 {
-    bool live = e->liveness.ts != BASE_TS_NONE;
-    int rc = base_row_begin(&e->builder, e->out, live ? e->liveness.ts : row_ts);
+    bool live = e->liveness.ts != MODEL_TS_NONE;
+    int rc = model_row_begin(&e->builder, e->out, live ? e->liveness.ts : row_ts);
     if (rc == BASE_OK && live)
-        rc = base_row_put_liveness(&e->builder, e->liveness.ttl, e->liveness.expires_s);
+        rc = model_row_put_liveness(&e->builder, e->liveness.ttl, e->liveness.expires_s);
     if (rc == BASE_OK)
-        rc = base_row_put_deletion(&e->builder, e->deletion);
+        rc = model_row_put_deletion(&e->builder, e->deletion);
     if (rc == BASE_OK)
-        rc = base_row_put_originals(&e->builder, e->originals);
+        rc = model_row_put_originals(&e->builder, e->originals);
     e->begun = rc == BASE_OK;
     return rc;
 }
 
-static int emit_cell(struct emitter *e, const struct base_cell *cell)
+static int emit_cell(struct emitter *e, const struct model_cell *cell)
 {
     if (BASE_UNLIKELY(!e->begun)) {
         int rc = emit_header(e, cell->ts);
@@ -120,22 +121,22 @@ static int emit_cell(struct emitter *e, const struct base_cell *cell)
             return rc;
     }
     uint8_t special =
-        BASE_CELL_DEAD | BASE_CELL_EXPIRING | BASE_CELL_COMPLEX_DELETION | BASE_CELL_COUNTER;
+        MODEL_CELL_DEAD | MODEL_CELL_EXPIRING | MODEL_CELL_COMPLEX_DELETION | MODEL_CELL_COUNTER;
     if (!(cell->flags & special) && cell->ts == e->builder.row_ts && cell->path.len == 0)
-        return base_row_put_value(&e->builder, cell->column, cell->value);
-    return base_row_put_cell(&e->builder, cell);
+        return model_row_put_value(&e->builder, cell->column, cell->value);
+    return model_row_put_cell(&e->builder, cell);
 }
 
 static int emit_end(struct emitter *e)
 {
     if (!e->begun) {
-        if (e->liveness.ts == BASE_TS_NONE && base_deletion_is_none(e->deletion))
+        if (e->liveness.ts == MODEL_TS_NONE && model_deletion_is_none(e->deletion))
             return BASE_OK;
         int rc = emit_header(e, e->deletion.ts);
         if (rc != BASE_OK)
             return rc;
     }
-    base_row_end(&e->builder);
+    model_row_end(&e->builder);
     return BASE_OK;
 }
 
@@ -143,33 +144,33 @@ static int emit_end(struct emitter *e)
 
 /* A cursor over the cells of one version of the row. */
 struct version {
-    struct base_row row;
-    struct base_cells cells;
-    struct base_cell cell; /* the next cell, if more > 0 */
-    int more;              /* the result of base_cells_next() */
-    bool started;          /* a previous cell has been read */
+    struct model_row row;
+    struct model_cells cells;
+    struct model_cell cell; /* the next cell, if more > 0 */
+    int more;               /* the result of model_cells_next() */
+    bool started;           /* a previous cell has been read */
 };
 
 struct row_merger {
     struct version versions[VERSIONS_MAX];
     size_t count;
     bool is_view_row; /* a version has the hidden cell that keeps a materialized view's row alive */
-    struct base_deletion row_deletion;    /* greater of covering and the row deletion */
-    struct base_deletion column_deletion; /* `row_deletion`, or the column's complex deletion */
+    struct model_deletion row_deletion;    /* greater of covering and the row deletion */
+    struct model_deletion column_deletion; /* `row_deletion`, or the column's complex deletion */
     uint32_t column;
     struct emitter emitter;
     struct base_buf counter; /* partial result of a counter merge */
 };
 
 /* Compares cells in row order: by column, with the complex deletion first, then by path. */
-static inline int cell_order(const struct base_cell *a, const struct base_cell *b)
+static inline int cell_order(const struct model_cell *a, const struct model_cell *b)
 {
     if (a->column != b->column)
         return a->column < b->column ? -1 : 1;
-    if (BASE_LIKELY(!((a->flags | b->flags) & (BASE_CELL_COMPLEX_DELETION | BASE_CELL_PATH))))
+    if (BASE_LIKELY(!((a->flags | b->flags) & (MODEL_CELL_COMPLEX_DELETION | MODEL_CELL_PATH))))
         return 0;
-    bool a_first = a->flags & BASE_CELL_COMPLEX_DELETION,
-         b_first = b->flags & BASE_CELL_COMPLEX_DELETION;
+    bool a_first = a->flags & MODEL_CELL_COMPLEX_DELETION,
+         b_first = b->flags & MODEL_CELL_COMPLEX_DELETION;
     if (a_first != b_first)
         return a_first ? -1 : 1;
     return base_slice_compare(a->path, b->path);
@@ -182,10 +183,10 @@ static int version_advance(struct version *v)
     uint32_t last_column = v->cell.column;
     uint8_t last_flags = v->cell.flags;
     struct base_slice last_path = v->cell.path;
-    v->more = base_cells_next(&v->cells, &v->cell);
+    v->more = model_cells_next(&v->cells, &v->cell);
     if (BASE_UNLIKELY(v->more > 0 && v->cell.column == last_column && v->started)) {
-        if ((v->cell.flags & BASE_CELL_COMPLEX_DELETION) ||
-            (!(last_flags & BASE_CELL_COMPLEX_DELETION) &&
+        if ((v->cell.flags & MODEL_CELL_COMPLEX_DELETION) ||
+            (!(last_flags & MODEL_CELL_COMPLEX_DELETION) &&
              base_slice_compare(last_path, v->cell.path) >= 0))
             return BASE_E_CORRUPT;
     }
@@ -195,16 +196,16 @@ static int version_advance(struct version *v)
 
 /* Finds the newest content of a version, which is the last that a deletion would shadow. Cells and
  * liveness are ranked as deletions at their timestamps that lose ties to real deletions. */
-static int find_newest_content(const struct base_row *row, struct base_deletion *strongest)
+static int find_newest_content(const struct model_row *row, struct model_deletion *strongest)
 {
     *strongest =
-        base_deletion_max(row->deletion, (struct base_deletion){base_row_liveness_ts(row), -1});
-    struct base_cells it = base_cells_begin(row);
-    struct base_cell cell;
+        model_deletion_max(row->deletion, (struct model_deletion){model_row_liveness_ts(row), -1});
+    struct model_cells it = model_cells_begin(row);
+    struct model_cell cell;
     int more;
-    while ((more = base_cells_next(&it, &cell)) > 0) {
-        int64_t local_s = cell.flags & BASE_CELL_COMPLEX_DELETION ? cell.local_s : -1;
-        *strongest = base_deletion_max(*strongest, (struct base_deletion){cell.ts, local_s});
+    while ((more = model_cells_next(&it, &cell)) > 0) {
+        int64_t local_s = cell.flags & MODEL_CELL_COMPLEX_DELETION ? cell.local_s : -1;
+        *strongest = model_deletion_max(*strongest, (struct model_deletion){cell.ts, local_s});
     }
     return more == 0 ? BASE_OK : BASE_E_CORRUPT;
 }
@@ -214,15 +215,15 @@ static int find_newest_content(const struct base_row *row, struct base_deletion 
  * content does, so the choice does not depend on the order in which deletions arrive. */
 static int merge_originals(struct row_merger *m)
 {
-    struct base_deletion best = BASE_DELETION_NONE;
+    struct model_deletion best = MODEL_DELETION_NONE;
     for (size_t i = 0; i < m->count; i++) {
-        const struct base_row *row = &m->versions[i].row;
-        struct base_deletion strongest;
+        const struct model_row *row = &m->versions[i].row;
+        struct model_deletion strongest;
         int rc = find_newest_content(row, &strongest);
         if (rc != BASE_OK)
             return rc;
         if (i == 0 || deletion_supersedes(strongest, best) ||
-            (base_deletion_equal(strongest, best) &&
+            (model_deletion_equal(strongest, best) &&
              base_slice_compare(row->originals, m->emitter.originals) > 0)) {
             best = strongest;
             m->emitter.originals = row->originals;
@@ -234,17 +235,17 @@ static int merge_originals(struct row_merger *m)
 /* Decodes the versions, positions each at its first cell, and merges their liveness and row
  * deletions into the emitter. `covering` is the partition or range deletion over the row. */
 static int merge_headers(struct row_merger *m, const struct base_slice *encoded,
-                         struct base_deletion covering)
+                         struct model_deletion covering)
 {
     struct emitter *e = &m->emitter;
-    e->liveness = (struct liveness){.ts = BASE_TS_NONE};
-    e->deletion = BASE_DELETION_NONE;
+    e->liveness = (struct liveness){.ts = MODEL_TS_NONE};
+    e->deletion = MODEL_DELETION_NONE;
     uint8_t flags = 0;
     for (size_t i = 0; i < m->count; i++) {
         struct version *v = &m->versions[i];
-        if (!base_row_decode(encoded[i], &v->row))
+        if (!model_row_decode(encoded[i], &v->row))
             return BASE_E_CORRUPT;
-        v->cells = base_cells_begin(&v->row);
+        v->cells = model_cells_begin(&v->row);
         v->cell.column = 0;
         v->cell.flags = 0;
         v->cell.path = (struct base_slice){0};
@@ -252,40 +253,40 @@ static int merge_headers(struct row_merger *m, const struct base_slice *encoded,
         int rc = version_advance(v);
         if (rc != BASE_OK)
             return rc;
-        m->is_view_row |= v->more > 0 && v->cell.column == BASE_COLUMN_VIEW_LIVENESS;
+        m->is_view_row |= v->more > 0 && v->cell.column == MODEL_COLUMN_VIEW_LIVENESS;
         struct liveness liveness = liveness_of(&v->row);
         if (liveness_supersedes(&liveness, &e->liveness))
             e->liveness = liveness;
-        e->deletion = base_deletion_max(e->deletion, v->row.deletion);
+        e->deletion = model_deletion_max(e->deletion, v->row.deletion);
         flags |= v->row.flags;
     }
     m->row_deletion = covering;
     if (deletion_supersedes(e->deletion, covering))
         m->row_deletion = e->deletion;
     else
-        e->deletion = BASE_DELETION_NONE;
+        e->deletion = MODEL_DELETION_NONE;
     if (e->liveness.ts <= m->row_deletion.ts)
-        e->liveness = (struct liveness){.ts = BASE_TS_NONE};
+        e->liveness = (struct liveness){.ts = MODEL_TS_NONE};
     m->column_deletion = m->row_deletion;
-    return flags & BASE_ROW_ORIGINALS ? merge_originals(m) : BASE_OK;
+    return flags & MODEL_ROW_ORIGINALS ? merge_originals(m) : BASE_OK;
 }
 
 /* Compares view liveness cells by timestamp, then by path. */
-static int view_liveness_rank(const struct base_cell *a, const struct base_cell *b)
+static int view_liveness_rank(const struct model_cell *a, const struct model_cell *b)
 {
     return a->ts != b->ts ? compare_i64(a->ts, b->ts) : base_slice_compare(a->path, b->path);
 }
 
 /* Keeps only the versions with the latest view liveness cell, or none if `covering` shadows it. */
 static int merge_view_rows(struct row_merger *m, const struct base_slice *encoded,
-                           struct base_deletion covering)
+                           struct model_deletion covering)
 {
     struct base_slice latest[VERSIONS_MAX];
-    struct base_cell liveness_cell = {0};
+    struct model_cell liveness_cell = {0};
     size_t n = 0;
     for (size_t i = 0; i < m->count; i++) {
         const struct version *v = &m->versions[i];
-        if (v->more <= 0 || v->cell.column != BASE_COLUMN_VIEW_LIVENESS)
+        if (v->more <= 0 || v->cell.column != MODEL_COLUMN_VIEW_LIVENESS)
             continue;
         int rank = n ? view_liveness_rank(&v->cell, &liveness_cell) : 1;
         if (rank > 0) {
@@ -297,22 +298,22 @@ static int merge_view_rows(struct row_merger *m, const struct base_slice *encode
     }
     m->count = n;
     int rc = merge_headers(m, latest, covering);
-    m->column_deletion = BASE_DELETION_NONE; /* the row deletion applies only to the other cells */
+    m->column_deletion = MODEL_DELETION_NONE; /* the row deletion applies only to the other cells */
     if (rc == BASE_OK && liveness_cell.ts <= covering.ts) {
         m->count = 0;
-        m->emitter.liveness = (struct liveness){.ts = BASE_TS_NONE};
-        m->emitter.deletion = BASE_DELETION_NONE;
+        m->emitter.liveness = (struct liveness){.ts = MODEL_TS_NONE};
+        m->emitter.deletion = MODEL_DELETION_NONE;
     }
     return rc;
 }
 
 /* Merges the shards of two live counter cells and keeps the greater timestamp. */
-static int merge_counter(struct row_merger *m, struct base_cell *into,
-                         const struct base_cell *other)
+static int merge_counter(struct row_merger *m, struct model_cell *into,
+                         const struct model_cell *other)
 {
     struct base_buf merged;
     base_buf_init(&merged, m->emitter.out->len_max);
-    int rc = base_counter_merge(into->value, other->value, &merged);
+    int rc = model_counter_merge(into->value, other->value, &merged);
     if (rc != BASE_OK) {
         base_buf_fini(&merged);
         return rc;
@@ -329,18 +330,18 @@ static int merge_counter(struct row_merger *m, struct base_cell *into,
  * deletion that covers the row. */
 static int merge_complex_deletion(struct row_merger *m, struct version *const *group, size_t n)
 {
-    struct base_deletion strongest = BASE_DELETION_NONE;
+    struct model_deletion strongest = MODEL_DELETION_NONE;
     for (size_t i = 0; i < n; i++) {
-        const struct base_cell *cell = &group[i]->cell;
-        strongest = base_deletion_max(strongest, (struct base_deletion){cell->ts, cell->local_s});
+        const struct model_cell *cell = &group[i]->cell;
+        strongest = model_deletion_max(strongest, (struct model_deletion){cell->ts, cell->local_s});
     }
     if (!deletion_supersedes(strongest, m->row_deletion))
         return BASE_OK;
     m->column_deletion = strongest;
-    struct base_cell cell = {.column = m->column,
-                             .flags = BASE_CELL_COMPLEX_DELETION,
-                             .ts = strongest.ts,
-                             .local_s = strongest.local_s};
+    struct model_cell cell = {.column = m->column,
+                              .flags = MODEL_CELL_COMPLEX_DELETION,
+                              .ts = strongest.ts,
+                              .local_s = strongest.local_s};
     return emit_cell(&m->emitter, &cell);
 }
 
@@ -348,22 +349,22 @@ static int merge_complex_deletion(struct row_merger *m, struct version *const *g
  * shadows it. */
 static int merge_group(struct row_merger *m, struct version *const *group, size_t n)
 {
-    const struct base_cell *first = &group[0]->cell;
+    const struct model_cell *first = &group[0]->cell;
     if (first->column != m->column) {
         m->column = first->column;
         m->column_deletion = m->row_deletion;
     }
-    if (BASE_UNLIKELY(first->flags & BASE_CELL_COMPLEX_DELETION))
+    if (BASE_UNLIKELY(first->flags & MODEL_CELL_COMPLEX_DELETION))
         return merge_complex_deletion(m, group, n);
-    const struct base_cell *winner = NULL;
-    struct base_cell counter;
+    const struct model_cell *winner = NULL;
+    struct model_cell counter;
     for (size_t i = 0; i < n; i++) {
-        const struct base_cell *cell = &group[i]->cell;
+        const struct model_cell *cell = &group[i]->cell;
         if (cell->ts <= m->column_deletion.ts)
             continue;
         if (!winner) {
             winner = cell;
-        } else if (BASE_UNLIKELY(winner->flags & cell->flags & BASE_CELL_COUNTER)) {
+        } else if (BASE_UNLIKELY(winner->flags & cell->flags & MODEL_CELL_COUNTER)) {
             if (winner != &counter)
                 counter = *winner;
             int rc = merge_counter(m, &counter, cell);
@@ -415,31 +416,31 @@ static int merge_cells(struct row_merger *m)
  * was overwritten completely. It requires no deletions, no dead or expiring cells, one timestamp
  * per row, and every column of `older` to be present in `newer`. */
 static bool fully_overwrites(struct base_slice newer, struct base_slice older,
-                             struct base_deletion covering)
+                             struct model_deletion covering)
 {
-    struct base_row n, o;
-    if (!base_row_decode(newer, &n) || !base_row_decode(older, &o) || base_row_is_empty(&n) ||
-        ((n.flags | o.flags) & ~BASE_ROW_LIVENESS) || n.row_ts <= o.row_ts ||
+    struct model_row n, o;
+    if (!model_row_decode(newer, &n) || !model_row_decode(older, &o) || model_row_is_empty(&n) ||
+        ((n.flags | o.flags) & ~MODEL_ROW_LIVENESS) || n.row_ts <= o.row_ts ||
         n.row_ts <= covering.ts || (o.flags & ~n.flags))
         return false;
-    struct base_cells n_cells = base_cells_begin(&n), o_cells = base_cells_begin(&o);
-    struct base_cell n_cell = {0}, o_cell;
-    int more, n_more = base_cells_next(&n_cells, &n_cell);
-    while ((more = base_cells_next(&o_cells, &o_cell)) > 0) {
-        while (n_more > 0 && n_cell.column < o_cell.column && !(n_cell.flags & ~BASE_CELL_EMPTY))
-            n_more = base_cells_next(&n_cells, &n_cell);
+    struct model_cells n_cells = model_cells_begin(&n), o_cells = model_cells_begin(&o);
+    struct model_cell n_cell = {0}, o_cell;
+    int more, n_more = model_cells_next(&n_cells, &n_cell);
+    while ((more = model_cells_next(&o_cells, &o_cell)) > 0) {
+        while (n_more > 0 && n_cell.column < o_cell.column && !(n_cell.flags & ~MODEL_CELL_EMPTY))
+            n_more = model_cells_next(&n_cells, &n_cell);
         if (n_more <= 0 || n_cell.column != o_cell.column ||
-            ((n_cell.flags | o_cell.flags) & ~BASE_CELL_EMPTY))
+            ((n_cell.flags | o_cell.flags) & ~MODEL_CELL_EMPTY))
             return false;
     }
     while (n_more > 0) /* scan the remaining cells only to detect corruption */
-        n_more = base_cells_next(&n_cells, &n_cell);
+        n_more = model_cells_next(&n_cells, &n_cell);
     return more == 0 && n_more == 0;
 }
 
 /* Merges at most VERSIONS_MAX versions and appends the result to `out`. */
-static int merge_versions(const struct base_slice *encoded, size_t n, struct base_deletion covering,
-                          struct base_buf *out)
+static int merge_versions(const struct base_slice *encoded, size_t n,
+                          struct model_deletion covering, struct base_buf *out)
 {
     struct row_merger m;
     m.count = n;
@@ -466,7 +467,7 @@ static int merge_versions(const struct base_slice *encoded, size_t n, struct bas
 /* Merges more than VERSIONS_MAX versions, one group at a time. This needs 17 sources with the same
  * row, which is rare enough to allow heap allocation. */
 static int merge_in_groups(const struct base_slice *encoded, size_t n,
-                           struct base_deletion covering, struct base_buf *out)
+                           struct model_deletion covering, struct base_buf *out)
 {
     struct base_buf so_far, next;
     /* The limit of `out` does not apply yet, because a later version may delete most of the row.
@@ -483,7 +484,7 @@ static int merge_in_groups(const struct base_slice *encoded, size_t n,
         while (count < VERSIONS_MAX)
             some[count++] = encoded[at++];
         base_buf_reset(&next);
-        rc = merge_versions(some, count, BASE_DELETION_NONE, &next);
+        rc = merge_versions(some, count, MODEL_DELETION_NONE, &next);
         struct base_buf swap = so_far;
         so_far = next;
         next = swap;
@@ -502,8 +503,8 @@ static int merge_in_groups(const struct base_slice *encoded, size_t n,
     return rc;
 }
 
-int base_row_merge(const struct base_slice *versions, size_t n, struct base_deletion covering,
-                   struct base_buf *out)
+int model_row_merge(const struct base_slice *versions, size_t n, struct model_deletion covering,
+                    struct base_buf *out)
 {
     BASE_ASSERT(n >= 1);
     if (n == 2) {
@@ -519,19 +520,19 @@ int base_row_merge(const struct base_slice *versions, size_t n, struct base_dele
 /* Expiry and purging. */
 
 struct row_purger {
-    const struct base_purge *purge;
-    struct base_row row;
+    const struct model_purge *purge;
+    struct model_row row;
     struct liveness liveness; /* the row's liveness after purging */
-    struct base_deletion deletion;
-    struct base_deletion column_deletion; /* shadows the current column's cells */
+    struct model_deletion deletion;
+    struct model_deletion column_deletion; /* shadows the current column's cells */
     uint32_t column;
     size_t drop_filter_at; /* cursor in purge->gone; earlier entries have smaller ids */
     bool view_row_dead;    /* the view liveness cell is dead, so drop all other cells */
     bool changed, live;
-    uint32_t dead_cells; /* those that count for base_purge.tombstone_count */
+    uint32_t dead_cells; /* those that count for model_purge.tombstone_count */
 };
 
-static bool can_purge(const struct base_purge *purge, int64_t ts, int64_t local_s)
+static bool can_purge(const struct model_purge *purge, int64_t ts, int64_t local_s)
 {
     return purge->live_only || (local_s < purge->gc_before_s && ts < purge->purgeable_ts);
 }
@@ -539,7 +540,7 @@ static bool can_purge(const struct base_purge *purge, int64_t ts, int64_t local_
 /* Resets the per-row state, and applies expiry and purging to the row's liveness and deletion. */
 static void purge_header(struct row_purger *p)
 {
-    const struct base_row *row = &p->row;
+    const struct model_row *row = &p->row;
     p->deletion = row->deletion;
     p->column_deletion = row->deletion;
     p->column = 0;
@@ -547,36 +548,36 @@ static void purge_header(struct row_purger *p)
     p->view_row_dead = false;
     p->liveness = liveness_of(row);
     bool expired = p->liveness.ttl != 0 && p->liveness.expires_s <= p->purge->now_s;
-    if ((row->flags & BASE_ROW_LIVENESS) &&
+    if ((row->flags & MODEL_ROW_LIVENESS) &&
         (p->liveness.ts <= row->deletion.ts ||
          (expired && can_purge(p->purge, p->liveness.ts, p->liveness.expires_s)))) {
-        p->liveness = (struct liveness){.ts = BASE_TS_NONE};
+        p->liveness = (struct liveness){.ts = MODEL_TS_NONE};
         p->changed = true;
     }
-    if (p->liveness.ts != BASE_TS_NONE && !expired)
+    if (p->liveness.ts != MODEL_TS_NONE && !expired)
         p->live = true;
-    if ((row->flags & BASE_ROW_DELETION) &&
+    if ((row->flags & MODEL_ROW_DELETION) &&
         can_purge(p->purge, row->deletion.ts, row->deletion.local_s)) {
-        p->deletion = BASE_DELETION_NONE;
+        p->deletion = MODEL_DELETION_NONE;
         p->changed = true;
     }
 }
 
 /* Returns whether the cell must be removed because its column was dropped. Cells must be passed in
  * column order. */
-static bool is_dropped(struct row_purger *p, const struct base_cell *cell)
+static bool is_dropped(struct row_purger *p, const struct model_cell *cell)
 {
-    const struct base_purge *purge = p->purge;
+    const struct model_purge *purge = p->purge;
     while (p->drop_filter_at < purge->drop_filter_count &&
            purge->drop_filters[p->drop_filter_at].id < cell->column)
         p->drop_filter_at++;
-    const struct base_drop_filter *drop_filters = &purge->drop_filters[p->drop_filter_at];
+    const struct model_drop_filter *drop_filters = &purge->drop_filters[p->drop_filter_at];
     return p->drop_filter_at < purge->drop_filter_count && drop_filters->id == cell->column &&
            (cell->ts <= drop_filters->ts_max || !(drop_filters->is_readded || purge->keep_newer));
 }
 
 /* Returns whether to keep the cell, and converts it to a tombstone if it has expired. */
-static bool purge_plain_cell(struct row_purger *p, struct base_cell *cell)
+static bool purge_plain_cell(struct row_purger *p, struct model_cell *cell)
 {
     if (BASE_UNLIKELY(p->purge->drop_filter_count) && is_dropped(p, cell)) {
         p->changed = true;
@@ -586,32 +587,32 @@ static bool purge_plain_cell(struct row_purger *p, struct base_cell *cell)
         p->column = cell->column;
         p->column_deletion = p->row.deletion;
     }
-    struct base_deletion complex = {cell->ts, cell->local_s};
-    bool shadowed = cell->flags & BASE_CELL_COMPLEX_DELETION
+    struct model_deletion complex = {cell->ts, cell->local_s};
+    bool shadowed = cell->flags & MODEL_CELL_COMPLEX_DELETION
                         ? !deletion_supersedes(complex, p->column_deletion) /* as in the merge */
                         : cell->ts <= p->column_deletion.ts;
     if (shadowed) {
         p->changed = true;
         return false;
     }
-    if (cell->flags & BASE_CELL_COMPLEX_DELETION)
+    if (cell->flags & MODEL_CELL_COMPLEX_DELETION)
         p->column_deletion = complex;
-    if ((cell->flags & BASE_CELL_EXPIRING) && cell->local_s <= p->purge->now_s) {
+    if ((cell->flags & MODEL_CELL_EXPIRING) && cell->local_s <= p->purge->now_s) {
         int64_t written_s = cell->local_s - cell->ttl;
-        *cell = (struct base_cell){.column = cell->column,
-                                   .flags = BASE_CELL_DEAD,
-                                   .ts = cell->ts,
-                                   .local_s = written_s > 0 ? written_s : 0,
-                                   .path = cell->path,
-                                   .path_original = cell->path_original};
+        *cell = (struct model_cell){.column = cell->column,
+                                    .flags = MODEL_CELL_DEAD,
+                                    .ts = cell->ts,
+                                    .local_s = written_s > 0 ? written_s : 0,
+                                    .path = cell->path,
+                                    .path_original = cell->path_original};
         p->changed = true;
     }
-    if (!(cell->flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION))) {
+    if (!(cell->flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION))) {
         p->live = true;
         return true;
     }
     p->dead_cells +=
-        !(cell->flags & BASE_CELL_COMPLEX_DELETION) && cell->local_s >= p->purge->gc_before_s;
+        !(cell->flags & MODEL_CELL_COMPLEX_DELETION) && cell->local_s >= p->purge->gc_before_s;
     if (!can_purge(p->purge, cell->ts, cell->local_s))
         return true;
     p->changed = true;
@@ -620,17 +621,17 @@ static bool purge_plain_cell(struct row_purger *p, struct base_cell *cell)
 
 /* Like purge_plain_cell(), but drops every cell that follows a dead or removed view liveness
  * cell. */
-static bool purge_cell(struct row_purger *p, struct base_cell *cell)
+static bool purge_cell(struct row_purger *p, struct model_cell *cell)
 {
-    if (BASE_LIKELY(cell->column != BASE_COLUMN_VIEW_LIVENESS && !p->view_row_dead))
+    if (BASE_LIKELY(cell->column != MODEL_COLUMN_VIEW_LIVENESS && !p->view_row_dead))
         return purge_plain_cell(p, cell);
-    bool stays = cell->column == BASE_COLUMN_VIEW_LIVENESS;
+    bool stays = cell->column == MODEL_COLUMN_VIEW_LIVENESS;
     if (stays) {
-        p->column_deletion = BASE_DELETION_NONE; /* as in merge_view_rows() */
+        p->column_deletion = MODEL_DELETION_NONE; /* as in merge_view_rows() */
         stays = purge_plain_cell(p, cell);
     }
     p->changed |= !stays;
-    p->view_row_dead |= !stays || (cell->flags & BASE_CELL_DEAD);
+    p->view_row_dead |= !stays || (cell->flags & MODEL_CELL_DEAD);
     return stays;
 }
 
@@ -640,14 +641,14 @@ static int purge_scan(struct row_purger *p)
 {
     p->changed = p->live = false;
     purge_header(p);
-    if (!(p->row.flags & (BASE_ROW_MORTAL | BASE_ROW_DELETION)) && !p->purge->drop_filter_count) {
+    if (!(p->row.flags & (MODEL_ROW_MORTAL | MODEL_ROW_DELETION)) && !p->purge->drop_filter_count) {
         p->live = p->live || p->row.cells.len > 0;
         return BASE_OK;
     }
-    struct base_cells it = base_cells_begin(&p->row);
-    struct base_cell cell;
+    struct model_cells it = model_cells_begin(&p->row);
+    struct model_cell cell;
     int more;
-    while ((more = base_cells_next(&it, &cell)) > 0)
+    while ((more = model_cells_next(&it, &cell)) > 0)
         (void)purge_cell(p, &cell);
     return more == 0 ? BASE_OK : BASE_E_CORRUPT;
 }
@@ -660,31 +661,31 @@ static int purge_write(struct row_purger *p, struct base_buf *out)
                         .liveness = p->liveness,
                         .deletion = p->deletion,
                         .originals = p->row.originals};
-    struct base_cells it = base_cells_begin(&p->row);
-    struct base_cell cell;
+    struct model_cells it = model_cells_begin(&p->row);
+    struct model_cell cell;
     int more, rc = BASE_OK;
-    while (rc == BASE_OK && (more = base_cells_next(&it, &cell)) != 0)
+    while (rc == BASE_OK && (more = model_cells_next(&it, &cell)) != 0)
         rc = more < 0 ? BASE_E_CORRUPT : purge_cell(p, &cell) ? emit_cell(&e, &cell) : BASE_OK;
     return rc == BASE_OK ? emit_end(&e) : rc;
 }
 
-/* Returns the row's contribution to base_purge.tombstone_count. Call it after purge_scan(). */
+/* Returns the row's contribution to model_purge.tombstone_count. Call it after purge_scan(). */
 static uint32_t count_tombstones(const struct row_purger *p)
 {
-    const struct base_row *row = &p->row;
+    const struct model_row *row = &p->row;
     const int64_t gc_before_s = p->purge->gc_before_s;
     if (p->dead_cells || p->live)
         return p->dead_cells;
-    return ((row->flags & BASE_ROW_DELETION) && row->deletion.local_s >= gc_before_s) ||
-           ((row->flags & BASE_ROW_LIVENESS_TTL) && row->expires_s >= gc_before_s);
+    return ((row->flags & MODEL_ROW_DELETION) && row->deletion.local_s >= gc_before_s) ||
+           ((row->flags & MODEL_ROW_LIVENESS_TTL) && row->expires_s >= gc_before_s);
 }
 
-int base_row_purge(struct base_slice encoded, const struct base_purge *purge, struct base_buf *out,
-                   bool *changed, bool *live)
+int model_row_purge(struct base_slice encoded, const struct model_purge *purge,
+                    struct base_buf *out, bool *changed, bool *live)
 {
     struct row_purger p = {.purge = purge};
     size_t start = out->len;
-    if (!base_row_decode(encoded, &p.row))
+    if (!model_row_decode(encoded, &p.row))
         return BASE_E_CORRUPT;
     int rc = purge_scan(&p);
     bool is_live = p.live;

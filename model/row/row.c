@@ -3,13 +3,13 @@
  * Invariants:
  *  1. No input causes a read past the end of the encoded bytes.
  *  2. A timestamp is row_ts minus a zigzag delta, modulo 2^64, so every pair of timestamps has a
- *     delta. BASE_TS_NONE is never the timestamp of existing data.
- *  3. A row that base_row_check() accepts decodes completely and merges without CORRUPT. */
+ *     delta. MODEL_TS_NONE is never the timestamp of existing data.
+ *  3. A row that model_row_check() accepts decodes completely and merges without CORRUPT. */
 #include "model/row/row.h"
 
 #define ROW_FLAGS_KNOWN                                                                            \
-    (BASE_ROW_LIVENESS | BASE_ROW_LIVENESS_TTL | BASE_ROW_DELETION | BASE_ROW_ORIGINALS |          \
-     BASE_ROW_MORTAL | BASE_ROW_OWN_TS | BASE_ROW_LATER)
+    (MODEL_ROW_LIVENESS | MODEL_ROW_LIVENESS_TTL | MODEL_ROW_DELETION | MODEL_ROW_ORIGINALS |      \
+     MODEL_ROW_MORTAL | MODEL_ROW_OWN_TS | MODEL_ROW_LATER)
 
 static bool get_ts(struct base_reader *in, int64_t row_ts, int64_t *ts)
 {
@@ -23,7 +23,7 @@ static bool get_ts(struct base_reader *in, int64_t row_ts, int64_t *ts)
 static bool get_seconds(struct base_reader *in, int64_t *seconds)
 {
     uint64_t v;
-    bool ok = base_get_varint(in, &v) && v <= (uint64_t)BASE_EXPIRES_MAX;
+    bool ok = base_get_varint(in, &v) && v <= (uint64_t)MODEL_EXPIRES_MAX;
     *seconds = ok ? (int64_t)v : 0;
     return ok;
 }
@@ -31,46 +31,46 @@ static bool get_seconds(struct base_reader *in, int64_t *seconds)
 static bool get_ttl(struct base_reader *in, int32_t *ttl)
 {
     uint64_t v;
-    bool ok = base_get_varint(in, &v) && v >= 1 && v <= BASE_TTL_MAX;
+    bool ok = base_get_varint(in, &v) && v >= 1 && v <= MODEL_TTL_MAX;
     *ttl = ok ? (int32_t)v : 0;
     return ok;
 }
 
 /* Decodes into the empty row `r`, which may be partly filled after a failure. */
-static bool decode_row(struct base_slice encoded, struct base_row *r)
+static bool decode_row(struct base_slice encoded, struct model_row *r)
 {
-    if (encoded.len < BASE_ROW_HEAD_LEN)
+    if (encoded.len < MODEL_ROW_HEAD_LEN)
         return false;
     struct base_reader in = base_reader(encoded);
-    in.p += BASE_ROW_HEAD_LEN;
+    in.p += MODEL_ROW_HEAD_LEN;
     r->flags = encoded.data[0];
     r->row_ts = (int64_t)base_get_le64(encoded.data + 1);
-    if ((r->flags & ~ROW_FLAGS_KNOWN) || r->row_ts == BASE_TS_NONE)
+    if ((r->flags & ~ROW_FLAGS_KNOWN) || r->row_ts == MODEL_TS_NONE)
         return false;
-    if (r->flags & BASE_ROW_LIVENESS_TTL) {
-        if (!(r->flags & BASE_ROW_LIVENESS) || !get_ttl(&in, &r->ttl) ||
+    if (r->flags & MODEL_ROW_LIVENESS_TTL) {
+        if (!(r->flags & MODEL_ROW_LIVENESS) || !get_ttl(&in, &r->ttl) ||
             !get_seconds(&in, &r->expires_s))
             return false;
     }
-    if (r->flags & BASE_ROW_DELETION) {
+    if (r->flags & MODEL_ROW_DELETION) {
         if (!get_ts(&in, r->row_ts, &r->deletion.ts) || !get_seconds(&in, &r->deletion.local_s) ||
-            r->deletion.ts == BASE_TS_NONE)
+            r->deletion.ts == MODEL_TS_NONE)
             return false;
     }
-    if (r->flags & BASE_ROW_ORIGINALS) {
+    if (r->flags & MODEL_ROW_ORIGINALS) {
         if (!base_get_bytes(&in, &r->originals) || r->originals.len == 0)
             return false;
     }
     struct base_slice later;
-    if ((r->flags & BASE_ROW_LATER) && (!base_get_bytes(&in, &later) || later.len == 0))
+    if ((r->flags & MODEL_ROW_LATER) && (!base_get_bytes(&in, &later) || later.len == 0))
         return false;
     r->cells = base_slice(in.p, base_reader_left(&in));
     return true;
 }
 
-bool base_row_decode_slow(struct base_slice encoded, struct base_row *row)
+bool model_row_decode_slow(struct base_slice encoded, struct model_row *row)
 {
-    static const struct base_row empty = {.deletion.ts = BASE_TS_NONE};
+    static const struct model_row empty = {.deletion.ts = MODEL_TS_NONE};
     *row = empty;
     if (BASE_LIKELY(decode_row(encoded, row)))
         return true;
@@ -82,42 +82,42 @@ bool base_row_decode_slow(struct base_slice encoded, struct base_row *row)
  * counter. A complex deletion has only its times. */
 static bool are_cell_flags_valid(uint8_t flags)
 {
-    if (flags & BASE_CELL_COMPLEX_DELETION)
-        return !(flags & ~(BASE_CELL_COMPLEX_DELETION | BASE_CELL_OWN_TS));
-    if ((flags & BASE_CELL_PATH_ORIGINAL) && !(flags & BASE_CELL_PATH))
+    if (flags & MODEL_CELL_COMPLEX_DELETION)
+        return !(flags & ~(MODEL_CELL_COMPLEX_DELETION | MODEL_CELL_OWN_TS));
+    if ((flags & MODEL_CELL_PATH_ORIGINAL) && !(flags & MODEL_CELL_PATH))
         return false;
-    uint8_t kind = flags & (BASE_CELL_DEAD | BASE_CELL_EXPIRING | BASE_CELL_COUNTER);
+    uint8_t kind = flags & (MODEL_CELL_DEAD | MODEL_CELL_EXPIRING | MODEL_CELL_COUNTER);
     if (kind & (kind - 1))
         return false;
-    return !(flags & BASE_CELL_EMPTY) || !(flags & (BASE_CELL_DEAD | BASE_CELL_COUNTER));
+    return !(flags & MODEL_CELL_EMPTY) || !(flags & (MODEL_CELL_DEAD | MODEL_CELL_COUNTER));
 }
 
-int base_cells_next_slow(struct base_cells *it, struct base_cell *cell)
+int model_cells_next_slow(struct model_cells *it, struct model_cell *cell)
 {
     struct base_reader *in = &it->reader;
-    *cell = (struct base_cell){0};
+    *cell = (struct model_cell){0};
     if (base_reader_left(in) == 0)
         return 0;
-    struct base_cell c = {.ts = it->row_ts};
+    struct model_cell c = {.ts = it->row_ts};
     uint64_t delta;
     if (!base_get_varint(in, &delta) || delta > UINT32_MAX - it->column ||
         !base_get_u8(in, &c.flags) || !are_cell_flags_valid(c.flags))
         goto corrupt;
     it->column += (uint32_t)delta;
     c.column = it->column;
-    if ((c.flags & BASE_CELL_OWN_TS) && (!get_ts(in, it->row_ts, &c.ts) || c.ts == BASE_TS_NONE))
+    if ((c.flags & MODEL_CELL_OWN_TS) && (!get_ts(in, it->row_ts, &c.ts) || c.ts == MODEL_TS_NONE))
         goto corrupt;
-    if ((c.flags & BASE_CELL_EXPIRING) && !get_ttl(in, &c.ttl))
+    if ((c.flags & MODEL_CELL_EXPIRING) && !get_ttl(in, &c.ttl))
         goto corrupt;
-    if ((c.flags & (BASE_CELL_DEAD | BASE_CELL_EXPIRING | BASE_CELL_COMPLEX_DELETION)) &&
+    if ((c.flags & (MODEL_CELL_DEAD | MODEL_CELL_EXPIRING | MODEL_CELL_COMPLEX_DELETION)) &&
         !get_seconds(in, &c.local_s))
         goto corrupt;
-    if ((c.flags & BASE_CELL_PATH) && (!base_get_bytes(in, &c.path) || c.path.len == 0))
+    if ((c.flags & MODEL_CELL_PATH) && (!base_get_bytes(in, &c.path) || c.path.len == 0))
         goto corrupt;
-    if ((c.flags & BASE_CELL_PATH_ORIGINAL) &&
+    if ((c.flags & MODEL_CELL_PATH_ORIGINAL) &&
         (!base_get_bytes(in, &c.path_original) || c.path_original.len == 0))
         goto corrupt;
-    if (!(c.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION | BASE_CELL_EMPTY)) &&
+    if (!(c.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION | MODEL_CELL_EMPTY)) &&
         !base_get_bytes(in, &c.value))
         goto corrupt;
     *cell = c;
@@ -128,46 +128,46 @@ corrupt:
 }
 
 /* Returns whether `cell` sorts strictly after `last`. */
-static bool cell_follows(const struct base_cell *last, const struct base_cell *cell)
+static bool cell_follows(const struct model_cell *last, const struct model_cell *cell)
 {
     if (cell->column != last->column)
         return cell->column > last->column;
-    if (cell->flags & BASE_CELL_COMPLEX_DELETION)
+    if (cell->flags & MODEL_CELL_COMPLEX_DELETION)
         return false;
-    if (last->flags & BASE_CELL_COMPLEX_DELETION)
+    if (last->flags & MODEL_CELL_COMPLEX_DELETION)
         return true;
     return base_slice_compare(last->path, cell->path) < 0;
 }
 
-bool base_row_check(struct base_slice encoded)
+bool model_row_check(struct base_slice encoded)
 {
-    struct base_row row;
-    if (!base_row_decode(encoded, &row) || base_row_is_empty(&row))
+    struct model_row row;
+    if (!model_row_decode(encoded, &row) || model_row_is_empty(&row))
         return false;
-    struct base_cells it = base_cells_begin(&row);
-    struct base_cell cell, last = {0};
+    struct model_cells it = model_cells_begin(&row);
+    struct model_cell cell, last = {0};
     uint8_t flags = 0;
     int more;
-    for (bool first = true; (more = base_cells_next(&it, &cell)) > 0; first = false) {
+    for (bool first = true; (more = model_cells_next(&it, &cell)) > 0; first = false) {
         if (!first && !cell_follows(&last, &cell))
             return false;
         bool has_value =
-            !(cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION | BASE_CELL_EMPTY));
-        if (has_value && cell.value.len == 0 && !(cell.flags & BASE_CELL_COUNTER))
+            !(cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION | MODEL_CELL_EMPTY));
+        if (has_value && cell.value.len == 0 && !(cell.flags & MODEL_CELL_COUNTER))
             return false; /* the canonical encoding of an empty value is the EMPTY flag */
         int64_t total;
-        if ((cell.flags & BASE_CELL_COUNTER) && !base_counter_total(cell.value, &total))
+        if ((cell.flags & MODEL_CELL_COUNTER) && !model_counter_total(cell.value, &total))
             return false;
-        if (cell.flags & (BASE_CELL_DEAD | BASE_CELL_EXPIRING | BASE_CELL_COMPLEX_DELETION))
-            flags |= BASE_ROW_MORTAL;
-        if (cell.flags & BASE_CELL_OWN_TS)
-            flags |= BASE_ROW_OWN_TS;
+        if (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_EXPIRING | MODEL_CELL_COMPLEX_DELETION))
+            flags |= MODEL_ROW_MORTAL;
+        if (cell.flags & MODEL_CELL_OWN_TS)
+            flags |= MODEL_ROW_OWN_TS;
         last = cell;
     }
-    return more == 0 && flags == (row.flags & (BASE_ROW_MORTAL | BASE_ROW_OWN_TS));
+    return more == 0 && flags == (row.flags & (MODEL_ROW_MORTAL | MODEL_ROW_OWN_TS));
 }
 
-static void record_timestamp(struct base_row_stats *stats, int64_t ts)
+static void record_timestamp(struct model_row_stats *stats, int64_t ts)
 {
     if (ts < stats->ts_min)
         stats->ts_min = ts;
@@ -175,7 +175,7 @@ static void record_timestamp(struct base_row_stats *stats, int64_t ts)
         stats->ts_max = ts;
 }
 
-static void record_local_time(struct base_row_stats *stats, int64_t local_s)
+static void record_local_time(struct model_row_stats *stats, int64_t local_s)
 {
     if (local_s < stats->local_s_min)
         stats->local_s_min = local_s;
@@ -183,7 +183,7 @@ static void record_local_time(struct base_row_stats *stats, int64_t local_s)
         stats->local_s_max = local_s;
 }
 
-static void record_ttl(struct base_row_stats *stats, int32_t ttl, int64_t expires_s)
+static void record_ttl(struct model_row_stats *stats, int32_t ttl, int64_t expires_s)
 {
     if (ttl > stats->ttl_max)
         stats->ttl_max = ttl;
@@ -191,44 +191,44 @@ static void record_ttl(struct base_row_stats *stats, int32_t ttl, int64_t expire
     record_local_time(stats, expires_s);
 }
 
-bool base_row_stats(struct base_slice encoded, struct base_row_stats *stats)
+bool model_row_stats(struct base_slice encoded, struct model_row_stats *stats)
 {
-    struct base_row row;
-    if (!base_row_decode(encoded, &row))
+    struct model_row row;
+    if (!model_row_decode(encoded, &row))
         return false;
-    if (row.flags & BASE_ROW_LIVENESS)
+    if (row.flags & MODEL_ROW_LIVENESS)
         record_timestamp(stats, row.row_ts);
-    if (row.flags & BASE_ROW_LIVENESS_TTL)
+    if (row.flags & MODEL_ROW_LIVENESS_TTL)
         record_ttl(stats, row.ttl, row.expires_s);
-    else if (row.flags & BASE_ROW_LIVENESS)
+    else if (row.flags & MODEL_ROW_LIVENESS)
         stats->permanent_count++;
-    if (row.flags & BASE_ROW_DELETION) {
+    if (row.flags & MODEL_ROW_DELETION) {
         record_timestamp(stats, row.deletion.ts);
         record_local_time(stats, row.deletion.local_s);
         stats->tombstone_count++;
     }
-    struct base_cells it = base_cells_begin(&row);
+    struct model_cells it = model_cells_begin(&row);
     uint32_t plain_count = 0;
-    for (struct base_slice value; base_cells_next_plain(&it, &value);)
+    for (struct base_slice value; model_cells_next_plain(&it, &value);)
         plain_count++;
     if (plain_count > 0)
         record_timestamp(stats, row.row_ts);
     stats->cell_count += plain_count;
     stats->permanent_count += plain_count;
     while (base_reader_left(&it.reader)) {
-        struct base_cell cell;
-        if (base_cells_next(&it, &cell) <= 0)
+        struct model_cell cell;
+        if (model_cells_next(&it, &cell) <= 0)
             return false;
         record_timestamp(stats, cell.ts);
-        if (cell.flags & BASE_CELL_EXPIRING)
+        if (cell.flags & MODEL_CELL_EXPIRING)
             record_ttl(stats, cell.ttl, cell.local_s);
-        if (cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION)) {
+        if (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)) {
             record_local_time(stats, cell.local_s);
             stats->tombstone_count++;
-        } else if (!(cell.flags & BASE_CELL_EXPIRING)) {
+        } else if (!(cell.flags & MODEL_CELL_EXPIRING)) {
             stats->permanent_count++;
         }
-        if (!(cell.flags & BASE_CELL_COMPLEX_DELETION))
+        if (!(cell.flags & MODEL_CELL_COMPLEX_DELETION))
             stats->cell_count++;
     }
     return true;

@@ -1,13 +1,13 @@
 /* Row encoder, the counterpart of row.c.
  *
  * Invariants:
- *  1. base_row_end() derives the row's flags from its content, so they never understate it. Readers
- *     skip work when MORTAL and OWN_TS are clear.
+ *  1. model_row_end() derives the row's flags from its content, so they never understate it.
+ *     Readers skip work when MORTAL and OWN_TS are clear.
  *  2. Each put reserves all the space it needs before writing, so a failure leaves no partial
  *     cell. */
 #include "model/row/row.h"
 
-static int discard_row(struct base_row_builder *b, int rc)
+static int discard_row(struct model_row_builder *b, int rc)
 {
     b->out->len = b->start;
     return rc;
@@ -15,7 +15,7 @@ static int discard_row(struct base_row_builder *b, int rc)
 
 static int64_t cap_seconds(int64_t seconds)
 {
-    return seconds < 0 ? 0 : seconds > BASE_EXPIRES_MAX ? BASE_EXPIRES_MAX : seconds;
+    return seconds < 0 ? 0 : seconds > MODEL_EXPIRES_MAX ? MODEL_EXPIRES_MAX : seconds;
 }
 
 /* Writes `ts` as a delta from `row_ts`. Every delta fits; see invariant 2 in row.c. */
@@ -24,26 +24,26 @@ static uint8_t *put_ts(uint8_t *p, int64_t row_ts, int64_t ts)
     return base_put_varint(p, base_zigzag((int64_t)((uint64_t)row_ts - (uint64_t)ts)));
 }
 
-int base_row_begin(struct base_row_builder *b, struct base_buf *out, int64_t row_ts)
+int model_row_begin(struct model_row_builder *b, struct base_buf *out, int64_t row_ts)
 {
-    if (row_ts == BASE_TS_NONE)
+    if (row_ts == MODEL_TS_NONE)
         row_ts = 0; /* the row has no timestamp of its own, so any valid value will do */
-    *b = (struct base_row_builder){.out = out, .start = out->len, .row_ts = row_ts};
-    int rc = base_buf_reserve(out, BASE_ROW_HEAD_LEN);
+    *b = (struct model_row_builder){.out = out, .start = out->len, .row_ts = row_ts};
+    int rc = base_buf_reserve(out, MODEL_ROW_HEAD_LEN);
     if (rc != BASE_OK)
         return rc;
     out->data[out->len] = 0;
     base_put_le64(out->data + out->len + 1, (uint64_t)row_ts);
-    out->len += BASE_ROW_HEAD_LEN;
+    out->len += MODEL_ROW_HEAD_LEN;
     b->cells_at = out->len;
     return BASE_OK;
 }
 
-int base_row_put_liveness(struct base_row_builder *b, int32_t ttl, int64_t expires_s)
+int model_row_put_liveness(struct model_row_builder *b, int32_t ttl, int64_t expires_s)
 {
-    BASE_ASSERT(b->flags == 0 && b->out->len == b->start + BASE_ROW_HEAD_LEN);
-    BASE_ASSERT(ttl >= 0 && ttl <= BASE_TTL_MAX);
-    b->flags |= BASE_ROW_LIVENESS;
+    BASE_ASSERT(b->flags == 0 && b->out->len == b->start + MODEL_ROW_HEAD_LEN);
+    BASE_ASSERT(ttl >= 0 && ttl <= MODEL_TTL_MAX);
+    b->flags |= MODEL_ROW_LIVENESS;
     if (ttl == 0)
         return BASE_OK;
     int rc = base_buf_reserve(b->out, 2 * BASE_VARINT_LEN_MAX);
@@ -53,15 +53,15 @@ int base_row_put_liveness(struct base_row_builder *b, int32_t ttl, int64_t expir
     p = base_put_varint(p, (uint64_t)ttl);
     p = base_put_varint(p, (uint64_t)cap_seconds(expires_s));
     b->cells_at = b->out->len = (size_t)(p - b->out->data);
-    b->flags |= BASE_ROW_LIVENESS_TTL;
+    b->flags |= MODEL_ROW_LIVENESS_TTL;
     return BASE_OK;
 }
 
-int base_row_put_deletion(struct base_row_builder *b, struct base_deletion deletion)
+int model_row_put_deletion(struct model_row_builder *b, struct model_deletion deletion)
 {
-    BASE_ASSERT(!(b->flags & (BASE_ROW_DELETION | BASE_ROW_ORIGINALS)));
+    BASE_ASSERT(!(b->flags & (MODEL_ROW_DELETION | MODEL_ROW_ORIGINALS)));
     BASE_ASSERT(b->out->len == b->cells_at);
-    if (base_deletion_is_none(deletion))
+    if (model_deletion_is_none(deletion))
         return BASE_OK;
     int rc = base_buf_reserve(b->out, 2 * BASE_VARINT_LEN_MAX);
     if (rc != BASE_OK)
@@ -70,13 +70,13 @@ int base_row_put_deletion(struct base_row_builder *b, struct base_deletion delet
     p = put_ts(p, b->row_ts, deletion.ts);
     p = base_put_varint(p, (uint64_t)cap_seconds(deletion.local_s));
     b->cells_at = b->out->len = (size_t)(p - b->out->data);
-    b->flags |= BASE_ROW_DELETION;
+    b->flags |= MODEL_ROW_DELETION;
     return BASE_OK;
 }
 
-int base_row_put_originals(struct base_row_builder *b, struct base_slice originals)
+int model_row_put_originals(struct model_row_builder *b, struct base_slice originals)
 {
-    BASE_ASSERT(!(b->flags & BASE_ROW_ORIGINALS));
+    BASE_ASSERT(!(b->flags & MODEL_ROW_ORIGINALS));
     BASE_ASSERT(b->out->len == b->cells_at);
     if (originals.len == 0)
         return BASE_OK;
@@ -84,27 +84,27 @@ int base_row_put_originals(struct base_row_builder *b, struct base_slice origina
     if (rc != BASE_OK)
         return discard_row(b, rc);
     b->cells_at = b->out->len;
-    b->flags |= BASE_ROW_ORIGINALS;
+    b->flags |= MODEL_ROW_ORIGINALS;
     return BASE_OK;
 }
 
-int base_row_put_cell(struct base_row_builder *b, const struct base_cell *cell)
+int model_row_put_cell(struct model_row_builder *b, const struct model_cell *cell)
 {
     BASE_ASSERT(cell->column >= b->column);
-    BASE_ASSERT(cell->ts != BASE_TS_NONE);
-    BASE_ASSERT(!(cell->flags & BASE_CELL_EXPIRING) ||
-                (cell->ttl > 0 && cell->ttl <= BASE_TTL_MAX));
-    bool has_value = !(cell->flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION));
-    uint8_t flags = cell->flags & (BASE_CELL_DEAD | BASE_CELL_EXPIRING |
-                                   BASE_CELL_COMPLEX_DELETION | BASE_CELL_COUNTER);
+    BASE_ASSERT(cell->ts != MODEL_TS_NONE);
+    BASE_ASSERT(!(cell->flags & MODEL_CELL_EXPIRING) ||
+                (cell->ttl > 0 && cell->ttl <= MODEL_TTL_MAX));
+    bool has_value = !(cell->flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION));
+    uint8_t flags = cell->flags & (MODEL_CELL_DEAD | MODEL_CELL_EXPIRING |
+                                   MODEL_CELL_COMPLEX_DELETION | MODEL_CELL_COUNTER);
     if (cell->ts != b->row_ts)
-        flags |= BASE_CELL_OWN_TS;
+        flags |= MODEL_CELL_OWN_TS;
     if (cell->path.len)
-        flags |= BASE_CELL_PATH;
+        flags |= MODEL_CELL_PATH;
     if (cell->path_original.len)
-        flags |= BASE_CELL_PATH_ORIGINAL;
-    if (has_value && cell->value.len == 0 && !(flags & BASE_CELL_COUNTER))
-        flags |= BASE_CELL_EMPTY;
+        flags |= MODEL_CELL_PATH_ORIGINAL;
+    if (has_value && cell->value.len == 0 && !(flags & MODEL_CELL_COUNTER))
+        flags |= MODEL_CELL_EMPTY;
     size_t need =
         7 * BASE_VARINT_LEN_MAX + 1 + cell->path.len + cell->path_original.len + cell->value.len;
     int rc = base_buf_reserve(b->out, need);
@@ -113,28 +113,28 @@ int base_row_put_cell(struct base_row_builder *b, const struct base_cell *cell)
     uint8_t *p = b->out->data + b->out->len;
     p = base_put_varint(p, cell->column - b->column);
     *p++ = flags;
-    if (flags & BASE_CELL_OWN_TS)
+    if (flags & MODEL_CELL_OWN_TS)
         p = put_ts(p, b->row_ts, cell->ts);
-    if (flags & BASE_CELL_EXPIRING)
+    if (flags & MODEL_CELL_EXPIRING)
         p = base_put_varint(p, (uint64_t)cell->ttl);
-    if (flags & (BASE_CELL_DEAD | BASE_CELL_EXPIRING | BASE_CELL_COMPLEX_DELETION))
+    if (flags & (MODEL_CELL_DEAD | MODEL_CELL_EXPIRING | MODEL_CELL_COMPLEX_DELETION))
         p = base_put_varint(p, (uint64_t)cap_seconds(cell->local_s));
-    if (flags & BASE_CELL_PATH)
+    if (flags & MODEL_CELL_PATH)
         p = base_put_bytes(p, cell->path);
-    if (flags & BASE_CELL_PATH_ORIGINAL)
+    if (flags & MODEL_CELL_PATH_ORIGINAL)
         p = base_put_bytes(p, cell->path_original);
-    if (has_value && !(flags & BASE_CELL_EMPTY))
+    if (has_value && !(flags & MODEL_CELL_EMPTY))
         p = base_put_bytes(p, cell->value);
     b->out->len = (size_t)(p - b->out->data);
     b->column = cell->column;
-    if (flags & (BASE_CELL_DEAD | BASE_CELL_EXPIRING | BASE_CELL_COMPLEX_DELETION))
-        b->flags |= BASE_ROW_MORTAL;
-    if (flags & BASE_CELL_OWN_TS)
-        b->flags |= BASE_ROW_OWN_TS;
+    if (flags & (MODEL_CELL_DEAD | MODEL_CELL_EXPIRING | MODEL_CELL_COMPLEX_DELETION))
+        b->flags |= MODEL_ROW_MORTAL;
+    if (flags & MODEL_CELL_OWN_TS)
+        b->flags |= MODEL_ROW_OWN_TS;
     return BASE_OK;
 }
 
-int base_row_put_value(struct base_row_builder *b, uint32_t column, struct base_slice value)
+int model_row_put_value(struct model_row_builder *b, uint32_t column, struct base_slice value)
 {
     BASE_ASSERT(column >= b->column);
     int rc = base_buf_reserve(b->out, 2 * BASE_VARINT_LEN_MAX + 1 + value.len);
@@ -143,7 +143,7 @@ int base_row_put_value(struct base_row_builder *b, uint32_t column, struct base_
     uint8_t *p = b->out->data + b->out->len;
     p = base_put_varint(p, column - b->column);
     if (value.len == 0) {
-        *p++ = BASE_CELL_EMPTY;
+        *p++ = MODEL_CELL_EMPTY;
     } else {
         *p++ = 0;
         p = base_put_bytes(p, value);
@@ -153,11 +153,11 @@ int base_row_put_value(struct base_row_builder *b, uint32_t column, struct base_
     return BASE_OK;
 }
 
-void base_row_end(struct base_row_builder *b)
+void model_row_end(struct model_row_builder *b)
 {
-    BASE_ASSERT(b->cells_at >= b->start + BASE_ROW_HEAD_LEN);
+    BASE_ASSERT(b->cells_at >= b->start + MODEL_ROW_HEAD_LEN);
     BASE_ASSERT(b->out->len >= b->cells_at);
-    if (!(b->flags & (BASE_ROW_LIVENESS | BASE_ROW_DELETION)) && b->out->len == b->cells_at)
+    if (!(b->flags & (MODEL_ROW_LIVENESS | MODEL_ROW_DELETION)) && b->out->len == b->cells_at)
         b->out->len = b->start;
     else
         b->out->data[b->start] = b->flags;

@@ -5,7 +5,7 @@
 
 #include "model/row/merge.h"
 
-void base_transaction_close_rows(struct base_transaction *t)
+void model_transaction_close_rows(struct model_transaction *t)
 {
     for (size_t i = 0; i < t->read_count; i++) {
         if (t->reads[i].rows)
@@ -16,12 +16,12 @@ void base_transaction_close_rows(struct base_transaction *t)
 
 static int compare_partitions(const void *a, const void *b)
 {
-    const struct base_transaction_partition *x = a, *y = b;
+    const struct model_transaction_partition *x = a, *y = b;
     int c = memcmp(x->table_id.b, y->table_id.b, sizeof x->table_id.b);
     return c ? c : base_slice_compare(x->pkey, y->pkey);
 }
 
-size_t base_transaction_sort_partitions(struct base_transaction_partition *all, size_t count)
+size_t model_transaction_sort_partitions(struct model_transaction_partition *all, size_t count)
 {
     size_t kept = 0;
     if (count)
@@ -32,8 +32,8 @@ size_t base_transaction_sort_partitions(struct base_transaction_partition *all, 
     return kept;
 }
 
-bool base_transaction_contains(const struct base_transaction_partition *all, size_t count,
-                               struct base_transaction_partition partition)
+bool model_transaction_contains(const struct model_transaction_partition *all, size_t count,
+                                struct model_transaction_partition partition)
 {
     return count && bsearch(&partition, all, count, sizeof *all, compare_partitions);
 }

@@ -8,52 +8,52 @@
 #include "base/bytes.h"
 
 struct base_err;
-struct base_read;
-struct base_source;
-struct base_table;
+struct model_read;
+struct model_source;
+struct model_table;
 
-#define BASE_TRANSACTION_PARTITIONS_MAX 256
+#define MODEL_TRANSACTION_PARTITIONS_MAX 256
 
-struct base_transaction_partition {
+struct model_transaction_partition {
     struct base_uuid table_id;
     struct base_slice pkey;
 };
-struct base_transaction_read {
-    const struct base_table *table;
-    const struct base_read *cmd; /* a single-partition read with `now_s` set */
+struct model_transaction_read {
+    const struct model_table *table;
+    const struct model_read *cmd; /* a single-partition read with `now_s` set */
     /* The merged result without tombstones, valid while `decide` runs. Set it to NULL after passing
-     * it to base_rows_open(), which takes ownership. */
-    struct base_source *rows;
+     * it to model_rows_open(), which takes ownership. */
+    struct model_source *rows;
 };
-struct base_transaction {
+struct model_transaction {
     /* Inputs, set by the caller. They must stay valid until the transaction ends. */
-    struct base_transaction_read *reads;
+    struct model_transaction_read *reads;
     size_t read_count;
     /* Every partition that is read or may be written, without duplicates. */
-    const struct base_transaction_partition *partitions;
+    const struct model_transaction_partition *partitions;
     size_t partition_count;
     /* Mutations that name every row and range that `decide` may write, at most one for each
      * partition. Their cells and timestamps are ignored. Replicas report the stored timestamps for
      * these; a partition that is missing here is written above its Paxos ballot instead. */
     struct base_slice footprint;
     bool footprint_lacks_cells; /* `footprint` only names the rows and ranges, and has no cells */
-    bool keeps_timestamps;      /* as in struct base_write */
+    bool keeps_timestamps;      /* as in struct model_write */
     int consistency; /* enum base_consistency, for writes to tables that are not transactional */
     /* Computes the writes and sets `mutations`: encoded, at most one per partition, or empty to
      * write nothing. Their final timestamps are assigned afterwards
      * (model/row/overwrite/overwrite.h). Must not block. */
-    int (*decide)(struct base_transaction *t, struct base_err *err);
+    int (*decide)(struct model_transaction *t, struct base_err *err);
     void *ctx;
     struct base_slice mutations;
     size_t mutation_count;
 };
 
 /* Closes the `rows` sources that the transaction still owns. */
-void base_transaction_close_rows(struct base_transaction *t);
+void model_transaction_close_rows(struct model_transaction *t);
 /* Sorts partitions and removes duplicates, for use as `partitions`. Returns the new count. */
-size_t base_transaction_sort_partitions(struct base_transaction_partition *all, size_t count);
-/* Returns true if the result of base_transaction_sort_partitions contains the partition. */
-bool base_transaction_contains(const struct base_transaction_partition *all, size_t count,
-                               struct base_transaction_partition partition);
+size_t model_transaction_sort_partitions(struct model_transaction_partition *all, size_t count);
+/* Returns true if the result of model_transaction_sort_partitions contains the partition. */
+bool model_transaction_contains(const struct model_transaction_partition *all, size_t count,
+                                struct model_transaction_partition partition);
 
 #endif

@@ -7,7 +7,7 @@
  * 1. Names are valid, and every array is strictly sorted (key columns by position).
  * 2. Column ids are unique among a table's live and dropped columns, and below next_column_id.
  * 3. Each user type is one object per keyspace, plus one frozen variant. Types form an acyclic
- *    graph no deeper than BASE_TYPE_DEPTH_MAX and are copied once each, so size and recursion stay
+ *    graph no deeper than MODEL_TYPE_DEPTH_MAX and are copied once each, so size and recursion stay
  *    bounded however they are nested. */
 #include "model/schema/schema.h"
 #include "model/schema/schema_private.h"
@@ -24,14 +24,14 @@ enum { TYPE_NODES_MAX = 65536 };
 /* The state of one user type while its keyspace is copied. */
 struct udt {
     bool in_progress; /* the type is being copied, so another reference to it is a cycle */
-    struct type_size type_size;      /* height is 0 until the type is copied */
-    const struct base_type *view[2]; /* plain, frozen */
+    struct type_size type_size;       /* height is 0 until the type is copied */
+    const struct model_type *view[2]; /* plain, frozen */
 };
 
 struct build {
     struct base_arena *arena;
-    const struct base_keyspace *from; /* the keyspace being copied */
-    struct udt *udts;                 /* parallel to from->types; allocated in scratch */
+    const struct model_keyspace *from; /* the keyspace being copied */
+    struct udt *udts;                  /* parallel to from->types; allocated in scratch */
     struct base_arena scratch;
     struct base_err *err;
 };
@@ -53,10 +53,10 @@ static void *alloc_array(struct build *b, size_t count, size_t size)
     return base_arena_zalloc(b->arena, count ? count * size : size);
 }
 
-static int copy_options(struct build *b, const struct base_options *from, struct base_options *to)
+static int copy_options(struct build *b, const struct model_options *from, struct model_options *to)
 {
-    *to = (struct base_options){0};
-    struct base_option *items = alloc_array(b, from->count, sizeof *items);
+    *to = (struct model_options){0};
+    struct model_option *items = alloc_array(b, from->count, sizeof *items);
     if (!items)
         return no_memory(b);
     for (size_t i = 0; i < from->count; i++) {
@@ -69,7 +69,7 @@ static int copy_options(struct build *b, const struct base_options *from, struct
         if (rc != BASE_OK)
             return rc;
     }
-    *to = (struct base_options){items, from->count};
+    *to = (struct model_options){items, from->count};
     return BASE_OK;
 }
 
@@ -82,36 +82,36 @@ struct type_mode {
     unsigned depth; /* remaining nesting levels */
 };
 
-static int copy_type(struct build *b, const struct base_type *from, struct type_mode mode,
-                     const struct base_type **out, struct type_size *type_size);
+static int copy_type(struct build *b, const struct model_type *from, struct type_mode mode,
+                     const struct model_type **out, struct type_size *type_size);
 
 static int report_too_deep(struct build *b)
 {
     return base_err_set(b->err, BASE_E_LIMIT, "types cannot be nested more than %d levels deep",
-                        BASE_TYPE_DEPTH_MAX);
+                        MODEL_TYPE_DEPTH_MAX);
 }
 
 /* Checks that `param` may be nested in `outer`. Counters and multi-cell types may not. */
-static int check_param(struct build *b, const struct base_type *outer,
-                       const struct base_type *param)
+static int check_param(struct build *b, const struct model_type *outer,
+                       const struct model_type *param)
 {
-    if (param->kind == BASE_TYPE_COUNTER)
+    if (param->kind == MODEL_TYPE_COUNTER)
         return base_err_set(b->err, BASE_E_INVALID, "counters are not allowed inside other types");
-    if (!base_type_is_multicell(param))
+    if (!model_type_is_multicell(param))
         return BASE_OK;
-    if (outer->kind == BASE_TYPE_UDT && param->kind != BASE_TYPE_UDT)
+    if (outer->kind == MODEL_TYPE_UDT && param->kind != MODEL_TYPE_UDT)
         return BASE_OK; /* allowed in Cassandra; see check_column_type() */
     return base_err_set(b->err, BASE_E_INVALID,
                         "non-frozen %s are not allowed inside other types: use frozen<>",
-                        param->kind == BASE_TYPE_UDT ? "user types" : "collections");
+                        param->kind == MODEL_TYPE_UDT ? "user types" : "collections");
 }
 
 /* Copies the element or field types of `from` into `to`, and sets `*shape` to the size of the
  * result. */
-static int copy_params(struct build *b, const struct base_type *from, struct type_mode mode,
-                       struct base_type *to, struct type_size *type_size)
+static int copy_params(struct build *b, const struct model_type *from, struct type_mode mode,
+                       struct model_type *to, struct type_size *type_size)
 {
-    const struct base_type **params = alloc_array(b, from->param_count, sizeof *params);
+    const struct model_type **params = alloc_array(b, from->param_count, sizeof *params);
     if (!params)
         return no_memory(b);
     *type_size = (struct type_size){.nodes = 1};
@@ -138,10 +138,10 @@ static int copy_params(struct build *b, const struct base_type *from, struct typ
 /* Returns the plain or frozen copy of the keyspace's user type `index`, creating it on first
  * use. */
 static int copy_udt(struct build *b, size_t index, struct type_mode mode,
-                    const struct base_type **out, struct type_size *type_size)
+                    const struct model_type **out, struct type_size *type_size)
 {
-    const struct base_user_type *user = &b->from->types[index];
-    const struct base_type *from = user->type;
+    const struct model_user_type *user = &b->from->types[index];
+    const struct model_type *from = user->type;
     struct udt *udt = &b->udts[index];
     if (udt->type_size.height > mode.depth)
         return report_too_deep(b);
@@ -149,12 +149,12 @@ static int copy_udt(struct build *b, size_t index, struct type_mode mode,
         return base_err_set(b->err, BASE_E_INVALID, "type %.*s.%.*s would contain itself",
                             BASE_SLICE_ARG(user->keyspace), BASE_SLICE_ARG(user->name));
     if (!udt->view[mode.frozen]) {
-        struct base_type *to = base_arena_zalloc(b->arena, sizeof *to);
+        struct model_type *to = base_arena_zalloc(b->arena, sizeof *to);
         struct base_slice *names = alloc_array(b, from->param_count, sizeof *names);
         if (!to || !names)
             return no_memory(b);
-        *to =
-            (struct base_type){.kind = BASE_TYPE_UDT, .frozen = mode.frozen, .field_names = names};
+        *to = (struct model_type){
+            .kind = MODEL_TYPE_UDT, .frozen = mode.frozen, .field_names = names};
         int rc = copy_slice(b, user->keyspace, &to->keyspace);
         if (rc == BASE_OK)
             rc = copy_slice(b, user->name, &to->name);
@@ -178,25 +178,25 @@ static int copy_udt(struct build *b, size_t index, struct type_mode mode,
 /* Converts a user type to a tuple of its field types. The recursion is bounded because user types
  * are copied, and their depth checked, before any table. */
 static int expand_udt(struct build *b, size_t index, struct type_mode mode,
-                      const struct base_type **out, struct type_size *type_size)
+                      const struct model_type **out, struct type_size *type_size)
 {
-    struct base_type *to = base_arena_zalloc(b->arena, sizeof *to);
+    struct model_type *to = base_arena_zalloc(b->arena, sizeof *to);
     if (!to)
         return no_memory(b);
-    *to = (struct base_type){.kind = BASE_TYPE_TUPLE, .frozen = true};
+    *to = (struct model_type){.kind = MODEL_TYPE_TUPLE, .frozen = true};
     mode.frozen = true;
     *out = to;
     return copy_params(b, b->from->types[index].type, mode, to, type_size);
 }
 
 /* Resolves a reference to a user type by name, within the keyspace being copied. */
-static int resolve_user_type(struct build *b, const struct base_type *from, struct type_mode mode,
-                             const struct base_type **out, struct type_size *type_size)
+static int resolve_user_type(struct build *b, const struct model_type *from, struct type_mode mode,
+                             const struct model_type **out, struct type_size *type_size)
 {
     bool found = false;
     size_t i = 0;
     if (base_slice_equal(from->keyspace, b->from->name))
-        i = basei_type_lower_bound(b->from->types, b->from->type_count, from->name, &found);
+        i = modeli_type_lower_bound(b->from->types, b->from->type_count, from->name, &found);
     if (!found)
         return base_err_set(b->err, BASE_E_INVALID, "unknown type %.*s.%.*s",
                             BASE_SLICE_ARG(from->keyspace), BASE_SLICE_ARG(from->name));
@@ -205,8 +205,8 @@ static int resolve_user_type(struct build *b, const struct base_type *from, stru
                        : copy_udt(b, i, mode, out, type_size);
 }
 
-static int copy_type(struct build *b, const struct base_type *from, struct type_mode mode,
-                     const struct base_type **out, struct type_size *type_size)
+static int copy_type(struct build *b, const struct model_type *from, struct type_mode mode,
+                     const struct model_type **out, struct type_size *type_size)
 {
     *out = NULL;
     *type_size = (struct type_size){1, 1};
@@ -215,26 +215,26 @@ static int copy_type(struct build *b, const struct base_type *from, struct type_
     uint32_t expected_params;
     bool always_frozen = false;
     switch (from->kind) {
-    case BASE_TYPE_UDT:
+    case MODEL_TYPE_UDT:
         return resolve_user_type(b, from, mode, out, type_size);
-    case BASE_TYPE_LIST:
-    case BASE_TYPE_SET:
+    case MODEL_TYPE_LIST:
+    case MODEL_TYPE_SET:
         expected_params = 1;
         break;
-    case BASE_TYPE_MAP:
+    case MODEL_TYPE_MAP:
         expected_params = 2;
         break;
-    case BASE_TYPE_VECTOR:
+    case MODEL_TYPE_VECTOR:
         expected_params =
-            from->dimension >= 1 && from->dimension <= BASE_VECTOR_DIMENSION_MAX ? 1 : UINT32_MAX;
+            from->dimension >= 1 && from->dimension <= MODEL_VECTOR_DIMENSION_MAX ? 1 : UINT32_MAX;
         always_frozen = true;
         break;
-    case BASE_TYPE_TUPLE:
+    case MODEL_TYPE_TUPLE:
         expected_params = from->param_count ? from->param_count : UINT32_MAX;
         always_frozen = true;
         break;
     default:
-        *out = base_type_scalar(from->kind);
+        *out = model_type_scalar(from->kind);
         return *out ? BASE_OK
                     : base_err_set(b->err, BASE_E_INVALID, "unknown type kind 0x%02x",
                                    (unsigned)from->kind);
@@ -242,17 +242,17 @@ static int copy_type(struct build *b, const struct base_type *from, struct type_
     if (from->param_count != expected_params)
         return base_err_set(b->err, BASE_E_INVALID, "invalid parameters for type kind 0x%02x",
                             (unsigned)from->kind);
-    struct base_type *to = base_arena_zalloc(b->arena, sizeof *to);
+    struct model_type *to = base_arena_zalloc(b->arena, sizeof *to);
     if (!to)
         return no_memory(b);
     mode.frozen = mode.frozen || from->frozen || always_frozen;
-    *to =
-        (struct base_type){.kind = from->kind, .frozen = mode.frozen, .dimension = from->dimension};
+    *to = (struct model_type){
+        .kind = from->kind, .frozen = mode.frozen, .dimension = from->dimension};
     *out = to;
     return copy_params(b, from, mode, to, type_size);
 }
 
-static const struct type_mode mode_plain = {.depth = BASE_TYPE_DEPTH_MAX};
+static const struct type_mode mode_plain = {.depth = MODEL_TYPE_DEPTH_MAX};
 
 static int compare_names(const void *a, const void *b)
 {
@@ -270,35 +270,36 @@ static int check_unique(struct build *b, struct base_slice *names, size_t count,
     return BASE_OK;
 }
 
-static int check_fields(struct build *b, const struct base_user_type *user)
+static int check_fields(struct build *b, const struct model_user_type *user)
 {
-    const struct base_type *type = user->type;
-    if (type->kind != BASE_TYPE_UDT || type->frozen || type->param_count == 0)
+    const struct model_type *type = user->type;
+    if (type->kind != MODEL_TYPE_UDT || type->frozen || type->param_count == 0)
         return base_err_set(b->err, BASE_E_INVALID, "a user type must have at least one field");
     struct base_slice *names = base_arena_alloc(&b->scratch, type->param_count * sizeof *names);
     if (!names)
         return no_memory(b);
     for (uint32_t i = 0; i < type->param_count; i++) {
         names[i] = type->field_names[i];
-        if (names[i].len == 0 || names[i].len > BASE_COLUMN_NAME_LEN_MAX)
+        if (names[i].len == 0 || names[i].len > MODEL_COLUMN_NAME_LEN_MAX)
             return base_err_set(b->err, BASE_E_INVALID, "field %u: name must be 1 to %d bytes long",
-                                (unsigned)i, BASE_COLUMN_NAME_LEN_MAX);
+                                (unsigned)i, MODEL_COLUMN_NAME_LEN_MAX);
     }
     return check_unique(b, names, type->param_count, "field");
 }
 
 /* Validates and copies the keyspace's user types. */
-static int build_types(struct build *b, const struct base_keyspace *from, struct base_keyspace *to)
+static int build_types(struct build *b, const struct model_keyspace *from,
+                       struct model_keyspace *to)
 {
-    struct base_user_type *types = alloc_array(b, from->type_count, sizeof *types);
+    struct model_user_type *types = alloc_array(b, from->type_count, sizeof *types);
     b->udts =
         base_arena_zalloc(&b->scratch, (from->type_count ? from->type_count : 1) * sizeof *b->udts);
     if (!types || !b->udts)
         return no_memory(b);
     for (size_t i = 0; i < from->type_count; i++) {
-        const struct base_user_type *user = &from->types[i];
+        const struct model_user_type *user = &from->types[i];
         int rc = BASE_OK;
-        if (user->name.len == 0 || user->name.len > BASE_COLUMN_NAME_LEN_MAX ||
+        if (user->name.len == 0 || user->name.len > MODEL_COLUMN_NAME_LEN_MAX ||
             !base_slice_equal(user->keyspace, from->name) ||
             (i && base_slice_compare(from->types[i - 1].name, user->name) >= 0))
             rc = base_err_set(b->err, BASE_E_INVALID,
@@ -325,14 +326,14 @@ static int build_types(struct build *b, const struct base_keyspace *from, struct
 
 /* Checks that a key column has a valid key type, and that a non-frozen user type contains no
  * non-frozen collection. */
-static int check_column_type(struct build *b, const struct base_column *column)
+static int check_column_type(struct build *b, const struct model_column *column)
 {
-    if (column->kind == BASE_COLUMN_PARTITION_KEY || column->kind == BASE_COLUMN_CLUSTERING)
-        return base_type_check_key(column->type, b->err);
-    if (column->type->kind != BASE_TYPE_UDT || column->type->frozen)
+    if (column->kind == MODEL_COLUMN_PARTITION_KEY || column->kind == MODEL_COLUMN_CLUSTERING)
+        return model_type_check_key(column->type, b->err);
+    if (column->type->kind != MODEL_TYPE_UDT || column->type->frozen)
         return BASE_OK;
     for (uint32_t i = 0; i < column->type->param_count; i++)
-        if (base_type_is_multicell(column->type->params[i]))
+        if (model_type_is_multicell(column->type->params[i]))
             return base_err_set(b->err, BASE_E_INVALID,
                                 "a non-frozen user type with a non-frozen collection inside is not "
                                 "supported: use frozen<%.*s>",
@@ -341,31 +342,31 @@ static int check_column_type(struct build *b, const struct base_column *column)
 }
 
 /* Returns true if column i has the kind, position and name order that its index requires. */
-static bool is_column_in_order(const struct base_table *table, size_t i)
+static bool is_column_in_order(const struct model_table *table, size_t i)
 {
-    const struct base_column *column = &table->columns[i];
+    const struct model_column *column = &table->columns[i];
     size_t pk = table->partition_key_count, ck = pk + table->clustering_count,
            st = ck + table->static_count;
-    enum base_column_kind kind = i < pk   ? BASE_COLUMN_PARTITION_KEY
-                                 : i < ck ? BASE_COLUMN_CLUSTERING
-                                 : i < st ? BASE_COLUMN_STATIC
-                                          : BASE_COLUMN_REGULAR;
+    enum model_column_kind kind = i < pk   ? MODEL_COLUMN_PARTITION_KEY
+                                  : i < ck ? MODEL_COLUMN_CLUSTERING
+                                  : i < st ? MODEL_COLUMN_STATIC
+                                           : MODEL_COLUMN_REGULAR;
     size_t position = i < pk ? i : i < ck ? i - pk : 0;
     if (column->kind != kind || column->position != position)
         return false;
-    if (column->descending && kind != BASE_COLUMN_CLUSTERING)
+    if (column->descending && kind != MODEL_COLUMN_CLUSTERING)
         return false;
     if (i > ck && i != st)
         return base_slice_compare(table->columns[i - 1].name, column->name) < 0;
     return true;
 }
 
-static int build_columns(struct build *b, const struct base_table *from, struct base_table *to)
+static int build_columns(struct build *b, const struct model_table *from, struct model_table *to)
 {
     size_t keys = from->partition_key_count + from->clustering_count;
-    if (from->column_count > BASE_COLUMNS_MAX)
+    if (from->column_count > MODEL_COLUMNS_MAX)
         return base_err_set(b->err, BASE_E_LIMIT, "too many columns in table: %zu (limit %d)",
-                            from->column_count, BASE_COLUMNS_MAX);
+                            from->column_count, MODEL_COLUMNS_MAX);
     if (from->partition_key_count == 0 || from->partition_key_count > from->column_count ||
         from->clustering_count > from->column_count || from->static_count > from->column_count ||
         keys + from->static_count > from->column_count)
@@ -376,15 +377,15 @@ static int build_columns(struct build *b, const struct base_table *from, struct 
             b->err, BASE_E_INVALID,
             "static columns are only useful (and thus allowed) if the table has at least "
             "one clustering column");
-    struct base_column *columns = alloc_array(b, from->column_count, sizeof *columns);
+    struct model_column *columns = alloc_array(b, from->column_count, sizeof *columns);
     if (!columns)
         return no_memory(b);
     for (size_t i = 0; i < from->column_count; i++) {
-        const struct base_column *column = &from->columns[i];
+        const struct model_column *column = &from->columns[i];
         struct type_size type_size;
         columns[i] = *column;
         int rc = BASE_OK;
-        if (column->name.len == 0 || column->name.len > BASE_COLUMN_NAME_LEN_MAX ||
+        if (column->name.len == 0 || column->name.len > MODEL_COLUMN_NAME_LEN_MAX ||
             !is_column_in_order(from, i))
             rc = base_err_set(b->err, BASE_E_INVALID, "invalid name or out of order");
         if (rc == BASE_OK)
@@ -400,10 +401,10 @@ static int build_columns(struct build *b, const struct base_table *from, struct 
     return BASE_OK;
 }
 
-static int build_dropped_columns(struct build *b, const struct base_table *from,
-                                 struct base_table *to)
+static int build_dropped_columns(struct build *b, const struct model_table *from,
+                                 struct model_table *to)
 {
-    struct base_dropped_column *dropped = alloc_array(b, from->dropped_count, sizeof *dropped);
+    struct model_dropped_column *dropped = alloc_array(b, from->dropped_count, sizeof *dropped);
     if (!dropped)
         return no_memory(b);
     for (size_t i = 0; i < from->dropped_count; i++) {
@@ -430,24 +431,24 @@ static int compare_u64(const void *a, const void *b)
 
 /* Builds table->gone, sorted by id. A live column may share the id of a dropped one only if it is
  * the same column added again. */
-static int build_drop_filters(struct build *b, struct base_table *table)
+static int build_drop_filters(struct build *b, struct model_table *table)
 {
-    struct base_drop_filter *drop_filters =
+    struct model_drop_filter *drop_filters =
         alloc_array(b, table->dropped_count, sizeof *drop_filters);
     if (!drop_filters)
         return no_memory(b);
     for (size_t i = 0; i < table->dropped_count; i++) {
-        const struct base_dropped_column *d = &table->dropped[i];
-        const struct base_column *readded = base_table_column_by_id(table, d->id);
+        const struct model_dropped_column *d = &table->dropped[i];
+        const struct model_column *readded = model_table_column_by_id(table, d->id);
         size_t at = i;
         if (readded && (!base_slice_equal(readded->name, d->name) ||
-                        (readded->kind == BASE_COLUMN_STATIC) != d->is_static))
+                        (readded->kind == MODEL_COLUMN_STATIC) != d->is_static))
             return base_err_set(b->err, BASE_E_INVALID,
                                 "column id %u is used for both %.*s and %.*s", (unsigned)d->id,
                                 BASE_SLICE_ARG(readded->name), BASE_SLICE_ARG(d->name));
         for (; at > 0 && drop_filters[at - 1].id > d->id; at--)
             drop_filters[at] = drop_filters[at - 1];
-        drop_filters[at] = (struct base_drop_filter){d->id, readded != NULL, d->dropped_us};
+        drop_filters[at] = (struct model_drop_filter){d->id, readded != NULL, d->dropped_us};
     }
     table->drop_filters = drop_filters;
     return BASE_OK;
@@ -455,7 +456,7 @@ static int build_drop_filters(struct build *b, struct base_table *table)
 
 /* Checks that ids are unique among the live columns and among the dropped ones, and builds
  * columns_by_id. */
-static int build_column_ids(struct build *b, struct base_table *table)
+static int build_column_ids(struct build *b, struct model_table *table)
 {
     size_t total = table->column_count + table->dropped_count, n = 0;
     uint64_t *ids = base_arena_alloc(&b->scratch, total * sizeof *ids);
@@ -482,9 +483,9 @@ static int build_column_ids(struct build *b, struct base_table *table)
     return build_drop_filters(b, table);
 }
 
-static int build_indexes(struct build *b, const struct base_table *from, struct base_table *to)
+static int build_indexes(struct build *b, const struct model_table *from, struct model_table *to)
 {
-    struct base_index *indexes = alloc_array(b, from->index_count, sizeof *indexes);
+    struct model_index *indexes = alloc_array(b, from->index_count, sizeof *indexes);
     if (!indexes)
         return no_memory(b);
     for (size_t i = 0; i < from->index_count; i++) {
@@ -498,10 +499,10 @@ static int build_indexes(struct build *b, const struct base_table *from, struct 
     to->indexes = indexes;
     /* The value is 0 in tables created before indexes were supported. */
     to->next_index_id = from->next_index_id ? from->next_index_id : 1;
-    return basei_indexes_check(to, b->err);
+    return modeli_indexes_check(to, b->err);
 }
 
-static int check_column_names(struct build *b, const struct base_table *table)
+static int check_column_names(struct build *b, const struct model_table *table)
 {
     struct base_slice *names = base_arena_alloc(&b->scratch, table->column_count * sizeof *names);
     if (!names)
@@ -511,27 +512,27 @@ static int check_column_names(struct build *b, const struct base_table *table)
     return check_unique(b, names, table->column_count, "column");
 }
 
-static int build_table_options(struct build *b, const struct base_table_options *from,
-                               struct base_table_options *to)
+static int build_table_options(struct build *b, const struct model_table_options *from,
+                               struct model_table_options *to)
 {
     int rc = BASE_OK;
     *to = *from;
-    for (size_t i = 0; i < base_table_option_count && rc == BASE_OK; i++) {
-        const struct base_table_option *option = &base_table_option_list[i];
-        union base_table_option_ref old = base_table_option_get_ref(from, option),
-                                    at = base_table_option_get_ref(to, option);
-        if (option->kind == BASE_OPTION_TEXT)
+    for (size_t i = 0; i < model_table_option_count && rc == BASE_OK; i++) {
+        const struct model_table_option *option = &model_table_option_list[i];
+        union model_table_option_ref old = model_table_option_get_ref(from, option),
+                                     at = model_table_option_get_ref(to, option);
+        if (option->kind == MODEL_OPTION_TEXT)
             rc = copy_slice(b, *old.text, at.text);
-        else if (option->kind == BASE_OPTION_MAP)
+        else if (option->kind == MODEL_OPTION_MAP)
             rc = copy_options(b, old.map, at.map);
     }
     return rc;
 }
 
-static int build_table(struct build *b, const struct base_table *from,
-                       const struct base_table **out)
+static int build_table(struct build *b, const struct model_table *from,
+                       const struct model_table **out)
 {
-    struct base_table *to = base_arena_zalloc(b->arena, sizeof *to);
+    struct model_table *to = base_arena_zalloc(b->arena, sizeof *to);
     if (!to)
         return no_memory(b);
     *to = *from;
@@ -541,8 +542,8 @@ static int build_table(struct build *b, const struct base_table *from,
     to->view_count = 0;
     to->keyspace_id = b->from->id;
     int rc = BASE_OK;
-    if (!base_name_valid(from->name) || !base_slice_equal(from->keyspace, b->from->name) ||
-        base_uuid_is_zero(from->id))
+    if (!model_name_valid(from->name) || !base_slice_equal(from->keyspace, b->from->name) ||
+        model_uuid_is_zero(from->id))
         rc = base_err_set(b->err, BASE_E_INVALID, "invalid name, wrong keyspace or missing id");
     if (rc == BASE_OK)
         rc = copy_slice(b, from->keyspace, &to->keyspace);
@@ -561,7 +562,7 @@ static int build_table(struct build *b, const struct base_table *from,
     if (rc == BASE_OK)
         rc = build_table_options(b, &from->options, &to->options);
     if (rc == BASE_OK && from->view)
-        rc = basei_view_copy(b->arena, from->view, &to->view) == BASE_OK ? BASE_OK : no_memory(b);
+        rc = modeli_view_copy(b->arena, from->view, &to->view) == BASE_OK ? BASE_OK : no_memory(b);
     if (rc != BASE_OK)
         return base_err_wrap(b->err, rc, "table %.*s.%.*s", BASE_SLICE_ARG(from->keyspace),
                              BASE_SLICE_ARG(from->name));
@@ -571,10 +572,10 @@ static int build_table(struct build *b, const struct base_table *from,
 
 /* Keyspaces and the snapshot. */
 
-static int build_keyspace(struct build *b, const struct base_keyspace *from,
-                          struct base_keyspace *to, size_t *view_count)
+static int build_keyspace(struct build *b, const struct model_keyspace *from,
+                          struct model_keyspace *to, size_t *view_count)
 {
-    if (!base_name_valid(from->name))
+    if (!model_name_valid(from->name))
         return base_err_set(b->err, BASE_E_INVALID, "invalid keyspace name %.*s",
                             BASE_SLICE_ARG(from->name));
     b->from = from;
@@ -588,7 +589,7 @@ static int build_keyspace(struct build *b, const struct base_keyspace *from,
         rc = build_types(b, from, to);
     if (rc != BASE_OK)
         return base_err_wrap(b->err, rc, "keyspace %.*s", BASE_SLICE_ARG(from->name));
-    const struct base_table **tables = alloc_array(b, from->table_count, sizeof *tables);
+    const struct model_table **tables = alloc_array(b, from->table_count, sizeof *tables);
     if (!tables)
         return no_memory(b);
     for (size_t i = 0; i < from->table_count; i++) {
@@ -602,24 +603,24 @@ static int build_keyspace(struct build *b, const struct base_keyspace *from,
     }
     to->tables = tables;
     to->table_count = from->table_count;
-    rc = basei_views_attach(b->arena, to, view_count, b->err);
-    return rc == BASE_OK ? basei_index_names_check(to, &b->scratch, b->err) : rc;
+    rc = modeli_views_attach(b->arena, to, view_count, b->err);
+    return rc == BASE_OK ? modeli_index_names_check(to, &b->scratch, b->err) : rc;
 }
 
 static int compare_table_ids(const void *a, const void *b)
 {
-    const struct base_table *x = *(const struct base_table *const *)a,
-                            *y = *(const struct base_table *const *)b;
+    const struct model_table *x = *(const struct model_table *const *)a,
+                             *y = *(const struct model_table *const *)b;
     return memcmp(x->id.b, y->id.b, sizeof x->id.b);
 }
 
 /* Builds schema->tables_by_id and checks that table ids are unique. */
-static int build_table_ids(struct build *b, struct base_schema *schema)
+static int build_table_ids(struct build *b, struct model_schema *schema)
 {
     size_t count = 0, n = 0;
     for (size_t i = 0; i < schema->keyspace_count; i++)
         count += schema->keyspaces[i].table_count;
-    const struct base_table **tables = alloc_array(b, count, sizeof *tables);
+    const struct model_table **tables = alloc_array(b, count, sizeof *tables);
     if (!tables)
         return no_memory(b);
     for (size_t i = 0; i < schema->keyspace_count; i++)
@@ -637,22 +638,22 @@ static int build_table_ids(struct build *b, struct base_schema *schema)
     return BASE_OK;
 }
 
-int basei_schema_build(const struct basei_draft *draft, struct base_schema **out,
-                       struct base_err *err)
+int modeli_schema_build(const struct modeli_draft *draft, struct model_schema **out,
+                        struct base_err *err)
 {
     *out = NULL;
-    struct base_schema *schema = base_schema_new();
+    struct model_schema *schema = model_schema_new();
     if (!schema)
         return base_err_no_memory(err, "schema");
     struct build b = {.arena = &schema->arena, .err = err};
     base_arena_init(&b.scratch);
     int rc = BASE_OK;
     schema->epoch = draft->epoch;
-    struct base_keyspace *keyspaces = alloc_array(&b, draft->keyspace_count, sizeof *keyspaces);
+    struct model_keyspace *keyspaces = alloc_array(&b, draft->keyspace_count, sizeof *keyspaces);
     if (!keyspaces)
         rc = no_memory(&b);
     for (size_t i = 0; rc == BASE_OK && i < draft->keyspace_count; i++) {
-        const struct base_keyspace *from = &draft->keyspaces[i];
+        const struct model_keyspace *from = &draft->keyspaces[i];
         if (i && base_slice_compare(draft->keyspaces[i - 1].name, from->name) >= 0)
             rc = base_err_set(err, BASE_E_INVALID, "keyspace %.*s is duplicated or out of order",
                               BASE_SLICE_ARG(from->name));
@@ -666,7 +667,7 @@ int basei_schema_build(const struct basei_draft *draft, struct base_schema **out
     }
     base_arena_fini(&b.scratch);
     if (rc != BASE_OK)
-        base_schema_release(schema);
+        model_schema_release(schema);
     else
         *out = schema;
     return rc;

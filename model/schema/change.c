@@ -1,7 +1,7 @@
 /* Applies schema changes (DDL), as a pure function from a snapshot and a change to the next
  * snapshot.
  *
- * Each change edits a shallow draft of the old snapshot. basei_schema_build() then validates the
+ * Each change edits a shallow draft of the old snapshot. modeli_schema_build() then validates the
  * draft and resolves user types again, so only the rules about transitions are checked here:
  *
  * 1. A change based on another epoch is always rejected with STALE. If two nodes change the same
@@ -20,12 +20,12 @@
 #include "model/type/type.h"
 
 struct apply {
-    const struct base_change *change; /* or the current part of a TABLES_REPLACE */
+    const struct model_change *change; /* or the current part of a TABLES_REPLACE */
     bool has_parts;
     struct base_arena scratch; /* holds the draft's arrays */
-    struct base_keyspace *keyspaces;
+    struct model_keyspace *keyspaces;
     size_t keyspace_count;
-    struct base_keyspace *keyspace; /* the keyspace named by the change, or NULL */
+    struct model_keyspace *keyspace; /* the keyspace named by the change, or NULL */
     struct base_err *err;
 };
 
@@ -60,8 +60,8 @@ static void *edit_array(struct apply *a, const void *items, size_t count, size_t
 
 static int apply_keyspace(struct apply *a)
 {
-    const struct base_change *c = a->change;
-    if (c->kind == BASE_CHANGE_KEYSPACE_DROP) {
+    const struct model_change *c = a->change;
+    if (c->kind == MODEL_CHANGE_KEYSPACE_DROP) {
         size_t at = (size_t)(a->keyspace - a->keyspaces);
         memmove(a->keyspace, a->keyspace + 1, (a->keyspace_count - at - 1) * sizeof *a->keyspace);
         a->keyspace_count--;
@@ -71,10 +71,10 @@ static int apply_keyspace(struct apply *a)
         return base_err_set(a->err, BASE_E_INVALID,
                             "schema change contains no definition of keyspace %.*s",
                             BASE_SLICE_ARG(c->keyspace));
-    if (c->kind == BASE_CHANGE_KEYSPACE_CREATE) {
+    if (c->kind == MODEL_CHANGE_KEYSPACE_CREATE) {
         bool found;
         size_t at =
-            basei_keyspace_lower_bound(a->keyspaces, a->keyspace_count, c->keyspace, &found);
+            modeli_keyspace_lower_bound(a->keyspaces, a->keyspace_count, c->keyspace, &found);
         BASE_ASSERT(!found);
         a->keyspaces =
             edit_array(a, a->keyspaces, a->keyspace_count, sizeof *a->keyspaces, at, EDIT_INSERT);
@@ -82,12 +82,12 @@ static int apply_keyspace(struct apply *a)
             return no_memory(a);
         a->keyspace = &a->keyspaces[at];
         a->keyspace_count++;
-        *a->keyspace = (struct base_keyspace){.name = c->keyspace};
+        *a->keyspace = (struct model_keyspace){.name = c->keyspace};
     }
     a->keyspace->replication = c->keyspace_new->replication;
     a->keyspace->durable_writes = c->keyspace_new->durable_writes;
     a->keyspace->grows = c->keyspace_new->grows;
-    if (base_uuid_is_zero(a->keyspace->id))
+    if (model_uuid_is_zero(a->keyspace->id))
         a->keyspace->id = c->keyspace_new->id;
     return BASE_OK;
 }
@@ -96,9 +96,9 @@ static int apply_keyspace(struct apply *a)
 
 /* Returns true if `type` refers to the user type `name`. Does not descend into other user types,
  * which the caller checks separately. */
-static bool uses_user_type(const struct base_type *type, struct base_slice name)
+static bool uses_user_type(const struct model_type *type, struct base_slice name)
 {
-    if (type->kind == BASE_TYPE_UDT)
+    if (type->kind == MODEL_TYPE_UDT)
         return base_slice_equal(type->name, name);
     for (uint32_t i = 0; i < type->param_count; i++)
         if (uses_user_type(type->params[i], name))
@@ -110,7 +110,7 @@ static bool uses_user_type(const struct base_type *type, struct base_slice name)
  * in the keyspace. */
 static int check_type_unused(struct apply *a, size_t index)
 {
-    const struct base_keyspace *ks = a->keyspace;
+    const struct model_keyspace *ks = a->keyspace;
     struct base_slice name = a->change->name;
     for (size_t i = 0; i < ks->table_count; i++)
         for (size_t k = 0; k < ks->tables[i]->column_count; k++)
@@ -133,11 +133,11 @@ static int check_type_unused(struct apply *a, size_t index)
 
 /* Returns true if two types are declared identically. User types are compared by name only, because
  * changes to their fields are validated separately. */
-static bool is_same_type(const struct base_type *a, const struct base_type *b)
+static bool is_same_type(const struct model_type *a, const struct model_type *b)
 {
     if (a->kind != b->kind || a->frozen != b->frozen)
         return false;
-    if (a->kind == BASE_TYPE_UDT)
+    if (a->kind == MODEL_TYPE_UDT)
         return base_slice_equal(a->keyspace, b->keyspace) && base_slice_equal(a->name, b->name);
     if (a->param_count != b->param_count || a->dimension != b->dimension)
         return false;
@@ -148,8 +148,8 @@ static bool is_same_type(const struct base_type *a, const struct base_type *b)
 }
 
 /* Enforces rule 4 of the file comment. */
-static int check_type_altered(struct apply *a, const struct base_type *from,
-                              const struct base_type *to)
+static int check_type_altered(struct apply *a, const struct model_type *from,
+                              const struct model_type *to)
 {
     bool is_compatible = to->param_count >= from->param_count;
     for (uint32_t i = 0; is_compatible && i < from->param_count; i++)
@@ -163,18 +163,18 @@ static int check_type_altered(struct apply *a, const struct base_type *from,
 
 static int apply_type(struct apply *a)
 {
-    const struct base_change *c = a->change;
-    struct base_keyspace *ks = a->keyspace;
-    bool found, create = c->kind == BASE_CHANGE_TYPE_CREATE,
-                drop = c->kind == BASE_CHANGE_TYPE_DROP;
-    size_t at = basei_type_lower_bound(ks->types, ks->type_count, c->name, &found);
+    const struct model_change *c = a->change;
+    struct model_keyspace *ks = a->keyspace;
+    bool found, create = c->kind == MODEL_CHANGE_TYPE_CREATE,
+                drop = c->kind == MODEL_CHANGE_TYPE_DROP;
+    size_t at = modeli_type_lower_bound(ks->types, ks->type_count, c->name, &found);
     if (create && found)
         return base_err_set(a->err, BASE_E_EXISTS,
                             "A user type with name '" NAME_FMT "' already exists", NAME_ARG(a));
     if (!create && !found)
         return base_err_set(a->err, BASE_E_NOTFOUND, "Type '" NAME_FMT "' doesn't exist",
                             NAME_ARG(a));
-    if (!drop && (!c->type_new || c->type_new->kind != BASE_TYPE_UDT ||
+    if (!drop && (!c->type_new || c->type_new->kind != MODEL_TYPE_UDT ||
                   !base_slice_equal(c->type_new->keyspace, c->keyspace) ||
                   !base_slice_equal(c->type_new->name, c->name)))
         return base_err_set(a->err, BASE_E_INVALID,
@@ -185,14 +185,14 @@ static int apply_type(struct apply *a)
                       : check_type_altered(a, ks->types[at].type, c->type_new);
     if (rc != BASE_OK)
         return rc;
-    struct base_user_type *types = edit_array(a, ks->types, ks->type_count, sizeof *types, at,
-                                              create ? EDIT_INSERT
-                                              : drop ? EDIT_REMOVE
-                                                     : EDIT_NONE);
+    struct model_user_type *types = edit_array(a, ks->types, ks->type_count, sizeof *types, at,
+                                               create ? EDIT_INSERT
+                                               : drop ? EDIT_REMOVE
+                                                      : EDIT_NONE);
     if (!types)
         return no_memory(a);
     if (!drop)
-        types[at] = (struct base_user_type){c->keyspace, c->name, c->type_new};
+        types[at] = (struct model_user_type){c->keyspace, c->name, c->type_new};
     ks->types = types;
     ks->type_count = ks->type_count + create - drop;
     return BASE_OK;
@@ -200,7 +200,7 @@ static int apply_type(struct apply *a)
 
 /* Tables. */
 
-static const struct base_dropped_column *find_dropped(const struct base_table *table, uint32_t id)
+static const struct model_dropped_column *find_dropped(const struct model_table *table, uint32_t id)
 {
     for (size_t i = 0; i < table->dropped_count; i++)
         if (table->dropped[i].id == id)
@@ -210,17 +210,17 @@ static const struct base_dropped_column *find_dropped(const struct base_table *t
 
 /* Returns true if `column` adds a dropped column of `from` again, compatibly and with its old
  * id. */
-static bool is_readded_column(const struct base_table *from, const struct base_column *column)
+static bool is_readded_column(const struct model_table *from, const struct model_column *column)
 {
-    const struct base_dropped_column *dropped_column = find_dropped(from, column->id);
+    const struct model_dropped_column *dropped_column = find_dropped(from, column->id);
     return dropped_column && base_slice_equal(dropped_column->name, column->name) &&
-           dropped_column->is_static == (column->kind == BASE_COLUMN_STATIC) &&
-           base_type_is_multicell(dropped_column->type) == base_type_is_multicell(column->type);
+           dropped_column->is_static == (column->kind == MODEL_COLUMN_STATIC) &&
+           model_type_is_multicell(dropped_column->type) == model_type_is_multicell(column->type);
 }
 
 /* Enforces rule 2 of the file comment. */
-static int check_table_altered(struct apply *a, const struct base_table *from,
-                               const struct base_table *to)
+static int check_table_altered(struct apply *a, const struct model_table *from,
+                               const struct model_table *to)
 {
     const char *message = NULL;
     if (!base_uuid_equal(from->id, to->id))
@@ -236,10 +236,10 @@ static int check_table_altered(struct apply *a, const struct base_table *from,
         if (!find_dropped(to, from->dropped[i].id))
             message = "cannot remove the record of a dropped column";
     for (size_t i = 0; !message && i < from->column_count; i++) {
-        const struct base_column *x = &from->columns[i], *y = base_table_column_by_id(to, x->id);
+        const struct model_column *x = &from->columns[i], *y = model_table_column_by_id(to, x->id);
         if (!y && from->view_count)
             message = "cannot drop a column from a table that has materialized views";
-        else if (!y && (x->kind == BASE_COLUMN_STATIC || x->kind == BASE_COLUMN_REGULAR))
+        else if (!y && (x->kind == MODEL_COLUMN_STATIC || x->kind == MODEL_COLUMN_REGULAR))
             message = find_dropped(to, x->id)
                           ? NULL
                           : "a column was removed without being recorded as dropped";
@@ -249,23 +249,23 @@ static int check_table_altered(struct apply *a, const struct base_table *from,
     }
     for (size_t i = 0; !message && i < to->column_count; i++)
         if (to->columns[i].id < from->next_column_id &&
-            !base_table_column_by_id(from, to->columns[i].id) &&
+            !model_table_column_by_id(from, to->columns[i].id) &&
             !is_readded_column(from, &to->columns[i]))
             message = "a new column requires a new id";
     if (!message)
-        message = basei_indexes_validate_alter(from, to);
+        message = modeli_indexes_validate_alter(from, to);
     return message ? base_err_set(a->err, BASE_E_INVALID, "table " NAME_FMT ": %s", NAME_ARG(a),
                                   message)
                    : BASE_OK;
 }
 
 /* Sets *out to the table after a TRUNCATE or ALTER. The truncation time never decreases. */
-static int make_updated_table(struct apply *a, const struct base_table *old,
-                              const struct base_table **out)
+static int make_updated_table(struct apply *a, const struct model_table *old,
+                              const struct model_table **out)
 {
-    const struct base_change *c = a->change;
-    bool truncate = c->kind == BASE_CHANGE_TABLE_TRUNCATE;
-    struct base_table *table = base_arena_alloc(&a->scratch, sizeof *table);
+    const struct model_change *c = a->change;
+    bool truncate = c->kind == MODEL_CHANGE_TABLE_TRUNCATE;
+    struct model_table *table = base_arena_alloc(&a->scratch, sizeof *table);
     if (!table)
         return no_memory(a);
     *table = truncate ? *old : *c->table_new;
@@ -279,15 +279,16 @@ static int make_updated_table(struct apply *a, const struct base_table *old,
 }
 
 /* Checks that the change is valid for the existing table `old`, which is NULL if there is none. */
-static int check_table_change(struct apply *a, const struct base_table *old)
+static int check_table_change(struct apply *a, const struct model_table *old)
 {
-    const struct base_change *c = a->change;
-    bool has_definition = c->kind == BASE_CHANGE_TABLE_CREATE || c->kind == BASE_CHANGE_TABLE_ALTER;
-    if (c->kind == BASE_CHANGE_TABLE_CREATE && old)
+    const struct model_change *c = a->change;
+    bool has_definition =
+        c->kind == MODEL_CHANGE_TABLE_CREATE || c->kind == MODEL_CHANGE_TABLE_ALTER;
+    if (c->kind == MODEL_CHANGE_TABLE_CREATE && old)
         return base_err_set(a->err, BASE_E_EXISTS,
                             "Cannot add already existing table \"%.*s\" to keyspace \"%.*s\"",
                             BASE_SLICE_ARG(c->name), BASE_SLICE_ARG(c->keyspace));
-    if (c->kind != BASE_CHANGE_TABLE_CREATE && !old)
+    if (c->kind != MODEL_CHANGE_TABLE_CREATE && !old)
         return base_err_set(a->err, BASE_E_NOTFOUND, "Table '" NAME_FMT "' doesn't exist",
                             NAME_ARG(a));
     if (has_definition &&
@@ -301,25 +302,26 @@ static int check_table_change(struct apply *a, const struct base_table *old)
                             "table " NAME_FMT " was dropped and recreated concurrently",
                             NAME_ARG(a));
     /* Earlier parts may have dropped the views. If one remains, building the snapshot fails. */
-    if (c->kind == BASE_CHANGE_TABLE_DROP && old->view_count && !a->has_parts)
+    if (c->kind == MODEL_CHANGE_TABLE_DROP && old->view_count && !a->has_parts)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot drop a table when materialized views still depend on it "
                             "(%.*s%s)",
                             BASE_SLICE_ARG(old->views[0]->name), old->view_count > 1 ? ", …" : "");
-    return c->kind == BASE_CHANGE_TABLE_ALTER ? check_table_altered(a, old, c->table_new) : BASE_OK;
+    return c->kind == MODEL_CHANGE_TABLE_ALTER ? check_table_altered(a, old, c->table_new)
+                                               : BASE_OK;
 }
 
 /* Propagates an ALTER or TRUNCATE of a base table to its views in `tables`. */
-static int update_views(struct apply *a, const struct base_table *old,
-                        const struct base_table *updated, const struct base_table **tables,
+static int update_views(struct apply *a, const struct model_table *old,
+                        const struct model_table *updated, const struct model_table **tables,
                         size_t count)
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && old->view_count && i < count; i++) {
         if (!tables[i]->view || !base_uuid_equal(tables[i]->view->table_id, old->id))
             continue;
-        struct base_table *view;
-        rc = basei_view_update_from_base(&a->scratch, tables[i], updated, &view);
+        struct model_table *view;
+        rc = modeli_view_update_from_base(&a->scratch, tables[i], updated, &view);
         if (rc != BASE_OK)
             return no_memory(a);
         if (updated->truncated_us > old->truncated_us)
@@ -335,7 +337,7 @@ static int update_views(struct apply *a, const struct base_table *old,
  * the lower bound of that name, and becomes the table's position. Sets *found. */
 static int move_renamed_table(struct apply *a, size_t *at, bool *found)
 {
-    struct base_keyspace *ks = a->keyspace;
+    struct model_keyspace *ks = a->keyspace;
     size_t from = 0;
     while (from < ks->table_count &&
            !base_uuid_equal(ks->tables[from]->id, a->change->table_new->id))
@@ -345,7 +347,7 @@ static int move_renamed_table(struct apply *a, size_t *at, bool *found)
     const size_t size = sizeof *ks->tables;
     *at -= from < *at;
     const void *others = edit_array(a, ks->tables, ks->table_count, size, from, EDIT_REMOVE);
-    const struct base_table **tables =
+    const struct model_table **tables =
         others ? edit_array(a, others, ks->table_count - 1, size, *at, EDIT_INSERT) : NULL;
     if (!tables)
         return no_memory(a);
@@ -357,20 +359,20 @@ static int move_renamed_table(struct apply *a, size_t *at, bool *found)
 
 static int apply_table(struct apply *a)
 {
-    const struct base_change *c = a->change;
-    struct base_keyspace *ks = a->keyspace;
-    bool found, create = c->kind == BASE_CHANGE_TABLE_CREATE,
-                drop = c->kind == BASE_CHANGE_TABLE_DROP;
-    size_t at = basei_table_lower_bound(ks->tables, ks->table_count, c->name, &found);
-    int rc = !found && c->kind == BASE_CHANGE_TABLE_ALTER && c->table_new
+    const struct model_change *c = a->change;
+    struct model_keyspace *ks = a->keyspace;
+    bool found, create = c->kind == MODEL_CHANGE_TABLE_CREATE,
+                drop = c->kind == MODEL_CHANGE_TABLE_DROP;
+    size_t at = modeli_table_lower_bound(ks->tables, ks->table_count, c->name, &found);
+    int rc = !found && c->kind == MODEL_CHANGE_TABLE_ALTER && c->table_new
                  ? move_renamed_table(a, &at, &found)
                  : BASE_OK;
-    const struct base_table *old = found ? ks->tables[at] : NULL;
+    const struct model_table *old = found ? ks->tables[at] : NULL;
     if (rc == BASE_OK)
         rc = check_table_change(a, old);
     if (rc != BASE_OK)
         return rc;
-    const struct base_table **tables =
+    const struct model_table **tables =
         edit_array(a, ks->tables, ks->table_count, sizeof *tables, at,
                    create ? EDIT_INSERT
                    : drop ? EDIT_REMOVE
@@ -388,7 +390,7 @@ static int apply_table(struct apply *a)
     return rc;
 }
 
-bool base_schema_truncated_since(const struct base_schema *schema, uint64_t epoch)
+bool model_schema_truncated_since(const struct model_schema *schema, uint64_t epoch)
 {
     for (size_t i = 0; epoch < schema->epoch && i < schema->table_count; i++)
         if (schema->tables_by_id[i]->truncated_epoch > epoch)
@@ -401,42 +403,42 @@ bool base_schema_truncated_since(const struct base_schema *schema, uint64_t epoc
 /* Applies the change to the draft, according to its kind. */
 static int apply_kind(struct apply *a)
 {
-    const struct base_change *c = a->change;
+    const struct model_change *c = a->change;
     bool found;
     const size_t at =
-        basei_keyspace_lower_bound(a->keyspaces, a->keyspace_count, c->keyspace, &found);
+        modeli_keyspace_lower_bound(a->keyspaces, a->keyspace_count, c->keyspace, &found);
     a->keyspace = found ? &a->keyspaces[at] : NULL;
-    if (c->kind == BASE_CHANGE_TOPOLOGY)
+    if (c->kind == MODEL_CHANGE_TOPOLOGY)
         return BASE_OK;
-    if (c->kind == BASE_CHANGE_KEYSPACE_CREATE && a->keyspace)
+    if (c->kind == MODEL_CHANGE_KEYSPACE_CREATE && a->keyspace)
         return base_err_set(a->err, BASE_E_EXISTS, "Cannot add existing keyspace \"%.*s\"",
                             BASE_SLICE_ARG(c->keyspace));
-    if (c->kind != BASE_CHANGE_KEYSPACE_CREATE && !a->keyspace)
+    if (c->kind != MODEL_CHANGE_KEYSPACE_CREATE && !a->keyspace)
         return base_err_set(a->err, BASE_E_NOTFOUND, "Keyspace '%.*s' doesn't exist",
                             BASE_SLICE_ARG(c->keyspace));
     switch (c->kind) {
-    case BASE_CHANGE_KEYSPACE_CREATE:
-    case BASE_CHANGE_KEYSPACE_ALTER:
-    case BASE_CHANGE_KEYSPACE_DROP:
+    case MODEL_CHANGE_KEYSPACE_CREATE:
+    case MODEL_CHANGE_KEYSPACE_ALTER:
+    case MODEL_CHANGE_KEYSPACE_DROP:
         return apply_keyspace(a);
-    case BASE_CHANGE_TYPE_CREATE:
-    case BASE_CHANGE_TYPE_ALTER:
-    case BASE_CHANGE_TYPE_DROP:
+    case MODEL_CHANGE_TYPE_CREATE:
+    case MODEL_CHANGE_TYPE_ALTER:
+    case MODEL_CHANGE_TYPE_DROP:
         return apply_type(a);
-    case BASE_CHANGE_TABLE_CREATE:
-    case BASE_CHANGE_TABLE_ALTER:
-    case BASE_CHANGE_TABLE_DROP:
-    case BASE_CHANGE_TABLE_TRUNCATE:
+    case MODEL_CHANGE_TABLE_CREATE:
+    case MODEL_CHANGE_TABLE_ALTER:
+    case MODEL_CHANGE_TABLE_DROP:
+    case MODEL_CHANGE_TABLE_TRUNCATE:
         return apply_table(a);
-    case BASE_CHANGE_TOPOLOGY:
-    case BASE_CHANGE_TABLES_REPLACE:
+    case MODEL_CHANGE_TOPOLOGY:
+    case MODEL_CHANGE_TABLES_REPLACE:
         break;
     }
     return base_err_set(a->err, BASE_E_INVALID, "unknown kind of schema change: %d", (int)c->kind);
 }
 
-int base_schema_apply(const struct base_schema *schema, const struct base_change *change,
-                      struct base_schema **out, struct base_err *err)
+int model_schema_apply(const struct model_schema *schema, const struct model_change *change,
+                       struct model_schema **out, struct base_err *err)
 {
     *out = NULL;
     if (change->expected_epoch != schema->epoch)
@@ -446,7 +448,7 @@ int base_schema_apply(const struct base_schema *schema, const struct base_change
             (unsigned long long)change->expected_epoch, (unsigned long long)schema->epoch);
     struct apply a = {.change = change, .keyspace_count = schema->keyspace_count, .err = err};
     base_arena_init(&a.scratch);
-    a.has_parts = change->kind == BASE_CHANGE_TABLES_REPLACE;
+    a.has_parts = change->kind == MODEL_CHANGE_TABLES_REPLACE;
     a.keyspaces =
         edit_array(&a, schema->keyspaces, a.keyspace_count, sizeof *a.keyspaces, 0, EDIT_NONE);
     int rc = a.keyspaces ? BASE_OK : no_memory(&a);
@@ -455,8 +457,8 @@ int base_schema_apply(const struct base_schema *schema, const struct base_change
         rc = apply_kind(&a);
     }
     if (rc == BASE_OK) {
-        struct basei_draft draft = {schema->epoch + 1, a.keyspaces, a.keyspace_count};
-        rc = basei_schema_build(&draft, out, err);
+        struct modeli_draft draft = {schema->epoch + 1, a.keyspaces, a.keyspace_count};
+        rc = modeli_schema_build(&draft, out, err);
     }
     base_arena_fini(&a.scratch);
     return rc;

@@ -1,8 +1,8 @@
 /* Serialization of schema changes and snapshots. docs/formats/catalog.md specifies the format.
  *
  * The input comes from disk or a peer and is untrusted. Every count is checked against the
- * remaining bytes before allocating, types nest no deeper than BASE_TYPE_DEPTH_MAX, and a snapshot
- * must pass basei_schema_build(). Outside its definition a user type is encoded by name only, so
+ * remaining bytes before allocating, types nest no deeper than MODEL_TYPE_DEPTH_MAX, and a snapshot
+ * must pass modeli_schema_build(). Outside its definition a user type is encoded by name only, so
  * the encoding cannot grow beyond what was declared. */
 #include "model/schema/index_options.h"
 #include "model/schema/schema_private.h"
@@ -16,7 +16,7 @@ enum format {
     FORMAT_PLAIN = 1,
     FORMAT_INDEXED = 2,
     FORMAT_VIEWS = 3,
-    FORMAT_VIEW_CONDITIONS = 4, /* base_view_has_extended_conditions */
+    FORMAT_VIEW_CONDITIONS = 4, /* model_view_has_extended_conditions */
     FORMAT_TRUNCATED_EPOCH = 5,
     FORMAT_INDEX_OPTIONS = 6,
     FORMAT_LATEST = FORMAT_INDEX_OPTIONS,
@@ -29,12 +29,12 @@ enum { COLUMN_DESCENDING = 0x01 };
 enum { OPTION_FLAGS_AFTER = 8, OPTION_COMPACT = 0x08 };
 
 /* Returns the option at 1-based position `slot` of the encoding, or NULL past the last one. */
-static const struct base_table_option *find_option_at(unsigned slot)
+static const struct model_table_option *find_option_at(unsigned slot)
 {
-    for (size_t i = 0; i < base_table_option_count; i++)
-        if (base_table_option_list[i].kind != BASE_OPTION_BOOL &&
-            base_table_option_list[i].stored == slot)
-            return &base_table_option_list[i];
+    for (size_t i = 0; i < model_table_option_count; i++)
+        if (model_table_option_list[i].kind != MODEL_OPTION_BOOL &&
+            model_table_option_list[i].stored == slot)
+            return &model_table_option_list[i];
     return NULL;
 }
 
@@ -77,7 +77,7 @@ static void put_double(struct writer *w, double v)
         w->rc = base_buf_put_le64(w->out, bits);
 }
 
-static void put_options(struct writer *w, const struct base_options *options)
+static void put_options(struct writer *w, const struct model_options *options)
 {
     put_varint(w, options->count);
     for (size_t i = 0; i < options->count; i++) {
@@ -86,27 +86,27 @@ static void put_options(struct writer *w, const struct base_options *options)
     }
 }
 
-static void put_type(struct writer *w, const struct base_type *type)
+static void put_type(struct writer *w, const struct model_type *type)
 {
     put_u8(w, type->kind);
-    if (base_type_scalar(type->kind))
+    if (model_type_scalar(type->kind))
         return;
     put_u8(w, type->frozen ? TYPE_FROZEN : 0);
-    if (type->kind == BASE_TYPE_UDT) {
+    if (type->kind == MODEL_TYPE_UDT) {
         put_bytes(w, type->keyspace);
         put_bytes(w, type->name);
         return;
     }
-    if (type->kind == BASE_TYPE_VECTOR)
+    if (type->kind == MODEL_TYPE_VECTOR)
         put_varint(w, type->dimension);
-    if (type->kind == BASE_TYPE_TUPLE)
+    if (type->kind == MODEL_TYPE_TUPLE)
         put_varint(w, type->param_count);
     for (uint32_t i = 0; i < type->param_count; i++)
         put_type(w, type->params[i]);
 }
 
 /* Encodes the definition of a user type, which is its list of fields. */
-static void put_fields(struct writer *w, const struct base_type *type)
+static void put_fields(struct writer *w, const struct model_type *type)
 {
     put_varint(w, type->param_count);
     for (uint32_t i = 0; i < type->param_count; i++) {
@@ -115,27 +115,27 @@ static void put_fields(struct writer *w, const struct base_type *type)
     }
 }
 
-static void put_option_flags(struct writer *w, const struct base_table_options *o)
+static void put_option_flags(struct writer *w, const struct model_table_options *o)
 {
     unsigned flags = o->compact ? OPTION_COMPACT : 0;
-    for (size_t i = 0; i < base_table_option_count; i++) {
-        const struct base_table_option *option = &base_table_option_list[i];
-        if (option->kind == BASE_OPTION_BOOL && *base_table_option_get_ref(o, option).flag)
+    for (size_t i = 0; i < model_table_option_count; i++) {
+        const struct model_table_option *option = &model_table_option_list[i];
+        if (option->kind == MODEL_OPTION_BOOL && *model_table_option_get_ref(o, option).flag)
             flags |= option->stored;
     }
     put_u8(w, flags);
 }
 
-static void put_table_options(struct writer *w, const struct base_table_options *o)
+static void put_table_options(struct writer *w, const struct model_table_options *o)
 {
-    const struct base_table_option *option;
+    const struct model_table_option *option;
     for (unsigned slot = 1; (option = find_option_at(slot)); slot++) {
-        union base_table_option_ref at = base_table_option_get_ref(o, option);
-        if (option->kind == BASE_OPTION_I32)
+        union model_table_option_ref at = model_table_option_get_ref(o, option);
+        if (option->kind == MODEL_OPTION_I32)
             put_varint(w, base_zigzag(*at.i32));
-        else if (option->kind == BASE_OPTION_DOUBLE)
+        else if (option->kind == MODEL_OPTION_DOUBLE)
             put_double(w, *at.number);
-        else if (option->kind == BASE_OPTION_TEXT)
+        else if (option->kind == MODEL_OPTION_TEXT)
             put_bytes(w, *at.text);
         else
             put_options(w, at.map);
@@ -144,12 +144,12 @@ static void put_table_options(struct writer *w, const struct base_table_options 
     }
 }
 
-static bool had_index(const struct base_table *table)
+static bool had_index(const struct model_table *table)
 {
     return table->next_index_id > 1;
 }
 
-static void put_indexes(struct writer *w, const struct base_table *table, enum format format)
+static void put_indexes(struct writer *w, const struct model_table *table, enum format format)
 {
     put_varint(w, table->next_index_id ? table->next_index_id : 1);
     put_varint(w, table->index_count);
@@ -167,20 +167,20 @@ static void put_indexes(struct writer *w, const struct base_table *table, enum f
 }
 
 /* Returns the oldest format that can represent the table. */
-static enum format format_of_table(const struct base_table *table)
+static enum format format_of_table(const struct model_table *table)
 {
-    if (base_table_has_index_options(table))
+    if (model_table_has_index_options(table))
         return FORMAT_INDEX_OPTIONS;
     if (table->truncated_epoch)
         return FORMAT_TRUNCATED_EPOCH;
     if (table->view)
-        return base_view_has_extended_conditions(table->view) ? FORMAT_VIEW_CONDITIONS
-                                                              : FORMAT_VIEWS;
+        return model_view_has_extended_conditions(table->view) ? FORMAT_VIEW_CONDITIONS
+                                                               : FORMAT_VIEWS;
     return had_index(table) ? FORMAT_INDEXED : FORMAT_PLAIN;
 }
 
 /* Encodes a view definition, or a single 0 byte if `view` is NULL. */
-static void put_view(struct writer *w, const struct base_view *view, enum format format)
+static void put_view(struct writer *w, const struct model_view *view, enum format format)
 {
     put_u8(w, view != NULL);
     if (!view)
@@ -197,7 +197,7 @@ static void put_view(struct writer *w, const struct base_view *view, enum format
     }
 }
 
-static void put_table(struct writer *w, const struct base_table *table, enum format format)
+static void put_table(struct writer *w, const struct model_table *table, enum format format)
 {
     put_uuid(w, table->id);
     put_bytes(w, table->keyspace);
@@ -231,9 +231,9 @@ static void put_table(struct writer *w, const struct base_table *table, enum for
         put_varint(w, table->truncated_epoch);
 }
 
-static void put_keyspace_options(struct writer *w, const struct base_keyspace *ks)
+static void put_keyspace_options(struct writer *w, const struct model_keyspace *ks)
 {
-    const bool has_id = !base_uuid_is_zero(ks->id);
+    const bool has_id = !model_uuid_is_zero(ks->id);
     put_u8(w, (ks->durable_writes ? KEYSPACE_DURABLE : 0u) | (ks->grows ? KEYSPACE_GROWS : 0u) |
                   (has_id ? KEYSPACE_HAS_ID : 0u));
     if (has_id)
@@ -241,29 +241,29 @@ static void put_keyspace_options(struct writer *w, const struct base_keyspace *k
     put_options(w, &ks->replication);
 }
 
-static void put_parts(struct writer *w, const struct base_change *change)
+static void put_parts(struct writer *w, const struct model_change *change)
 {
     struct base_buf part;
     base_buf_init(&part, SIZE_MAX / 2);
-    if (w->rc == BASE_OK && change->part_count > BASE_CHANGE_PARTS_MAX)
+    if (w->rc == BASE_OK && change->part_count > MODEL_CHANGE_PARTS_MAX)
         w->rc = BASE_E_LIMIT;
     put_varint(w, change->part_count);
     for (size_t i = 0; w->rc == BASE_OK && i < change->part_count; i++) {
         base_buf_reset(&part);
-        w->rc = base_change_encode(&change->parts[i], &part);
+        w->rc = model_change_encode(&change->parts[i], &part);
         put_bytes(w, base_buf_view(&part));
     }
     base_buf_fini(&part);
 }
 
-int base_change_encode(const struct base_change *change, struct base_buf *out)
+int model_change_encode(const struct model_change *change, struct base_buf *out)
 {
     size_t start = out->len;
     struct writer w = {out, BASE_OK};
     static const struct base_uuid zero_id;
     bool has_proposal_id = !base_uuid_equal(change->proposal, zero_id);
     enum format format =
-        change->kind == BASE_CHANGE_TABLE_CREATE || change->kind == BASE_CHANGE_TABLE_ALTER
+        change->kind == MODEL_CHANGE_TABLE_CREATE || change->kind == MODEL_CHANGE_TABLE_ALTER
             ? format_of_table(change->table_new)
             : FORMAT_PLAIN;
     put_u8(&w, 2 * (unsigned)format - !has_proposal_id);
@@ -274,33 +274,33 @@ int base_change_encode(const struct base_change *change, struct base_buf *out)
     put_bytes(&w, change->keyspace);
     put_bytes(&w, change->name);
     switch (change->kind) {
-    case BASE_CHANGE_KEYSPACE_CREATE:
-    case BASE_CHANGE_KEYSPACE_ALTER:
+    case MODEL_CHANGE_KEYSPACE_CREATE:
+    case MODEL_CHANGE_KEYSPACE_ALTER:
         put_keyspace_options(&w, change->keyspace_new);
         break;
-    case BASE_CHANGE_TYPE_CREATE:
-    case BASE_CHANGE_TYPE_ALTER:
+    case MODEL_CHANGE_TYPE_CREATE:
+    case MODEL_CHANGE_TYPE_ALTER:
         put_fields(&w, change->type_new);
         break;
-    case BASE_CHANGE_TABLE_CREATE:
-    case BASE_CHANGE_TABLE_ALTER:
+    case MODEL_CHANGE_TABLE_CREATE:
+    case MODEL_CHANGE_TABLE_ALTER:
         put_table(&w, change->table_new, format);
         break;
-    case BASE_CHANGE_TABLE_TRUNCATE:
+    case MODEL_CHANGE_TABLE_TRUNCATE:
         put_uuid(&w, change->table_id);
         put_varint(&w, base_zigzag(change->time_us));
         break;
-    case BASE_CHANGE_TABLE_DROP:
+    case MODEL_CHANGE_TABLE_DROP:
         put_uuid(&w, change->table_id);
         break;
-    case BASE_CHANGE_TOPOLOGY:
+    case MODEL_CHANGE_TOPOLOGY:
         put_bytes(&w, change->topology);
         break;
-    case BASE_CHANGE_TABLES_REPLACE:
+    case MODEL_CHANGE_TABLES_REPLACE:
         put_parts(&w, change);
         break;
-    case BASE_CHANGE_KEYSPACE_DROP:
-    case BASE_CHANGE_TYPE_DROP:
+    case MODEL_CHANGE_KEYSPACE_DROP:
+    case MODEL_CHANGE_TYPE_DROP:
         break;
     }
     if (w.rc != BASE_OK)
@@ -308,7 +308,7 @@ int base_change_encode(const struct base_change *change, struct base_buf *out)
     return w.rc;
 }
 
-int base_schema_encode(const struct base_schema *schema, struct base_buf *out)
+int model_schema_encode(const struct model_schema *schema, struct base_buf *out)
 {
     size_t start = out->len;
     struct writer w = {out, BASE_OK};
@@ -320,7 +320,7 @@ int base_schema_encode(const struct base_schema *schema, struct base_buf *out)
     put_varint(&w, schema->epoch);
     put_varint(&w, schema->keyspace_count);
     for (size_t i = 0; i < schema->keyspace_count; i++) {
-        const struct base_keyspace *ks = &schema->keyspaces[i];
+        const struct model_keyspace *ks = &schema->keyspaces[i];
         put_bytes(&w, ks->name);
         put_keyspace_options(&w, ks);
         put_varint(&w, ks->type_count);
@@ -436,52 +436,52 @@ static void *get_array(struct decoder *d, size_t size_min, size_t item_size, siz
     return items;
 }
 
-static struct base_options get_options(struct decoder *d)
+static struct model_options get_options(struct decoder *d)
 {
     size_t count;
-    struct base_option *items = get_array(d, 2, sizeof *items, &count);
+    struct model_option *items = get_array(d, 2, sizeof *items, &count);
     for (size_t i = 0; i < count && d->rc == BASE_OK; i++) {
         items[i].key = get_bytes(d);
         items[i].value = get_bytes(d);
     }
-    return (struct base_options){items, count};
+    return (struct model_options){items, count};
 }
 
 /* Decodes a type. Never returns NULL: on failure it sets d->rc and returns a placeholder. */
-static const struct base_type *get_type(struct decoder *d, int depth)
+static const struct model_type *get_type(struct decoder *d, int depth)
 {
-    const struct base_type *placeholder = base_type_scalar(BASE_TYPE_BLOB);
+    const struct model_type *placeholder = model_type_scalar(MODEL_TYPE_BLOB);
     uint8_t kind = get_u8(d);
-    const struct base_type *scalar = base_type_scalar((enum base_type_kind)kind);
+    const struct model_type *scalar = model_type_scalar((enum model_type_kind)kind);
     if (d->rc == BASE_OK && scalar)
         return scalar;
     uint8_t flags = get_u8(d);
     if (d->rc != BASE_OK)
         return placeholder;
-    struct base_type *type = base_arena_zalloc(d->arena, sizeof *type);
+    struct model_type *type = base_arena_zalloc(d->arena, sizeof *type);
     if (!type || depth == 0 || flags > TYPE_FROZEN) {
         fail(d, type ? BASE_E_CORRUPT : BASE_E_NOMEM);
         return placeholder;
     }
-    *type = (struct base_type){.kind = (enum base_type_kind)kind, .frozen = flags & TYPE_FROZEN};
+    *type = (struct model_type){.kind = (enum model_type_kind)kind, .frozen = flags & TYPE_FROZEN};
     size_t count = 0;
     switch (kind) {
-    case BASE_TYPE_UDT:
+    case MODEL_TYPE_UDT:
         type->keyspace = get_bytes(d);
         type->name = get_bytes(d);
         return type;
-    case BASE_TYPE_LIST:
-    case BASE_TYPE_SET:
+    case MODEL_TYPE_LIST:
+    case MODEL_TYPE_SET:
         count = 1;
         break;
-    case BASE_TYPE_MAP:
+    case MODEL_TYPE_MAP:
         count = 2;
         break;
-    case BASE_TYPE_VECTOR:
+    case MODEL_TYPE_VECTOR:
         type->dimension = get_u32(d);
         count = 1;
         break;
-    case BASE_TYPE_TUPLE:
+    case MODEL_TYPE_TUPLE:
         count = get_u32(d);
         break;
     default:
@@ -491,7 +491,7 @@ static const struct base_type *get_type(struct decoder *d, int depth)
         fail(d, BASE_E_CORRUPT);
         return placeholder;
     }
-    const struct base_type **params =
+    const struct model_type **params =
         base_arena_zalloc(d->arena, (count ? count : 1) * sizeof *params);
     if (!params) {
         fail(d, BASE_E_NOMEM);
@@ -505,54 +505,54 @@ static const struct base_type *get_type(struct decoder *d, int depth)
 }
 
 /* Decodes the definition of the user type `keyspace`.`name`. */
-static const struct base_type *get_fields(struct decoder *d, struct base_slice keyspace,
-                                          struct base_slice name)
+static const struct model_type *get_fields(struct decoder *d, struct base_slice keyspace,
+                                           struct base_slice name)
 {
     size_t count;
     struct base_slice *names = get_array(d, 2, sizeof *names, &count);
-    const struct base_type **params =
+    const struct model_type **params =
         base_arena_zalloc(d->arena, (count ? count : 1) * sizeof *params);
-    struct base_type *type = base_arena_zalloc(d->arena, sizeof *type);
+    struct model_type *type = base_arena_zalloc(d->arena, sizeof *type);
     if (!params || !type) {
         fail(d, BASE_E_NOMEM);
-        return base_type_scalar(BASE_TYPE_BLOB);
+        return model_type_scalar(MODEL_TYPE_BLOB);
     }
     for (size_t i = 0; i < count && d->rc == BASE_OK; i++) {
         names[i] = get_bytes(d);
-        params[i] = get_type(d, BASE_TYPE_DEPTH_MAX);
+        params[i] = get_type(d, MODEL_TYPE_DEPTH_MAX);
     }
     if (count > UINT32_MAX)
         fail(d, BASE_E_CORRUPT);
-    *type = (struct base_type){.kind = BASE_TYPE_UDT,
-                               .param_count = (uint32_t)count,
-                               .params = params,
-                               .keyspace = keyspace,
-                               .name = name,
-                               .field_names = names};
+    *type = (struct model_type){.kind = MODEL_TYPE_UDT,
+                                .param_count = (uint32_t)count,
+                                .params = params,
+                                .keyspace = keyspace,
+                                .name = name,
+                                .field_names = names};
     return type;
 }
 
-static void get_option_flags(struct decoder *d, struct base_table_options *o)
+static void get_option_flags(struct decoder *d, struct model_table_options *o)
 {
     uint8_t flags = get_u8(d);
     o->compact = flags & OPTION_COMPACT;
-    for (size_t i = 0; i < base_table_option_count; i++) {
-        const struct base_table_option *option = &base_table_option_list[i];
-        if (option->kind == BASE_OPTION_BOOL)
-            *base_table_option_get_ref(o, option).flag = flags & option->stored;
+    for (size_t i = 0; i < model_table_option_count; i++) {
+        const struct model_table_option *option = &model_table_option_list[i];
+        if (option->kind == MODEL_OPTION_BOOL)
+            *model_table_option_get_ref(o, option).flag = flags & option->stored;
     }
 }
 
-static void get_table_options(struct decoder *d, struct base_table_options *o)
+static void get_table_options(struct decoder *d, struct model_table_options *o)
 {
-    const struct base_table_option *option;
+    const struct model_table_option *option;
     for (unsigned slot = 1; (option = find_option_at(slot)); slot++) {
-        union base_table_option_ref at = base_table_option_get_ref(o, option);
-        if (option->kind == BASE_OPTION_I32)
+        union model_table_option_ref at = model_table_option_get_ref(o, option);
+        if (option->kind == MODEL_OPTION_I32)
             *at.i32 = get_i32(d);
-        else if (option->kind == BASE_OPTION_DOUBLE)
+        else if (option->kind == MODEL_OPTION_DOUBLE)
             *at.number = get_double(d);
-        else if (option->kind == BASE_OPTION_TEXT)
+        else if (option->kind == MODEL_OPTION_TEXT)
             *at.text = get_bytes(d);
         else
             *at.map = get_options(d);
@@ -561,75 +561,76 @@ static void get_table_options(struct decoder *d, struct base_table_options *o)
     }
 }
 
-/* Derives the kind and position of a column from its index `i`. basei_schema_build() validates the
+/* Derives the kind and position of a column from its index `i`. modeli_schema_build() validates the
  * counts. */
-static void set_column_kind(const struct base_table *table, struct base_column *column, size_t i)
+static void set_column_kind(const struct model_table *table, struct model_column *column, size_t i)
 {
     size_t pk = table->partition_key_count, ck = table->clustering_count;
     if (i < pk) {
-        column->kind = BASE_COLUMN_PARTITION_KEY;
+        column->kind = MODEL_COLUMN_PARTITION_KEY;
         column->position = (uint32_t)i;
     } else if (i - pk < ck) {
-        column->kind = BASE_COLUMN_CLUSTERING;
+        column->kind = MODEL_COLUMN_CLUSTERING;
         column->position = (uint32_t)(i - pk);
     } else {
-        column->kind = i - pk - ck < table->static_count ? BASE_COLUMN_STATIC : BASE_COLUMN_REGULAR;
+        column->kind =
+            i - pk - ck < table->static_count ? MODEL_COLUMN_STATIC : MODEL_COLUMN_REGULAR;
     }
 }
 
-static void get_indexes(struct decoder *d, struct base_table *table)
+static void get_indexes(struct decoder *d, struct model_table *table)
 {
     table->next_index_id = get_u32(d);
-    struct base_index *indexes = get_array(d, 5, sizeof *indexes, &table->index_count);
+    struct model_index *indexes = get_array(d, 5, sizeof *indexes, &table->index_count);
     for (size_t i = 0; i < table->index_count && d->rc == BASE_OK; i++) {
         indexes[i].id = get_u32(d);
         indexes[i].name = get_bytes(d);
         indexes[i].column = get_u32(d);
-        indexes[i].target = (enum base_index_target)get_u8(d);
+        indexes[i].target = (enum model_index_target)get_u8(d);
         indexes[i].index_class = get_bytes(d);
         if (d->format >= FORMAT_INDEX_OPTIONS) {
             indexes[i].named_options = get_u8(d);
             indexes[i].analysis = get_u8(d);
         }
-        if (indexes[i].target > BASE_INDEX_FULL)
+        if (indexes[i].target > MODEL_INDEX_FULL)
             fail(d, BASE_E_CORRUPT);
     }
     table->indexes = indexes;
 }
 
-static const struct base_view *get_view(struct decoder *d)
+static const struct model_view *get_view(struct decoder *d)
 {
     uint8_t is_view = get_u8(d);
     if (is_view > 1)
         fail(d, BASE_E_CORRUPT);
     if (d->rc != BASE_OK || !is_view)
         return NULL;
-    struct base_view *view = base_arena_zalloc(d->arena, sizeof *view);
+    struct model_view *view = base_arena_zalloc(d->arena, sizeof *view);
     if (!view) {
         fail(d, BASE_E_NOMEM);
         return NULL;
     }
     view->table_id = get_uuid(d);
     view->all_columns = get_u8(d) != 0;
-    struct base_view_condition *conditions =
+    struct model_view_condition *conditions =
         get_array(d, 3, sizeof *conditions, &view->condition_count);
     for (size_t i = 0; i < view->condition_count && d->rc == BASE_OK; i++) {
         bool extended = d->format >= FORMAT_VIEW_CONDITIONS;
         conditions[i].column = get_u32(d);
         conditions[i].extra_column_count = extended ? get_u32(d) : 0;
-        conditions[i].test = (enum base_view_operator)get_u8(d);
+        conditions[i].test = (enum model_view_operator)get_u8(d);
         conditions[i].value = get_bytes(d);
-        if (conditions[i].test > (extended ? BASE_VIEW_CONTAINS_KEY : BASE_VIEW_IN))
+        if (conditions[i].test > (extended ? MODEL_VIEW_CONTAINS_KEY : MODEL_VIEW_IN))
             fail(d, BASE_E_CORRUPT);
     }
     view->conditions = conditions;
     return view;
 }
 
-static const struct base_table *get_table(struct decoder *d)
+static const struct model_table *get_table(struct decoder *d)
 {
-    static const struct base_table placeholder;
-    struct base_table *table = base_arena_zalloc(d->arena, sizeof *table);
+    static const struct model_table placeholder;
+    struct model_table *table = base_arena_zalloc(d->arena, sizeof *table);
     if (!table) {
         fail(d, BASE_E_NOMEM);
         return &placeholder;
@@ -642,22 +643,22 @@ static const struct base_table *get_table(struct decoder *d)
     table->partition_key_count = get_u32(d);
     table->clustering_count = get_u32(d);
     table->static_count = get_u32(d);
-    struct base_column *columns = get_array(d, 4, sizeof *columns, &table->column_count);
+    struct model_column *columns = get_array(d, 4, sizeof *columns, &table->column_count);
     for (size_t i = 0; i < table->column_count && d->rc == BASE_OK; i++) {
         columns[i].id = get_u32(d);
         columns[i].descending = get_u8(d) & COLUMN_DESCENDING;
         columns[i].name = get_bytes(d);
-        columns[i].type = get_type(d, BASE_TYPE_DEPTH_MAX);
+        columns[i].type = get_type(d, MODEL_TYPE_DEPTH_MAX);
         set_column_kind(table, &columns[i], i);
     }
     table->columns = columns;
-    struct base_dropped_column *dropped = get_array(d, 5, sizeof *dropped, &table->dropped_count);
+    struct model_dropped_column *dropped = get_array(d, 5, sizeof *dropped, &table->dropped_count);
     for (size_t i = 0; i < table->dropped_count; i++) {
         dropped[i].id = get_u32(d);
         dropped[i].is_static = get_u8(d) != 0;
         dropped[i].dropped_us = base_unzigzag(get_varint(d));
         dropped[i].name = get_bytes(d);
-        dropped[i].type = get_type(d, BASE_TYPE_DEPTH_MAX);
+        dropped[i].type = get_type(d, MODEL_TYPE_DEPTH_MAX);
     }
     table->dropped = dropped;
     get_table_options(d, &table->options);
@@ -685,7 +686,7 @@ static int end_decoding(struct decoder *d, const char *what, struct base_slice b
     return BASE_OK;
 }
 
-static void get_keyspace_options(struct decoder *d, struct base_keyspace *ks)
+static void get_keyspace_options(struct decoder *d, struct model_keyspace *ks)
 {
     const uint8_t flags = get_u8(d);
     ks->durable_writes = flags & KEYSPACE_DURABLE;
@@ -696,16 +697,16 @@ static void get_keyspace_options(struct decoder *d, struct base_keyspace *ks)
 }
 
 static int decode_change(struct base_arena *arena, struct base_slice bytes, bool is_part,
-                         struct base_change *out, struct base_err *err);
+                         struct model_change *out, struct base_err *err);
 
-static void get_parts(struct decoder *d, struct base_change *c)
+static void get_parts(struct decoder *d, struct model_change *c)
 {
     const uint64_t count = get_varint(d);
-    if (count > BASE_CHANGE_PARTS_MAX || count > base_reader_left(&d->in)) {
+    if (count > MODEL_CHANGE_PARTS_MAX || count > base_reader_left(&d->in)) {
         fail(d, BASE_E_CORRUPT);
         return;
     }
-    struct base_change *parts = base_arena_alloc(d->arena, ((size_t)count + 1) * sizeof *parts);
+    struct model_change *parts = base_arena_alloc(d->arena, ((size_t)count + 1) * sizeof *parts);
     if (!parts)
         fail(d, BASE_E_NOMEM);
     for (size_t i = 0; d->rc == BASE_OK && i < count; i++) {
@@ -717,12 +718,12 @@ static void get_parts(struct decoder *d, struct base_change *c)
     c->part_count = (size_t)count;
 }
 
-static void get_change_body(struct decoder *d, struct base_change *c)
+static void get_change_body(struct decoder *d, struct model_change *c)
 {
     switch (c->kind) {
-    case BASE_CHANGE_KEYSPACE_CREATE:
-    case BASE_CHANGE_KEYSPACE_ALTER: {
-        struct base_keyspace *ks = base_arena_zalloc(d->arena, sizeof *ks);
+    case MODEL_CHANGE_KEYSPACE_CREATE:
+    case MODEL_CHANGE_KEYSPACE_ALTER: {
+        struct model_keyspace *ks = base_arena_zalloc(d->arena, sizeof *ks);
         if (!ks) {
             fail(d, BASE_E_NOMEM);
             return;
@@ -732,57 +733,57 @@ static void get_change_body(struct decoder *d, struct base_change *c)
         c->keyspace_new = ks;
         return;
     }
-    case BASE_CHANGE_TYPE_CREATE:
-    case BASE_CHANGE_TYPE_ALTER:
+    case MODEL_CHANGE_TYPE_CREATE:
+    case MODEL_CHANGE_TYPE_ALTER:
         c->type_new = get_fields(d, c->keyspace, c->name);
         return;
-    case BASE_CHANGE_TABLE_CREATE:
-    case BASE_CHANGE_TABLE_ALTER:
+    case MODEL_CHANGE_TABLE_CREATE:
+    case MODEL_CHANGE_TABLE_ALTER:
         c->table_new = get_table(d);
         return;
-    case BASE_CHANGE_TABLE_TRUNCATE:
+    case MODEL_CHANGE_TABLE_TRUNCATE:
         c->table_id = get_uuid(d);
         c->time_us = base_unzigzag(get_varint(d));
         return;
-    case BASE_CHANGE_TABLE_DROP:
+    case MODEL_CHANGE_TABLE_DROP:
         c->table_id = get_uuid(d);
         return;
-    case BASE_CHANGE_TOPOLOGY:
+    case MODEL_CHANGE_TOPOLOGY:
         c->topology = get_bytes(d);
         return;
-    case BASE_CHANGE_TABLES_REPLACE:
+    case MODEL_CHANGE_TABLES_REPLACE:
         get_parts(d, c);
         return;
-    case BASE_CHANGE_KEYSPACE_DROP:
-    case BASE_CHANGE_TYPE_DROP:
+    case MODEL_CHANGE_KEYSPACE_DROP:
+    case MODEL_CHANGE_TYPE_DROP:
         return;
     }
-    fail(d, c->kind > BASE_CHANGE_TABLES_REPLACE ? BASE_E_VERSION : BASE_E_CORRUPT);
+    fail(d, c->kind > MODEL_CHANGE_TABLES_REPLACE ? BASE_E_VERSION : BASE_E_CORRUPT);
 }
 
 static int decode_change(struct base_arena *arena, struct base_slice bytes, bool is_part,
-                         struct base_change *out, struct base_err *err)
+                         struct model_change *out, struct base_err *err)
 {
     struct decoder d = {.in = base_reader(bytes), .arena = arena};
-    *out = (struct base_change){0};
+    *out = (struct model_change){0};
     uint8_t version = get_u8(&d);
     if (d.rc == BASE_OK && (version == 0 || version > 2 * FORMAT_LATEST))
         return base_err_set(err, BASE_E_VERSION,
                             "schema change: unsupported format version %u (supported: 1 to %d)",
                             (unsigned)version, 2 * FORMAT_LATEST);
     d.format = (enum format)((version + 1) / 2);
-    struct base_change c = {0};
+    struct model_change c = {0};
     if (version && version % 2 == 0) {
         static const struct base_uuid zero_id;
         c.proposal = get_uuid(&d);
         if (d.rc == BASE_OK && base_uuid_equal(c.proposal, zero_id))
             d.rc = BASE_E_CORRUPT; /* a zero proposal id must be omitted */
     }
-    c.kind = (enum base_change_kind)get_u8(&d);
+    c.kind = (enum model_change_kind)get_u8(&d);
     c.expected_epoch = get_varint(&d);
     c.keyspace = get_bytes(&d);
     c.name = get_bytes(&d);
-    if (is_part && c.kind != BASE_CHANGE_TABLE_ALTER && c.kind != BASE_CHANGE_TABLE_DROP)
+    if (is_part && c.kind != MODEL_CHANGE_TABLE_ALTER && c.kind != MODEL_CHANGE_TABLE_DROP)
         fail(&d, BASE_E_CORRUPT);
     if (d.rc == BASE_OK)
         get_change_body(&d, &c);
@@ -799,31 +800,31 @@ static int decode_change(struct base_arena *arena, struct base_slice bytes, bool
     return rc;
 }
 
-int base_change_decode(struct base_arena *arena, struct base_slice bytes, struct base_change *out,
-                       struct base_err *err)
+int model_change_decode(struct base_arena *arena, struct base_slice bytes, struct model_change *out,
+                        struct base_err *err)
 {
     return decode_change(arena, bytes, false, out, err);
 }
 
-static void get_keyspace(struct decoder *d, struct base_keyspace *ks)
+static void get_keyspace(struct decoder *d, struct model_keyspace *ks)
 {
     ks->name = get_bytes(d);
     get_keyspace_options(d, ks);
-    struct base_user_type *types = get_array(d, 2, sizeof *types, &ks->type_count);
+    struct model_user_type *types = get_array(d, 2, sizeof *types, &ks->type_count);
     for (size_t i = 0; i < ks->type_count; i++) {
         types[i].keyspace = ks->name;
         types[i].name = get_bytes(d);
         types[i].type = get_fields(d, ks->name, types[i].name);
     }
     ks->types = types;
-    const struct base_table **tables = get_array(d, 64, sizeof *tables, &ks->table_count);
+    const struct model_table **tables = get_array(d, 64, sizeof *tables, &ks->table_count);
     for (size_t i = 0; i < ks->table_count; i++)
         tables[i] = get_table(d);
     ks->tables = tables;
 }
 
 /* Returns the oldest format that can represent all tables of the draft. */
-static enum format format_of_draft(const struct basei_draft *draft)
+static enum format format_of_draft(const struct modeli_draft *draft)
 {
     enum format format = FORMAT_PLAIN;
     for (size_t i = 0; i < draft->keyspace_count; i++)
@@ -833,12 +834,12 @@ static enum format format_of_draft(const struct basei_draft *draft)
     return format;
 }
 
-int base_schema_decode(struct base_slice bytes, struct base_schema **out, struct base_err *err)
+int model_schema_decode(struct base_slice bytes, struct model_schema **out, struct base_err *err)
 {
     struct base_arena scratch;
     base_arena_init(&scratch);
     struct decoder d = {.in = base_reader(bytes), .arena = &scratch};
-    struct basei_draft draft = {0};
+    struct modeli_draft draft = {0};
     *out = NULL;
     int rc;
     uint8_t version = get_u8(&d);
@@ -850,7 +851,7 @@ int base_schema_decode(struct base_slice bytes, struct base_schema **out, struct
     }
     d.format = (enum format)version;
     draft.epoch = get_varint(&d);
-    struct base_keyspace *keyspaces = get_array(&d, 5, sizeof *keyspaces, &draft.keyspace_count);
+    struct model_keyspace *keyspaces = get_array(&d, 5, sizeof *keyspaces, &draft.keyspace_count);
     for (size_t i = 0; i < draft.keyspace_count; i++)
         get_keyspace(&d, &keyspaces[i]);
     draft.keyspaces = keyspaces;
@@ -858,7 +859,7 @@ int base_schema_decode(struct base_slice bytes, struct base_schema **out, struct
         d.rc = BASE_E_CORRUPT; /* the format must be the oldest that fits */
     rc = end_decoding(&d, "schema", bytes, err);
     if (rc == BASE_OK) {
-        rc = basei_schema_build(&draft, out, err);
+        rc = modeli_schema_build(&draft, out, err);
         if (rc == BASE_E_INVALID || rc == BASE_E_LIMIT)
             rc = base_err_wrap(err, BASE_E_CORRUPT, "stored schema");
     }

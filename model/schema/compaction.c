@@ -10,23 +10,23 @@
 #define MIB (INT64_C(1) << 20)
 #define NUMBER_MAX 0x1p62 /* larger numbers are read as this one */
 
-static const char *const strategy_names[BASE_STRATEGY_COUNT] = {
-    [BASE_STRATEGY_SIZE_TIERED] = "SizeTieredCompactionStrategy",
-    [BASE_STRATEGY_LEVELED] = "LeveledCompactionStrategy",
-    [BASE_STRATEGY_TIME_WINDOW] = "TimeWindowCompactionStrategy",
-    [BASE_STRATEGY_UNIFIED] = "UnifiedCompactionStrategy",
+static const char *const strategy_names[MODEL_STRATEGY_COUNT] = {
+    [MODEL_STRATEGY_SIZE_TIERED] = "SizeTieredCompactionStrategy",
+    [MODEL_STRATEGY_LEVELED] = "LeveledCompactionStrategy",
+    [MODEL_STRATEGY_TIME_WINDOW] = "TimeWindowCompactionStrategy",
+    [MODEL_STRATEGY_UNIFIED] = "UnifiedCompactionStrategy",
 };
 
 /* Sets of strategies. */
 enum {
-    LEVELED = 1 << BASE_STRATEGY_LEVELED,
-    TIME_WINDOW = 1 << BASE_STRATEGY_TIME_WINDOW,
-    UNIFIED = 1 << BASE_STRATEGY_UNIFIED,
-    TIERED = 1 << BASE_STRATEGY_SIZE_TIERED | LEVELED | TIME_WINDOW,
+    LEVELED = 1 << MODEL_STRATEGY_LEVELED,
+    TIME_WINDOW = 1 << MODEL_STRATEGY_TIME_WINDOW,
+    UNIFIED = 1 << MODEL_STRATEGY_UNIFIED,
+    TIERED = 1 << MODEL_STRATEGY_SIZE_TIERED | LEVELED | TIME_WINDOW,
     ALL = TIERED | UNIFIED,
 };
 
-/* The syntax of a value, with the type of its member in struct base_compaction. */
+/* The syntax of a value, with the type of its member in struct model_compaction. */
 enum syntax {
     BOOLEAN,      /* bool: true or false */
     FLAG,         /* bool: any text other than true means false */
@@ -37,7 +37,7 @@ enum syntax {
     FRACTION,     /* double: a number or a percentage */
     WORD,         /* int64_t: one of `words` */
     WORD_NO_CASE, /* int64_t: one of `words`, in any case */
-    SCALING,      /* struct base_scaling */
+    SCALING,      /* struct model_scaling */
 };
 
 struct word {
@@ -53,7 +53,7 @@ struct option {
     struct word words[5]; /* ends with a NULL text */
 };
 
-#define AT(member) .offset = offsetof(struct base_compaction, member)
+#define AT(member) .offset = offsetof(struct model_compaction, member)
 static const struct option options[] = {
     {"enabled", ALL, BOOLEAN, AT(enabled)},
     {"log_all", ALL, BOOLEAN, AT(log_all)},
@@ -62,9 +62,9 @@ static const struct option options[] = {
     {"unchecked_tombstone_compaction", ALL, BOOLEAN, AT(unchecked_tombstone_compaction)},
     {"only_purge_repaired_tombstones", ALL, FLAG, AT(only_purge_repaired_tombstones)},
     {"provide_overlapping_tombstones", ALL, WORD_NO_CASE, AT(provide_overlapping_tombstones),
-     .words = {{"NONE", BASE_OVERLAPPING_NONE},
-               {"ROW", BASE_OVERLAPPING_ROW},
-               {"CELL", BASE_OVERLAPPING_CELL}}},
+     .words = {{"NONE", MODEL_OVERLAPPING_NONE},
+               {"ROW", MODEL_OVERLAPPING_ROW},
+               {"CELL", MODEL_OVERLAPPING_CELL}}},
     {"expired_sstable_check_frequency_seconds", TIME_WINDOW, INTEGER,
      AT(expired_sstable_check_frequency_s), 0, 0x1p63},
     {"expired_sstable_check_frequency_seconds", UNIFIED, INTEGER,
@@ -96,14 +96,14 @@ static const struct option options[] = {
      INT32_MAX},
     {"sstable_growth", UNIFIED, FRACTION, AT(sstable_growth), 0, 1},
     {"overlap_inclusion_method", UNIFIED, WORD_NO_CASE, AT(overlap_inclusion_method),
-     .words = {{"NONE", BASE_INCLUSION_NONE},
-               {"SINGLE", BASE_INCLUSION_SINGLE},
-               {"TRANSITIVE", BASE_INCLUSION_TRANSITIVE}}},
+     .words = {{"NONE", MODEL_INCLUSION_NONE},
+               {"SINGLE", MODEL_INCLUSION_SINGLE},
+               {"TRANSITIVE", MODEL_INCLUSION_TRANSITIVE}}},
 };
 
-struct base_compaction base_compaction_get_defaults(enum base_strategy strategy)
+struct model_compaction model_compaction_get_defaults(enum model_strategy strategy)
 {
-    return (struct base_compaction){
+    return (struct model_compaction){
         .strategy = strategy,
         .enabled = true,
         .tombstone_threshold = 0.2,
@@ -115,7 +115,7 @@ struct base_compaction base_compaction_get_defaults(enum base_strategy strategy)
         .bucket_high = 1.5,
         /* Cassandra's size-tiered default is 50 MiB. A flush here can be as small as 4 MiB, so that
          * value would rewrite the same rows with every third flush. */
-        .min_sstable_size = (strategy == BASE_STRATEGY_UNIFIED ? 100 : 8) * MIB,
+        .min_sstable_size = (strategy == MODEL_STRATEGY_UNIFIED ? 100 : 8) * MIB,
         .sstable_size = 160 * MIB,
         .fanout_size = 10,
         .window_unit_s = 86400,
@@ -125,11 +125,11 @@ struct base_compaction base_compaction_get_defaults(enum base_strategy strategy)
         .target_sstable_size = 1024 * MIB,
         .base_shard_count = 4,
         .sstable_growth = 0.333,
-        .overlap_inclusion_method = BASE_INCLUSION_TRANSITIVE,
+        .overlap_inclusion_method = MODEL_INCLUSION_TRANSITIVE,
     };
 }
 
-const char *base_strategy_get_name(enum base_strategy strategy)
+const char *model_strategy_get_name(enum model_strategy strategy)
 {
     return strategy_names[strategy];
 }
@@ -158,7 +158,7 @@ static bool parse_integer(struct base_slice text, double *out)
     for (size_t i = text.len && (text.data[0] == '-' || text.data[0] == '+'); i < text.len; i++)
         if (text.data[i] < '0' || text.data[i] > '9')
             return false;
-    return basei_double_parse(text, out);
+    return modeli_double_parse(text, out);
 }
 
 /* Parses a number, an optional decimal (M) or binary (Mi) prefix, and the letter B. */
@@ -170,7 +170,7 @@ static bool parse_size(struct base_slice text, double *out)
     for (int i = 0; i < 6 && unit == 1; i++)
         if (take_suffix(&text, "KMGTPE"[i]))
             unit = pow(step, i + 1);
-    if ((step == 1024 && unit == 1) || !basei_double_parse(trim_spaces(text), out))
+    if ((step == 1024 && unit == 1) || !modeli_double_parse(trim_spaces(text), out))
         return false;
     *out *= unit;
     return true;
@@ -180,7 +180,7 @@ static bool parse_fraction(struct base_slice text, double *out)
 {
     text = trim_spaces(text);
     bool is_percentage = take_suffix(&text, '%');
-    if (!basei_double_parse(trim_spaces(text), out))
+    if (!modeli_double_parse(trim_spaces(text), out))
         return false;
     *out /= is_percentage ? 100 : 1;
     return true;
@@ -198,7 +198,7 @@ static int set_number(const struct option *option, struct base_slice text, void 
                             "%.*s is not a valid size for %s: expected a value such as 100MiB",
                             BASE_SLICE_ARG(text), option->name);
     if (option->syntax != SIZE &&
-        !(option->syntax == REAL       ? basei_double_parse(trim_spaces(text), &value)
+        !(option->syntax == REAL       ? modeli_double_parse(trim_spaces(text), &value)
           : option->syntax == FRACTION ? parse_fraction(text, &value)
                                        : parse_integer(text, &value)))
         return base_err_set(err, BASE_E_CONFIG,
@@ -266,9 +266,9 @@ static bool parse_scaling_parameter(struct base_slice text, int32_t *out)
     return true;
 }
 
-static int set_scaling(struct base_slice text, struct base_scaling *member, struct base_err *err)
+static int set_scaling(struct base_slice text, struct model_scaling *member, struct base_err *err)
 {
-    struct base_scaling scaling = {0};
+    struct model_scaling scaling = {0};
     (void)take_suffix(&text, ',');
     for (size_t start = 0, end = 0; end <= text.len; end++) {
         if (end < text.len && text.data[end] != ',')
@@ -280,7 +280,7 @@ static int set_scaling(struct base_slice text, struct base_scaling *member, stru
                 err, BASE_E_CONFIG,
                 "Scaling parameter %.*s must be N, L<n> or T<n> with n >= 2, or an integer",
                 BASE_SLICE_ARG(parameter));
-        if (scaling.count < BASE_SCALING_LEVELS_MAX)
+        if (scaling.count < MODEL_SCALING_LEVELS_MAX)
             scaling.values[scaling.count++] = value;
         start = end + 1;
     }
@@ -291,8 +291,8 @@ static int set_scaling(struct base_slice text, struct base_scaling *member, stru
 /* The map. */
 
 /* Sets the member of `out` that the entry names. */
-static int set_option(const struct base_option *entry, bool is_stored, struct base_compaction *out,
-                      struct base_err *err)
+static int set_option(const struct model_option *entry, bool is_stored,
+                      struct model_compaction *out, struct base_err *err)
 {
     struct base_slice text = entry->value.data ? entry->value : BASE_SLICE_LIT("");
     if (base_slice_equal(entry->key, BASE_SLICE_LIT("class")))
@@ -315,20 +315,20 @@ static int set_option(const struct base_option *entry, bool is_stored, struct ba
 
 /* Sets *out to the defaults of the map's class. If there is no such class, sets it to those of
  * size-tiered compaction and returns false. */
-static bool set_defaults(const struct base_options *map, struct base_compaction *out)
+static bool set_defaults(const struct model_options *map, struct model_compaction *out)
 {
     unsigned strategy = 0;
-    while (
-        strategy < BASE_STRATEGY_COUNT &&
-        !base_slice_equal(base_options_get(map, "class"), base_slice_str(strategy_names[strategy])))
+    while (strategy < MODEL_STRATEGY_COUNT &&
+           !base_slice_equal(model_options_get(map, "class"),
+                             base_slice_str(strategy_names[strategy])))
         strategy++;
-    bool found = strategy < BASE_STRATEGY_COUNT;
-    *out = base_compaction_get_defaults(found ? strategy : BASE_STRATEGY_SIZE_TIERED);
+    bool found = strategy < MODEL_STRATEGY_COUNT;
+    *out = model_compaction_get_defaults(found ? strategy : MODEL_STRATEGY_SIZE_TIERED);
     return found;
 }
 
 /* Checks the conditions that involve two options. */
-static int check_consistency(const struct base_options *map, const struct base_compaction *c,
+static int check_consistency(const struct model_options *map, const struct model_compaction *c,
                              struct base_err *err)
 {
     if (c->bucket_high <= c->bucket_low)
@@ -344,7 +344,7 @@ static int check_consistency(const struct base_options *map, const struct base_c
                             "compaction threshold (got %lld)",
                             (long long)c->min_threshold, (long long)c->max_threshold);
     double size_limit = ceil((double)c->target_sstable_size * sqrt(0.5));
-    if (c->strategy == BASE_STRATEGY_UNIFIED && base_options_get(map, "min_sstable_size").data &&
+    if (c->strategy == MODEL_STRATEGY_UNIFIED && model_options_get(map, "min_sstable_size").data &&
         (double)c->min_sstable_size >= size_limit)
         return base_err_set(err, BASE_E_CONFIG,
                             "compaction option min_sstable_size must be less than %.0f bytes, "
@@ -353,10 +353,10 @@ static int check_consistency(const struct base_options *map, const struct base_c
     return BASE_OK;
 }
 
-int base_compaction_parse(const struct base_options *map, struct base_compaction *out,
-                          struct base_err *err)
+int model_compaction_parse(const struct model_options *map, struct model_compaction *out,
+                           struct base_err *err)
 {
-    struct base_slice class = base_options_get(map, "class");
+    struct base_slice class = model_options_get(map, "class");
     if (!class.data)
         return base_err_set(err, BASE_E_CONFIG,
                             "Missing sub-option 'class' for the 'compaction' option.");
@@ -372,9 +372,9 @@ int base_compaction_parse(const struct base_options *map, struct base_compaction
     return rc == BASE_OK ? check_consistency(map, out, err) : rc;
 }
 
-struct base_compaction base_compaction_parse_stored(const struct base_options *map)
+struct model_compaction model_compaction_parse_stored(const struct model_options *map)
 {
-    struct base_compaction compaction;
+    struct model_compaction compaction;
     (void)set_defaults(map, &compaction);
     for (size_t i = 0; i < map->count; i++)
         (void)!set_option(&map->items[i], true, &compaction, NULL);

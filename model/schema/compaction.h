@@ -6,33 +6,33 @@
 
 #include "base/bytes.h"
 
-struct base_options;
+struct model_options;
 
-enum base_strategy {
-    BASE_STRATEGY_SIZE_TIERED,
-    BASE_STRATEGY_LEVELED,
-    BASE_STRATEGY_TIME_WINDOW,
-    BASE_STRATEGY_UNIFIED,
-    BASE_STRATEGY_COUNT
+enum model_strategy {
+    MODEL_STRATEGY_SIZE_TIERED,
+    MODEL_STRATEGY_LEVELED,
+    MODEL_STRATEGY_TIME_WINDOW,
+    MODEL_STRATEGY_UNIFIED,
+    MODEL_STRATEGY_COUNT
 };
 /* Values of provide_overlapping_tombstones. With ROW, a compaction removes the data that partition,
  * range and row tombstones outside its inputs delete. CELL adds deleted and overwritten cells. */
-enum base_overlapping { BASE_OVERLAPPING_NONE, BASE_OVERLAPPING_ROW, BASE_OVERLAPPING_CELL };
+enum model_overlapping { MODEL_OVERLAPPING_NONE, MODEL_OVERLAPPING_ROW, MODEL_OVERLAPPING_CELL };
 /* Values of overlap_inclusion_method. */
-enum { BASE_INCLUSION_NONE, BASE_INCLUSION_SINGLE, BASE_INCLUSION_TRANSITIVE };
+enum { MODEL_INCLUSION_NONE, MODEL_INCLUSION_SINGLE, MODEL_INCLUSION_TRANSITIVE };
 
-enum { BASE_SCALING_LEVELS_MAX = 32 };
+enum { MODEL_SCALING_LEVELS_MAX = 32 };
 /* The scaling parameter W of each level of unified compaction: f - 2 for 'Tf', 2 - f for 'Lf' and 0
  * for 'N'. The last value also applies to all higher levels. */
-struct base_scaling {
-    int32_t values[BASE_SCALING_LEVELS_MAX];
+struct model_scaling {
+    int32_t values[MODEL_SCALING_LEVELS_MAX];
     size_t count; /* at least 1 */
 };
 
 /* A table's compaction options. Members are named after their options, and sizes are in bytes. An
  * option that the strategy does not have is at its default. */
-struct base_compaction {
-    enum base_strategy strategy;
+struct model_compaction {
+    enum model_strategy strategy;
     /* All strategies: */
     bool enabled, log_all;
     double tombstone_threshold;
@@ -53,7 +53,7 @@ struct base_compaction {
     int64_t window_unit_s, window_size;
     int64_t timestamps_per_s; /* from timestamp_resolution */
     /* Unified: */
-    struct base_scaling scaling;
+    struct model_scaling scaling;
     int64_t target_sstable_size, base_shard_count;
     int64_t flush_size_override;     /* 0 if it is not set */
     int64_t max_sstables_to_compact; /* 0 or less if it is not set */
@@ -62,15 +62,15 @@ struct base_compaction {
 };
 
 /* Returns the default options of a strategy. */
-struct base_compaction base_compaction_get_defaults(enum base_strategy strategy);
+struct model_compaction model_compaction_get_defaults(enum model_strategy strategy);
 /* Returns the strategy's class name without the Java package. */
-const char *base_strategy_get_name(enum base_strategy strategy);
+const char *model_strategy_get_name(enum model_strategy strategy);
 /* Parses the map of a statement, whose `class` has no Java package. Returns CONFIG if Cassandra
  * refuses a name or a value; *out is then unspecified. */
-BASE_MUST int base_compaction_parse(const struct base_options *map, struct base_compaction *out,
-                                    struct base_err *err);
+BASE_MUST int model_compaction_parse(const struct model_options *map, struct model_compaction *out,
+                                     struct base_err *err);
 /* Parses the map of a stored schema. Earlier releases accepted other spellings, such as 'hours' and
  * 'yes'. Those keep their meaning, and any other invalid value is replaced by the default. */
-struct base_compaction base_compaction_parse_stored(const struct base_options *map);
+struct model_compaction model_compaction_parse_stored(const struct model_options *map);
 
 #endif

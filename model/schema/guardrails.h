@@ -6,12 +6,12 @@
 
 #include "model/schema/schema.h"
 
-enum { BASE_FORBID_DROP_KEYSPACE = 1, BASE_FORBID_DROP_TRUNCATE_TABLE = 2 };
+enum { MODEL_FORBID_DROP_KEYSPACE = 1, MODEL_FORBID_DROP_TRUNCATE_TABLE = 2 };
 
 /* Returns INVALID, with Cassandra's text, if the mask `forbidden` excludes the change. Dropping a
  * materialized view of `schema` is always allowed, because it can be rebuilt. */
-BASE_MUST int base_change_check_guardrails(const struct base_schema *schema,
-                                           const struct base_change *change, unsigned forbidden,
-                                           struct base_err *err);
+BASE_MUST int model_change_check_guardrails(const struct model_schema *schema,
+                                            const struct model_change *change, unsigned forbidden,
+                                            struct base_err *err);
 
 #endif

@@ -5,23 +5,23 @@
 #include "model/schema/schema.h"
 
 /* A Boolean option. The value other than its default enables one step of text analysis. */
-struct base_index_option {
+struct model_index_option {
     const char *name;
-    uint8_t step; /* one enum base_analysis bit */
+    uint8_t step; /* one enum model_analysis bit */
     bool default_value;
 };
-enum { BASE_INDEX_OPTION_COUNT = 3 };
+enum { MODEL_INDEX_OPTION_COUNT = 3 };
 /* All options, sorted by name. */
-extern const struct base_index_option base_index_options[BASE_INDEX_OPTION_COUNT];
+extern const struct model_index_option model_index_options[MODEL_INDEX_OPTION_COUNT];
 
 /* Returns "true" or "false", or NULL if the definition of the index does not name the option. */
-const char *base_index_get_option(const struct base_index *index,
-                                  const struct base_index_option *option);
+const char *model_index_get_option(const struct model_index *index,
+                                   const struct model_index_option *option);
 /* Returns whether any index of the table names an option. */
-bool base_table_has_index_options(const struct base_table *table);
+bool model_table_has_index_options(const struct model_table *table);
 /* Returns the type of the values, elements or keys that an index covers. For ENTRIES that is the
  * map itself. The target must be valid for `type`. */
-const struct base_type *base_index_get_term_type(const struct base_type *type,
-                                                 enum base_index_target target);
+const struct model_type *model_index_get_term_type(const struct model_type *type,
+                                                   enum model_index_target target);
 
 #endif

@@ -9,9 +9,9 @@
 #include "model/text/analyzer.h"
 #include "model/type/key.h"
 
-bool base_index_name_valid(struct base_slice name)
+bool model_index_name_valid(struct base_slice name)
 {
-    bool valid = name.len > 0 && name.len <= BASE_INDEX_NAME_LEN_MAX;
+    bool valid = name.len > 0 && name.len <= MODEL_INDEX_NAME_LEN_MAX;
     for (size_t i = 0; valid && i < name.len; i++) {
         uint8_t c = name.data[i];
         valid =
@@ -20,44 +20,44 @@ bool base_index_name_valid(struct base_slice name)
     return valid;
 }
 
-bool base_type_has_duration(const struct base_type *type)
+bool model_type_has_duration(const struct model_type *type)
 {
-    if (type->kind == BASE_TYPE_DURATION)
+    if (type->kind == MODEL_TYPE_DURATION)
         return true;
     for (uint32_t i = 0; i < type->param_count; i++)
-        if (base_type_has_duration(type->params[i]))
+        if (model_type_has_duration(type->params[i]))
             return true;
     return false;
 }
 
-bool base_index_is_valid_target(const struct base_table *table, const struct base_column *column,
-                                enum base_index_target target)
+bool model_index_is_valid_target(const struct model_table *table, const struct model_column *column,
+                                 enum model_index_target target)
 {
-    const struct base_type *type = column->type;
-    if (type->kind == BASE_TYPE_COUNTER || base_type_has_duration(type))
+    const struct model_type *type = column->type;
+    if (type->kind == MODEL_TYPE_COUNTER || model_type_has_duration(type))
         return false;
-    if (column->kind == BASE_COLUMN_PARTITION_KEY && table->partition_key_count == 1)
+    if (column->kind == MODEL_COLUMN_PARTITION_KEY && table->partition_key_count == 1)
         return false; /* a single-column partition key needs no index */
     switch (target) {
-    case BASE_INDEX_VALUE:
-        return !base_type_is_collection(type) && !base_type_is_multicell(type);
-    case BASE_INDEX_VALUES:
-        return base_type_is_collection(type) && base_type_is_multicell(type);
-    case BASE_INDEX_KEYS:
-    case BASE_INDEX_ENTRIES:
-        return type->kind == BASE_TYPE_MAP && base_type_is_multicell(type);
-    case BASE_INDEX_FULL:
-        return base_type_is_collection(type) && !base_type_is_multicell(type);
+    case MODEL_INDEX_VALUE:
+        return !model_type_is_collection(type) && !model_type_is_multicell(type);
+    case MODEL_INDEX_VALUES:
+        return model_type_is_collection(type) && model_type_is_multicell(type);
+    case MODEL_INDEX_KEYS:
+    case MODEL_INDEX_ENTRIES:
+        return type->kind == MODEL_TYPE_MAP && model_type_is_multicell(type);
+    case MODEL_INDEX_FULL:
+        return model_type_is_collection(type) && !model_type_is_multicell(type);
     }
     return false;
 }
 
-const struct base_index *base_keyspace_find_index(const struct base_keyspace *keyspace,
-                                                  struct base_slice name,
-                                                  const struct base_table **table)
+const struct model_index *model_keyspace_find_index(const struct model_keyspace *keyspace,
+                                                    struct base_slice name,
+                                                    const struct model_table **table)
 {
     for (size_t i = 0; i < keyspace->table_count; i++) {
-        const struct base_table *t = keyspace->tables[i];
+        const struct model_table *t = keyspace->tables[i];
         for (size_t k = 0; k < t->index_count; k++) {
             if (!base_slice_equal(t->indexes[k].name, name))
                 continue;
@@ -73,14 +73,14 @@ const struct base_index *base_keyspace_find_index(const struct base_keyspace *ke
 
 /* Options. */
 
-const struct base_index_option base_index_options[BASE_INDEX_OPTION_COUNT] = {
-    {"ascii", BASE_ANALYSIS_ASCII, false},
-    {"case_sensitive", BASE_ANALYSIS_LOWER_CASE, true},
-    {"normalize", BASE_ANALYSIS_NORMALIZE, false},
+const struct model_index_option model_index_options[MODEL_INDEX_OPTION_COUNT] = {
+    {"ascii", MODEL_ANALYSIS_ASCII, false},
+    {"case_sensitive", MODEL_ANALYSIS_LOWER_CASE, true},
+    {"normalize", MODEL_ANALYSIS_NORMALIZE, false},
 };
 
-const char *base_index_get_option(const struct base_index *index,
-                                  const struct base_index_option *option)
+const char *model_index_get_option(const struct model_index *index,
+                                   const struct model_index_option *option)
 {
     if (!(index->named_options & option->step))
         return NULL;
@@ -88,7 +88,7 @@ const char *base_index_get_option(const struct base_index *index,
     return is_enabled != option->default_value ? "true" : "false";
 }
 
-bool base_table_has_index_options(const struct base_table *table)
+bool model_table_has_index_options(const struct model_table *table)
 {
     for (size_t i = 0; i < table->index_count; i++)
         if (table->indexes[i].named_options)
@@ -96,22 +96,22 @@ bool base_table_has_index_options(const struct base_table *table)
     return false;
 }
 
-const struct base_type *base_index_get_term_type(const struct base_type *type,
-                                                 enum base_index_target target)
+const struct model_type *model_index_get_term_type(const struct model_type *type,
+                                                   enum model_index_target target)
 {
-    if (target == BASE_INDEX_VALUES)
-        return type->params[type->kind == BASE_TYPE_MAP ? 1 : 0];
-    return target == BASE_INDEX_KEYS ? type->params[0] : type;
+    if (target == MODEL_INDEX_VALUES)
+        return type->params[type->kind == MODEL_TYPE_MAP ? 1 : 0];
+    return target == MODEL_INDEX_KEYS ? type->params[0] : type;
 }
 
 /* Validation. */
 
 /* Validates the table's index number `at`. Returns an error message, or NULL if it is valid. */
-static const char *validate_index(const struct base_table *table, size_t at)
+static const char *validate_index(const struct model_table *table, size_t at)
 {
-    const struct base_index *index = &table->indexes[at];
-    const struct base_column *column = base_table_column_by_id(table, index->column);
-    if (!base_index_name_valid(index->name) ||
+    const struct model_index *index = &table->indexes[at];
+    const struct model_column *column = model_table_column_by_id(table, index->column);
+    if (!model_index_name_valid(index->name) ||
         (at && base_slice_compare(table->indexes[at - 1].name, index->name) >= 0))
         return "invalid name, duplicate or out of order";
     if (index->id == 0 || index->id >= table->next_index_id)
@@ -121,22 +121,22 @@ static const char *validate_index(const struct base_table *table, size_t at)
             return "duplicate id";
     if (!column)
         return "the indexed column does not exist";
-    if (!base_index_is_valid_target(table, column, index->target))
+    if (!model_index_is_valid_target(table, column, index->target))
         return "the column does not support this kind of index";
-    if (index->named_options > BASE_ANALYSIS_ALL || index->analysis & ~index->named_options)
+    if (index->named_options > MODEL_ANALYSIS_ALL || index->analysis & ~index->named_options)
         return "invalid options";
     if (index->named_options &&
-        (!index->index_class.len || column->kind < BASE_COLUMN_STATIC ||
-         !base_type_is_textual(base_index_get_term_type(column->type, index->target))))
+        (!index->index_class.len || column->kind < MODEL_COLUMN_STATIC ||
+         !model_type_is_textual(model_index_get_term_type(column->type, index->target))))
         return "options require a storage-attached index on text outside the primary key";
     return NULL;
 }
 
-int basei_indexes_check(const struct base_table *table, struct base_err *err)
+int modeli_indexes_check(const struct model_table *table, struct base_err *err)
 {
-    if (table->index_count > BASE_COLUMNS_MAX)
+    if (table->index_count > MODEL_COLUMNS_MAX)
         return base_err_set(err, BASE_E_LIMIT, "too many indexes on table: %zu (limit %d)",
-                            table->index_count, BASE_COLUMNS_MAX);
+                            table->index_count, MODEL_COLUMNS_MAX);
     for (size_t i = 0; i < table->index_count; i++) {
         const char *message = validate_index(table, i);
         if (message)
@@ -151,8 +151,8 @@ static int compare_names(const void *a, const void *b)
     return base_slice_compare(*(const struct base_slice *)a, *(const struct base_slice *)b);
 }
 
-int basei_index_names_check(const struct base_keyspace *keyspace, struct base_arena *scratch,
-                            struct base_err *err)
+int modeli_index_names_check(const struct model_keyspace *keyspace, struct base_arena *scratch,
+                             struct base_err *err)
 {
     size_t count = 0, n = 0;
     for (size_t i = 0; i < keyspace->table_count; i++)
@@ -173,12 +173,13 @@ int basei_index_names_check(const struct base_keyspace *keyspace, struct base_ar
     return BASE_OK;
 }
 
-const char *basei_indexes_validate_alter(const struct base_table *from, const struct base_table *to)
+const char *modeli_indexes_validate_alter(const struct model_table *from,
+                                          const struct model_table *to)
 {
     if (to->next_index_id < from->next_index_id)
         return "cannot reuse index ids";
     for (size_t i = 0; i < to->index_count; i++) {
-        const struct base_index *after = &to->indexes[i], *before = NULL;
+        const struct model_index *after = &to->indexes[i], *before = NULL;
         for (size_t k = 0; k < from->index_count; k++)
             if (from->indexes[k].id == after->id)
                 before = &from->indexes[k];

@@ -1,15 +1,15 @@
 /* Schema snapshots: reference counting and lookups.
  *
- * A snapshot is immutable once basei_schema_build() has returned it, so lookups take no lock. They
+ * A snapshot is immutable once modeli_schema_build() has returned it, so lookups take no lock. They
  * use binary search: keyspaces, tables, types, and static and regular columns are sorted by name,
  * and columns_by_id and tables_by_id by id. */
 #include "model/schema/schema.h"
 #include "model/schema/schema_private.h"
 #include "model/type/type.h"
 
-struct base_schema *base_schema_new(void)
+struct model_schema *model_schema_new(void)
 {
-    struct base_schema *schema = calloc(1, sizeof *schema);
+    struct model_schema *schema = calloc(1, sizeof *schema);
     if (!schema)
         return NULL;
     base_arena_init(&schema->arena);
@@ -17,14 +17,14 @@ struct base_schema *base_schema_new(void)
     return schema;
 }
 
-struct base_schema *base_schema_acquire(struct base_schema *schema)
+struct model_schema *model_schema_acquire(struct model_schema *schema)
 {
     int before = __atomic_fetch_add(&schema->refs, 1, __ATOMIC_RELAXED);
     BASE_ASSERT(before > 0);
     return schema;
 }
 
-void base_schema_release(struct base_schema *schema)
+void model_schema_release(struct model_schema *schema)
 {
     if (!schema)
         return;
@@ -36,9 +36,9 @@ void base_schema_release(struct base_schema *schema)
     }
 }
 
-bool base_name_valid(struct base_slice name)
+bool model_name_valid(struct base_slice name)
 {
-    if (name.len == 0 || name.len > BASE_NAME_LEN_MAX)
+    if (name.len == 0 || name.len > MODEL_NAME_LEN_MAX)
         return false;
     for (size_t i = 0; i < name.len; i++) {
         uint8_t c = name.data[i];
@@ -49,7 +49,7 @@ bool base_name_valid(struct base_slice name)
     return true;
 }
 
-struct base_slice base_options_get(const struct base_options *options, const char *key)
+struct base_slice model_options_get(const struct model_options *options, const char *key)
 {
     struct base_slice want = base_slice_str(key);
     for (size_t i = 0; i < options->count; i++)
@@ -58,7 +58,7 @@ struct base_slice base_options_get(const struct base_options *options, const cha
     return (struct base_slice){0};
 }
 
-bool base_options_equal(const struct base_options *a, const struct base_options *b)
+bool model_options_equal(const struct model_options *a, const struct model_options *b)
 {
     if (a->count != b->count)
         return false;
@@ -88,57 +88,57 @@ bool base_options_equal(const struct base_options *a, const struct base_options 
     }                                                                                              \
     return low
 
-size_t basei_keyspace_lower_bound(const struct base_keyspace *items, size_t count,
-                                  struct base_slice name, bool *found)
+size_t modeli_keyspace_lower_bound(const struct model_keyspace *items, size_t count,
+                                   struct base_slice name, bool *found)
 {
     LOWER_BOUND(count, items[mid].name, name, found);
 }
 
-size_t basei_table_lower_bound(const struct base_table *const *items, size_t count,
-                               struct base_slice name, bool *found)
+size_t modeli_table_lower_bound(const struct model_table *const *items, size_t count,
+                                struct base_slice name, bool *found)
 {
     LOWER_BOUND(count, items[mid]->name, name, found);
 }
 
-size_t basei_type_lower_bound(const struct base_user_type *items, size_t count,
-                              struct base_slice name, bool *found)
+size_t modeli_type_lower_bound(const struct model_user_type *items, size_t count,
+                               struct base_slice name, bool *found)
 {
     LOWER_BOUND(count, items[mid].name, name, found);
 }
 
-static size_t column_lower_bound(const struct base_column *items, size_t count,
+static size_t column_lower_bound(const struct model_column *items, size_t count,
                                  struct base_slice name, bool *found)
 {
     LOWER_BOUND(count, items[mid].name, name, found);
 }
 
-bool base_keyspace_is_diagnostic(struct base_slice name)
+bool model_keyspace_is_diagnostic(struct base_slice name)
 {
     return base_slice_equal(name, BASE_SLICE_LIT("system_traces")) ||
            base_slice_equal(name, BASE_SLICE_LIT("system_distributed"));
 }
 
-const struct base_keyspace *base_schema_keyspace(const struct base_schema *schema,
-                                                 struct base_slice name)
+const struct model_keyspace *model_schema_keyspace(const struct model_schema *schema,
+                                                   struct base_slice name)
 {
     bool found;
-    size_t i = basei_keyspace_lower_bound(schema->keyspaces, schema->keyspace_count, name, &found);
+    size_t i = modeli_keyspace_lower_bound(schema->keyspaces, schema->keyspace_count, name, &found);
     return found ? &schema->keyspaces[i] : NULL;
 }
 
-const struct base_table *base_schema_table(const struct base_schema *schema,
-                                           struct base_slice keyspace, struct base_slice name)
+const struct model_table *model_schema_table(const struct model_schema *schema,
+                                             struct base_slice keyspace, struct base_slice name)
 {
-    const struct base_keyspace *ks = base_schema_keyspace(schema, keyspace);
+    const struct model_keyspace *ks = model_schema_keyspace(schema, keyspace);
     if (!ks)
         return NULL;
     bool found;
-    size_t i = basei_table_lower_bound(ks->tables, ks->table_count, name, &found);
+    size_t i = modeli_table_lower_bound(ks->tables, ks->table_count, name, &found);
     return found ? ks->tables[i] : NULL;
 }
 
-const struct base_table *base_schema_table_by_id(const struct base_schema *schema,
-                                                 struct base_uuid id)
+const struct model_table *model_schema_table_by_id(const struct model_schema *schema,
+                                                   struct base_uuid id)
 {
     size_t low = 0, high = schema->table_count;
     while (low < high) {
@@ -154,18 +154,19 @@ const struct base_table *base_schema_table_by_id(const struct base_schema *schem
     return NULL;
 }
 
-const struct base_user_type *base_schema_type(const struct base_schema *schema,
-                                              struct base_slice keyspace, struct base_slice name)
+const struct model_user_type *model_schema_type(const struct model_schema *schema,
+                                                struct base_slice keyspace, struct base_slice name)
 {
-    const struct base_keyspace *ks = base_schema_keyspace(schema, keyspace);
+    const struct model_keyspace *ks = model_schema_keyspace(schema, keyspace);
     if (!ks)
         return NULL;
     bool found;
-    size_t i = basei_type_lower_bound(ks->types, ks->type_count, name, &found);
+    size_t i = modeli_type_lower_bound(ks->types, ks->type_count, name, &found);
     return found ? &ks->types[i] : NULL;
 }
 
-const struct base_column *base_table_column(const struct base_table *table, struct base_slice name)
+const struct model_column *model_table_column(const struct model_table *table,
+                                              struct base_slice name)
 {
     size_t key_count = table->partition_key_count + table->clustering_count;
     BASE_ASSERT(key_count + table->static_count <= table->column_count);
@@ -173,7 +174,7 @@ const struct base_column *base_table_column(const struct base_table *table, stru
         if (base_slice_equal(table->columns[i].name, name))
             return &table->columns[i];
     bool found;
-    const struct base_column *at = table->columns + key_count;
+    const struct model_column *at = table->columns + key_count;
     size_t i = column_lower_bound(at, table->static_count, name, &found);
     if (found)
         return at + i;
@@ -182,14 +183,14 @@ const struct base_column *base_table_column(const struct base_table *table, stru
     return found ? at + i : NULL;
 }
 
-bool base_table_has_counters(const struct base_table *table)
+bool model_table_has_counters(const struct model_table *table)
 {
     /* Either all non-key columns are counters or none is. */
     return table->column_count > table->partition_key_count + table->clustering_count &&
-           table->columns[table->column_count - 1].type->kind == BASE_TYPE_COUNTER;
+           table->columns[table->column_count - 1].type->kind == MODEL_TYPE_COUNTER;
 }
 
-const struct base_column *base_table_column_by_id(const struct base_table *table, uint32_t id)
+const struct model_column *model_table_column_by_id(const struct model_table *table, uint32_t id)
 {
     if (!table->columns_by_id) {
         for (size_t i = 0; i < table->column_count; i++)
@@ -200,7 +201,7 @@ const struct base_column *base_table_column_by_id(const struct base_table *table
     size_t low = 0, high = table->column_count;
     while (low < high) {
         size_t mid = low + (high - low) / 2;
-        const struct base_column *column = &table->columns[table->columns_by_id[mid]];
+        const struct model_column *column = &table->columns[table->columns_by_id[mid]];
         if (column->id == id)
             return column;
         if (column->id < id)

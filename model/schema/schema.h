@@ -1,7 +1,7 @@
 /* Schema metadata: keyspaces, user types, tables, indexes and materialized views.
  *
  * A schema is an immutable, reference-counted snapshot. Changes are ordered by the metadata log
- * (docs/decisions/0018), and the pure function base_schema_apply() turns each into a new snapshot.
+ * (docs/decisions/0018), and the pure function model_schema_apply() turns each into a new snapshot.
  *
  * Names are exact, unquoted and case-sensitive; the CQL layer folds the case of unquoted
  * identifiers first. Everything that a snapshot points to is allocated in its arena. */
@@ -10,62 +10,62 @@
 
 #include "base/arena.h"
 
-struct base_drop_filter;
-struct base_type;
+struct model_drop_filter;
+struct model_type;
 
 /* The filter for one dropped column. Cells with a timestamp up to ts_max are hidden. As in
  * Cassandra, newer cells are visible if the column has been added again (`is_readded`). */
-struct base_drop_filter {
+struct model_drop_filter {
     uint32_t id;
     bool is_readded;
     int64_t ts_max;
 };
 
-#define BASE_NAME_LEN_MAX 48 /* keyspace and table names (Cassandra's SchemaConstants) */
-#define BASE_COLUMN_NAME_LEN_MAX 65535
+#define MODEL_NAME_LEN_MAX 48 /* keyspace and table names (Cassandra's SchemaConstants) */
+#define MODEL_COLUMN_NAME_LEN_MAX 65535
 
-enum base_column_kind {
-    BASE_COLUMN_PARTITION_KEY,
-    BASE_COLUMN_CLUSTERING,
-    BASE_COLUMN_STATIC,
-    BASE_COLUMN_REGULAR
+enum model_column_kind {
+    MODEL_COLUMN_PARTITION_KEY,
+    MODEL_COLUMN_CLUSTERING,
+    MODEL_COLUMN_STATIC,
+    MODEL_COLUMN_REGULAR
 };
 
-struct base_column {
+struct model_column {
     /* Never reused within the table. A dropped column that is added again gets its old id. */
     uint32_t id;
-    enum base_column_kind kind;
+    enum model_column_kind kind;
     uint32_t position; /* index in the partition or clustering key; otherwise 0 */
     bool descending;   /* clustering columns only */
     struct base_slice name;
-    const struct base_type *type;
+    const struct model_type *type;
 };
-static inline bool base_column_is_key(const struct base_column *column)
+static inline bool model_column_is_key(const struct model_column *column)
 {
-    return column->kind == BASE_COLUMN_PARTITION_KEY || column->kind == BASE_COLUMN_CLUSTERING;
+    return column->kind == MODEL_COLUMN_PARTITION_KEY || column->kind == MODEL_COLUMN_CLUSTERING;
 }
-struct base_dropped_column {
+struct model_dropped_column {
     uint32_t id;
     struct base_slice name;
-    const struct base_type *type;
+    const struct model_type *type;
     bool is_static;
     int64_t dropped_us; /* cells with ts <= this are hidden */
 };
 
 /* A string-to-string map, sorted by key (options like replication, compaction, compression). */
-struct base_option {
+struct model_option {
     struct base_slice key, value;
 };
-struct base_options {
-    const struct base_option *items;
+struct model_options {
+    const struct model_option *items;
     size_t count;
 };
 /* Returns the value of `key`, or a slice whose data is NULL if the key is absent. */
-struct base_slice base_options_get(const struct base_options *options, const char *key);
-bool base_options_equal(const struct base_options *a, const struct base_options *b);
+struct base_slice model_options_get(const struct model_options *options, const char *key);
+bool model_options_equal(const struct model_options *a, const struct model_options *b);
 
 /* The table options of Cassandra 5, with the same defaults. */
-struct base_table_options {
+struct model_table_options {
     struct base_slice comment;
     int32_t default_time_to_live_s; /* default 0 */
     int32_t gc_grace_s;             /* default 864000 */
@@ -74,157 +74,157 @@ struct base_table_options {
     int32_t memtable_flush_period_ms;
     int32_t min_index_interval, max_index_interval;
     bool cdc;
-    bool compact; /* WITH COMPACT STORAGE: see base_table_writes_row_markers() */
+    bool compact; /* WITH COMPACT STORAGE: see model_table_writes_row_markers() */
     bool allow_auto_snapshot, incremental_backups; /* both default to true */
     bool transactional; /* transactional_mode = 'full': every read and write is a transaction */
     struct base_slice speculative_retry, additional_write_policy, read_repair, memtable;
-    struct base_options caching, compaction, compression, extensions;
+    struct model_options caching, compaction, compression, extensions;
 };
 
 /* Table option descriptors. Each gives an option's CQL name and how to parse, store, display and
  * set it. The list is in model/schema/table_options.c. */
-enum base_table_option_kind {
-    BASE_OPTION_I32,
-    BASE_OPTION_DOUBLE,
-    BASE_OPTION_BOOL,
-    BASE_OPTION_TEXT,
-    BASE_OPTION_MAP
+enum model_table_option_kind {
+    MODEL_OPTION_I32,
+    MODEL_OPTION_DOUBLE,
+    MODEL_OPTION_BOOL,
+    MODEL_OPTION_TEXT,
+    MODEL_OPTION_MAP
 };
-struct base_table_option {
+struct model_table_option {
     const char *name; /* also the column of system_schema.tables */
-    enum base_table_option_kind kind;
-    size_t offset; /* in struct base_table_options */
+    enum model_table_option_kind kind;
+    size_t offset; /* in struct model_table_options */
     /* 1-based position in the encoding, or for a BOOL its bit in the flags byte
      * (docs/formats/catalog.md). */
     unsigned stored;
     double number; /* default of an I32, DOUBLE or BOOL; `text` and `map` hold the other defaults */
     struct base_slice text;
-    struct base_options map;
+    struct model_options map;
     int32_t min, max;     /* I32: the range that CQL accepts */
     const char *off, *on; /* BOOL: keywords used instead of false and true, or NULL */
     const char *package;  /* MAP: Java package of the `class` entry */
     /* When system_schema shows the value. Newer options are null there while they have their
      * default, because older nodes do not know them. */
-    enum { BASE_OPTION_ALWAYS, BASE_OPTION_UNLESS_DEFAULT } in_schema;
+    enum { MODEL_OPTION_ALWAYS, MODEL_OPTION_UNLESS_DEFAULT } in_schema;
 };
-extern const struct base_table_option base_table_option_list[];
-extern const size_t base_table_option_count;
+extern const struct model_table_option model_table_option_list[];
+extern const size_t model_table_option_count;
 /* A pointer to an option's value. The option's kind selects the member. */
-union base_table_option_ref {
+union model_table_option_ref {
     void *any;
     int32_t *i32;
     double *number;
     bool *flag;
     struct base_slice *text;
-    struct base_options *map;
+    struct model_options *map;
 };
 /* Returns a pointer to the value of the option `option` within `options`. */
-static inline union base_table_option_ref
-base_table_option_get_ref(const struct base_table_options *options,
-                          const struct base_table_option *option)
+static inline union model_table_option_ref
+model_table_option_get_ref(const struct model_table_options *options,
+                           const struct model_table_option *option)
 {
-    return (union base_table_option_ref){.any = (char *)(uintptr_t)options + option->offset};
+    return (union model_table_option_ref){.any = (char *)(uintptr_t)options + option->offset};
 }
 /* Returns true if the option `option` has the same value in `a` and `b`. */
-bool base_table_option_equal(const struct base_table_option *option,
-                             const struct base_table_options *a,
-                             const struct base_table_options *b);
+bool model_table_option_equal(const struct model_table_option *option,
+                              const struct model_table_options *a,
+                              const struct model_table_options *b);
 /* Sets all options to Cassandra 5's defaults. The strings and maps are static. */
-void base_table_options_default(struct base_table_options *options);
+void model_table_options_default(struct model_table_options *options);
 
 /* A local secondary index (docs/formats/index.md). */
-enum base_index_target {
-    BASE_INDEX_VALUE,
-    BASE_INDEX_VALUES,
-    BASE_INDEX_KEYS,
-    BASE_INDEX_ENTRIES,
-    BASE_INDEX_FULL
+enum model_index_target {
+    MODEL_INDEX_VALUE,
+    MODEL_INDEX_VALUES,
+    MODEL_INDEX_KEYS,
+    MODEL_INDEX_ENTRIES,
+    MODEL_INDEX_FULL
 };
-struct base_index {
+struct model_index {
     uint32_t id;            /* starts at 1; never reused among the table's indexes */
     struct base_slice name; /* unique in the keyspace */
     uint32_t column;        /* column id */
     /* VALUE indexes a plain column; VALUES, KEYS and ENTRIES index a non-frozen collection; FULL
      * indexes a frozen collection. */
-    enum base_index_target target;
+    enum model_index_target target;
     struct base_slice index_class; /* class in CUSTOM ... USING, or empty */
-    /* The enum base_analysis bits of a storage-attached index on text, and the bits whose options
+    /* The enum model_analysis bits of a storage-attached index on text, and the bits whose options
      * the definition names, even with their default values. */
     uint8_t analysis, named_options;
 };
 
 /* A materialized view is a table whose rows are derived from a base table (docs/decisions/0035).
  * Its columns have the same ids as in the base table. */
-enum base_view_operator {
-    BASE_VIEW_NOT_NULL, /* IS NOT NULL */
-    BASE_VIEW_EQ,
-    BASE_VIEW_LT,
-    BASE_VIEW_LE,
-    BASE_VIEW_GT,
-    BASE_VIEW_GE,
-    BASE_VIEW_IN,
-    BASE_VIEW_CONTAINS,     /* an element of a frozen list or set, or a value of a frozen map */
-    BASE_VIEW_CONTAINS_KEY, /* a key of a frozen map */
+enum model_view_operator {
+    MODEL_VIEW_NOT_NULL, /* IS NOT NULL */
+    MODEL_VIEW_EQ,
+    MODEL_VIEW_LT,
+    MODEL_VIEW_LE,
+    MODEL_VIEW_GT,
+    MODEL_VIEW_GE,
+    MODEL_VIEW_IN,
+    MODEL_VIEW_CONTAINS,     /* an element of a frozen list or set, or a value of a frozen map */
+    MODEL_VIEW_CONTAINS_KEY, /* a key of a frozen map */
 };
 /* One relation of a view's WHERE clause. */
-struct base_view_condition {
+struct model_view_condition {
     uint32_t column; /* column id */
     /* A multi-column relation such as (c, d) > (1, 2) also covers this many of the base table's
      * clustering columns after `column`. Only <, <=, >, >= and IN can have more than 0. */
     uint32_t extra_column_count;
-    enum base_view_operator test;
+    enum model_view_operator test;
     /* One serialized value. For IN and for multi-column relations it is a sequence of values, each
      * as varint length and bytes: one value per column, repeated for every alternative of IN. */
     struct base_slice value;
 };
-struct base_view {
-    struct base_uuid table_id;                    /* the base table */
-    bool all_columns;                             /* SELECT *: includes columns added later */
-    const struct base_view_condition *conditions; /* as written in the WHERE clause */
+struct model_view {
+    struct base_uuid table_id;                     /* the base table */
+    bool all_columns;                              /* SELECT *: includes columns added later */
+    const struct model_view_condition *conditions; /* as written in the WHERE clause */
     size_t condition_count;
 };
 /* Returns whether the view has a multi-column or CONTAINS relation. Such a view needs a newer
  * schema format, which a cluster may use only after all of its members have been upgraded. */
-bool base_view_has_extended_conditions(const struct base_view *view);
+bool model_view_has_extended_conditions(const struct model_view *view);
 
-struct base_table {
+struct model_table {
     struct base_uuid id;
     struct base_slice keyspace, name;
-    const struct base_view *view; /* NULL unless this is a materialized view */
+    const struct model_view *view; /* NULL unless this is a materialized view */
     /* Partition key, clustering, static and regular columns; the last two are sorted by name. */
-    const struct base_column *columns;
+    const struct model_column *columns;
     size_t column_count;
     size_t partition_key_count, clustering_count, static_count; /* the rest are regular */
-    const struct base_dropped_column *dropped;
+    const struct model_dropped_column *dropped;
     size_t dropped_count;
-    uint32_t next_column_id;          /* ids start at 1 */
-    const struct base_index *indexes; /* sorted by name */
+    uint32_t next_column_id;           /* ids start at 1 */
+    const struct model_index *indexes; /* sorted by name */
     size_t index_count;
     uint32_t next_index_id;
     int64_t truncated_us;     /* time of the last TRUNCATE, or INT64_MIN if none */
-    uint64_t truncated_epoch; /* epoch of the last TRUNCATE with base_change.records_epoch, or 0 */
-    struct base_table_options options;
+    uint64_t truncated_epoch; /* epoch of the last TRUNCATE with model_change.records_epoch, or 0 */
+    struct model_table_options options;
     /* Derived fields, NULL until the table is part of a snapshot. `columns_by_id` holds indexes
      * into `columns` in order of id. `drop_filters` hides the cells of dropped columns (struct
-     * base_purge). */
+     * model_purge). */
     const uint16_t *columns_by_id;
-    const struct base_drop_filter *drop_filters; /* dropped_count entries, sorted by id */
-    const struct base_table *const *views;       /* views of this table, sorted by name */
+    const struct model_drop_filter *drop_filters; /* dropped_count entries, sorted by id */
+    const struct model_table *const *views;       /* views of this table, sorted by name */
     size_t view_count;
-    struct base_uuid keyspace_id; /* a copy of base_keyspace.id */
+    struct base_uuid keyspace_id; /* a copy of model_keyspace.id */
 };
-struct base_user_type {
+struct model_user_type {
     struct base_slice keyspace, name;
-    const struct base_type *type; /* not frozen */
+    const struct model_type *type; /* not frozen */
 };
 /* Returns true if all bytes of `id` are zero, which stands for no ID. */
-static inline bool base_uuid_is_zero(struct base_uuid id)
+static inline bool model_uuid_is_zero(struct base_uuid id)
 {
     return base_uuid_equal(id, (struct base_uuid){{0}});
 }
-struct base_keyspace {
+struct model_keyspace {
     struct base_slice name;
-    struct base_options replication; /* class (short name) and its options */
+    struct model_options replication; /* class (short name) and its options */
     bool durable_writes;
     /* True if no user has set the replication, so that the cluster adjusts it to its membership
      * (system_auth). */
@@ -232,18 +232,18 @@ struct base_keyspace {
     /* Distinguishes the keyspace from earlier and later ones of the same name. It is zero until a
      * permission is granted on the keyspace, and never changes afterwards. */
     struct base_uuid id;
-    const struct base_table *const *tables; /* sorted by name */
+    const struct model_table *const *tables; /* sorted by name */
     size_t table_count;
-    const struct base_user_type *types; /* sorted by name */
+    const struct model_user_type *types; /* sorted by name */
     size_t type_count;
 };
 
-struct base_schema {
+struct model_schema {
     struct base_arena arena;
     uint64_t epoch;
-    const struct base_keyspace *keyspaces; /* sorted by name */
+    const struct model_keyspace *keyspaces; /* sorted by name */
     size_t keyspace_count;
-    const struct base_table *const *tables_by_id; /* all tables, by ascending id */
+    const struct model_table *const *tables_by_id; /* all tables, by ascending id */
     size_t table_count;
     size_t view_count; /* total over all keyspaces */
     int refs;          /* atomic */
@@ -251,97 +251,98 @@ struct base_schema {
 
 /* Reference counting is thread-safe. Releasing the last reference frees the snapshot. */
 /* Returns an empty schema at epoch 0 with one reference, or NULL if out of memory. */
-struct base_schema *base_schema_new(void);
-struct base_schema *base_schema_acquire(struct base_schema *schema);
-void base_schema_release(struct base_schema *schema);
+struct model_schema *model_schema_new(void);
+struct model_schema *model_schema_acquire(struct model_schema *schema);
+void model_schema_release(struct model_schema *schema);
 
 /* Returns true for the keyspaces in which the cluster records its own activity (system_traces,
  * system_distributed). Losing their data does not block streaming or membership changes. */
-bool base_keyspace_is_diagnostic(struct base_slice name);
+bool model_keyspace_is_diagnostic(struct base_slice name);
 /* Returns the keyspace, or NULL if it does not exist. This and the following lookups return
  * pointers that are valid as long as the snapshot is. */
-const struct base_keyspace *base_schema_keyspace(const struct base_schema *schema,
-                                                 struct base_slice name);
-const struct base_table *base_schema_table(const struct base_schema *schema,
-                                           struct base_slice keyspace, struct base_slice name);
-const struct base_table *base_schema_table_by_id(const struct base_schema *schema,
-                                                 struct base_uuid id);
+const struct model_keyspace *model_schema_keyspace(const struct model_schema *schema,
+                                                   struct base_slice name);
+const struct model_table *model_schema_table(const struct model_schema *schema,
+                                             struct base_slice keyspace, struct base_slice name);
+const struct model_table *model_schema_table_by_id(const struct model_schema *schema,
+                                                   struct base_uuid id);
 /* Returns whether any table has a truncated_epoch above `epoch`. */
-bool base_schema_truncated_since(const struct base_schema *schema, uint64_t epoch);
-const struct base_user_type *base_schema_type(const struct base_schema *schema,
-                                              struct base_slice keyspace, struct base_slice name);
-const struct base_column *base_table_column(const struct base_table *table, struct base_slice name);
-const struct base_column *base_table_column_by_id(const struct base_table *table, uint32_t id);
+bool model_schema_truncated_since(const struct model_schema *schema, uint64_t epoch);
+const struct model_user_type *model_schema_type(const struct model_schema *schema,
+                                                struct base_slice keyspace, struct base_slice name);
+const struct model_column *model_table_column(const struct model_table *table,
+                                              struct base_slice name);
+const struct model_column *model_table_column_by_id(const struct model_table *table, uint32_t id);
 /* Returns true if an INSERT writes a row marker, which keeps a row alive without any values. Only
  * COMPACT STORAGE tables that have non-key columns write none. */
-static inline bool base_table_writes_row_markers(const struct base_table *table)
+static inline bool model_table_writes_row_markers(const struct model_table *table)
 {
     return !table->options.compact ||
            table->column_count == table->partition_key_count + table->clustering_count;
 }
 /* Returns true for a counter table. All of its non-key columns are counters, and a row exists as
  * long as one of its counters does. */
-bool base_table_has_counters(const struct base_table *table);
+bool model_table_has_counters(const struct model_table *table);
 /* Returns the non-key column of the base table `table` that is part of the view's primary key, or
  * NULL if there is none. Updating that column moves the row within the view. */
-const struct base_column *base_view_extra_key_column(const struct base_table *view,
-                                                     const struct base_table *table);
+const struct model_column *model_view_extra_key_column(const struct model_table *view,
+                                                       const struct model_table *table);
 /* Returns true for a valid keyspace or table name: [a-zA-Z0-9_]{1,48}, as in Cassandra. */
-bool base_name_valid(struct base_slice name);
+bool model_name_valid(struct base_slice name);
 
 /* Returns the index called `name`, or NULL. Also sets *table to its table, unless `table` is
  * NULL. */
-const struct base_index *base_keyspace_find_index(const struct base_keyspace *keyspace,
-                                                  struct base_slice name,
-                                                  const struct base_table **table);
-#define BASE_INDEX_NAME_LEN_MAX 222
+const struct model_index *model_keyspace_find_index(const struct model_keyspace *keyspace,
+                                                    struct base_slice name,
+                                                    const struct model_table **table);
+#define MODEL_INDEX_NAME_LEN_MAX 222
 /* Returns true for a valid index name: [a-zA-Z0-9_]{1,222}. */
-bool base_index_name_valid(struct base_slice name);
+bool model_index_name_valid(struct base_slice name);
 /* Returns true if the column's type and its role in the primary key allow an index with this target
  * (Cassandra: CreateIndexStatement). */
-bool base_index_is_valid_target(const struct base_table *table, const struct base_column *column,
-                                enum base_index_target target);
+bool model_index_is_valid_target(const struct model_table *table, const struct model_column *column,
+                                 enum model_index_target target);
 /* Returns true if the type is or contains a duration. Such values have no ordering. */
-bool base_type_has_duration(const struct base_type *type);
+bool model_type_has_duration(const struct model_type *type);
 
 /* Schema changes. */
 
 /* One transformation in the metadata log. A change carries the complete new definition of its
  * object, not a delta. */
-enum base_change_kind {
-    BASE_CHANGE_KEYSPACE_CREATE = 1,
-    BASE_CHANGE_KEYSPACE_ALTER = 2,
-    BASE_CHANGE_KEYSPACE_DROP = 3,
-    BASE_CHANGE_TYPE_CREATE = 4,
-    BASE_CHANGE_TYPE_ALTER = 5,
-    BASE_CHANGE_TYPE_DROP = 6,
-    BASE_CHANGE_TABLE_CREATE = 7,
-    BASE_CHANGE_TABLE_ALTER = 8,
-    BASE_CHANGE_TABLE_DROP = 9,
-    BASE_CHANGE_TABLE_TRUNCATE = 10,
-    BASE_CHANGE_TOPOLOGY = 11, /* membership or tokens; only the schema's epoch advances */
+enum model_change_kind {
+    MODEL_CHANGE_KEYSPACE_CREATE = 1,
+    MODEL_CHANGE_KEYSPACE_ALTER = 2,
+    MODEL_CHANGE_KEYSPACE_DROP = 3,
+    MODEL_CHANGE_TYPE_CREATE = 4,
+    MODEL_CHANGE_TYPE_ALTER = 5,
+    MODEL_CHANGE_TYPE_DROP = 6,
+    MODEL_CHANGE_TABLE_CREATE = 7,
+    MODEL_CHANGE_TABLE_ALTER = 8,
+    MODEL_CHANGE_TABLE_DROP = 9,
+    MODEL_CHANGE_TABLE_TRUNCATE = 10,
+    MODEL_CHANGE_TOPOLOGY = 11, /* membership or tokens; only the schema's epoch advances */
     /* Drops and alters several tables and views at once, so that others can take their names. */
-    BASE_CHANGE_TABLES_REPLACE = 12,
+    MODEL_CHANGE_TABLES_REPLACE = 12,
 };
-#define BASE_CHANGE_PARTS_MAX 16384
-struct base_change {
-    enum base_change_kind kind;
+#define MODEL_CHANGE_PARTS_MAX 16384
+struct model_change {
+    enum model_change_kind kind;
     /* The epoch that the change is based on. At any other epoch it is rejected with STALE. */
     uint64_t expected_epoch;
     struct base_slice keyspace, name; /* the object to change */
     /* KEYSPACE_CREATE, KEYSPACE_ALTER: everything but its tables and types */
-    const struct base_keyspace *keyspace_new;
-    const struct base_type *type_new;   /* TYPE_* */
-    const struct base_table *table_new; /* TABLE_CREATE, TABLE_ALTER */
-    struct base_uuid table_id;          /* TABLE_DROP, TABLE_TRUNCATE */
-    int64_t time_us;                    /* TABLE_TRUNCATE: above the table's truncated_us */
+    const struct model_keyspace *keyspace_new;
+    const struct model_type *type_new;   /* TYPE_* */
+    const struct model_table *table_new; /* TABLE_CREATE, TABLE_ALTER */
+    struct base_uuid table_id;           /* TABLE_DROP, TABLE_TRUNCATE */
+    int64_t time_us;                     /* TABLE_TRUNCATE: above the table's truncated_us */
     /* TABLE_TRUNCATE: sets truncated_epoch, which needs a newer snapshot format. This is not part
      * of the log entry; it follows from the versions of the members (repl_change_set_features). */
     bool records_epoch;
     struct base_slice topology; /* TOPOLOGY: an encoded ring_change (ring/members.h) */
-    /* TABLES_REPLACE: up to BASE_CHANGE_PARTS_MAX changes of the kinds TABLE_DROP and TABLE_ALTER,
+    /* TABLES_REPLACE: up to MODEL_CHANGE_PARTS_MAX changes of the kinds TABLE_DROP and TABLE_ALTER,
      * which apply in order, and all or none. Their own expected_epoch is ignored. */
-    const struct base_change *parts;
+    const struct model_change *parts;
     size_t part_count;
     /* Distinguishes identical changes from different proposers. Zero on a standalone node. */
     struct base_uuid proposal;
@@ -349,20 +350,21 @@ struct base_change {
 /* Encode and decode a metadata log entry (docs/formats/catalog.md). Encoding appends to `out`;
  * decoding allocates in `arena` and returns CORRUPT, VERSION or NOMEM on failure. A user type
  * inside a column or another type is encoded by name only, so it has no fields until
- * base_schema_apply() resolves it against the snapshot. */
-BASE_MUST int base_change_encode(const struct base_change *change, struct base_buf *out);
-BASE_MUST int base_change_decode(struct base_arena *arena, struct base_slice bytes,
-                                 struct base_change *out, struct base_err *err);
+ * model_schema_apply() resolves it against the snapshot. */
+BASE_MUST int model_change_encode(const struct model_change *change, struct base_buf *out);
+BASE_MUST int model_change_decode(struct base_arena *arena, struct base_slice bytes,
+                                  struct model_change *out, struct base_err *err);
 /* Sets *out to a new snapshot at epoch + 1 with the change applied; the caller owns its reference.
  * Every use of a user type is resolved again by name, so altering a type updates the tables and
  * types that use it. Dropping a keyspace drops its tables and types. Returns EXISTS, NOTFOUND,
  * INVALID, STALE, LIMIT or NOMEM on failure. */
-BASE_MUST int base_schema_apply(const struct base_schema *schema, const struct base_change *change,
-                                struct base_schema **out, struct base_err *err);
+BASE_MUST int model_schema_apply(const struct model_schema *schema,
+                                 const struct model_change *change, struct model_schema **out,
+                                 struct base_err *err);
 /* Encode and decode a whole snapshot. Encoding appends to `out`. Decoding validates the schema and
  * gives the caller one reference, or returns CORRUPT, VERSION or NOMEM. */
-BASE_MUST int base_schema_encode(const struct base_schema *schema, struct base_buf *out);
-BASE_MUST int base_schema_decode(struct base_slice bytes, struct base_schema **out,
-                                 struct base_err *err);
+BASE_MUST int model_schema_encode(const struct model_schema *schema, struct base_buf *out);
+BASE_MUST int model_schema_decode(struct base_slice bytes, struct model_schema **out,
+                                  struct base_err *err);
 
 #endif

@@ -5,22 +5,22 @@
 
 #include "model/schema/schema.h"
 
-#define BASE_SQL_KEY_PREFIX "sqlite_"
-#define BASE_SQL_DEFINITION_KEY BASE_SQL_KEY_PREFIX "definition"
-#define BASE_SQL_RENAMED_KEY BASE_SQL_KEY_PREFIX "renamed"
+#define MODEL_SQL_KEY_PREFIX "sqlite_"
+#define MODEL_SQL_DEFINITION_KEY MODEL_SQL_KEY_PREFIX "definition"
+#define MODEL_SQL_RENAMED_KEY MODEL_SQL_KEY_PREFIX "renamed"
 
 /* Returns true if `key` names one of these entries. */
-static inline bool base_is_sql_extension(struct base_slice key)
+static inline bool model_is_sql_extension(struct base_slice key)
 {
-    const size_t len = sizeof BASE_SQL_KEY_PREFIX - 1;
-    return key.len > len && memcmp(key.data, BASE_SQL_KEY_PREFIX, len) == 0;
+    const size_t len = sizeof MODEL_SQL_KEY_PREFIX - 1;
+    return key.len > len && memcmp(key.data, MODEL_SQL_KEY_PREFIX, len) == 0;
 }
 
 /* Returns the arguments of CREATE VIRTUAL TABLE that the table stores, or an empty slice. The text
  * is untrusted, and belongs to the table. */
-static inline struct base_slice base_table_get_sql_definition(const struct base_table *table)
+static inline struct base_slice model_table_get_sql_definition(const struct model_table *table)
 {
-    return base_options_get(&table->options.extensions, BASE_SQL_DEFINITION_KEY);
+    return model_options_get(&table->options.extensions, MODEL_SQL_DEFINITION_KEY);
 }
 
 #endif

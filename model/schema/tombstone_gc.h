@@ -6,24 +6,24 @@
 
 #include "model/schema/schema.h"
 
-/* When a table's tombstones may be purged. base_tombstone_gc() returns a table's mode; an absent or
- * unknown mode counts as REPAIR. */
-enum base_tombstone_gc {
+/* When a table's tombstones may be purged. model_tombstone_gc() returns a table's mode; an absent
+ * or unknown mode counts as REPAIR. */
+enum model_tombstone_gc {
     /* default: after gc_grace_seconds, once all replicas have the tombstone */
-    BASE_TOMBSTONE_GC_REPAIR,
-    BASE_TOMBSTONE_GC_TIMEOUT,   /* after gc_grace_seconds */
-    BASE_TOMBSTONE_GC_IMMEDIATE, /* at once; for tables without explicit deletes */
-    BASE_TOMBSTONE_GC_DISABLED,  /* never */
+    MODEL_TOMBSTONE_GC_REPAIR,
+    MODEL_TOMBSTONE_GC_TIMEOUT,   /* after gc_grace_seconds */
+    MODEL_TOMBSTONE_GC_IMMEDIATE, /* at once; for tables without explicit deletes */
+    MODEL_TOMBSTONE_GC_DISABLED,  /* never */
 };
-#define BASE_TOMBSTONE_GC_KEY "tombstone_gc"
+#define MODEL_TOMBSTONE_GC_KEY "tombstone_gc"
 /* Sets *out to the mode called `name`. Returns false if there is no such mode. */
-bool base_tombstone_gc_parse(struct base_slice name, enum base_tombstone_gc *out);
-enum base_tombstone_gc base_tombstone_gc(const struct base_table_options *options);
+bool model_tombstone_gc_parse(struct base_slice name, enum model_tombstone_gc *out);
+enum model_tombstone_gc model_tombstone_gc(const struct model_table_options *options);
 
-/* A tombstone may be purged if it is older than min(now - base_gc_get_grace_s(),
- * base_gc_get_repair_limit_s()), in seconds. Both terms depend on the table's mode. `repaired_s` is
- * the time up to which all replicas of the keyspace have all tombstones. */
-int32_t base_gc_get_grace_s(const struct base_table_options *options);
-int64_t base_gc_get_repair_limit_s(const struct base_table_options *options, int64_t repaired_s);
+/* A tombstone may be purged if it is older than min(now - model_gc_get_grace_s(),
+ * model_gc_get_repair_limit_s()), in seconds. Both terms depend on the table's mode. `repaired_s`
+ * is the time up to which all replicas of the keyspace have all tombstones. */
+int32_t model_gc_get_grace_s(const struct model_table_options *options);
+int64_t model_gc_get_repair_limit_s(const struct model_table_options *options, int64_t repaired_s);
 
 #endif

@@ -8,23 +8,23 @@
 #include "model/schema/schema_private.h"
 #include "model/type/type.h"
 
-const struct base_column *base_view_extra_key_column(const struct base_table *view,
-                                                     const struct base_table *table)
+const struct model_column *model_view_extra_key_column(const struct model_table *view,
+                                                       const struct model_table *table)
 {
     for (size_t i = 0; i < view->partition_key_count + view->clustering_count; i++) {
-        const struct base_column *column = base_table_column_by_id(table, view->columns[i].id);
-        if (column && !base_column_is_key(column))
+        const struct model_column *column = model_table_column_by_id(table, view->columns[i].id);
+        if (column && !model_column_is_key(column))
             return column;
     }
     return NULL;
 }
 
-int basei_view_copy(struct base_arena *arena, const struct base_view *from,
-                    const struct base_view **out)
+int modeli_view_copy(struct base_arena *arena, const struct model_view *from,
+                     const struct model_view **out)
 {
     size_t count = from->condition_count;
-    struct base_view *to = base_arena_alloc(arena, sizeof *to);
-    struct base_view_condition *conditions =
+    struct model_view *to = base_arena_alloc(arena, sizeof *to);
+    struct model_view_condition *conditions =
         base_arena_alloc(arena, (count ? count : 1) * sizeof *conditions);
     int rc = to && conditions ? BASE_OK : BASE_E_NOMEM;
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
@@ -39,12 +39,12 @@ int basei_view_copy(struct base_arena *arena, const struct base_view *from,
     return BASE_OK;
 }
 
-static bool is_containment(const struct base_view_condition *condition)
+static bool is_containment(const struct model_view_condition *condition)
 {
-    return condition->test == BASE_VIEW_CONTAINS || condition->test == BASE_VIEW_CONTAINS_KEY;
+    return condition->test == MODEL_VIEW_CONTAINS || condition->test == MODEL_VIEW_CONTAINS_KEY;
 }
 
-bool base_view_has_extended_conditions(const struct base_view *view)
+bool model_view_has_extended_conditions(const struct model_view *view)
 {
     for (size_t i = 0; i < view->condition_count; i++)
         if (view->conditions[i].extra_column_count || is_containment(&view->conditions[i]))
@@ -54,61 +54,61 @@ bool base_view_has_extended_conditions(const struct base_view *view)
 
 /* Returns whether a CONTAINS or CONTAINS KEY relation is on a key column of a suitable collection
  * type and has a valid operand. */
-static bool is_valid_containment(const struct base_view_condition *condition,
-                                 const struct base_column *column)
+static bool is_valid_containment(const struct model_view_condition *condition,
+                                 const struct model_column *column)
 {
-    const struct base_type *type = column->type;
-    bool is_map = type->kind == BASE_TYPE_MAP,
-         is_contains_key = condition->test == BASE_VIEW_CONTAINS_KEY;
-    return base_column_is_key(column) && !condition->extra_column_count &&
-           (is_contains_key ? is_map : base_type_is_collection(type)) &&
-           base_value_validate(type->params[is_map && !is_contains_key ? 1 : 0], condition->value,
-                               NULL) == BASE_OK;
+    const struct model_type *type = column->type;
+    bool is_map = type->kind == MODEL_TYPE_MAP,
+         is_contains_key = condition->test == MODEL_VIEW_CONTAINS_KEY;
+    return model_column_is_key(column) && !condition->extra_column_count &&
+           (is_contains_key ? is_map : model_type_is_collection(type)) &&
+           model_value_validate(type->params[is_map && !is_contains_key ? 1 : 0], condition->value,
+                                NULL) == BASE_OK;
 }
 
 /* Returns whether a multi-column relation that starts at `first` covers only clustering columns and
  * has a valid operator and values. */
-static bool is_valid_multi_column(const struct base_view_condition *condition,
-                                  const struct base_table *table, const struct base_column *first)
+static bool is_valid_multi_column(const struct model_view_condition *condition,
+                                  const struct model_table *table, const struct model_column *first)
 {
     size_t width = 1 + (size_t)condition->extra_column_count, count = 0;
-    if (first->kind != BASE_COLUMN_CLUSTERING ||
+    if (first->kind != MODEL_COLUMN_CLUSTERING ||
         condition->extra_column_count >= table->clustering_count - first->position ||
-        condition->test == BASE_VIEW_NOT_NULL || condition->test == BASE_VIEW_EQ)
+        condition->test == MODEL_VIEW_NOT_NULL || condition->test == MODEL_VIEW_EQ)
         return false;
     for (struct base_reader in = base_reader(condition->value); base_reader_left(&in); count++) {
         struct base_slice value;
         if (!base_get_bytes(&in, &value) ||
-            base_value_validate(first[count % width].type, value, NULL) != BASE_OK)
+            model_value_validate(first[count % width].type, value, NULL) != BASE_OK)
             return false;
     }
-    return condition->test == BASE_VIEW_IN ? count % width == 0 : count == width;
+    return condition->test == MODEL_VIEW_IN ? count % width == 0 : count == width;
 }
 
 /* Validates a view against its base table. Returns an error message, or NULL if it is valid. */
-static const char *validate_view(const struct base_table *view, const struct base_table *table)
+static const char *validate_view(const struct model_table *view, const struct model_table *table)
 {
     size_t keys = view->partition_key_count + view->clustering_count, base_key_count = 0;
     if (!table || table->view)
         return "the base table does not exist";
-    if (base_table_has_counters(table) || view->static_count || view->index_count)
+    if (model_table_has_counters(table) || view->static_count || view->index_count)
         return "counters, static columns and indexes are not supported";
     for (size_t i = 0; i < view->column_count; i++) {
-        const struct base_column *column = base_table_column_by_id(table, view->columns[i].id);
-        if (!column || column->kind == BASE_COLUMN_STATIC ||
-            !base_type_equal(column->type, view->columns[i].type))
+        const struct model_column *column = model_table_column_by_id(table, view->columns[i].id);
+        if (!column || column->kind == MODEL_COLUMN_STATIC ||
+            !model_type_equal(column->type, view->columns[i].type))
             return "a column does not match the base table";
-        if (i >= keys && base_column_is_key(column))
+        if (i >= keys && model_column_is_key(column))
             return "the primary key must include all primary key columns of the base table";
-        base_key_count += i < keys && base_column_is_key(column);
+        base_key_count += i < keys && model_column_is_key(column);
     }
     if (base_key_count != table->partition_key_count + table->clustering_count ||
         keys > base_key_count + 1)
         return "the primary key must consist of the base table's primary key columns and at most "
                "one other column";
     for (size_t i = 0; i < view->view->condition_count; i++) {
-        const struct base_view_condition *condition = &view->view->conditions[i];
-        const struct base_column *column = base_table_column_by_id(table, condition->column);
+        const struct model_view_condition *condition = &view->view->conditions[i];
+        const struct model_column *column = model_table_column_by_id(table, condition->column);
         if (!column)
             return "a condition refers to an unknown column";
         if ((is_containment(condition) && !is_valid_containment(condition, column)) ||
@@ -118,8 +118,8 @@ static const char *validate_view(const struct base_table *view, const struct bas
     return NULL;
 }
 
-static const struct base_table *find_table(const struct base_keyspace *keyspace,
-                                           struct base_uuid id)
+static const struct model_table *find_table(const struct model_keyspace *keyspace,
+                                            struct base_uuid id)
 {
     for (size_t i = 0; i < keyspace->table_count; i++)
         if (base_uuid_equal(keyspace->tables[i]->id, id))
@@ -128,8 +128,8 @@ static const struct base_table *find_table(const struct base_keyspace *keyspace,
 }
 
 /* Sets table->views to the keyspace's views of `table`. Returns NOMEM on failure. */
-static int attach_views(struct base_arena *arena, const struct base_keyspace *keyspace,
-                        struct base_table *table)
+static int attach_views(struct base_arena *arena, const struct model_keyspace *keyspace,
+                        struct model_table *table)
 {
     size_t count = 0;
     for (size_t i = 0; i < keyspace->table_count; i++)
@@ -137,7 +137,7 @@ static int attach_views(struct base_arena *arena, const struct base_keyspace *ke
                  base_uuid_equal(keyspace->tables[i]->view->table_id, table->id);
     if (count == 0)
         return BASE_OK;
-    const struct base_table **views = base_arena_alloc(arena, count * sizeof *views);
+    const struct model_table **views = base_arena_alloc(arena, count * sizeof *views);
     if (!views)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < keyspace->table_count; i++)
@@ -148,13 +148,13 @@ static int attach_views(struct base_arena *arena, const struct base_keyspace *ke
     return BASE_OK;
 }
 
-int basei_views_attach(struct base_arena *arena, const struct base_keyspace *keyspace,
-                       size_t *view_count, struct base_err *err)
+int modeli_views_attach(struct base_arena *arena, const struct model_keyspace *keyspace,
+                        size_t *view_count, struct base_err *err)
 {
     size_t count = 0;
     int rc = BASE_OK;
     for (size_t i = 0; i < keyspace->table_count; i++) {
-        const struct base_table *view = keyspace->tables[i];
+        const struct model_table *view = keyspace->tables[i];
         if (!view->view)
             continue;
         const char *message = validate_view(view, find_table(keyspace, view->view->table_id));
@@ -165,14 +165,14 @@ int basei_views_attach(struct base_arena *arena, const struct base_keyspace *key
         count++;
     }
     for (size_t i = 0; count && rc == BASE_OK && i < keyspace->table_count; i++)
-        rc = attach_views(arena, keyspace, (struct base_table *)(uintptr_t)keyspace->tables[i]);
+        rc = attach_views(arena, keyspace, (struct model_table *)(uintptr_t)keyspace->tables[i]);
     *view_count += count;
     return rc == BASE_OK ? rc : base_err_no_memory(err, "schema");
 }
 
 /* Inserts `column` into columns[from, count), which is sorted by name. */
-static void insert_by_name(struct base_column *columns, size_t from, size_t count,
-                           struct base_column column)
+static void insert_by_name(struct model_column *columns, size_t from, size_t count,
+                           struct model_column column)
 {
     size_t at = count;
     for (; at > from && base_slice_compare(columns[at - 1].name, column.name) > 0; at--)
@@ -180,18 +180,18 @@ static void insert_by_name(struct base_column *columns, size_t from, size_t coun
     columns[at] = column;
 }
 
-int basei_view_update_from_base(struct base_arena *arena, const struct base_table *old,
-                                const struct base_table *table, struct base_table **out)
+int modeli_view_update_from_base(struct base_arena *arena, const struct model_table *old,
+                                 const struct model_table *table, struct model_table **out)
 {
-    struct base_table *view = base_arena_alloc(arena, sizeof *view);
-    struct base_column *columns =
+    struct model_table *view = base_arena_alloc(arena, sizeof *view);
+    struct model_column *columns =
         base_arena_alloc(arena, (old->column_count + table->column_count) * sizeof *columns);
     size_t keys = old->partition_key_count + old->clustering_count, count = 0;
     if (!view || !columns)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < old->column_count; i++) {
-        struct base_column column = old->columns[i];
-        const struct base_column *updated = base_table_column_by_id(table, column.id);
+        struct model_column column = old->columns[i];
+        const struct model_column *updated = model_table_column_by_id(table, column.id);
         if (updated)
             column.name = updated->name;
         if (i < keys)
@@ -201,8 +201,8 @@ int basei_view_update_from_base(struct base_arena *arena, const struct base_tabl
         count++;
     }
     for (size_t i = 0; old->view->all_columns && i < table->column_count; i++)
-        if (table->columns[i].kind == BASE_COLUMN_REGULAR &&
-            !base_table_column_by_id(old, table->columns[i].id))
+        if (table->columns[i].kind == MODEL_COLUMN_REGULAR &&
+            !model_table_column_by_id(old, table->columns[i].id))
             insert_by_name(columns, keys, count++, table->columns[i]);
     *view = *old;
     view->columns = columns;

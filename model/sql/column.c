@@ -5,33 +5,33 @@
 
 #include <math.h>
 
-bool base_sql_get_number(const struct base_sql_value *in, double *number)
+bool model_sql_get_number(const struct model_sql_value *in, double *number)
 {
-    if (in->kind == BASE_SQL_TEXT || in->kind == BASE_SQL_JSON)
-        return basei_double_parse(basei_trim(in->bytes), number);
-    *number = in->kind == BASE_SQL_INTEGER ? (double)in->integer : in->real;
-    return in->kind == BASE_SQL_INTEGER || in->kind == BASE_SQL_REAL;
+    if (in->kind == MODEL_SQL_TEXT || in->kind == MODEL_SQL_JSON)
+        return modeli_double_parse(modeli_trim(in->bytes), number);
+    *number = in->kind == MODEL_SQL_INTEGER ? (double)in->integer : in->real;
+    return in->kind == MODEL_SQL_INTEGER || in->kind == MODEL_SQL_REAL;
 }
 
 static bool has_four_digit_year(double day)
 {
-    return day >= (double)BASE_YEAR_0_DAY && day < (double)BASE_YEAR_10000_DAY;
+    return day >= (double)MODEL_YEAR_0_DAY && day < (double)MODEL_YEAR_10000_DAY;
 }
 
 /* Returns what to write instead of a number that is ambiguous for the type, or NULL if it is not.
  * Zero means the same in every unit. */
-static const char *get_remedy(const struct base_type *type, double n)
+static const char *get_remedy(const struct model_type *type, double n)
 {
     switch (type->kind) {
-    case BASE_TYPE_TIMESTAMP:
-        return n == 0 || (fabs(n) >= BASE_AMBIGUOUS_TIME_END &&
-                          has_four_digit_year(n / (double)BASE_DAY_MS))
+    case MODEL_TYPE_TIMESTAMP:
+        return n == 0 || (fabs(n) >= MODEL_AMBIGUOUS_TIME_END &&
+                          has_four_digit_year(n / (double)MODEL_DAY_MS))
                    ? NULL
                    : "datetime(n, 'unixepoch') for seconds, datetime(n) for a Julian day, or text "
                      "such as '2026-01-01'; only a number from 1e11 to 2.5e14 is taken as "
                      "milliseconds";
-    case BASE_TYPE_DATE:
-        return has_four_digit_year(n - (double)BASE_DATE_OF_1970)
+    case MODEL_TYPE_DATE:
+        return has_four_digit_year(n - (double)MODEL_DATE_OF_1970)
                    ? NULL
                    : "date(n, 'unixepoch') for seconds, date(n) for a Julian day, or text such as "
                      "'2026-01-01'";
@@ -40,14 +40,14 @@ static const char *get_remedy(const struct base_type *type, double n)
     }
 }
 
-int base_sql_check_value(const struct base_type *type, const struct base_sql_value *in,
-                         struct base_err *err)
+int model_sql_check_value(const struct model_type *type, const struct model_sql_value *in,
+                          struct base_err *err)
 {
-    const struct base_type_traits *traits = base_type_traits[type->kind];
-    const bool is_time = type->kind == BASE_TYPE_TIMESTAMP || type->kind == BASE_TYPE_DATE ||
-                         type->kind == BASE_TYPE_TIME;
+    const struct model_type_traits *traits = model_type_traits[type->kind];
+    const bool is_time = type->kind == MODEL_TYPE_TIMESTAMP || type->kind == MODEL_TYPE_DATE ||
+                         type->kind == MODEL_TYPE_TIME;
     double n;
-    if (!(is_time || traits->floating) || !base_sql_get_number(in, &n))
+    if (!(is_time || traits->floating) || !model_sql_get_number(in, &n))
         return BASE_OK;
     if (isnan(n))
         return base_err_set(err, BASE_E_INVALID, "SQLite has no NaN: use NULL or IS NULL");
@@ -60,37 +60,37 @@ int base_sql_check_value(const struct base_type *type, const struct base_sql_val
 
 /* Returns INVALID if the stored float does not keep the meaning of the number `in`. A fraction is
  * expected to lose digits. */
-static int check_float(const struct base_type *type, const struct base_sql_value *in,
+static int check_float(const struct model_type *type, const struct model_sql_value *in,
                        struct base_slice stored, struct base_err *err)
 {
-    const double kept = basei_kind_of(type)->to_real(stored);
+    const double kept = modeli_kind_of(type)->to_real(stored);
     double n;
-    if (!base_sql_get_number(in, &n) || kept == n || (kept != 0 && in->kind != BASE_SQL_INTEGER))
+    if (!model_sql_get_number(in, &n) || kept == n || (kept != 0 && in->kind != MODEL_SQL_INTEGER))
         return BASE_OK;
     return base_err_set(err, BASE_E_INVALID,
                         "a float has 32 bits and cannot hold this number: declare the column as "
                         "REAL");
 }
 
-int base_sql_to_column(const struct base_type *type, const struct base_sql_value *in,
-                       struct base_buf *out, struct base_err *err)
+int model_sql_to_column(const struct model_type *type, const struct model_sql_value *in,
+                        struct base_buf *out, struct base_err *err)
 {
     const size_t start = out->len;
-    if (!basei_is_scalar(type) && (in->kind == BASE_SQL_TEXT || in->kind == BASE_SQL_JSON))
-        return basei_value_from_json(type, in->bytes, BASE_JSON_OF_SQL, base_sql_check_value, out,
-                                     err);
-    int rc = base_sql_check_value(type, in, err);
+    if (!modeli_is_scalar(type) && (in->kind == MODEL_SQL_TEXT || in->kind == MODEL_SQL_JSON))
+        return modeli_value_from_json(type, in->bytes, MODEL_JSON_OF_SQL, model_sql_check_value,
+                                      out, err);
+    int rc = model_sql_check_value(type, in, err);
     if (rc == BASE_OK)
-        rc = base_value_from_sql(type, in, out, err);
-    if (rc == BASE_OK && type->kind == BASE_TYPE_FLOAT && out->len > start)
+        rc = model_value_from_sql(type, in, out, err);
+    if (rc == BASE_OK && type->kind == MODEL_TYPE_FLOAT && out->len > start)
         rc = check_float(type, in, base_slice(out->data + start, out->len - start), err);
     if (rc != BASE_OK)
         out->len = start;
     return rc;
 }
 
-int base_sql_put_result_json(const struct base_type *type, struct base_slice value,
-                             struct base_buf *out, struct base_err *err)
+int model_sql_put_result_json(const struct model_type *type, struct base_slice value,
+                              struct base_buf *out, struct base_err *err)
 {
-    return basei_value_put_json(type, value, BASEI_JSON_RESULT, out, err);
+    return modeli_value_put_json(type, value, MODELI_JSON_RESULT, out, err);
 }

@@ -6,31 +6,31 @@
 
 #include "model/type/type.h"
 
-#define BASE_DAY_MS INT64_C(86400000)
+#define MODEL_DAY_MS INT64_C(86400000)
 /* The first days of the years 0 and 10000, counted from 1970. Years between them have four
  * digits. */
-#define BASE_YEAR_0_DAY INT64_C(-719528)
-#define BASE_YEAR_10000_DAY INT64_C(2932897)
-#define BASE_DATE_OF_1970 (INT64_C(1) << 31) /* the stored form of the date 1970-01-01 */
+#define MODEL_YEAR_0_DAY INT64_C(-719528)
+#define MODEL_YEAR_10000_DAY INT64_C(2932897)
+#define MODEL_DATE_OF_1970 (INT64_C(1) << 31) /* the stored form of the date 1970-01-01 */
 /* A number of smaller magnitude may be seconds or a Julian day as well as milliseconds. As
  * milliseconds it lies in March 1973, and as seconds in the year 5138. */
-#define BASE_AMBIGUOUS_TIME_END 1e11
+#define MODEL_AMBIGUOUS_TIME_END 1e11
 
 /* Returns true and sets *number if the value is an INTEGER, a REAL or the text of a number, which
  * includes 'Infinity' and 'NaN'. */
-bool base_sql_get_number(const struct base_sql_value *in, double *number);
+bool model_sql_get_number(const struct model_sql_value *in, double *number);
 /* Checks a value that is written to, or compared with, a column of a scalar type. Returns INVALID,
  * with the remedy in the message, for NaN and for a time given as a number whose unit is in
  * doubt. */
-BASE_MUST int base_sql_check_value(const struct base_type *type, const struct base_sql_value *in,
-                                   struct base_err *err);
-/* Works like base_value_from_sql(), but applies base_sql_check_value() to the value or to each of
+BASE_MUST int model_sql_check_value(const struct model_type *type, const struct model_sql_value *in,
+                                    struct base_err *err);
+/* Works like model_value_from_sql(), but applies model_sql_check_value() to the value or to each of
  * its elements. It also refuses a number that a float would turn into zero, and an INTEGER that a
  * float would round. */
-BASE_MUST int base_sql_to_column(const struct base_type *type, const struct base_sql_value *in,
-                                 struct base_buf *out, struct base_err *err);
-/* Works like base_value_to_json(), but writes an infinity as 9e999 or -9e999 instead of null. */
-BASE_MUST int base_sql_put_result_json(const struct base_type *type, struct base_slice value,
-                                       struct base_buf *out, struct base_err *err);
+BASE_MUST int model_sql_to_column(const struct model_type *type, const struct model_sql_value *in,
+                                  struct base_buf *out, struct base_err *err);
+/* Works like model_value_to_json(), but writes an infinity as 9e999 or -9e999 instead of null. */
+BASE_MUST int model_sql_put_result_json(const struct model_type *type, struct base_slice value,
+                                        struct base_buf *out, struct base_err *err);
 
 #endif

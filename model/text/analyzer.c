@@ -235,18 +235,18 @@ static int put_ascii(unsigned analysis, struct base_slice text, struct base_buf 
 {
     const size_t start = out->len;
     const int rc = base_buf_put_slice(out, text);
-    for (size_t i = start; analysis & BASE_ANALYSIS_LOWER_CASE && i < out->len; i++)
+    for (size_t i = start; analysis & MODEL_ANALYSIS_LOWER_CASE && i < out->len; i++)
         if (out->data[i] >= 'A' && out->data[i] <= 'Z')
             out->data[i] |= 0x20;
     return rc;
 }
 
-int base_analyze_text(unsigned analysis, struct base_slice text, struct base_buf *out)
+int model_analyze_text(unsigned analysis, struct base_slice text, struct base_buf *out)
 {
-    /* Step i belongs to the bit 1 << i of enum base_analysis. */
+    /* Step i belongs to the bit 1 << i of enum model_analysis. */
     static int (*const steps[])(struct base_slice,
                                 struct base_buf *) = {put_lower_case, put_normalized, put_folded};
-    BASE_ASSERT(analysis <= BASE_ANALYSIS_ALL);
+    BASE_ASSERT(analysis <= MODEL_ANALYSIS_ALL);
     if (is_ascii(text))
         return put_ascii(analysis, text, out);
     if (!analysis || !is_utf8(text))

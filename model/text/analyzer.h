@@ -7,15 +7,15 @@
 
 /* The steps of an analysis, as bits. They are applied in this order, and their values are stored
  * and transmitted. */
-enum base_analysis {
-    BASE_ANALYSIS_LOWER_CASE = 1, /* case_sensitive = false */
-    BASE_ANALYSIS_NORMALIZE = 2,  /* normalize = true: Unicode normalization form C */
-    BASE_ANALYSIS_ASCII = 4,      /* ascii = true: characters become their ASCII equivalents */
-    BASE_ANALYSIS_ALL = 7,
+enum model_analysis {
+    MODEL_ANALYSIS_LOWER_CASE = 1, /* case_sensitive = false */
+    MODEL_ANALYSIS_NORMALIZE = 2,  /* normalize = true: Unicode normalization form C */
+    MODEL_ANALYSIS_ASCII = 4,      /* ascii = true: characters become their ASCII equivalents */
+    MODEL_ANALYSIS_ALL = 7,
 };
 
 /* Appends the analyzed form of `text` to `out`. Text that is not valid UTF-8 is appended unchanged.
  * Fails with NOMEM, or with LIMIT if `out` is full. */
-BASE_MUST int base_analyze_text(unsigned analysis, struct base_slice text, struct base_buf *out);
+BASE_MUST int model_analyze_text(unsigned analysis, struct base_slice text, struct base_buf *out);
 
 #endif

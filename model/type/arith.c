@@ -1,7 +1,7 @@
 /* Arbitrary-precision arithmetic on varints and decimals.
  *
  * GMP aborts the process when it runs out of memory, so it is never given large numbers. Operands
- * are bounded by BASEI_VARINT_LEN_MAX, and a result that would have more than BASEI_DIGITS_MAX
+ * are bounded by MODELI_VARINT_LEN_MAX, and a result that would have more than MODELI_DIGITS_MAX
  * digits is rejected before it is computed. */
 #include "model/type/arith.h"
 
@@ -13,7 +13,7 @@ enum { QUOTIENT_DIGITS = 32, QUOTIENT_SCALE_MAX = 1000 };
 
 /* Varint. */
 
-int64_t base_varint_to_i64(struct base_slice value)
+int64_t model_varint_to_i64(struct base_slice value)
 {
     if (value.len == 8)
         return (int64_t)base_get_be64(value.data);
@@ -26,23 +26,23 @@ int64_t base_varint_to_i64(struct base_slice value)
 }
 
 /* Sets `z` to `a` op `b`. Returns INVALID on division by zero. */
-static int compute_integer(enum base_arith_op op, mpz_t z, const mpz_t a, const mpz_t b)
+static int compute_integer(enum model_arith_op op, mpz_t z, const mpz_t a, const mpz_t b)
 {
     switch (op) {
-    case BASE_ADD:
+    case MODEL_ADD:
         mpz_add(z, a, b);
         break;
-    case BASE_SUBTRACT:
+    case MODEL_SUBTRACT:
         mpz_sub(z, a, b);
         break;
-    case BASE_MULTIPLY:
+    case MODEL_MULTIPLY:
         mpz_mul(z, a, b);
         break;
-    case BASE_DIVIDE:
-    case BASE_MODULO:
+    case MODEL_DIVIDE:
+    case MODEL_MODULO:
         if (mpz_sgn(b) == 0)
             return BASE_E_INVALID;
-        if (op == BASE_DIVIDE)
+        if (op == MODEL_DIVIDE)
             mpz_tdiv_q(z, a, b);
         else
             mpz_tdiv_r(z, a, b);
@@ -51,26 +51,26 @@ static int compute_integer(enum base_arith_op op, mpz_t z, const mpz_t a, const 
     return BASE_OK;
 }
 
-int base_varint_arith(enum base_arith_op op, struct base_slice a, struct base_slice b,
-                      struct base_buf *out)
+int model_varint_arith(enum model_arith_op op, struct base_slice a, struct base_slice b,
+                       struct base_buf *out)
 {
-    if (a.len > BASEI_VARINT_LEN_MAX || b.len > BASEI_VARINT_LEN_MAX)
+    if (a.len > MODELI_VARINT_LEN_MAX || b.len > MODELI_VARINT_LEN_MAX)
         return BASE_E_LIMIT;
     mpz_t x, y, z;
     mpz_inits(x, y, z, NULL);
-    basei_mpz_get(a, x);
-    basei_mpz_get(b, y);
+    modeli_mpz_get(a, x);
+    modeli_mpz_get(b, y);
     int rc = compute_integer(op, z, x, y);
     if (rc == BASE_OK)
-        rc = basei_mpz_put(out, z);
+        rc = modeli_mpz_put(out, z);
     mpz_clears(x, y, z, NULL);
     return rc;
 }
 
-int base_varint_abs(struct base_slice value, struct base_buf *out)
+int model_varint_abs(struct base_slice value, struct base_buf *out)
 {
     if (value.len && value.data[0] >= 0x80)
-        return base_varint_arith(BASE_SUBTRACT, base_slice("\0", 1), value, out);
+        return model_varint_arith(MODEL_SUBTRACT, base_slice("\0", 1), value, out);
     return base_buf_put_slice(out, value);
 }
 
@@ -88,10 +88,10 @@ static int number_get(struct number *n, struct base_slice value)
     n->scale = 0;
     if (value.len < 5)
         return BASE_E_CORRUPT;
-    if (value.len - 4 > BASEI_VARINT_LEN_MAX)
+    if (value.len - 4 > MODELI_VARINT_LEN_MAX)
         return BASE_E_LIMIT;
     n->scale = (int32_t)base_get_be32(value.data);
-    basei_mpz_get(base_slice(value.data + 4, value.len - 4), n->unscaled);
+    modeli_mpz_get(base_slice(value.data + 4, value.len - 4), n->unscaled);
     return BASE_OK;
 }
 
@@ -105,7 +105,7 @@ static int number_put(struct number *n, struct base_buf *out)
     base_put_be32(scale, (uint32_t)(int32_t)n->scale);
     int rc = base_buf_put(out, scale, 4);
     if (rc == BASE_OK)
-        rc = basei_mpz_put(out, n->unscaled);
+        rc = modeli_mpz_put(out, n->unscaled);
     if (rc != BASE_OK)
         out->len = start;
     return rc;
@@ -133,7 +133,7 @@ static int increase_scale(struct number *n, int64_t scale)
     n->scale = scale;
     if (by == 0 || mpz_sgn(n->unscaled) == 0)
         return BASE_OK;
-    if (by + (int64_t)mpz_sizeinbase(n->unscaled, 10) > BASEI_DIGITS_MAX)
+    if (by + (int64_t)mpz_sizeinbase(n->unscaled, 10) > MODELI_DIGITS_MAX)
         return BASE_E_LIMIT;
     mpz_t power;
     mpz_init(power);
@@ -228,16 +228,16 @@ static int divide_decimal(struct number *a, const struct number *b)
 }
 
 /* Sets `a` to `a` op `b`. May increase the scale of `b`. */
-static int decimal_compute(enum base_arith_op op, struct number *a, struct number *b)
+static int decimal_compute(enum model_arith_op op, struct number *a, struct number *b)
 {
-    if (op == BASE_MULTIPLY) {
+    if (op == MODEL_MULTIPLY) {
         mpz_mul(a->unscaled, a->unscaled, b->unscaled);
         a->scale += b->scale;
         return BASE_OK;
     }
-    if (op == BASE_DIVIDE)
+    if (op == MODEL_DIVIDE)
         return divide_decimal(a, b);
-    if (op == BASE_MODULO && mpz_sgn(b->unscaled) == 0)
+    if (op == MODEL_MODULO && mpz_sgn(b->unscaled) == 0)
         return BASE_E_INVALID;
     int64_t scale = a->scale > b->scale ? a->scale : b->scale;
     int rc = increase_scale(a, scale);
@@ -246,8 +246,8 @@ static int decimal_compute(enum base_arith_op op, struct number *a, struct numbe
     return rc == BASE_OK ? compute_integer(op, a->unscaled, a->unscaled, b->unscaled) : rc;
 }
 
-int base_decimal_arith(enum base_arith_op op, struct base_slice a, struct base_slice b,
-                       struct base_buf *out)
+int model_decimal_arith(enum model_arith_op op, struct base_slice a, struct base_slice b,
+                        struct base_buf *out)
 {
     struct number x, y;
     int rc = number_get(&x, a), rc_y = number_get(&y, b);
@@ -260,7 +260,7 @@ int base_decimal_arith(enum base_arith_op op, struct base_slice a, struct base_s
     return rc;
 }
 
-int base_decimal_negate(struct base_slice value, struct base_buf *out)
+int model_decimal_negate(struct base_slice value, struct base_buf *out)
 {
     struct number n;
     int rc = number_get(&n, value);
@@ -271,14 +271,14 @@ int base_decimal_negate(struct base_slice value, struct base_buf *out)
     return rc;
 }
 
-int base_decimal_abs(struct base_slice value, struct base_buf *out)
+int model_decimal_abs(struct base_slice value, struct base_buf *out)
 {
     if (value.len > 4 && value.data[4] >= 0x80)
-        return base_decimal_negate(value, out);
+        return model_decimal_negate(value, out);
     return base_buf_put_slice(out, value);
 }
 
-int base_decimal_round(struct base_slice value, struct base_buf *out)
+int model_decimal_round(struct base_slice value, struct base_buf *out)
 {
     struct number n;
     int rc = number_get(&n, value);
@@ -290,7 +290,7 @@ int base_decimal_round(struct base_slice value, struct base_buf *out)
     return rc;
 }
 
-int base_decimal_average(struct base_slice sum, uint64_t count, struct base_buf *out)
+int model_decimal_average(struct base_slice sum, uint64_t count, struct base_buf *out)
 {
     struct number n;
     mpz_t by;
@@ -306,25 +306,25 @@ int base_decimal_average(struct base_slice sum, uint64_t count, struct base_buf 
     return rc;
 }
 
-int base_decimal_from_varint(struct base_slice varint, struct base_buf *out)
+int model_decimal_from_varint(struct base_slice varint, struct base_buf *out)
 {
     size_t start = out->len;
     int rc = base_buf_put(out, "\0\0\0\0", 4);
     if (rc == BASE_OK)
-        rc = base_buf_put_slice(out, basei_varint_minimal(varint));
+        rc = base_buf_put_slice(out, modeli_varint_minimal(varint));
     if (rc != BASE_OK)
         out->len = start;
     return rc;
 }
 
-int base_decimal_to_varint(struct base_slice value, struct base_buf *out)
+int model_decimal_to_varint(struct base_slice value, struct base_buf *out)
 {
     struct number n;
     int rc = number_get(&n, value);
     if (rc == BASE_OK)
         rc = number_rescale(&n, 0, TO_ZERO);
     if (rc == BASE_OK)
-        rc = basei_mpz_put(out, n.unscaled);
+        rc = modeli_mpz_put(out, n.unscaled);
     mpz_clear(n.unscaled);
     return rc;
 }

@@ -49,8 +49,8 @@ static int days_in_month(int64_t year, int month)
  * milliseconds, and keeps intermediate results from overflowing. */
 #define YEAR_MAX 300000000LL
 
-bool base_timestamp_add(int64_t ms, const struct base_duration *duration, int64_t times,
-                        int64_t *out)
+bool model_timestamp_add(int64_t ms, const struct model_duration *duration, int64_t times,
+                         int64_t *out)
 {
     __int128 months = (__int128)duration->months * times, days = (__int128)duration->days * times;
     __int128 rest_ns = (__int128)duration->ns * times, at;
@@ -103,7 +103,7 @@ static bool parse_digits(struct cursor *c, int min, int max, int64_t *out, int *
 {
     int n = 0;
     int64_t v = 0;
-    for (; n < max && c->p < c->end && basei_is_digit(*c->p); n++)
+    for (; n < max && c->p < c->end && modeli_is_digit(*c->p); n++)
         v = v * 10 + (*c->p++ - '0');
     *out = v;
     if (count)
@@ -202,12 +202,12 @@ static bool parse_zone(struct cursor *c, int64_t *utc_offset_s)
 /* Parses an integer that fits in 64 bits. */
 static bool parse_integer(struct base_slice text, int64_t *out)
 {
-    struct basei_number number;
+    struct modeli_number number;
     int overflow;
     bool exact;
-    if (!basei_number_parse(text, &number) || !number.is_integer_literal)
+    if (!modeli_number_parse(text, &number) || !number.is_integer_literal)
         return false;
-    basei_number_floor(&number, out, &overflow, &exact);
+    modeli_number_floor(&number, out, &overflow, &exact);
     return overflow == 0;
 }
 
@@ -231,7 +231,7 @@ static bool parse_date_time(struct base_slice text, struct date_time *out)
     if (!parse_civil_date(&c, &out->days))
         return false;
     if (c.p < c.end && (*c.p == 'T' || *c.p == 't' ||
-                        (*c.p == ' ' && c.end - c.p > 1 && basei_is_digit(c.p[1])))) {
+                        (*c.p == ' ' && c.end - c.p > 1 && modeli_is_digit(c.p[1])))) {
         c.p++;
         if (!parse_time_of_day(&c, &out->ns))
             return false;
@@ -366,11 +366,11 @@ static size_t time_print(int64_t ns, char *text)
  * rejects a leading plus sign. */
 static bool is_integer_text(struct base_slice text)
 {
-    struct basei_number number;
-    return basei_number_parse(text, &number) && number.is_integer_literal;
+    struct modeli_number number;
+    return modeli_number_parse(text, &number) && number.is_integer_literal;
 }
 
-static int integer_from_cql(const struct basei_kind *kind, struct base_slice text,
+static int integer_from_cql(const struct modeli_kind *kind, struct base_slice text,
                             struct base_buf *out)
 {
     return text.data[0] == '+' ? BASE_E_INVALID : kind->from_text(kind, text, out);
@@ -397,7 +397,7 @@ static bool consume_padded_time(struct base_slice *text, bool short_form, struct
         size_t start = parts ? i + 1 : 0, end = start;
         if (parts && (i >= text->len || text->data[i] != ':'))
             break;
-        while (end < text->len && end - start < 2 && basei_is_digit(text->data[end]))
+        while (end < text->len && end - start < 2 && modeli_is_digit(text->data[end]))
             end++;
         if (end == start)
             return false;
@@ -409,7 +409,7 @@ static bool consume_padded_time(struct base_slice *text, bool short_form, struct
         return false;
     if (parts == 3 && i < text->len && text->data[i] == '.') {
         size_t start = i++;
-        while (i < text->len && i - start < 10 && basei_is_digit(text->data[i]))
+        while (i < text->len && i - start < 10 && modeli_is_digit(text->data[i]))
             i++;
         if (rc == BASE_OK)
             rc = base_buf_put(padded, text->data + start, i - start);
@@ -424,16 +424,16 @@ static struct base_buf make_fixed_buffer(char *bytes, size_t size)
     return (struct base_buf){.data = (uint8_t *)bytes, .cap = size, .len_max = size};
 }
 
-static int time_from_cql(const struct basei_kind *kind, struct base_slice text,
+static int time_from_cql(const struct modeli_kind *kind, struct base_slice text,
                          struct base_buf *out)
 {
     char bytes[32];
     if (is_integer_text(text))
         return integer_from_cql(kind, text, out);
     struct base_buf padded = make_fixed_buffer(bytes, sizeof bytes);
-    text = basei_trim(text);
+    text = modeli_trim(text);
     return consume_padded_time(&text, false, &padded) && text.len == 0
-               ? kind->from_text(kind, basei_trim(base_buf_view(&padded)), out)
+               ? kind->from_text(kind, modeli_trim(base_buf_view(&padded)), out)
                : BASE_E_INVALID;
 }
 
@@ -452,7 +452,7 @@ static bool is_zone(struct base_slice text)
 }
 
 /* Parses yyyy-mm-dd with an optional time and zone. 24:00 denotes the end of the day. */
-static int timestamp_from_cql(const struct basei_kind *kind, struct base_slice text,
+static int timestamp_from_cql(const struct modeli_kind *kind, struct base_slice text,
                               struct base_buf *out)
 {
     char bytes[64];
@@ -460,7 +460,7 @@ static int timestamp_from_cql(const struct basei_kind *kind, struct base_slice t
         return integer_from_cql(kind, text, out);
     struct base_buf padded = make_fixed_buffer(bytes, sizeof bytes);
     size_t day = text.len && (text.data[0] == '-' || text.data[0] == '+'), start = out->len;
-    while (day < text.len && basei_is_digit(text.data[day]))
+    while (day < text.len && modeli_is_digit(text.data[day]))
         day++;
     day += 6; /* -mm-dd */
     if (text.len < day || !is_date_form(base_slice(text.data, day)))
@@ -470,7 +470,7 @@ static int timestamp_from_cql(const struct basei_kind *kind, struct base_slice t
     text = base_slice(text.data + day, text.len - day);
     bool is_end_of_day = false;
     if (text.len > 1 &&
-        (text.data[0] == 'T' || (text.data[0] == ' ' && basei_is_digit(text.data[1])))) {
+        (text.data[0] == 'T' || (text.data[0] == ' ' && modeli_is_digit(text.data[1])))) {
         text = base_slice(text.data + 1, text.len - 1);
         if (base_buf_put_u8(&padded, 'T') != BASE_OK || !consume_padded_time(&text, true, &padded))
             return BASE_E_INVALID;
@@ -482,47 +482,47 @@ static int timestamp_from_cql(const struct basei_kind *kind, struct base_slice t
     }
     if (!is_zone(text) || base_buf_put_slice(&padded, text) != BASE_OK)
         return BASE_E_INVALID;
-    const int rc = kind->from_text(kind, basei_trim(base_buf_view(&padded)), out);
+    const int rc = kind->from_text(kind, modeli_trim(base_buf_view(&padded)), out);
     if (rc == BASE_OK && is_end_of_day)
         base_put_be64(out->data + start, base_get_be64(out->data + start) + 86400000);
     return rc;
 }
 
-static int date_from_cql(const struct basei_kind *kind, struct base_slice text,
+static int date_from_cql(const struct modeli_kind *kind, struct base_slice text,
                          struct base_buf *out)
 {
     if (is_integer_text(text))
         return integer_from_cql(kind, text, out);
     /* Unlike from_text, CQL allows nothing after the date. */
-    struct cursor c = cursor(basei_trim(text));
+    struct cursor c = cursor(modeli_trim(text));
     int64_t days;
     return is_date_form(text) && parse_civil_date(&c, &days) && c.p == c.end
-               ? kind->from_text(kind, basei_trim(text), out)
+               ? kind->from_text(kind, modeli_trim(text), out)
                : BASE_E_INVALID;
 }
 
-/* Type descriptors (struct basei_kind in model/type/kind.h) and their callbacks. */
+/* Type descriptors (struct modeli_kind in model/type/kind.h) and their callbacks. */
 
-static int timestamp_from_text(const struct basei_kind *kind, struct base_slice text,
+static int timestamp_from_text(const struct modeli_kind *kind, struct base_slice text,
                                struct base_buf *out)
 {
     int64_t ms;
     bool exact;
-    return timestamp_parse(text, &ms, &exact) ? basei_integer_put(kind, ms, out) : BASE_E_INVALID;
+    return timestamp_parse(text, &ms, &exact) ? modeli_integer_put(kind, ms, out) : BASE_E_INVALID;
 }
 
 /* Converts the text operand of a SQL comparison with a timestamp column, and appends the timestamp.
  * An operand with a fraction of a millisecond is rounded down, which *operand reports so that the
  * caller can adjust the operator: `c < x` becomes `c <= floor(x)`. */
-static int timestamp_convert_text_operand(struct base_slice text, enum base_operand *operand,
+static int timestamp_convert_text_operand(struct base_slice text, enum model_operand *operand,
                                           struct base_buf *out)
 {
     int64_t ms;
     bool exact;
-    if (!timestamp_parse(basei_trim(text), &ms, &exact))
+    if (!timestamp_parse(modeli_trim(text), &ms, &exact))
         return BASE_E_INVALID;
-    *operand = exact ? BASE_OPERAND_EXACT : BASE_OPERAND_ROUNDED_DOWN;
-    return basei_integer_put(&basei_kind_timestamp, ms, out);
+    *operand = exact ? MODEL_OPERAND_EXACT : MODEL_OPERAND_ROUNDED_DOWN;
+    return modeli_integer_put(&modeli_kind_timestamp, ms, out);
 }
 
 /* Appends a timestamp as ISO 8601 text in UTC, with `separator` between the date and the time. */
@@ -533,7 +533,7 @@ static int timestamp_put(struct base_slice value, char separator, struct base_bu
                         timestamp_print((int64_t)base_get_be64(value.data), separator, text));
 }
 
-static int timestamp_to_text(const struct basei_kind *kind, struct base_slice value,
+static int timestamp_to_text(const struct modeli_kind *kind, struct base_slice value,
                              struct base_buf *out)
 {
     (void)kind;
@@ -545,20 +545,20 @@ static int timestamp_to_json(struct base_slice value, struct base_buf *out)
     return timestamp_put(value, ' ', out);
 }
 
-const struct basei_kind basei_kind_timestamp = {
+const struct modeli_kind modeli_kind_timestamp = {
     .traits = {.name = "timestamp",
                .class_name = "TimestampType",
                .size = 8,
-               .sql = BASE_SQL_TEXT,
-               .literals = BASE_LITERAL_STRING | BASE_LITERAL_INTEGER,
+               .sql = MODEL_SQL_TEXT,
+               .literals = MODEL_LITERAL_STRING | MODEL_LITERAL_INTEGER,
                .parse_error_format = "Unable to parse a date/time from '%.*s'"},
     .accepts = "ISO 8601 such as '2026-11-23T10:00:00.000Z', or milliseconds since 1970-01-01",
-    .can_read = {[BASEI_COMPATIBLE_ON_DISK] = BASEI_KIND_BIT(BASE_TYPE_BIGINT)},
+    .can_read = {[MODELI_COMPATIBLE_ON_DISK] = MODELI_KIND_BIT(MODEL_TYPE_BIGINT)},
     .min = INT64_MIN,
     .max = INT64_MAX,
     .wrong_size_message = "Expected 8 or 0 byte long for date",
     .order_xor = 0x80,
-    .compare = basei_signed_compare,
+    .compare = modeli_signed_compare,
     .from_text = timestamp_from_text,
     .from_cql = timestamp_from_cql,
     .to_text = timestamp_to_text,
@@ -568,29 +568,29 @@ const struct basei_kind basei_kind_timestamp = {
     .sample_count = 1000000000000,
 };
 
-static int date_from_text(const struct basei_kind *kind, struct base_slice text,
+static int date_from_text(const struct modeli_kind *kind, struct base_slice text,
                           struct base_buf *out)
 {
     uint32_t days;
     bool exact;
-    return date_parse(text, &days, &exact) && exact ? basei_integer_put(kind, days, out)
+    return date_parse(text, &days, &exact) && exact ? modeli_integer_put(kind, days, out)
                                                     : BASE_E_INVALID;
 }
 
 /* Converts the text operand of a SQL comparison with a date column, and appends the date. An
  * operand with a time after midnight is rounded down. */
-static int date_convert_text_operand(struct base_slice text, enum base_operand *operand,
+static int date_convert_text_operand(struct base_slice text, enum model_operand *operand,
                                      struct base_buf *out)
 {
     uint32_t days;
     bool exact;
-    if (!date_parse(basei_trim(text), &days, &exact))
+    if (!date_parse(modeli_trim(text), &days, &exact))
         return BASE_E_INVALID;
-    *operand = exact ? BASE_OPERAND_EXACT : BASE_OPERAND_ROUNDED_DOWN;
-    return basei_integer_put(&basei_kind_date, days, out);
+    *operand = exact ? MODEL_OPERAND_EXACT : MODEL_OPERAND_ROUNDED_DOWN;
+    return modeli_integer_put(&modeli_kind_date, days, out);
 }
 
-static int date_to_text(const struct basei_kind *kind, struct base_slice value,
+static int date_to_text(const struct modeli_kind *kind, struct base_slice value,
                         struct base_buf *out)
 {
     char text[24];
@@ -598,18 +598,18 @@ static int date_to_text(const struct basei_kind *kind, struct base_slice value,
     return base_buf_put(out, text, date_print(base_get_be32(value.data), text));
 }
 
-const struct basei_kind basei_kind_date = {
+const struct modeli_kind modeli_kind_date = {
     .traits = {.name = "date",
                .class_name = "SimpleDateType",
                .protocol_version = 4,
                .size = 4,
-               .empty = BASE_EMPTY_INVALID,
-               .sql = BASE_SQL_TEXT,
-               .literals = BASE_LITERAL_STRING | BASE_LITERAL_INTEGER,
+               .empty = MODEL_EMPTY_INVALID,
+               .sql = MODEL_SQL_TEXT,
+               .literals = MODEL_LITERAL_STRING | MODEL_LITERAL_INTEGER,
                .default_mask = BASE_SLICE_LIT("\x80\0\0\0"),
                .parse_error_format = "Unable to coerce '%.*s' to a formatted date (long)"},
     .accepts = "a date such as '2026-11-23', or the days since 1970-01-01 plus 2147483648",
-    .can_read = {[BASEI_COMPATIBLE_AS_FIELD] = BASEI_KIND_BIT(BASE_TYPE_INT)},
+    .can_read = {[MODELI_COMPATIBLE_AS_FIELD] = MODELI_KIND_BIT(MODEL_TYPE_INT)},
     .min = 0,
     .max = UINT32_MAX,
     .stores_length = true,
@@ -630,14 +630,14 @@ static const char *time_invalid_reason(struct base_slice value)
                                                         : "value is outside the range of one day";
 }
 
-static int time_from_text(const struct basei_kind *kind, struct base_slice text,
+static int time_from_text(const struct modeli_kind *kind, struct base_slice text,
                           struct base_buf *out)
 {
     int64_t ns;
-    return time_parse(text, &ns) ? basei_integer_put(kind, ns, out) : BASE_E_INVALID;
+    return time_parse(text, &ns) ? modeli_integer_put(kind, ns, out) : BASE_E_INVALID;
 }
 
-static int time_to_text(const struct basei_kind *kind, struct base_slice value,
+static int time_to_text(const struct modeli_kind *kind, struct base_slice value,
                         struct base_buf *out)
 {
     char text[24];
@@ -645,18 +645,18 @@ static int time_to_text(const struct basei_kind *kind, struct base_slice value,
     return base_buf_put(out, text, time_print((int64_t)base_get_be64(value.data), text));
 }
 
-const struct basei_kind basei_kind_time = {
+const struct modeli_kind modeli_kind_time = {
     .traits = {.name = "time",
                .class_name = "TimeType",
                .protocol_version = 4,
                .size = 8,
-               .empty = BASE_EMPTY_INVALID,
-               .sql = BASE_SQL_TEXT,
-               .literals = BASE_LITERAL_STRING | BASE_LITERAL_INTEGER,
+               .empty = MODEL_EMPTY_INVALID,
+               .sql = MODEL_SQL_TEXT,
+               .literals = MODEL_LITERAL_STRING | MODEL_LITERAL_INTEGER,
                .parse_error_format =
                    "(TimeType) Unable to coerce '%.*s' to a formatted time (long)"},
     .accepts = "a time such as '10:00:00.5'",
-    .can_read = {[BASEI_COMPATIBLE_AS_FIELD] = BASEI_KIND_BIT(BASE_TYPE_BIGINT)},
+    .can_read = {[MODELI_COMPATIBLE_AS_FIELD] = MODELI_KIND_BIT(MODEL_TYPE_BIGINT)},
     .min = 0,
     .max = DAY_NS - 1,
     .invalid_reason = time_invalid_reason,

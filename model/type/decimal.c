@@ -45,10 +45,10 @@ static int decimal_init(struct decimal *d, struct base_slice value)
         (struct base_buf){.data = d->small, .cap = sizeof d->small, .len_max = sizeof d->small};
     if (value.len < 5)
         return BASE_E_CORRUPT;
-    struct base_slice unscaled = basei_varint_minimal(base_slice(value.data + 4, value.len - 4));
+    struct base_slice unscaled = modeli_varint_minimal(base_slice(value.data + 4, value.len - 4));
     if (unscaled.len > 16)
-        base_buf_init(&d->text, BASEI_DIGITS_MAX + 16);
-    int rc = basei_varint_print(unscaled, &d->text);
+        base_buf_init(&d->text, MODELI_DIGITS_MAX + 16);
+    int rc = modeli_varint_print(unscaled, &d->text);
     if (rc != BASE_OK) {
         decimal_fini(d);
         return rc;
@@ -71,7 +71,7 @@ static int decimal_init(struct decimal *d, struct base_slice value)
     return BASE_OK;
 }
 
-int basei_decimal_put_number(struct base_buf *out, const struct basei_number *number)
+int modeli_decimal_put_number(struct base_buf *out, const struct modeli_number *number)
 {
     int64_t scale = (int64_t)number->fraction.len - number->exponent;
     size_t start = out->len;
@@ -81,11 +81,11 @@ int basei_decimal_put_number(struct base_buf *out, const struct basei_number *nu
     base_put_be32(bytes, (uint32_t)(int32_t)scale);
     int rc = base_buf_put(out, bytes, 4);
     /* The unscaled value consists of all the digits without the decimal point. */
-    struct basei_number unscaled = *number;
+    struct modeli_number unscaled = *number;
     bool exact;
     unscaled.exponent = (int64_t)number->fraction.len;
     if (rc == BASE_OK)
-        rc = basei_varint_put_number(out, &unscaled, &exact);
+        rc = modeli_varint_put_number(out, &unscaled, &exact);
     if (rc != BASE_OK)
         out->len = start;
     return rc;
@@ -93,7 +93,7 @@ int basei_decimal_put_number(struct base_buf *out, const struct basei_number *nu
 
 /* Appends the value like Java's BigDecimal.toString(), which uses scientific notation if the scale
  * is negative or the adjusted exponent is below -6. */
-static int to_text(const struct basei_kind *kind, struct base_slice value, struct base_buf *out)
+static int to_text(const struct modeli_kind *kind, struct base_slice value, struct base_buf *out)
 {
     struct decimal d;
     int rc = decimal_init(&d, value);
@@ -132,8 +132,8 @@ static int compare(struct base_slice a, struct base_slice b)
     struct decimal x, y;
     int c;
     if (a.len >= 5 && b.len >= 5 && memcmp(a.data, b.data, 4) == 0)
-        return basei_varint_compare(base_slice(a.data + 4, a.len - 4),
-                                    base_slice(b.data + 4, b.len - 4));
+        return modeli_varint_compare(base_slice(a.data + 4, a.len - 4),
+                                     base_slice(b.data + 4, b.len - 4));
     if (decimal_init(&x, a) != BASE_OK)
         return base_slice_compare(a, b); /* too large or out of memory: use byte order */
     if (decimal_init(&y, b) != BASE_OK) {
@@ -154,7 +154,7 @@ static int compare(struct base_slice a, struct base_slice b)
 static bool is_canonical(const struct decimal *d, struct base_slice value)
 {
     struct base_slice unscaled = base_slice(value.data + 4, value.len - 4);
-    if (basei_varint_minimal(unscaled).len != unscaled.len)
+    if (modeli_varint_minimal(unscaled).len != unscaled.len)
         return false;
     if (d->sign == 0)
         return d->scale == 0;
@@ -197,9 +197,9 @@ static int put_canonical(struct base_buf *out, bool negative, const char *digits
                          int64_t exponent)
 {
     int64_t scale = (int64_t)len - 1 - exponent;
-    if (scale > INT32_MAX || scale < (int64_t)INT32_MIN - BASEI_DIGITS_MAX)
+    if (scale > INT32_MAX || scale < (int64_t)INT32_MIN - MODELI_DIGITS_MAX)
         return BASE_E_CORRUPT;
-    struct basei_number number = {.negative = negative, .integer_part = base_slice(digits, len)};
+    struct modeli_number number = {.negative = negative, .integer_part = base_slice(digits, len)};
     size_t zeros = scale < INT32_MIN ? (size_t)(INT32_MIN - scale) : 0, start = out->len;
     uint8_t bytes[4];
     bool exact;
@@ -207,7 +207,7 @@ static int put_canonical(struct base_buf *out, bool negative, const char *digits
     number.exponent = (int64_t)zeros;
     int rc = base_buf_put(out, bytes, 4);
     if (rc == BASE_OK)
-        rc = basei_varint_put_number(out, &number, &exact);
+        rc = modeli_varint_put_number(out, &number, &exact);
     if (rc != BASE_OK)
         out->len = start;
     return rc == BASE_E_LIMIT ? BASE_E_CORRUPT : rc;
@@ -233,7 +233,7 @@ static int order_decode(struct base_reader *in, bool inverted, struct base_buf *
     for (int i = 0; i < 6; i++)
         biased = biased << 8 | (uint8_t)(head.data[i] ^ mask);
     const uint8_t *end = memchr(in->p, mask, base_reader_left(in));
-    if (!end || end == in->p || (size_t)(end - in->p) > BASEI_DIGITS_MAX / 2 + 1)
+    if (!end || end == in->p || (size_t)(end - in->p) > MODELI_DIGITS_MAX / 2 + 1)
         return BASE_E_CORRUPT;
     char small[SMALL_DIGITS], *digits = small;
     size_t pairs = (size_t)(end - in->p), len = 0;
@@ -262,25 +262,25 @@ static int order_decode(struct base_reader *in, bool inverted, struct base_buf *
 /* Returns why a serialized decimal is invalid, or NULL if it is valid. */
 static const char *invalid_reason(struct base_slice value)
 {
-    return value.len < 5                          ? "value is shorter than 5 bytes"
-           : value.len - 4 > BASEI_VARINT_LEN_MAX ? BASEI_VARINT_TOO_LONG
-                                                  : NULL;
+    return value.len < 5                           ? "value is shorter than 5 bytes"
+           : value.len - 4 > MODELI_VARINT_LEN_MAX ? MODELI_VARINT_TOO_LONG
+                                                   : NULL;
 }
 
-static int from_text(const struct basei_kind *kind, struct base_slice text, struct base_buf *out)
+static int from_text(const struct modeli_kind *kind, struct base_slice text, struct base_buf *out)
 {
-    struct basei_number number;
+    struct modeli_number number;
     (void)kind;
-    return basei_number_parse(text, &number) ? basei_decimal_put_number(out, &number)
-                                             : BASE_E_INVALID;
+    return modeli_number_parse(text, &number) ? modeli_decimal_put_number(out, &number)
+                                              : BASE_E_INVALID;
 }
 
 /* Converts the REAL operand of a SQL comparison, and appends it as a decimal if it is finite. */
-static int convert_real_operand(double v, enum base_operand *operand, struct base_buf *out)
+static int convert_real_operand(double v, enum model_operand *operand, struct base_buf *out)
 {
     char text[32];
-    *operand = BASE_OPERAND_EXACT;
-    return basei_convert_nonfinite_operand(v, operand)
+    *operand = MODEL_OPERAND_EXACT;
+    return modeli_convert_nonfinite_operand(v, operand)
                ? BASE_OK
                : from_text(NULL, base_slice(text, basei_double_print(v, text)), out);
 }
@@ -295,14 +295,14 @@ static int sample(uint64_t a, uint64_t b, struct base_buf *out)
     return from_text(NULL, base_slice(text, (size_t)len), out);
 }
 
-const struct basei_kind basei_kind_decimal = {
+const struct modeli_kind modeli_kind_decimal = {
     .traits = {.name = "decimal",
                .class_name = "DecimalType",
                .number = true,
                .floating = true,
                .inexact = true,
-               .sql = BASE_SQL_TEXT,
-               .literals = BASE_LITERAL_INTEGER | BASE_LITERAL_FLOAT,
+               .sql = MODEL_SQL_TEXT,
+               .literals = MODEL_LITERAL_INTEGER | MODEL_LITERAL_FLOAT,
                .default_mask = BASE_SLICE_LIT("\0\0\0\0\0"),
                .parse_error_format = "unable to make BigDecimal from '%.*s'"},
     .accepts = "a number such as 12.50",

@@ -113,29 +113,29 @@ static int put_result(struct work *w, int digits, struct base_buf *out)
     struct base_slice all = base_slice_str(text + negative);
     if (all.len == 0)
         return base_buf_put(out, "\0\0\0\0\0", 5);
-    struct basei_number number = {.negative = negative,
-                                  .integer_part = base_slice(NULL, 0),
-                                  .fraction = all,
-                                  .exponent = exponent};
-    return basei_decimal_put_number(out, &number);
+    struct modeli_number number = {.negative = negative,
+                                   .integer_part = base_slice(NULL, 0),
+                                   .fraction = all,
+                                   .exponent = exponent};
+    return modeli_decimal_put_number(out, &number);
 }
 
 /* Appends f(x), where x is the integer `digits` (`count` digits, NUL-terminated) times 10^-scale,
  * negated if `negative` is set. */
-static int apply_function(enum base_decimal_function f, char *digits, size_t count, bool negative,
+static int apply_function(enum model_decimal_function f, char *digits, size_t count, bool negative,
                           int64_t scale, struct base_buf *out)
 {
     const int precision = count < DIGITS_MIN ? DIGITS_MIN : (int)count;
     const int64_t magnitude = (int64_t)count - scale; /* the value is 0.digits * 10^magnitude */
     struct work w;
-    if (f == BASE_DECIMAL_EXP && magnitude > 6)
+    if (f == MODEL_DECIMAL_EXP && magnitude > 6)
         return BASE_E_LIMIT;
-    if (f == BASE_DECIMAL_EXP && magnitude < -DIGITS_MAX)
+    if (f == MODEL_DECIMAL_EXP && magnitude < -DIGITS_MAX)
         return base_buf_put(out, "\0\0\0\0\1", 5); /* the result rounds to 1 */
     /* A logarithm is computed only of the mantissa, in [1, 10); the exponent is added exactly. */
     /* Logarithms use twice the digits, because half of them are lost for arguments near 1. */
-    work_init(&w, f == BASE_DECIMAL_EXP ? precision + 10 : 2 * precision);
-    if (f == BASE_DECIMAL_EXP) {
+    work_init(&w, f == MODEL_DECIMAL_EXP ? precision + 10 : 2 * precision);
+    if (f == MODEL_DECIMAL_EXP) {
         set_digits(&w, digits, (long)-scale);
         if (negative)
             mpf_neg(w.x, w.x);
@@ -148,10 +148,10 @@ static int apply_function(enum base_decimal_function f, char *digits, size_t cou
         mpf_set(ln10, w.y); /* holds ln 10 */
         set_digits(&w, digits, 1 - (long)count);
         compute_log(&w);
-        if (f == BASE_DECIMAL_LOG10)
+        if (f == MODEL_DECIMAL_LOG10)
             mpf_div(w.y, w.y, ln10);
         mpf_set_d(w.t, (double)(magnitude - 1)); /* exact, since it is below 2^33 */
-        if (f == BASE_DECIMAL_LOG)
+        if (f == MODEL_DECIMAL_LOG)
             mpf_mul(w.t, w.t, ln10);
         mpf_add(w.y, w.y, w.t);
         mpf_clear(ln10);
@@ -161,20 +161,21 @@ static int apply_function(enum base_decimal_function f, char *digits, size_t cou
     return rc;
 }
 
-int base_decimal_apply(enum base_decimal_function f, struct base_slice value, struct base_buf *out)
+int model_decimal_apply(enum model_decimal_function f, struct base_slice value,
+                        struct base_buf *out)
 {
     struct base_buf text;
     if (value.len < 5)
         return BASE_E_CORRUPT;
-    base_buf_init(&text, BASEI_DIGITS_MAX + 16);
-    int rc = basei_varint_print(base_slice(value.data + 4, value.len - 4), &text);
+    base_buf_init(&text, MODELI_DIGITS_MAX + 16);
+    int rc = modeli_varint_print(base_slice(value.data + 4, value.len - 4), &text);
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&text, 0);
     if (rc == BASE_OK) {
         char *digits = (char *)text.data;
         const bool negative = digits[0] == '-', zero = digits[0] == '0';
         size_t count = text.len - 1 - negative;
-        if (f != BASE_DECIMAL_EXP && (negative || zero))
+        if (f != MODEL_DECIMAL_EXP && (negative || zero))
             rc = BASE_E_INVALID;
         else if (count > DIGITS_MAX)
             rc = BASE_E_LIMIT;

@@ -7,7 +7,7 @@
 
 /* Serialization. */
 
-int basei_uvint_put(struct base_buf *out, uint64_t v)
+int modeli_uvint_put(struct base_buf *out, uint64_t v)
 {
     int bits = 64 - __builtin_clzll(v | 1), extra = (bits - 1) / 7;
     if (extra > 8)
@@ -20,7 +20,7 @@ int basei_uvint_put(struct base_buf *out, uint64_t v)
     return base_buf_put(out, bytes, (size_t)extra + 1);
 }
 
-bool basei_uvint_get(struct base_reader *r, uint64_t *value)
+bool modeli_uvint_get(struct base_reader *r, uint64_t *value)
 {
     uint8_t first;
     struct base_slice rest;
@@ -39,22 +39,22 @@ bool basei_uvint_get(struct base_reader *r, uint64_t *value)
 
 static int put_vint(struct base_buf *out, int64_t value)
 {
-    return basei_uvint_put(out, base_zigzag(value));
+    return modeli_uvint_put(out, base_zigzag(value));
 }
 
 static bool get_vint(struct base_reader *r, int64_t *value)
 {
     uint64_t v;
-    bool ok = basei_uvint_get(r, &v);
+    bool ok = modeli_uvint_get(r, &v);
     *value = base_unzigzag(v);
     return ok;
 }
 
-bool base_duration_decode(struct base_slice value, struct base_duration *out)
+bool model_duration_decode(struct base_slice value, struct model_duration *out)
 {
     struct base_reader r = base_reader(value);
     int64_t months, days, ns;
-    *out = (struct base_duration){0};
+    *out = (struct model_duration){0};
     if (!get_vint(&r, &months) || !get_vint(&r, &days) || !get_vint(&r, &ns) ||
         base_reader_left(&r))
         return false;
@@ -62,11 +62,11 @@ bool base_duration_decode(struct base_slice value, struct base_duration *out)
         return false;
     if ((months < 0 || days < 0 || ns < 0) && (months > 0 || days > 0 || ns > 0))
         return false;
-    *out = (struct base_duration){(int32_t)months, (int32_t)days, ns};
+    *out = (struct model_duration){(int32_t)months, (int32_t)days, ns};
     return true;
 }
 
-int base_duration_encode(const struct base_duration *duration, struct base_buf *out)
+int model_duration_encode(const struct model_duration *duration, struct base_buf *out)
 {
     size_t start = out->len;
     int rc = put_vint(out, duration->months);
@@ -128,7 +128,7 @@ static bool consume_number(struct base_slice *text, uint64_t *count)
 {
     size_t n = 0;
     *count = 0;
-    for (; n < text->len && basei_is_digit(text->data[n]); n++)
+    for (; n < text->len && modeli_is_digit(text->data[n]); n++)
         if (__builtin_mul_overflow(*count, 10u, count) ||
             __builtin_add_overflow(*count, (uint64_t)(text->data[n] - '0'), count))
             return false;
@@ -146,7 +146,7 @@ static bool parse_units(struct base_slice text, struct sum *sum)
         size_t n = 0;
         if (!consume_number(&text, &count))
             return false;
-        while (n < text.len && !basei_is_digit(text.data[n]))
+        while (n < text.len && !modeli_is_digit(text.data[n]))
             n++;
         struct base_slice name = base_slice(text.data, n);
         while (next < BASE_COUNT(units) &&
@@ -215,7 +215,7 @@ static bool parse_iso_alternative(struct base_slice text, struct sum *sum)
             if ((text.data[i] & (shape[i] == 'T' ? 0xDF : 0xFF)) != (uint8_t)shape[i])
                 return false;
             field++;
-        } else if (!basei_is_digit(text.data[i])) {
+        } else if (!modeli_is_digit(text.data[i])) {
             return false;
         } else {
             v[field] = v[field] * 10 + (uint64_t)(text.data[i] - '0');
@@ -228,11 +228,11 @@ static bool parse_iso_alternative(struct base_slice text, struct sum *sum)
 }
 
 /* Parses a duration in any of the three formats above, with an optional minus sign. */
-static bool parse(struct base_slice text, struct base_duration *out)
+static bool parse(struct base_slice text, struct model_duration *out)
 {
     struct sum sum = {0};
     bool ok;
-    *out = (struct base_duration){0};
+    *out = (struct model_duration){0};
     bool negative = text.len && text.data[0] == '-';
     if (negative) {
         text.data++;
@@ -254,12 +254,12 @@ static bool parse(struct base_slice text, struct base_duration *out)
         return false;
     if (negative)
         sum = (struct sum){0 - sum.months, 0 - sum.days, 0 - sum.ns};
-    *out = (struct base_duration){(int32_t)sum.months, (int32_t)sum.days, (int64_t)sum.ns};
+    *out = (struct model_duration){(int32_t)sum.months, (int32_t)sum.days, (int64_t)sum.ns};
     return true;
 }
 
 /* Appends a duration in the form 1y2mo3d4h, omitting the units that are zero. */
-static int print(const struct base_duration *duration, struct base_buf *out)
+static int print(const struct model_duration *duration, struct base_buf *out)
 {
     bool negative = duration->months < 0 || duration->days < 0 || duration->ns < 0;
     uint64_t left[3] = {
@@ -288,44 +288,44 @@ static int print(const struct base_duration *duration, struct base_buf *out)
 /* Returns why a serialized duration is invalid, or NULL if it is valid. */
 static const char *invalid_reason(struct base_slice value)
 {
-    struct base_duration duration;
-    return base_duration_decode(value, &duration)
+    struct model_duration duration;
+    return model_duration_decode(value, &duration)
                ? NULL
                : "expected months, days and nanoseconds with the same sign";
 }
 
-static int from_text(const struct basei_kind *kind, struct base_slice text, struct base_buf *out)
+static int from_text(const struct modeli_kind *kind, struct base_slice text, struct base_buf *out)
 {
-    struct base_duration duration;
+    struct model_duration duration;
     (void)kind;
-    return parse(text, &duration) ? base_duration_encode(&duration, out) : BASE_E_INVALID;
+    return parse(text, &duration) ? model_duration_encode(&duration, out) : BASE_E_INVALID;
 }
 
-static int to_text(const struct basei_kind *kind, struct base_slice value, struct base_buf *out)
+static int to_text(const struct modeli_kind *kind, struct base_slice value, struct base_buf *out)
 {
-    struct base_duration duration;
+    struct model_duration duration;
     (void)kind;
-    return base_duration_decode(value, &duration) ? print(&duration, out) : BASE_E_CORRUPT;
+    return model_duration_decode(value, &duration) ? print(&duration, out) : BASE_E_CORRUPT;
 }
 
 /* Appends a test value derived from the random word `a`. */
 static int sample(uint64_t a, uint64_t b, struct base_buf *out)
 {
     (void)b;
-    return base_duration_encode(&(struct base_duration){1 + (int32_t)(a & 7),
-                                                        1 + (int32_t)(a >> 8 & 15),
-                                                        (1 + (int64_t)(a >> 16 & 31)) * 1000000000},
-                                out);
+    return model_duration_encode(
+        &(struct model_duration){1 + (int32_t)(a & 7), 1 + (int32_t)(a >> 8 & 15),
+                                 (1 + (int64_t)(a >> 16 & 31)) * 1000000000},
+        out);
 }
 
-const struct basei_kind basei_kind_duration = {
+const struct modeli_kind modeli_kind_duration = {
     .traits = {.name = "duration",
                .class_name = "DurationType",
                .protocol_version = 5,
-               .empty = BASE_EMPTY_JSON_ONLY,
-               .sql = BASE_SQL_TEXT,
-               .literals = BASE_LITERAL_DURATION |
-                           BASE_LITERAL_INTEGER, /* an integer is rejected when it is parsed */
+               .empty = MODEL_EMPTY_JSON_ONLY,
+               .sql = MODEL_SQL_TEXT,
+               .literals = MODEL_LITERAL_DURATION |
+                           MODEL_LITERAL_INTEGER, /* an integer is rejected when it is parsed */
                .default_mask = BASE_SLICE_LIT("\0\0\0"),
                .parse_error_format = "Unable to convert '%.*s' to a duration"},
     .accepts = "a duration such as '1y2mo3d4h5m6s' or 'P1Y2M3DT4H5M6S'",

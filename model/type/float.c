@@ -17,7 +17,7 @@
 #define NAN64 0x7FF8000000000000ULL
 #define NAN32 0x7FC00000U
 
-int base_double_put(double v, struct base_buf *out)
+int model_double_put(double v, struct base_buf *out)
 {
     uint8_t bytes[8];
     uint64_t bits;
@@ -26,7 +26,7 @@ int base_double_put(double v, struct base_buf *out)
     return base_buf_put(out, bytes, 8);
 }
 
-int base_float_put(float v, struct base_buf *out)
+int model_float_put(float v, struct base_buf *out)
 {
     uint8_t bytes[4];
     uint32_t bits;
@@ -35,7 +35,7 @@ int base_float_put(float v, struct base_buf *out)
     return base_buf_put(out, bytes, 4);
 }
 
-double base_double_get(struct base_slice value)
+double model_double_get(struct base_slice value)
 {
     uint64_t bits = base_get_be64(value.data);
     double v;
@@ -43,7 +43,7 @@ double base_double_get(struct base_slice value)
     return v;
 }
 
-float base_float_get(struct base_slice value)
+float model_float_get(struct base_slice value)
 {
     uint32_t bits = base_get_be32(value.data);
     float v;
@@ -78,7 +78,7 @@ static double widen(float f)
 
 static double float_to_real(struct base_slice value)
 {
-    return widen(base_float_get(value));
+    return widen(model_float_get(value));
 }
 
 /* Compares like Java's Float.compare and Double.compare: -0.0 sorts before 0.0, and all NaNs are
@@ -98,12 +98,12 @@ static int compare(double x, double y)
 
 static int double_compare(struct base_slice a, struct base_slice b)
 {
-    return compare(base_double_get(a), base_double_get(b));
+    return compare(model_double_get(a), model_double_get(b));
 }
 
 static int float_compare(struct base_slice a, struct base_slice b)
 {
-    return compare((double)base_float_get(a), (double)base_float_get(b));
+    return compare((double)model_float_get(a), (double)model_float_get(b));
 }
 
 /* Order-preserving encoding. All NaNs have the same encoding, which sorts after every number. */
@@ -171,15 +171,15 @@ static bool special_parse(struct base_slice text, double *out)
 /* Copies a numeric literal as a C string. Returns false if it is malformed or too long. */
 static bool copy_literal(struct base_slice text, char copy[FLOAT_TEXT_MAX + 1])
 {
-    struct basei_number number;
-    if (text.len > FLOAT_TEXT_MAX || !basei_number_parse(text, &number))
+    struct modeli_number number;
+    if (text.len > FLOAT_TEXT_MAX || !modeli_number_parse(text, &number))
         return false;
     memcpy(copy, text.data, text.len);
     copy[text.len] = 0;
     return true;
 }
 
-bool basei_double_parse(struct base_slice text, double *out)
+bool modeli_double_parse(struct base_slice text, double *out)
 {
     char copy[FLOAT_TEXT_MAX + 1];
     *out = 0;
@@ -267,7 +267,7 @@ static bool print_large_integer(double v, int significand_bits, char *text)
     return true;
 }
 
-int base_double_java_text(double v, struct base_buf *out)
+int model_double_java_text(double v, struct base_buf *out)
 {
     char text[32];
     if (!isfinite(v))
@@ -277,7 +277,7 @@ int base_double_java_text(double v, struct base_buf *out)
     return put_java_text(text, out);
 }
 
-int base_float_java_text(float v, struct base_buf *out)
+int model_float_java_text(float v, struct base_buf *out)
 {
     char text[32];
     if (!isfinite(v))
@@ -287,37 +287,37 @@ int base_float_java_text(float v, struct base_buf *out)
     return put_java_text(text, out);
 }
 
-static bool is_double(const struct basei_kind *kind)
+static bool is_double(const struct modeli_kind *kind)
 {
     return kind->traits.size == 8;
 }
 
 /* Parses the text as a double or a float, according to `kind`, and appends the serialized value. */
-static int put_parsed(const struct basei_kind *kind, struct base_slice text,
+static int put_parsed(const struct modeli_kind *kind, struct base_slice text,
                       bool float_may_be_infinite, struct base_buf *out)
 {
     double d;
     float f;
     if (is_double(kind))
-        return basei_double_parse(text, &d) ? base_double_put(d, out) : BASE_E_INVALID;
-    return float_parse(text, &f) && (float_may_be_infinite || !isinf(f)) ? base_float_put(f, out)
+        return modeli_double_parse(text, &d) ? model_double_put(d, out) : BASE_E_INVALID;
+    return float_parse(text, &f) && (float_may_be_infinite || !isinf(f)) ? model_float_put(f, out)
                                                                          : BASE_E_INVALID;
 }
 
 /* Parses a SQL number. As in SQLite, one that overflows a double, such as 9e999, is infinite. One
  * that overflows only a float is out of range. */
-static int from_text(const struct basei_kind *kind, struct base_slice text, struct base_buf *out)
+static int from_text(const struct modeli_kind *kind, struct base_slice text, struct base_buf *out)
 {
     double d;
-    return put_parsed(kind, text, !is_double(kind) && basei_double_parse(text, &d) && isinf(d),
+    return put_parsed(kind, text, !is_double(kind) && modeli_double_parse(text, &d) && isinf(d),
                       out);
 }
 
 /* Parses as Java does, accepting surrounding whitespace, the case-sensitive names NaN and Infinity,
  * and a type suffix letter. A value that is too large becomes infinite. */
-static int from_cql(const struct basei_kind *kind, struct base_slice text, struct base_buf *out)
+static int from_cql(const struct modeli_kind *kind, struct base_slice text, struct base_buf *out)
 {
-    struct basei_number number;
+    struct modeli_number number;
     while (text.len && text.data[0] <= ' ')
         text = base_slice(text.data + 1, text.len - 1);
     while (text.len && text.data[text.len - 1] <= ' ')
@@ -329,29 +329,29 @@ static int from_cql(const struct basei_kind *kind, struct base_slice text, struc
                  base_slice_equal(name, BASE_SLICE_LIT("Infinity"));
     if (!named && text.len && strchr("dDfF", text.data[text.len - 1]))
         text.len--;
-    return named || basei_number_parse(text, &number) ? put_parsed(kind, text, true, out)
-                                                      : BASE_E_INVALID;
+    return named || modeli_number_parse(text, &number) ? put_parsed(kind, text, true, out)
+                                                       : BASE_E_INVALID;
 }
 
-static int to_text(const struct basei_kind *kind, struct base_slice value, struct base_buf *out)
+static int to_text(const struct modeli_kind *kind, struct base_slice value, struct base_buf *out)
 {
     char text[32];
     return base_buf_put(out, text,
-                        is_double(kind) ? basei_double_print(base_double_get(value), text)
-                                        : basei_float_print(base_float_get(value), text));
+                        is_double(kind) ? basei_double_print(model_double_get(value), text)
+                                        : basei_float_print(model_float_get(value), text));
 }
 
 /* Appends the value as Java prints it, or null if it is not finite, which JSON cannot represent. */
 static int double_to_json(struct base_slice value, struct base_buf *out)
 {
-    const double v = base_double_get(value);
-    return isfinite(v) ? base_double_java_text(v, out) : base_buf_put(out, "null", 4);
+    const double v = model_double_get(value);
+    return isfinite(v) ? model_double_java_text(v, out) : base_buf_put(out, "null", 4);
 }
 
 static int float_to_json(struct base_slice value, struct base_buf *out)
 {
-    const float v = base_float_get(value);
-    return isfinite(v) ? base_float_java_text(v, out) : base_buf_put(out, "null", 4);
+    const float v = model_float_get(value);
+    return isfinite(v) ? model_float_java_text(v, out) : base_buf_put(out, "null", 4);
 }
 
 /* SQL conversion. The functions with an `operand` parameter convert the operand of a comparison.
@@ -360,32 +360,32 @@ static int float_to_json(struct base_slice value, struct base_buf *out)
 
 static int double_from_integer(int64_t v, struct base_buf *out)
 {
-    return base_double_put((double)v, out);
+    return model_double_put((double)v, out);
 }
 
 static int float_from_integer(int64_t v, struct base_buf *out)
 {
-    return base_float_put((float)v, out);
+    return model_float_put((float)v, out);
 }
 
 static int float_from_real(double v, struct base_buf *out)
 {
-    return isfinite(v) && !isfinite((float)v) ? BASE_E_INVALID : base_float_put((float)v, out);
+    return isfinite(v) && !isfinite((float)v) ? BASE_E_INVALID : model_float_put((float)v, out);
 }
 
-static int double_convert_real_operand(double v, enum base_operand *operand, struct base_buf *out)
+static int double_convert_real_operand(double v, enum model_operand *operand, struct base_buf *out)
 {
-    *operand = BASE_OPERAND_EXACT;
-    return base_double_put(v, out);
+    *operand = MODEL_OPERAND_EXACT;
+    return model_double_put(v, out);
 }
 
-static int float_convert_real_operand(double v, enum base_operand *operand, struct base_buf *out)
+static int float_convert_real_operand(double v, enum model_operand *operand, struct base_buf *out)
 {
     float f = (float)v;
     if (widen(f) > v)
         f = nextafterf(f, -INFINITY);
-    *operand = widen(f) == v ? BASE_OPERAND_EXACT : BASE_OPERAND_ROUNDED_DOWN;
-    return base_float_put(f, out);
+    *operand = widen(f) == v ? MODEL_OPERAND_EXACT : MODEL_OPERAND_ROUNDED_DOWN;
+    return model_float_put(f, out);
 }
 
 /* Returns the greatest double that does not exceed `v`. */
@@ -395,21 +395,21 @@ static double floor_to_double(int64_t v)
     return d >= 9223372036854775808.0 || (int64_t)d > v ? nextafter(d, -INFINITY) : d;
 }
 
-static int double_convert_integer_operand(int64_t v, enum base_operand *operand,
+static int double_convert_integer_operand(int64_t v, enum model_operand *operand,
                                           struct base_buf *out)
 {
     double d = floor_to_double(v);
-    *operand = (int64_t)d == v ? BASE_OPERAND_EXACT : BASE_OPERAND_ROUNDED_DOWN;
-    return base_double_put(d, out);
+    *operand = (int64_t)d == v ? MODEL_OPERAND_EXACT : MODEL_OPERAND_ROUNDED_DOWN;
+    return model_double_put(d, out);
 }
 
-static int float_convert_integer_operand(int64_t v, enum base_operand *operand,
+static int float_convert_integer_operand(int64_t v, enum model_operand *operand,
                                          struct base_buf *out)
 {
     double d = floor_to_double(v);
     int rc = float_convert_real_operand(d, operand, out);
     if ((int64_t)d != v)
-        *operand = BASE_OPERAND_ROUNDED_DOWN;
+        *operand = MODEL_OPERAND_ROUNDED_DOWN;
     return rc;
 }
 
@@ -418,23 +418,23 @@ static int float_convert_integer_operand(int64_t v, enum base_operand *operand,
 static int double_sample(uint64_t a, uint64_t b, struct base_buf *out)
 {
     (void)b;
-    return base_double_put((double)(a >> 11) / 4096, out);
+    return model_double_put((double)(a >> 11) / 4096, out);
 }
 
 static int float_sample(uint64_t a, uint64_t b, struct base_buf *out)
 {
     (void)b;
-    return base_float_put((float)(a >> 40) / 256, out);
+    return model_float_put((float)(a >> 40) / 256, out);
 }
 
 #define FLOATING_TRAITS                                                                            \
-    .number = true, .floating = true, .inexact = true, .sql = BASE_SQL_REAL,                       \
-    .literals = BASE_LITERAL_INTEGER | BASE_LITERAL_FLOAT
+    .number = true, .floating = true, .inexact = true, .sql = MODEL_SQL_REAL,                      \
+    .literals = MODEL_LITERAL_INTEGER | MODEL_LITERAL_FLOAT
 #define FLOATING                                                                                   \
     .accepts = "a number within the type's range", .from_text = from_text, .from_cql = from_cql,   \
     .to_text = to_text
 
-const struct basei_kind basei_kind_double = {
+const struct modeli_kind modeli_kind_double = {
     .traits = {.name = "double",
                .class_name = "DoubleType",
                .size = 8,
@@ -446,15 +446,15 @@ const struct basei_kind basei_kind_double = {
     .order_get = double_order_get,
     .to_json = double_to_json,
     .from_integer = double_from_integer,
-    .from_real = base_double_put,
-    .to_real = base_double_get,
+    .from_real = model_double_put,
+    .to_real = model_double_get,
     .convert_integer_operand = double_convert_integer_operand,
     .convert_real_operand = double_convert_real_operand,
     .sample = double_sample,
     FLOATING,
 };
 
-const struct basei_kind basei_kind_float = {
+const struct modeli_kind modeli_kind_float = {
     .traits = {.name = "float",
                .class_name = "FloatType",
                .size = 4,

@@ -21,7 +21,7 @@ static int report_invalid(struct base_slice value, struct base_err *err)
     return base_err_set(err, BASE_E_INVALID, "Expected 4 or 16 byte inetaddress; got %s", hex);
 }
 
-static int from_text(const struct basei_kind *kind, struct base_slice text, struct base_buf *out)
+static int from_text(const struct modeli_kind *kind, struct base_slice text, struct base_buf *out)
 {
     char copy[INET6_ADDRSTRLEN + 1];
     uint8_t address[16];
@@ -47,7 +47,7 @@ static bool parse_legacy_ipv4(struct base_slice text, uint8_t address[4])
     size_t count = 0;
     for (size_t i = 0; count < 4; i++) {
         size_t start = i;
-        for (parts[count] = 0; i < text.len && basei_is_digit(text.data[i]) && i - start < 10; i++)
+        for (parts[count] = 0; i < text.len && modeli_is_digit(text.data[i]) && i - start < 10; i++)
             parts[count] = parts[count] * 10 + (uint64_t)(text.data[i] - '0');
         if (i == start)
             return false;
@@ -70,14 +70,14 @@ static bool parse_legacy_ipv4(struct base_slice text, uint8_t address[4])
 }
 
 /* Parses an address for CQL. Host names, which Cassandra would resolve, are rejected. */
-static int from_cql(const struct basei_kind *kind, struct base_slice text, struct base_buf *out)
+static int from_cql(const struct modeli_kind *kind, struct base_slice text, struct base_buf *out)
 {
     uint8_t address[4];
     return parse_legacy_ipv4(text, address) ? base_buf_put(out, address, sizeof address)
                                             : from_text(kind, text, out);
 }
 
-static int to_text(const struct basei_kind *kind, struct base_slice value, struct base_buf *out)
+static int to_text(const struct modeli_kind *kind, struct base_slice value, struct base_buf *out)
 {
     char text[INET6_ADDRSTRLEN];
     (void)kind;
@@ -108,11 +108,11 @@ static int sample(uint64_t a, uint64_t b, struct base_buf *out)
     return base_buf_put(out, (uint8_t[]){10, (uint8_t)(a >> 16), (uint8_t)(a >> 8), (uint8_t)a}, 4);
 }
 
-const struct basei_kind basei_kind_inet = {
+const struct modeli_kind modeli_kind_inet = {
     .traits = {.name = "inet",
                .class_name = "InetAddressType",
-               .sql = BASE_SQL_TEXT,
-               .literals = BASE_LITERAL_STRING,
+               .sql = MODEL_SQL_TEXT,
+               .literals = MODEL_LITERAL_STRING,
                .default_mask = BASE_SLICE_LIT("\0\0\0\0"),
                .parse_error_format = "Unable to make inet address from '%.*s'"},
     .accepts = "an IPv4 or IPv6 address such as '192.0.2.1' or '2001:db8::1'",

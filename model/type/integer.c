@@ -2,7 +2,7 @@
 #include "model/type/arith.h"
 #include "model/type/kind.h"
 
-int basei_signed_compare(struct base_slice a, struct base_slice b)
+int modeli_signed_compare(struct base_slice a, struct base_slice b)
 {
     int x = (int8_t)a.data[0], y = (int8_t)b.data[0];
     return x != y ? (x > y) - (x < y) : memcmp(a.data + 1, b.data + 1, a.len - 1);
@@ -10,44 +10,44 @@ int basei_signed_compare(struct base_slice a, struct base_slice b)
 
 /* Parses any numeric literal whose value is an integer in the type's range, including 7.0 and
  * 1e2. */
-static int from_text(const struct basei_kind *kind, struct base_slice text, struct base_buf *out)
+static int from_text(const struct modeli_kind *kind, struct base_slice text, struct base_buf *out)
 {
-    struct basei_number number;
+    struct modeli_number number;
     int64_t v;
     int overflow;
     bool exact;
-    if (!basei_number_parse(text, &number))
+    if (!modeli_number_parse(text, &number))
         return BASE_E_INVALID;
-    basei_number_floor(&number, &v, &overflow, &exact);
-    return overflow || !exact ? BASE_E_INVALID : basei_integer_put(kind, v, out);
+    modeli_number_floor(&number, &v, &overflow, &exact);
+    return overflow || !exact ? BASE_E_INVALID : modeli_integer_put(kind, v, out);
 }
 
-int basei_integer_from_cql(const struct basei_kind *kind, struct base_slice text,
-                           struct base_buf *out)
+int modeli_integer_from_cql(const struct modeli_kind *kind, struct base_slice text,
+                            struct base_buf *out)
 {
-    struct basei_number number;
-    return basei_number_parse(text, &number) && number.is_integer_literal
+    struct modeli_number number;
+    return modeli_number_parse(text, &number) && number.is_integer_literal
                ? kind->from_text(kind, text, out)
                : BASE_E_INVALID;
 }
 
-static int to_text(const struct basei_kind *kind, struct base_slice value, struct base_buf *out)
+static int to_text(const struct modeli_kind *kind, struct base_slice value, struct base_buf *out)
 {
     (void)kind;
-    return base_buf_printf(out, "%lld", (long long)base_varint_to_i64(value));
+    return base_buf_printf(out, "%lld", (long long)model_varint_to_i64(value));
 }
 
 #define INTEGER                                                                                    \
-    .order_xor = 0x80, .compare = basei_signed_compare, .from_text = from_text,                    \
-    .from_cql = basei_integer_from_cql, .to_text = to_text
-#define INTEGER_TRAITS .number = true, .sql = BASE_SQL_INTEGER, .literals = BASE_LITERAL_INTEGER
+    .order_xor = 0x80, .compare = modeli_signed_compare, .from_text = from_text,                   \
+    .from_cql = modeli_integer_from_cql, .to_text = to_text
+#define INTEGER_TRAITS .number = true, .sql = MODEL_SQL_INTEGER, .literals = MODEL_LITERAL_INTEGER
 
-const struct basei_kind basei_kind_tinyint = {
+const struct modeli_kind modeli_kind_tinyint = {
     .traits = {.name = "tinyint",
                .class_name = "ByteType",
                .protocol_version = 4,
                .size = 1,
-               .empty = BASE_EMPTY_JSON_ONLY,
+               .empty = MODEL_EMPTY_JSON_ONLY,
                .parse_error_format = "Unable to make byte from '%.*s'",
                INTEGER_TRAITS},
     .accepts = "an integer from -128 to 127",
@@ -58,12 +58,12 @@ const struct basei_kind basei_kind_tinyint = {
     INTEGER,
 };
 
-const struct basei_kind basei_kind_smallint = {
+const struct modeli_kind modeli_kind_smallint = {
     .traits = {.name = "smallint",
                .class_name = "ShortType",
                .protocol_version = 4,
                .size = 2,
-               .empty = BASE_EMPTY_JSON_ONLY,
+               .empty = MODEL_EMPTY_JSON_ONLY,
                .parse_error_format = "Unable to make short from '%.*s'",
                INTEGER_TRAITS},
     .accepts = "an integer from -32768 to 32767",
@@ -74,7 +74,7 @@ const struct basei_kind basei_kind_smallint = {
     INTEGER,
 };
 
-const struct basei_kind basei_kind_int = {
+const struct modeli_kind modeli_kind_int = {
     .traits = {.name = "int",
                .class_name = "Int32Type",
                .size = 4,
@@ -93,16 +93,16 @@ const struct basei_kind basei_kind_int = {
 #define LONG_TRAITS                                                                                \
     .size = 8, .parse_error_format = "Unable to make long from '%.*s'", INTEGER_TRAITS
 
-const struct basei_kind basei_kind_bigint = {
+const struct modeli_kind modeli_kind_bigint = {
     .traits = {.name = "bigint", .class_name = "LongType", LONG_TRAITS},
-    .can_read = {[BASEI_COMPATIBLE_ON_DISK] = BASEI_KIND_BIT(BASE_TYPE_TIMESTAMP)},
+    .can_read = {[MODELI_COMPATIBLE_ON_DISK] = MODELI_KIND_BIT(MODEL_TYPE_TIMESTAMP)},
     LONG,
 };
 
-const struct basei_kind basei_kind_counter = {
+const struct modeli_kind modeli_kind_counter = {
     .traits = {.name = "counter",
                .class_name = "CounterColumnType",
-               .empty = BASE_EMPTY_INVALID,
+               .empty = MODEL_EMPTY_INVALID,
                LONG_TRAITS},
     .sample_first = 1,
     .sample_count = 100,
@@ -128,7 +128,7 @@ static bool boolean_order_get(const uint8_t *in, uint8_t *value)
     return in[0] <= 1;
 }
 
-static int boolean_from_text(const struct basei_kind *kind, struct base_slice text,
+static int boolean_from_text(const struct modeli_kind *kind, struct base_slice text,
                              struct base_buf *out)
 {
     bool yes = base_slice_equal_nocase(text, BASE_SLICE_LIT("true")) ||
@@ -140,28 +140,28 @@ static int boolean_from_text(const struct basei_kind *kind, struct base_slice te
 }
 
 /* Parses a boolean for CQL. As in Cassandra, empty text means false. */
-static int boolean_from_cql(const struct basei_kind *kind, struct base_slice text,
+static int boolean_from_cql(const struct modeli_kind *kind, struct base_slice text,
                             struct base_buf *out)
 {
     if (text.len == 0)
         return base_buf_put_u8(out, 0);
-    return basei_is_digit(text.data[0]) ? BASE_E_INVALID : boolean_from_text(kind, text, out);
+    return modeli_is_digit(text.data[0]) ? BASE_E_INVALID : boolean_from_text(kind, text, out);
 }
 
-static int boolean_to_text(const struct basei_kind *kind, struct base_slice value,
+static int boolean_to_text(const struct modeli_kind *kind, struct base_slice value,
                            struct base_buf *out)
 {
     (void)kind;
     return value.data[0] ? base_buf_put(out, "true", 4) : base_buf_put(out, "false", 5);
 }
 
-const struct basei_kind basei_kind_boolean = {
+const struct modeli_kind modeli_kind_boolean = {
     .traits = {.name = "boolean",
                .class_name = "BooleanType",
                .size = 1,
                .inexact = true,
-               .sql = BASE_SQL_INTEGER,
-               .literals = BASE_LITERAL_BOOLEAN},
+               .sql = MODEL_SQL_INTEGER,
+               .literals = MODEL_LITERAL_BOOLEAN},
     .accepts = "0, 1, 'true' or 'false'",
     .min = 0,
     .max = 1,

@@ -13,8 +13,8 @@
 /* The maximum length of a row's ckey. Encoding expands the values by a factor of at most 5/2; the
  * worst case is a vector of texts that each hold one zero byte. Each column also has an overhead of
  * at most 5 bytes. */
-#define CKEY_OF_ROW_MAX (BASE_KEY_LEN_MAX * 5 / 2 + 5 * BASE_COLUMNS_MAX)
-_Static_assert(CKEY_OF_ROW_MAX + 2 * BASE_KEY_LEN_MAX + 16 < BASE_CKEY_LEN_MAX,
+#define CKEY_OF_ROW_MAX (MODEL_KEY_LEN_MAX * 5 / 2 + 5 * MODEL_COLUMNS_MAX)
+_Static_assert(CKEY_OF_ROW_MAX + 2 * MODEL_KEY_LEN_MAX + 16 < MODEL_CKEY_LEN_MAX,
                "BASE_CKEY_LEN_MAX must fit a row key plus an over-long text bound");
 
 /* The token hash is Cassandra's Murmur3 (o.a.c.utils.MurmurHash.hash3_x64_128, seed 0, first half).
@@ -58,7 +58,7 @@ static inline uint64_t load_signed_tail(const uint8_t *p, size_t n)
     return k;
 }
 
-int64_t base_token(struct base_slice pk)
+int64_t model_token(struct base_slice pk)
 {
     uint64_t h1 = 0, h2 = 0;
     const uint8_t *p = pk.data;
@@ -87,17 +87,17 @@ int64_t base_token(struct base_slice pk)
 
 /* Keys. */
 
-void base_token_put(uint8_t out[8], int64_t token)
+void model_token_put(uint8_t out[8], int64_t token)
 {
     base_put_be64(out, (uint64_t)token ^ (1ULL << 63));
 }
 
-int64_t base_token_get(const uint8_t in[8])
+int64_t model_token_get(const uint8_t in[8])
 {
     return (int64_t)(base_get_be64(in) ^ (1ULL << 63));
 }
 
-void base_token_get_subrange(unsigned part, unsigned parts, int64_t *after, int64_t *upto)
+void model_token_get_subrange(unsigned part, unsigned parts, int64_t *after, int64_t *upto)
 {
     const uint64_t width = UINT64_MAX / parts + 1;
     BASE_ASSERT(part < parts);
@@ -105,16 +105,16 @@ void base_token_get_subrange(unsigned part, unsigned parts, int64_t *after, int6
     *upto = part + 1 < parts ? (int64_t)((uint64_t)INT64_MIN + (part + 1) * width) : INT64_MAX;
 }
 
-int base_key_check_length(size_t len, struct base_err *err)
+int model_key_check_length(size_t len, struct base_err *err)
 {
-    if (BASE_LIKELY(len <= BASE_KEY_LEN_MAX))
+    if (BASE_LIKELY(len <= MODEL_KEY_LEN_MAX))
         return BASE_OK;
     return base_err_set(err, BASE_E_LIMIT, "Key length of %zu is longer than maximum of %d", len,
-                        BASE_KEY_LEN_MAX);
+                        MODEL_KEY_LEN_MAX);
 }
 
-int base_pk_compose(const struct base_slice *values, size_t n, struct base_buf *out,
-                    struct base_err *err)
+int model_pk_compose(const struct base_slice *values, size_t n, struct base_buf *out,
+                     struct base_err *err)
 {
     BASE_ASSERT(n > 0);
     size_t len = 0;
@@ -122,7 +122,7 @@ int base_pk_compose(const struct base_slice *values, size_t n, struct base_buf *
         len += n > 1 ? values[i].len + 3 : values[i].len;
     if (len == 0)
         return base_err_set(err, BASE_E_INVALID, "Key may not be empty");
-    int rc = base_key_check_length(len, err);
+    int rc = model_key_check_length(len, err);
     if (rc != BASE_OK)
         return rc;
     rc = base_buf_reserve(out, len);
@@ -144,7 +144,7 @@ int base_pk_compose(const struct base_slice *values, size_t n, struct base_buf *
     return BASE_OK;
 }
 
-int base_pk_split(struct base_slice pk, struct base_slice *values, size_t n, struct base_err *err)
+int model_pk_split(struct base_slice pk, struct base_slice *values, size_t n, struct base_err *err)
 {
     BASE_ASSERT(n > 0);
     if (n == 1) {
@@ -173,19 +173,19 @@ int base_pk_split(struct base_slice pk, struct base_slice *values, size_t n, str
     return BASE_OK;
 }
 
-int base_pkey_put(struct base_slice pk, struct base_buf *out)
+int model_pkey_put(struct base_slice pk, struct base_buf *out)
 {
     int rc = base_buf_reserve(out, 8 + 2 * pk.len + 2);
     if (rc != BASE_OK)
         return rc;
     uint8_t *p = out->data + out->len;
-    base_token_put(p, base_token(pk));
-    p = basei_escape(p + 8, pk);
+    model_token_put(p, model_token(pk));
+    p = modeli_escape(p + 8, pk);
     out->len = (size_t)(p - out->data);
     return BASE_OK;
 }
 
-int base_pkey_put_after(struct base_slice pkey, struct base_buf *out)
+int model_pkey_put_after(struct base_slice pkey, struct base_buf *out)
 {
     int rc = base_buf_put_slice(out, pkey);
     if (rc == BASE_OK)
@@ -193,7 +193,7 @@ int base_pkey_put_after(struct base_slice pkey, struct base_buf *out)
     return rc;
 }
 
-size_t base_pkey_len(struct base_slice key)
+size_t model_pkey_len(struct base_slice key)
 {
     if (key.len < 10)
         return 0;
@@ -208,12 +208,12 @@ size_t base_pkey_len(struct base_slice key)
     return 0;
 }
 
-int base_pkey_decode(struct base_slice pkey, struct base_buf *pk, struct base_err *err)
+int model_pkey_decode(struct base_slice pkey, struct base_buf *pk, struct base_err *err)
 {
     size_t start = pk->len;
     struct base_reader r = base_reader(pkey);
     struct base_slice token;
-    int rc = base_get_raw(&r, 8, &token) ? basei_unescape(&r, false, pk) : BASE_E_CORRUPT;
+    int rc = base_get_raw(&r, 8, &token) ? modeli_unescape(&r, false, pk) : BASE_E_CORRUPT;
     if (rc == BASE_OK && base_reader_left(&r))
         rc = BASE_E_CORRUPT;
     if (rc == BASE_OK)
@@ -230,58 +230,59 @@ static void complement(struct base_buf *out, size_t from)
         out->data[i] = (uint8_t)~out->data[i];
 }
 
-/* Encodes a bigint, timestamp, int or string as a fast path around base_order_encode(). Returns
+/* Encodes a bigint, timestamp, int or string as a fast path around model_order_encode(). Returns
  * false without writing anything for other components or if out of memory. */
-static inline bool put_component_fast(enum base_type_kind kind, bool descending,
+static inline bool put_component_fast(enum model_type_kind kind, bool descending,
                                       struct base_slice value, struct base_buf *out)
 {
     const uint64_t flip = descending ? UINT64_MAX : 0;
     switch (kind) {
-    case BASE_TYPE_BIGINT:
-    case BASE_TYPE_TIMESTAMP:
+    case MODEL_TYPE_BIGINT:
+    case MODEL_TYPE_TIMESTAMP:
         if (value.len != 8 || base_buf_reserve(out, 9) != BASE_OK)
             return false;
-        out->data[out->len] = BASE_KEY_NEXT;
+        out->data[out->len] = MODEL_KEY_NEXT;
         base_put_be64(out->data + out->len + 1, base_get_be64(value.data) ^ 1ULL << 63 ^ flip);
         out->len += 9;
         return true;
-    case BASE_TYPE_INT:
+    case MODEL_TYPE_INT:
         if (value.len != 4 || base_buf_reserve(out, 5) != BASE_OK)
             return false;
-        out->data[out->len] = BASE_KEY_NEXT;
+        out->data[out->len] = MODEL_KEY_NEXT;
         base_put_be32(out->data + out->len + 1,
                       base_get_be32(value.data) ^ 1U << 31 ^ (uint32_t)flip);
         out->len += 5;
         return true;
-    case BASE_TYPE_TEXT:
-    case BASE_TYPE_ASCII:
-    case BASE_TYPE_BLOB:
+    case MODEL_TYPE_TEXT:
+    case MODEL_TYPE_ASCII:
+    case MODEL_TYPE_BLOB:
         if (value.len == 0 || value.len > 4096 || descending ||
             base_buf_reserve(out, 3 + 2 * value.len) != BASE_OK)
             return false;
-        out->data[out->len] = BASE_KEY_NEXT;
-        out->len = (size_t)(basei_escape(out->data + out->len + 1, value) - out->data);
+        out->data[out->len] = MODEL_KEY_NEXT;
+        out->len = (size_t)(modeli_escape(out->data + out->len + 1, value) - out->data);
         return true;
     default:
         return false;
     }
 }
 
-int base_ckey_put(const struct base_type *type, bool descending, struct base_slice value,
-                  struct base_buf *out, bool *exact, struct base_err *err)
+int model_ckey_put(const struct model_type *type, bool descending, struct base_slice value,
+                   struct base_buf *out, bool *exact, struct base_err *err)
 {
     if (BASE_LIKELY(put_component_fast(type->kind, descending, value, out)))
         return BASE_OK;
     size_t start = out->len;
-    if (value.len == 0 && basei_type_has_empty(type)) {
-        int rc = base_buf_put_u8(out, descending ? BASE_KEY_NEXT_EMPTY_DESC : BASE_KEY_NEXT_EMPTY);
+    if (value.len == 0 && modeli_type_has_empty(type)) {
+        int rc =
+            base_buf_put_u8(out, descending ? MODEL_KEY_NEXT_EMPTY_DESC : MODEL_KEY_NEXT_EMPTY);
         return rc == BASE_OK ? rc
                              : base_err_set(err, rc, "clustering key: %s", base_err_describe(rc));
     }
-    int rc = base_buf_put_u8(out, BASE_KEY_NEXT);
+    int rc = base_buf_put_u8(out, MODEL_KEY_NEXT);
     bool own_exact = true;
     if (rc == BASE_OK)
-        rc = base_order_encode(type, value, out, &own_exact, err);
+        rc = model_order_encode(type, value, out, &own_exact, err);
     else
         base_err_set(err, rc, "clustering key: %s", base_err_describe(rc));
     if (rc != BASE_OK) {
@@ -295,24 +296,24 @@ int base_ckey_put(const struct base_type *type, bool descending, struct base_sli
     return BASE_OK;
 }
 
-/* No row has a component longer than BASE_KEY_LEN_MAX, so a longer text or blob can be truncated
+/* No row has a component longer than MODEL_KEY_LEN_MAX, so a longer text or blob can be truncated
  * just beyond that length without changing any comparison with a row. Text is cut at a UTF-8
  * character boundary. */
-int base_ckey_put_bound(const struct base_type *type, bool descending, struct base_slice value,
-                        size_t from, struct base_buf *out, struct base_err *err)
+int model_ckey_put_bound(const struct model_type *type, bool descending, struct base_slice value,
+                         size_t from, struct base_buf *out, struct base_err *err)
 {
     size_t start = out->len;
-    bool exact = true, is_text = base_type_is_textual(type);
+    bool exact = true, is_text = model_type_is_textual(type);
     if (start - from > CKEY_OF_ROW_MAX) /* longer than any row's key: ignore the rest */
         return BASE_OK;
-    if (value.len > BASE_KEY_LEN_MAX && (is_text || type->kind == BASE_TYPE_BLOB)) {
-        size_t len = BASE_KEY_LEN_MAX + 1;
+    if (value.len > MODEL_KEY_LEN_MAX && (is_text || type->kind == MODEL_TYPE_BLOB)) {
+        size_t len = MODEL_KEY_LEN_MAX + 1;
         while (is_text && len < value.len && (value.data[len] & 0xC0) == 0x80)
             len++;
         value.len = len;
     }
-    int rc = base_ckey_put(type, descending, value, out, &exact, err);
-    if (rc != BASE_OK || out->len - from < BASE_CKEY_LEN_MAX)
+    int rc = model_ckey_put(type, descending, value, out, &exact, err);
+    if (rc != BASE_OK || out->len - from < MODEL_CKEY_LEN_MAX)
         return rc;
     out->len = start;
     return base_err_set(err, BASE_E_LIMIT,
@@ -321,13 +322,13 @@ int base_ckey_put_bound(const struct base_type *type, bool descending, struct ba
 
 /* Decodes a string whose encoding is just its bytes and the terminator. Returns false if it
  * contains 00, or is text that is not ASCII. */
-static bool get_string_fast(enum base_type_kind kind, struct base_reader *in, struct base_buf *out)
+static bool get_string_fast(enum model_type_kind kind, struct base_reader *in, struct base_buf *out)
 {
     const uint8_t *zero = memchr(in->p, 0, base_reader_left(in));
     if (!zero || zero == in->p || in->end - zero < 2 || zero[1] != 0x01)
         return false;
     struct base_slice text = base_slice(in->p, (size_t)(zero - in->p));
-    if ((kind != BASE_TYPE_BLOB && !base_ascii_valid(text)) ||
+    if ((kind != MODEL_TYPE_BLOB && !base_ascii_valid(text)) ||
         base_buf_put_slice(out, text) != BASE_OK)
         return false;
     in->p = zero + 2;
@@ -336,37 +337,37 @@ static bool get_string_fast(enum base_type_kind kind, struct base_reader *in, st
 
 /* Decodes a component as the counterpart of put_component_fast(). The reader must be just after the
  * NEXT byte. */
-static inline bool get_component_fast(enum base_type_kind kind, bool descending,
+static inline bool get_component_fast(enum model_type_kind kind, bool descending,
                                       struct base_reader *in, struct base_buf *out)
 {
     const uint64_t flip = descending ? UINT64_MAX : 0;
     switch (kind) {
-    case BASE_TYPE_BIGINT:
-    case BASE_TYPE_TIMESTAMP:
+    case MODEL_TYPE_BIGINT:
+    case MODEL_TYPE_TIMESTAMP:
         if (base_reader_left(in) < 8 || base_buf_reserve(out, 8) != BASE_OK)
             return false;
         base_put_be64(out->data + out->len, base_get_be64(in->p) ^ 1ULL << 63 ^ flip);
         out->len += 8;
         in->p += 8;
         return true;
-    case BASE_TYPE_INT:
+    case MODEL_TYPE_INT:
         if (base_reader_left(in) < 4 || base_buf_reserve(out, 4) != BASE_OK)
             return false;
         base_put_be32(out->data + out->len, base_get_be32(in->p) ^ 1U << 31 ^ (uint32_t)flip);
         out->len += 4;
         in->p += 4;
         return true;
-    case BASE_TYPE_TEXT:
-    case BASE_TYPE_ASCII:
-    case BASE_TYPE_BLOB:
+    case MODEL_TYPE_TEXT:
+    case MODEL_TYPE_ASCII:
+    case MODEL_TYPE_BLOB:
         return !descending && get_string_fast(kind, in, out);
     default:
         return false;
     }
 }
 
-int base_ckey_get(const struct base_type *type, bool descending, struct base_reader *in,
-                  struct base_buf *out, bool *empty, uint8_t *position, struct base_err *err)
+int model_ckey_get(const struct model_type *type, bool descending, struct base_reader *in,
+                   struct base_buf *out, bool *empty, uint8_t *position, struct base_err *err)
 {
     uint8_t byte;
     *empty = false;
@@ -374,20 +375,20 @@ int base_ckey_get(const struct base_type *type, bool descending, struct base_rea
     if (!base_get_u8(in, &byte))
         return base_err_set(err, BASE_E_CORRUPT, "corrupt clustering key: missing position byte");
     switch (byte) {
-    case BASE_KEY_NEXT:
+    case MODEL_KEY_NEXT:
         if (get_component_fast(type->kind, descending, in, out))
             return BASE_OK;
-        return base_order_decode(type, in, descending, out, err);
-    case BASE_KEY_NEXT_EMPTY:
-    case BASE_KEY_NEXT_EMPTY_DESC:
-        if ((byte == BASE_KEY_NEXT_EMPTY_DESC) != descending)
+        return model_order_decode(type, in, descending, out, err);
+    case MODEL_KEY_NEXT_EMPTY:
+    case MODEL_KEY_NEXT_EMPTY_DESC:
+        if ((byte == MODEL_KEY_NEXT_EMPTY_DESC) != descending)
             break;
         *empty = true;
         return BASE_OK;
-    case BASE_KEY_STATIC:
-    case BASE_KEY_BEFORE:
-    case BASE_KEY_AT:
-    case BASE_KEY_AFTER:
+    case MODEL_KEY_STATIC:
+    case MODEL_KEY_BEFORE:
+    case MODEL_KEY_AT:
+    case MODEL_KEY_AFTER:
         *position = byte;
         return BASE_OK;
     default:
@@ -400,10 +401,10 @@ int base_ckey_get(const struct base_type *type, bool descending, struct base_rea
                         byte);
 }
 
-bool base_key_contains_decimal(const struct base_type *type)
+bool model_key_contains_decimal(const struct model_type *type)
 {
-    bool found = type->kind == BASE_TYPE_DECIMAL;
+    bool found = type->kind == MODEL_TYPE_DECIMAL;
     for (size_t i = 0; i < type->param_count && !found; i++)
-        found = base_key_contains_decimal(type->params[i]);
+        found = model_key_contains_decimal(type->params[i]);
     return found;
 }

@@ -1,6 +1,6 @@
 /* Type descriptors, and helpers shared by the type code. Only files in base/ include this header.
  *
- * Each kind of type is described by one struct basei_kind, defined together with its callbacks in
+ * Each kind of type is described by one struct modeli_kind, defined together with its callbacks in
  * the file for its family (integer.c, float.c, uuid.c and so on). Generic code dispatches through
  * the descriptor, so no other file enumerates the kinds. Parameterized types have descriptors too
  * (type.c), but only for their traits: their values are processed element by element. README.md has
@@ -15,14 +15,14 @@
  * valid except in calls of `invalid_reason`. A callback that appends leaves `out` unchanged when it
  * returns INVALID, and need not produce a message. An omitted (zero) member selects the default
  * behaviour. */
-struct basei_kind {
-    struct base_type_traits traits; /* must be first: base_type_traits points to it */
+struct modeli_kind {
+    struct model_type_traits traits; /* must be first: model_type_traits points to it */
     /* The accepted input, in words. It ends the error message of
-     * basei_report_conversion_error(). */
+     * modeli_report_conversion_error(). */
     const char *accepts;
 
-    /* The kinds whose values can be read as this kind, as BASEI_KIND_BIT() masks indexed by enum
-     * basei_compatibility. */
+    /* The kinds whose values can be read as this kind, as MODELI_KIND_BIT() masks indexed by enum
+     * modeli_compatibility. */
     uint32_t can_read[4];
     /* The size is fixed, but Cassandra's type does not declare it, so each value in a vector or a
      * file is stored with its length. */
@@ -57,56 +57,56 @@ struct basei_kind {
      * empty, except that strings are passed unchanged. from_cql parses unmodified text as Cassandra
      * does; the default is from_text with surrounding whitespace rejected. to_json writes the
      * output of Cassandra's toJson without quotes, if it differs from that of to_text. */
-    int (*from_text)(const struct basei_kind *kind, struct base_slice text, struct base_buf *out);
-    int (*from_cql)(const struct basei_kind *kind, struct base_slice text, struct base_buf *out);
+    int (*from_text)(const struct modeli_kind *kind, struct base_slice text, struct base_buf *out);
+    int (*from_cql)(const struct modeli_kind *kind, struct base_slice text, struct base_buf *out);
     /* In CQL, empty text is passed to the parser instead of denoting the empty value. */
     bool parses_empty_text;
-    int (*to_text)(const struct basei_kind *kind, struct base_slice value, struct base_buf *out);
+    int (*to_text)(const struct modeli_kind *kind, struct base_slice value, struct base_buf *out);
     int (*to_json)(struct base_slice value, struct base_buf *out);
 
     /* SQL conversion. A kind whose values SQL can give as integers sets their range in `min` and
      * `max` and needs no callbacks. Other kinds convert numbers through text unless they have the
      * callbacks below. The last three convert the operand of a SQL comparison, which need not be a
      * value of the kind: they append the greatest value that does not exceed it, and set *operand
-     * to how the two relate (see base_operand_from_sql()). */
+     * to how the two relate (see model_operand_from_sql()). */
     int64_t min, max;
     bool accepts_blob; /* accepts a BLOB that holds a valid serialized value */
     int (*from_integer)(int64_t v, struct base_buf *out);
     int (*from_real)(double v, struct base_buf *out);
     double (*to_real)(struct base_slice value);
-    int (*convert_integer_operand)(int64_t v, enum base_operand *operand, struct base_buf *out);
-    int (*convert_real_operand)(double v, enum base_operand *operand, struct base_buf *out);
-    int (*convert_text_operand)(struct base_slice text, enum base_operand *operand,
+    int (*convert_integer_operand)(int64_t v, enum model_operand *operand, struct base_buf *out);
+    int (*convert_real_operand)(double v, enum model_operand *operand, struct base_buf *out);
+    int (*convert_text_operand)(struct base_slice text, enum model_operand *operand,
                                 struct base_buf *out);
 
-    /* Parameters of base_scalar_sample(). Without a callback the sample is sample_first + a %
+    /* Parameters of model_scalar_sample(). Without a callback the sample is sample_first + a %
      * sample_count, or the low bytes of `a` if `sample_count` is 0. */
     uint64_t sample_first, sample_count;
     int (*sample)(uint64_t a, uint64_t b, struct base_buf *out);
 };
-#define BASE_TYPE_EACH(name, row, id) extern const struct basei_kind basei_kind_##row;
-BASE_TYPE_SCALARS(BASE_TYPE_EACH)
-#undef BASE_TYPE_EACH
-extern const struct basei_kind basei_kind_custom;
+#define MODEL_TYPE_EACH(name, row, id) extern const struct modeli_kind modeli_kind_##row;
+MODEL_TYPE_SCALARS(MODEL_TYPE_EACH)
+#undef MODEL_TYPE_EACH
+extern const struct modeli_kind modeli_kind_custom;
 
 /* Returns the descriptor of a type. */
-static inline const struct basei_kind *basei_kind_of(const struct base_type *type)
+static inline const struct modeli_kind *modeli_kind_of(const struct model_type *type)
 {
-    return (const struct basei_kind *)base_type_traits[type->kind];
+    return (const struct modeli_kind *)model_type_traits[type->kind];
 }
 
 /* Levels of compatibility for reading the values of one type as another (Cassandra's
  * isCompatibleWith and related methods). Each level permits more than the previous one. */
-enum basei_compatibility {
-    BASEI_COMPATIBLE_ORDER,    /* order is preserved, as set elements and map keys require */
-    BASEI_COMPATIBLE_ON_DISK,  /* a reader of a file can still find the end of each value */
-    BASEI_COMPATIBLE_VALUES,   /* sufficient for the result of an expression */
-    BASEI_COMPATIBLE_AS_FIELD, /* sufficient for a tuple field of a dropped column */
+enum modeli_compatibility {
+    MODELI_COMPATIBLE_ORDER,    /* order is preserved, as set elements and map keys require */
+    MODELI_COMPATIBLE_ON_DISK,  /* a reader of a file can still find the end of each value */
+    MODELI_COMPATIBLE_VALUES,   /* sufficient for the result of an expression */
+    MODELI_COMPATIBLE_AS_FIELD, /* sufficient for a tuple field of a dropped column */
 };
-#define BASEI_KIND_BIT(kind) (1u << (kind))
+#define MODELI_KIND_BIT(kind) (1u << (kind))
 
 /* Copies a fixed-size value. The common sizes need no function call. */
-static inline void basei_copy(uint8_t *to, const uint8_t *from, size_t size)
+static inline void modeli_copy(uint8_t *to, const uint8_t *from, size_t size)
 {
     if (size == 8)
         memcpy(to, from, 8);
@@ -116,87 +116,87 @@ static inline void basei_copy(uint8_t *to, const uint8_t *from, size_t size)
         memcpy(to, from, size);
 }
 
-static inline bool basei_is_scalar(const struct base_type *type)
+static inline bool modeli_is_scalar(const struct model_type *type)
 {
-    return type->kind < BASE_TYPE_LIST;
+    return type->kind < MODEL_TYPE_LIST;
 }
 /* Returns true for blob and for custom types, whose values are treated as blobs. */
-static inline bool basei_is_blob(const struct base_type *type)
+static inline bool modeli_is_blob(const struct model_type *type)
 {
-    return base_type_traits[type->kind]->sql == BASE_SQL_BLOB;
+    return model_type_traits[type->kind]->sql == MODEL_SQL_BLOB;
 }
 /* Returns true if element `i` of a value in a result may be null. Stored collections have no null
  * elements, but selectors such as ttl(a_set) and [a, b] produce them. */
-static inline bool basei_result_may_be_null(const struct base_type *type, uint32_t i)
+static inline bool modeli_result_may_be_null(const struct model_type *type, uint32_t i)
 {
-    return base_type_has_fields(type) || type->kind == BASE_TYPE_LIST ||
-           (type->kind == BASE_TYPE_MAP && i % 2 == 1);
+    return model_type_has_fields(type) || type->kind == MODEL_TYPE_LIST ||
+           (type->kind == MODEL_TYPE_MAP && i % 2 == 1);
 }
 /* Returns the size in bytes of each element in a vector of this element type, or 0 if the elements
  * are length-prefixed. */
-size_t basei_vector_element_size(const struct base_type *element);
+size_t modeli_vector_element_size(const struct model_type *element);
 /* Returns whether a zero-length value is a distinct value of the type, which Cassandra may
  * store. */
-static inline bool basei_type_has_empty(const struct base_type *type)
+static inline bool modeli_type_has_empty(const struct model_type *type)
 {
-    return base_type_traits[type->kind]->empty != BASE_EMPTY_INVALID;
+    return model_type_traits[type->kind]->empty != MODEL_EMPTY_INVALID;
 }
 /* Writes the type's name to `text` for an error message, truncated to fit. Returns `text`. */
-const char *basei_format_type(const struct base_type *type, char *text, size_t size);
+const char *modeli_format_type(const struct model_type *type, char *text, size_t size);
 /* Writes user-supplied bytes to `text` in printable form for an error message, truncated with "…"
  * after about 60 characters. Returns `text`. */
-const char *basei_format_bytes(struct base_slice bytes, char *text, size_t size);
+const char *modeli_format_bytes(struct base_slice bytes, char *text, size_t size);
 
 /* Appends a CQL identifier, quoted if necessary. */
-BASE_MUST int basei_put_identifier(struct base_buf *out, struct base_slice name);
+BASE_MUST int modeli_put_identifier(struct base_buf *out, struct base_slice name);
 
 /* Building collections (value.c). */
 
 /* Call these before and after appending an element's bytes, to prefix them with their length in the
- * parent type's format. `at` is the length of `out` before basei_element_begin().
- * basei_element_end() returns INVALID for an empty value in a vector of fixed-size elements. */
-BASE_MUST int basei_element_begin(const struct base_type *parent, struct base_buf *out);
-BASE_MUST int basei_element_end(const struct base_type *parent, const struct base_type *type,
-                                struct base_buf *out, size_t at);
+ * parent type's format. `at` is the length of `out` before modeli_element_begin().
+ * modeli_element_end() returns INVALID for an empty value in a vector of fixed-size elements. */
+BASE_MUST int modeli_element_begin(const struct model_type *parent, struct base_buf *out);
+BASE_MUST int modeli_element_end(const struct model_type *parent, const struct model_type *type,
+                                 struct base_buf *out, size_t at);
 /* Sorts the serialized set or map that occupies `out` from `start` to its end, and removes
  * duplicates. */
-BASE_MUST int basei_collection_sort(const struct base_type *type, struct base_buf *out,
-                                    size_t start);
+BASE_MUST int modeli_collection_sort(const struct model_type *type, struct base_buf *out,
+                                     size_t start);
 
 /* Bytes. */
 
 /* Returns whether `text` is valid UTF-8. All text passes through here, so the ASCII check is inline
  * and precedes the slower base_utf8_valid(). */
-static inline bool basei_text_valid(struct base_slice text)
+static inline bool modeli_text_valid(struct base_slice text)
 {
     return BASE_LIKELY(base_ascii_valid(text)) || base_utf8_valid(text);
 }
-struct base_slice basei_trim(struct base_slice text); /* strips ASCII whitespace from both ends */
-static inline bool basei_is_digit(uint8_t c)
+struct base_slice modeli_trim(struct base_slice text); /* strips ASCII whitespace from both ends */
+static inline bool modeli_is_digit(uint8_t c)
 {
     return c >= '0' && c <= '9';
 }
 /* Appends "0x" followed by the bytes in hexadecimal. */
-BASE_MUST int basei_put_hex(struct base_buf *out, struct base_slice bytes);
+BASE_MUST int modeli_put_hex(struct base_buf *out, struct base_slice bytes);
 
 /* Writes `value` with each 00 escaped as 00 FF, followed by the terminator 00 01. `p` must have
  * space for 2 * value.len + 2 bytes. Returns the end of the output. */
-uint8_t *basei_escape(uint8_t *p, struct base_slice value);
+uint8_t *modeli_escape(uint8_t *p, struct base_slice value);
 /* Reads an escaped value, which is complemented if `inverted`, and appends the original bytes.
  * Returns CORRUPT, NOMEM or LIMIT on failure. */
-BASE_MUST int basei_unescape(struct base_reader *in, bool inverted, struct base_buf *out);
+BASE_MUST int modeli_unescape(struct base_reader *in, bool inverted, struct base_buf *out);
 
 /* Numbers (number.c). */
 
 /* The maximum length of a varint in bytes, and an upper bound on its decimal digits. Cassandra has
  * no limit, but GMP aborts the process when it runs out of memory, so its operands must stay
  * small. */
-#define BASEI_VARINT_LEN_MAX 65535 /* the maximum length of a key */
-#define BASEI_VARINT_TOO_LONG "value exceeds the maximum length of 65535 bytes"
-#define BASEI_DIGITS_MAX 157900
+#define MODELI_VARINT_LEN_MAX 65535 /* the maximum length of a key */
+#define MODELI_VARINT_TOO_LONG "value exceeds the maximum length of 65535 bytes"
+#define MODELI_DIGITS_MAX 157900
 
 /* A parsed numeric literal: [+-] digits [. digits] [e [+-] digits]. */
-struct basei_number {
+struct modeli_number {
     bool negative;
     struct base_slice integer_part, fraction; /* digits; at most one of the two is empty */
     int64_t exponent;                         /* clamped to ±2^40 */
@@ -204,39 +204,39 @@ struct basei_number {
 };
 /* Splits a numeric literal into its parts, which borrow from `text`. Returns false if it is
  * malformed. */
-bool basei_number_parse(struct base_slice text, struct basei_number *number);
+bool modeli_number_parse(struct base_slice text, struct modeli_number *number);
 /* Sets *out to the floor of `number` if that fits in an int64. Sets *side to -1 if it is below that
  * range, 1 if it is above and 0 otherwise, and *exact to whether the number is an integer. */
-void basei_number_floor(const struct basei_number *number, int64_t *out, int *overflow,
-                        bool *exact);
+void modeli_number_floor(const struct modeli_number *number, int64_t *out, int *overflow,
+                         bool *exact);
 
-struct base_slice basei_varint_minimal(struct base_slice value); /* strips redundant sign bytes */
-int basei_varint_compare(struct base_slice a, struct base_slice b);
+struct base_slice modeli_varint_minimal(struct base_slice value); /* strips redundant sign bytes */
+int modeli_varint_compare(struct base_slice a, struct base_slice b);
 /* Appends the floor of `number` as a varint, and sets *exact to whether the number is an integer.
- * Returns LIMIT if it has more than BASEI_DIGITS_MAX digits. */
-BASE_MUST int basei_varint_put_number(struct base_buf *out, const struct basei_number *number,
-                                      bool *exact);
+ * Returns LIMIT if it has more than MODELI_DIGITS_MAX digits. */
+BASE_MUST int modeli_varint_put_number(struct base_buf *out, const struct modeli_number *number,
+                                       bool *exact);
 /* Appends a varint as decimal text. Returns CORRUPT if it is empty and LIMIT if it is too long. */
-BASE_MUST int basei_varint_print(struct base_slice value, struct base_buf *out);
+BASE_MUST int modeli_varint_print(struct base_slice value, struct base_buf *out);
 /* Appends a parsed literal as a serialized decimal. Returns INVALID if its scale exceeds 32
  * bits. */
-BASE_MUST int basei_decimal_put_number(struct base_buf *out, const struct basei_number *number);
+BASE_MUST int modeli_decimal_put_number(struct base_buf *out, const struct modeli_number *number);
 
 /* Parses a numeric literal to the nearest double. Also accepts NaN, Infinity and -Infinity,
  * ignoring case. Returns false if the text is malformed. */
-bool basei_double_parse(struct base_slice text, double *out);
+bool modeli_double_parse(struct base_slice text, double *out);
 
 /* These encode and decode Cassandra's unsigned vint. The number of leading one bits in the first
  * byte is the number of bytes that follow. */
-BASE_MUST int basei_uvint_put(struct base_buf *out, uint64_t v);
-bool basei_uvint_get(struct base_reader *r, uint64_t *value);
+BASE_MUST int modeli_uvint_put(struct base_buf *out, uint64_t v);
+bool modeli_uvint_get(struct base_reader *r, uint64_t *value);
 
 /* Helpers shared by several type families (integer.c, number.c). */
 
 /* Appends the integer `v` as a value of `kind`, which must define `min` and `max`. Returns INVALID
  * if it is out of range. This is inline because most written values are integers. */
-BASE_MUST static inline int basei_integer_put(const struct basei_kind *kind, int64_t v,
-                                              struct base_buf *out)
+BASE_MUST static inline int modeli_integer_put(const struct modeli_kind *kind, int64_t v,
+                                               struct base_buf *out)
 {
     const size_t size = kind->traits.size;
     uint8_t bytes[8];
@@ -246,51 +246,51 @@ BASE_MUST static inline int basei_integer_put(const struct basei_kind *kind, int
     if (BASE_UNLIKELY(rc != BASE_OK))
         return rc;
     base_put_be64(bytes, (uint64_t)v << (64 - 8 * size));
-    basei_copy(out->data + out->len, bytes, size);
+    modeli_copy(out->data + out->len, bytes, size);
     out->len += size;
     return BASE_OK;
 }
 /* Implements `from_cql` for kinds that accept only digits with an optional sign. */
-BASE_MUST int basei_integer_from_cql(const struct basei_kind *kind, struct base_slice text,
-                                     struct base_buf *out);
+BASE_MUST int modeli_integer_from_cql(const struct modeli_kind *kind, struct base_slice text,
+                                      struct base_buf *out);
 /* Implements `compare` for fixed-size two's complement integers. */
-int basei_signed_compare(struct base_slice a, struct base_slice b);
+int modeli_signed_compare(struct base_slice a, struct base_slice b);
 /* Handles a comparison operand that is not finite: sets *operand to its position relative to all
  * finite values and returns true. Returns false if `v` is finite. */
-bool basei_convert_nonfinite_operand(double v, enum base_operand *operand);
+bool modeli_convert_nonfinite_operand(double v, enum model_operand *operand);
 
 /* Text conversion of scalars (value_text.c). */
 
 /* Parses text in any form that SQL accepts and appends the serialized value. Returns INVALID
- * without a message, which basei_report_conversion_error() can supply. */
-BASE_MUST int basei_scalar_from_text(const struct base_type *type, struct base_slice text,
-                                     struct base_buf *out);
+ * without a message, which modeli_report_conversion_error() can supply. */
+BASE_MUST int modeli_scalar_from_text(const struct model_type *type, struct base_slice text,
+                                      struct base_buf *out);
 /* Appends the text form of a scalar. Validates the value and returns CORRUPT if it is invalid. */
-BASE_MUST int basei_scalar_to_text(const struct base_type *type, struct base_slice value,
-                                   struct base_buf *out);
+BASE_MUST int modeli_scalar_to_text(const struct model_type *type, struct base_slice value,
+                                    struct base_buf *out);
 /* Sets an error such as "cannot convert TEXT 'abc' to int: expected an integer from -2147483648 to
  * 2147483647" and returns INVALID. */
-int basei_report_conversion_error(const struct base_type *type, const struct base_sql_value *in,
-                                  struct base_err *err);
+int modeli_report_conversion_error(const struct model_type *type, const struct model_sql_value *in,
+                                   struct base_err *err);
 
-/* Works like base_value_from_json(), but first passes the text of each scalar to `check`, unless
+/* Works like model_value_from_json(), but first passes the text of each scalar to `check`, unless
  * that is NULL, and fails with its error. */
-typedef int basei_value_check(const struct base_type *type, const struct base_sql_value *in,
-                              struct base_err *err);
-BASE_MUST int basei_value_from_json(const struct base_type *type, struct base_slice json,
-                                    enum base_json_rules rules, basei_value_check *check,
-                                    struct base_buf *out, struct base_err *err);
+typedef int modeli_value_check(const struct model_type *type, const struct model_sql_value *in,
+                               struct base_err *err);
+BASE_MUST int modeli_value_from_json(const struct model_type *type, struct base_slice json,
+                                     enum model_json_rules rules, modeli_value_check *check,
+                                     struct base_buf *out, struct base_err *err);
 
 /* Styles of JSON output. */
-enum basei_json_style {
-    BASEI_JSON_CASSANDRA, /* like toJson: a space in timestamps, null for NaN and infinities */
-    BASEI_JSON_RESULT,    /* the same, but an infinity is 9e999 or -9e999 */
-    BASEI_JSON_SQL,       /* elements look like SQL columns of their type (docs/sql.md) */
-    BASEI_JSON_LOSSLESS,  /* the same, but NaN and infinities are strings */
+enum modeli_json_style {
+    MODELI_JSON_CASSANDRA, /* like toJson: a space in timestamps, null for NaN and infinities */
+    MODELI_JSON_RESULT,    /* the same, but an infinity is 9e999 or -9e999 */
+    MODELI_JSON_SQL,       /* elements look like SQL columns of their type (docs/sql.md) */
+    MODELI_JSON_LOSSLESS,  /* the same, but NaN and infinities are strings */
 };
 /* Appends a value as JSON in the given style. Returns CORRUPT if the value is invalid. */
-BASE_MUST int basei_value_put_json(const struct base_type *type, struct base_slice value,
-                                   enum basei_json_style style, struct base_buf *out,
-                                   struct base_err *err);
+BASE_MUST int modeli_value_put_json(const struct model_type *type, struct base_slice value,
+                                    enum modeli_json_style style, struct base_buf *out,
+                                    struct base_err *err);
 
 #endif

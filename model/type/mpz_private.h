@@ -8,8 +8,8 @@
 
 /* Appends `z` as minimal big-endian two's complement, and may modify `z`. Returns LIMIT or NOMEM on
  * failure. */
-BASE_MUST int basei_mpz_put(struct base_buf *out, mpz_t z);
+BASE_MUST int modeli_mpz_put(struct base_buf *out, mpz_t z);
 /* Sets `z`, which must be initialized, to a varint. The caller must bound the length of `value`. */
-void basei_mpz_get(struct base_slice value, mpz_t z);
+void modeli_mpz_get(struct base_slice value, mpz_t z);
 
 #endif

@@ -1,7 +1,7 @@
 /* Parsing of numeric literals, and the varint type.
  *
  * Conversions of more than 18 digits use GMP. GMP aborts the process when it runs out of memory, so
- * BASEI_DIGITS_MAX and BASEI_VARINT_LEN_MAX bound every number that it receives. */
+ * MODELI_DIGITS_MAX and MODELI_VARINT_LEN_MAX bound every number that it receives. */
 #include "model/type/kind.h"
 
 #include "model/type/arith.h"
@@ -18,15 +18,15 @@
 static struct base_slice consume_digits(struct base_slice text, size_t *at)
 {
     size_t start = *at;
-    while (*at < text.len && basei_is_digit(text.data[*at]))
+    while (*at < text.len && modeli_is_digit(text.data[*at]))
         ++*at;
     return base_slice(text.data + start, *at - start);
 }
 
-bool basei_number_parse(struct base_slice text, struct basei_number *number)
+bool modeli_number_parse(struct base_slice text, struct modeli_number *number)
 {
     size_t at = 0;
-    *number = (struct basei_number){0};
+    *number = (struct modeli_number){0};
     if (text.len && (text.data[0] == '-' || text.data[0] == '+'))
         number->negative = text.data[at++] == '-';
     number->integer_part = consume_digits(text, &at);
@@ -55,19 +55,19 @@ bool basei_number_parse(struct base_slice text, struct basei_number *number)
 }
 
 /* Returns digit `i` of the integer and fractional digits concatenated. */
-static uint8_t digit_at(const struct basei_number *n, size_t i)
+static uint8_t digit_at(const struct modeli_number *n, size_t i)
 {
     return (uint8_t)((i < n->integer_part.len ? n->integer_part.data[i]
                                               : n->fraction.data[i - n->integer_part.len]) -
                      '0');
 }
 
-static size_t digit_count(const struct basei_number *n)
+static size_t digit_count(const struct modeli_number *n)
 {
     return n->integer_part.len + n->fraction.len;
 }
 
-static size_t leading_zeros(const struct basei_number *n)
+static size_t leading_zeros(const struct modeli_number *n)
 {
     size_t i = 0;
     while (i < digit_count(n) && digit_at(n, i) == 0)
@@ -76,7 +76,7 @@ static size_t leading_zeros(const struct basei_number *n)
 }
 
 /* Returns whether all digits from index `i` on are zero. */
-static bool rest_is_zero(const struct basei_number *n, size_t i)
+static bool rest_is_zero(const struct modeli_number *n, size_t i)
 {
     for (; i < digit_count(n); i++)
         if (digit_at(n, i))
@@ -86,7 +86,7 @@ static bool rest_is_zero(const struct basei_number *n, size_t i)
 
 /* `overflow` is the side of the int64 range on which the floor lies: -1 below, 0 within, 1 above.
  * *out and *exact are meaningful only if it is 0. */
-void basei_number_floor(const struct basei_number *n, int64_t *out, int *overflow, bool *exact)
+void modeli_number_floor(const struct modeli_number *n, int64_t *out, int *overflow, bool *exact)
 {
     size_t first = leading_zeros(n), count = digit_count(n);
     int64_t integer_digit_count =
@@ -120,7 +120,7 @@ void basei_number_floor(const struct basei_number *n, int64_t *out, int *overflo
 
 /* Varints: two's complement, big-endian. */
 
-struct base_slice basei_varint_minimal(struct base_slice value)
+struct base_slice modeli_varint_minimal(struct base_slice value)
 {
     while (value.len > 1 && ((value.data[0] == 0x00 && value.data[1] < 0x80) ||
                              (value.data[0] == 0xFF && value.data[1] >= 0x80))) {
@@ -130,10 +130,10 @@ struct base_slice basei_varint_minimal(struct base_slice value)
     return value;
 }
 
-int basei_varint_compare(struct base_slice a, struct base_slice b)
+int modeli_varint_compare(struct base_slice a, struct base_slice b)
 {
-    a = basei_varint_minimal(a);
-    b = basei_varint_minimal(b);
+    a = modeli_varint_minimal(a);
+    b = modeli_varint_minimal(b);
     bool a_negative = a.len && a.data[0] >= 0x80, b_negative = b.len && b.data[0] >= 0x80;
     if (a_negative != b_negative)
         return a_negative ? -1 : 1;
@@ -142,20 +142,20 @@ int basei_varint_compare(struct base_slice a, struct base_slice b)
     return a.len ? memcmp(a.data, b.data, a.len) : 0;
 }
 
-int base_varint_from_i64(int64_t v, struct base_buf *out)
+int model_varint_from_i64(int64_t v, struct base_buf *out)
 {
     uint8_t bytes[8];
     base_put_be64(bytes, (uint64_t)v);
-    return base_buf_put_slice(out, basei_varint_minimal(base_slice(bytes, 8)));
+    return base_buf_put_slice(out, modeli_varint_minimal(base_slice(bytes, 8)));
 }
 
-int basei_mpz_put(struct base_buf *out, mpz_t z)
+int modeli_mpz_put(struct base_buf *out, mpz_t z)
 {
     bool negative = mpz_sgn(z) < 0;
     if (negative)
         mpz_com(z, z);                         /* -z - 1; the bytes are complemented below */
     size_t len = mpz_sizeinbase(z, 2) / 8 + 1; /* includes a sign bit */
-    int rc = len > BASEI_VARINT_LEN_MAX ? BASE_E_LIMIT : base_buf_reserve(out, len);
+    int rc = len > MODELI_VARINT_LEN_MAX ? BASE_E_LIMIT : base_buf_reserve(out, len);
     if (rc != BASE_OK)
         return rc;
     uint8_t *p = out->data + out->len;
@@ -171,7 +171,7 @@ int basei_mpz_put(struct base_buf *out, mpz_t z)
     return BASE_OK;
 }
 
-void basei_mpz_get(struct base_slice value, mpz_t z)
+void modeli_mpz_get(struct base_slice value, mpz_t z)
 {
     mpz_import(z, value.len, 1, 1, 1, 0, value.data);
     if (value.len && value.data[0] >= 0x80) {
@@ -185,7 +185,8 @@ void basei_mpz_get(struct base_slice value, mpz_t z)
 
 /* Appends the first `count` digits of the number, padded with trailing zeros, as a varint.
  * Subtracts one if `borrow` is set. */
-static int put_digits(struct base_buf *out, const struct basei_number *n, size_t count, bool borrow)
+static int put_digits(struct base_buf *out, const struct modeli_number *n, size_t count,
+                      bool borrow)
 {
     char *text = malloc(count + 2);
     if (!text)
@@ -201,30 +202,30 @@ static int put_digits(struct base_buf *out, const struct basei_number *n, size_t
         mpz_neg(z, z);
     if (borrow)
         mpz_sub_ui(z, z, 1);
-    int rc = basei_mpz_put(out, z);
+    int rc = modeli_mpz_put(out, z);
     mpz_clear(z);
     free(text);
     return rc;
 }
 
-int basei_varint_put_number(struct base_buf *out, const struct basei_number *number, bool *exact)
+int modeli_varint_put_number(struct base_buf *out, const struct modeli_number *number, bool *exact)
 {
     int64_t small;
     int overflow;
-    basei_number_floor(number, &small, &overflow, exact);
+    modeli_number_floor(number, &small, &overflow, exact);
     if (overflow == 0)
-        return base_varint_from_i64(small, out);
+        return model_varint_from_i64(small, out);
     int64_t integer_digit_count = (int64_t)number->integer_part.len + number->exponent;
-    if (integer_digit_count > BASEI_DIGITS_MAX || digit_count(number) > BASEI_DIGITS_MAX)
+    if (integer_digit_count > MODELI_DIGITS_MAX || digit_count(number) > MODELI_DIGITS_MAX)
         return BASE_E_LIMIT;
     BASE_ASSERT(integer_digit_count > 0);
     *exact = rest_is_zero(number, (size_t)integer_digit_count);
     return put_digits(out, number, (size_t)integer_digit_count, number->negative && !*exact);
 }
 
-int basei_varint_print(struct base_slice value, struct base_buf *out)
+int modeli_varint_print(struct base_slice value, struct base_buf *out)
 {
-    value = basei_varint_minimal(value);
+    value = modeli_varint_minimal(value);
     if (value.len == 0)
         return BASE_E_CORRUPT;
     if (value.len <= 8) {
@@ -233,11 +234,11 @@ int basei_varint_print(struct base_slice value, struct base_buf *out)
             v = v << 8 | value.data[i];
         return base_buf_printf(out, "%lld", (long long)(int64_t)v);
     }
-    if (value.len > BASEI_VARINT_LEN_MAX)
+    if (value.len > MODELI_VARINT_LEN_MAX)
         return BASE_E_LIMIT;
     mpz_t z;
     mpz_init(z);
-    basei_mpz_get(value, z);
+    modeli_mpz_get(value, z);
     int rc = base_buf_reserve(out, mpz_sizeinbase(z, 10) + 2);
     if (rc == BASE_OK) {
         mpz_get_str((char *)out->data + out->len, 10, z);
@@ -253,9 +254,9 @@ int basei_varint_print(struct base_slice value, struct base_buf *out)
 static int order_encode(struct base_slice value, struct base_buf *out, bool *exact)
 {
     enum { LENGTH_SHORT_MAX = 119 };
-    struct base_slice bytes = basei_varint_minimal(value);
+    struct base_slice bytes = modeli_varint_minimal(value);
     *exact = bytes.len == value.len;
-    if (bytes.len > BASEI_VARINT_LEN_MAX)
+    if (bytes.len > MODELI_VARINT_LEN_MAX)
         return BASE_E_LIMIT;
     int rc = base_buf_reserve(out, 5 + bytes.len);
     if (rc != BASE_OK)
@@ -293,7 +294,7 @@ static int order_decode(struct base_reader *in, bool inverted, struct base_buf *
     } else if (len > 0x78) {
         return BASE_E_CORRUPT;
     }
-    if (len == 0 || len > BASEI_VARINT_LEN_MAX || !base_get_raw(in, len, &bytes))
+    if (len == 0 || len > MODELI_VARINT_LEN_MAX || !base_get_raw(in, len, &bytes))
         return BASE_E_CORRUPT;
     if (((bytes.data[0] ^ mask) >= 0x80) != (flip != 0))
         return BASE_E_CORRUPT;
@@ -311,18 +312,18 @@ static int order_decode(struct base_reader *in, bool inverted, struct base_buf *
 /* Returns why a serialized varint is invalid, or NULL if it is valid. */
 static const char *invalid_reason(struct base_slice value)
 {
-    return value.len > BASEI_VARINT_LEN_MAX ? BASEI_VARINT_TOO_LONG : NULL;
+    return value.len > MODELI_VARINT_LEN_MAX ? MODELI_VARINT_TOO_LONG : NULL;
 }
 
 /* Parses a numeric literal and appends its floor. Sets *exact to whether it is an integer. */
 static int put_parsed(struct base_slice text, bool *exact, struct base_buf *out)
 {
-    struct basei_number number;
-    return basei_number_parse(text, &number) ? basei_varint_put_number(out, &number, exact)
-                                             : BASE_E_INVALID;
+    struct modeli_number number;
+    return modeli_number_parse(text, &number) ? modeli_varint_put_number(out, &number, exact)
+                                              : BASE_E_INVALID;
 }
 
-static int from_text(const struct basei_kind *kind, struct base_slice text, struct base_buf *out)
+static int from_text(const struct modeli_kind *kind, struct base_slice text, struct base_buf *out)
 {
     bool exact;
     size_t start = out->len;
@@ -334,10 +335,10 @@ static int from_text(const struct basei_kind *kind, struct base_slice text, stru
     return BASE_E_INVALID;
 }
 
-static int to_text(const struct basei_kind *kind, struct base_slice value, struct base_buf *out)
+static int to_text(const struct modeli_kind *kind, struct base_slice value, struct base_buf *out)
 {
     (void)kind;
-    return basei_varint_print(value, out);
+    return modeli_varint_print(value, out);
 }
 
 static int from_real(double v, struct base_buf *out)
@@ -351,66 +352,66 @@ static int from_real(double v, struct base_buf *out)
 
 /* Negative infinity is below all values of a column's type. Positive infinity and NaN count as
  * above all of them. */
-bool basei_convert_nonfinite_operand(double v, enum base_operand *operand)
+bool modeli_convert_nonfinite_operand(double v, enum model_operand *operand)
 {
     if (isfinite(v))
         return false;
-    *operand = v < 0 ? BASE_OPERAND_BELOW_ALL : BASE_OPERAND_ABOVE_ALL;
+    *operand = v < 0 ? MODEL_OPERAND_BELOW_ALL : MODEL_OPERAND_ABOVE_ALL;
     return true;
 }
 
 /* Converts the REAL operand of a SQL comparison and, if it is finite, appends its floor to `out`.
- * If *operand is BASE_OPERAND_ROUNDED_DOWN, the caller must adjust the operator: 7.5 yields 7, and
+ * If *operand is MODEL_OPERAND_ROUNDED_DOWN, the caller must adjust the operator: 7.5 yields 7, and
  * `c < 7.5` becomes `c <= 7`. */
-static int convert_real_operand(double v, enum base_operand *operand, struct base_buf *out)
+static int convert_real_operand(double v, enum model_operand *operand, struct base_buf *out)
 {
-    if (basei_convert_nonfinite_operand(v, operand))
+    if (modeli_convert_nonfinite_operand(v, operand))
         return BASE_OK;
-    *operand = v == floor(v) ? BASE_OPERAND_EXACT : BASE_OPERAND_ROUNDED_DOWN;
+    *operand = v == floor(v) ? MODEL_OPERAND_EXACT : MODEL_OPERAND_ROUNDED_DOWN;
     return from_real(floor(v), out);
 }
 
 /* Like convert_real_operand(), for a number given as text. Returns INVALID if the text is not a
  * number. */
-static int convert_text_operand(struct base_slice text, enum base_operand *operand,
+static int convert_text_operand(struct base_slice text, enum model_operand *operand,
                                 struct base_buf *out)
 {
     bool exact = false;
-    int rc = put_parsed(basei_trim(text), &exact, out);
-    *operand = exact ? BASE_OPERAND_EXACT : BASE_OPERAND_ROUNDED_DOWN;
+    int rc = put_parsed(modeli_trim(text), &exact, out);
+    *operand = exact ? MODEL_OPERAND_EXACT : MODEL_OPERAND_ROUNDED_DOWN;
     return rc;
 }
 
-/* Implements base_scalar_sample(), which derives a test value from the seeds `a` and `b`. Appends
+/* Implements model_scalar_sample(), which derives a test value from the seeds `a` and `b`. Appends
  * `a`, taken as a signed integer. */
 static int sample(uint64_t a, uint64_t b, struct base_buf *out)
 {
     (void)b;
-    return base_varint_from_i64((int64_t)a, out);
+    return model_varint_from_i64((int64_t)a, out);
 }
 
-const struct basei_kind basei_kind_varint = {
+const struct modeli_kind modeli_kind_varint = {
     .traits = {.name = "varint",
                .class_name = "IntegerType",
                .number = true,
                .inexact = true,
-               .sql = BASE_SQL_TEXT,
-               .literals = BASE_LITERAL_INTEGER,
+               .sql = MODEL_SQL_TEXT,
+               .literals = MODEL_LITERAL_INTEGER,
                .default_mask = BASE_SLICE_LIT("\0"),
                .parse_error_format = "unable to make int from '%.*s'"},
     .accepts = "an integer",
-    .can_read = {[BASEI_COMPATIBLE_VALUES] = BASEI_KIND_BIT(BASE_TYPE_INT) |
-                                             BASEI_KIND_BIT(BASE_TYPE_BIGINT) |
-                                             BASEI_KIND_BIT(BASE_TYPE_TIMESTAMP)},
+    .can_read = {[MODELI_COMPATIBLE_VALUES] = MODELI_KIND_BIT(MODEL_TYPE_INT) |
+                                              MODELI_KIND_BIT(MODEL_TYPE_BIGINT) |
+                                              MODELI_KIND_BIT(MODEL_TYPE_TIMESTAMP)},
     .invalid_reason = invalid_reason,
-    .compare = basei_varint_compare,
+    .compare = modeli_varint_compare,
     .order_encode = order_encode,
     .order_decode = order_decode,
     .from_text = from_text,
-    .from_cql = basei_integer_from_cql,
+    .from_cql = modeli_integer_from_cql,
     .parses_empty_text = true,
     .to_text = to_text,
-    .from_integer = base_varint_from_i64,
+    .from_integer = model_varint_from_i64,
     .from_real = from_real,
     .convert_real_operand = convert_real_operand,
     .convert_text_operand = convert_text_operand,

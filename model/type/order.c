@@ -1,6 +1,6 @@
 /* The order-preserving (byte-comparable) encoding of values (docs/formats/keys.md). memcmp orders
- * the encodings of any two valid values of a type as base_value_compare() orders the values, and no
- * encoding is a prefix of another.
+ * the encodings of any two valid values of a type as model_value_compare() orders the values, and
+ * no encoding is a prefix of another.
  *
  * Invariants:
  *  1. Equal values have equal encodings even if their serialized bytes differ. `exact` is then true
@@ -14,21 +14,21 @@
  * field. */
 enum { MARK_END = 0x01, MARK_NULL = 0x02, MARK_EMPTY = 0x03, MARK_VALUE = 0x04 };
 
-static int report_corrupt(const struct base_type *type, struct base_err *err)
+static int report_corrupt(const struct model_type *type, struct base_err *err)
 {
     char text[200];
     return base_err_set(err, BASE_E_CORRUPT, "corrupt value of type %s",
-                        basei_format_type(type, text, sizeof text));
+                        modeli_format_type(type, text, sizeof text));
 }
 
 /* Sets the error message for `rc` unless it is BASE_OK, and returns `rc`. */
-static int report_error(const struct base_type *type, int rc, struct base_err *err)
+static int report_error(const struct model_type *type, int rc, struct base_err *err)
 {
     if (rc == BASE_OK)
         return rc;
     if (rc == BASE_E_CORRUPT)
         return report_corrupt(type, err);
-    return base_err_set(err, rc, "%s value: %s", base_type_traits[type->kind]->name,
+    return base_err_set(err, rc, "%s value: %s", model_type_traits[type->kind]->name,
                         base_err_describe(rc));
 }
 
@@ -39,14 +39,14 @@ static int escaped_put(struct base_slice value, struct base_buf *out)
 {
     int rc = value.len > SIZE_MAX / 4 ? BASE_E_LIMIT : base_buf_reserve(out, 2 * value.len + 2);
     if (rc == BASE_OK)
-        out->len = (size_t)(basei_escape(out->data + out->len, value) - out->data);
+        out->len = (size_t)(modeli_escape(out->data + out->len, value) - out->data);
     return rc;
 }
 
-static int scalar_put(const struct base_type *type, struct base_slice value, struct base_buf *out,
+static int scalar_put(const struct model_type *type, struct base_slice value, struct base_buf *out,
                       bool *exact)
 {
-    const struct basei_kind *kind = basei_kind_of(type);
+    const struct modeli_kind *kind = modeli_kind_of(type);
     const size_t size = kind->traits.size;
     if (size ? value.len != size : value.len == 0)
         return BASE_E_CORRUPT;
@@ -59,7 +59,7 @@ static int scalar_put(const struct base_type *type, struct base_slice value, str
     if (kind->order_put) {
         kind->order_put(value.data, p, exact);
     } else {
-        basei_copy(p, value.data, size);
+        modeli_copy(p, value.data, size);
         p[0] ^= kind->order_xor;
     }
     out->len += size;
@@ -68,19 +68,19 @@ static int scalar_put(const struct base_type *type, struct base_slice value, str
 
 /* Decodes and validates a scalar. `inverted` means that every byte is complemented, as in a
  * descending column. */
-static int scalar_get(const struct base_type *type, struct base_reader *in, bool inverted,
+static int scalar_get(const struct model_type *type, struct base_reader *in, bool inverted,
                       struct base_buf *out)
 {
-    const struct basei_kind *kind = basei_kind_of(type);
+    const struct modeli_kind *kind = modeli_kind_of(type);
     const size_t size = kind->traits.size, start = out->len;
     struct base_slice bytes;
     uint8_t copy[16];
     if (kind->order_decode)
         return kind->order_decode(in, inverted, out);
     if (!size) {
-        int rc = basei_unescape(in, inverted, out);
+        int rc = modeli_unescape(in, inverted, out);
         if (rc == BASE_OK)
-            rc = base_value_validate(type, base_slice(out->data + start, out->len - start), NULL);
+            rc = model_value_validate(type, base_slice(out->data + start, out->len - start), NULL);
         return rc == BASE_E_INVALID ? BASE_E_CORRUPT : rc;
     }
     if (!base_get_raw(in, size, &bytes))
@@ -98,7 +98,7 @@ static int scalar_get(const struct base_type *type, struct base_reader *in, bool
         if (!kind->order_get(bytes.data, p))
             return BASE_E_CORRUPT;
     } else {
-        basei_copy(p, bytes.data, size);
+        modeli_copy(p, bytes.data, size);
         p[0] ^= kind->order_xor;
         if (kind->invalid_reason && kind->invalid_reason(base_slice(p, size)))
             return BASE_E_CORRUPT;
@@ -111,34 +111,34 @@ static int scalar_get(const struct base_type *type, struct base_reader *in, bool
 
 /* Appends the marker and the encoding of a non-null element. Clears *exact if it is not
  * canonical. */
-static int element_put(const struct base_type *type, struct base_slice value, struct base_buf *out,
+static int element_put(const struct model_type *type, struct base_slice value, struct base_buf *out,
                        bool *exact, struct base_err *err)
 {
-    bool empty = value.len == 0 && basei_type_has_empty(type), own_exact = true;
+    bool empty = value.len == 0 && modeli_type_has_empty(type), own_exact = true;
     int rc = base_buf_put_u8(out, empty ? MARK_EMPTY : MARK_VALUE);
     if (rc != BASE_OK)
         return report_error(type, rc, err);
     if (empty)
         return BASE_OK;
-    rc = base_order_encode(type, value, out, &own_exact, err);
+    rc = model_order_encode(type, value, out, &own_exact, err);
     *exact = *exact && own_exact;
     return rc;
 }
 
 /* Encodes a collection, tuple, UDT or vector: its elements followed by MARK_END. */
-static int elements_put(const struct base_type *type, struct base_slice value, struct base_buf *out,
-                        bool *exact, struct base_err *err)
+static int elements_put(const struct model_type *type, struct base_slice value,
+                        struct base_buf *out, bool *exact, struct base_err *err)
 {
-    const bool is_tuple = base_type_has_fields(type);
-    struct base_elements it;
-    if (!base_elements_begin(&it, type, value))
+    const bool is_tuple = model_type_has_fields(type);
+    struct model_elements it;
+    if (!model_elements_begin(&it, type, value))
         return report_corrupt(type, err);
     uint32_t nulls = 0, seen = 0;
     for (uint32_t i = 0; it.left; i++) {
         struct base_slice element;
         const uint8_t *at = it.reader.p;
         bool is_null;
-        if (!base_elements_next(&it, &element, &is_null) || (is_null && !is_tuple))
+        if (!model_elements_next(&it, &element, &is_null) || (is_null && !is_tuple))
             return report_corrupt(type, err);
         if (is_null && base_get_be32(at) != UINT32_MAX) /* decoding always gives -1 */
             *exact = false;
@@ -150,7 +150,7 @@ static int elements_put(const struct base_type *type, struct base_slice value, s
                 return report_error(type, rc, err);
         }
         int rc =
-            is_null ? BASE_OK : element_put(base_type_element(type, i), element, out, exact, err);
+            is_null ? BASE_OK : element_put(model_type_element(type, i), element, out, exact, err);
         if (rc != BASE_OK)
             return rc;
     }
@@ -162,30 +162,30 @@ static int elements_put(const struct base_type *type, struct base_slice value, s
 }
 
 /* Decodes an element and appends it, prefixed with its length in the parent type's format. */
-static int element_get(const struct base_type *type, const struct base_type *parent, uint8_t mark,
+static int element_get(const struct model_type *type, const struct model_type *parent, uint8_t mark,
                        struct base_reader *in, bool inverted, struct base_buf *out,
                        struct base_err *err)
 {
     size_t at = out->len;
-    if (mark == MARK_EMPTY && !basei_type_has_empty(type))
+    if (mark == MARK_EMPTY && !modeli_type_has_empty(type))
         return report_corrupt(parent, err);
-    int rc = basei_element_begin(parent, out);
+    int rc = modeli_element_begin(parent, out);
     if (rc != BASE_OK)
         return report_error(parent, rc, err);
     if (mark == MARK_VALUE)
-        rc = base_order_decode(type, in, inverted, out, err);
+        rc = model_order_decode(type, in, inverted, out, err);
     if (rc != BASE_OK)
         return rc;
-    rc = basei_element_end(parent, type, out, at);
+    rc = modeli_element_end(parent, type, out, at);
     return report_error(parent, rc == BASE_E_INVALID ? BASE_E_CORRUPT : rc, err);
 }
 
 /* Decodes a collection, tuple, UDT or vector. Missing trailing fields become nulls. */
-static int elements_get(const struct base_type *type, struct base_reader *in, bool inverted,
+static int elements_get(const struct model_type *type, struct base_reader *in, bool inverted,
                         struct base_buf *out, struct base_err *err)
 {
-    const bool is_tuple = base_type_has_fields(type);
-    const bool is_vector = type->kind == BASE_TYPE_VECTOR, is_map = type->kind == BASE_TYPE_MAP;
+    const bool is_tuple = model_type_has_fields(type);
+    const bool is_vector = type->kind == MODEL_TYPE_VECTOR, is_map = type->kind == MODEL_TYPE_MAP;
     uint32_t i = 0, count_max = is_tuple    ? type->param_count
                                 : is_vector ? type->dimension
                                             : UINT32_MAX;
@@ -206,7 +206,7 @@ static int elements_get(const struct base_type *type, struct base_reader *in, bo
         if (mark == MARK_NULL)
             rc = report_error(type, base_buf_put(out, "\xff\xff\xff\xff", 4), err);
         else
-            rc = element_get(base_type_element(type, i), type, mark, in, inverted, out, err);
+            rc = element_get(model_type_element(type, i), type, mark, in, inverted, out, err);
         if (rc != BASE_OK)
             return rc;
     }
@@ -224,13 +224,13 @@ static int elements_get(const struct base_type *type, struct base_reader *in, bo
 
 /* Entry points. */
 
-int base_order_encode(const struct base_type *type, struct base_slice value, struct base_buf *out,
-                      bool *exact, struct base_err *err)
+int model_order_encode(const struct model_type *type, struct base_slice value, struct base_buf *out,
+                       bool *exact, struct base_err *err)
 {
     size_t start = out->len;
     bool own_exact = true;
     int rc;
-    if (BASE_LIKELY(basei_is_scalar(type))) {
+    if (BASE_LIKELY(modeli_is_scalar(type))) {
         rc = scalar_put(type, value, out, &own_exact);
         if (BASE_UNLIKELY(rc != BASE_OK))
             rc = report_error(type, rc, err);
@@ -244,12 +244,12 @@ int base_order_encode(const struct base_type *type, struct base_slice value, str
     return rc;
 }
 
-int base_order_decode(const struct base_type *type, struct base_reader *in, bool inverted,
-                      struct base_buf *out, struct base_err *err)
+int model_order_decode(const struct model_type *type, struct base_reader *in, bool inverted,
+                       struct base_buf *out, struct base_err *err)
 {
     size_t start = out->len;
     int rc;
-    if (BASE_LIKELY(basei_is_scalar(type))) {
+    if (BASE_LIKELY(modeli_is_scalar(type))) {
         rc = scalar_get(type, in, inverted, out);
         if (BASE_UNLIKELY(rc != BASE_OK))
             rc = report_error(type, rc, err);

@@ -9,7 +9,7 @@ static bool is_blank(uint8_t c)
     return c == ' ' || (c >= '\t' && c <= '\r');
 }
 
-struct base_slice basei_trim(struct base_slice text)
+struct base_slice modeli_trim(struct base_slice text)
 {
     while (text.len && is_blank(text.data[0])) {
         text.data++;
@@ -22,13 +22,13 @@ struct base_slice basei_trim(struct base_slice text)
 
 static int hex_digit(uint8_t c)
 {
-    if (basei_is_digit(c))
+    if (modeli_is_digit(c))
         return c - '0';
     c |= 0x20;
     return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
-int basei_put_hex(struct base_buf *out, struct base_slice bytes)
+int modeli_put_hex(struct base_buf *out, struct base_slice bytes)
 {
     static const char digits[] = "0123456789abcdef";
     int rc = bytes.len > SIZE_MAX / 4 ? BASE_E_LIMIT : base_buf_reserve(out, 2 + 2 * bytes.len);
@@ -45,7 +45,7 @@ int basei_put_hex(struct base_buf *out, struct base_slice bytes)
     return BASE_OK;
 }
 
-static int blob_from_text(const struct basei_kind *kind, struct base_slice text,
+static int blob_from_text(const struct modeli_kind *kind, struct base_slice text,
                           struct base_buf *out)
 {
     (void)kind;
@@ -65,7 +65,7 @@ static int blob_from_text(const struct basei_kind *kind, struct base_slice text,
     return BASE_OK;
 }
 
-uint8_t *basei_escape(uint8_t *p, struct base_slice value)
+uint8_t *modeli_escape(uint8_t *p, struct base_slice value)
 {
     const uint8_t *from = value.data, *end = from + value.len;
     while (from < end) {
@@ -85,7 +85,7 @@ uint8_t *basei_escape(uint8_t *p, struct base_slice value)
     return p;
 }
 
-int basei_unescape(struct base_reader *in, bool inverted, struct base_buf *out)
+int modeli_unescape(struct base_reader *in, bool inverted, struct base_buf *out)
 {
     const uint8_t mask = inverted ? 0xFF : 0;
     size_t start = out->len;
@@ -118,7 +118,7 @@ int basei_unescape(struct base_reader *in, bool inverted, struct base_buf *out)
     return rc;
 }
 
-const char *basei_format_bytes(struct base_slice bytes, char *text, size_t size)
+const char *modeli_format_bytes(struct base_slice bytes, char *text, size_t size)
 {
     enum { SHOWN_MAX = 60 };
     BASE_ASSERT(size > 8);
@@ -139,7 +139,7 @@ const char *basei_format_bytes(struct base_slice bytes, char *text, size_t size)
     return text;
 }
 
-/* Type descriptors (struct basei_kind in model/type/kind.h) and their callbacks. */
+/* Type descriptors (struct modeli_kind in model/type/kind.h) and their callbacks. */
 
 /* These two return why a value is invalid, or NULL if it is valid. */
 static const char *ascii_invalid_reason(struct base_slice value)
@@ -149,7 +149,7 @@ static const char *ascii_invalid_reason(struct base_slice value)
 
 static const char *text_invalid_reason(struct base_slice value)
 {
-    return basei_text_valid(value) ? NULL : "invalid UTF-8";
+    return modeli_text_valid(value) ? NULL : "invalid UTF-8";
 }
 
 /* These two set Cassandra's error message for an invalid value and return INVALID. */
@@ -168,25 +168,25 @@ static int text_report_invalid(struct base_slice value, struct base_err *err)
     return base_err_set(err, BASE_E_INVALID, "String didn't validate.");
 }
 
-static int text_from_text(const struct basei_kind *kind, struct base_slice text,
+static int text_from_text(const struct modeli_kind *kind, struct base_slice text,
                           struct base_buf *out)
 {
     return base_ascii_valid(text) || !kind->invalid_reason(text) ? base_buf_put_slice(out, text)
                                                                  : BASE_E_INVALID;
 }
 
-static int text_to_text(const struct basei_kind *kind, struct base_slice value,
+static int text_to_text(const struct modeli_kind *kind, struct base_slice value,
                         struct base_buf *out)
 {
     (void)kind;
     return base_buf_put_slice(out, value);
 }
 
-static int blob_to_text(const struct basei_kind *kind, struct base_slice value,
+static int blob_to_text(const struct modeli_kind *kind, struct base_slice value,
                         struct base_buf *out)
 {
     (void)kind;
-    return basei_put_hex(out, value);
+    return modeli_put_hex(out, value);
 }
 
 /* These two append a test value derived from the random words `a` and `b`. */
@@ -203,13 +203,13 @@ static int blob_sample(uint64_t a, uint64_t b, struct base_buf *out)
 }
 
 #define TEXT_TRAITS                                                                                \
-    .empty = BASE_EMPTY_STRING, .textual = true, .sql = BASE_SQL_TEXT,                             \
-    .literals = BASE_LITERAL_STRING, .default_mask = BASE_SLICE_LIT("****")
+    .empty = MODEL_EMPTY_STRING, .textual = true, .sql = MODEL_SQL_TEXT,                           \
+    .literals = MODEL_LITERAL_STRING, .default_mask = BASE_SLICE_LIT("****")
 #define TEXT                                                                                       \
     .compare = base_slice_compare, .from_text = text_from_text, .to_text = text_to_text,           \
     .sample = text_sample
 
-const struct basei_kind basei_kind_ascii = {
+const struct modeli_kind modeli_kind_ascii = {
     .traits = {.name = "ascii",
                .class_name = "AsciiType",
                .parse_error_format = "Invalid ASCII character in string literal: '%.*s'",
@@ -220,33 +220,33 @@ const struct basei_kind basei_kind_ascii = {
     TEXT,
 };
 
-const struct basei_kind basei_kind_text = {
+const struct modeli_kind modeli_kind_text = {
     .traits = {.name = "text", .class_name = "UTF8Type", TEXT_TRAITS},
     .accepts = "TEXT in UTF-8",
-    .can_read = {[BASEI_COMPATIBLE_ORDER] = BASEI_KIND_BIT(BASE_TYPE_ASCII)},
+    .can_read = {[MODELI_COMPATIBLE_ORDER] = MODELI_KIND_BIT(MODEL_TYPE_ASCII)},
     .invalid_reason = text_invalid_reason,
     .report_invalid = text_report_invalid,
     TEXT,
 };
 
 #define BLOB_TRAITS                                                                                \
-    .empty = BASE_EMPTY_STRING, .sql = BASE_SQL_BLOB, .literals = BASE_LITERAL_BLOB,               \
+    .empty = MODEL_EMPTY_STRING, .sql = MODEL_SQL_BLOB, .literals = MODEL_LITERAL_BLOB,            \
     .default_mask = BASE_SLICE_LIT(""), .parse_error_format = "cannot parse '%.*s' as hex bytes"
 #define BLOB                                                                                       \
     .accepts = "a BLOB, or TEXT of hexadecimal digits after 0x", .compare = base_slice_compare,    \
     .from_text = blob_from_text, .parses_empty_text = true, .to_text = blob_to_text,               \
     .accepts_blob = true, .sample = blob_sample
 
-const struct basei_kind basei_kind_blob = {
+const struct modeli_kind modeli_kind_blob = {
     .traits = {.name = "blob", .class_name = "BytesType", BLOB_TRAITS},
-    .can_read = {[BASEI_COMPATIBLE_ORDER] =
-                     BASEI_KIND_BIT(BASE_TYPE_ASCII) | BASEI_KIND_BIT(BASE_TYPE_TEXT)},
+    .can_read = {[MODELI_COMPATIBLE_ORDER] =
+                     MODELI_KIND_BIT(MODEL_TYPE_ASCII) | MODELI_KIND_BIT(MODEL_TYPE_TEXT)},
     BLOB,
 };
 
 /* The descriptor for an unknown class that a server names. As in the drivers, its values are
  * treated as blobs. */
-const struct basei_kind basei_kind_custom = {
+const struct modeli_kind modeli_kind_custom = {
     .traits = {.name = "custom type", .protocol_version = UINT8_MAX, BLOB_TRAITS},
     BLOB,
 };

@@ -17,9 +17,9 @@ struct base_arena;
 
 /* The only complete list of the scalar types. Each entry is X(NAME, descriptor, option id). The id
  * is that of the native protocol, so no mapping table is needed. The descriptor defines the type's
- * behaviour (model/type/kind.h). Numeric types are in the order in which messages list them. blob is
- * separate because CQL has functions that convert every other type to a blob. */
-#define BASE_TYPE_NUMBERS(X)                                                                       \
+ * behaviour (model/type/kind.h). Numeric types are in the order in which messages list them. blob
+ * is separate because CQL has functions that convert every other type to a blob. */
+#define MODEL_TYPE_NUMBERS(X)                                                                      \
     X(TINYINT, tinyint, 0x14)                                                                      \
     X(SMALLINT, smallint, 0x13)                                                                    \
     X(INT, int, 0x09)                                                                              \
@@ -29,7 +29,7 @@ struct base_arena;
     X(VARINT, varint, 0x0E)                                                                        \
     X(DECIMAL, decimal, 0x06)                                                                      \
     X(COUNTER, counter, 0x05)
-#define BASE_TYPE_OTHERS(X)                                                                        \
+#define MODEL_TYPE_OTHERS(X)                                                                       \
     X(ASCII, ascii, 0x01)                                                                          \
     X(BOOLEAN, boolean, 0x04)                                                                      \
     X(DATE, date, 0x11)                                                                            \
@@ -40,126 +40,126 @@ struct base_arena;
     X(TIMESTAMP, timestamp, 0x0B)                                                                  \
     X(TIMEUUID, timeuuid, 0x0F)                                                                    \
     X(UUID, uuid, 0x0C)
-#define BASE_TYPE_SCALARS(X)                                                                       \
+#define MODEL_TYPE_SCALARS(X)                                                                      \
     X(BLOB, blob, 0x03)                                                                            \
-    BASE_TYPE_NUMBERS(X)                                                                           \
-    BASE_TYPE_OTHERS(X)
+    MODEL_TYPE_NUMBERS(X)                                                                          \
+    MODEL_TYPE_OTHERS(X)
 
-enum base_type_kind {
-    BASE_TYPE_CUSTOM = 0x00, /* an unknown class; used only in the protocol codec */
-    BASE_TYPE_LIST = 0x20,   /* this and all greater kinds have parameters */
-    BASE_TYPE_MAP = 0x21,
-    BASE_TYPE_SET = 0x22,
-    BASE_TYPE_UDT = 0x30,
-    BASE_TYPE_TUPLE = 0x31,
-    BASE_TYPE_VECTOR = 0x80, /* vector<T, n>; Ringlet's own id, sent as a custom type */
-    BASE_TYPE_KINDS,         /* the size of an array indexed by kind */
-#define BASE_TYPE_EACH(name, row, id) BASE_TYPE_##name = id,
-    BASE_TYPE_SCALARS(BASE_TYPE_EACH)
-#undef BASE_TYPE_EACH
+enum model_type_kind {
+    MODEL_TYPE_CUSTOM = 0x00, /* an unknown class; used only in the protocol codec */
+    MODEL_TYPE_LIST = 0x20,   /* this and all greater kinds have parameters */
+    MODEL_TYPE_MAP = 0x21,
+    MODEL_TYPE_SET = 0x22,
+    MODEL_TYPE_UDT = 0x30,
+    MODEL_TYPE_TUPLE = 0x31,
+    MODEL_TYPE_VECTOR = 0x80, /* vector<T, n>; Ringlet's own id, sent as a custom type */
+    MODEL_TYPE_KINDS,         /* the size of an array indexed by kind */
+#define MODEL_TYPE_EACH(name, row, id) MODEL_TYPE_##name = id,
+    MODEL_TYPE_SCALARS(MODEL_TYPE_EACH)
+#undef MODEL_TYPE_EACH
 };
 
-struct base_type {
-    enum base_type_kind kind;
+struct model_type {
+    enum model_type_kind kind;
     bool frozen;          /* collections and UDTs; tuples and vectors are always frozen */
     uint32_t param_count; /* list, set, vector: 1; map: 2; tuple, UDT: number of fields */
-    const struct base_type *const *params; /* the element, key and value, or field types */
-    uint32_t dimension;                    /* vector: 1..BASE_VECTOR_DIMENSION_MAX */
-    struct base_slice keyspace;            /* UDT */
-    struct base_slice name;                /* UDT */
-    const struct base_slice *field_names;  /* UDT: `param_count` names */
+    const struct model_type *const *params; /* the element, key and value, or field types */
+    uint32_t dimension;                     /* vector: 1..MODEL_VECTOR_DIMENSION_MAX */
+    struct base_slice keyspace;             /* UDT */
+    struct base_slice name;                 /* UDT */
+    const struct base_slice *field_names;   /* UDT: `param_count` names */
 };
 
-#define BASE_TYPE_DEPTH_MAX 16 /* maximum nesting depth, which bounds recursion */
+#define MODEL_TYPE_DEPTH_MAX 16 /* maximum nesting depth, which bounds recursion */
 
 /* The type of a SQL value. */
-enum base_sql_kind {
-    BASE_SQL_NULL,
-    BASE_SQL_INTEGER,
-    BASE_SQL_REAL,
-    BASE_SQL_TEXT,
-    BASE_SQL_BLOB,
-    BASE_SQL_JSON
+enum model_sql_kind {
+    MODEL_SQL_NULL,
+    MODEL_SQL_INTEGER,
+    MODEL_SQL_REAL,
+    MODEL_SQL_TEXT,
+    MODEL_SQL_BLOB,
+    MODEL_SQL_JSON
 };
 
 /* The meaning of a zero-length value. */
-enum base_empty {
-    BASE_EMPTY_DISTINCT,  /* CQL's "empty" value, distinct from all others */
-    BASE_EMPTY_JSON_ONLY, /* the same, but clients may not send it; arises only from "" in JSON */
-    BASE_EMPTY_STRING,    /* the empty string, an ordinary value */
-    BASE_EMPTY_INVALID    /* not a value; for a tuple or UDT, all fields are null */
+enum model_empty {
+    MODEL_EMPTY_DISTINCT,  /* CQL's "empty" value, distinct from all others */
+    MODEL_EMPTY_JSON_ONLY, /* the same, but clients may not send it; arises only from "" in JSON */
+    MODEL_EMPTY_STRING,    /* the empty string, an ordinary value */
+    MODEL_EMPTY_INVALID    /* not a value; for a tuple or UDT, all fields are null */
 };
 
 /* Kinds of CQL literals, as bit flags. */
 enum {
-    BASE_LITERAL_STRING = 1,
-    BASE_LITERAL_INTEGER = 2,
-    BASE_LITERAL_FLOAT = 4,
-    BASE_LITERAL_BOOLEAN = 8,
-    BASE_LITERAL_DURATION = 16,
-    BASE_LITERAL_UUID = 32,
-    BASE_LITERAL_BLOB = 64
+    MODEL_LITERAL_STRING = 1,
+    MODEL_LITERAL_INTEGER = 2,
+    MODEL_LITERAL_FLOAT = 4,
+    MODEL_LITERAL_BOOLEAN = 8,
+    MODEL_LITERAL_DURATION = 16,
+    MODEL_LITERAL_UUID = 32,
+    MODEL_LITERAL_BLOB = 64
 };
 
 /* The static properties of a kind of type. */
-struct base_type_traits {
+struct model_type_traits {
     const char *name;         /* CQL name, such as "int" */
     const char *class_name;   /* class in org.apache.cassandra.db.marshal, such as "Int32Type" */
     uint8_t protocol_version; /* first native protocol version with this id; 0 for all */
     uint8_t size;             /* bytes in a non-empty value, at most 16; 0 if variable */
-    enum base_empty empty;
+    enum model_empty empty;
     bool number;   /* a numeric type, including counter */
     bool floating; /* a number that can have a fraction */
     bool textual;  /* a character string */
     /* Equal values may have different bytes (1.0 and 1.00), which a key does not preserve. */
     bool inexact;
-    enum base_sql_kind sql;         /* the SQL type of its values */
+    enum model_sql_kind sql;        /* the SQL type of its values */
     uint8_t literals;               /* the BASE_LITERAL_ flags of the literals that it accepts */
     struct base_slice default_mask; /* the result of mask_default; NULL means `size` zero bytes */
     const char
         *parse_error_format; /* Cassandra's error format for unparsable text, with one %.*s */
 };
 /* The traits of all types, indexed by kind. */
-extern const struct base_type_traits *const base_type_traits[BASE_TYPE_KINDS];
+extern const struct model_type_traits *const model_type_traits[MODEL_TYPE_KINDS];
 
 /* Returns the static instance of a scalar kind, or NULL if `kind` has parameters or is unknown. */
-const struct base_type *base_type_scalar(enum base_type_kind kind);
+const struct model_type *model_type_scalar(enum model_type_kind kind);
 
-static inline bool base_type_is_collection(const struct base_type *type)
+static inline bool model_type_is_collection(const struct model_type *type)
 {
-    return type->kind == BASE_TYPE_LIST || type->kind == BASE_TYPE_MAP ||
-           type->kind == BASE_TYPE_SET;
+    return type->kind == MODEL_TYPE_LIST || type->kind == MODEL_TYPE_MAP ||
+           type->kind == MODEL_TYPE_SET;
 }
-static inline bool base_type_is_number(const struct base_type *type)
+static inline bool model_type_is_number(const struct model_type *type)
 {
-    return base_type_traits[type->kind]->number;
+    return model_type_traits[type->kind]->number;
 }
-static inline bool base_type_is_textual(const struct base_type *type)
+static inline bool model_type_is_textual(const struct model_type *type)
 {
-    return base_type_traits[type->kind]->textual;
+    return model_type_traits[type->kind]->textual;
 }
 /* Returns whether the type is a character or byte string, for which zero bytes are an ordinary
  * value. */
-static inline bool base_type_is_string(const struct base_type *type)
+static inline bool model_type_is_string(const struct model_type *type)
 {
-    return base_type_traits[type->kind]->empty == BASE_EMPTY_STRING;
+    return model_type_traits[type->kind]->empty == MODEL_EMPTY_STRING;
 }
 /* Returns whether the type's elements are fields, each of which has its own type and may be
  * null. */
-static inline bool base_type_has_fields(const struct base_type *type)
+static inline bool model_type_has_fields(const struct model_type *type)
 {
-    return type->kind == BASE_TYPE_TUPLE || type->kind == BASE_TYPE_UDT;
+    return type->kind == MODEL_TYPE_TUPLE || type->kind == MODEL_TYPE_UDT;
 }
 /* Returns the type of element `i` of a value. The keys and values of a map alternate. */
-static inline const struct base_type *base_type_element(const struct base_type *type, uint32_t i)
+static inline const struct model_type *model_type_element(const struct model_type *type, uint32_t i)
 {
-    return type->params[base_type_has_fields(type) ? i : type->kind == BASE_TYPE_MAP ? i & 1 : 0];
+    return type->params[model_type_has_fields(type) ? i : type->kind == MODEL_TYPE_MAP ? i & 1 : 0];
 }
 
 /* Looks up user-defined types by name during parsing. `find` returns NULL if there is no such type.
  * `keyspace` is empty if the name was not qualified. */
-struct base_type_resolver {
-    const struct base_type *(*find)(void *ctx, struct base_slice keyspace, struct base_slice name);
+struct model_type_resolver {
+    const struct model_type *(*find)(void *ctx, struct base_slice keyspace, struct base_slice name);
     void *ctx;
 };
 /* Parses CQL type syntax such as "map<text, frozen<list<int>>>" or "vector<float, 3>". Whitespace
@@ -167,93 +167,93 @@ struct base_type_resolver {
  * non-frozen collections and UDTs are rejected inside collections. `resolver` may be NULL. *out
  * lives in the arena. Returns SYNTAX, INVALID, NOTFOUND, LIMIT or NOMEM on failure, with a message
  * that names the type. */
-BASE_MUST int base_type_parse(struct base_arena *arena, struct base_slice text,
-                              const struct base_type_resolver *resolver,
-                              const struct base_type **out, struct base_err *err);
-#define BASE_VECTOR_DIMENSION_MAX (1 << 24)
+BASE_MUST int model_type_parse(struct base_arena *arena, struct base_slice text,
+                               const struct model_type_resolver *resolver,
+                               const struct model_type **out, struct base_err *err);
+#define MODEL_VECTOR_DIMENSION_MAX (1 << 24)
 /* Appends an identifier in double quotes, valid in both CQL and SQL. */
-BASE_MUST int base_put_quoted(struct base_buf *out, struct base_slice name);
+BASE_MUST int model_put_quoted(struct base_buf *out, struct base_slice name);
 /* Appends the type's CQL name as used in messages: in lower case, with ", " between parameters,
  * frozen<> around frozen collections and UDTs, and identifiers quoted if necessary. */
-BASE_MUST int base_type_print(const struct base_type *type, struct base_buf *out);
-/* Like base_type_print(), but also wraps tuples in frozen<>, as system_schema and DESCRIBE do. */
-BASE_MUST int base_type_print_in_schema(const struct base_type *type, struct base_buf *out);
-bool base_type_equal(const struct base_type *a, const struct base_type *b);
+BASE_MUST int model_type_print(const struct model_type *type, struct base_buf *out);
+/* Like model_type_print(), but also wraps tuples in frozen<>, as system_schema and DESCRIBE do. */
+BASE_MUST int model_type_print_in_schema(const struct model_type *type, struct base_buf *out);
+bool model_type_equal(const struct model_type *a, const struct model_type *b);
 /* Returns whether a dropped column of type `old_type` may be added again with type `new_type`. Its
  * old values are then read as `new_type`. */
-bool base_type_can_read(const struct base_type *new_type, const struct base_type *old_type);
+bool model_type_can_read(const struct model_type *new_type, const struct model_type *old_type);
 /* Returns whether an expression of type `from` may be used, with its bytes unchanged, where the
  * scalar type `to` is expected. */
-bool base_scalar_is_assignable(const struct base_type *to, const struct base_type *from);
+bool model_scalar_is_assignable(const struct model_type *to, const struct model_type *from);
 /* Returns a deep copy of the type in `arena`, or NULL if out of memory. */
-const struct base_type *base_type_copy(struct base_arena *arena, const struct base_type *type);
+const struct model_type *model_type_copy(struct base_arena *arena, const struct model_type *type);
 /* Returns true for a non-frozen list, set, map or UDT, which is stored as one cell per element
  * (model/row/row.h). */
-static inline bool base_type_is_multicell(const struct base_type *type)
+static inline bool model_type_is_multicell(const struct model_type *type)
 {
-    return !type->frozen && (base_type_is_collection(type) || type->kind == BASE_TYPE_UDT);
+    return !type->frozen && (model_type_is_collection(type) || type->kind == MODEL_TYPE_UDT);
 }
 /* Returns the frozen variant of a type, allocated in the arena if necessary, or NULL if out of
  * memory. */
-const struct base_type *base_type_freeze(struct base_arena *arena, const struct base_type *type);
+const struct model_type *model_type_freeze(struct base_arena *arena, const struct model_type *type);
 /* Checks that the type may be used in a primary key. Returns INVALID if it is or contains a
  * counter, a duration, or a non-frozen collection or UDT. */
-BASE_MUST int base_type_check_key(const struct base_type *type, struct base_err *err);
+BASE_MUST int model_type_check_key(const struct model_type *type, struct base_err *err);
 
 /* Serialized values. */
 
 /* Validates a serialized value recursively. Returns INVALID with a message that names the type and
  * the defect. */
-BASE_MUST int base_value_validate(const struct base_type *type, struct base_slice value,
-                                  struct base_err *err);
+BASE_MUST int model_value_validate(const struct model_type *type, struct base_slice value,
+                                   struct base_err *err);
 /* Sets Cassandra's error message for a scalar that is invalid, or that is empty although clients
  * may not send it so. Returns INVALID. */
-int base_scalar_report_invalid(const struct base_type *type, struct base_slice value,
-                               struct base_err *err);
+int model_scalar_report_invalid(const struct model_type *type, struct base_slice value,
+                                struct base_err *err);
 /* Compares two valid values in Cassandra's order. Returns a negative number, zero or a positive
  * number. */
-int base_value_compare(const struct base_type *type, struct base_slice a, struct base_slice b);
+int model_value_compare(const struct model_type *type, struct base_slice a, struct base_slice b);
 /* Sorts valid values in that order and removes duplicates. Returns the number that remain. */
-size_t base_values_sort(const struct base_type *type, struct base_slice *values, size_t count);
+size_t model_values_sort(const struct model_type *type, struct base_slice *values, size_t count);
 /* Returns whether one of the sorted values equals `value`. */
-bool base_values_contain(const struct base_type *type, const struct base_slice *sorted,
-                         size_t count, struct base_slice value);
+bool model_values_contain(const struct model_type *type, const struct base_slice *sorted,
+                          size_t count, struct base_slice value);
 
 /* Appends the value with its sets and maps sorted and deduplicated and its durations in their
  * shortest encoding, at every depth. Drivers do not guarantee this form. Returns INVALID if the
  * value is invalid. */
-BASE_MUST int base_value_normalize(const struct base_type *type, struct base_slice value,
-                                   struct base_buf *out, struct base_err *err);
+BASE_MUST int model_value_normalize(const struct model_type *type, struct base_slice value,
+                                    struct base_buf *out, struct base_err *err);
 
 /* An iterator over the elements of a serialized list, set, map (keys and values alternate), tuple,
  * UDT or vector. */
-struct base_elements {
+struct model_elements {
     struct base_reader reader;
     uint32_t left;       /* remaining elements; a map entry counts as two */
     uint32_t fixed_size; /* bytes per element in a vector of fixed-size elements, else 0 */
-    enum base_type_kind kind;
+    enum model_type_kind kind;
 };
 /* Starts iterating over `value`. Returns false if it is malformed. A tuple or UDT may have fewer
  * fields than its type. */
-BASE_MUST bool base_elements_begin(struct base_elements *it, const struct base_type *type,
-                                   struct base_slice value);
+BASE_MUST bool model_elements_begin(struct model_elements *it, const struct model_type *type,
+                                    struct base_slice value);
 /* Reads the next element, and sets *is_null if it is null (length -1). Returns false if the value
  * is malformed or no element remains. */
-BASE_MUST bool base_elements_next(struct base_elements *it, struct base_slice *element,
-                                  bool *is_null);
+BASE_MUST bool model_elements_next(struct model_elements *it, struct base_slice *element,
+                                   bool *is_null);
 
 /* Appends an element, prefixed with its length in the parent type's format. For a list, set or map,
  * the caller writes the 4-byte big-endian count before the first element. Returns INVALID for an
  * empty value in a vector of fixed-size elements, and for a null outside a tuple or UDT. */
-BASE_MUST int base_element_put(const struct base_type *parent, const struct base_type *type,
-                               struct base_slice element, bool is_null, struct base_buf *out);
+BASE_MUST int model_element_put(const struct model_type *parent, const struct model_type *type,
+                                struct base_slice element, bool is_null, struct base_buf *out);
 
 /* SQL and text forms (docs/sql.md). */
 
 /* A SQL value. Text and blob bytes are borrowed. JSON is TEXT that holds a JSON document (SQLite
  * subtype 'J'). */
-struct base_sql_value {
-    enum base_sql_kind kind;
+struct model_sql_value {
+    enum model_sql_kind kind;
     int64_t integer;
     double real;
     struct base_slice bytes;
@@ -264,56 +264,56 @@ struct base_sql_value {
  * for collections (as TEXT or JSON) and numbers as TEXT for numeric columns. The caller must handle
  * NULL, which is invalid here. Returns INVALID with a message such as "cannot convert TEXT 'abc' to
  * int", to which the caller adds the column name. */
-BASE_MUST int base_value_from_sql(const struct base_type *type, const struct base_sql_value *in,
-                                  struct base_buf *out, struct base_err *err);
+BASE_MUST int model_value_from_sql(const struct model_type *type, const struct model_sql_value *in,
+                                   struct base_buf *out, struct base_err *err);
 /* Returns true and sets *value if the SQL value's bytes are already the serialized value (ASCII
  * text for a textual type), so that the caller need not copy them. */
-bool base_value_borrow_from_sql(const struct base_type *type, const struct base_sql_value *in,
-                                struct base_slice *value);
+bool model_value_borrow_from_sql(const struct model_type *type, const struct model_sql_value *in,
+                                 struct base_slice *value);
 /* The position of a comparison operand relative to the type's domain. SQLite passes operands
  * unconverted, as in `c < 7.5`. */
-enum base_operand {
-    BASE_OPERAND_EXACT, /* representable; `out` holds the value */
+enum model_operand {
+    MODEL_OPERAND_EXACT, /* representable; `out` holds the value */
     /* Not representable; `out` holds the greatest value below it. = never matches, < and <= become
      * <=, and > and >= become >. */
-    BASE_OPERAND_ROUNDED_DOWN,
-    BASE_OPERAND_BELOW_ALL, /* below every value: = and < never match, > always does */
-    BASE_OPERAND_ABOVE_ALL, /* above every value */
-    BASE_OPERAND_NONE,      /* NULL: no comparison matches */
+    MODEL_OPERAND_ROUNDED_DOWN,
+    MODEL_OPERAND_BELOW_ALL, /* below every value: = and < never match, > always does */
+    MODEL_OPERAND_ABOVE_ALL, /* above every value */
+    MODEL_OPERAND_NONE,      /* NULL: no comparison matches */
 };
 /* Converts a comparison operand and sets *operand to its position. TEXT compared with a numeric
  * column is converted if all of it is a number. An operand that cannot be a value of the type (a
- * blob for an int, 'abc' for an int or a uuid) is BASE_OPERAND_ABOVE_ALL, because SQLite sorts text
- * after numbers and blobs after text. */
-BASE_MUST int base_operand_from_sql(const struct base_type *type, const struct base_sql_value *in,
-                                    enum base_operand *operand, struct base_buf *out,
-                                    struct base_err *err);
+ * blob for an int, 'abc' for an int or a uuid) is MODEL_OPERAND_ABOVE_ALL, because SQLite sorts
+ * text after numbers and blobs after text. */
+BASE_MUST int model_operand_from_sql(const struct model_type *type,
+                                     const struct model_sql_value *in, enum model_operand *operand,
+                                     struct base_buf *out, struct base_err *err);
 /* Converts serialized bytes to a SQL value. Generated text is appended to `scratch`. `out` borrows
  * from `scratch` or `value` and is valid until either changes. Returns CORRUPT if the bytes are
  * invalid. */
-BASE_MUST int base_value_to_sql(const struct base_type *type, struct base_slice value,
-                                struct base_sql_value *out, struct base_buf *scratch,
-                                struct base_err *err);
-/* Handles the most common cases of base_value_to_sql() inline. Returns true on success; otherwise
+BASE_MUST int model_value_to_sql(const struct model_type *type, struct base_slice value,
+                                 struct model_sql_value *out, struct base_buf *scratch,
+                                 struct base_err *err);
+/* Handles the most common cases of model_value_to_sql() inline. Returns true on success; otherwise
  * only *out may have been modified. */
-static inline bool base_value_to_sql_quick(const struct base_type *type, struct base_slice value,
-                                           struct base_sql_value *out)
+static inline bool model_value_to_sql_quick(const struct model_type *type, struct base_slice value,
+                                            struct model_sql_value *out)
 {
     switch (type->kind) {
-    case BASE_TYPE_BIGINT:
-        out->kind = BASE_SQL_INTEGER;
+    case MODEL_TYPE_BIGINT:
+        out->kind = MODEL_SQL_INTEGER;
         out->integer = value.len == 8 ? (int64_t)base_get_be64(value.data) : 0;
         return value.len == 8;
-    case BASE_TYPE_INT:
-        out->kind = BASE_SQL_INTEGER;
+    case MODEL_TYPE_INT:
+        out->kind = MODEL_SQL_INTEGER;
         out->integer = value.len == 4 ? (int32_t)base_get_be32(value.data) : 0;
         return value.len == 4;
-    case BASE_TYPE_BLOB:
-        out->kind = BASE_SQL_BLOB;
+    case MODEL_TYPE_BLOB:
+        out->kind = MODEL_SQL_BLOB;
         out->bytes = value;
         return true;
-    case BASE_TYPE_TEXT:
-        out->kind = BASE_SQL_TEXT;
+    case MODEL_TYPE_TEXT:
+        out->kind = MODEL_SQL_TEXT;
         out->bytes = value;
         return base_ascii_valid(value);
     default:
@@ -325,41 +325,41 @@ static inline bool base_value_to_sql_quick(const struct base_type *type, struct 
  * interface. Also accepts a tuple as colon-separated fields, where \: and \@ are escapes, @ is null
  * and blobs have no 0x. Returns INVALID without a message, because only the caller knows the
  * context, or LIMIT or NOMEM. */
-BASE_MUST int base_scalar_from_text(const struct base_type *type, struct base_slice text,
-                                    struct base_buf *out);
+BASE_MUST int model_scalar_from_text(const struct model_type *type, struct base_slice text,
+                                     struct base_buf *out);
 /* Appends a non-empty scalar value derived deterministically from two random words, for tests and
  * benchmarks. Returns NOMEM or LIMIT on failure. */
-BASE_MUST int base_scalar_sample(const struct base_type *type, uint64_t a, uint64_t b,
-                                 struct base_buf *out);
+BASE_MUST int model_scalar_sample(const struct model_type *type, uint64_t a, uint64_t b,
+                                  struct base_buf *out);
 /* Appends the value as CQL literal text, such as 1, 0xff, 2011-02-03T04:05:00.000Z, [1, 2] or {…}.
  * A top-level string has no quotes. */
-BASE_MUST int base_value_to_text(const struct base_type *type, struct base_slice value,
-                                 struct base_buf *out, struct base_err *err);
+BASE_MUST int model_value_to_text(const struct model_type *type, struct base_slice value,
+                                  struct base_buf *out, struct base_err *err);
 /* Appends the value as Cassandra's toJson prints it. Decimals keep all their digits. */
-BASE_MUST int base_value_to_json(const struct base_type *type, struct base_slice value,
-                                 struct base_buf *out, struct base_err *err);
-/* The rules by which base_value_from_json() converts a JSON document to serialized bytes. The SQL
+BASE_MUST int model_value_to_json(const struct model_type *type, struct base_slice value,
+                                  struct base_buf *out, struct base_err *err);
+/* The rules by which model_value_from_json() converts a JSON document to serialized bytes. The SQL
  * rules accept more forms than Cassandra, such as 7.0 for an integer and [[key, value]] for a map.
  * The CQL rules, like Cassandra, accept a document inside a string ("[1, 2]") for a type with
  * elements. */
-enum base_json_rules { BASE_JSON_OF_SQL, BASE_JSON_OF_CQL };
-BASE_MUST int base_value_from_json(const struct base_type *type, struct base_slice json,
-                                   enum base_json_rules rules, struct base_buf *out,
-                                   struct base_err *err);
+enum model_json_rules { MODEL_JSON_OF_SQL, MODEL_JSON_OF_CQL };
+BASE_MUST int model_value_from_json(const struct model_type *type, struct base_slice json,
+                                    enum model_json_rules rules, struct base_buf *out,
+                                    struct base_err *err);
 
 /* Order-preserving bytes. */
 
 /* Appends the order-preserving encoding of a value. memcmp orders the encodings of any two valid
- * non-empty values as base_value_compare() orders the values, and no encoding is a prefix of
+ * non-empty values as model_value_compare() orders the values, and no encoding is a prefix of
  * another. Sets *exact (`exact` may be NULL) to whether decoding reproduces the same bytes; decimal
  * 1.00, for example, decodes to the canonical form of 1.0. Returns CORRUPT if `value` is invalid or
  * is empty at the top level (the empty value has its own marker byte in model/type/key.h). */
-BASE_MUST int base_order_encode(const struct base_type *type, struct base_slice value,
-                                struct base_buf *out, bool *exact, struct base_err *err);
+BASE_MUST int model_order_encode(const struct model_type *type, struct base_slice value,
+                                 struct base_buf *out, bool *exact, struct base_err *err);
 /* Decodes one value from the reader and appends its canonical serialized bytes. Set `inverted` for
  * a descending component, in which every byte is complemented. Returns CORRUPT if the encoding is
  * malformed. */
-BASE_MUST int base_order_decode(const struct base_type *type, struct base_reader *in, bool inverted,
-                                struct base_buf *out, struct base_err *err);
+BASE_MUST int model_order_decode(const struct model_type *type, struct base_reader *in,
+                                 bool inverted, struct base_buf *out, struct base_err *err);
 
 #endif

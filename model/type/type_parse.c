@@ -1,5 +1,5 @@
 /* A recursive descent parser for CQL's type syntax. The input is untrusted, and its depth is
- * bounded by BASE_TYPE_DEPTH_MAX. Freezing follows Cassandra (CQL3Type.Raw): frozen<> and tuples
+ * bounded by MODEL_TYPE_DEPTH_MAX. Freezing follows Cassandra (CQL3Type.Raw): frozen<> and tuples
  * freeze everything inside them, and the elements of a collection must be frozen. */
 #include "base/arena.h"
 #include "base/container/arena_array.h"
@@ -9,7 +9,7 @@
 
 struct parser {
     struct base_arena *arena;
-    const struct base_type_resolver *resolver;
+    const struct model_type_resolver *resolver;
     struct base_err *err;
     struct base_slice text;
     size_t at; /* offset in `text` of the next character */
@@ -21,7 +21,7 @@ static int report_syntax_error(struct parser *p, const char *expected)
 {
     char text[200];
     return base_err_set(p->err, BASE_E_SYNTAX, "invalid type %s: expected %s at character %zu",
-                        basei_format_bytes(p->text, text, sizeof text), expected, p->at + 1);
+                        modeli_format_bytes(p->text, text, sizeof text), expected, p->at + 1);
 }
 
 static int no_memory(struct parser *p)
@@ -46,7 +46,7 @@ static bool accept_char(struct parser *p, uint8_t c)
 
 static bool is_identifier_char(uint8_t c)
 {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || basei_is_digit(c) || c == '_';
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || modeli_is_digit(c) || c == '_';
 }
 
 /* Parses an identifier, and folds it to lower case unless it is quoted. */
@@ -81,32 +81,32 @@ static int parse_identifier(struct parser *p, struct base_slice *out, bool *quot
     return BASE_OK;
 }
 
-static int parse_type(struct parser *p, const struct base_type **out);
+static int parse_type(struct parser *p, const struct model_type **out);
 
-static const struct base_type *scalar_by_name(struct base_slice name)
+static const struct model_type *scalar_by_name(struct base_slice name)
 {
     if (base_slice_equal(name, BASE_SLICE_LIT("varchar")))
-        return base_type_scalar(BASE_TYPE_TEXT);
-    for (enum base_type_kind kind = 0; kind < BASE_TYPE_LIST; kind++) {
-        const struct base_type *type = base_type_scalar(kind);
-        if (type && base_slice_equal(name, base_slice_str(base_type_traits[kind]->name)))
+        return model_type_scalar(MODEL_TYPE_TEXT);
+    for (enum model_type_kind kind = 0; kind < MODEL_TYPE_LIST; kind++) {
+        const struct model_type *type = model_type_scalar(kind);
+        if (type && base_slice_equal(name, base_slice_str(model_type_traits[kind]->name)))
             return type;
     }
     return NULL;
 }
 
 /* Checks that a collection's element type is neither a counter nor multi-cell. */
-static int check_element(struct parser *p, const struct base_type *type)
+static int check_element(struct parser *p, const struct model_type *type)
 {
     char text[200];
-    basei_format_type(type, text, sizeof text);
-    if (type->kind == BASE_TYPE_COUNTER)
+    modeli_format_type(type, text, sizeof text);
+    if (type->kind == MODEL_TYPE_COUNTER)
         return base_err_set(p->err, BASE_E_INVALID, "counters are not allowed inside collections");
-    if (base_type_is_multicell(type) && type->kind == BASE_TYPE_UDT)
+    if (model_type_is_multicell(type) && type->kind == MODEL_TYPE_UDT)
         return base_err_set(p->err, BASE_E_INVALID,
                             "non-frozen UDTs are not allowed inside collections: use frozen<%s>",
                             text);
-    if (base_type_is_multicell(type))
+    if (model_type_is_multicell(type))
         return base_err_set(
             p->err, BASE_E_INVALID,
             "non-frozen collections are not allowed inside collections: use frozen<%s>", text);
@@ -114,20 +114,20 @@ static int check_element(struct parser *p, const struct base_type *type)
 }
 
 /* Creates a parameterized type in the arena. A tuple or vector freezes its parameters. */
-static int make_type(struct parser *p, enum base_type_kind kind,
-                     const struct base_type *const *params, uint32_t count,
-                     const struct base_type **out)
+static int make_type(struct parser *p, enum model_type_kind kind,
+                     const struct model_type *const *params, uint32_t count,
+                     const struct model_type **out)
 {
-    struct base_type *type = base_arena_zalloc(p->arena, sizeof *type);
-    const struct base_type **own = base_arena_alloc(p->arena, count * sizeof *own);
+    struct model_type *type = base_arena_zalloc(p->arena, sizeof *type);
+    const struct model_type **own = base_arena_alloc(p->arena, count * sizeof *own);
     if (!type || !own)
         return no_memory(p);
     type->kind = kind;
-    type->frozen = kind == BASE_TYPE_TUPLE || kind == BASE_TYPE_VECTOR;
+    type->frozen = kind == MODEL_TYPE_TUPLE || kind == MODEL_TYPE_VECTOR;
     type->param_count = count;
     type->params = own;
     for (uint32_t i = 0; i < count; i++) {
-        own[i] = type->frozen ? base_type_freeze(p->arena, params[i]) : params[i];
+        own[i] = type->frozen ? model_type_freeze(p->arena, params[i]) : params[i];
         if (!own[i])
             return no_memory(p);
     }
@@ -140,24 +140,24 @@ static int parse_dimension(struct parser *p, uint32_t *out)
     skip_whitespace(p);
     uint32_t v = 0;
     size_t start = p->at;
-    for (; p->at < p->text.len && basei_is_digit(p->text.data[p->at]) &&
-           v <= BASE_VECTOR_DIMENSION_MAX;
+    for (; p->at < p->text.len && modeli_is_digit(p->text.data[p->at]) &&
+           v <= MODEL_VECTOR_DIMENSION_MAX;
          p->at++)
         v = v * 10 + (uint32_t)(p->text.data[p->at] - '0');
     if (p->at == start)
         return report_syntax_error(p, "the vector dimension");
-    if (v == 0 || v > BASE_VECTOR_DIMENSION_MAX)
+    if (v == 0 || v > MODEL_VECTOR_DIMENSION_MAX)
         return base_err_set(p->err, BASE_E_INVALID, "a vector must have 1 to %d dimensions",
-                            BASE_VECTOR_DIMENSION_MAX);
+                            MODEL_VECTOR_DIMENSION_MAX);
     *out = v;
     return BASE_OK;
 }
 
 /* This function, parse_tuple(), parse_collection() and frozen() each parse what follows the opening
  * "<", including the closing ">". */
-static int parse_vector(struct parser *p, const struct base_type **out)
+static int parse_vector(struct parser *p, const struct model_type **out)
 {
-    const struct base_type *element;
+    const struct model_type *element;
     uint32_t dimension = 0;
     int rc = parse_type(p, &element);
     if (rc == BASE_OK && !accept_char(p, ','))
@@ -166,19 +166,19 @@ static int parse_vector(struct parser *p, const struct base_type **out)
         rc = parse_dimension(p, &dimension);
     if (rc == BASE_OK && !accept_char(p, '>'))
         rc = report_syntax_error(p, "'>'");
-    if (rc == BASE_OK && element->kind == BASE_TYPE_COUNTER)
+    if (rc == BASE_OK && element->kind == MODEL_TYPE_COUNTER)
         rc = base_err_set(p->err, BASE_E_INVALID, "counters are not allowed inside vectors");
     if (rc == BASE_OK)
-        rc = make_type(p, BASE_TYPE_VECTOR, &element, 1, out);
+        rc = make_type(p, MODEL_TYPE_VECTOR, &element, 1, out);
     if (rc == BASE_OK)
         /* newly created, not yet shared */
-        ((struct base_type *)(uintptr_t)*out)->dimension = dimension;
+        ((struct model_type *)(uintptr_t)*out)->dimension = dimension;
     return rc;
 }
 
-static int parse_tuple(struct parser *p, const struct base_type **out)
+static int parse_tuple(struct parser *p, const struct model_type **out)
 {
-    const struct base_type **params = NULL;
+    const struct model_type **params = NULL;
     uint32_t count = 0;
     size_t cap = 0;
     do {
@@ -188,21 +188,21 @@ static int parse_tuple(struct parser *p, const struct base_type **out)
         int rc = parse_type(p, &params[count]);
         if (rc != BASE_OK)
             return rc;
-        if (params[count]->kind == BASE_TYPE_COUNTER)
+        if (params[count]->kind == MODEL_TYPE_COUNTER)
             return base_err_set(p->err, BASE_E_INVALID, "counters are not allowed inside tuples");
         if (++count > PARAMS_MAX)
             return base_err_set(p->err, BASE_E_LIMIT, "a tuple can have at most %d fields",
                                 PARAMS_MAX);
     } while (accept_char(p, ','));
-    return accept_char(p, '>') ? make_type(p, BASE_TYPE_TUPLE, params, count, out)
+    return accept_char(p, '>') ? make_type(p, MODEL_TYPE_TUPLE, params, count, out)
                                : report_syntax_error(p, "',' or '>'");
 }
 
-static int parse_collection(struct parser *p, enum base_type_kind kind,
-                            const struct base_type **out)
+static int parse_collection(struct parser *p, enum model_type_kind kind,
+                            const struct model_type **out)
 {
-    const struct base_type *params[2];
-    uint32_t count = kind == BASE_TYPE_MAP ? 2 : 1;
+    const struct model_type *params[2];
+    uint32_t count = kind == MODEL_TYPE_MAP ? 2 : 1;
     for (uint32_t i = 0; i < count; i++) {
         if (i && !accept_char(p, ','))
             return report_syntax_error(p, "','");
@@ -212,17 +212,17 @@ static int parse_collection(struct parser *p, enum base_type_kind kind,
     }
     if (!accept_char(p, '>'))
         return report_syntax_error(p, "'>'");
-    if (kind != BASE_TYPE_LIST && params[0]->kind == BASE_TYPE_DURATION)
+    if (kind != MODEL_TYPE_LIST && params[0]->kind == MODEL_TYPE_DURATION)
         return base_err_set(p->err, BASE_E_INVALID, "durations are not allowed %s",
-                            kind == BASE_TYPE_SET ? "inside sets" : "as map keys");
+                            kind == MODEL_TYPE_SET ? "inside sets" : "as map keys");
     return make_type(p, kind, params, count, out);
 }
 
 /* Checks the element types of a collection. This must wait until enclosing types have had the
  * opportunity to freeze them. */
-static int check_nesting(struct parser *p, const struct base_type *type)
+static int check_nesting(struct parser *p, const struct model_type *type)
 {
-    for (uint32_t i = 0; base_type_is_collection(type) && i < type->param_count; i++) {
+    for (uint32_t i = 0; model_type_is_collection(type) && i < type->param_count; i++) {
         int rc = check_element(p, type->params[i]);
         if (rc != BASE_OK)
             return rc;
@@ -230,27 +230,27 @@ static int check_nesting(struct parser *p, const struct base_type *type)
     return BASE_OK;
 }
 
-static int frozen(struct parser *p, const struct base_type **out)
+static int frozen(struct parser *p, const struct model_type **out)
 {
-    const struct base_type *inner;
+    const struct model_type *inner;
     char text[200];
     int rc = parse_type(p, &inner);
     if (rc != BASE_OK)
         return rc;
     if (!accept_char(p, '>'))
         return report_syntax_error(p, "'>'");
-    if (basei_is_scalar(inner))
+    if (modeli_is_scalar(inner))
         return base_err_set(
             p->err, BASE_E_SYNTAX,
             "frozen<> is only allowed on collections, tuples, and user-defined types (got %s)",
-            basei_format_type(inner, text, sizeof text));
-    *out = base_type_freeze(p->arena, inner);
+            modeli_format_type(inner, text, sizeof text));
+    *out = model_type_freeze(p->arena, inner);
     return *out ? check_nesting(p, *out) : no_memory(p);
 }
 
 /* Looks up a user-defined type with the resolver. Returns NOTFOUND if there is none. */
 static int resolve_user_type(struct parser *p, struct base_slice keyspace, struct base_slice name,
-                             const struct base_type **out)
+                             const struct model_type **out)
 {
     *out = p->resolver ? p->resolver->find(p->resolver->ctx, keyspace, name) : NULL;
     if (*out)
@@ -260,7 +260,7 @@ static int resolve_user_type(struct parser *p, struct base_slice keyspace, struc
 }
 
 /* Parses a type. Only parse_type() calls this, after checking the depth. */
-static int parse_one(struct parser *p, const struct base_type **out)
+static int parse_one(struct parser *p, const struct model_type **out)
 {
     struct base_slice name, keyspace = {0};
     bool quoted;
@@ -278,8 +278,8 @@ static int parse_one(struct parser *p, const struct base_type **out)
     if (!quoted && accept_char(p, '<')) {
         static const struct {
             const char *name;
-            enum base_type_kind kind;
-        } kinds[] = {{"list", BASE_TYPE_LIST}, {"set", BASE_TYPE_SET}, {"map", BASE_TYPE_MAP}};
+            enum model_type_kind kind;
+        } kinds[] = {{"list", MODEL_TYPE_LIST}, {"set", MODEL_TYPE_SET}, {"map", MODEL_TYPE_MAP}};
         if (base_slice_equal(name, BASE_SLICE_LIT("frozen")))
             return frozen(p, out);
         if (base_slice_equal(name, BASE_SLICE_LIT("tuple")))
@@ -296,17 +296,17 @@ static int parse_one(struct parser *p, const struct base_type **out)
     return *out ? BASE_OK : resolve_user_type(p, keyspace, name, out);
 }
 
-static int parse_type(struct parser *p, const struct base_type **out)
+static int parse_type(struct parser *p, const struct model_type **out)
 {
-    if (++p->depth > BASE_TYPE_DEPTH_MAX)
+    if (++p->depth > MODEL_TYPE_DEPTH_MAX)
         return base_err_set(p->err, BASE_E_LIMIT, "types cannot be nested more than %d levels deep",
-                            BASE_TYPE_DEPTH_MAX);
+                            MODEL_TYPE_DEPTH_MAX);
     int rc = parse_one(p, out);
     p->depth--;
     return rc;
 }
 
-static unsigned depth_of(const struct base_type *type)
+static unsigned depth_of(const struct model_type *type)
 {
     unsigned deepest = 0;
     for (uint32_t i = 0; i < type->param_count; i++) {
@@ -317,29 +317,29 @@ static unsigned depth_of(const struct base_type *type)
 }
 
 /* Checks at every level that no multi-cell type is directly inside a collection. */
-static int check_all_nesting(struct parser *p, const struct base_type *type)
+static int check_all_nesting(struct parser *p, const struct model_type *type)
 {
-    int rc = type->kind == BASE_TYPE_UDT ? BASE_OK : check_nesting(p, type);
+    int rc = type->kind == MODEL_TYPE_UDT ? BASE_OK : check_nesting(p, type);
     for (uint32_t i = 0; rc == BASE_OK && i < type->param_count; i++)
         rc = check_all_nesting(p, type->params[i]);
     return rc;
 }
 
-int base_type_parse(struct base_arena *arena, struct base_slice text,
-                    const struct base_type_resolver *resolver, const struct base_type **out,
-                    struct base_err *err)
+int model_type_parse(struct base_arena *arena, struct base_slice text,
+                     const struct model_type_resolver *resolver, const struct model_type **out,
+                     struct base_err *err)
 {
     struct parser p = {.arena = arena, .resolver = resolver, .err = err, .text = text};
-    const struct base_type *type;
+    const struct model_type *type;
     *out = NULL;
     int rc = parse_type(&p, &type);
     skip_whitespace(&p);
     if (rc == BASE_OK && p.at < text.len)
         rc = report_syntax_error(&p, "end of input");
     if (rc == BASE_OK &&
-        depth_of(type) > BASE_TYPE_DEPTH_MAX) /* resolved UDTs add their own depth */
+        depth_of(type) > MODEL_TYPE_DEPTH_MAX) /* resolved UDTs add their own depth */
         rc = base_err_set(err, BASE_E_LIMIT, "types cannot be nested more than %d levels deep",
-                          BASE_TYPE_DEPTH_MAX);
+                          MODEL_TYPE_DEPTH_MAX);
     if (rc == BASE_OK)
         rc = check_all_nesting(&p, type);
     if (rc == BASE_OK)

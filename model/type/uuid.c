@@ -14,7 +14,7 @@ static uint64_t sortable_to_msb(uint64_t v)
     return v << 32 | (v >> 16 & 0xFFFF0000ULL) | v >> 48;
 }
 
-static int from_cql(const struct basei_kind *kind, struct base_slice text, struct base_buf *out)
+static int from_cql(const struct modeli_kind *kind, struct base_slice text, struct base_buf *out)
 {
     struct base_uuid id;
     if (!base_uuid_parse(text, &id) ||
@@ -24,7 +24,7 @@ static int from_cql(const struct basei_kind *kind, struct base_slice text, struc
 }
 
 /* Also accepts 32 digits without hyphens, which is how ORMs write a UUID to SQLite. */
-static int from_text(const struct basei_kind *kind, struct base_slice text, struct base_buf *out)
+static int from_text(const struct modeli_kind *kind, struct base_slice text, struct base_buf *out)
 {
     uint8_t hyphenated[36];
     if (text.len != 32)
@@ -34,7 +34,7 @@ static int from_text(const struct basei_kind *kind, struct base_slice text, stru
     return from_cql(kind, base_slice(hyphenated, sizeof hyphenated), out);
 }
 
-static int to_text(const struct basei_kind *kind, struct base_slice value, struct base_buf *out)
+static int to_text(const struct modeli_kind *kind, struct base_slice value, struct base_buf *out)
 {
     struct base_uuid id;
     char text[37];
@@ -55,7 +55,7 @@ static int put_sample(uint8_t version, uint64_t a, uint64_t b, struct base_buf *
     return base_buf_put(out, id, 16);
 }
 
-#define UUID_TRAITS .size = 16, .sql = BASE_SQL_TEXT, .literals = BASE_LITERAL_UUID
+#define UUID_TRAITS .size = 16, .sql = MODEL_SQL_TEXT, .literals = MODEL_LITERAL_UUID
 #define UUID .from_text = from_text, .from_cql = from_cql, .to_text = to_text, .accepts_blob = true
 
 /* Compares uuids by version, then by time for version 1 and by bytes otherwise. */
@@ -102,13 +102,13 @@ static int uuid_sample(uint64_t a, uint64_t b, struct base_buf *out)
     return put_sample(4, a, b, out);
 }
 
-const struct basei_kind basei_kind_uuid = {
+const struct modeli_kind modeli_kind_uuid = {
     .traits = {.name = "uuid",
                .class_name = "UUIDType",
                .parse_error_format = "Unable to make UUID from '%.*s'",
                UUID_TRAITS},
     .accepts = "TEXT such as '123e4567-e89b-12d3-a456-426614174000' or a BLOB of 16 bytes",
-    .can_read = {[BASEI_COMPATIBLE_ON_DISK] = BASEI_KIND_BIT(BASE_TYPE_TIMEUUID)},
+    .can_read = {[MODELI_COMPATIBLE_ON_DISK] = MODELI_KIND_BIT(MODEL_TYPE_TIMEUUID)},
     .wrong_size_message = "UUID should be 16 or 0 bytes",
     .compare = uuid_compare,
     .order_put = uuid_order_put,
@@ -162,7 +162,7 @@ static int timeuuid_sample(uint64_t a, uint64_t b, struct base_buf *out)
     return put_sample(1, a, b, out);
 }
 
-const struct basei_kind basei_kind_timeuuid = {
+const struct modeli_kind modeli_kind_timeuuid = {
     .traits = {.name = "timeuuid",
                .class_name = "TimeUUIDType",
                .default_mask = BASE_SLICE_LIT("\x13\x81\x40\x00\x1d\xd2\x11\xb2"

@@ -2,21 +2,21 @@
  * building collections.
  *
  * Values come from drivers, peers and disk, so no length is trusted. Recursion is bounded by the
- * depth of the type (BASE_TYPE_DEPTH_MAX). */
+ * depth of the type (MODEL_TYPE_DEPTH_MAX). */
 #include "model/type/arith.h"
 #include "model/type/kind.h"
 
 /* Elements. */
 
-bool base_elements_begin(struct base_elements *it, const struct base_type *type,
-                         struct base_slice value)
+bool model_elements_begin(struct model_elements *it, const struct model_type *type,
+                          struct base_slice value)
 {
     struct base_slice count;
-    *it = (struct base_elements){.reader = base_reader(value), .kind = type->kind};
+    *it = (struct model_elements){.reader = base_reader(value), .kind = type->kind};
     switch (type->kind) {
-    case BASE_TYPE_LIST:
-    case BASE_TYPE_SET:
-    case BASE_TYPE_MAP:
+    case MODEL_TYPE_LIST:
+    case MODEL_TYPE_SET:
+    case MODEL_TYPE_MAP:
         if (!base_get_raw(&it->reader, 4, &count))
             return false;
         it->left = base_get_be32(count.data);
@@ -24,16 +24,16 @@ bool base_elements_begin(struct base_elements *it, const struct base_type *type,
             it->left = 0;
             return false;
         }
-        if (type->kind == BASE_TYPE_MAP)
+        if (type->kind == MODEL_TYPE_MAP)
             it->left *= 2;
         return it->left <= value.len / 4;
-    case BASE_TYPE_TUPLE:
-    case BASE_TYPE_UDT:
+    case MODEL_TYPE_TUPLE:
+    case MODEL_TYPE_UDT:
         it->left = value.len ? type->param_count : 0;
         return true;
-    case BASE_TYPE_VECTOR:
+    case MODEL_TYPE_VECTOR:
         it->left = type->dimension;
-        it->fixed_size = (uint32_t)basei_vector_element_size(type->params[0]);
+        it->fixed_size = (uint32_t)modeli_vector_element_size(type->params[0]);
         return it->fixed_size == 0 || value.len == (size_t)it->fixed_size * type->dimension;
     default:
         BASE_ASSERT(false); /* not a type with elements */
@@ -41,29 +41,29 @@ bool base_elements_begin(struct base_elements *it, const struct base_type *type,
     }
 }
 
-static bool next_vector_element(struct base_elements *it, struct base_slice *element)
+static bool next_vector_element(struct model_elements *it, struct base_slice *element)
 {
     uint64_t len = it->fixed_size;
-    if (it->fixed_size == 0 && !basei_uvint_get(&it->reader, &len))
+    if (it->fixed_size == 0 && !modeli_uvint_get(&it->reader, &len))
         return false;
     it->left--;
     return base_get_raw(&it->reader, len, element);
 }
 
-bool base_elements_next(struct base_elements *it, struct base_slice *element, bool *is_null)
+bool model_elements_next(struct model_elements *it, struct base_slice *element, bool *is_null)
 {
     struct base_slice len;
     *element = (struct base_slice){0};
     *is_null = false;
     if (it->left == 0)
         return false;
-    if (it->kind == BASE_TYPE_VECTOR)
+    if (it->kind == MODEL_TYPE_VECTOR)
         return next_vector_element(it, element);
     it->left--;
     if (!base_get_raw(&it->reader, 4, &len))
         return false;
     int32_t size = (int32_t)base_get_be32(len.data);
-    bool is_field = it->kind == BASE_TYPE_TUPLE || it->kind == BASE_TYPE_UDT;
+    bool is_field = it->kind == MODEL_TYPE_TUPLE || it->kind == MODEL_TYPE_UDT;
     if (size < -1 && !is_field) /* some drivers send -2 for an unset field */
         return false;
     *is_null = size < 0;
@@ -78,20 +78,20 @@ bool base_elements_next(struct base_elements *it, struct base_slice *element, bo
 
 /* Sets the error "not a valid TYPE: " followed by `invalid_reason`, and by `number` unless it is 0.
  * Returns INVALID. */
-static int report_invalid(const struct base_type *type, struct base_err *err,
+static int report_invalid(const struct model_type *type, struct base_err *err,
                           const char *invalid_reason, size_t number)
 {
     char text[200];
     return base_err_set(err, BASE_E_INVALID, "not a valid %s: %s%.0zu",
-                        basei_format_type(type, text, sizeof text), invalid_reason, number);
+                        modeli_format_type(type, text, sizeof text), invalid_reason, number);
 }
 
-static int validate_scalar(const struct base_type *type, struct base_slice value,
+static int validate_scalar(const struct model_type *type, struct base_slice value,
                            struct base_err *err)
 {
-    const struct basei_kind *kind = basei_kind_of(type);
+    const struct modeli_kind *kind = modeli_kind_of(type);
     const size_t size = kind->traits.size;
-    if (value.len == 0 && kind->traits.empty != BASE_EMPTY_INVALID)
+    if (value.len == 0 && kind->traits.empty != MODEL_EMPTY_INVALID)
         return BASE_OK;
     if (size && value.len != size)
         return base_err_set(err, BASE_E_INVALID, "not a valid %s: got %zu bytes, expected %zu",
@@ -100,10 +100,10 @@ static int validate_scalar(const struct base_type *type, struct base_slice value
     return invalid_reason ? report_invalid(type, err, invalid_reason, 0) : BASE_OK;
 }
 
-int base_scalar_report_invalid(const struct base_type *type, struct base_slice value,
-                               struct base_err *err)
+int model_scalar_report_invalid(const struct model_type *type, struct base_slice value,
+                                struct base_err *err)
 {
-    const struct basei_kind *kind = basei_kind_of(type);
+    const struct modeli_kind *kind = modeli_kind_of(type);
     const size_t size = kind->traits.size;
     if (kind->wrong_size_message && (size ? value.len != size : value.len < kind->size_min))
         return base_err_set(err, BASE_E_INVALID, "%s (%zu)", kind->wrong_size_message, value.len);
@@ -111,26 +111,27 @@ int base_scalar_report_invalid(const struct base_type *type, struct base_slice v
                                 : validate_scalar(type, value, err);
 }
 
-static int validate_elements(const struct base_type *type, struct base_slice value,
+static int validate_elements(const struct model_type *type, struct base_slice value,
                              struct base_err *err)
 {
-    struct base_elements it;
-    const bool nulls = base_type_has_fields(type);
-    if (!base_elements_begin(&it, type, value))
+    struct model_elements it;
+    const bool nulls = model_type_has_fields(type);
+    if (!model_elements_begin(&it, type, value))
         return report_invalid(type, err, "length does not match the element count", 0);
     for (uint32_t i = 0; it.left; i++) {
         struct base_slice element;
         bool is_null;
-        if (!base_elements_next(&it, &element, &is_null))
+        if (!model_elements_next(&it, &element, &is_null))
             return report_invalid(type, err, "truncated in element ", i + 1);
         if (is_null && !nulls)
             return report_invalid(type, err, "null is not allowed inside a collection: element ",
                                   i + 1);
-        int rc = is_null ? BASE_OK : base_value_validate(base_type_element(type, i), element, err);
+        int rc =
+            is_null ? BASE_OK : model_value_validate(model_type_element(type, i), element, err);
         if (rc != BASE_OK) {
             char text[200];
             return base_err_wrap(err, rc, "%s, element %u",
-                                 basei_format_type(type, text, sizeof text), i + 1);
+                                 modeli_format_type(type, text, sizeof text), i + 1);
         }
     }
     if (base_reader_left(&it.reader))
@@ -139,27 +140,28 @@ static int validate_elements(const struct base_type *type, struct base_slice val
     return BASE_OK;
 }
 
-int base_value_validate(const struct base_type *type, struct base_slice value, struct base_err *err)
+int model_value_validate(const struct model_type *type, struct base_slice value,
+                         struct base_err *err)
 {
-    return basei_is_scalar(type) ? validate_scalar(type, value, err)
-                                 : validate_elements(type, value, err);
+    return modeli_is_scalar(type) ? validate_scalar(type, value, err)
+                                  : validate_elements(type, value, err);
 }
 
 /* Comparison. */
 
-static int compare_collections(const struct base_type *type, struct base_slice a,
+static int compare_collections(const struct model_type *type, struct base_slice a,
                                struct base_slice b)
 {
-    struct base_elements x, y;
-    if (!base_elements_begin(&x, type, a) || !base_elements_begin(&y, type, b))
+    struct model_elements x, y;
+    if (!model_elements_begin(&x, type, a) || !model_elements_begin(&y, type, b))
         return base_slice_compare(a, b);
     uint32_t x_count = x.left, y_count = y.left, n = x_count < y_count ? x_count : y_count;
     for (uint32_t i = 0; i < n; i++) {
         struct base_slice xe, ye;
         bool x_null, y_null;
-        if (!base_elements_next(&x, &xe, &x_null) || !base_elements_next(&y, &ye, &y_null))
+        if (!model_elements_next(&x, &xe, &x_null) || !model_elements_next(&y, &ye, &y_null))
             return base_slice_compare(a, b);
-        int c = base_value_compare(base_type_element(type, i), xe, ye);
+        int c = model_value_compare(model_type_element(type, i), xe, ye);
         if (c)
             return c;
     }
@@ -167,53 +169,53 @@ static int compare_collections(const struct base_type *type, struct base_slice a
 }
 
 /* Compares field by field. Null sorts before all values, and missing trailing fields are null. */
-static int compare_tuples(const struct base_type *type, struct base_slice a, struct base_slice b)
+static int compare_tuples(const struct model_type *type, struct base_slice a, struct base_slice b)
 {
-    struct base_elements x, y;
-    bool ok = base_elements_begin(&x, type, a) && base_elements_begin(&y, type, b);
+    struct model_elements x, y;
+    bool ok = model_elements_begin(&x, type, a) && model_elements_begin(&y, type, b);
     for (uint32_t i = 0; ok && i < type->param_count; i++) {
         struct base_slice xe = {0}, ye = {0};
         bool x_null = true, y_null = true;
-        ok = (!x.left || base_elements_next(&x, &xe, &x_null)) &&
-             (!y.left || base_elements_next(&y, &ye, &y_null));
-        int c = x_null || y_null ? y_null - x_null : base_value_compare(type->params[i], xe, ye);
+        ok = (!x.left || model_elements_next(&x, &xe, &x_null)) &&
+             (!y.left || model_elements_next(&y, &ye, &y_null));
+        int c = x_null || y_null ? y_null - x_null : model_value_compare(type->params[i], xe, ye);
         if (ok && c)
             return c;
     }
     return ok ? 0 : base_slice_compare(a, b);
 }
 
-int base_value_compare(const struct base_type *type, struct base_slice a, struct base_slice b)
+int model_value_compare(const struct model_type *type, struct base_slice a, struct base_slice b)
 {
-    if (base_type_has_fields(type))
+    if (model_type_has_fields(type))
         return compare_tuples(type, a, b);
     if (a.len == 0 || b.len == 0) /* the empty value sorts first */
         return (a.len != 0) - (b.len != 0);
-    return basei_is_scalar(type) ? basei_kind_of(type)->compare(a, b)
-                                 : compare_collections(type, a, b);
+    return modeli_is_scalar(type) ? modeli_kind_of(type)->compare(a, b)
+                                  : compare_collections(type, a, b);
 }
 
 /* Building. */
 
-int basei_element_begin(const struct base_type *parent, struct base_buf *out)
+int modeli_element_begin(const struct model_type *parent, struct base_buf *out)
 {
-    return parent->kind == BASE_TYPE_VECTOR ? BASE_OK : base_buf_put(out, "\0\0\0\0", 4);
+    return parent->kind == MODEL_TYPE_VECTOR ? BASE_OK : base_buf_put(out, "\0\0\0\0", 4);
 }
 
-int basei_element_end(const struct base_type *parent, const struct base_type *type,
-                      struct base_buf *out, size_t at)
+int modeli_element_end(const struct model_type *parent, const struct model_type *type,
+                       struct base_buf *out, size_t at)
 {
-    if (parent->kind != BASE_TYPE_VECTOR) {
+    if (parent->kind != MODEL_TYPE_VECTOR) {
         BASE_ASSERT(out->len >= at + 4);
         base_put_be32(out->data + at, (uint32_t)(out->len - at - 4));
         return BASE_OK;
     }
-    size_t fixed = basei_vector_element_size(type), size = out->len - at;
+    size_t fixed = modeli_vector_element_size(type), size = out->len - at;
     if (fixed)
         return size == fixed ? BASE_OK : BASE_E_INVALID; /* rejects the empty value */
     uint8_t bytes[9];
     struct base_buf len = {.data = bytes, .cap = sizeof bytes, .len_max = sizeof bytes};
-    int rc = basei_uvint_put(&len, size);
+    int rc = modeli_uvint_put(&len, size);
     BASE_ASSERT(rc == BASE_OK);
     rc = base_buf_reserve(out, len.len);
     if (rc != BASE_OK)
@@ -224,18 +226,18 @@ int basei_element_end(const struct base_type *parent, const struct base_type *ty
     return BASE_OK;
 }
 
-int base_element_put(const struct base_type *parent, const struct base_type *type,
-                     struct base_slice element, bool is_null, struct base_buf *out)
+int model_element_put(const struct model_type *parent, const struct model_type *type,
+                      struct base_slice element, bool is_null, struct base_buf *out)
 {
     size_t at = out->len;
     if (is_null)
-        return base_type_has_fields(parent) ? base_buf_put(out, "\xff\xff\xff\xff", 4)
-                                            : BASE_E_INVALID;
-    int rc = basei_element_begin(parent, out);
+        return model_type_has_fields(parent) ? base_buf_put(out, "\xff\xff\xff\xff", 4)
+                                             : BASE_E_INVALID;
+    int rc = modeli_element_begin(parent, out);
     if (rc == BASE_OK)
         rc = base_buf_put_slice(out, element);
     if (rc == BASE_OK)
-        rc = basei_element_end(parent, type, out, at);
+        rc = modeli_element_end(parent, type, out, at);
     if (rc != BASE_OK)
         out->len = at;
     return rc;
@@ -252,39 +254,39 @@ struct entry {
 static int compare_entries(const void *a, const void *b, void *ctx)
 {
     const struct entry *x = a, *y = b;
-    int c = base_value_compare(ctx, x->key, y->key);
+    int c = model_value_compare(ctx, x->key, y->key);
     return c ? c : (x->index > y->index) - (x->index < y->index);
 }
 
 /* Splits a serialized set or map into entries. Sets *sorted to whether it is already sorted and
  * free of duplicates. */
-static int split_entries(const struct base_type *type, struct base_slice value,
+static int split_entries(const struct model_type *type, struct base_slice value,
                          struct entry *entries, uint32_t count, bool *sorted)
 {
-    struct base_elements it;
+    struct model_elements it;
     struct base_slice ignored;
     bool is_null;
     *sorted = true;
-    if (!base_elements_begin(&it, type, value))
+    if (!model_elements_begin(&it, type, value))
         return BASE_E_CORRUPT;
     for (uint32_t i = 0; i < count; i++) {
         const uint8_t *from = it.reader.p;
-        if (!base_elements_next(&it, &entries[i].key, &is_null) || is_null)
+        if (!model_elements_next(&it, &entries[i].key, &is_null) || is_null)
             return BASE_E_CORRUPT;
-        if (type->kind == BASE_TYPE_MAP &&
-            (!base_elements_next(&it, &ignored, &is_null) || is_null))
+        if (type->kind == MODEL_TYPE_MAP &&
+            (!model_elements_next(&it, &ignored, &is_null) || is_null))
             return BASE_E_CORRUPT;
         entries[i].serialized = base_slice(from, (size_t)(it.reader.p - from));
         entries[i].index = i;
-        if (i && base_value_compare(type->params[0], entries[i - 1].key, entries[i].key) >= 0)
+        if (i && model_value_compare(type->params[0], entries[i - 1].key, entries[i].key) >= 0)
             *sorted = false;
     }
     return it.left || base_reader_left(&it.reader) ? BASE_E_CORRUPT : BASE_OK;
 }
 
-int basei_collection_sort(const struct base_type *type, struct base_buf *out, size_t start)
+int modeli_collection_sort(const struct model_type *type, struct base_buf *out, size_t start)
 {
-    BASE_ASSERT(type->kind == BASE_TYPE_SET || type->kind == BASE_TYPE_MAP);
+    BASE_ASSERT(type->kind == MODEL_TYPE_SET || type->kind == MODEL_TYPE_MAP);
     if (out->len - start < 4)
         return BASE_E_CORRUPT;
     uint32_t count = base_get_be32(out->data + start), kept = 0;
@@ -311,8 +313,8 @@ int basei_collection_sort(const struct base_type *type, struct base_buf *out, si
         /* Among duplicates, a set keeps the first and a map keeps the last. */
         const struct entry *before = i ? &entries[i - 1] : NULL,
                            *after = i + 1 < count ? &entries[i + 1] : NULL;
-        const struct entry *other = type->kind == BASE_TYPE_SET ? before : after;
-        if (other && base_value_compare(type->params[0], other->key, entries[i].key) == 0)
+        const struct entry *other = type->kind == MODEL_TYPE_SET ? before : after;
+        if (other && model_value_compare(type->params[0], other->key, entries[i].key) == 0)
             continue;
         memcpy(p, entries[i].serialized.data, entries[i].serialized.len);
         p += entries[i].serialized.len;
@@ -329,63 +331,63 @@ out:
 
 /* Normalization. */
 
-static int normalize(const struct base_type *type, struct base_slice value, struct base_buf *out)
+static int normalize(const struct model_type *type, struct base_slice value, struct base_buf *out)
 {
-    struct base_elements it;
-    const bool fields = base_type_has_fields(type);
-    const bool counted = !fields && type->kind != BASE_TYPE_VECTOR;
+    struct model_elements it;
+    const bool fields = model_type_has_fields(type);
+    const bool counted = !fields && type->kind != MODEL_TYPE_VECTOR;
     size_t start = out->len;
-    struct base_duration duration;
-    if (type->kind == BASE_TYPE_DURATION && value.len) /* its vints may not be minimal */
-        return base_duration_decode(value, &duration) ? base_duration_encode(&duration, out)
-                                                      : BASE_E_CORRUPT;
-    if (basei_is_scalar(type))
+    struct model_duration duration;
+    if (type->kind == MODEL_TYPE_DURATION && value.len) /* its vints may not be minimal */
+        return model_duration_decode(value, &duration) ? model_duration_encode(&duration, out)
+                                                       : BASE_E_CORRUPT;
+    if (modeli_is_scalar(type))
         return base_buf_put_slice(out, value);
-    if (!base_elements_begin(&it, type, value))
+    if (!model_elements_begin(&it, type, value))
         return BASE_E_CORRUPT;
     int rc = counted ? base_buf_put(out, value.data, 4) : BASE_OK;
     for (uint32_t i = 0; rc == BASE_OK && it.left; i++) {
         struct base_slice element;
         bool is_null;
-        const struct base_type *inner = base_type_element(type, i);
+        const struct model_type *inner = model_type_element(type, i);
         size_t at = out->len;
-        if (!base_elements_next(&it, &element, &is_null) || (is_null && !fields))
+        if (!model_elements_next(&it, &element, &is_null) || (is_null && !fields))
             return BASE_E_CORRUPT;
         if (is_null) {
             rc = base_buf_put(out, "\xff\xff\xff\xff", 4);
             continue;
         }
-        rc = basei_element_begin(type, out);
+        rc = modeli_element_begin(type, out);
         if (rc == BASE_OK)
             rc = normalize(inner, element, out);
         if (rc == BASE_OK)
-            rc = basei_element_end(type, inner, out, at);
+            rc = modeli_element_end(type, inner, out, at);
     }
-    if (rc == BASE_OK && (type->kind == BASE_TYPE_SET || type->kind == BASE_TYPE_MAP))
-        rc = basei_collection_sort(type, out, start);
+    if (rc == BASE_OK && (type->kind == MODEL_TYPE_SET || type->kind == MODEL_TYPE_MAP))
+        rc = modeli_collection_sort(type, out, start);
     return rc;
 }
 
-int base_value_normalize(const struct base_type *type, struct base_slice value,
-                         struct base_buf *out, struct base_err *err)
+int model_value_normalize(const struct model_type *type, struct base_slice value,
+                          struct base_buf *out, struct base_err *err)
 {
     size_t start = out->len;
-    int rc = base_value_validate(type, value, err);
+    int rc = model_value_validate(type, value, err);
     if (rc != BASE_OK)
         return rc;
     rc = normalize(type, value, out);
     if (rc == BASE_OK)
         return rc;
     out->len = start;
-    return base_err_set(err, rc, "%s value: %s", base_type_traits[type->kind]->name,
+    return base_err_set(err, rc, "%s value: %s", model_type_traits[type->kind]->name,
                         base_err_describe(rc));
 }
 
 /* Samples. */
 
-int base_scalar_sample(const struct base_type *type, uint64_t a, uint64_t b, struct base_buf *out)
+int model_scalar_sample(const struct model_type *type, uint64_t a, uint64_t b, struct base_buf *out)
 {
-    const struct basei_kind *kind = basei_kind_of(type);
+    const struct modeli_kind *kind = modeli_kind_of(type);
     uint8_t bytes[16];
     if (kind->sample)
         return kind->sample(a, b, out);
@@ -396,27 +398,27 @@ int base_scalar_sample(const struct base_type *type, uint64_t a, uint64_t b, str
 
 static int compare_for_sort(const void *a, const void *b, void *type)
 {
-    return base_value_compare(*(const struct base_type **)type, *(const struct base_slice *)a,
-                              *(const struct base_slice *)b);
+    return model_value_compare(*(const struct model_type **)type, *(const struct base_slice *)a,
+                               *(const struct base_slice *)b);
 }
 
-size_t base_values_sort(const struct base_type *type, struct base_slice *values, size_t count)
+size_t model_values_sort(const struct model_type *type, struct base_slice *values, size_t count)
 {
     size_t kept = 0;
     if (count > 1)
         qsort_r(values, count, sizeof *values, compare_for_sort, &type);
     for (size_t i = 0; i < count; i++)
-        if (kept == 0 || base_value_compare(type, values[kept - 1], values[i]) != 0)
+        if (kept == 0 || model_value_compare(type, values[kept - 1], values[i]) != 0)
             values[kept++] = values[i];
     return kept;
 }
 
-bool base_values_contain(const struct base_type *type, const struct base_slice *sorted,
-                         size_t count, struct base_slice value)
+bool model_values_contain(const struct model_type *type, const struct base_slice *sorted,
+                          size_t count, struct base_slice value)
 {
     for (size_t from = 0; from < count;) {
         const size_t middle = from + (count - from) / 2;
-        const int order = base_value_compare(type, sorted[middle], value);
+        const int order = model_value_compare(type, sorted[middle], value);
         if (order == 0)
             return true;
         if (order < 0)

@@ -1,5 +1,5 @@
 /* Conversion between JSON text and serialized values. Sets and maps may be given in any order; they
- * are sorted and deduplicated by basei_collection_sort(). value_text.c defines the text that each
+ * are sorted and deduplicated by modeli_collection_sort(). value_text.c defines the text that each
  * scalar accepts.
  *
  * Recursion follows the type and is bounded by its depth. The JSON reader bounds the depth of the
@@ -13,28 +13,29 @@
 struct from_json {
     struct base_json_reader reader;
     struct base_buf text; /* the current unescaped string */
-    enum base_json_rules rules;
-    basei_value_check *check; /* may be NULL */
-    bool is_embedded;         /* the document came from a string in another document */
+    enum model_json_rules rules;
+    modeli_value_check *check; /* may be NULL */
+    bool is_embedded;          /* the document came from a string in another document */
     struct base_err *err;
 };
 
-static int read_value(struct from_json *f, const struct base_type *type,
+static int read_value(struct from_json *f, const struct model_type *type,
                       const struct base_json_token *token, struct base_buf *out);
-static int read_document(struct from_json *f, const struct base_type *type, struct base_slice json,
+static int read_document(struct from_json *f, const struct model_type *type, struct base_slice json,
                          struct base_buf *out);
 
 /* Reports that `text` cannot be converted to the type, and returns INVALID. */
-static int report_invalid(struct from_json *f, const struct base_type *type, struct base_slice text)
+static int report_invalid(struct from_json *f, const struct model_type *type,
+                          struct base_slice text)
 {
-    return basei_report_conversion_error(
-        type, &(struct base_sql_value){.kind = BASE_SQL_JSON, .bytes = text}, f->err);
+    return modeli_report_conversion_error(
+        type, &(struct model_sql_value){.kind = MODEL_SQL_JSON, .bytes = text}, f->err);
 }
 
 /* Sets the error message for a failure such as NOMEM or LIMIT, and returns `rc`. */
-static int fail(struct from_json *f, const struct base_type *type, int rc)
+static int fail(struct from_json *f, const struct model_type *type, int rc)
 {
-    return base_err_set(f->err, rc, "%s value: %s", base_type_traits[type->kind]->name,
+    return base_err_set(f->err, rc, "%s value: %s", model_type_traits[type->kind]->name,
                         base_err_describe(rc));
 }
 
@@ -48,34 +49,35 @@ static bool has_upper(struct base_slice name)
 
 /* Parses a scalar from the text of a JSON string, which is a value or a map key. "" is CQL's empty
  * value. */
-static int read_scalar_text(struct from_json *f, const struct base_type *type,
+static int read_scalar_text(struct from_json *f, const struct model_type *type,
                             struct base_slice text, struct base_buf *out)
 {
-    const struct base_sql_value sql = {.kind = BASE_SQL_JSON, .bytes = text};
+    const struct model_sql_value sql = {.kind = MODEL_SQL_JSON, .bytes = text};
     int rc = f->check ? f->check(type, &sql, f->err) : BASE_OK;
     if (rc != BASE_OK)
         return rc;
-    if (f->rules == BASE_JSON_OF_CQL)
-        rc = basei_is_blob(type) && text.len > 1 && text.data[1] == 'X'
+    if (f->rules == MODEL_JSON_OF_CQL)
+        rc = modeli_is_blob(type) && text.len > 1 && text.data[1] == 'X'
                  ? BASE_E_INVALID
-                 : base_scalar_from_text(type, text, out);
+                 : model_scalar_from_text(type, text, out);
     else
-        rc = text.len == 0 && basei_type_has_empty(type) ? BASE_OK
-                                                         : basei_scalar_from_text(type, text, out);
+        rc = text.len == 0 && modeli_type_has_empty(type)
+                 ? BASE_OK
+                 : modeli_scalar_from_text(type, text, out);
     if (rc == BASE_E_INVALID)
         return report_invalid(f, type, text);
     return rc == BASE_OK ? rc : fail(f, type, rc);
 }
 
 /* Returns whether a JSON number is accepted for the type under the current rules. */
-static bool accepts_number(const struct from_json *f, const struct base_type *type)
+static bool accepts_number(const struct from_json *f, const struct model_type *type)
 {
-    const struct base_type_traits *traits = base_type_traits[type->kind];
-    return f->rules == BASE_JSON_OF_SQL ? !traits->textual
-                                        : traits->number || type->kind == BASE_TYPE_TIMESTAMP;
+    const struct model_type_traits *traits = model_type_traits[type->kind];
+    return f->rules == MODEL_JSON_OF_SQL ? !traits->textual
+                                         : traits->number || type->kind == MODEL_TYPE_TIMESTAMP;
 }
 
-static int read_scalar(struct from_json *f, const struct base_type *type,
+static int read_scalar(struct from_json *f, const struct model_type *type,
                        const struct base_json_token *token, struct base_buf *out)
 {
     int rc;
@@ -90,7 +92,7 @@ static int read_scalar(struct from_json *f, const struct base_type *type,
                                        : report_invalid(f, type, token->text);
     case BASE_JSON_TRUE:
     case BASE_JSON_FALSE:
-        if (type->kind == BASE_TYPE_BOOLEAN) {
+        if (type->kind == MODEL_TYPE_BOOLEAN) {
             rc = base_buf_put_u8(out, token->kind == BASE_JSON_TRUE);
             return rc == BASE_OK ? rc : fail(f, type, rc);
         }
@@ -101,34 +103,34 @@ static int read_scalar(struct from_json *f, const struct base_type *type,
 }
 
 /* Parses an element and appends it, prefixed with its length in the parent type's format. */
-static int read_element(struct from_json *f, const struct base_type *parent,
-                        const struct base_type *type, const struct base_json_token *token,
+static int read_element(struct from_json *f, const struct model_type *parent,
+                        const struct model_type *type, const struct base_json_token *token,
                         struct base_buf *out)
 {
     if (token->kind == BASE_JSON_NULL)
         return base_err_set(f->err, BASE_E_INVALID, "null is not allowed inside a %s",
-                            base_type_traits[parent->kind]->name);
+                            model_type_traits[parent->kind]->name);
     size_t at = out->len;
-    int rc = basei_element_begin(parent, out);
+    int rc = modeli_element_begin(parent, out);
     if (rc != BASE_OK)
         return fail(f, parent, rc);
     rc = read_value(f, type, token, out);
     if (rc != BASE_OK)
         return rc;
-    rc = basei_element_end(parent, type, out, at);
+    rc = modeli_element_end(parent, type, out, at);
     return rc == BASE_E_INVALID
                ? base_err_set(f->err, rc, "an empty value is not allowed inside a %s",
-                              base_type_traits[parent->kind]->name)
+                              model_type_traits[parent->kind]->name)
            : rc == BASE_OK ? rc
                            : fail(f, parent, rc);
 }
 
 /* Parses up to `count_max` array elements and stores their number in *count. */
-static int read_array(struct from_json *f, const struct base_type *type, uint32_t count_max,
+static int read_array(struct from_json *f, const struct model_type *type, uint32_t count_max,
                       struct base_buf *out, uint32_t *count)
 {
     struct base_json_token token;
-    const bool is_tuple = type->kind == BASE_TYPE_TUPLE;
+    const bool is_tuple = type->kind == MODEL_TYPE_TUPLE;
     int rc;
     for (*count = 0;; ++*count) {
         rc = base_json_next(&f->reader, &token, f->err);
@@ -136,7 +138,7 @@ static int read_array(struct from_json *f, const struct base_type *type, uint32_
             return rc;
         if (*count == count_max)
             return base_err_set(f->err, BASE_E_INVALID, "too many elements for %s: expected %u",
-                                base_type_traits[type->kind]->name, count_max);
+                                model_type_traits[type->kind]->name, count_max);
         if (is_tuple && token.kind == BASE_JSON_NULL) {
             rc = base_buf_put(out, "\xff\xff\xff\xff", 4);
             if (rc != BASE_OK)
@@ -151,27 +153,27 @@ static int read_array(struct from_json *f, const struct base_type *type, uint32_
 
 /* Parses a map key from a member name, which holds the text form of a scalar or the JSON of any
  * other type. */
-static int read_key(struct from_json *f, const struct base_type *map,
+static int read_key(struct from_json *f, const struct model_type *map,
                     const struct base_json_token *token, struct base_buf *out)
 {
-    const struct base_type *type = map->params[0];
+    const struct model_type *type = map->params[0];
     size_t at = out->len;
-    int rc = basei_element_begin(map, out);
+    int rc = modeli_element_begin(map, out);
     f->text.len = 0;
     if (rc == BASE_OK)
         rc = base_json_unescape(token, &f->text);
     if (rc != BASE_OK)
         return fail(f, map, rc);
-    rc = basei_is_scalar(type) ? read_scalar_text(f, type, base_buf_view(&f->text), out)
-                               : basei_value_from_json(type, base_buf_view(&f->text), f->rules,
-                                                       f->check, out, f->err);
+    rc = modeli_is_scalar(type) ? read_scalar_text(f, type, base_buf_view(&f->text), out)
+                                : modeli_value_from_json(type, base_buf_view(&f->text), f->rules,
+                                                         f->check, out, f->err);
     if (rc != BASE_OK)
         return rc;
-    rc = basei_element_end(map, type, out, at);
+    rc = modeli_element_end(map, type, out, at);
     return rc == BASE_OK ? rc : fail(f, map, rc);
 }
 
-static int read_member_value(struct from_json *f, const struct base_type *type,
+static int read_member_value(struct from_json *f, const struct model_type *type,
                              struct base_buf *out)
 {
     struct base_json_token token;
@@ -180,7 +182,7 @@ static int read_member_value(struct from_json *f, const struct base_type *type,
 }
 
 /* Parses [key, value] after its opening bracket. */
-static int read_pair(struct from_json *f, const struct base_type *type, struct base_buf *out)
+static int read_pair(struct from_json *f, const struct model_type *type, struct base_buf *out)
 {
     struct base_json_token token;
     int rc = base_json_next(&f->reader, &token, f->err);
@@ -206,7 +208,7 @@ static int read_pair(struct from_json *f, const struct base_type *type, struct b
 
 /* Parses the entries of a map from a JSON object or, if `object` is false, from an array of
  * pairs. */
-static int read_map(struct from_json *f, const struct base_type *type, bool object,
+static int read_map(struct from_json *f, const struct model_type *type, bool object,
                     struct base_buf *out, uint32_t *count)
 {
     struct base_json_token token;
@@ -230,40 +232,40 @@ static int read_map(struct from_json *f, const struct base_type *type, bool obje
 }
 
 /* Parses a list, set or map and prefixes it with its count. Sets and maps are then sorted. */
-static int read_collection(struct from_json *f, const struct base_type *type,
+static int read_collection(struct from_json *f, const struct model_type *type,
                            const struct base_json_token *token, struct base_buf *out)
 {
     const bool object = token->kind == BASE_JSON_OBJECT;
     size_t start = out->len;
     uint32_t count;
     const bool array = token->kind == BASE_JSON_ARRAY &&
-                       (type->kind != BASE_TYPE_MAP || f->rules == BASE_JSON_OF_SQL);
-    if (!array && !(object && type->kind == BASE_TYPE_MAP))
+                       (type->kind != MODEL_TYPE_MAP || f->rules == MODEL_JSON_OF_SQL);
+    if (!array && !(object && type->kind == MODEL_TYPE_MAP))
         return report_invalid(f, type, token->text);
     int rc = base_buf_put(out, "\0\0\0\0", 4);
     if (rc != BASE_OK)
         return fail(f, type, rc);
-    rc = type->kind == BASE_TYPE_MAP ? read_map(f, type, object, out, &count)
-                                     : read_array(f, type, UINT32_MAX, out, &count);
+    rc = type->kind == MODEL_TYPE_MAP ? read_map(f, type, object, out, &count)
+                                      : read_array(f, type, UINT32_MAX, out, &count);
     if (rc != BASE_OK)
         return rc;
     base_put_be32(out->data + start, count);
-    if (type->kind == BASE_TYPE_LIST)
+    if (type->kind == MODEL_TYPE_LIST)
         return BASE_OK;
-    rc = basei_collection_sort(type, out, start);
+    rc = modeli_collection_sort(type, out, start);
     return rc == BASE_OK ? rc : fail(f, type, rc);
 }
 
 /* Returns the index of the UDT field that a member names, or UINT32_MAX. The SQL rules accept the
  * exact name, the name in Cassandra's inner double quotes, or a case-insensitive match. The CQL
  * rules fold the name to lower case unless it is quoted, as in a statement. */
-static uint32_t find_field(const struct from_json *f, const struct base_type *type,
+static uint32_t find_field(const struct from_json *f, const struct model_type *type,
                            struct base_slice name)
 {
     struct base_slice inner = {0};
     if (name.len >= 2 && name.data[0] == '"' && name.data[name.len - 1] == '"')
         inner = base_slice(name.data + 1, name.len - 2);
-    const bool exact = f->rules == BASE_JSON_OF_SQL;
+    const bool exact = f->rules == MODEL_JSON_OF_SQL;
     for (uint32_t i = 0; i < type->param_count; i++)
         if ((exact && base_slice_equal(type->field_names[i], name)) ||
             (inner.data && base_slice_equal(type->field_names[i], inner)))
@@ -281,7 +283,7 @@ struct field {
 
 /* Parses the members of a JSON object, which may be in any order. Appends their values to `values`
  * and records in `fields` where each UDT field lies. */
-static int read_fields(struct from_json *f, const struct base_type *type, struct base_buf *values,
+static int read_fields(struct from_json *f, const struct model_type *type, struct base_buf *values,
                        struct field *fields)
 {
     struct base_json_token token;
@@ -294,7 +296,7 @@ static int read_fields(struct from_json *f, const struct base_type *type, struct
         rc = base_json_unescape(&token, &f->text);
         if (rc != BASE_OK)
             return fail(f, type, rc);
-        basei_format_bytes(base_buf_view(&f->text), name, sizeof name);
+        modeli_format_bytes(base_buf_view(&f->text), name, sizeof name);
         uint32_t i = find_field(f, type, base_buf_view(&f->text));
         if (i == UINT32_MAX)
             return base_err_set(f->err, BASE_E_INVALID, "user type %.*s has no field '%s'",
@@ -311,7 +313,7 @@ static int read_fields(struct from_json *f, const struct base_type *type, struct
     }
 }
 
-static int read_udt(struct from_json *f, const struct base_type *type,
+static int read_udt(struct from_json *f, const struct model_type *type,
                     const struct base_json_token *token, struct base_buf *out)
 {
     struct base_buf values;
@@ -334,7 +336,7 @@ static int read_udt(struct from_json *f, const struct base_type *type,
 }
 
 /* Parses a value with elements from a JSON document that is embedded in a string. */
-static int read_embedded_document(struct from_json *f, const struct base_type *type,
+static int read_embedded_document(struct from_json *f, const struct model_type *type,
                                   const struct base_json_token *token, struct base_buf *out)
 {
     struct from_json inner = {.rules = f->rules, .is_embedded = true, .err = f->err};
@@ -344,39 +346,39 @@ static int read_embedded_document(struct from_json *f, const struct base_type *t
                          : fail(f, type, rc);
 }
 
-static int read_value(struct from_json *f, const struct base_type *type,
+static int read_value(struct from_json *f, const struct model_type *type,
                       const struct base_json_token *token, struct base_buf *out)
 {
     uint32_t count = 0,
-             wanted = type->kind == BASE_TYPE_TUPLE ? type->param_count : type->dimension;
+             wanted = type->kind == MODEL_TYPE_TUPLE ? type->param_count : type->dimension;
     int rc;
-    if (token->kind == BASE_JSON_STRING && f->rules == BASE_JSON_OF_CQL && !f->is_embedded &&
-        !basei_is_scalar(type))
+    if (token->kind == BASE_JSON_STRING && f->rules == MODEL_JSON_OF_CQL && !f->is_embedded &&
+        !modeli_is_scalar(type))
         return read_embedded_document(f, type, token, out);
     f->is_embedded = false;
     switch (type->kind) {
-    case BASE_TYPE_LIST:
-    case BASE_TYPE_SET:
-    case BASE_TYPE_MAP:
+    case MODEL_TYPE_LIST:
+    case MODEL_TYPE_SET:
+    case MODEL_TYPE_MAP:
         return read_collection(f, type, token, out);
-    case BASE_TYPE_UDT:
+    case MODEL_TYPE_UDT:
         return read_udt(f, type, token, out);
-    case BASE_TYPE_TUPLE:
-    case BASE_TYPE_VECTOR:
+    case MODEL_TYPE_TUPLE:
+    case MODEL_TYPE_VECTOR:
         if (token->kind != BASE_JSON_ARRAY)
             return report_invalid(f, type, token->text);
         rc = read_array(f, type, wanted, out, &count);
         if (rc == BASE_OK && count != wanted)
             rc =
                 base_err_set(f->err, BASE_E_INVALID, "too few elements for %s: expected %u, got %u",
-                             base_type_traits[type->kind]->name, wanted, count);
+                             model_type_traits[type->kind]->name, wanted, count);
         return rc;
     default:
         return read_scalar(f, type, token, out);
     }
 }
 
-static int read_document(struct from_json *f, const struct base_type *type, struct base_slice json,
+static int read_document(struct from_json *f, const struct model_type *type, struct base_slice json,
                          struct base_buf *out)
 {
     struct base_json_token token;
@@ -391,15 +393,15 @@ static int read_document(struct from_json *f, const struct base_type *type, stru
     return rc;
 }
 
-int base_value_from_json(const struct base_type *type, struct base_slice json,
-                         enum base_json_rules rules, struct base_buf *out, struct base_err *err)
+int model_value_from_json(const struct model_type *type, struct base_slice json,
+                          enum model_json_rules rules, struct base_buf *out, struct base_err *err)
 {
-    return basei_value_from_json(type, json, rules, NULL, out, err);
+    return modeli_value_from_json(type, json, rules, NULL, out, err);
 }
 
-int basei_value_from_json(const struct base_type *type, struct base_slice json,
-                          enum base_json_rules rules, basei_value_check *check,
-                          struct base_buf *out, struct base_err *err)
+int modeli_value_from_json(const struct model_type *type, struct base_slice json,
+                           enum model_json_rules rules, modeli_value_check *check,
+                           struct base_buf *out, struct base_err *err)
 {
     struct from_json f = {.rules = rules, .check = check, .err = err};
     size_t start = out->len;
@@ -407,44 +409,44 @@ int basei_value_from_json(const struct base_type *type, struct base_slice json,
     if (rc == BASE_OK)
         return BASE_OK;
     out->len = start;
-    if (rc == BASE_E_SYNTAX || !basei_is_scalar(type)) {
+    if (rc == BASE_E_SYNTAX || !modeli_is_scalar(type)) {
         char name[200];
         return base_err_wrap(err, rc == BASE_E_SYNTAX ? BASE_E_INVALID : rc, "%s",
-                             basei_format_type(type, name, sizeof name));
+                             modeli_format_type(type, name, sizeof name));
     }
     return rc;
 }
 
 /* Writing. */
 
-static int report_corrupt(const struct base_type *type, struct base_err *err)
+static int report_corrupt(const struct model_type *type, struct base_err *err)
 {
     char name[200];
     return base_err_set(err, BASE_E_CORRUPT, "corrupt value of type %s",
-                        basei_format_type(type, name, sizeof name));
+                        modeli_format_type(type, name, sizeof name));
 }
 
-static bool has_sql_spelling(enum basei_json_style style)
+static bool has_sql_spelling(enum modeli_json_style style)
 {
-    return style == BASEI_JSON_SQL || style == BASEI_JSON_LOSSLESS;
+    return style == MODELI_JSON_SQL || style == MODELI_JSON_LOSSLESS;
 }
 
 /* Appends a scalar, in quotes if JSON has no native representation for it. */
-static int put_scalar(const struct base_type *type, struct base_slice value,
-                      enum basei_json_style style, bool quoted, struct base_buf *out)
+static int put_scalar(const struct model_type *type, struct base_slice value,
+                      enum modeli_json_style style, bool quoted, struct base_buf *out)
 {
-    const struct basei_kind *kind = basei_kind_of(type);
-    if (base_value_validate(type, value, NULL) != BASE_OK)
+    const struct modeli_kind *kind = modeli_kind_of(type);
+    if (model_value_validate(type, value, NULL) != BASE_OK)
         return BASE_E_CORRUPT;
     if (kind->traits.textual)
         return base_json_put_string(out, value);
-    if (basei_is_blob(type) && value.len == 0)
+    if (modeli_is_blob(type) && value.len == 0)
         return base_buf_put_str(out, "\"0x\"");
-    quoted = quoted || value.len == 0 || !(kind->traits.number || type->kind == BASE_TYPE_BOOLEAN);
+    quoted = quoted || value.len == 0 || !(kind->traits.number || type->kind == MODEL_TYPE_BOOLEAN);
     const double real = !quoted && kind->to_real ? kind->to_real(value) : 0;
-    if (!isfinite(real) && (style == BASEI_JSON_SQL || style == BASEI_JSON_RESULT))
+    if (!isfinite(real) && (style == MODELI_JSON_SQL || style == MODELI_JSON_RESULT))
         return base_buf_put_str(out, isnan(real) ? "null" : real > 0 ? "9e999" : "-9e999");
-    quoted = quoted || (!isfinite(real) && style == BASEI_JSON_LOSSLESS);
+    quoted = quoted || (!isfinite(real) && style == MODELI_JSON_LOSSLESS);
     int rc = quoted ? base_buf_put_u8(out, '"') : BASE_OK;
     if (rc == BASE_OK && value.len)
         rc = !has_sql_spelling(style) && kind->to_json ? kind->to_json(value, out)
@@ -453,14 +455,14 @@ static int put_scalar(const struct base_type *type, struct base_slice value,
 }
 
 /* Appends a map key as a JSON string. If the key's JSON is not a string, it is wrapped in one. */
-static int put_key(const struct base_type *type, struct base_slice value,
-                   enum basei_json_style style, struct base_buf *out, struct base_err *err)
+static int put_key(const struct model_type *type, struct base_slice value,
+                   enum modeli_json_style style, struct base_buf *out, struct base_err *err)
 {
-    if (basei_is_scalar(type))
+    if (modeli_is_scalar(type))
         return put_scalar(type, value, style, true, out);
     struct base_buf json;
     base_buf_init(&json, out->len_max);
-    int rc = basei_value_put_json(type, value, style, &json, err);
+    int rc = modeli_value_put_json(type, value, style, &json, err);
     if (rc == BASE_OK)
         rc = base_json_put_string(out, base_buf_view(&json));
     base_buf_fini(&json);
@@ -469,7 +471,8 @@ static int put_key(const struct base_type *type, struct base_slice value,
 
 /* Appends a UDT field name as a JSON string. Cassandra's style adds inner double quotes if the name
  * has upper-case letters. */
-static int put_field_name(struct base_slice name, enum basei_json_style style, struct base_buf *out)
+static int put_field_name(struct base_slice name, enum modeli_json_style style,
+                          struct base_buf *out)
 {
     if (has_sql_spelling(style) || !has_upper(name))
         return base_json_put_string(out, name);
@@ -483,14 +486,14 @@ static int put_field_name(struct base_slice name, enum basei_json_style style, s
 }
 
 /* Appends element `i` of a value, with the separator and field name that precede it. */
-static int put_element(const struct base_type *type, uint32_t i, struct base_slice element,
-                       bool is_null, enum basei_json_style style, struct base_buf *out,
+static int put_element(const struct model_type *type, uint32_t i, struct base_slice element,
+                       bool is_null, enum modeli_json_style style, struct base_buf *out,
                        struct base_err *err)
 {
-    const bool is_map = type->kind == BASE_TYPE_MAP, is_key = is_map && i % 2 == 0;
-    const struct base_type *inner = base_type_element(type, i);
+    const bool is_map = type->kind == MODEL_TYPE_MAP, is_key = is_map && i % 2 == 0;
+    const struct model_type *inner = model_type_element(type, i);
     int rc = i == 0 ? BASE_OK : base_buf_put_str(out, is_map && !is_key ? ": " : ", ");
-    if (rc == BASE_OK && type->kind == BASE_TYPE_UDT) {
+    if (rc == BASE_OK && type->kind == MODEL_TYPE_UDT) {
         rc = put_field_name(type->field_names[i], style, out);
         if (rc == BASE_OK)
             rc = base_buf_put_str(out, ": ");
@@ -498,25 +501,25 @@ static int put_element(const struct base_type *type, uint32_t i, struct base_sli
     if (rc != BASE_OK)
         return rc;
     if (is_null)
-        return basei_result_may_be_null(type, i) ? base_buf_put_str(out, "null") : BASE_E_CORRUPT;
+        return modeli_result_may_be_null(type, i) ? base_buf_put_str(out, "null") : BASE_E_CORRUPT;
     return is_key ? put_key(inner, element, style, out, err)
-                  : basei_value_put_json(inner, element, style, out, err);
+                  : modeli_value_put_json(inner, element, style, out, err);
 }
 
-static int put_elements(const struct base_type *type, struct base_slice value,
-                        enum basei_json_style style, struct base_buf *out, struct base_err *err)
+static int put_elements(const struct model_type *type, struct base_slice value,
+                        enum modeli_json_style style, struct base_buf *out, struct base_err *err)
 {
-    const bool object = type->kind == BASE_TYPE_MAP || type->kind == BASE_TYPE_UDT;
-    const bool fields = base_type_has_fields(type);
-    struct base_elements it;
+    const bool object = type->kind == MODEL_TYPE_MAP || type->kind == MODEL_TYPE_UDT;
+    const bool fields = model_type_has_fields(type);
+    struct model_elements it;
     uint32_t i = 0;
-    if (!base_elements_begin(&it, type, value))
+    if (!model_elements_begin(&it, type, value))
         return BASE_E_CORRUPT;
     int rc = base_buf_put_str(out, object ? "{" : "[");
     for (; rc == BASE_OK && it.left; i++) {
         struct base_slice element;
         bool is_null;
-        if (!base_elements_next(&it, &element, &is_null))
+        if (!model_elements_next(&it, &element, &is_null))
             return BASE_E_CORRUPT;
         rc = put_element(type, i, element, is_null, style, out, err);
     }
@@ -527,23 +530,23 @@ static int put_elements(const struct base_type *type, struct base_slice value,
     return rc == BASE_OK ? base_buf_put_str(out, object ? "}" : "]") : rc;
 }
 
-int basei_value_put_json(const struct base_type *type, struct base_slice value,
-                         enum basei_json_style style, struct base_buf *out, struct base_err *err)
+int modeli_value_put_json(const struct model_type *type, struct base_slice value,
+                          enum modeli_json_style style, struct base_buf *out, struct base_err *err)
 {
     size_t start = out->len;
-    int rc = basei_is_scalar(type) ? put_scalar(type, value, style, false, out)
-                                   : put_elements(type, value, style, out, err);
+    int rc = modeli_is_scalar(type) ? put_scalar(type, value, style, false, out)
+                                    : put_elements(type, value, style, out, err);
     if (rc == BASE_OK)
         return rc;
     out->len = start;
     return rc == BASE_E_CORRUPT
                ? report_corrupt(type, err)
-               : base_err_set(err, rc, "%s value: %s", base_type_traits[type->kind]->name,
+               : base_err_set(err, rc, "%s value: %s", model_type_traits[type->kind]->name,
                               base_err_describe(rc));
 }
 
-int base_value_to_json(const struct base_type *type, struct base_slice value, struct base_buf *out,
-                       struct base_err *err)
+int model_value_to_json(const struct model_type *type, struct base_slice value,
+                        struct base_buf *out, struct base_err *err)
 {
-    return basei_value_put_json(type, value, BASEI_JSON_CASSANDRA, out, err);
+    return modeli_value_put_json(type, value, MODELI_JSON_CASSANDRA, out, err);
 }

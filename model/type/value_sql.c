@@ -12,36 +12,36 @@
 
 /* Errors. */
 
-int basei_report_conversion_error(const struct base_type *type, const struct base_sql_value *in,
-                                  struct base_err *err)
+int modeli_report_conversion_error(const struct model_type *type, const struct model_sql_value *in,
+                                   struct base_err *err)
 {
-    const char *accepts = basei_kind_of(type)->accepts;
+    const char *accepts = modeli_kind_of(type)->accepts;
     char name[200], value[100];
     if (!err)
         return BASE_E_INVALID;
-    basei_format_type(type, name, sizeof name);
+    modeli_format_type(type, name, sizeof name);
     switch (in->kind) {
-    case BASE_SQL_NULL:
+    case MODEL_SQL_NULL:
         return base_err_set(err, BASE_E_INVALID, "cannot convert NULL to %s: expected %s", name,
                             accepts);
-    case BASE_SQL_INTEGER:
+    case MODEL_SQL_INTEGER:
         return base_err_set(err, BASE_E_INVALID, "cannot convert INTEGER %lld to %s: expected %s",
                             (long long)in->integer, name, accepts);
-    case BASE_SQL_REAL:
+    case MODEL_SQL_REAL:
         basei_double_print(in->real, value);
         return base_err_set(err, BASE_E_INVALID, "cannot convert REAL %s to %s: expected %s", value,
                             name, accepts);
-    case BASE_SQL_BLOB:
+    case MODEL_SQL_BLOB:
         return base_err_set(err, BASE_E_INVALID,
                             "cannot convert BLOB of %zu bytes to %s: expected %s", in->bytes.len,
                             name, accepts);
-    case BASE_SQL_JSON:
-    case BASE_SQL_TEXT:
+    case MODEL_SQL_JSON:
+    case MODEL_SQL_TEXT:
         break;
     }
     return base_err_set(err, BASE_E_INVALID, "cannot convert %s '%s' to %s: expected %s",
-                        in->kind == BASE_SQL_JSON ? "JSON" : "TEXT",
-                        basei_format_bytes(in->bytes, value, sizeof value), name, accepts);
+                        in->kind == MODEL_SQL_JSON ? "JSON" : "TEXT",
+                        modeli_format_bytes(in->bytes, value, sizeof value), name, accepts);
 }
 
 /* From SQL. */
@@ -50,102 +50,103 @@ static const double TWO_63 = 9223372036854775808.0;
 
 /* Appends an SQL integer as a value of the type. Here and below, a nonzero kind->max identifies the
  * types that are stored as fixed-size integers. */
-static int from_integer(const struct base_type *type, int64_t v, struct base_buf *out)
+static int from_integer(const struct model_type *type, int64_t v, struct base_buf *out)
 {
-    const struct basei_kind *kind = basei_kind_of(type);
+    const struct modeli_kind *kind = modeli_kind_of(type);
     char text[24];
     if (kind->max)
-        return basei_integer_put(kind, v, out);
+        return modeli_integer_put(kind, v, out);
     if (kind->from_integer)
         return kind->from_integer(v, out);
     int len = snprintf(text, sizeof text, "%lld", (long long)v);
-    return basei_scalar_from_text(type, base_slice(text, (size_t)len), out);
+    return modeli_scalar_from_text(type, base_slice(text, (size_t)len), out);
 }
 
-static int from_real(const struct base_type *type, double v, struct base_buf *out)
+static int from_real(const struct model_type *type, double v, struct base_buf *out)
 {
-    const struct basei_kind *kind = basei_kind_of(type);
+    const struct modeli_kind *kind = modeli_kind_of(type);
     char text[32];
     if (kind->max)
         return v >= -TWO_63 && v < TWO_63 && v == floor(v)
-                   ? basei_integer_put(kind, (int64_t)v, out)
+                   ? modeli_integer_put(kind, (int64_t)v, out)
                    : BASE_E_INVALID;
     if (kind->from_real)
         return kind->from_real(v, out);
-    return basei_scalar_from_text(type, base_slice(text, basei_double_print(v, text)), out);
+    return modeli_scalar_from_text(type, base_slice(text, basei_double_print(v, text)), out);
 }
 
-static int from_blob(const struct base_type *type, struct base_slice bytes, struct base_buf *out)
+static int from_blob(const struct model_type *type, struct base_slice bytes, struct base_buf *out)
 {
-    const struct basei_kind *kind = basei_kind_of(type);
+    const struct modeli_kind *kind = modeli_kind_of(type);
     if (!kind->accepts_blob || (kind->traits.size && bytes.len == 0) ||
-        base_value_validate(type, bytes, NULL) != BASE_OK)
+        model_value_validate(type, bytes, NULL) != BASE_OK)
         return BASE_E_INVALID;
     return base_buf_put_slice(out, bytes);
 }
 
-static bool is_text(const struct base_sql_value *in)
+static bool is_text(const struct model_sql_value *in)
 {
-    return in->kind == BASE_SQL_TEXT || in->kind == BASE_SQL_JSON;
+    return in->kind == MODEL_SQL_TEXT || in->kind == MODEL_SQL_JSON;
 }
 
-bool base_value_borrow_from_sql(const struct base_type *type, const struct base_sql_value *in,
-                                struct base_slice *value)
+bool model_value_borrow_from_sql(const struct model_type *type, const struct model_sql_value *in,
+                                 struct base_slice *value)
 {
-    if (!is_text(in) || !base_type_traits[type->kind]->textual || !base_ascii_valid(in->bytes))
+    if (!is_text(in) || !model_type_traits[type->kind]->textual || !base_ascii_valid(in->bytes))
         return false;
     *value = in->bytes; /* a JSON document in a text column is stored unchanged */
     return true;
 }
 
 /* Appends an SQL value as a serialized scalar. Sets no error message. */
-static int convert(const struct base_type *type, const struct base_sql_value *in,
+static int convert(const struct model_type *type, const struct model_sql_value *in,
                    struct base_buf *out)
 {
     struct base_slice same;
     switch (in->kind) {
-    case BASE_SQL_INTEGER:
+    case MODEL_SQL_INTEGER:
         return from_integer(type, in->integer, out);
-    case BASE_SQL_REAL:
+    case MODEL_SQL_REAL:
         return from_real(type, in->real, out);
-    case BASE_SQL_JSON:
-    case BASE_SQL_TEXT:
-        if (base_value_borrow_from_sql(type, in, &same))
+    case MODEL_SQL_JSON:
+    case MODEL_SQL_TEXT:
+        if (model_value_borrow_from_sql(type, in, &same))
             return base_buf_put_slice(out, same);
-        return basei_scalar_from_text(type, in->bytes, out);
-    case BASE_SQL_BLOB:
+        return modeli_scalar_from_text(type, in->bytes, out);
+    case MODEL_SQL_BLOB:
         return from_blob(type, in->bytes, out);
-    case BASE_SQL_NULL:
+    case MODEL_SQL_NULL:
         break;
     }
     return BASE_E_INVALID;
 }
 
-static int report_error(const struct base_type *type, const struct base_sql_value *in, int rc,
+static int report_error(const struct model_type *type, const struct model_sql_value *in, int rc,
                         struct base_err *err)
 {
     if (rc == BASE_E_INVALID)
-        return basei_report_conversion_error(type, in, err);
-    return base_err_set(err, rc, "%s value: %s", base_type_traits[type->kind]->name,
+        return modeli_report_conversion_error(type, in, err);
+    return base_err_set(err, rc, "%s value: %s", model_type_traits[type->kind]->name,
                         base_err_describe(rc));
 }
 
-int base_value_from_sql(const struct base_type *type, const struct base_sql_value *in,
-                        struct base_buf *out, struct base_err *err)
+int model_value_from_sql(const struct model_type *type, const struct model_sql_value *in,
+                         struct base_buf *out, struct base_err *err)
 {
     size_t start = out->len;
     int rc;
-    if (!basei_is_scalar(type)) {
+    if (!modeli_is_scalar(type)) {
         if (!is_text(in))
-            return basei_report_conversion_error(type, in, err);
-        return base_value_from_json(type, in->bytes, BASE_JSON_OF_SQL, out, err);
+            return modeli_report_conversion_error(type, in, err);
+        return model_value_from_json(type, in->bytes, MODEL_JSON_OF_SQL, out, err);
     }
     rc = convert(type, in, out);
     if (BASE_LIKELY(rc == BASE_OK))
         return BASE_OK;
     out->len = start;
-    if (in->kind == BASE_SQL_JSON && rc == BASE_E_INVALID && !base_type_traits[type->kind]->textual)
-        return base_value_from_json(type, in->bytes, BASE_JSON_OF_SQL, out, err);
+    if (in->kind == MODEL_SQL_JSON && rc == BASE_E_INVALID &&
+        !model_type_traits[type->kind]->textual)
+        return model_value_from_json(type, in->bytes, MODEL_JSON_OF_SQL, out, err);
     return report_error(type, in, rc, err);
 }
 
@@ -156,53 +157,54 @@ int base_value_from_sql(const struct base_type *type, const struct base_sql_valu
 /* Converts an operand for a kind that is stored as a fixed-size integer. `floor_value` is its
  * floor, and `exact` is whether it is an integer. `overflow` is -1 or 1 if it is below or above the
  * int64 range, and 0 otherwise. */
-static int convert_floored_operand(const struct basei_kind *kind, int64_t floor_value, int overflow,
-                                   bool exact, enum base_operand *operand, struct base_buf *out)
+static int convert_floored_operand(const struct modeli_kind *kind, int64_t floor_value,
+                                   int overflow, bool exact, enum model_operand *operand,
+                                   struct base_buf *out)
 {
     if (overflow < 0 || (overflow == 0 && floor_value < kind->min)) {
-        *operand = BASE_OPERAND_BELOW_ALL;
+        *operand = MODEL_OPERAND_BELOW_ALL;
         return BASE_OK;
     }
     if (overflow > 0 || floor_value > kind->max || (!exact && floor_value == kind->max)) {
-        *operand = BASE_OPERAND_ABOVE_ALL;
+        *operand = MODEL_OPERAND_ABOVE_ALL;
         return BASE_OK;
     }
-    *operand = exact ? BASE_OPERAND_EXACT : BASE_OPERAND_ROUNDED_DOWN;
-    return basei_integer_put(kind, floor_value, out);
+    *operand = exact ? MODEL_OPERAND_EXACT : MODEL_OPERAND_ROUNDED_DOWN;
+    return modeli_integer_put(kind, floor_value, out);
 }
 
-static int convert_text_operand(const struct base_type *type, struct base_slice text,
-                                enum base_operand *operand, struct base_buf *out)
+static int convert_text_operand(const struct model_type *type, struct base_slice text,
+                                enum model_operand *operand, struct base_buf *out)
 {
-    const struct basei_kind *kind = basei_kind_of(type);
-    struct basei_number number;
+    const struct modeli_kind *kind = modeli_kind_of(type);
+    struct modeli_number number;
     int64_t v;
     int overflow;
     bool exact;
     if (kind->convert_text_operand)
         return kind->convert_text_operand(text, operand, out);
     if (!kind->max || !kind->traits.number)
-        return basei_scalar_from_text(type, text, out);
-    if (!basei_number_parse(basei_trim(text), &number))
+        return modeli_scalar_from_text(type, text, out);
+    if (!modeli_number_parse(modeli_trim(text), &number))
         return BASE_E_INVALID;
-    basei_number_floor(&number, &v, &overflow, &exact);
+    modeli_number_floor(&number, &v, &overflow, &exact);
     return convert_floored_operand(kind, v, overflow, exact, operand, out);
 }
 
-static int convert_integer_operand(const struct base_type *type, int64_t v,
-                                   enum base_operand *operand, struct base_buf *out)
+static int convert_integer_operand(const struct model_type *type, int64_t v,
+                                   enum model_operand *operand, struct base_buf *out)
 {
-    const struct basei_kind *kind = basei_kind_of(type);
+    const struct modeli_kind *kind = modeli_kind_of(type);
     if (kind->max)
         return convert_floored_operand(kind, v, 0, true, operand, out);
     return kind->convert_integer_operand ? kind->convert_integer_operand(v, operand, out)
                                          : from_integer(type, v, out);
 }
 
-static int convert_real_operand(const struct base_type *type, double v, enum base_operand *operand,
-                                struct base_buf *out)
+static int convert_real_operand(const struct model_type *type, double v,
+                                enum model_operand *operand, struct base_buf *out)
 {
-    const struct basei_kind *kind = basei_kind_of(type);
+    const struct modeli_kind *kind = modeli_kind_of(type);
     if (kind->max)
         return v >= TWO_63 || v < -TWO_63
                    ? convert_floored_operand(kind, 0, v < 0 ? -1 : 1, true, operand, out)
@@ -212,79 +214,79 @@ static int convert_real_operand(const struct base_type *type, double v, enum bas
                                       : from_real(type, v, out);
 }
 
-int base_operand_from_sql(const struct base_type *type, const struct base_sql_value *in,
-                          enum base_operand *operand, struct base_buf *out, struct base_err *err)
+int model_operand_from_sql(const struct model_type *type, const struct model_sql_value *in,
+                           enum model_operand *operand, struct base_buf *out, struct base_err *err)
 {
     size_t start = out->len;
     int rc;
-    *operand = BASE_OPERAND_EXACT;
+    *operand = MODEL_OPERAND_EXACT;
     switch (in->kind) {
-    case BASE_SQL_NULL:
-        *operand = BASE_OPERAND_NONE;
+    case MODEL_SQL_NULL:
+        *operand = MODEL_OPERAND_NONE;
         return BASE_OK;
-    case BASE_SQL_INTEGER:
-        rc = basei_is_scalar(type) ? convert_integer_operand(type, in->integer, operand, out)
-                                   : BASE_E_INVALID;
+    case MODEL_SQL_INTEGER:
+        rc = modeli_is_scalar(type) ? convert_integer_operand(type, in->integer, operand, out)
+                                    : BASE_E_INVALID;
         break;
-    case BASE_SQL_REAL:
+    case MODEL_SQL_REAL:
         if (isnan(in->real)) { /* SQLite treats NaN as NULL */
-            *operand = BASE_OPERAND_NONE;
+            *operand = MODEL_OPERAND_NONE;
             return BASE_OK;
         }
-        rc = basei_is_scalar(type) ? convert_real_operand(type, in->real, operand, out)
-                                   : BASE_E_INVALID;
+        rc = modeli_is_scalar(type) ? convert_real_operand(type, in->real, operand, out)
+                                    : BASE_E_INVALID;
         break;
-    case BASE_SQL_TEXT:
-    case BASE_SQL_JSON:
-        rc = basei_is_scalar(type)
+    case MODEL_SQL_TEXT:
+    case MODEL_SQL_JSON:
+        rc = modeli_is_scalar(type)
                  ? convert_text_operand(type, in->bytes, operand, out)
-                 : base_value_from_json(type, in->bytes, BASE_JSON_OF_SQL, out, NULL);
+                 : model_value_from_json(type, in->bytes, MODEL_JSON_OF_SQL, out, NULL);
         break;
     default:
-        rc = basei_is_scalar(type) ? from_blob(type, in->bytes, out) : BASE_E_INVALID;
+        rc = modeli_is_scalar(type) ? from_blob(type, in->bytes, out) : BASE_E_INVALID;
         break;
     }
     if (rc == BASE_OK)
         return BASE_OK;
     out->len = start;
-    *operand = rc == BASE_E_INVALID ? BASE_OPERAND_ABOVE_ALL : BASE_OPERAND_NONE;
+    *operand = rc == BASE_E_INVALID ? MODEL_OPERAND_ABOVE_ALL : MODEL_OPERAND_NONE;
     return rc == BASE_E_INVALID ? BASE_OK : report_error(type, in, rc, err);
 }
 
 /* To SQL. */
 
-static int report_corrupt(const struct base_type *type, struct base_slice value,
+static int report_corrupt(const struct model_type *type, struct base_slice value,
                           struct base_err *err)
 {
-    int rc = base_value_validate(type, value, err);
+    int rc = model_value_validate(type, value, err);
     return rc == BASE_OK ? base_err_set(err, BASE_E_CORRUPT, "corrupt value of type %s",
-                                        base_type_traits[type->kind]->name)
+                                        model_type_traits[type->kind]->name)
                          : base_err_wrap(err, BASE_E_CORRUPT, "corrupt value");
 }
 
-int base_value_to_sql(const struct base_type *type, struct base_slice value,
-                      struct base_sql_value *out, struct base_buf *scratch, struct base_err *err)
+int model_value_to_sql(const struct model_type *type, struct base_slice value,
+                       struct model_sql_value *out, struct base_buf *scratch, struct base_err *err)
 {
-    const struct basei_kind *kind = basei_kind_of(type);
+    const struct modeli_kind *kind = modeli_kind_of(type);
     const size_t size = kind->traits.size, start = scratch->len;
-    *out = (struct base_sql_value){.kind = BASE_SQL_NULL};
+    *out = (struct model_sql_value){.kind = MODEL_SQL_NULL};
     if (size && value.len != size)
-        return value.len == 0 && basei_type_has_empty(type)
+        return value.len == 0 && modeli_type_has_empty(type)
                    ? BASE_OK /* NULL is the closest to CQL's empty value */
                    : report_corrupt(type, value, err);
     switch (kind->traits.sql) {
-    case BASE_SQL_INTEGER:
-        out->kind = BASE_SQL_INTEGER;
-        out->integer = base_varint_to_i64(value);
-        if (type->kind == BASE_TYPE_BOOLEAN)
+    case MODEL_SQL_INTEGER:
+        out->kind = MODEL_SQL_INTEGER;
+        out->integer = model_varint_to_i64(value);
+        if (type->kind == MODEL_TYPE_BOOLEAN)
             out->integer = out->integer != 0;
         return BASE_OK;
-    case BASE_SQL_REAL:
+    case MODEL_SQL_REAL:
         out->real = kind->to_real(value);
-        out->kind = isnan(out->real) ? BASE_SQL_NULL : BASE_SQL_REAL; /* as in SQLite */
+        out->kind = isnan(out->real) ? MODEL_SQL_NULL : MODEL_SQL_REAL; /* as in SQLite */
         return BASE_OK;
-    case BASE_SQL_BLOB:
-        out->kind = BASE_SQL_BLOB;
+    case MODEL_SQL_BLOB:
+        out->kind = MODEL_SQL_BLOB;
         out->bytes = value;
         return BASE_OK;
     default:
@@ -293,17 +295,17 @@ int base_value_to_sql(const struct base_type *type, struct base_slice value,
     if (kind->traits.textual) {
         if (BASE_UNLIKELY(!base_ascii_valid(value)) && kind->invalid_reason(value))
             return report_corrupt(type, value, err);
-        out->kind = BASE_SQL_TEXT;
+        out->kind = MODEL_SQL_TEXT;
         out->bytes = value;
         return BASE_OK;
     }
-    if (value.len == 0 && basei_type_has_empty(type))
+    if (value.len == 0 && modeli_type_has_empty(type))
         return BASE_OK;
-    const bool scalar = basei_is_scalar(type);
-    int rc = scalar ? basei_scalar_to_text(type, value, scratch)
-                    : basei_value_put_json(type, value, BASEI_JSON_SQL, scratch, err);
+    const bool scalar = modeli_is_scalar(type);
+    int rc = scalar ? modeli_scalar_to_text(type, value, scratch)
+                    : modeli_value_put_json(type, value, MODELI_JSON_SQL, scratch, err);
     if (rc == BASE_OK) {
-        out->kind = scalar ? BASE_SQL_TEXT : BASE_SQL_JSON;
+        out->kind = scalar ? MODEL_SQL_TEXT : MODEL_SQL_JSON;
         out->bytes = base_slice(scratch->data + start, scratch->len - start);
     }
     return rc == BASE_E_CORRUPT && scalar ? report_corrupt(type, value, err) : rc;

@@ -9,13 +9,13 @@
 
 /* From text. */
 
-int basei_scalar_from_text(const struct base_type *type, struct base_slice text,
-                           struct base_buf *out)
+int modeli_scalar_from_text(const struct model_type *type, struct base_slice text,
+                            struct base_buf *out)
 {
-    const struct basei_kind *kind = basei_kind_of(type);
-    BASE_ASSERT(basei_is_scalar(type));
-    if (kind->traits.empty != BASE_EMPTY_STRING) {
-        text = basei_trim(text);
+    const struct modeli_kind *kind = modeli_kind_of(type);
+    BASE_ASSERT(modeli_is_scalar(type));
+    if (kind->traits.empty != MODEL_EMPTY_STRING) {
+        text = modeli_trim(text);
         if (text.len == 0)
             return BASE_E_INVALID;
     }
@@ -23,11 +23,11 @@ int basei_scalar_from_text(const struct base_type *type, struct base_slice text,
 }
 
 /* Parses a scalar by Cassandra's rules. For most types, empty text is CQL's empty value. */
-static int scalar_from_cql(const struct base_type *type, struct base_slice text,
+static int scalar_from_cql(const struct model_type *type, struct base_slice text,
                            struct base_buf *out)
 {
-    const struct basei_kind *kind = basei_kind_of(type);
-    if (text.len == 0 && !kind->parses_empty_text && kind->traits.empty != BASE_EMPTY_INVALID)
+    const struct modeli_kind *kind = modeli_kind_of(type);
+    if (text.len == 0 && !kind->parses_empty_text && kind->traits.empty != MODEL_EMPTY_INVALID)
         return BASE_OK;
     if (kind->from_cql)
         return kind->from_cql(kind, text, out);
@@ -39,7 +39,7 @@ static int scalar_from_cql(const struct base_type *type, struct base_slice text,
 
 /* Tuples. */
 
-static int read_text(const struct base_type *type, struct base_slice text, struct base_buf *out);
+static int read_text(const struct model_type *type, struct base_slice text, struct base_buf *out);
 
 /* Appends a field's text without the backslashes that escape colons and @. */
 static int unescape_field(struct base_slice text, struct base_buf *out)
@@ -55,23 +55,23 @@ static int unescape_field(struct base_slice text, struct base_buf *out)
 }
 
 /* Parses one field of `tuple`, where @ means null, and appends it with its length. */
-static int read_field(const struct base_type *tuple, const struct base_type *type,
+static int read_field(const struct model_type *tuple, const struct model_type *type,
                       struct base_slice text, struct base_buf *out)
 {
     struct base_buf plain, value;
     if (base_slice_equal(text, BASE_SLICE_LIT("@")))
-        return base_element_put(tuple, type, (struct base_slice){0}, true, out);
-    if (!basei_is_scalar(type) && type->kind != BASE_TYPE_TUPLE)
+        return model_element_put(tuple, type, (struct base_slice){0}, true, out);
+    if (!modeli_is_scalar(type) && type->kind != MODEL_TYPE_TUPLE)
         return BASE_E_INVALID;
     base_buf_init(&plain, text.len + 2);
     base_buf_init(&value, out->len_max);
-    int rc = basei_is_blob(type) ? base_buf_put(&plain, "0x", 2) : BASE_OK;
+    int rc = modeli_is_blob(type) ? base_buf_put(&plain, "0x", 2) : BASE_OK;
     if (rc == BASE_OK)
         rc = unescape_field(text, &plain);
     if (rc == BASE_OK)
         rc = read_text(type, base_buf_view(&plain), &value);
     if (rc == BASE_OK)
-        rc = base_element_put(tuple, type, base_buf_view(&value), false, out);
+        rc = model_element_put(tuple, type, base_buf_view(&value), false, out);
     base_buf_fini(&plain);
     base_buf_fini(&value);
     return rc;
@@ -79,7 +79,7 @@ static int read_field(const struct base_type *tuple, const struct base_type *typ
 
 /* Parses colon-separated tuple fields. Trailing fields missing from the text are omitted from the
  * value. */
-static int read_tuple(const struct base_type *type, struct base_slice text, struct base_buf *out)
+static int read_tuple(const struct model_type *type, struct base_slice text, struct base_buf *out)
 {
     size_t start = 0, field = 0;
     for (size_t i = 0; text.len && i <= text.len; i++) {
@@ -96,14 +96,14 @@ static int read_tuple(const struct base_type *type, struct base_slice text, stru
     return BASE_OK;
 }
 
-static int read_text(const struct base_type *type, struct base_slice text, struct base_buf *out)
+static int read_text(const struct model_type *type, struct base_slice text, struct base_buf *out)
 {
-    return type->kind == BASE_TYPE_TUPLE ? read_tuple(type, text, out)
-                                         : scalar_from_cql(type, text, out);
+    return type->kind == MODEL_TYPE_TUPLE ? read_tuple(type, text, out)
+                                          : scalar_from_cql(type, text, out);
 }
 
-int base_scalar_from_text(const struct base_type *type, struct base_slice text,
-                          struct base_buf *out)
+int model_scalar_from_text(const struct model_type *type, struct base_slice text,
+                           struct base_buf *out)
 {
     size_t start = out->len;
     int rc = read_text(type, text, out);
@@ -114,32 +114,32 @@ int base_scalar_from_text(const struct base_type *type, struct base_slice text,
 
 /* To text. */
 
-int basei_scalar_to_text(const struct base_type *type, struct base_slice value,
-                         struct base_buf *out)
+int modeli_scalar_to_text(const struct model_type *type, struct base_slice value,
+                          struct base_buf *out)
 {
-    const struct basei_kind *kind = basei_kind_of(type);
-    if (base_value_validate(type, value, NULL) != BASE_OK)
+    const struct modeli_kind *kind = modeli_kind_of(type);
+    if (model_value_validate(type, value, NULL) != BASE_OK)
         return BASE_E_CORRUPT;
     return value.len ? kind->to_text(kind, value, out) : BASE_OK;
 }
 
 /* Appends a scalar as a CQL literal. `is_top_level` means that it is not inside another value, and
  * so gets no quotes. */
-static int put_scalar(const struct base_type *type, struct base_slice value, bool is_top_level,
+static int put_scalar(const struct model_type *type, struct base_slice value, bool is_top_level,
                       struct base_buf *out)
 {
-    if (basei_is_blob(type) && value.len == 0)
+    if (modeli_is_blob(type) && value.len == 0)
         return base_buf_put_str(out, "0x");
     if (is_top_level ||
-        (value.len && !(base_type_traits[type->kind]->literals & BASE_LITERAL_STRING)))
-        return basei_scalar_to_text(type, value, out);
-    if (!base_type_traits[type->kind]->textual) {
+        (value.len && !(model_type_traits[type->kind]->literals & MODEL_LITERAL_STRING)))
+        return modeli_scalar_to_text(type, value, out);
+    if (!model_type_traits[type->kind]->textual) {
         int rc = base_buf_put_str(out, "'");
         if (rc == BASE_OK)
-            rc = basei_scalar_to_text(type, value, out);
+            rc = modeli_scalar_to_text(type, value, out);
         return rc == BASE_OK ? base_buf_put_str(out, "'") : rc;
     }
-    if (base_value_validate(type, value, NULL) != BASE_OK)
+    if (model_value_validate(type, value, NULL) != BASE_OK)
         return BASE_E_CORRUPT;
     int rc = base_buf_put_str(out, "'");
     while (rc == BASE_OK && value.len) {
@@ -154,42 +154,43 @@ static int put_scalar(const struct base_type *type, struct base_slice value, boo
     return rc == BASE_OK ? base_buf_put_str(out, "'") : rc;
 }
 
-static int put_value(const struct base_type *type, struct base_slice value, bool is_top_level,
+static int put_value(const struct model_type *type, struct base_slice value, bool is_top_level,
                      struct base_buf *out);
 
 /* Appends element `i` of a value, with the separator and field name that precede it. */
-static int put_element(const struct base_type *type, uint32_t i, struct base_slice element,
+static int put_element(const struct model_type *type, uint32_t i, struct base_slice element,
                        bool is_null, struct base_buf *out)
 {
-    const bool is_map = type->kind == BASE_TYPE_MAP;
+    const bool is_map = type->kind == MODEL_TYPE_MAP;
     int rc = i == 0 ? BASE_OK : base_buf_put_str(out, is_map && i % 2 ? ": " : ", ");
-    if (rc == BASE_OK && type->kind == BASE_TYPE_UDT) {
-        rc = basei_put_identifier(out, type->field_names[i]);
+    if (rc == BASE_OK && type->kind == MODEL_TYPE_UDT) {
+        rc = modeli_put_identifier(out, type->field_names[i]);
         if (rc == BASE_OK)
             rc = base_buf_put_str(out, ": ");
     }
     if (rc != BASE_OK)
         return rc;
     if (is_null)
-        return basei_result_may_be_null(type, i) ? base_buf_put_str(out, "null") : BASE_E_CORRUPT;
-    return put_value(base_type_element(type, i), element, false, out);
+        return modeli_result_may_be_null(type, i) ? base_buf_put_str(out, "null") : BASE_E_CORRUPT;
+    return put_value(model_type_element(type, i), element, false, out);
 }
 
-static int put_elements(const struct base_type *type, struct base_slice value, struct base_buf *out)
+static int put_elements(const struct model_type *type, struct base_slice value,
+                        struct base_buf *out)
 {
-    const bool fields = base_type_has_fields(type);
-    const char *brackets = type->kind == BASE_TYPE_LIST || type->kind == BASE_TYPE_VECTOR ? "[]"
-                           : type->kind == BASE_TYPE_TUPLE                                ? "()"
-                                                                                          : "{}";
-    struct base_elements it;
+    const bool fields = model_type_has_fields(type);
+    const char *brackets = type->kind == MODEL_TYPE_LIST || type->kind == MODEL_TYPE_VECTOR ? "[]"
+                           : type->kind == MODEL_TYPE_TUPLE                                 ? "()"
+                                                                                            : "{}";
+    struct model_elements it;
     uint32_t i = 0;
-    if (!base_elements_begin(&it, type, value))
+    if (!model_elements_begin(&it, type, value))
         return BASE_E_CORRUPT;
     int rc = base_buf_put(out, brackets, 1);
     for (; rc == BASE_OK && it.left; i++) {
         struct base_slice element;
         bool is_null;
-        if (!base_elements_next(&it, &element, &is_null))
+        if (!model_elements_next(&it, &element, &is_null))
             return BASE_E_CORRUPT;
         rc = put_element(type, i, element, is_null, out);
     }
@@ -200,15 +201,15 @@ static int put_elements(const struct base_type *type, struct base_slice value, s
     return rc == BASE_OK ? base_buf_put(out, brackets + 1, 1) : rc;
 }
 
-static int put_value(const struct base_type *type, struct base_slice value, bool is_top_level,
+static int put_value(const struct model_type *type, struct base_slice value, bool is_top_level,
                      struct base_buf *out)
 {
-    return basei_is_scalar(type) ? put_scalar(type, value, is_top_level, out)
-                                 : put_elements(type, value, out);
+    return modeli_is_scalar(type) ? put_scalar(type, value, is_top_level, out)
+                                  : put_elements(type, value, out);
 }
 
-int base_value_to_text(const struct base_type *type, struct base_slice value, struct base_buf *out,
-                       struct base_err *err)
+int model_value_to_text(const struct model_type *type, struct base_slice value,
+                        struct base_buf *out, struct base_err *err)
 {
     char name[200];
     size_t start = out->len;
@@ -218,7 +219,7 @@ int base_value_to_text(const struct base_type *type, struct base_slice value, st
     out->len = start;
     if (rc == BASE_E_CORRUPT)
         return base_err_set(err, rc, "corrupt value of type %s",
-                            basei_format_type(type, name, sizeof name));
-    return base_err_set(err, rc, "%s value: %s", base_type_traits[type->kind]->name,
+                            modeli_format_type(type, name, sizeof name));
+    return base_err_set(err, rc, "%s value: %s", model_type_traits[type->kind]->name,
                         base_err_describe(rc));
 }

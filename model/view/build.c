@@ -8,22 +8,22 @@
  * a read whose rows are all filtered out by the view. */
 #define ROWS_MAX 4096u
 
-void base_view_scan_fini(struct base_view_scan *scan)
+void model_view_scan_fini(struct model_view_scan *scan)
 {
     base_buf_fini(&scan->pkey);
     base_buf_fini(&scan->ckey);
     base_buf_fini(&scan->start);
 }
 
-int base_view_scan_prepare_read(struct base_view_scan *scan, int64_t after, int64_t upto,
-                                struct base_read *cmd)
+int model_view_scan_prepare_read(struct model_view_scan *scan, int64_t after, int64_t upto,
+                                 struct model_read *cmd)
 {
-    cmd->now_s = BASEI_VIEW_READ_TIME_S;
-    cmd->slices = base_slices_all;
+    cmd->now_s = MODELI_VIEW_READ_TIME_S;
+    cmd->slices = model_slices_all;
     if (scan->ckey.len) { /* resume after the last row */
-        scan->ckey.data[scan->ckey.len - 1] = BASE_KEY_AFTER;
-        scan->rest = (struct base_range){.lo = base_buf_view(&scan->ckey)};
-        cmd->slices = (struct base_slices){&scan->rest, 1};
+        scan->ckey.data[scan->ckey.len - 1] = MODEL_KEY_AFTER;
+        scan->rest = (struct model_range){.lo = base_buf_view(&scan->ckey)};
+        cmd->slices = (struct model_slices){&scan->rest, 1};
         cmd->pkey = base_buf_view(&scan->pkey);
         return BASE_OK;
     }
@@ -32,9 +32,9 @@ int base_view_scan_prepare_read(struct base_view_scan *scan, int64_t after, int6
     if (scan->pkey.len == 0)
         return BASE_OK;
     if (!scan->start.data)
-        base_buf_init(&scan->start, BASE_PKEY_LEN_MAX + 16);
+        base_buf_init(&scan->start, MODEL_PKEY_LEN_MAX + 16);
     base_buf_reset(&scan->start);
-    int rc = base_pkey_put_after(base_buf_view(&scan->pkey), &scan->start);
+    int rc = model_pkey_put_after(base_buf_view(&scan->pkey), &scan->start);
     cmd->start_pkey = base_buf_view(&scan->start);
     return rc;
 }
@@ -49,37 +49,37 @@ static int copy_key(struct base_buf *to, struct base_slice bytes, size_t len_max
 
 /* Appends the view mutations for the rows of one partition. If the output reaches `size_bytes` or
  * scan->rows reaches `rows_max`, it stops and saves the last clustering key in scan->ckey. */
-static int scan_partition(struct base_view_scan *scan, struct base_view_writer *w,
-                          struct base_source *source, const struct base_partition *partition,
+static int scan_partition(struct model_view_scan *scan, struct model_view_writer *w,
+                          struct model_source *source, const struct model_partition *partition,
                           size_t size_bytes, uint64_t rows_max, struct base_err *err)
 {
-    struct base_deletion range_deletion = BASE_DELETION_NONE;
-    struct base_item item;
+    struct model_deletion range_deletion = MODEL_DELETION_NONE;
+    struct model_item item;
     for (;;) {
         int rc = source->ops->next(source, &item, err);
-        if (rc != BASE_OK || item.kind == BASE_ITEM_END)
+        if (rc != BASE_OK || item.kind == MODEL_ITEM_END)
             return rc;
-        if (item.kind == BASE_ITEM_MARKER) {
+        if (item.kind == MODEL_ITEM_MARKER) {
             range_deletion = item.after;
             continue;
         }
-        rc = base_view_put_row(w, partition->pkey, item.ckey, item.row,
-                               base_deletion_max(range_deletion, partition->deletion), err);
+        rc = model_view_put_row(w, partition->pkey, item.ckey, item.row,
+                                model_deletion_max(range_deletion, partition->deletion), err);
         scan->rows++;
         if (rc == BASE_OK && (w->out->len >= size_bytes || scan->rows >= rows_max))
-            return copy_key(&scan->ckey, item.ckey, BASE_CKEY_LEN_MAX);
+            return copy_key(&scan->ckey, item.ckey, MODEL_CKEY_LEN_MAX);
         if (rc != BASE_OK)
             return rc;
     }
 }
 
-int base_view_scan_rows(struct base_view_scan *scan, struct base_view_writer *w,
-                        struct base_source *source, size_t size_bytes, bool *end,
-                        struct base_err *err)
+int model_view_scan_rows(struct model_view_scan *scan, struct model_view_writer *w,
+                         struct model_source *source, size_t size_bytes, bool *end,
+                         struct base_err *err)
 {
     bool is_single_partition = scan->ckey.len > 0; /* this read finishes a single partition */
     const uint64_t rows_max = scan->rows + ROWS_MAX;
-    struct base_partition partition;
+    struct model_partition partition;
     base_buf_reset(&scan->ckey);
     *end = false;
     for (unsigned i = 0; i < ROWS_MAX && scan->ckey.len == 0 && w->out->len < size_bytes; i++) {
@@ -89,7 +89,7 @@ int base_view_scan_rows(struct base_view_scan *scan, struct base_view_writer *w,
             return BASE_OK;
         }
         if (rc == BASE_OK && !is_single_partition) /* otherwise the key is unchanged */
-            rc = copy_key(&scan->pkey, partition.pkey, BASE_PKEY_LEN_MAX);
+            rc = copy_key(&scan->pkey, partition.pkey, MODEL_PKEY_LEN_MAX);
         if (rc == BASE_OK)
             rc = scan_partition(scan, w, source, &partition, size_bytes, rows_max, err);
         if (rc != BASE_OK)

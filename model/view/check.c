@@ -11,9 +11,9 @@
 #include "model/type/key.h"
 #include "model/view/view_private.h"
 
-int base_view_find_base_key(const struct base_table *table, const struct base_table *view,
-                            const struct base_view_row *row, struct base_arena *arena,
-                            struct base_view_row *out, struct base_err *err)
+int model_view_find_base_key(const struct model_table *table, const struct model_table *view,
+                             const struct model_view_row *row, struct base_arena *arena,
+                             struct model_view_row *out, struct base_err *err)
 {
     const size_t count = table->partition_key_count + table->clustering_count;
     struct base_slice *view_values, *values = base_arena_alloc(arena, count * sizeof *values);
@@ -21,58 +21,58 @@ int base_view_find_base_key(const struct base_table *table, const struct base_ta
     bool exact = true;
     if (!values)
         return base_err_no_memory(err, "check a materialized view");
-    int rc = basei_view_decode_key(view, row, arena, &view_values, err);
+    int rc = modeli_view_decode_key(view, row, arena, &view_values, err);
     if (rc != BASE_OK)
         return rc;
     for (size_t i = 0; i < count; i++)
         values[i] =
-            view_values[base_table_column_by_id(view, table->columns[i].id) - view->columns];
-    base_buf_init_in_arena(&pk, arena, BASE_KEY_LEN_MAX);
-    base_buf_init_in_arena(&pkey, arena, BASE_PKEY_LEN_MAX);
-    base_buf_init_in_arena(&ckey, arena, BASE_CKEY_LEN_MAX);
-    rc = base_pk_compose(values, table->partition_key_count, &pk, err);
+            view_values[model_table_column_by_id(view, table->columns[i].id) - view->columns];
+    base_buf_init_in_arena(&pk, arena, MODEL_KEY_LEN_MAX);
+    base_buf_init_in_arena(&pkey, arena, MODEL_PKEY_LEN_MAX);
+    base_buf_init_in_arena(&ckey, arena, MODEL_CKEY_LEN_MAX);
+    rc = model_pk_compose(values, table->partition_key_count, &pk, err);
     for (size_t i = table->partition_key_count; rc == BASE_OK && i < count; i++)
-        rc = base_ckey_put(table->columns[i].type, table->columns[i].descending, values[i], &ckey,
-                           &exact, err);
-    if (rc == BASE_OK && (base_pkey_put(base_buf_view(&pk), &pkey) != BASE_OK ||
-                          base_ckey_end(BASE_KEY_AT, &ckey) != BASE_OK))
+        rc = model_ckey_put(table->columns[i].type, table->columns[i].descending, values[i], &ckey,
+                            &exact, err);
+    if (rc == BASE_OK && (model_pkey_put(base_buf_view(&pk), &pkey) != BASE_OK ||
+                          model_ckey_end(MODEL_KEY_AT, &ckey) != BASE_OK))
         rc = base_err_no_memory(err, "check a materialized view");
-    *out = (struct base_view_row){.pkey = base_buf_view(&pkey), .ckey = base_buf_view(&ckey)};
+    *out = (struct model_view_row){.pkey = base_buf_view(&pkey), .ckey = base_buf_view(&ckey)};
     return rc;
 }
 
 /* The comparison of one view row, `found`, with its base row. */
 struct comparison {
-    const struct base_view_check *check;
-    struct base_row found, base;         /* `base` is blank if there is no base row */
-    struct base_deletion deletion;       /* of the base row */
-    struct basei_view_location expected; /* where the base row belongs in the view */
+    const struct model_view_check *check;
+    struct model_row found, base;         /* `base` is blank if there is no base row */
+    struct model_deletion deletion;       /* of the base row */
+    struct modeli_view_location expected; /* where the base row belongs in the view */
     bool is_misplaced; /* the base row belongs under another key of the view, or under none */
-    struct base_row_builder out; /* builds the row of tombstones */
+    struct model_row_builder out; /* builds the row of tombstones */
     /* The results. `deletes` is set if `out` deletes something, and `is_ahead` if the view has a
      * newer version of some data than the base row. */
     bool deletes, is_ahead;
 };
 
 /* Adds a tombstone for `cell`, at that cell's own timestamp. */
-static int put_tombstone(struct comparison *c, const struct base_cell *cell)
+static int put_tombstone(struct comparison *c, const struct model_cell *cell)
 {
     c->deletes = true;
-    return base_row_put_cell(&c->out, &(struct base_cell){.column = cell->column,
-                                                          .flags = BASE_CELL_DEAD,
-                                                          .ts = cell->ts,
-                                                          .local_s = c->check->writer.now_s,
-                                                          .path = cell->path,
-                                                          .path_original = cell->path_original});
+    return model_row_put_cell(&c->out, &(struct model_cell){.column = cell->column,
+                                                            .flags = MODEL_CELL_DEAD,
+                                                            .ts = cell->ts,
+                                                            .local_s = c->check->writer.now_s,
+                                                            .path = cell->path,
+                                                            .path_original = cell->path_original});
 }
 
 /* Advances `cells` past the cell with the column and path of `wanted`, and returns it in *out.
  * Returns false if there is none. */
-static bool find_cell(struct base_cells *cells, const struct base_cell *wanted,
-                      struct base_cell *out)
+static bool find_cell(struct model_cells *cells, const struct model_cell *wanted,
+                      struct model_cell *out)
 {
-    for (struct base_cells next = *cells; base_cells_next(&next, out) > 0; *cells = next) {
-        if (out->flags & BASE_CELL_COMPLEX_DELETION || out->column < wanted->column)
+    for (struct model_cells next = *cells; model_cells_next(&next, out) > 0; *cells = next) {
+        if (out->flags & MODEL_CELL_COMPLEX_DELETION || out->column < wanted->column)
             continue;
         const int order =
             out->column > wanted->column ? 1 : base_slice_compare(out->path, wanted->path);
@@ -93,12 +93,12 @@ static bool may_delete(const struct comparison *c, int64_t ts)
 
 /* Adds a tombstone for each of the view row's `cells` that the base row lacks, if may_delete()
  * allows it. */
-static int compare_cells(struct comparison *c, struct base_cells cells)
+static int compare_cells(struct comparison *c, struct model_cells cells)
 {
-    struct base_cells base_cells = base_cells_begin(&c->base);
-    struct base_cell cell, base_cell;
+    struct model_cells base_cells = model_cells_begin(&c->base);
+    struct model_cell cell, base_cell;
     int rc = BASE_OK;
-    while (rc == BASE_OK && base_cells_next(&cells, &cell) > 0) {
+    while (rc == BASE_OK && model_cells_next(&cells, &cell) > 0) {
         if (!c->is_misplaced && find_cell(&base_cells, &cell, &base_cell))
             c->is_ahead |= base_cell.ts < cell.ts;
         else if (may_delete(c, cell.ts))
@@ -111,24 +111,24 @@ static int compare_cells(struct comparison *c, struct base_cells cells)
  * determines whether the row is live. */
 static int compare_with_moving_column(struct comparison *c, struct base_buf *out)
 {
-    struct base_cells cells = base_cells_begin(&c->found);
-    struct base_cell liveness_cell;
-    if (base_cells_next(&cells, &liveness_cell) <= 0 ||
-        liveness_cell.column != BASE_COLUMN_VIEW_LIVENESS)
+    struct model_cells cells = model_cells_begin(&c->found);
+    struct model_cell liveness_cell;
+    if (model_cells_next(&cells, &liveness_cell) <= 0 ||
+        liveness_cell.column != MODEL_COLUMN_VIEW_LIVENESS)
         return BASE_E_CORRUPT;
     const bool is_newer = liveness_cell.ts != c->expected.ts
                               ? liveness_cell.ts > c->expected.ts
                               : base_slice_compare(liveness_cell.path, c->expected.order) > 0;
     c->is_ahead = is_newer && c->expected.pkey.len;
-    int rc = base_row_begin(&c->out, out, liveness_cell.ts);
+    int rc = model_row_begin(&c->out, out, liveness_cell.ts);
     if (rc != BASE_OK)
         return rc;
     if (c->is_misplaced)
         return !is_newer || c->check->deletes_unmatched ? put_tombstone(c, &liveness_cell)
                                                         : BASE_OK;
-    rc = base_row_put_originals(&c->out, c->found.originals);
+    rc = model_row_put_originals(&c->out, c->found.originals);
     if (rc == BASE_OK)
-        rc = base_row_put_cell(&c->out, &liveness_cell);
+        rc = model_row_put_cell(&c->out, &liveness_cell);
     return rc == BASE_OK ? compare_cells(c, cells) : rc;
 }
 
@@ -136,60 +136,61 @@ static int compare_with_moving_column(struct comparison *c, struct base_buf *out
  * the row is live. */
 static int compare_without_moving_column(struct comparison *c, struct base_buf *out)
 {
-    const int64_t now_s = c->check->writer.now_s, marker_ts = base_row_liveness_ts(&c->found);
-    c->deletes = (c->found.flags & BASE_ROW_LIVENESS) && may_delete(c, marker_ts) &&
-                 (c->is_misplaced || !(c->base.flags & BASE_ROW_LIVENESS));
+    const int64_t now_s = c->check->writer.now_s, marker_ts = model_row_liveness_ts(&c->found);
+    c->deletes = (c->found.flags & MODEL_ROW_LIVENESS) && may_delete(c, marker_ts) &&
+                 (c->is_misplaced || !(c->base.flags & MODEL_ROW_LIVENESS));
     /* There are two ways to remove the view row's marker. A row deletion removes any marker, but
      * also hides all cells up to its timestamp. It is used if the whole view row is misplaced, or
      * if the base row has a deletion that is at least as new. Otherwise it could hide cells that
      * the base row still has, so an expired marker is written instead. That wins against a marker
      * without a TTL, but does not remove one with a TTL. */
     const bool deletes_row = c->deletes && (c->is_misplaced || marker_ts <= c->deletion.ts);
-    int rc = base_row_begin(&c->out, out, c->found.row_ts);
+    int rc = model_row_begin(&c->out, out, c->found.row_ts);
     if (rc == BASE_OK && deletes_row)
-        rc = base_row_put_deletion(&c->out, (struct base_deletion){marker_ts, now_s});
+        rc = model_row_put_deletion(&c->out, (struct model_deletion){marker_ts, now_s});
     else if (rc == BASE_OK && c->deletes)
-        rc = base_row_put_liveness(&c->out, 1, now_s);
+        rc = model_row_put_liveness(&c->out, 1, now_s);
     if (rc == BASE_OK)
-        rc = base_row_put_originals(&c->out, c->found.originals);
-    return rc == BASE_OK ? compare_cells(c, base_cells_begin(&c->found)) : rc;
+        rc = model_row_put_originals(&c->out, c->found.originals);
+    return rc == BASE_OK ? compare_cells(c, model_cells_begin(&c->found)) : rc;
 }
 
 /* Compares the rows and appends a mutation if anything must be deleted. */
-static int compare_rows(struct base_view_check *check, struct comparison *c,
-                        const struct base_view_row *found, struct base_arena *arena)
+static int compare_rows(struct model_view_check *check, struct comparison *c,
+                        const struct model_view_row *found, struct base_arena *arena)
 {
-    struct base_view_writer *w = &check->writer;
+    struct model_view_writer *w = &check->writer;
     struct base_buf row;
     base_buf_init_in_arena(&row, arena, w->out->len_max);
     c->is_misplaced = !base_slice_equal(c->expected.pkey, found->pkey) ||
                       !base_slice_equal(c->expected.ckey, found->ckey);
-    int rc = base_view_extra_key_column(w->only, w->table) ? compare_with_moving_column(c, &row)
-                                                           : compare_without_moving_column(c, &row);
+    int rc = model_view_extra_key_column(w->only, w->table)
+                 ? compare_with_moving_column(c, &row)
+                 : compare_without_moving_column(c, &row);
     check->ahead_count += c->is_ahead;
     if (rc != BASE_OK || !c->deletes)
         return rc;
-    base_row_end(&c->out);
-    rc = base_mutation_put_row(w->out, w->only->id, found->pkey, found->ckey, base_buf_view(&row));
+    model_row_end(&c->out);
+    rc = model_mutation_put_row(w->out, w->only->id, found->pkey, found->ckey, base_buf_view(&row));
     w->count += rc == BASE_OK;
     return rc;
 }
 
-int base_view_check_row(struct base_view_check *check, const struct base_view_row *found,
-                        const struct base_view_row *base, struct base_deletion covering,
-                        struct base_err *err)
+int model_view_check_row(struct model_view_check *check, const struct model_view_row *found,
+                         const struct model_view_row *base, struct model_deletion covering,
+                         struct base_err *err)
 {
-    const struct base_table *view = check->writer.only;
-    struct comparison c = {.check = check, .base.deletion = BASE_DELETION_NONE};
+    const struct model_table *view = check->writer.only;
+    struct comparison c = {.check = check, .base.deletion = MODEL_DELETION_NONE};
     struct base_arena arena;
     int rc = BASE_E_CORRUPT;
     base_arena_init(&arena);
-    if (base_row_decode(found->row, &c.found) &&
-        (!base->row.len || base_row_decode(base->row, &c.base))) {
-        c.deletion = base_deletion_max(c.base.deletion, covering);
-        const struct basei_view_change change = {
+    if (model_row_decode(found->row, &c.found) &&
+        (!base->row.len || model_row_decode(base->row, &c.base))) {
+        c.deletion = model_deletion_max(c.base.deletion, covering);
+        const struct modeli_view_change change = {
             .pkey = base->pkey, .ckey = base->ckey, .after = base->row, .deletion = c.deletion};
-        rc = basei_view_locate_row(&check->writer, &change, &arena, &c.expected, err);
+        rc = modeli_view_locate_row(&check->writer, &change, &arena, &c.expected, err);
     }
     if (rc == BASE_OK)
         rc = compare_rows(check, &c, found, &arena);

@@ -8,7 +8,7 @@
 
 /* Compares `count` values of a row lexicographically with the next `count` values of `operands`,
  * and consumes those. As in Cassandra, the clustering order of the columns is irrelevant. */
-static int compare_tuple(const struct base_column *columns, const struct base_slice *values,
+static int compare_tuple(const struct model_column *columns, const struct base_slice *values,
                          size_t count, struct base_reader *operands)
 {
     int order = 0;
@@ -19,26 +19,26 @@ static int compare_tuple(const struct base_column *columns, const struct base_sl
             return 1;
         }
         if (order == 0)
-            order = base_value_compare(columns[i].type, values[i], operand);
+            order = model_value_compare(columns[i].type, values[i], operand);
     }
     return order;
 }
 
 /* Returns the order of the row's values relative to the operand of a comparison. A multi-column
  * relation covers 1 + `extra_column_count` consecutive columns. */
-static int compare_operand(const struct base_view_condition *condition,
-                           const struct base_column *columns, const struct base_slice *values)
+static int compare_operand(const struct model_view_condition *condition,
+                           const struct model_column *columns, const struct base_slice *values)
 {
     struct base_reader operands = base_reader(condition->value);
     return condition->extra_column_count
                ? compare_tuple(columns, values, 1 + (size_t)condition->extra_column_count,
                                &operands)
-               : base_value_compare(columns->type, *values, condition->value);
+               : model_value_compare(columns->type, *values, condition->value);
 }
 
 /* Evaluates IN: returns whether the row's values equal any entry of the list. */
-static bool matches_in_list(const struct base_view_condition *condition,
-                            const struct base_column *columns, const struct base_slice *values)
+static bool matches_in_list(const struct model_view_condition *condition,
+                            const struct model_column *columns, const struct base_slice *values)
 {
     struct base_reader operands = base_reader(condition->value);
     while (base_reader_left(&operands))
@@ -49,56 +49,56 @@ static bool matches_in_list(const struct base_view_condition *condition,
 }
 
 /* Searches a frozen collection. The elements of a map alternate between keys and values. */
-static bool contains_operand(const struct base_view_condition *condition,
-                             const struct base_type *type, struct base_slice collection)
+static bool contains_operand(const struct model_view_condition *condition,
+                             const struct model_type *type, struct base_slice collection)
 {
-    size_t stride = type->kind == BASE_TYPE_MAP ? 2 : 1;
-    size_t wanted = stride == 2 && condition->test == BASE_VIEW_CONTAINS ? 1 : 0;
-    struct base_elements it;
+    size_t stride = type->kind == MODEL_TYPE_MAP ? 2 : 1;
+    size_t wanted = stride == 2 && condition->test == MODEL_VIEW_CONTAINS ? 1 : 0;
+    struct model_elements it;
     struct base_slice element;
     bool is_null;
-    if (!base_elements_begin(&it, type, collection))
+    if (!model_elements_begin(&it, type, collection))
         return false;
-    for (size_t i = 0; it.left > 0 && base_elements_next(&it, &element, &is_null); i++)
+    for (size_t i = 0; it.left > 0 && model_elements_next(&it, &element, &is_null); i++)
         if (i % stride == wanted && !is_null &&
-            base_value_compare(type->params[wanted], element, condition->value) == 0)
+            model_value_compare(type->params[wanted], element, condition->value) == 0)
             return true;
     return false;
 }
 
 /* `columns` and `values` start at the condition's first column. */
-static bool evaluate_condition(const struct base_view_condition *condition,
-                               const struct base_column *columns, const struct base_slice *values)
+static bool evaluate_condition(const struct model_view_condition *condition,
+                               const struct model_column *columns, const struct base_slice *values)
 {
     switch (condition->test) {
-    case BASE_VIEW_NOT_NULL:
+    case MODEL_VIEW_NOT_NULL:
         break;
-    case BASE_VIEW_EQ:
+    case MODEL_VIEW_EQ:
         return compare_operand(condition, columns, values) == 0;
-    case BASE_VIEW_LT:
+    case MODEL_VIEW_LT:
         return compare_operand(condition, columns, values) < 0;
-    case BASE_VIEW_LE:
+    case MODEL_VIEW_LE:
         return compare_operand(condition, columns, values) <= 0;
-    case BASE_VIEW_GT:
+    case MODEL_VIEW_GT:
         return compare_operand(condition, columns, values) > 0;
-    case BASE_VIEW_GE:
+    case MODEL_VIEW_GE:
         return compare_operand(condition, columns, values) >= 0;
-    case BASE_VIEW_IN:
+    case MODEL_VIEW_IN:
         return matches_in_list(condition, columns, values);
-    case BASE_VIEW_CONTAINS:
-    case BASE_VIEW_CONTAINS_KEY:
+    case MODEL_VIEW_CONTAINS:
+    case MODEL_VIEW_CONTAINS_KEY:
         return contains_operand(condition, columns->type, *values);
     }
     return true;
 }
 
-bool basei_view_selects_row(const struct base_view *view, const struct base_table *table,
-                            const struct base_slice *keys)
+bool modeli_view_selects_row(const struct model_view *view, const struct model_table *table,
+                             const struct base_slice *keys)
 {
     for (size_t i = 0; i < view->condition_count; i++) {
-        const struct base_view_condition *condition = &view->conditions[i];
-        const struct base_column *column = base_table_column_by_id(table, condition->column);
-        if (base_column_is_key(column) &&
+        const struct model_view_condition *condition = &view->conditions[i];
+        const struct model_column *column = model_table_column_by_id(table, condition->column);
+        if (model_column_is_key(column) &&
             !evaluate_condition(condition, column, &keys[column - table->columns]))
             return false;
     }

@@ -12,7 +12,7 @@
  *  2. A view row is written in full whenever its liveness cell is new, because the merge may
  *     discard the earlier contents. While the liveness cell is unchanged, the changed columns
  *     suffice, and of a collection the changed elements.
- *  3. Liveness cells are ordered like the moving column's cells (base_cell_compare()). The path
+ *  3. Liveness cells are ordered like the moving column's cells (model_cell_compare()). The path
  *     encodes the tie-breakers for equal timestamps, so a row is never removed by a version that
  *     its own value has superseded.
  *  4. Any replica that finds a value of the moving column superseded removes the view row for that
@@ -39,11 +39,11 @@ struct place {
 };
 /* The state of translating one change of a base row into mutations of the current view. */
 struct change {
-    struct base_view_writer *w;
-    const struct basei_view_change *input; /* the base row before and after the write */
+    struct model_view_writer *w;
+    const struct modeli_view_change *input; /* the base row before and after the write */
     struct base_arena *arena;
-    const struct base_column *moving; /* NULL if the view has no moving column */
-    const struct base_table *view;
+    const struct model_column *moving; /* NULL if the view has no moving column */
+    const struct model_table *view;
     struct base_slice *keys;     /* the base row's primary key values, by column */
     struct base_slice originals; /* of the version whose clustering values are in `keys` */
     uint8_t *written;            /* bitmap of the columns that the mutations wrote */
@@ -68,11 +68,11 @@ static int report_corrupt(struct change *c)
  * preserve them. */
 static int read_clustering(struct change *c, struct base_slice row, struct base_slice *values)
 {
-    const struct base_table *table = c->w->table;
-    const struct base_column *columns = table->columns + table->partition_key_count;
-    struct base_row head;
+    const struct model_table *table = c->w->table;
+    const struct model_column *columns = table->columns + table->partition_key_count;
+    struct model_row head;
     struct base_reader in = base_reader(c->input->ckey);
-    if (row.len && !base_row_decode(row, &head))
+    if (row.len && !model_row_decode(row, &head))
         return report_corrupt(c);
     c->originals = row.len ? head.originals : (struct base_slice){0};
     if (row.len && head.originals.len) {
@@ -86,9 +86,9 @@ static int read_clustering(struct change *c, struct base_slice row, struct base_
         struct base_buf value;
         uint8_t position = 0;
         bool empty;
-        base_buf_init_in_arena(&value, c->arena, BASE_CKEY_LEN_MAX);
-        int rc = base_ckey_get(columns[i].type, columns[i].descending, &in, &value, &empty,
-                               &position, c->err);
+        base_buf_init_in_arena(&value, c->arena, MODEL_CKEY_LEN_MAX);
+        int rc = model_ckey_get(columns[i].type, columns[i].descending, &in, &value, &empty,
+                                &position, c->err);
         if (rc == BASE_OK && position)
             rc = report_corrupt(c);
         if (rc != BASE_OK)
@@ -101,17 +101,17 @@ static int read_clustering(struct change *c, struct base_slice row, struct base_
 /* Decodes the base row's primary key values into c->keys. */
 static int read_keys(struct change *c)
 {
-    const struct base_table *table = c->w->table;
+    const struct model_table *table = c->w->table;
     struct base_buf pk;
-    const struct basei_view_change *input = c->input;
+    const struct modeli_view_change *input = c->input;
     c->keys = base_arena_zalloc(c->arena, (table->partition_key_count + table->clustering_count) *
                                               sizeof *c->keys);
     if (!c->keys)
         return report_no_memory(c);
-    base_buf_init_in_arena(&pk, c->arena, BASE_PKEY_LEN_MAX);
-    int rc = base_pkey_decode(input->pkey, &pk, c->err);
+    base_buf_init_in_arena(&pk, c->arena, MODEL_PKEY_LEN_MAX);
+    int rc = model_pkey_decode(input->pkey, &pk, c->err);
     if (rc == BASE_OK)
-        rc = base_pk_split(base_buf_view(&pk), c->keys, table->partition_key_count, c->err);
+        rc = model_pk_split(base_buf_view(&pk), c->keys, table->partition_key_count, c->err);
     struct base_slice row = input->after.len       ? input->after
                             : input->before.len    ? input->before
                             : input->written_count ? input->written[0]
@@ -121,10 +121,10 @@ static int read_keys(struct change *c)
 
 /* Returns the value of the view's key column `column`. `moving` is the value of the moving
  * column. */
-static struct base_slice get_key_value(const struct change *c, const struct base_column *column,
+static struct base_slice get_key_value(const struct change *c, const struct model_column *column,
                                        struct base_slice moving)
 {
-    const struct base_column *table_column = base_table_column_by_id(c->w->table, column->id);
+    const struct model_column *table_column = model_table_column_by_id(c->w->table, column->id);
     return table_column == c->moving ? moving : c->keys[table_column - c->w->table->columns];
 }
 
@@ -132,20 +132,20 @@ static struct base_slice get_key_value(const struct change *c, const struct base
  * the key does not preserve them. */
 static int put_clustering(struct change *c, struct base_slice moving, struct place *out)
 {
-    const struct base_table *view = c->view;
-    const struct base_column *columns = view->columns + view->partition_key_count;
+    const struct model_table *view = c->view;
+    const struct model_column *columns = view->columns + view->partition_key_count;
     struct base_buf ckey, originals;
     bool exact = true;
     int rc = BASE_OK;
-    base_buf_init_in_arena(&ckey, c->arena, BASE_CKEY_LEN_MAX);
-    base_buf_init_in_arena(&originals, c->arena, BASE_CKEY_LEN_MAX);
+    base_buf_init_in_arena(&ckey, c->arena, MODEL_CKEY_LEN_MAX);
+    base_buf_init_in_arena(&originals, c->arena, MODEL_CKEY_LEN_MAX);
     for (size_t i = 0; rc == BASE_OK && i < view->clustering_count; i++)
-        rc = base_ckey_put(columns[i].type, columns[i].descending,
-                           get_key_value(c, &columns[i], moving), &ckey, &exact, c->err);
+        rc = model_ckey_put(columns[i].type, columns[i].descending,
+                            get_key_value(c, &columns[i], moving), &ckey, &exact, c->err);
     for (size_t i = 0; rc == BASE_OK && !exact && i < view->clustering_count; i++)
         rc = base_buf_put_bytes(&originals, get_key_value(c, &columns[i], moving));
     if (rc == BASE_OK)
-        rc = base_ckey_end(BASE_KEY_AT, &ckey);
+        rc = model_ckey_end(MODEL_KEY_AT, &ckey);
     out->ckey = base_buf_view(&ckey);
     out->originals = base_buf_view(&originals);
     return rc;
@@ -155,23 +155,23 @@ static int put_clustering(struct change *c, struct base_slice moving, struct pla
  * omitted from the view. */
 static bool is_key_within_limits(const struct change *c, struct base_slice moving)
 {
-    const struct base_table *view = c->view;
+    const struct model_table *view = c->view;
     size_t partition = 0, clustering = 0;
     for (size_t i = 0; i < view->partition_key_count; i++)
         partition += get_key_value(c, &view->columns[i], moving).len +
                      (view->partition_key_count > 1 ? 3 : 0);
     for (size_t i = 0; i < view->clustering_count; i++)
         clustering += get_key_value(c, &view->columns[view->partition_key_count + i], moving).len;
-    return partition > 0 && partition <= BASE_KEY_LEN_MAX && clustering <= BASE_KEY_LEN_MAX;
+    return partition > 0 && partition <= MODEL_KEY_LEN_MAX && clustering <= MODEL_KEY_LEN_MAX;
 }
 
 /* Computes the row's key in the view. `moving` is the value of the moving column, if there is
  * one. */
 static int find_view_key(struct change *c, struct base_slice moving, struct place *out)
 {
-    const struct base_table *view = c->view;
+    const struct model_table *view = c->view;
     struct base_buf pk, pkey;
-    *out = (struct place){.exists = basei_view_selects_row(view->view, c->w->table, c->keys) &&
+    *out = (struct place){.exists = modeli_view_selects_row(view->view, c->w->table, c->keys) &&
                                     is_key_within_limits(c, moving)};
     if (!out->exists)
         return BASE_OK;
@@ -181,10 +181,10 @@ static int find_view_key(struct change *c, struct base_slice moving, struct plac
         return report_no_memory(c);
     for (size_t i = 0; i < view->partition_key_count; i++)
         values[i] = get_key_value(c, &view->columns[i], moving);
-    base_buf_init_in_arena(&pk, c->arena, BASE_KEY_LEN_MAX);
-    base_buf_init_in_arena(&pkey, c->arena, BASE_PKEY_LEN_MAX);
-    int rc = base_pk_compose(values, view->partition_key_count, &pk, c->err);
-    if (rc == BASE_OK && base_pkey_put(base_buf_view(&pk), &pkey) != BASE_OK)
+    base_buf_init_in_arena(&pk, c->arena, MODEL_KEY_LEN_MAX);
+    base_buf_init_in_arena(&pkey, c->arena, MODEL_PKEY_LEN_MAX);
+    int rc = model_pk_compose(values, view->partition_key_count, &pk, c->err);
+    if (rc == BASE_OK && model_pkey_put(base_buf_view(&pk), &pkey) != BASE_OK)
         rc = report_no_memory(c);
     out->pkey = base_buf_view(&pkey);
     return rc == BASE_OK ? put_clustering(c, moving, out) : rc;
@@ -194,11 +194,11 @@ static int find_view_key(struct change *c, struct base_slice moving, struct plac
 static int find_version_view_key(struct change *c, struct base_slice version,
                                  struct base_slice moving, struct place *out)
 {
-    const struct base_table *table = c->w->table;
+    const struct model_table *table = c->w->table;
     const size_t count = table->partition_key_count + table->clustering_count;
-    struct base_row head;
+    struct model_row head;
     *out = (struct place){0};
-    if (!base_row_decode(version, &head))
+    if (!model_row_decode(version, &head))
         return report_corrupt(c);
     if (base_slice_equal(head.originals, c->originals))
         return find_view_key(c, moving, out);
@@ -218,10 +218,10 @@ static int find_version_view_key(struct change *c, struct base_slice version,
 static bool is_partitioned_by_spelling(const struct change *c)
 {
     for (size_t i = 0; i < c->view->partition_key_count; i++) {
-        const struct base_column *table_column =
-            base_table_column_by_id(c->w->table, c->view->columns[i].id);
-        if (table_column->kind == BASE_COLUMN_CLUSTERING &&
-            base_key_contains_decimal(table_column->type))
+        const struct model_column *table_column =
+            model_table_column_by_id(c->w->table, c->view->columns[i].id);
+        if (table_column->kind == MODEL_COLUMN_CLUSTERING &&
+            model_key_contains_decimal(table_column->type))
             return true;
     }
     return false;
@@ -233,18 +233,18 @@ static bool is_partitioned_by_spelling(const struct change *c)
  * cover the row. */
 static int find_latest_timestamp(struct change *c, struct base_slice version, int64_t *ts)
 {
-    struct base_row head;
-    struct base_cell cell;
+    struct model_row head;
+    struct model_cell cell;
     int more;
     *ts = c->input->deletion.ts;
     if (version.len == 0)
         return BASE_OK;
-    if (!base_row_decode(version, &head))
+    if (!model_row_decode(version, &head))
         return report_corrupt(c);
-    if (base_row_liveness_ts(&head) > *ts)
-        *ts = base_row_liveness_ts(&head);
-    struct base_cells it = base_cells_begin(&head);
-    while ((more = base_cells_next(&it, &cell)) > 0)
+    if (model_row_liveness_ts(&head) > *ts)
+        *ts = model_row_liveness_ts(&head);
+    struct model_cells it = model_cells_begin(&head);
+    while ((more = model_cells_next(&it, &cell)) > 0)
         if (cell.ts > *ts)
             *ts = cell.ts;
     return more == 0 ? BASE_OK : report_corrupt(c);
@@ -257,9 +257,9 @@ static int64_t get_removal_time(const struct change *c)
 }
 
 /* Returns whether the cell was written before its column was dropped and added again. */
-static bool is_dropped_cell(const struct change *c, const struct base_cell *cell)
+static bool is_dropped_cell(const struct change *c, const struct model_cell *cell)
 {
-    const struct base_table *table = c->w->table;
+    const struct model_table *table = c->w->table;
     for (size_t i = 0; i < table->dropped_count; i++)
         if (table->drop_filters[i].id == cell->column)
             return cell->ts <= table->drop_filters[i].ts_max;
@@ -267,24 +267,24 @@ static bool is_dropped_cell(const struct change *c, const struct base_cell *cell
 }
 
 /* Finds the moving column's cell in an encoded row. Returns false if there is none. */
-static bool find_moving_cell(const struct change *c, struct base_slice row, struct base_cell *out)
+static bool find_moving_cell(const struct change *c, struct base_slice row, struct model_cell *out)
 {
-    struct base_row head;
-    if (!row.len || !base_row_decode(row, &head))
+    struct model_row head;
+    if (!row.len || !model_row_decode(row, &head))
         return false;
-    struct base_cells it = base_cells_begin(&head);
-    while (base_cells_next(&it, out) > 0)
+    struct model_cells it = model_cells_begin(&head);
+    while (model_cells_next(&it, out) > 0)
         if (out->column == c->moving->id)
             return !is_dropped_cell(c, out);
     return false;
 }
 
-static bool has_value(const struct base_cell *cell)
+static bool has_value(const struct model_cell *cell)
 {
-    return !(cell->flags & BASE_CELL_DEAD);
+    return !(cell->flags & MODEL_CELL_DEAD);
 }
 
-static bool was_written(const struct change *c, const struct base_column *column)
+static bool was_written(const struct change *c, const struct model_column *column)
 {
     size_t at = (size_t)(column - c->w->table->columns);
     return c->written[at / 8] >> at % 8 & 1;
@@ -292,13 +292,13 @@ static bool was_written(const struct change *c, const struct base_column *column
 
 /* Returns whether the cell belongs in the view row. Unless `full_row` is set, only the columns that
  * the mutations wrote do. Clears the value of a cell that the view keeps only for liveness. */
-static bool select_cell(const struct change *c, bool full_row, struct base_cell *cell)
+static bool select_cell(const struct change *c, bool full_row, struct model_cell *cell)
 {
-    const struct base_column *column = base_table_column_by_id(c->w->table, cell->column);
+    const struct model_column *column = model_table_column_by_id(c->w->table, cell->column);
     if (!column || column == c->moving || (!full_row && !was_written(c, column)) ||
         is_dropped_cell(c, cell))
         return false;
-    if (base_table_column_by_id(c->view, cell->column))
+    if (model_table_column_by_id(c->view, cell->column))
         return true;
     if (c->moving)
         return false;
@@ -308,8 +308,8 @@ static bool select_cell(const struct change *c, bool full_row, struct base_cell 
 
 /* A position among the cells of a written version of the row. */
 struct written_cursor {
-    struct base_cells cells;
-    struct base_cell cell;
+    struct model_cells cells;
+    struct model_cell cell;
     bool has_cell;
 };
 
@@ -318,23 +318,23 @@ static struct written_cursor *open_written_cursors(struct change *c)
 {
     const size_t count = c->input->written_count;
     struct written_cursor *cursors = base_arena_zalloc(c->arena, (count + 1) * sizeof *cursors);
-    struct base_row head;
+    struct model_row head;
     for (size_t i = 0; cursors && i < count; i++) {
-        if (!base_row_decode(c->input->written[i], &head))
+        if (!model_row_decode(c->input->written[i], &head))
             continue; /* mark_written_columns() has reported it */
-        cursors[i].cells = base_cells_begin(&head);
-        cursors[i].has_cell = base_cells_next(&cursors[i].cells, &cursors[i].cell) > 0;
+        cursors[i].cells = model_cells_begin(&head);
+        cursors[i].has_cell = model_cells_next(&cursors[i].cells, &cursors[i].cell) > 0;
     }
     return cursors;
 }
 
 /* Returns whether the mutations wrote this element. Successive calls must pass ascending cells. */
 static bool was_element_written(const struct change *c, struct written_cursor *cursors,
-                                const struct base_cell *element)
+                                const struct model_cell *element)
 {
     for (struct written_cursor *at = cursors; at < cursors + c->input->written_count; at++) {
         for (; at->has_cell && at->cell.column <= element->column;
-             at->has_cell = base_cells_next(&at->cells, &at->cell) > 0) {
+             at->has_cell = model_cells_next(&at->cells, &at->cell) > 0) {
             const int order = at->cell.column < element->column
                                   ? -1
                                   : base_slice_compare(at->cell.path, element->path);
@@ -349,38 +349,38 @@ static bool was_element_written(const struct change *c, struct written_cursor *c
 
 /* Encodes the view row from the base row after the change, with the liveness cell `place` if there
  * is a moving column. The output is empty if the row has no content. */
-static int put_view_row(struct change *c, const struct place *to, const struct base_cell *place,
+static int put_view_row(struct change *c, const struct place *to, const struct model_cell *place,
                         bool full_row, struct base_buf *out)
 {
-    struct base_row head = {.deletion = BASE_DELETION_NONE};
-    struct base_row_builder row;
-    if (c->input->after.len && !base_row_decode(c->input->after, &head))
+    struct model_row head = {.deletion = MODEL_DELETION_NONE};
+    struct model_row_builder row;
+    if (c->input->after.len && !model_row_decode(c->input->after, &head))
         return report_corrupt(c);
     struct written_cursor *written = open_written_cursors(c);
     if (!written)
         return report_no_memory(c);
-    bool live = !place && (head.flags & BASE_ROW_LIVENESS);
+    bool live = !place && (head.flags & MODEL_ROW_LIVENESS);
     int64_t row_ts = place ? place->ts : c->input->after.len ? head.row_ts : c->input->deletion.ts;
-    int rc = base_row_begin(&row, out, row_ts);
+    int rc = model_row_begin(&row, out, row_ts);
     if (rc == BASE_OK && live)
-        rc = base_row_put_liveness(&row, head.ttl, head.expires_s);
+        rc = model_row_put_liveness(&row, head.ttl, head.expires_s);
     if (rc == BASE_OK)
-        rc = base_row_put_deletion(&row, c->input->deletion);
+        rc = model_row_put_deletion(&row, c->input->deletion);
     if (rc == BASE_OK)
-        rc = base_row_put_originals(&row, to->originals);
+        rc = model_row_put_originals(&row, to->originals);
     if (rc == BASE_OK && place)
-        rc = base_row_put_cell(&row, place);
-    struct base_cells it = base_cells_begin(&head);
-    struct base_cell cell;
+        rc = model_row_put_cell(&row, place);
+    struct model_cells it = model_cells_begin(&head);
+    struct model_cell cell;
     int more = 0;
-    while (rc == BASE_OK && c->input->after.len && (more = base_cells_next(&it, &cell)) > 0)
+    while (rc == BASE_OK && c->input->after.len && (more = model_cells_next(&it, &cell)) > 0)
         if (select_cell(c, full_row, &cell) &&
             (full_row || !cell.path.len || was_element_written(c, written, &cell)))
-            rc = base_row_put_cell(&row, &cell);
+            rc = model_row_put_cell(&row, &cell);
     if (rc == BASE_OK && more < 0)
         return report_corrupt(c);
     if (rc == BASE_OK)
-        base_row_end(&row);
+        model_row_end(&row);
     return rc == BASE_OK ? rc
                          : base_err_set(c->err, rc, "build a materialized view row: %s",
                                         base_err_describe(rc));
@@ -394,7 +394,7 @@ static int put_mutation(struct change *c, const struct place *at, struct base_sl
         return BASE_OK;
     int rc = c->is_over_limit
                  ? BASE_E_LIMIT
-                 : base_mutation_put_row(c->w->out, c->view->id, at->pkey, at->ckey, row);
+                 : model_mutation_put_row(c->w->out, c->view->id, at->pkey, at->ckey, row);
     c->w->count += rc == BASE_OK;
     return rc == BASE_OK
                ? rc
@@ -405,7 +405,7 @@ static int put_mutation(struct change *c, const struct place *at, struct base_sl
 }
 
 /* Builds the view row and appends it to the output as a mutation. */
-static int put_row(struct change *c, const struct place *at, const struct base_cell *place,
+static int put_row(struct change *c, const struct place *at, const struct model_cell *place,
                    bool full_row)
 {
     struct base_buf row;
@@ -424,7 +424,7 @@ static int put_row(struct change *c, const struct place *at, const struct base_c
 enum { ORDER_LIVE = 1, ORDER_EXPIRING = 2, ORDER_DEAD = 3, ORDER_TIMESTAMP = 4 };
 /* Sets *out to the path of a liveness cell: bytes that sort as the moving column's `cell` does
  * among cells with the same timestamp. A NULL `cell` counts as a tombstone. */
-static int encode_tie_breakers(struct change *c, const struct base_cell *cell,
+static int encode_tie_breakers(struct change *c, const struct model_cell *cell,
                                struct base_slice *out)
 {
     uint8_t *p = base_arena_alloc(c->arena, 13 + (cell ? cell->value.len : 0)), *end = p;
@@ -433,7 +433,7 @@ static int encode_tie_breakers(struct change *c, const struct base_cell *cell,
     if (!cell || !has_value(cell)) {
         *end++ = ORDER_DEAD;
     } else {
-        bool expires = cell->flags & BASE_CELL_EXPIRING;
+        bool expires = cell->flags & MODEL_CELL_EXPIRING;
         *end++ = expires ? ORDER_EXPIRING : ORDER_LIVE;
         if (expires) {
             base_put_be64(end, (uint64_t)cell->local_s);
@@ -472,28 +472,28 @@ static int rank_by_latest_write(struct change *c, int64_t *ts, struct base_slice
  * `cell`, unless that view row has the current key `now`. The removal is a tombstone for the
  * liveness cell, with the timestamp `ts` and the path `order`. */
 static int remove_stale_row(struct change *c, struct base_slice version,
-                            const struct base_cell *cell, const struct place *now, int64_t ts,
+                            const struct model_cell *cell, const struct place *now, int64_t ts,
                             struct base_slice order)
 {
     struct place old;
-    struct base_row_builder row;
+    struct model_row_builder row;
     struct base_buf out;
     int rc = find_version_view_key(c, version, cell->value, &old);
     if (rc != BASE_OK || !old.exists ||
         (now->exists && base_slice_equal(old.pkey, now->pkey) &&
          base_slice_equal(old.ckey, now->ckey)))
         return rc;
-    const struct base_cell place = {.column = BASE_COLUMN_VIEW_LIVENESS,
-                                    .flags = BASE_CELL_DEAD,
-                                    .ts = ts,
-                                    .path = order,
-                                    .local_s = get_removal_time(c)};
-    base_buf_init(&out, 256 + BASE_CKEY_LEN_MAX);
-    rc = base_row_begin(&row, &out, ts);
+    const struct model_cell place = {.column = MODEL_COLUMN_VIEW_LIVENESS,
+                                     .flags = MODEL_CELL_DEAD,
+                                     .ts = ts,
+                                     .path = order,
+                                     .local_s = get_removal_time(c)};
+    base_buf_init(&out, 256 + MODEL_CKEY_LEN_MAX);
+    rc = model_row_begin(&row, &out, ts);
     if (rc == BASE_OK)
-        rc = base_row_put_cell(&row, &place);
+        rc = model_row_put_cell(&row, &place);
     if (rc == BASE_OK) {
-        base_row_end(&row);
+        model_row_end(&row);
         rc = put_mutation(c, &old, base_buf_view(&out));
     } else {
         rc = report_no_memory(c);
@@ -507,7 +507,7 @@ static bool selects_written_column(const struct change *c)
 {
     for (size_t i = c->view->partition_key_count + c->view->clustering_count;
          i < c->view->column_count; i++)
-        if (was_written(c, base_table_column_by_id(c->w->table, c->view->columns[i].id)))
+        if (was_written(c, model_table_column_by_id(c->w->table, c->view->columns[i].id)))
             return true;
     return false;
 }
@@ -515,7 +515,7 @@ static bool selects_written_column(const struct change *c)
 /* Finds where the base row belongs in the view after the change. Sets *at to that key, and *ts and
  * *order to the timestamp and path of the liveness cell. *now is the moving column's cell, and is
  * valid if at->exists. */
-static int find_current_view_key(struct change *c, struct base_cell *now, struct place *at,
+static int find_current_view_key(struct change *c, struct model_cell *now, struct place *at,
                                  int64_t *ts, struct base_slice *order)
 {
     const bool has_cell = find_moving_cell(c, c->input->after, now);
@@ -538,8 +538,8 @@ static int find_current_view_key(struct change *c, struct base_cell *now, struct
 static int update_with_moving_column(struct change *c)
 {
     static const uint8_t exists = 1;
-    const struct basei_view_change *input = c->input;
-    struct base_cell now, before, cell;
+    const struct modeli_view_change *input = c->input;
+    struct model_cell now, before, cell;
     const bool had_value = find_moving_cell(c, input->before, &before) && has_value(&before);
     const bool by_spelling = is_partitioned_by_spelling(c);
     struct place at;
@@ -554,16 +554,16 @@ static int update_with_moving_column(struct change *c)
     if (rc != BASE_OK || !at.exists)
         return rc;
     bool full_row =
-        input->full_row || by_spelling || !had_value || base_cell_compare(&before, &now) != 0;
+        input->full_row || by_spelling || !had_value || model_cell_compare(&before, &now) != 0;
     if (!full_row && !input->deletes && !selects_written_column(c))
         return BASE_OK;
-    const struct base_cell place = {.column = BASE_COLUMN_VIEW_LIVENESS,
-                                    .flags = now.flags & BASE_CELL_EXPIRING,
-                                    .ts = ts,
-                                    .path = order,
-                                    .ttl = now.ttl,
-                                    .local_s = now.local_s,
-                                    .value = {&exists, 1}};
+    const struct model_cell place = {.column = MODEL_COLUMN_VIEW_LIVENESS,
+                                     .flags = now.flags & MODEL_CELL_EXPIRING,
+                                     .ts = ts,
+                                     .path = order,
+                                     .ttl = now.ttl,
+                                     .local_s = now.local_s,
+                                     .value = {&exists, 1}};
     return put_row(c, &at, &place, full_row);
 }
 
@@ -575,7 +575,7 @@ static int delete_other_spelling(struct change *c, struct base_slice version,
                                  const struct place *now, bool *moved)
 {
     struct place old;
-    struct base_row_builder row;
+    struct model_row_builder row;
     struct base_buf out;
     int64_t ts;
     int rc = find_version_view_key(c, version, (struct base_slice){0}, &old);
@@ -586,10 +586,10 @@ static int delete_other_spelling(struct change *c, struct base_slice version,
     if (rc != BASE_OK)
         return rc;
     base_buf_init_in_arena(&out, c->arena, 256);
-    if (base_row_begin(&row, &out, ts) != BASE_OK ||
-        base_row_put_deletion(&row, (struct base_deletion){ts, get_removal_time(c)}) != BASE_OK)
+    if (model_row_begin(&row, &out, ts) != BASE_OK ||
+        model_row_put_deletion(&row, (struct model_deletion){ts, get_removal_time(c)}) != BASE_OK)
         return report_no_memory(c);
-    base_row_end(&row);
+    model_row_end(&row);
     return put_mutation(c, &old, base_buf_view(&out));
 }
 
@@ -597,7 +597,7 @@ static int delete_other_spelling(struct change *c, struct base_slice version,
  * spellings of its key. */
 static int update_without_moving_column(struct change *c)
 {
-    const struct basei_view_change *input = c->input;
+    const struct modeli_view_change *input = c->input;
     struct place at;
     bool moved = false;
     int rc = find_view_key(c, (struct base_slice){0}, &at);
@@ -619,13 +619,13 @@ static int mark_written_columns(struct change *c)
     if (!c->written)
         return report_no_memory(c);
     for (size_t i = 0; i < c->input->written_count; i++) {
-        struct base_row head;
-        struct base_cell cell;
-        if (!base_row_decode(c->input->written[i], &head))
+        struct model_row head;
+        struct model_cell cell;
+        if (!model_row_decode(c->input->written[i], &head))
             return report_corrupt(c);
-        struct base_cells it = base_cells_begin(&head);
-        while (base_cells_next(&it, &cell) > 0) {
-            const struct base_column *column = base_table_column_by_id(c->w->table, cell.column);
+        struct model_cells it = model_cells_begin(&head);
+        while (model_cells_next(&it, &cell) > 0) {
+            const struct model_column *column = model_table_column_by_id(c->w->table, cell.column);
             size_t at = column ? (size_t)(column - c->w->table->columns) : 0;
             if (column)
                 c->written[at / 8] |= (uint8_t)(1u << at % 8);
@@ -634,8 +634,8 @@ static int mark_written_columns(struct change *c)
     return BASE_OK;
 }
 
-int basei_view_change(struct base_view_writer *w, const struct basei_view_change *input,
-                      struct base_err *err)
+int modeli_view_change(struct model_view_writer *w, const struct modeli_view_change *input,
+                       struct base_err *err)
 {
     struct base_arena arena;
     base_arena_init(&arena);
@@ -646,7 +646,7 @@ int basei_view_change(struct base_view_writer *w, const struct basei_view_change
         rc = mark_written_columns(&c);
     for (size_t i = 0; rc == BASE_OK && i < w->table->view_count; i++) {
         c.view = w->table->views[i];
-        c.moving = base_view_extra_key_column(c.view, w->table);
+        c.moving = model_view_extra_key_column(c.view, w->table);
         if (!w->only || w->only == c.view)
             rc = c.moving ? update_with_moving_column(&c) : update_without_moving_column(&c);
     }
@@ -654,12 +654,12 @@ int basei_view_change(struct base_view_writer *w, const struct basei_view_change
     return rc;
 }
 
-int basei_view_decode_key(const struct base_table *table, const struct base_view_row *row,
-                          struct base_arena *arena, struct base_slice **values,
-                          struct base_err *err)
+int modeli_view_decode_key(const struct model_table *table, const struct model_view_row *row,
+                           struct base_arena *arena, struct base_slice **values,
+                           struct base_err *err)
 {
-    struct base_view_writer w = {.table = table};
-    const struct basei_view_change input = {
+    struct model_view_writer w = {.table = table};
+    const struct modeli_view_change input = {
         .pkey = row->pkey, .ckey = row->ckey, .after = row->row};
     struct change c = {.w = &w, .input = &input, .arena = arena, .err = err};
     int rc = read_keys(&c);
@@ -667,19 +667,19 @@ int basei_view_decode_key(const struct base_table *table, const struct base_view
     return rc;
 }
 
-int basei_view_locate_row(struct base_view_writer *w, const struct basei_view_change *input,
-                          struct base_arena *arena, struct basei_view_location *out,
-                          struct base_err *err)
+int modeli_view_locate_row(struct model_view_writer *w, const struct modeli_view_change *input,
+                           struct base_arena *arena, struct modeli_view_location *out,
+                           struct base_err *err)
 {
     struct change c = {.w = w,
                        .input = input,
                        .arena = arena,
                        .err = err,
                        .view = w->only,
-                       .moving = base_view_extra_key_column(w->only, w->table)};
-    struct base_cell now;
+                       .moving = model_view_extra_key_column(w->only, w->table)};
+    struct model_cell now;
     struct place at = {0};
-    *out = (struct basei_view_location){0};
+    *out = (struct modeli_view_location){0};
     int rc = read_keys(&c);
     if (rc == BASE_OK && c.moving)
         rc = find_current_view_key(&c, &now, &at, &out->ts, &out->order);

@@ -4,34 +4,35 @@
  *
  * If a view's primary key includes a column outside the base table's primary key (the "moving
  * column"), a view row's liveness is determined by its view liveness cell
- * (BASE_COLUMN_VIEW_LIVENESS), which has that column's timestamp. In other views, a row is the base
- * row under a different key. It has valueless cells for the columns that the view does not select,
- * because those alone may keep the row alive. */
+ * (MODEL_COLUMN_VIEW_LIVENESS), which has that column's timestamp. In other views, a row is the
+ * base row under a different key. It has valueless cells for the columns that the view does not
+ * select, because those alone may keep the row alive. */
 #ifndef MODEL_VIEW_VIEW_H
 #define MODEL_VIEW_VIEW_H
 
 #include "model/row/merge.h"
 
 struct base_arena;
-struct base_read;
-struct base_schema;
-struct base_table;
+struct model_read;
+struct model_schema;
+struct model_table;
 
 /* The mutations of one partition of a table with views, taken from a group (a sequence of encoded
  * mutations that are applied atomically). */
-struct base_view_partition {
-    struct base_view_partition *next;
-    const struct base_table *table;           /* borrowed from the schema snapshot */
-    struct base_slice pkey;                   /* borrowed from the group */
-    struct base_buf mutations;                /* allocated in the arena */
-    size_t slot;                              /* hash of the key modulo BASE_VIEW_SLOTS */
-    struct base_view_partition *next_in_slot; /* the next partition in the same hash bucket */
+struct model_view_partition {
+    struct model_view_partition *next;
+    const struct model_table *table;           /* borrowed from the schema snapshot */
+    struct base_slice pkey;                    /* borrowed from the group */
+    struct base_buf mutations;                 /* allocated in the arena */
+    size_t slot;                               /* hash of the key modulo MODEL_VIEW_SLOTS */
+    struct model_view_partition *next_in_slot; /* the next partition in the same hash bucket */
 };
-#define BASE_VIEW_SLOTS 256u
+#define MODEL_VIEW_SLOTS 256u
 /* Sets *out to the list of such partitions in `group`, in order of appearance, or to NULL if there
  * are none. Stops at the first corrupt mutation. Returns NOMEM on failure. */
-BASE_MUST int base_view_find_partitions(const struct base_schema *schema, struct base_slice group,
-                                        struct base_arena *arena, struct base_view_partition **out);
+BASE_MUST int model_view_find_partitions(const struct model_schema *schema, struct base_slice group,
+                                         struct base_arena *arena,
+                                         struct model_view_partition **out);
 
 /* Sets the table, partition, slices and time of `cmd` to the read that must precede the
  * partition's mutations. The slices are allocated in the arena. Returns CORRUPT or NOMEM on
@@ -40,71 +41,72 @@ BASE_MUST int base_view_find_partitions(const struct base_schema *schema, struct
  * The time is 0, so that the read returns expired cells as they are stored. The store merges cells
  * before it applies expiry; if the read turned an expired cell into a tombstone first, the views
  * would resolve a tie on the timestamp differently from their base table. */
-BASE_MUST int base_view_prepare_read(struct base_arena *arena,
-                                     const struct base_view_partition *partition,
-                                     struct base_read *cmd);
+BASE_MUST int model_view_prepare_read(struct base_arena *arena,
+                                      const struct model_view_partition *partition,
+                                      struct model_read *cmd);
 
 /* The base table and views for which mutations are generated, and the buffer that receives them. */
-struct base_view_writer {
-    const struct base_table *table; /* the base table, from a schema snapshot */
-    const struct base_table *only;  /* one of its views, or NULL for all */
-    int64_t now_s;                  /* current time, for the local deletion time of tombstones */
-    struct base_buf *out;           /* view mutations are appended here */
-    size_t count;                   /* number of mutations appended */
+struct model_view_writer {
+    const struct model_table *table; /* the base table, from a schema snapshot */
+    const struct model_table *only;  /* one of its views, or NULL for all */
+    int64_t now_s;                   /* current time, for the local deletion time of tombstones */
+    struct base_buf *out;            /* view mutations are appended here */
+    size_t count;                    /* number of mutations appended */
     /* If not 0, the length of `out` beyond which a further base row is refused. The mutations for
      * one base row may exceed it, however large that row is. */
     size_t size_max;
 };
 /* Appends the view mutations that result from `mutations`, which all belong to one partition.
- * `before` is the result of the read from base_view_prepare_read(), executed before they are
+ * `before` is the result of the read from model_view_prepare_read(), executed before they are
  * applied, in ascending order and with tombstones. Returns CORRUPT or NOMEM on failure, or LIMIT if
  * they exceed w->size_max or the limit of w->out. */
-BASE_MUST int base_view_update(struct base_view_writer *w, struct base_slice mutations,
-                               struct base_source *before, struct base_err *err);
+BASE_MUST int model_view_update(struct model_view_writer *w, struct base_slice mutations,
+                                struct model_source *before, struct base_err *err);
 /* Appends the view mutations for an existing base row. `covering` is the partition or range
  * deletion over the row, if any. */
-BASE_MUST int base_view_put_row(struct base_view_writer *w, struct base_slice pkey,
-                                struct base_slice ckey, struct base_slice row,
-                                struct base_deletion covering, struct base_err *err);
+BASE_MUST int model_view_put_row(struct model_view_writer *w, struct base_slice pkey,
+                                 struct base_slice ckey, struct base_slice row,
+                                 struct model_deletion covering, struct base_err *err);
 
 /* The cursor of a view build, which scans the base table in batches. It must be zero-initialized.
  * It holds no storage resources between reads, so they may be days apart. */
-struct base_view_scan {
+struct model_view_scan {
     /* The key of the last row scanned. An empty `ckey` means that the partition is finished. */
     struct base_buf pkey, ckey;
-    struct base_buf start;  /* storage for the start key of the current read */
-    struct base_range rest; /* the slice that a read uses to finish a partition */
-    uint64_t rows;          /* total rows scanned */
+    struct base_buf start;   /* storage for the start key of the current read */
+    struct model_range rest; /* the slice that a read uses to finish a partition */
+    uint64_t rows;           /* total rows scanned */
 };
 /* Frees the buffers of a scan. */
-void base_view_scan_fini(struct base_view_scan *scan);
+void model_view_scan_fini(struct model_view_scan *scan);
 /* Fills in `cmd`, whose table id is already set, with the next read of the token range (after,
  * upto]. It borrows from the scan until the next call. The time is set as by
- * base_view_prepare_read(). Returns NOMEM on failure. */
-BASE_MUST int base_view_scan_prepare_read(struct base_view_scan *scan, int64_t after, int64_t upto,
-                                          struct base_read *cmd);
+ * model_view_prepare_read(). Returns NOMEM on failure. */
+BASE_MUST int model_view_scan_prepare_read(struct model_view_scan *scan, int64_t after,
+                                           int64_t upto, struct model_read *cmd);
 /* Appends the view mutations for the rows of that read, which must include tombstones. Stops when
  * w->out holds `size_bytes`, at a limit on rows, or when the source is exhausted. Sets *end to
  * whether the whole token range has been scanned. */
-BASE_MUST int base_view_scan_rows(struct base_view_scan *scan, struct base_view_writer *w,
-                                  struct base_source *source, size_t size_bytes, bool *end,
-                                  struct base_err *err);
+BASE_MUST int model_view_scan_rows(struct model_view_scan *scan, struct model_view_writer *w,
+                                   struct model_source *source, size_t size_bytes, bool *end,
+                                   struct base_err *err);
 
 /* Checking a view against its base table (docs/decisions/0052). */
 
 /* A row of a view or of its base table. All three parts are encoded and borrowed. */
-struct base_view_row {
+struct model_view_row {
     struct base_slice pkey, ckey, row;
 };
 /* Sets the keys of *out to those of the row in `table` that `row` of `view` is derived from. They
  * are allocated in the arena, and out->row is empty. Returns CORRUPT or NOMEM on failure. */
-BASE_MUST int base_view_find_base_key(const struct base_table *table, const struct base_table *view,
-                                      const struct base_view_row *row, struct base_arena *arena,
-                                      struct base_view_row *out, struct base_err *err);
+BASE_MUST int model_view_find_base_key(const struct model_table *table,
+                                       const struct model_table *view,
+                                       const struct model_view_row *row, struct base_arena *arena,
+                                       struct model_view_row *out, struct base_err *err);
 
 /* The options and results of checking the rows of one view. */
-struct base_view_check {
-    struct base_view_writer writer; /* `only` is the view; receives the deletions */
+struct model_view_check {
+    struct model_view_writer writer; /* `only` is the view; receives the deletions */
     /* If false, view data is deleted only if the base table has a newer value or a deletion for it.
      * If true, view data that the base table merely lacks is deleted too. Should a hint or a retry
      * later deliver that write to the base table, the view will not show it. */
@@ -116,8 +118,9 @@ struct base_view_check {
  * (base->row may be empty), and `covering` is the partition or range deletion over it. Both rows
  * must have been read at the same `now_s`, and the base row after the view row. Returns CORRUPT,
  * NOMEM or LIMIT on failure. */
-BASE_MUST int base_view_check_row(struct base_view_check *check, const struct base_view_row *found,
-                                  const struct base_view_row *base, struct base_deletion covering,
-                                  struct base_err *err);
+BASE_MUST int model_view_check_row(struct model_view_check *check,
+                                   const struct model_view_row *found,
+                                   const struct model_view_row *base,
+                                   struct model_deletion covering, struct base_err *err);
 
 #endif

@@ -5,38 +5,38 @@
 
 #include "model/view/view.h"
 
-struct base_view;
+struct model_view;
 
 /* The time at which base tables are read for their views: nothing has expired yet. */
-#define BASEI_VIEW_READ_TIME_S 0
+#define MODELI_VIEW_READ_TIME_S 0
 
 /* Returns whether a row of `table` satisfies the WHERE clause of `view`. `keys` holds the row's
  * partition key and clustering values in the order of the table's columns. */
-bool basei_view_selects_row(const struct base_view *view, const struct base_table *table,
-                            const struct base_slice *keys);
+bool modeli_view_selects_row(const struct model_view *view, const struct model_table *table,
+                             const struct base_slice *keys);
 
-/* A change to one base row. basei_view_change() appends the view mutations that result from it. */
-struct basei_view_change {
+/* A change to one base row. modeli_view_change() appends the view mutations that result from it. */
+struct modeli_view_change {
     struct base_slice pkey, ckey;
     struct base_slice before, after;  /* merged, with deletions applied; empty if absent */
     const struct base_slice *written; /* the versions of the row in the mutations */
     size_t written_count;
-    struct base_deletion deletion; /* the latest deletion that covers the row */
-    bool deletes;                  /* the mutations include a deletion of the row */
-    bool full_row;                 /* emit the entire row although it is unchanged */
+    struct model_deletion deletion; /* the latest deletion that covers the row */
+    bool deletes;                   /* the mutations include a deletion of the row */
+    bool full_row;                  /* emit the entire row although it is unchanged */
 };
-BASE_MUST int basei_view_change(struct base_view_writer *w, const struct basei_view_change *change,
-                                struct base_err *err);
+BASE_MUST int modeli_view_change(struct model_view_writer *w,
+                                 const struct modeli_view_change *change, struct base_err *err);
 
 /* Sets *values to the partition key and clustering values of a row of `table`, in the order of its
  * columns. They are allocated in the arena or borrowed from the row. Returns CORRUPT or NOMEM on
  * failure. */
-BASE_MUST int basei_view_decode_key(const struct base_table *table, const struct base_view_row *row,
-                                    struct base_arena *arena, struct base_slice **values,
-                                    struct base_err *err);
+BASE_MUST int modeli_view_decode_key(const struct model_table *table,
+                                     const struct model_view_row *row, struct base_arena *arena,
+                                     struct base_slice **values, struct base_err *err);
 
 /* Where a base row belongs in a view. */
-struct basei_view_location {
+struct modeli_view_location {
     struct base_slice pkey, ckey; /* empty if the view has no row for it */
     /* If the view has a moving column (a key column that is not in the base table's primary key),
      * `ts` and `order` are the timestamp and path of the view liveness cell, which is a tombstone
@@ -47,9 +47,9 @@ struct basei_view_location {
 };
 /* Locates `change->after`, which may be empty, in the view `w->only`. The result is allocated in
  * the arena. Returns CORRUPT or NOMEM on failure. */
-BASE_MUST int basei_view_locate_row(struct base_view_writer *w,
-                                    const struct basei_view_change *change,
-                                    struct base_arena *arena, struct basei_view_location *out,
-                                    struct base_err *err);
+BASE_MUST int modeli_view_locate_row(struct model_view_writer *w,
+                                     const struct modeli_view_change *change,
+                                     struct base_arena *arena, struct modeli_view_location *out,
+                                     struct base_err *err);
 
 #endif

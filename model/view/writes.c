@@ -18,19 +18,19 @@
 
 /* Appends `mutation` to the entry for its partition in the hash table `slots`. A new entry is also
  * linked at *end, the tail of the result list. */
-static int add_mutation(struct base_arena *arena, struct base_view_partition *slots[],
-                        struct base_view_partition ***end, const struct base_table *table,
+static int add_mutation(struct base_arena *arena, struct model_view_partition *slots[],
+                        struct model_view_partition ***end, const struct model_table *table,
                         struct base_slice pkey, struct base_slice mutation)
 {
-    size_t slot = base_checksum(pkey.data, pkey.len) % BASE_VIEW_SLOTS;
-    struct base_view_partition *p = slots[slot];
+    size_t slot = base_checksum(pkey.data, pkey.len) % MODEL_VIEW_SLOTS;
+    struct model_view_partition *p = slots[slot];
     while (p && (p->table != table || !base_slice_equal(p->pkey, pkey)))
         p = p->next_in_slot;
     if (!p) {
         p = base_arena_alloc(arena, sizeof *p);
         if (!p)
             return BASE_E_NOMEM;
-        *p = (struct base_view_partition){
+        *p = (struct model_view_partition){
             .table = table, .pkey = pkey, .slot = slot, .next_in_slot = slots[slot]};
         base_buf_init_in_arena(&p->mutations, arena, SIZE_MAX);
         slots[slot] = p;
@@ -40,22 +40,22 @@ static int add_mutation(struct base_arena *arena, struct base_view_partition *sl
     return base_buf_put_slice(&p->mutations, mutation);
 }
 
-int base_view_find_partitions(const struct base_schema *schema, struct base_slice group,
-                              struct base_arena *arena, struct base_view_partition **out)
+int model_view_find_partitions(const struct model_schema *schema, struct base_slice group,
+                               struct base_arena *arena, struct model_view_partition **out)
 {
-    struct base_view_partition *slots[BASE_VIEW_SLOTS] = {0}, **end = out;
+    struct model_view_partition *slots[MODEL_VIEW_SLOTS] = {0}, **end = out;
     struct base_reader in = base_reader(group);
-    struct base_mutation m;
+    struct model_mutation m;
     int rc = BASE_OK;
     *out = NULL;
     while (rc == BASE_OK && base_reader_left(&in)) {
         const uint8_t *start = in.p;
-        if (!base_mutation_decode(&in, &m))
+        if (!model_mutation_decode(&in, &m))
             break; /* the store reports the corruption when it applies the group */
-        const struct base_table *table = base_schema_table_by_id(schema, m.table_id);
-        bool rows = m.row_count || m.range_count || !base_deletion_is_none(m.deletion);
+        const struct model_table *table = model_schema_table_by_id(schema, m.table_id);
+        bool rows = m.row_count || m.range_count || !model_deletion_is_none(m.deletion);
         if (table && table->view_count && rows &&
-            !base_mutation_is_truncated(&m, table->truncated_epoch))
+            !model_mutation_is_truncated(&m, table->truncated_epoch))
             rc = add_mutation(arena, slots, &end, table, m.pkey,
                               base_slice(start, (size_t)(in.p - start)));
     }
@@ -66,9 +66,9 @@ int base_view_find_partitions(const struct base_schema *schema, struct base_slic
 struct written {
     struct base_arena arena;
     struct base_slice pkey;
-    struct base_deletion deletion; /* partition deletion */
-    struct base_mutation_row_part *rows;
-    struct base_range_deletion *ranges;
+    struct model_deletion deletion; /* partition deletion */
+    struct model_mutation_row_part *rows;
+    struct model_range_deletion *ranges;
     size_t row_count, range_count;
 };
 
@@ -76,10 +76,10 @@ struct written {
 static int count_parts(struct base_slice mutations, size_t *rows, size_t *ranges)
 {
     struct base_reader in = base_reader(mutations);
-    struct base_mutation m;
+    struct model_mutation m;
     *rows = *ranges = 0;
     while (base_reader_left(&in)) {
-        if (!base_mutation_decode(&in, &m))
+        if (!model_mutation_decode(&in, &m))
             return BASE_E_CORRUPT;
         *rows += m.row_count;
         *ranges += m.range_count;
@@ -89,8 +89,8 @@ static int count_parts(struct base_slice mutations, size_t *rows, size_t *ranges
 
 static int compare_rows(const void *a, const void *b)
 {
-    return base_slice_compare(((const struct base_mutation_row_part *)a)->ckey,
-                              ((const struct base_mutation_row_part *)b)->ckey);
+    return base_slice_compare(((const struct model_mutation_row_part *)a)->ckey,
+                              ((const struct model_mutation_row_part *)b)->ckey);
 }
 
 /* Decodes the mutations into *out, with the rows sorted by clustering key. */
@@ -98,8 +98,8 @@ static int decode_mutations(struct base_slice mutations, struct written *out)
 {
     size_t rows, ranges;
     struct base_reader in = base_reader(mutations);
-    struct base_mutation m;
-    out->deletion = BASE_DELETION_NONE;
+    struct model_mutation m;
+    out->deletion = MODEL_DELETION_NONE;
     int rc = count_parts(mutations, &rows, &ranges);
     if (rc != BASE_OK)
         return rc;
@@ -107,15 +107,15 @@ static int decode_mutations(struct base_slice mutations, struct written *out)
     out->ranges = base_arena_alloc(&out->arena, (ranges + 1) * sizeof *out->ranges);
     if (!out->rows || !out->ranges)
         return BASE_E_NOMEM;
-    while (base_reader_left(&in) && base_mutation_decode(&in, &m)) {
+    while (base_reader_left(&in) && model_mutation_decode(&in, &m)) {
         out->pkey = m.pkey;
-        out->deletion = base_deletion_max(out->deletion, m.deletion);
+        out->deletion = model_deletion_max(out->deletion, m.deletion);
         for (uint64_t i = 0; i < m.range_count; i++)
-            if (!base_mutation_next_range(&m.ranges, &out->ranges[out->range_count++]))
+            if (!model_mutation_next_range(&m.ranges, &out->ranges[out->range_count++]))
                 return BASE_E_CORRUPT;
         for (uint64_t i = 0; i < m.row_count; i++) {
-            struct base_mutation_row_part *row = &out->rows[out->row_count++];
-            if (!base_mutation_next_row(&m.rows, &row->ckey, &row->row))
+            struct model_mutation_row_part *row = &out->rows[out->row_count++];
+            if (!model_mutation_next_row(&m.rows, &row->ckey, &row->row))
                 return BASE_E_CORRUPT;
         }
     }
@@ -127,48 +127,48 @@ static int decode_mutations(struct base_slice mutations, struct written *out)
 /* Computes the clustering slices to read before the mutations are applied. */
 
 static int find_slices(struct base_arena *arena, struct base_slice mutations,
-                       struct base_slices *out)
+                       struct model_slices *out)
 {
     struct base_reader in = base_reader(mutations);
-    struct base_mutation m;
+    struct model_mutation m;
     size_t count = 0;
     for (; base_reader_left(&in); count++)
-        if (!base_mutation_decode(&in, &m))
+        if (!model_mutation_decode(&in, &m))
             return BASE_E_CORRUPT;
-    struct base_mutation *all = base_arena_alloc(arena, (count + 1) * sizeof *all);
+    struct model_mutation *all = base_arena_alloc(arena, (count + 1) * sizeof *all);
     if (!all)
         return BASE_E_NOMEM;
     in = base_reader(mutations);
     for (size_t i = 0; i < count; i++)
-        if (!base_mutation_decode(&in, &all[i]))
+        if (!model_mutation_decode(&in, &all[i]))
             return BASE_E_CORRUPT;
-    return base_overwrite_find_slices(all, count, arena, out);
+    return model_overwrite_find_slices(all, count, arena, out);
 }
 
-int base_view_prepare_read(struct base_arena *arena, const struct base_view_partition *partition,
-                           struct base_read *cmd)
+int model_view_prepare_read(struct base_arena *arena, const struct model_view_partition *partition,
+                            struct model_read *cmd)
 {
     cmd->table_id = partition->table->id;
     cmd->pkey = partition->pkey;
-    cmd->now_s = BASEI_VIEW_READ_TIME_S;
+    cmd->now_s = MODELI_VIEW_READ_TIME_S;
     return find_slices(arena, base_buf_view(&partition->mutations), &cmd->slices);
 }
 
 /* The state of merging a partition's old rows with the write. */
 
 struct walk {
-    struct base_view_writer *w;
+    struct model_view_writer *w;
     struct written written;
-    struct base_marker *markers; /* bounds of the mutations' range deletions */
+    struct model_marker *markers; /* bounds of the mutations' range deletions */
     /* `marker_at` and `row_at` index the next marker and the next written row. */
     size_t marker_count, marker_at, row_at;
-    struct base_source *before; /* iterator over the old rows */
+    struct model_source *before; /* iterator over the old rows */
     /* the header of the old partition; its key is empty if there is none */
-    struct base_partition partition;
-    struct base_item item;                   /* the next item from `before` */
-    struct base_deletion old_range_deletion; /* the existing range deletion that covers `item` */
-    struct base_buf after;                   /* the current row after the write */
-    struct base_slice *versions;             /* scratch array for the versions of one row */
+    struct model_partition partition;
+    struct model_item item;                   /* the next item from `before` */
+    struct model_deletion old_range_deletion; /* the existing range deletion that covers `item` */
+    struct base_buf after;                    /* the current row after the write */
+    struct base_slice *versions;              /* scratch array for the versions of one row */
     struct base_err *err;
 };
 
@@ -176,7 +176,7 @@ struct walk {
 static int read_next_old_item(struct walk *walk)
 {
     if (walk->partition.pkey.len == 0) {
-        walk->item = (struct base_item){.kind = BASE_ITEM_END};
+        walk->item = (struct model_item){.kind = MODEL_ITEM_END};
         return BASE_OK;
     }
     return walk->before->ops->next(walk->before, &walk->item, walk->err);
@@ -184,55 +184,56 @@ static int read_next_old_item(struct walk *walk)
 
 /* Returns the partition or range deletion in the mutations that covers `ckey`. Keys must be passed
  * in ascending order. */
-static struct base_deletion find_written_deletion(struct walk *walk, struct base_slice ckey)
+static struct model_deletion find_written_deletion(struct walk *walk, struct base_slice ckey)
 {
     while (walk->marker_at < walk->marker_count &&
            base_slice_compare(walk->markers[walk->marker_at].ckey, ckey) < 0)
         walk->marker_at++;
-    return walk->marker_at
-               ? base_deletion_max(walk->markers[walk->marker_at - 1].after, walk->written.deletion)
-               : walk->written.deletion;
+    return walk->marker_at ? model_deletion_max(walk->markers[walk->marker_at - 1].after,
+                                                walk->written.deletion)
+                           : walk->written.deletion;
 }
 
 /* Merges the old row `before`, which may be empty, with the written versions of the row and the
  * deletions that cover it, and appends the resulting view mutations. */
 static int update_views_for_row(struct walk *walk, struct base_slice ckey, struct base_slice before)
 {
-    struct base_deletion new_deletion = find_written_deletion(walk, ckey),
-                         covering = base_deletion_max(
-                             new_deletion,
-                             base_deletion_max(walk->old_range_deletion, walk->partition.deletion));
-    bool deletes = !base_deletion_is_none(new_deletion);
+    struct model_deletion new_deletion = find_written_deletion(walk, ckey),
+                          covering = model_deletion_max(
+                              new_deletion, model_deletion_max(walk->old_range_deletion,
+                                                               walk->partition.deletion));
+    bool deletes = !model_deletion_is_none(new_deletion);
     size_t first, n = 1; /* versions[0] is the old row */
     walk->versions[0] = before;
     for (; walk->row_at < walk->written.row_count &&
            base_slice_equal(walk->written.rows[walk->row_at].ckey, ckey);
          walk->row_at++) {
         walk->versions[n] = walk->written.rows[walk->row_at].row;
-        deletes |= walk->versions[n].len && (walk->versions[n].data[0] & BASE_ROW_DELETION);
+        deletes |= walk->versions[n].len && (walk->versions[n].data[0] & MODEL_ROW_DELETION);
         n++;
     }
-    if (n == 1 && base_deletion_is_none(new_deletion))
+    if (n == 1 && model_deletion_is_none(new_deletion))
         return BASE_OK; /* the row was read but the write does not affect it */
     first = before.len == 0;
     base_buf_reset(&walk->after);
-    int rc = n > first ? base_row_merge(walk->versions + first, n - first, covering, &walk->after)
+    int rc = n > first ? model_row_merge(walk->versions + first, n - first, covering, &walk->after)
                        : BASE_OK;
-    struct base_row head = {.deletion = BASE_DELETION_NONE};
-    if (rc == BASE_OK && walk->after.len && !base_row_decode(base_buf_view(&walk->after), &head))
+    struct model_row head = {.deletion = MODEL_DELETION_NONE};
+    if (rc == BASE_OK && walk->after.len && !model_row_decode(base_buf_view(&walk->after), &head))
         rc = BASE_E_CORRUPT;
     if (rc != BASE_OK)
         return base_err_set(walk->err, rc, "update materialized views for a row of table %.*s: %s",
                             BASE_SLICE_ARG(walk->w->table->name), base_err_describe(rc));
-    const struct basei_view_change change = {.pkey = walk->written.pkey,
-                                             .ckey = ckey,
-                                             .before = before,
-                                             .after = base_buf_view(&walk->after),
-                                             .written = walk->versions + 1,
-                                             .written_count = n - 1,
-                                             .deletion = base_deletion_max(head.deletion, covering),
-                                             .deletes = deletes};
-    return basei_view_change(walk->w, &change, walk->err);
+    const struct modeli_view_change change = {.pkey = walk->written.pkey,
+                                              .ckey = ckey,
+                                              .before = before,
+                                              .after = base_buf_view(&walk->after),
+                                              .written = walk->versions + 1,
+                                              .written_count = n - 1,
+                                              .deletion =
+                                                  model_deletion_max(head.deletion, covering),
+                                              .deletes = deletes};
+    return modeli_view_change(walk->w, &change, walk->err);
 }
 
 /* Calls update_views_for_row() for every row that is old, written or both, in clustering order. */
@@ -241,7 +242,7 @@ static int walk_rows(struct walk *walk)
     int rc = read_next_old_item(walk);
     while (rc == BASE_OK) {
         const struct written *w = &walk->written;
-        bool old = walk->item.kind != BASE_ITEM_END, more = walk->row_at < w->row_count;
+        bool old = walk->item.kind != MODEL_ITEM_END, more = walk->row_at < w->row_count;
         if (!old && !more)
             break;
         int order = !old    ? 1
@@ -251,7 +252,7 @@ static int walk_rows(struct walk *walk)
             rc = update_views_for_row(walk, w->rows[walk->row_at].ckey, (struct base_slice){0});
             continue;
         }
-        if (walk->item.kind == BASE_ITEM_MARKER)
+        if (walk->item.kind == MODEL_ITEM_MARKER)
             walk->old_range_deletion = walk->item.after;
         else
             rc = update_views_for_row(walk, walk->item.ckey, walk->item.row);
@@ -261,17 +262,17 @@ static int walk_rows(struct walk *walk)
     return rc;
 }
 
-int base_view_update(struct base_view_writer *w, struct base_slice mutations,
-                     struct base_source *before, struct base_err *err)
+int model_view_update(struct model_view_writer *w, struct base_slice mutations,
+                      struct model_source *before, struct base_err *err)
 {
     struct walk walk = {
-        .w = w, .before = before, .old_range_deletion = BASE_DELETION_NONE, .err = err};
+        .w = w, .before = before, .old_range_deletion = MODEL_DELETION_NONE, .err = err};
     base_arena_init(&walk.written.arena);
     base_buf_init(&walk.after, w->out->len_max);
     int rc = decode_mutations(mutations, &walk.written);
     if (rc == BASE_OK)
-        rc = base_markers_normalize(&walk.written.arena, walk.written.ranges,
-                                    walk.written.range_count, &walk.markers, &walk.marker_count);
+        rc = model_markers_normalize(&walk.written.arena, walk.written.ranges,
+                                     walk.written.range_count, &walk.markers, &walk.marker_count);
     if (rc == BASE_OK) {
         walk.versions = base_arena_alloc(&walk.written.arena,
                                          (walk.written.row_count + 1) * sizeof *walk.versions);
@@ -282,7 +283,7 @@ int base_view_update(struct base_view_writer *w, struct base_slice mutations,
     if (rc == BASE_OK)
         rc = before->ops->partition(before, &walk.partition, err);
     if (rc == BASE_OK && walk.partition.pkey.len == 0)
-        walk.partition.deletion = BASE_DELETION_NONE;
+        walk.partition.deletion = MODEL_DELETION_NONE;
     if (rc == BASE_OK)
         rc = walk_rows(&walk);
     base_buf_fini(&walk.after);
@@ -290,17 +291,18 @@ int base_view_update(struct base_view_writer *w, struct base_slice mutations,
     return rc;
 }
 
-int base_view_put_row(struct base_view_writer *w, struct base_slice pkey, struct base_slice ckey,
-                      struct base_slice row, struct base_deletion covering, struct base_err *err)
+int model_view_put_row(struct model_view_writer *w, struct base_slice pkey, struct base_slice ckey,
+                       struct base_slice row, struct model_deletion covering, struct base_err *err)
 {
-    struct base_row head;
-    if (!base_row_decode(row, &head))
+    struct model_row head;
+    if (!model_row_decode(row, &head))
         return base_err_set(err, BASE_E_CORRUPT, "corrupt row in table %.*s",
                             BASE_SLICE_ARG(w->table->name));
-    const struct basei_view_change change = {.pkey = pkey,
-                                             .ckey = ckey,
-                                             .after = row,
-                                             .deletion = base_deletion_max(head.deletion, covering),
-                                             .full_row = true};
-    return basei_view_change(w, &change, err);
+    const struct modeli_view_change change = {.pkey = pkey,
+                                              .ckey = ckey,
+                                              .after = row,
+                                              .deletion =
+                                                  model_deletion_max(head.deletion, covering),
+                                              .full_row = true};
+    return modeli_view_change(w, &change, err);
 }

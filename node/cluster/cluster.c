@@ -25,6 +25,7 @@
 #include "node/cluster/service.h"
 #include "node/config/snitch.h"
 #include "node/core/core.h"
+#include "node/core/features.h"
 #include "node/os/os.h"
 #include "replication/replication.h"
 
@@ -277,7 +278,7 @@ static void on_changed(void *ctx)
     if (!cluster->repl)
         return; /* called from inside repl_open */
     if (cluster->node->coordinator_only)
-        nodei_schema_publish(cluster->node, base_schema_acquire(repl_schema(cluster->repl)));
+        nodei_schema_publish(cluster->node, model_schema_acquire(repl_schema(cluster->repl)));
     else if (repl_has_feature(cluster->repl, REPL_FEATURE_SSTABLE_FORMATS))
         lsm_allow_new_formats(cluster->node->store);
     atomic_store(&cluster->has_paging_stamps,
@@ -700,7 +701,7 @@ static int open_repl(struct nodei_cluster *cluster, struct base_err *err)
     if (rc == BASE_OK && !node->coordinator_only)
         rc = nodei_seeds_open(cluster, list, config.seed_count, err);
     if (initial.schema)
-        base_schema_release(initial.schema);
+        model_schema_release(initial.schema);
     if (initial.ring)
         ring_state_release(initial.ring);
     base_buf_fini(&acceptor);
@@ -791,8 +792,7 @@ static void close_components(struct nodei_cluster *cluster)
     net_loop_disarm(cluster->loop, &cluster->scrubber_timer);
 }
 
-int nodei_cluster_open(struct node *node, const struct nodei_daemon *daemon,
-                       const struct nodei_service *const *services, struct base_err *err)
+int nodei_cluster_open(struct node *node, const struct nodei_daemon *daemon, struct base_err *err)
 {
     struct nodei_cluster *cluster = calloc(1, sizeof *cluster);
     if (!cluster)
@@ -813,8 +813,9 @@ int nodei_cluster_open(struct node *node, const struct nodei_daemon *daemon,
     pthread_mutex_init(&cluster->mutex, NULL);
     pthread_cond_init(&cluster->changed, NULL);
     node->cluster = cluster;
-    nodei_services_add(cluster, services);
-    nodei_services_add(cluster, node->services);
+    nodei_services_add(cluster, node->features->services);
+    if (!node->coordinator_only)
+        nodei_services_add(cluster, node->features->member_services);
     int rc = nodei_services_init(cluster, err);
     if (rc == BASE_OK)
         rc = net_loop_new(&cluster->loop, err);

@@ -18,7 +18,7 @@
 #include "replication/core/ports.h"
 #include "ring/members.h"
 
-struct base_source;
+struct model_source;
 struct inbound;
 struct net_http_request;
 struct net_http_server;
@@ -95,7 +95,7 @@ struct nodei_stages {
     struct repl_store_op *long_done, **long_done_end; /* long reads that await their callbacks */
     uint64_t backoff_until_ns; /* after a slow write, the loop itself does not write until then */
     struct nodei_writer writer;
-    struct base_source *spare; /* a released read iterator, kept for reuse */
+    struct model_source *spare; /* a released read iterator, kept for reuse */
 };
 /* Initializes the stages and the ports work->store and work->meta in a zeroed `work`. Threads start
  * on demand. Call nodei_stages_close afterwards, even if this fails. */
@@ -210,7 +210,7 @@ struct nodei_change {
 /* A transaction, executed on the loop thread. The caller keeps the struct alive until `done`, which
  * may be called before nodei_transaction_start returns. */
 struct nodei_transaction {
-    struct base_transaction *spec;
+    struct model_transaction *spec;
     void (*done)(struct nodei_transaction *transaction);
     struct repl_outcome outcome;
     struct repl_transaction repl;
@@ -227,10 +227,9 @@ bool nodei_cluster_is_on_loop(const struct nodei_cluster *cluster);
 
 /* Starts the event loop and replication. A member finds its cluster through the `seeds` option, and
  * a coordinator-only node (one without tokens or data) through the contact points in
- * node->location. The node runs the services (service.h) in `services`, which is NULL-terminated,
- * and then those in node->services. */
+ * node->location. The node runs the services (service.h) of node->features. */
 BASE_MUST int nodei_cluster_open(struct node *node, const struct nodei_daemon *daemon,
-                                 const struct nodei_service *const *services, struct base_err *err);
+                                 struct base_err *err);
 /* Records `text` as the reason why the node cannot serve and reports REPL_REFUSED to the daemon,
  * which then exits. Call on the loop thread. */
 void nodei_cluster_refuse(struct nodei_cluster *cluster, const char *text);

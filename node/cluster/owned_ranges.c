@@ -3,8 +3,8 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "model/schema/tombstone_gc.h"
 #include "lsm/lsm.h"
+#include "model/schema/tombstone_gc.h"
 #include "node/cluster/owned_ranges.h"
 #include "ring/members.h"
 
@@ -18,7 +18,7 @@ static void bounds_to_ranges(const int64_t *bounds, size_t count, struct lsm_tok
 /* Gives each table of the keyspace the ranges for which this node receives writes, those for which
  * it serves reads, and the repair time that limits the purging of tombstones. */
 static void update_keyspace_ranges(struct lsm_store *store, struct base_uuid host_id,
-                                   const struct base_keyspace *keyspace, struct ring_state *ring)
+                                   const struct model_keyspace *keyspace, struct ring_state *ring)
 {
     struct ring_placement *placement = NULL;
     int64_t *bounds = NULL;
@@ -44,9 +44,9 @@ static void update_keyspace_ranges(struct lsm_store *store, struct base_uuid hos
             continue;
         lsm_table_set_owned_ranges(table, tokens, count);
         lsm_table_restrict_repaired(table, read, read_count);
-        lsm_table_keep_deletions(table,
-                                 base_gc_get_repair_limit_s(&keyspace->tables[i]->options,
-                                                            placement ? placement->repaired_s : 0));
+        lsm_table_keep_deletions(
+            table, model_gc_get_repair_limit_s(&keyspace->tables[i]->options,
+                                               placement ? placement->repaired_s : 0));
     }
     free(bounds);
     free(tokens);
@@ -58,7 +58,7 @@ static void update_keyspace_ranges(struct lsm_store *store, struct base_uuid hos
  * past and none is moving now. The ring's `fence` is the last epoch at which a member gained or
  * lost a range. */
 void nodei_update_owned_ranges(struct lsm_store *store, const struct base_uuid *host_id,
-                               const struct base_schema *schema, struct ring_state *ring,
+                               const struct model_schema *schema, struct ring_state *ring,
                                struct base_log *log)
 {
     struct base_err err = {0};

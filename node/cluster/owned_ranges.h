@@ -3,7 +3,7 @@
 #define NODE_CLUSTER_OWNED_RANGES_H
 
 struct base_log;
-struct base_schema;
+struct model_schema;
 struct base_uuid;
 struct lsm_store;
 struct ring_state;
@@ -12,7 +12,7 @@ struct ring_state;
  * rows that now belong to other nodes. Call for each new metadata snapshot. Does nothing if the
  * node is not a member. `log` may be NULL. */
 void nodei_update_owned_ranges(struct lsm_store *store, const struct base_uuid *host_id,
-                               const struct base_schema *schema, struct ring_state *ring,
+                               const struct model_schema *schema, struct ring_state *ring,
                                struct base_log *log);
 
 #endif

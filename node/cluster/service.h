@@ -1,6 +1,5 @@
 /* The interface of services, the features that a cluster member or a coordinator-only node runs
- * beside replication. A node runs its own services (node/services.c) and then those that its caller
- * passes in node_config.services.
+ * beside replication. server/features.c lists them.
  *
  * Any callback may be NULL. `init`, `check` and `open` run before the loop thread starts, `free`
  * runs after it has ended, and all others run on it. */

@@ -69,7 +69,7 @@ struct nodei_worker {
     uint64_t progress_ns; /* monotonic: when it was last summoned or completed an operation */
     /* Used only by the worker's thread: */
     struct nodei_writer writer;
-    struct base_source *spare; /* a released read iterator, kept for reuse */
+    struct model_source *spare; /* a released read iterator, kept for reuse */
 };
 
 /* Returns the stage that executes the operation. */
@@ -265,9 +265,9 @@ static struct repl_store_op *run_writes(struct nodei_writer *writer, struct repl
  * iterator, which is reused. Do not call this for an operation marked `unwanted`: its table and
  * schema snapshot may be gone. */
 static void execute_read(struct node *node, struct node_session *session,
-                         struct base_source **spare, struct repl_store_op *op)
+                         struct model_source **spare, struct repl_store_op *op)
 {
-    struct base_source *source = NULL, *reuse = *spare;
+    struct model_source *source = NULL, *reuse = *spare;
     *spare = NULL;
     nodei_enter_store(session);
     struct lsm_table *table = lsm_table_find(node->store, op->cmd->table_id);
@@ -277,7 +277,7 @@ static void execute_read(struct node *node, struct node_session *session,
     } else if (op->salvage) {
         op->rc = lsm_read_salvaged(table, op->cmd, reuse, &source, &op->err);
     } else {
-        op->rc = lsm_read(table, op->cmd, base_read_needs_tombstones(op->cmd), NULL, 0, reuse,
+        op->rc = lsm_read(table, op->cmd, model_read_needs_tombstones(op->cmd), NULL, 0, reuse,
                           &source, &op->err);
     }
     if (op->rc == BASE_OK && op->accepted_epoch)

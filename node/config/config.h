@@ -5,7 +5,7 @@
 #include "node/config/location.h"
 
 struct base_log;
-struct nodei_service;
+struct node_features;
 
 struct node_option {
     const char *name;  /* as spelled in cassandra.yaml */
@@ -49,11 +49,9 @@ struct node_config {
      * Callers share a client only if both the location and the credentials are equal. */
     const struct node_location *location;
     struct node_credentials credentials;
-    /* The services that the node runs besides its own if it is a cluster member, as a static,
-     * NULL-terminated list. Programs pass server_services (server/server.h). With NULL a member
-     * serves only its peers. A node that is already open in this process keeps the services that it
-     * was opened with. */
-    const struct nodei_service *const *services;
+    /* Required, and must outlive the node. Programs pass &server_features (server/server.h). A node
+     * that is already open in this process keeps the features that it was opened with. */
+    const struct node_features *features;
 };
 
 struct node_daemon_config {

@@ -90,7 +90,7 @@ const struct nodei_option nodei_options[] = {
      "`true` permits `AllowAllAuthenticator` on a non-loopback address. Anyone who can reach the "
      "port can then read and write all tables."},
     {"allow_filtering_enabled", NULL, NODEI_KIND_WORD,
-     FIELD(guardrails.of[BASE_GUARD_ALLOW_FILTERING].fail), 0, 1, "true", enabled_words,
+     FIELD(guardrails.of[MODEL_GUARD_ALLOW_FILTERING].fail), 0, 1, "true", enabled_words,
      "Guardrail: `false` refuses queries with ALLOW FILTERING."},
     {"audit_logging_options.audit_logs_dir", NULL, NODEI_KIND_TEXT, TEXT_FIELD(audit.dir), 0, 0, "",
      NULL, "Directory for the audit log, by default `audit` in the data directory."},
@@ -193,13 +193,13 @@ const struct nodei_option nodei_options[] = {
     {"cluster_secret_file", NULL, NODEI_KIND_TEXT, TEXT_FIELD(cluster_secret_file), 0, 0, "", NULL,
      "File (mode 0600) with the secret shared by all nodes. A secret on a second line is also "
      "accepted, for rotation."},
-    SIZE_GUARDRAIL("collection_size", BASE_GUARD_COLLECTION_SIZE,
+    SIZE_GUARDRAIL("collection_size", MODEL_GUARD_COLLECTION_SIZE,
                    "Guardrail on the size of a collection in a statement. A collection that grows "
                    "larger over several statements is only logged."),
     SIZE_GUARDRAIL(
-        "column_value_size", BASE_GUARD_COLUMN_VALUE_SIZE,
+        "column_value_size", MODEL_GUARD_COLUMN_VALUE_SIZE,
         "Guardrail on the size of a value that is written, or of an element of a collection."),
-    COUNT_GUARDRAIL("columns_per_table", BASE_GUARD_COLUMNS_PER_TABLE, INT32_MAX,
+    COUNT_GUARDRAIL("columns_per_table", MODEL_GUARD_COLUMNS_PER_TABLE, INT32_MAX,
                     "Guardrail on the number of columns of a table."),
     {"commitlog_salvage", NULL, NODEI_KIND_WORD, FIELD(commitlog_salvage), 0, 1, "false",
      bool_words,
@@ -241,7 +241,7 @@ const struct nodei_option nodei_options[] = {
      "The size that the disk usage guardrail regards as 100%, if the disk has more space than "
      "that."},
     COUNT_GUARDRAIL(
-        "data_disk_usage_percentage", BASE_GUARD_LOCAL_DISK_USAGE, 100,
+        "data_disk_usage_percentage", MODEL_GUARD_LOCAL_DISK_USAGE, 100,
         "Guardrail on the percentage of its disk that the data of this node occupies. Above it, "
         "all coordinators refuse CQL writes of which this node is a replica."),
     {"dc", NULL, NODEI_KIND_TEXT, TEXT_FIELD(dc), 0, 0, "datacenter1", NULL,
@@ -277,7 +277,7 @@ const struct nodei_option nodei_options[] = {
      bool_words, "Whether to store hints for replicas that are down."},
     {"hinted_handoff_throttle", NULL, NODEI_KIND_SIZE, FIELD(hint_throttle), 1 * KIB, 1 * TIB,
      "1MiB", NULL, "Maximum size of the hints delivered per second."},
-    COUNT_GUARDRAIL("in_select_cartesian_product", BASE_GUARD_IN_CARTESIAN_PRODUCT, INT32_MAX,
+    COUNT_GUARDRAIL("in_select_cartesian_product", MODEL_GUARD_IN_CARTESIAN_PRODUCT, INT32_MAX,
                     "Guardrail on the number of combinations of the IN restrictions on the "
                     "partition key or on the clustering key."),
     {"internode_application_send_queue_capacity", NULL, NODEI_KIND_SIZE,
@@ -286,7 +286,7 @@ const struct nodei_option nodei_options[] = {
     {"internode_compression", NULL, NODEI_KIND_WORD, FIELD(internode_compression), 0, 2, "dc",
      compression_words,
      "Which internode traffic is compressed: `dc` (between data centres), `all` or `none`."},
-    COUNT_GUARDRAIL("items_per_collection", BASE_GUARD_ITEMS_PER_COLLECTION, INT32_MAX,
+    COUNT_GUARDRAIL("items_per_collection", MODEL_GUARD_ITEMS_PER_COLLECTION, INT32_MAX,
                     "Guardrail on the number of elements of a collection in a statement. A "
                     "collection that grows larger over several statements is only logged."),
     {"key_cache_save_period", NULL, NODEI_KIND_DURATION,
@@ -296,13 +296,13 @@ const struct nodei_option nodei_options[] = {
     {"key_cache_size", NULL, NODEI_KIND_SIZE, FIELD(caches[LSM_CACHE_KEY].size_max), 0, 16 * TIB,
      "auto", auto_words,
      "How much of `file_cache_size` the indexes of SSTables may use. `auto` allows all of it."},
-    COUNT_GUARDRAIL("keyspaces", BASE_GUARD_KEYSPACES, INT32_MAX,
+    COUNT_GUARDRAIL("keyspaces", MODEL_GUARD_KEYSPACES, INT32_MAX,
                     "Guardrail on the number of keyspaces, without the system keyspaces."),
     {"listen_address", NULL, NODEI_KIND_TEXT, TEXT_FIELD(listen_address), 0, 0, "127.0.0.1", NULL,
      "Address on which `storage_port` is opened. `listen=HOST:PORT` sets both."},
     {"logging_levels", NULL, NODEI_KIND_TEXT, TEXT_FIELD(logging_levels), 0, 0, "", NULL,
      "Log levels as `module=LEVEL,…`, for example `lsm=DEBUG,replication.gossip=TRACE`."},
-    COUNT_GUARDRAIL("materialized_views_per_table", BASE_GUARD_VIEWS_PER_TABLE, INT32_MAX,
+    COUNT_GUARDRAIL("materialized_views_per_table", MODEL_GUARD_VIEWS_PER_TABLE, INT32_MAX,
                     "Guardrail on the number of materialized views of a table."),
     {"max_hint_window", NULL, NODEI_KIND_DURATION, FIELD(max_hint_window_ns), 0,
      30 * 86400 * SECOND, "3h", NULL,
@@ -376,12 +376,12 @@ const struct nodei_option nodei_options[] = {
     {"otlp_endpoint", NULL, NODEI_KIND_TEXT, TEXT_FIELD(otlp_endpoint), 0, 0, "", NULL,
      "URL of an OpenTelemetry collector, such as `http://127.0.0.1:4318`. It receives the spans of "
      "requests whose custom payload has a sampled `traceparent`."},
-    COUNT_GUARDRAIL("page_size", BASE_GUARD_PAGE_SIZE, INT32_MAX,
+    COUNT_GUARDRAIL("page_size", MODEL_GUARD_PAGE_SIZE, INT32_MAX,
                     "Guardrail on the page size of a SELECT, in rows."),
-    COUNT_GUARDRAIL("partition_keys_in_select", BASE_GUARD_PARTITION_KEYS_IN_SELECT, INT32_MAX,
+    COUNT_GUARDRAIL("partition_keys_in_select", MODEL_GUARD_PARTITION_KEYS_IN_SELECT, INT32_MAX,
                     "Guardrail on the number of partitions that a SELECT names."),
     SIZE_GUARDRAIL(
-        "partition_size", BASE_GUARD_PARTITION_SIZE,
+        "partition_size", MODEL_GUARD_PARTITION_SIZE,
         "A larger partition in a new SSTable is logged as an error. No write is refused."),
     {"permissions_validity", NULL, NODEI_KIND_DURATION, FIELD(permissions_validity_ns), 0,
      3600 * SECOND, "2s", NULL,
@@ -394,7 +394,7 @@ const struct nodei_option nodei_options[] = {
     {"rack", NULL, NODEI_KIND_TEXT, TEXT_FIELD(rack), 0, 0, "rack1", NULL, "Rack of this node."},
     {"range_request_timeout", NULL, NODEI_KIND_DURATION, FIELD(range_request_timeout_ns), 10 * MS,
      3600 * SECOND, "10s", NULL, "Timeout of each page of a range read."},
-    LEVEL_GUARDRAIL("read_consistency_levels", BASE_GUARD_READ_CONSISTENCY,
+    LEVEL_GUARDRAIL("read_consistency_levels", MODEL_GUARD_READ_CONSISTENCY,
                     "Guardrail: the consistency levels at which reads are refused, such as `[ALL, "
                     "EACH_QUORUM]`."),
     {"read_request_timeout", NULL, NODEI_KIND_DURATION, FIELD(read_request_timeout_ns), 10 * MS,
@@ -427,7 +427,7 @@ const struct nodei_option nodei_options[] = {
      "scrubber."},
     {"scrubber_throughput", NULL, NODEI_KIND_RATE, FIELD(scrubber_throughput), 1 * KIB, 1 * TIB,
      "4MiB/s", NULL, "Maximum rate at which the background scrubber reads."},
-    COUNT_GUARDRAIL("secondary_indexes_per_table", BASE_GUARD_INDEXES_PER_TABLE, INT32_MAX,
+    COUNT_GUARDRAIL("secondary_indexes_per_table", MODEL_GUARD_INDEXES_PER_TABLE, INT32_MAX,
                     "Guardrail on the number of indexes of a table."),
     {"seed_provider.class_name", NULL, NODEI_KIND_TEXT, TEXT_FIELD(seed_provider), 0, 0,
      "SimpleSeedProvider", seed_provider_words,
@@ -458,7 +458,7 @@ const struct nodei_option nodei_options[] = {
      "24MiB/s", NULL,
      "Maximum rate of streaming to members that take over ranges. `0` disables the limit. `ringlet "
      "setstreamthroughput` changes it at run time."},
-    COUNT_GUARDRAIL("tables", BASE_GUARD_TABLES, INT32_MAX,
+    COUNT_GUARDRAIL("tables", MODEL_GUARD_TABLES, INT32_MAX,
                     "Guardrail on the number of tables and views outside the system keyspaces."),
     {"tombstone_failure_threshold", NULL, NODEI_KIND_NUMBER, FIELD(tombstone_failure_threshold), 0,
      INT32_MAX, "100000", NULL,
@@ -475,7 +475,7 @@ const struct nodei_option nodei_options[] = {
      FIELD(unlogged_batch_partitions_warn), 0, UINT32_MAX, "10", NULL,
      "Number of partitions in an unlogged batch above which the client receives a warning."},
     LEVEL_GUARDRAIL(
-        "write_consistency_levels", BASE_GUARD_WRITE_CONSISTENCY,
+        "write_consistency_levels", MODEL_GUARD_WRITE_CONSISTENCY,
         "Guardrail: the consistency levels at which writes are refused, such as `[ANY, ALL]`."),
     {"write_request_timeout", NULL, NODEI_KIND_DURATION, FIELD(write_request_timeout_ns), 10 * MS,
      3600 * SECOND, "10s", NULL, "Timeout of writes."},

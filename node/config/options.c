@@ -306,8 +306,8 @@ bool nodei_settings_takes_list(const char *name)
 
 unsigned nodei_settings_forbidden_changes(const struct nodei_settings *settings)
 {
-    return (settings->drop_keyspace_enabled ? 0u : BASE_FORBID_DROP_KEYSPACE) |
-           (settings->drop_truncate_table_enabled ? 0u : BASE_FORBID_DROP_TRUNCATE_TABLE);
+    return (settings->drop_keyspace_enabled ? 0u : MODEL_FORBID_DROP_KEYSPACE) |
+           (settings->drop_truncate_table_enabled ? 0u : MODEL_FORBID_DROP_TRUNCATE_TABLE);
 }
 
 int nodei_settings_set(struct nodei_settings *settings, const char *name, const char *value,
@@ -367,7 +367,7 @@ int nodei_settings_set_untrusted(struct nodei_settings *settings, const char *na
 void nodei_settings_init(struct nodei_settings *settings)
 {
     memset(settings, 0, sizeof *settings);
-    base_guardrails_init(&settings->guardrails);
+    model_guardrails_init(&settings->guardrails);
     for (size_t i = 0; i < nodei_option_count; i++) {
         int rc = nodei_settings_set(settings, nodei_options[i].name, nodei_options[i].value, NULL);
         BASE_ASSERT(rc == BASE_OK); /* the table's defaults are valid */
@@ -403,11 +403,11 @@ static const struct nodei_option *find_option_of(const struct nodei_settings *se
 
 int nodei_settings_check_guardrails(const struct nodei_settings *settings, struct base_err *err)
 {
-    for (enum base_guardrail id = 0; id < BASE_GUARD_FIRST_MASK; id++) {
+    for (enum model_guardrail id = 0; id < MODEL_GUARD_FIRST_MASK; id++) {
         const uint64_t *warn = &settings->guardrails.of[id].warn,
                        *fail = &settings->guardrails.of[id].fail;
         char warn_text[32], fail_text[32];
-        if (*warn == BASE_GUARD_OFF || *warn <= *fail)
+        if (*warn == MODEL_GUARD_OFF || *warn <= *fail)
             continue;
         const struct nodei_option *o = find_option_of(settings, warn);
         print_number(o, *warn, warn_text, sizeof warn_text);

@@ -2,8 +2,8 @@
 #ifndef NODE_CONFIG_SETTINGS_H
 #define NODE_CONFIG_SETTINGS_H
 
-#include "model/guardrail/guardrail.h"
 #include "lsm/core/cache_options.h"
+#include "model/guardrail/guardrail.h"
 #include "node/config/audit_options.h"
 #include "node/config/config.h"
 
@@ -66,7 +66,7 @@ struct nodei_settings {
     /* Thresholds for CQL batches. */
     uint64_t batch_size_warn, batch_size_fail, unlogged_batch_partitions_warn;
     uint64_t tombstone_warn_threshold, tombstone_failure_threshold;
-    struct base_guardrails guardrails;
+    struct model_guardrails guardrails;
     uint64_t data_disk_size_max; /* for the disk usage guardrail; UINT64_MAX: no limit */
     /* Limits on how far an explicit write timestamp may be ahead of or behind the clock; 0:
      * disabled. */

@@ -10,7 +10,7 @@
 #include "model/row/mutation.h"
 #include "node/core/core.h"
 
-struct base_read;
+struct model_read;
 
 #define NODEI_ROW_LOCKS_FILE "catalog/row_locks"
 
@@ -44,9 +44,9 @@ size_t nodei_find_overlap(const void *all, size_t size, size_t count, size_t fro
  * or range deletion counts as a write of the whole partition. */
 struct nodei_written_rows {
     struct base_reader in;
-    struct base_mutation mutation; /* the part of the current one that has not been returned */
+    struct model_mutation mutation; /* the part of the current one that has not been returned */
     struct nodei_row_id partition, id;
-    int64_t write_ts_us; /* of the row `id`, or BASE_TS_NONE for a whole partition */
+    int64_t write_ts_us; /* of the row `id`, or MODEL_TS_NONE for a whole partition */
 };
 /* Moves to the next row. Returns false at the end, and at a malformed mutation. */
 bool nodei_written_rows_next(struct nodei_written_rows *rows);
@@ -55,8 +55,8 @@ bool nodei_written_rows_next(struct nodei_written_rows *rows);
 
 /* Records `cmd`, which is about to be executed, in the session's read set. With NODE_TRACK_LOCKED
  * it first locks the rows. Returns NOMEM, or an error of nodei_lock_rows(). */
-BASE_MUST int nodei_track_read(struct node_session *session, const struct base_table *table,
-                               const struct base_read *cmd, enum node_tracking tracking,
+BASE_MUST int nodei_track_read(struct node_session *session, const struct model_table *table,
+                               const struct model_read *cmd, enum node_tracking tracking,
                                struct base_err *err);
 /* Records whether `mutations`, which the transaction is about to write, depend on its reads. */
 void nodei_track_write(struct node_session *session, struct base_slice mutations);

@@ -19,11 +19,11 @@
 
 #include "base/arena.h"
 #include "base/fs.h"
-#include "model/row/overwrite/overwrite.h"
-#include "model/row/read.h"
 #include "base/timestamp/timestamp.h"
 #include "lsm/lsm.h"
 #include "lsm/spill/spill.h"
+#include "model/row/overwrite/overwrite.h"
+#include "model/row/read.h"
 #include "node/client.h"
 #include "node/conflict/conflict.h"
 #include "node/os/os.h"
@@ -298,23 +298,23 @@ static int check_mutations(struct node *node, struct nodei_commit *commit, struc
     struct base_reader in = base_reader(commit->mutations);
     struct retiming retiming = {0};
     struct base_arena arena;
-    struct base_mutation m;
+    struct model_mutation m;
     int rc = BASE_OK;
     base_arena_init(&arena);
     for (const uint8_t *start = in.p;
-         rc == BASE_OK && base_reader_left(&in) && base_mutation_decode(&in, &m); start = in.p) {
+         rc == BASE_OK && base_reader_left(&in) && model_mutation_decode(&in, &m); start = in.p) {
         struct base_slice bytes = base_slice(start, (size_t)(in.p - start));
         struct nodei_written_rows rows = {.in = base_reader(bytes)};
         retiming = (struct retiming){retiming.needs_later, INT64_MAX, NULL};
         while (rc == BASE_OK && nodei_written_rows_next(&rows))
             rc = check_row(rivals, rows.id, rows.write_ts_us, &retiming, err);
-        struct base_overwrite rule = {.time = BASE_OVERWRITE_COMMIT_TIME,
-                                      .commit_us = retiming.earlier_us};
+        struct model_overwrite rule = {.time = MODEL_OVERWRITE_COMMIT_TIME,
+                                       .commit_us = retiming.earlier_us};
         if (rule.commit_us == INT64_MAX && retiming.needs_later)
             rule.commit_us = take_timestamps(node, GAP_US + 1);
         base_arena_reset(&arena);
         if (rc == BASE_OK && rule.commit_us != INT64_MAX)
-            rc = base_overwrite_apply(bytes, &rule, &arena, &bytes, err);
+            rc = model_overwrite_apply(bytes, &rule, &arena, &bytes, err);
         if (rc == BASE_OK && base_buf_put_slice(&commit->retimed, bytes) != BASE_OK)
             rc = base_err_no_memory(err, "commit");
     }
@@ -328,13 +328,13 @@ static int check_mutations(struct node *node, struct nodei_commit *commit, struc
 static int check_spilled_table(struct rivals *rivals, struct base_uuid table_id,
                                struct base_err *err)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_source *rows = NULL;
-    struct base_partition partition;
-    struct base_item item;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_source *rows = NULL;
+    struct model_partition partition;
+    struct model_item item;
     struct retiming unused = {.earlier_us = INT64_MAX};
     cmd.table_id = table_id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     struct lsm_overlay *empty = lsm_overlay_new(); /* the spill is read merged with a source */
     if (!empty)
         return base_err_no_memory(err, "commit");
@@ -344,14 +344,14 @@ static int check_spilled_table(struct rivals *rivals, struct base_uuid table_id,
     while (rc == BASE_OK && (rc = rows->ops->partition(rows, &partition, err)) == BASE_OK &&
            partition.pkey.len) {
         const struct nodei_row_id id = nodei_identify_partition(table_id, partition.pkey);
-        if (!base_deletion_is_none(partition.deletion))
+        if (!model_deletion_is_none(partition.deletion))
             rc = check_row(rivals, id, 0, &unused, err);
         else if (partition.static_row.len)
             rc = check_row(rivals, nodei_identify_row(id, (struct base_slice){0}), 0, &unused, err);
         while (rc == BASE_OK && (rc = rows->ops->next(rows, &item, err)) == BASE_OK &&
-               item.kind != BASE_ITEM_END)
+               item.kind != MODEL_ITEM_END)
             rc = check_row(rivals,
-                           item.kind == BASE_ITEM_ROW ? nodei_identify_row(id, item.ckey) : id, 0,
+                           item.kind == MODEL_ITEM_ROW ? nodei_identify_row(id, item.ckey) : id, 0,
                            &unused, err);
     }
     if (rows)

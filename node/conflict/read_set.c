@@ -75,19 +75,20 @@ static int add_read(struct node_session *session, struct nodei_row_id id,
 }
 
 /* Returns true if each slice of the command selects one row. */
-static bool names_rows(const struct base_read *cmd)
+static bool names_rows(const struct model_read *cmd)
 {
     for (size_t i = 0; i < cmd->slices.count; i++) {
-        const struct base_range *range = &cmd->slices.ranges[i];
-        if (!range->lo.len || range->lo.data[range->lo.len - 1] != BASE_KEY_AT ||
+        const struct model_range *range = &cmd->slices.ranges[i];
+        if (!range->lo.len || range->lo.data[range->lo.len - 1] != MODEL_KEY_AT ||
             !base_slice_equal(range->lo, range->hi))
             return false;
     }
     return true;
 }
 
-int nodei_track_read(struct node_session *session, const struct base_table *table,
-                     const struct base_read *cmd, enum node_tracking tracking, struct base_err *err)
+int nodei_track_read(struct node_session *session, const struct model_table *table,
+                     const struct model_read *cmd, enum node_tracking tracking,
+                     struct base_err *err)
 {
     if (table->view)
         return add_read(session, nodei_identify_table(table->view->table_id), tracking, err);

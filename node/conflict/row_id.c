@@ -70,24 +70,24 @@ size_t nodei_find_overlap(const void *all, size_t size, size_t count, size_t fro
 
 bool nodei_written_rows_next(struct nodei_written_rows *rows)
 {
-    struct base_mutation *m = &rows->mutation;
+    struct model_mutation *m = &rows->mutation;
     while (!m->static_row.len && !m->row_count) {
-        if (!base_reader_left(&rows->in) || !base_mutation_decode(&rows->in, m))
+        if (!base_reader_left(&rows->in) || !model_mutation_decode(&rows->in, m))
             return false;
         rows->partition = nodei_identify_partition(m->table_id, m->pkey);
-        if (!base_deletion_is_none(m->deletion) || m->range_count) {
+        if (!model_deletion_is_none(m->deletion) || m->range_count) {
             *rows = (struct nodei_written_rows){
-                .in = rows->in, .id = rows->partition, .write_ts_us = BASE_TS_NONE};
+                .in = rows->in, .id = rows->partition, .write_ts_us = MODEL_TS_NONE};
             return true;
         }
     }
     struct base_slice ckey = {0}, row = m->static_row;
     if (row.len)
         m->static_row.len = 0;
-    else if (m->row_count--, !base_mutation_next_row(&m->rows, &ckey, &row))
+    else if (m->row_count--, !model_mutation_next_row(&m->rows, &ckey, &row))
         return false;
     rows->id = nodei_identify_row(rows->partition, ckey);
     rows->write_ts_us =
-        row.len >= BASE_ROW_HEAD_LEN ? (int64_t)base_get_le64(row.data + 1) : BASE_TS_NONE;
+        row.len >= MODEL_ROW_HEAD_LEN ? (int64_t)base_get_le64(row.data + 1) : MODEL_TS_NONE;
     return true;
 }

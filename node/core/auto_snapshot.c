@@ -6,31 +6,31 @@
 #include "node/core/core.h"
 
 /* A truncated materialized view needs no snapshot, because importing its base table fills it. */
-static bool needs_snapshot(const struct base_table *table, const struct base_schema *after)
+static bool needs_snapshot(const struct model_table *table, const struct model_schema *after)
 {
-    const struct base_table *next = base_schema_table_by_id(after, table->id);
+    const struct model_table *next = model_schema_table_by_id(after, table->id);
     return table->options.allow_auto_snapshot &&
            (!next || (!table->view && nodei_was_truncated(table, next)));
 }
 
 /* Views are left out, because their base table must stay writable when only a view is dropped. */
-static void set_write_error(struct node *node, const struct base_table *table, int rc)
+static void set_write_error(struct node *node, const struct model_table *table, int rc)
 {
     struct lsm_table *stored = lsm_table_find(node->store, table->id);
     if (stored && !table->view)
         lsm_table_set_write_error(stored, rc);
 }
 
-static int save_tables(struct node *node, const struct base_schema *after, struct base_err *err)
+static int save_tables(struct node *node, const struct model_schema *after, struct base_err *err)
 {
-    const struct base_schema *before = node->schema;
-    const struct base_table **tables = NULL;
+    const struct model_schema *before = node->schema;
+    const struct model_table **tables = NULL;
     size_t count = 0;
     for (size_t i = 0; i < before->table_count; i++) {
-        const struct base_table *table = before->tables_by_id[i];
+        const struct model_table *table = before->tables_by_id[i];
         if (!needs_snapshot(table, after))
             continue;
-        if (!tables && !(tables = calloc(before->table_count, sizeof(struct base_table *))))
+        if (!tables && !(tables = calloc(before->table_count, sizeof(struct model_table *))))
             return base_err_no_memory(err, NULL);
         tables[count++] = table;
         set_write_error(node, table, BASE_E_STALE);
@@ -40,7 +40,7 @@ static int save_tables(struct node *node, const struct base_schema *after, struc
     return rc;
 }
 
-int nodei_auto_snapshot_begin(struct node *node, const struct base_schema *after,
+int nodei_auto_snapshot_begin(struct node *node, const struct model_schema *after,
                               struct base_err *err)
 {
     const bool is_member = node->settings.is_cluster_member;
@@ -70,8 +70,8 @@ int nodei_auto_snapshot_begin(struct node *node, const struct base_schema *after
     return BASE_OK;
 }
 
-void nodei_auto_snapshot_end(struct node *node, const struct base_schema *before,
-                             const struct base_schema *after)
+void nodei_auto_snapshot_end(struct node *node, const struct model_schema *before,
+                             const struct model_schema *after)
 {
     for (size_t i = 0; node->settings.auto_snapshot && i < before->table_count; i++)
         if (needs_snapshot(before->tables_by_id[i], after))

@@ -10,14 +10,14 @@
 #include "model/schema/schema.h"
 
 struct node;
-struct nodei_checkpoint;
+struct backup_checkpoint;
 
 enum { NODEI_TAG_LEN_MAX = 120, NODEI_TABLE_ID_DIGITS = 32 };
 
 /* The snapshot of one table, which is the directory data/KEYSPACE/TABLE-ID/snapshots/TAG. */
 struct nodei_table_snapshot {
     char tag[NODEI_TAG_LEN_MAX + 1];
-    char keyspace[BASE_NAME_LEN_MAX + 1], table[BASE_NAME_LEN_MAX + 1];
+    char keyspace[MODEL_NAME_LEN_MAX + 1], table[MODEL_NAME_LEN_MAX + 1];
     char table_id[NODEI_TABLE_ID_DIGITS + 1]; /* hexadecimal */
     /* Milliseconds since 1970. Both are 0 if the manifest is unreadable, and the second also if the
      * snapshot has no TTL. */
@@ -33,12 +33,12 @@ struct nodei_snapshot_list {
 
 struct nodei_backups {
     struct node *node;
-    _Atomic int64_t last_backup_s; /* a copy of NODEI_LAST_BACKUP_KEY; 0 if there is none */
+    _Atomic int64_t last_backup_s; /* a copy of BACKUPI_LAST_BACKUP_KEY; 0 if there is none */
 
     /* Takes the automatic snapshots of `tables`, which the change from node->schema to `after`
      * drops or truncates. The caller holds ddl_mutex. */
-    int (*save_tables)(struct node *node, const struct base_table *const *tables, size_t count,
-                       const struct base_schema *after, struct base_err *err);
+    int (*save_tables)(struct node *node, const struct model_table *const *tables, size_t count,
+                       const struct model_schema *after, struct base_err *err);
     /* The epoch of the last change for which a cluster member has called save_tables successfully.
      * Protected by ddl_mutex. */
     uint64_t saved_epoch;
@@ -53,7 +53,7 @@ struct nodei_backups {
 
     /* Protects the members below. It is acquired after ddl_mutex. */
     pthread_mutex_t mutex;
-    struct nodei_checkpoint *pending; /* the checkpoints that have begun and are not yet written */
+    struct backup_checkpoint *pending; /* the checkpoints that have begun and are not yet written */
     struct base_job sweep_job;
     bool is_sweep_posted, is_sweep_requested;
 };
@@ -64,11 +64,11 @@ struct nodei_backups {
  * recorded. The saved tables reject writes with STALE until nodei_auto_snapshot_end(), so every
  * write that the change removes is in the snapshots. After a failure the change must not be
  * recorded. A cluster member gets no error for a full disk, and then has no snapshot. */
-BASE_MUST int nodei_auto_snapshot_begin(struct node *node, const struct base_schema *after,
+BASE_MUST int nodei_auto_snapshot_begin(struct node *node, const struct model_schema *after,
                                         struct base_err *err);
 /* Lets the saved tables accept writes again, once they are truncated or the change from `before`
  * has been given up. */
-void nodei_auto_snapshot_end(struct node *node, const struct base_schema *before,
-                             const struct base_schema *after);
+void nodei_auto_snapshot_end(struct node *node, const struct model_schema *before,
+                             const struct model_schema *after);
 
 #endif

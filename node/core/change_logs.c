@@ -15,7 +15,7 @@
 
 /* In a directory that an option names, the logs have a subdirectory that depends on the host ID and
  * the data directory's path. Neither another node nor a copy of this one can then change them.
- * node_check_backup_path() relies on the form of its name. */
+ * backup_check_path() relies on the form of its name. */
 static void choose_directory(const struct node *node, char *path, size_t size)
 {
     char resolved[NODEI_PATH_LEN_MAX], host_id[37];
@@ -44,7 +44,7 @@ static int create_directory(void *ctx, const char *path, struct base_err *err)
                          : rc;
 }
 
-static bool has_cdc_table(const struct base_schema *schema)
+static bool has_cdc_table(const struct model_schema *schema)
 {
     for (size_t i = 0; i < schema->table_count; i++)
         if (schema->tables_by_id[i]->options.cdc)

@@ -1,10 +1,10 @@
 /* Maps the requests for change logs, and schema changes, to the functions of lsm/cdc/changes.h. */
 #include "node/core/changes_port.h"
 
-#include "model/schema/schema.h"
-#include "model/type/type.h"
 #include "cql/cql.h"
 #include "lsm/cdc/changes.h"
+#include "model/schema/schema.h"
+#include "model/type/type.h"
 #include "replication/cdc/messages.h"
 
 static int put_standalone_members(struct base_buf *out)
@@ -137,15 +137,15 @@ int nodei_changes_execute(struct lsm_store *store, struct base_slice request, st
 
 /* Schema changes. */
 
-static bool contains_type(const struct base_type *type, struct base_slice name)
+static bool contains_type(const struct model_type *type, struct base_slice name)
 {
-    bool found = type->kind == BASE_TYPE_UDT && base_slice_equal(type->name, name);
+    bool found = type->kind == MODEL_TYPE_UDT && base_slice_equal(type->name, name);
     for (uint32_t i = 0; !found && i < type->param_count; i++)
         found = contains_type(type->params[i], name);
     return found;
 }
 
-static bool uses_type(const struct base_table *table, const struct base_user_type *type)
+static bool uses_type(const struct model_table *table, const struct model_user_type *type)
 {
     for (size_t i = 0; i < table->column_count; i++)
         if (contains_type(table->columns[i].type, type->name))
@@ -154,7 +154,7 @@ static bool uses_type(const struct base_table *table, const struct base_user_typ
 }
 
 /* Appends the statements that create the table's types, the table and its indexes. */
-static int describe_table(const struct base_keyspace *keyspace, const struct base_table *table,
+static int describe_table(const struct model_keyspace *keyspace, const struct model_table *table,
                           struct base_buf *out)
 {
     int rc = BASE_OK;
@@ -171,7 +171,7 @@ static int describe_table(const struct base_keyspace *keyspace, const struct bas
 }
 
 /* Returns a majority of the sum of the keyspace's replication factors, which CQL has validated. */
-static uint64_t compute_quorum(const struct base_keyspace *keyspace)
+static uint64_t compute_quorum(const struct model_keyspace *keyspace)
 {
     uint64_t total = 0;
     for (size_t i = 0; i < keyspace->replication.count; i++) {
@@ -184,19 +184,19 @@ static uint64_t compute_quorum(const struct base_keyspace *keyspace)
     return total / 2 + 1;
 }
 
-int nodei_changes_note_schema(struct lsm_store *store, const struct base_schema *schema,
+int nodei_changes_note_schema(struct lsm_store *store, const struct model_schema *schema,
                               struct base_err *err)
 {
     struct base_buf text;
     int rc = BASE_OK;
     base_buf_init(&text, SIZE_MAX / 2);
     for (size_t i = 0; rc == BASE_OK && i < schema->table_count; i++) {
-        const struct base_table *table = schema->tables_by_id[i];
+        const struct model_table *table = schema->tables_by_id[i];
         struct lsm_table *stored = table->options.cdc ? lsm_table_find(store, table->id) : NULL;
         if (!stored)
             continue;
         base_buf_reset(&text);
-        const struct base_keyspace *keyspace = base_schema_keyspace(schema, table->keyspace);
+        const struct model_keyspace *keyspace = model_schema_keyspace(schema, table->keyspace);
         rc = describe_table(keyspace, table, &text);
         const struct lsm_changes_schema state = {schema->epoch, table->truncated_epoch,
                                                  base_buf_view(&text), compute_quorum(keyspace)};

@@ -5,7 +5,7 @@
 
 #include "base/bytes.h"
 
-struct base_schema;
+struct model_schema;
 struct lsm_store;
 
 /* Validates and executes a request, and appends its response to `out`. A MEMBERS request describes
@@ -15,7 +15,7 @@ BASE_MUST int nodei_changes_execute(struct lsm_store *store, struct base_slice r
                                     struct base_buf *out, struct base_err *err);
 /* Captures the truncations and the new definitions of the tables in `schema`. Call it when the
  * store has applied the schema, before it is published. Fails only with NOMEM. */
-BASE_MUST int nodei_changes_note_schema(struct lsm_store *store, const struct base_schema *schema,
+BASE_MUST int nodei_changes_note_schema(struct lsm_store *store, const struct model_schema *schema,
                                         struct base_err *err);
 
 #endif

@@ -13,10 +13,10 @@
 #include "base/clock.h"
 #include "base/executor.h"
 #include "base/message.h"
-#include "model/row/transaction.h"
-#include "model/schema/schema.h"
 #include "catalog/catalog.h"
 #include "cql/core/execution.h"
+#include "model/row/transaction.h"
+#include "model/schema/schema.h"
 #include "node/config/settings.h"
 #include "node/core/guardrails.h"
 #include "node/core/types.h"
@@ -34,7 +34,7 @@ struct node;
 struct node_config;
 struct node_session;
 struct nodei_cluster;
-struct nodei_foreign;
+struct cassi_client;
 struct nodei_attachment;
 struct nodei_backend;
 struct nodei_backups;
@@ -182,15 +182,15 @@ struct node {
     struct nodei_settings settings;
     struct cql_limits cql_limits; /* derived from `settings` */
     struct base_log *log;
-    void (*report_wait)(const char *reason);     /* see struct node_config */
-    const struct nodei_service *const *services; /* likewise; NULL if coordinator_only */
+    void (*report_wait)(const char *reason); /* see struct node_config */
+    const struct node_features *features;    /* likewise */
     struct base_fs *fs;
     struct base_clock *clock; /* returns trusted time (clock.c) */
     /* `clock` points to the first. The second is the store's, and returns 0 while the time is
      * unconfirmed, so that nothing expires. */
     struct base_clock trusted_clock, store_clock;
     struct base_random *random;
-    struct base_schema *schema;
+    struct model_schema *schema;
     _Atomic uint64_t schema_epoch; /* the epoch of `schema` */
     _Atomic size_t view_count;     /* the number of materialized views in `schema` */
     struct nodei_shared_state *shared_state,
@@ -205,7 +205,7 @@ struct node {
     /* A coordinator-only node has no directory lock, catalog or store, and `dir` holds the URL of
      * its contact points. */
     bool coordinator_only;
-    struct nodei_foreign *foreign; /* client of a cluster over the native protocol */
+    struct cassi_client *foreign; /* client of a cluster over the native protocol */
     _Atomic(const struct nodei_backend *) backend; /* see node/session/backend.h */
     /* Reading without owning the directory (docs/decisions/0041): */
     atomic_bool is_reader; /* the node does not become the owner before node_enable_writes */
@@ -345,8 +345,9 @@ struct nodei_available_keyspace {
 struct nodei_write_checks {
     struct nodei_available_keyspace available[8];
     uint64_t cluster_size_max; /* from the latest availability check */
-    uint64_t partitions[BASE_TRANSACTION_PARTITIONS_MAX + 1]; /* hashes of the written partitions */
-    struct base_err abort_cause;                              /* valid while txn.aborted is set */
+    uint64_t
+        partitions[MODEL_TRANSACTION_PARTITIONS_MAX + 1]; /* hashes of the written partitions */
+    struct base_err abort_cause;                          /* valid while txn.aborted is set */
 };
 
 struct nodei_savepoint { /* the state that ROLLBACK TO restores */
@@ -442,10 +443,10 @@ struct node_session {
     struct nodei_read_values *values; /* what SQL has read from a cluster, or NULL */
     bool is_committing;  /* the current write is the commit of `txn`, to which `reads` applies */
     bool skips_tracking; /* the current read is protected in another way */
-    struct node_read *existence_read;     /* for conditional inserts; kept for reuse */
-    struct node_session *prev, *next;     /* links in node->sessions */
-    char keyspace[BASE_NAME_LEN_MAX + 1]; /* set by USE */
-    bool uses_default_keyspace;           /* applies while `keyspace` is empty */
+    struct node_read *existence_read;      /* for conditional inserts; kept for reuse */
+    struct node_session *prev, *next;      /* links in node->sessions */
+    char keyspace[MODEL_NAME_LEN_MAX + 1]; /* set by USE */
+    bool uses_default_keyspace;            /* applies while `keyspace` is empty */
     /* Returns the error for a cluster that lacks the default keyspace; may be NULL. */
     int (*explain_missing_keyspace)(struct node_session *session, struct base_err *err);
     bool (*interrupted)(void *ctx); /* returns true to cancel the current operation; may be NULL */
@@ -481,11 +482,11 @@ void nodei_enter_store(struct node_session *session);
 void nodei_leave_store(struct node_session *session);
 /* Looks up the table in the store. Returns NOTFOUND if it was dropped. Call it only between
  * nodei_enter_store() and nodei_leave_store(). */
-BASE_MUST int nodei_table_find(struct node_session *session, const struct base_table *table,
+BASE_MUST int nodei_table_find(struct node_session *session, const struct model_table *table,
                                struct nodei_table_ref *out, struct base_err *err);
 /* Sets is_built in the session's cached reference to the view, if it has one. Call it only between
  * nodei_enter_store() and nodei_leave_store(). */
-void nodei_table_mark_built(struct node_session *session, const struct base_table *view);
+void nodei_table_mark_built(struct node_session *session, const struct model_table *view);
 /* Waits until all sessions that entered the store before `epoch` have left. Call it after
  * publishing `epoch`. */
 void nodei_wait_for_sessions(struct node *node, uint64_t epoch);
@@ -507,17 +508,17 @@ BASE_MUST int nodei_schema_open(struct node *node, struct base_err *err);
  * deferred, and the result is then OK. */
 BASE_MUST int nodei_schema_recover(struct node *node, struct base_err *err);
 /* Returns whether the table was truncated between two of its snapshots. */
-bool nodei_was_truncated(const struct base_table *before, const struct base_table *after);
+bool nodei_was_truncated(const struct model_table *before, const struct model_table *after);
 /* Makes the store refuse or discard the earlier writes of every table that was truncated between
  * the two schemas. Call it before the tables' data is removed and before `after` is published. */
-void nodei_refuse_truncated_writes(struct lsm_store *store, const struct base_schema *before,
-                                   const struct base_schema *after);
+void nodei_refuse_truncated_writes(struct lsm_store *store, const struct model_schema *before,
+                                   const struct model_schema *after);
 /* A metadata log entry or checkpoint as it affects one node's store. All pointers are borrowed. */
 struct nodei_ring_change {
     struct lsm_store *store;
     struct base_log *log;
     struct base_uuid host_id;
-    const struct base_schema *schema_before, *schema_after;
+    const struct model_schema *schema_before, *schema_after;
     struct ring_state *ring_before, *ring_after;
 };
 /* Removes old rows from the ranges that the node gains, because they may have been deleted while
@@ -536,16 +537,16 @@ void nodei_schema_close(struct node *node);
 /* Fills the options that every store of the node has, whether it writes or only reads. `dir` is the
  * store's directory and is borrowed. */
 void nodei_store_options_init(struct node *node, const char *dir, struct lsm_options *options);
-/* Fills in the store's description of `table`. `name_text` is a buffer of 2 * BASE_NAME_LEN_MAX + 2
- * bytes, to which the description points. */
-void nodei_fill_table_desc(const struct base_table *table, char *name_text,
+/* Fills in the store's description of `table`. `name_text` is a buffer of 2 * MODEL_NAME_LEN_MAX +
+ * 2 bytes, to which the description points. */
+void nodei_fill_table_desc(const struct model_table *table, char *name_text,
                            struct lsm_table_desc *out);
 
 /* Makes `schema` the current snapshot and publishes its epoch. Takes over the reference. */
-void nodei_schema_publish(struct node *node, struct base_schema *schema);
+void nodei_schema_publish(struct node *node, struct model_schema *schema);
 /* Adopts a snapshot received from the directory's owner, unless it is already outdated. Takes over
  * the reference. */
-void nodei_schema_follow(struct node *node, struct base_schema *schema);
+void nodei_schema_follow(struct node *node, struct model_schema *schema);
 /* Applies a log entry that the cluster has chosen (REPL_META_APPEND), or installs a checkpoint in
  * place of the local log (REPL_META_INSTALL). On success the change is durable, applied to the
  * store and published. */
@@ -555,9 +556,9 @@ BASE_MUST int nodei_schema_append(struct node *node, const struct repl_meta_op *
 /* Appends `entry` to the catalog's log, applies `change` to the store and publishes `after`, which
  * is borrowed. `ring` is the encoded membership after the change, or empty. The caller holds
  * ddl_mutex. */
-BASE_MUST int nodei_schema_apply_change(struct node *node, const struct base_change *change,
+BASE_MUST int nodei_schema_apply_change(struct node *node, const struct model_change *change,
                                         struct base_slice entry, struct base_slice ring,
-                                        struct base_schema *after, struct base_err *err);
+                                        struct model_schema *after, struct base_err *err);
 
 /* The cluster (node/cluster/cluster.c, node/session/backend_cluster.c). node->cluster is NULL on a
  * standalone node. */

@@ -68,7 +68,7 @@ static int check_store_exists(const struct node *node, struct base_err *err)
 int nodei_progress_check_catalog(const struct node *node, struct base_err *err)
 {
     const struct nodei_progress progress = nodei_progress_read(node);
-    struct base_schema *schema;
+    struct model_schema *schema;
     if (is_recorded(&progress) && !base_uuid_equal(progress.host_id, node->identity.host_id))
         return base_err_set(err, BASE_E_CORRUPT,
                             "catalog/data.mdb and store/ belong to different nodes; nothing was "
@@ -78,7 +78,7 @@ int nodei_progress_check_catalog(const struct node *node, struct base_err *err)
         return base_err_wrap(err, rc, "read the schema");
     const uint64_t epoch = schema->epoch;
     const bool has_tables = schema->table_count > 0;
-    base_schema_release(schema);
+    model_schema_release(schema);
     if (epoch >= progress.epoch)
         return has_tables ? check_store_exists(node, err) : BASE_OK;
     return base_err_set(err, BASE_E_CORRUPT,

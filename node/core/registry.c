@@ -196,7 +196,7 @@ static struct node *new_node(const struct node_config *config, const struct iden
     node->temporary = config->temporary;
     node->log = config->log;
     node->report_wait = config->report_wait;
-    node->services = location ? NULL : config->services;
+    node->features = config->features;
     atomic_init(&node->is_reader, config->read_only && !node->coordinator_only && !node->temporary);
     return node;
 }

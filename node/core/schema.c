@@ -46,11 +46,11 @@
 
 #include "base/compress.h"
 #include "base/log.h"
-#include "model/row/index_terms.h"
-#include "model/schema/tombstone_gc.h"
 #include "cql/auth/permission.h"
 #include "cql/cql.h"
 #include "lsm/lsm.h"
+#include "model/row/index_terms.h"
+#include "model/schema/tombstone_gc.h"
 #include "node/client.h"
 #include "node/core/backups.h"
 #include "node/core/change_logs.h"
@@ -67,7 +67,7 @@
 
 /* Snapshots. */
 
-struct base_schema *node_schema(struct node *node)
+struct model_schema *node_schema(struct node *node)
 {
     const struct nodei_remote_owner_ops *remote_owner =
         atomic_load_explicit(&node->remote_owner, memory_order_acquire);
@@ -76,7 +76,7 @@ struct base_schema *node_schema(struct node *node)
          atomic_load(&node->schema_epoch) != atomic_load(&node->shared_state->schema_epoch)))
         remote_owner->follow_schema(node);
     pthread_mutex_lock(&node->schema_mutex);
-    struct base_schema *schema = base_schema_acquire(node->schema);
+    struct model_schema *schema = model_schema_acquire(node->schema);
     pthread_mutex_unlock(&node->schema_mutex);
     return schema;
 }
@@ -84,7 +84,7 @@ struct base_schema *node_schema(struct node *node)
 uint64_t node_schema_epoch(struct node *node)
 {
     if (BASE_UNLIKELY(atomic_load_explicit(&node->reads_files, memory_order_relaxed))) {
-        base_schema_release(node_schema(node)); /* no owner publishes the epoch: check the files */
+        model_schema_release(node_schema(node)); /* no owner publishes the epoch: check the files */
         return atomic_load(&node->schema_epoch);
     }
     return atomic_load_explicit(&node->shared_state->schema_epoch, memory_order_acquire);
@@ -92,9 +92,9 @@ uint64_t node_schema_epoch(struct node *node)
 
 /* Makes `schema` the current snapshot and returns the previous one, which the caller releases. The
  * caller holds schema_mutex. */
-static struct base_schema *swap_schema(struct node *node, struct base_schema *schema)
+static struct model_schema *swap_schema(struct node *node, struct model_schema *schema)
 {
-    struct base_schema *before = node->schema;
+    struct model_schema *before = node->schema;
     node->schema = schema;
     atomic_store(&node->view_count, schema->view_count); /* set first: visible with the new epoch */
     bool transactional = false, has_feeds = false;
@@ -108,17 +108,17 @@ static struct base_schema *swap_schema(struct node *node, struct base_schema *sc
     return before;
 }
 
-void nodei_schema_publish(struct node *node, struct base_schema *schema)
+void nodei_schema_publish(struct node *node, struct model_schema *schema)
 {
     pthread_mutex_lock(&node->schema_mutex);
-    struct base_schema *before = swap_schema(node, schema);
+    struct model_schema *before = swap_schema(node, schema);
     atomic_store(&node->shared_state->schema_epoch, schema->epoch);
     pthread_mutex_unlock(&node->schema_mutex);
     if (before)
-        base_schema_release(before);
+        model_schema_release(before);
 }
 
-void nodei_schema_follow(struct node *node, struct base_schema *schema)
+void nodei_schema_follow(struct node *node, struct model_schema *schema)
 {
     pthread_mutex_lock(&node->schema_mutex);
     /* Adopt the snapshot only if it is newer than the current one or has the epoch that the owner
@@ -126,24 +126,24 @@ void nodei_schema_follow(struct node *node, struct base_schema *schema)
      * because this process may have become the owner since it sent the request. */
     bool is_current = !node->schema || schema->epoch > node->schema->epoch ||
                       schema->epoch == atomic_load(&node->shared_state->schema_epoch);
-    struct base_schema *other = is_current ? swap_schema(node, schema) : schema;
+    struct model_schema *other = is_current ? swap_schema(node, schema) : schema;
     pthread_mutex_unlock(&node->schema_mutex);
     if (other)
-        base_schema_release(other);
+        model_schema_release(other);
 }
 
-/* Returns the time at which a column was last dropped, or BASE_TS_NONE. */
-static int64_t find_drop_time(const struct base_table *table, uint32_t column)
+/* Returns the time at which a column was last dropped, or MODEL_TS_NONE. */
+static int64_t find_drop_time(const struct model_table *table, uint32_t column)
 {
     for (size_t i = 0; i < table->dropped_count; i++)
         if (table->dropped[i].id == column)
             return table->dropped[i].dropped_us;
-    return BASE_TS_NONE;
+    return MODEL_TS_NONE;
 }
 
 /* Describes how a table has lost data between two of its snapshots, or returns NULL if it has not.
  * `after` is NULL if the table no longer exists. */
-static const char *find_removal(const struct base_table *before, const struct base_table *after)
+static const char *find_removal(const struct model_table *before, const struct model_table *after)
 {
     if (!after)
         return "was dropped";
@@ -151,25 +151,25 @@ static const char *find_removal(const struct base_table *before, const struct ba
         return "was truncated or replaced";
     for (size_t i = 0; i < before->column_count; i++) {
         const uint32_t id = before->columns[i].id;
-        if (!base_table_column_by_id(after, id) ||
+        if (!model_table_column_by_id(after, id) ||
             find_drop_time(before, id) != find_drop_time(after, id))
             return "lost a column";
     }
     return NULL;
 }
 
-int node_check_table_intact(struct node *node, const struct base_table *table, uint64_t epoch,
+int node_check_table_intact(struct node *node, const struct model_table *table, uint64_t epoch,
                             struct base_err *err)
 {
     const uint64_t current_epoch = node_schema_epoch(node);
     /* Most system tables are in no snapshot, because the node computes them. */
     if (BASE_LIKELY(current_epoch == epoch) || cql_keyspace_is_system(table->keyspace))
         return BASE_OK;
-    struct base_schema *schema = node_schema(node);
+    struct model_schema *schema = node_schema(node);
     const char *removal = schema->epoch < current_epoch /* the owner did not send its schema */
                               ? "may have changed"
-                              : find_removal(table, base_schema_table_by_id(schema, table->id));
-    base_schema_release(schema);
+                              : find_removal(table, model_schema_table_by_id(schema, table->id));
+    model_schema_release(schema);
     return removal
                ? base_err_set(err, BASE_E_STALE,
                               "table %.*s.%.*s %s while it was being read; run the statement again",
@@ -180,7 +180,7 @@ int node_check_table_intact(struct node *node, const struct base_table *table, u
 void nodei_schema_close(struct node *node)
 {
     if (node->schema)
-        base_schema_release(node->schema);
+        model_schema_release(node->schema);
     node->schema = NULL;
 }
 
@@ -200,27 +200,27 @@ void nodei_store_options_init(struct node *node, const char *dir, struct lsm_opt
 }
 
 /* `drop_filters` describes the table's dropped columns. */
-void nodei_fill_table_desc(const struct base_table *table, char *name_text,
+void nodei_fill_table_desc(const struct model_table *table, char *name_text,
                            struct lsm_table_desc *out)
 {
-    const struct base_table_options *o = &table->options;
+    const struct model_table_options *o = &table->options;
     struct cql_storage storage;
     cql_table_storage(o, &storage);
-    snprintf(name_text, 2 * BASE_NAME_LEN_MAX + 2, "%.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
+    snprintf(name_text, 2 * MODEL_NAME_LEN_MAX + 2, "%.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
              BASE_SLICE_ARG(table->name));
     *out = (struct lsm_table_desc){
         .id = table->id,
         .name = name_text,
-        .gc_grace_s = base_gc_get_grace_s(o),
+        .gc_grace_s = model_gc_get_grace_s(o),
         .keep_expired_cells = table->view || table->view_count,
         .captures_changes = o->cdc && !table->view,
         .bloom_fp_chance = o->bloom_filter_fp_chance,
         .compressor = storage.compressor,
         .compression_level = storage.compression_level,
         .block_size = storage.block_size,
-        .compaction = base_compaction_parse_stored(&o->compaction),
+        .compaction = model_compaction_parse_stored(&o->compaction),
         .caching = {.skips_key_cache = !storage.caches_keys,
-                    .has_counters = base_table_has_counters(table),
+                    .has_counters = model_table_has_counters(table),
                     .rows_per_partition = storage.cached_rows == INT32_MAX
                                               ? UINT32_MAX
                                               : (uint32_t)storage.cached_rows},
@@ -230,9 +230,9 @@ void nodei_fill_table_desc(const struct base_table *table, char *name_text,
     };
 }
 
-static int open_table(struct node *node, const struct base_table *table, struct base_err *err)
+static int open_table(struct node *node, const struct model_table *table, struct base_err *err)
 {
-    char name[2 * BASE_NAME_LEN_MAX + 2];
+    char name[2 * MODEL_NAME_LEN_MAX + 2];
     struct lsm_table_desc desc;
     struct lsm_table *stored;
     if (lsm_table_find(node->store, table->id))
@@ -240,13 +240,13 @@ static int open_table(struct node *node, const struct base_table *table, struct 
     nodei_fill_table_desc(table, name, &desc);
     /* a member keeps all tombstones until nodei_update_owned_ranges() sets a limit */
     desc.keep_deletions = node->settings.is_cluster_member ||
-                          base_tombstone_gc(&table->options) == BASE_TOMBSTONE_GC_DISABLED;
-    int rc = base_indexer_new(table, &desc.indexer, err);
+                          model_tombstone_gc(&table->options) == MODEL_TOMBSTONE_GC_DISABLED;
+    int rc = model_indexer_new(table, &desc.indexer, err);
     if (rc == BASE_OK)
         rc = lsm_table_open(node->store, &desc, &stored, err);
     if (rc == BASE_OK)
         lsm_table_set_truncated_epoch(stored, table->truncated_epoch);
-    base_indexer_release(desc.indexer);
+    model_indexer_release(desc.indexer);
     return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "open table %s", name);
 }
 
@@ -273,7 +273,7 @@ static int open_internal_table(struct node *node, struct base_uuid id, const cha
 
 int nodei_schema_open(struct node *node, struct base_err *err)
 {
-    struct base_schema *schema;
+    struct model_schema *schema;
     int rc = cat_schema_load(node->catalog, &schema, err);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "read the schema");
@@ -304,10 +304,10 @@ static void set_suspended(struct node *node, struct base_uuid id, bool is_suspen
 
 /* Truncates a table and its materialized views, and records `epoch` in the catalog. After a failure
  * they are suspended until a retry succeeds. */
-static int truncate_table(struct node *node, const struct base_schema *schema, struct base_uuid id,
+static int truncate_table(struct node *node, const struct model_schema *schema, struct base_uuid id,
                           uint64_t epoch, struct base_err *err)
 {
-    const struct base_table *table = base_schema_table_by_id(schema, id);
+    const struct model_table *table = model_schema_table_by_id(schema, id);
     struct lsm_table *stored = lsm_table_find(node->store, id);
     int rc = stored ? lsm_table_truncate(stored, err) : BASE_OK;
     for (size_t i = 0; rc == BASE_OK && table && i < table->view_count; i++) {
@@ -425,13 +425,13 @@ static int recover_truncations(struct node *node, struct base_err *err)
         return BASE_OK;
     struct base_buf bytes;
     struct base_arena arena;
-    struct base_change change;
+    struct model_change change;
     base_buf_init(&bytes, NODEI_CHANGE_SIZE_MAX);
     base_arena_init(&arena);
     rc = cat_log_get(node->catalog, epoch, &bytes, err);
     if (rc == BASE_OK)
-        rc = base_change_decode(&arena, base_buf_view(&bytes), &change, err);
-    if (rc == BASE_OK && change.kind == BASE_CHANGE_TABLE_TRUNCATE)
+        rc = model_change_decode(&arena, base_buf_view(&bytes), &change, err);
+    if (rc == BASE_OK && change.kind == MODEL_CHANGE_TABLE_TRUNCATE)
         rc = truncate_table(node, node->schema, change.table_id, epoch, err);
     base_arena_fini(&arena);
     base_buf_fini(&bytes);
@@ -525,36 +525,36 @@ static int finish_deferred_work(struct node *node, struct base_err *err)
 /* Applying a change. */
 
 /* Performs the store's part of a change that precedes the log append: opens a new table. */
-static int prepare_store(struct node *node, const struct base_change *change,
-                         const struct base_schema *after, struct base_err *err)
+static int prepare_store(struct node *node, const struct model_change *change,
+                         const struct model_schema *after, struct base_err *err)
 {
-    if (change->kind != BASE_CHANGE_TABLE_CREATE)
+    if (change->kind != MODEL_CHANGE_TABLE_CREATE)
         return BASE_OK;
-    const struct base_table *table = base_schema_table(after, change->keyspace, change->name);
+    const struct model_table *table = model_schema_table(after, change->keyspace, change->name);
     BASE_ASSERT(table);
     return open_table(node, table, err);
 }
 
-static int alter_in_store(struct node *node, const struct base_table *table, struct base_err *err)
+static int alter_in_store(struct node *node, const struct model_table *table, struct base_err *err)
 {
-    char name[2 * BASE_NAME_LEN_MAX + 2];
+    char name[2 * MODEL_NAME_LEN_MAX + 2];
     struct lsm_table_desc desc;
     struct lsm_table *stored = lsm_table_find(node->store, table->id);
     BASE_ASSERT(stored);
     nodei_fill_table_desc(table, name, &desc);
-    int rc = base_indexer_new(table, &desc.indexer, err);
+    int rc = model_indexer_new(table, &desc.indexer, err);
     if (rc == BASE_OK)
         rc = lsm_table_alter(stored, &desc, err);
-    base_indexer_release(desc.indexer);
+    model_indexer_release(desc.indexer);
     return rc;
 }
 
 /* Updates the keyspace's indexed tables after ALTER TYPE. Indexes depend on the fields of
  * user-defined types, and new values may have more fields. */
-static int alter_indexed_tables(struct node *node, const struct base_schema *after,
+static int alter_indexed_tables(struct node *node, const struct model_schema *after,
                                 struct base_slice keyspace, struct base_err *err)
 {
-    const struct base_keyspace *ks = base_schema_keyspace(after, keyspace);
+    const struct model_keyspace *ks = model_schema_keyspace(after, keyspace);
     int rc = BASE_OK;
     for (size_t i = 0; ks && i < ks->table_count && rc == BASE_OK; i++)
         if (ks->tables[i]->index_count)
@@ -564,13 +564,13 @@ static int alter_indexed_tables(struct node *node, const struct base_schema *aft
 
 /* Updates the store's description of tables that gained their first view or lost their last one,
  * which changes how their expired cells are compacted. */
-static int alter_view_base_tables(struct node *node, const struct base_schema *before,
-                                  const struct base_schema *after, struct base_err *err)
+static int alter_view_base_tables(struct node *node, const struct model_schema *before,
+                                  const struct model_schema *after, struct base_err *err)
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < after->table_count; i++) {
-        const struct base_table *table = after->tables_by_id[i];
-        const struct base_table *old = base_schema_table_by_id(before, table->id);
+        const struct model_table *table = after->tables_by_id[i];
+        const struct model_table *old = model_schema_table_by_id(before, table->id);
         if (old && (old->view_count == 0) != (table->view_count == 0))
             rc = alter_in_store(node, table, err);
     }
@@ -578,14 +578,14 @@ static int alter_view_base_tables(struct node *node, const struct base_schema *b
 }
 
 /* Gives the tables that a TABLES_REPLACE has altered their new names in the store. */
-static int alter_replacing_tables(struct node *node, const struct base_change *change,
-                                  const struct base_schema *after, struct base_err *err)
+static int alter_replacing_tables(struct node *node, const struct model_change *change,
+                                  const struct model_schema *after, struct base_err *err)
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < change->part_count; i++) {
-        const struct base_table *altered = change->parts[i].table_new;
-        const struct base_table *table =
-            altered ? base_schema_table_by_id(after, altered->id) : NULL;
+        const struct model_table *altered = change->parts[i].table_new;
+        const struct model_table *table =
+            altered ? model_schema_table_by_id(after, altered->id) : NULL;
         if (table)
             rc = alter_in_store(node, table, err);
     }
@@ -594,12 +594,12 @@ static int alter_replacing_tables(struct node *node, const struct base_change *c
 
 /* Marks the tables from which the change to `after` removes data. The store applies a change before
  * it is published, and reads must not mistake what they see in between for the old table. */
-static void announce_removals(struct node *node, const struct base_schema *before,
-                              const struct base_schema *after)
+static void announce_removals(struct node *node, const struct model_schema *before,
+                              const struct model_schema *after)
 {
     for (size_t i = 0; i < after->table_count; i++) {
-        const struct base_table *table = after->tables_by_id[i];
-        const struct base_table *old = base_schema_table_by_id(before, table->id);
+        const struct model_table *table = after->tables_by_id[i];
+        const struct model_table *old = model_schema_table_by_id(before, table->id);
         struct lsm_table *stored =
             old && find_removal(old, table) ? lsm_table_find(node->store, table->id) : NULL;
         if (stored)
@@ -608,34 +608,34 @@ static void announce_removals(struct node *node, const struct base_schema *befor
 }
 
 /* Performs the store's part of a change that follows the log append and precedes publication. */
-static int apply_to_store(struct node *node, const struct base_change *change,
-                          const struct base_schema *before, const struct base_schema *after,
+static int apply_to_store(struct node *node, const struct model_change *change,
+                          const struct model_schema *before, const struct model_schema *after,
                           struct base_err *err)
 {
     announce_removals(node, before, after);
-    if (change->kind == BASE_CHANGE_TABLES_REPLACE)
+    if (change->kind == MODEL_CHANGE_TABLES_REPLACE)
         return alter_replacing_tables(node, change, after, err);
     if (before->view_count != after->view_count)
         return alter_view_base_tables(node, before, after, err);
-    if (change->kind == BASE_CHANGE_TABLE_TRUNCATE) {
+    if (change->kind == MODEL_CHANGE_TABLE_TRUNCATE) {
         nodei_refuse_truncated_writes(node->store, before, after);
         return truncate_table(node, after, change->table_id, after->epoch, err);
     }
-    if (change->kind == BASE_CHANGE_TYPE_ALTER)
+    if (change->kind == MODEL_CHANGE_TYPE_ALTER)
         return alter_indexed_tables(node, after, change->keyspace, err);
-    if (change->kind != BASE_CHANGE_TABLE_ALTER)
+    if (change->kind != MODEL_CHANGE_TABLE_ALTER)
         return BASE_OK;
-    const struct base_table *table = base_schema_table(after, change->keyspace, change->name);
+    const struct model_table *table = model_schema_table(after, change->keyspace, change->name);
     BASE_ASSERT(table);
     return alter_in_store(node, table, err);
 }
 
 /* Removes the dropped tables from the store. No session may be able to reach them any more. */
-static void drop_from_store(struct node *node, const struct base_schema *before,
-                            const struct base_schema *after)
+static void drop_from_store(struct node *node, const struct model_schema *before,
+                            const struct model_schema *after)
 {
     for (size_t i = 0; i < before->table_count; i++)
-        if (!base_schema_table_by_id(after, before->tables_by_id[i]->id))
+        if (!model_schema_table_by_id(after, before->tables_by_id[i]->id))
             drop_table(node, before->tables_by_id[i]->id);
 }
 
@@ -652,22 +652,22 @@ static bool is_recorded(struct node *node, uint64_t epoch, struct base_slice ent
 
 /* Appends `entry` to the catalog's log, applies `change` to the store and publishes `after`. The
  * caller has finished the deferred work and taken the automatic snapshots. */
-static int record_and_apply(struct node *node, const struct base_change *change,
+static int record_and_apply(struct node *node, const struct model_change *change,
                             struct base_slice entry, struct base_slice ring,
-                            struct base_schema *after, struct base_err *err)
+                            struct model_schema *after, struct base_err *err)
 {
     /* Reading node->schema needs no schema_mutex here, because only the holder of ddl_mutex
      * replaces it. */
-    struct base_schema *before = base_schema_acquire(node->schema);
-    const bool replaces = change->kind == BASE_CHANGE_TABLES_REPLACE;
-    bool drops = change->kind == BASE_CHANGE_TABLE_DROP ||
-                 change->kind == BASE_CHANGE_KEYSPACE_DROP || replaces;
+    struct model_schema *before = model_schema_acquire(node->schema);
+    const bool replaces = change->kind == MODEL_CHANGE_TABLES_REPLACE;
+    bool drops = change->kind == MODEL_CHANGE_TABLE_DROP ||
+                 change->kind == MODEL_CHANGE_KEYSPACE_DROP || replaces;
     bool new_view = after->view_count > before->view_count;
     /* Release 0.2.1 cannot apply a rename, so no node may replay the log across one. Only a
      * standalone store renames tables. Without the earlier entries, a node that joins it later
      * starts from a checkpoint. */
-    const bool renames = change->kind == BASE_CHANGE_TABLE_ALTER &&
-                         !base_schema_table(before, change->keyspace, change->name);
+    const bool renames = change->kind == MODEL_CHANGE_TABLE_ALTER &&
+                         !model_schema_table(before, change->keyspace, change->name);
     /* Likewise, the entry of a standalone TRUNCATE does not show that it recorded its epoch, and
      * release 0.3.0 does not know TABLES_REPLACE. */
     const bool prevents_replay = renames || ((change->records_epoch || replaces) && !ring.len);
@@ -684,11 +684,11 @@ static int record_and_apply(struct node *node, const struct base_change *change,
         rc = cat_log_append(node->catalog, after->epoch, entry, after, ring, &keep, err);
         if (rc == BASE_E_STALE && is_recorded(node, after->epoch, entry))
             rc = BASE_OK;
-        if (rc != BASE_OK && change->kind == BASE_CHANGE_TABLE_CREATE)
-            drop_table(node, base_schema_table(after, change->keyspace, change->name)->id);
+        if (rc != BASE_OK && change->kind == MODEL_CHANGE_TABLE_CREATE)
+            drop_table(node, model_schema_table(after, change->keyspace, change->name)->id);
     }
     if (rc != BASE_OK) {
-        base_schema_release(before);
+        model_schema_release(before);
         return rc;
     }
     rc = apply_to_store(node, change, before, after, err);
@@ -696,12 +696,12 @@ static int record_and_apply(struct node *node, const struct base_change *change,
         rc = nodei_changes_note_schema(node->store, after, err);
     /* Only a cluster member passes a ring. It retries the change, so nothing is published yet. */
     if (rc != BASE_OK && ring.len) {
-        base_schema_release(before);
+        model_schema_release(before);
         return rc;
     }
     if (rc == BASE_OK) {
         nodei_progress_advance(node, after->epoch, 0);
-    } else if (change->kind == BASE_CHANGE_TABLE_TRUNCATE) {
+    } else if (change->kind == MODEL_CHANGE_TABLE_TRUNCATE) {
         defer_truncation(node, err);
         base_err_wrap(err, rc,
                       "the TRUNCATE has taken effect, but the table rejects writes until the store "
@@ -710,9 +710,9 @@ static int record_and_apply(struct node *node, const struct base_change *change,
         base_err_wrap(err, rc,
                       "the schema change was recorded but not completed; run the statement again");
     }
-    if (change->kind == BASE_CHANGE_TABLE_TRUNCATE) /* writers of the new epoch do not retry */
+    if (change->kind == MODEL_CHANGE_TABLE_TRUNCATE) /* writers of the new epoch do not retry */
         nodei_auto_snapshot_end(node, before, after);
-    nodei_schema_publish(node, base_schema_acquire(after));
+    nodei_schema_publish(node, model_schema_acquire(after));
     /* Wait for the sessions that still use the old schema. They may be accessing a dropped table,
      * or writing to a base table without updating its new view, which must not be built before
      * those writes have finished. */
@@ -720,15 +720,15 @@ static int record_and_apply(struct node *node, const struct base_change *change,
         nodei_wait_for_sessions(node, after->epoch);
     if (drops)
         drop_from_store(node, before, after);
-    base_schema_release(before);
+    model_schema_release(before);
     return rc;
 }
 
-int nodei_schema_apply_change(struct node *node, const struct base_change *change,
+int nodei_schema_apply_change(struct node *node, const struct model_change *change,
                               struct base_slice entry, struct base_slice ring,
-                              struct base_schema *after, struct base_err *err)
+                              struct model_schema *after, struct base_err *err)
 {
-    struct base_schema *before = base_schema_acquire(node->schema);
+    struct model_schema *before = model_schema_acquire(node->schema);
     int rc = finish_deferred_work(node, err);
     if (rc == BASE_OK)
         rc = nodei_auto_snapshot_begin(node, after, err);
@@ -736,28 +736,28 @@ int nodei_schema_apply_change(struct node *node, const struct base_change *chang
         rc = record_and_apply(node, change, entry, ring, after, err);
     if (rc != BASE_OK)
         nodei_auto_snapshot_end(node, before, after);
-    base_schema_release(before);
+    model_schema_release(before);
     return rc;
 }
 
 /* Installing a checkpoint. */
 
-static bool is_missing_from(const struct base_schema *before, const struct base_table *table)
+static bool is_missing_from(const struct model_schema *before, const struct model_table *table)
 {
-    return !base_schema_table_by_id(before, table->id);
+    return !model_schema_table_by_id(before, table->id);
 }
 
 /* Opens the new tables and appends the ids of the truncated ones to `truncated`. Runs before the
  * catalog is updated. On failure the new tables are dropped again. */
-static int prepare_checkpoint(struct node *node, const struct base_schema *before,
-                              const struct base_schema *after, struct base_buf *truncated,
+static int prepare_checkpoint(struct node *node, const struct model_schema *before,
+                              const struct model_schema *after, struct base_buf *truncated,
                               struct base_err *err)
 {
     int rc = BASE_OK;
     size_t i = 0;
     for (; rc == BASE_OK && i < after->table_count; i++) {
-        const struct base_table *table = after->tables_by_id[i];
-        const struct base_table *old = base_schema_table_by_id(before, table->id);
+        const struct model_table *table = after->tables_by_id[i];
+        const struct model_table *old = model_schema_table_by_id(before, table->id);
         if (!old)
             rc = open_table(node, table, err);
         else if (nodei_was_truncated(old, table))
@@ -771,8 +771,8 @@ static int prepare_checkpoint(struct node *node, const struct base_schema *befor
 
 /* Truncates and alters the existing tables. Runs after the catalog is updated and before the schema
  * is published. */
-static int apply_checkpoint_to_store(struct node *node, const struct base_schema *before,
-                                     const struct base_schema *after, struct base_slice truncated,
+static int apply_checkpoint_to_store(struct node *node, const struct model_schema *before,
+                                     const struct model_schema *after, struct base_slice truncated,
                                      struct base_err *err)
 {
     announce_removals(node, before, after);
@@ -786,10 +786,10 @@ static int apply_checkpoint_to_store(struct node *node, const struct base_schema
 
 /* Installs a checkpoint: replaces the catalog's log with `after` and `ring`, updates the store's
  * tables and publishes `after`. The caller holds ddl_mutex. */
-static int install_checkpoint(struct node *node, struct base_schema *after, struct base_slice ring,
+static int install_checkpoint(struct node *node, struct model_schema *after, struct base_slice ring,
                               struct base_err *err)
 {
-    struct base_schema *before = base_schema_acquire(node->schema);
+    struct model_schema *before = model_schema_acquire(node->schema);
     struct base_buf truncated;
     base_buf_init(&truncated, NODEI_CHANGE_SIZE_MAX);
     int rc = prepare_checkpoint(node, before, after, &truncated, err);
@@ -808,12 +808,12 @@ static int install_checkpoint(struct node *node, struct base_schema *after, stru
         rc = apply_checkpoint_to_store(node, before, after, base_buf_view(&truncated), err);
     if (rc == BASE_OK) {
         nodei_progress_advance(node, after->epoch, 0);
-        nodei_schema_publish(node, base_schema_acquire(after));
+        nodei_schema_publish(node, model_schema_acquire(after));
         nodei_wait_for_sessions(node, after->epoch);
         drop_from_store(node, before, after);
     }
     base_buf_fini(&truncated);
-    base_schema_release(before);
+    model_schema_release(before);
     return rc;
 }
 
@@ -822,9 +822,9 @@ static int install_checkpoint(struct node *node, struct base_schema *after, stru
  * STALE, which makes the coordinator wait for the change and repeat the write. A table that loses a
  * column returns UNAVAILABLE instead, because the write may name that column and so must not be
  * repeated after the change. */
-static int choose_write_error(const struct base_table *table, const struct base_schema *after)
+static int choose_write_error(const struct model_table *table, const struct model_schema *after)
 {
-    const struct base_table *next = base_schema_table_by_id(after, table->id);
+    const struct model_table *next = model_schema_table_by_id(after, table->id);
     if (table->view) /* clients write only to its base table */
         return BASE_OK;
     if (next && next->dropped_count > table->dropped_count)
@@ -834,11 +834,11 @@ static int choose_write_error(const struct base_table *table, const struct base_
 
 /* Refuses the writes that a failed change would remove when it is retried, and accepts them again
  * once it has succeeded. */
-static void update_write_errors(struct node *node, const struct base_schema *before,
-                                const struct base_schema *after, bool has_succeeded)
+static void update_write_errors(struct node *node, const struct model_schema *before,
+                                const struct model_schema *after, bool has_succeeded)
 {
     for (size_t i = 0; i < before->table_count; i++) {
-        const struct base_table *table = before->tables_by_id[i];
+        const struct model_table *table = before->tables_by_id[i];
         struct lsm_table *stored = lsm_table_find(node->store, table->id);
         const int rc = has_succeeded ? BASE_OK : choose_write_error(table, after);
         if (stored && (has_succeeded || rc != BASE_OK))
@@ -856,7 +856,7 @@ int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct
                           base_err_describe(rc));
     pthread_mutex_lock(&node->ddl_mutex);
     const bool is_published = node->schema->epoch == op->epoch; /* by an earlier attempt */
-    struct base_schema *before = base_schema_acquire(node->schema);
+    struct model_schema *before = model_schema_acquire(node->schema);
     const struct nodei_ring_change change = {.store = node->store,
                                              .log = node->log,
                                              .host_id = node->identity.host_id,
@@ -880,7 +880,7 @@ int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct
     if (rc == BASE_OK)
         rc = nodei_discard_after_change(&change, err);
     update_write_errors(node, before, op->schema_after, rc == BASE_OK);
-    base_schema_release(before);
+    model_schema_release(before);
     pthread_mutex_unlock(&node->ddl_mutex);
     base_buf_fini(&ring);
     return rc;

@@ -16,8 +16,8 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "model/schema/schema.h"
 #include "lsm/lsm.h"
+#include "model/schema/schema.h"
 #include "node/core/core.h"
 #include "ring/members.h"
 
@@ -97,8 +97,8 @@ static int classify_ranges(const struct ring_placement *old, const struct ring_p
 /* Classifies this node's ranges of one keyspace. The caller frees `out` with stale_ranges_fini(),
  * also after a failure. */
 static int find_stale_ranges(const struct nodei_ring_change *change,
-                             const struct base_keyspace *old_keyspace,
-                             const struct base_keyspace *keyspace, struct stale_ranges *out,
+                             const struct model_keyspace *old_keyspace,
+                             const struct model_keyspace *keyspace, struct stale_ranges *out,
                              struct base_err *err)
 {
     struct ring_placement *old = NULL, *now = NULL;
@@ -125,7 +125,7 @@ static bool is_empty(struct lsm_table *table)
 
 /* Removes the keyspace's rows in `set`, or all of them if `set` is NULL. */
 static int discard_rows(const struct nodei_ring_change *change,
-                        const struct base_keyspace *keyspace, const struct token_set *set,
+                        const struct model_keyspace *keyspace, const struct token_set *set,
                         struct base_err *err)
 {
     int rc = BASE_OK;
@@ -143,7 +143,7 @@ static int discard_rows(const struct nodei_ring_change *change,
 /* Preserves the keyspace's files that have rows in `set` (invariant 3), and logs `reason` for each
  * affected table. */
 static int set_aside_files(const struct nodei_ring_change *change,
-                           const struct base_keyspace *keyspace, const struct token_set *set,
+                           const struct model_keyspace *keyspace, const struct token_set *set,
                            const char *reason, struct base_err *err)
 {
     int rc = BASE_OK;
@@ -171,8 +171,8 @@ static bool is_member_excluded(const struct ring_state *ring, struct base_uuid h
 /* Preserves and removes one keyspace's stale rows before a change is recorded. `old` is the
  * keyspace before the change. */
 static int discard_stale_ranges(const struct nodei_ring_change *change,
-                                const struct base_keyspace *old,
-                                const struct base_keyspace *keyspace, struct base_err *err)
+                                const struct model_keyspace *old,
+                                const struct model_keyspace *keyspace, struct base_err *err)
 {
     struct stale_ranges found;
     const bool begins_rebuild = is_member_excluded(change->ring_after, change->host_id) &&
@@ -209,9 +209,9 @@ int nodei_discard_before_change(const struct nodei_ring_change *change, struct b
         return BASE_OK; /* a node that forms a cluster has the only copy of its rows */
     const bool joins = ring_member_find(before, change->host_id) < 0;
     for (size_t i = 0; rc == BASE_OK && i < change->schema_before->keyspace_count; i++) {
-        const struct base_keyspace *old = &change->schema_before->keyspaces[i],
-                                   *keyspace =
-                                       base_schema_keyspace(change->schema_after, old->name);
+        const struct model_keyspace *old = &change->schema_before->keyspaces[i],
+                                    *keyspace =
+                                        model_schema_keyspace(change->schema_after, old->name);
         if (joins)
             rc = discard_rows(change, old, NULL, err);
         else if (keyspace && after->fence > before->epoch)
@@ -230,7 +230,7 @@ int nodei_discard_after_change(const struct nodei_ring_change *change, struct ba
     if (!is_member_excluded(change->ring_after, change->host_id))
         return BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < change->schema_after->keyspace_count; i++) {
-        const struct base_keyspace *keyspace = &change->schema_after->keyspaces[i];
+        const struct model_keyspace *keyspace = &change->schema_after->keyspaces[i];
         struct stale_ranges found;
         if (!ring_is_data_stale(change->ring_before, change->ring_after, change->host_id,
                                 keyspace->name))
@@ -244,18 +244,18 @@ int nodei_discard_after_change(const struct nodei_ring_change *change, struct ba
     return rc;
 }
 
-bool nodei_was_truncated(const struct base_table *before, const struct base_table *after)
+bool nodei_was_truncated(const struct model_table *before, const struct model_table *after)
 {
     return before->truncated_us != after->truncated_us ||
            before->truncated_epoch != after->truncated_epoch;
 }
 
-void nodei_refuse_truncated_writes(struct lsm_store *store, const struct base_schema *before,
-                                   const struct base_schema *after)
+void nodei_refuse_truncated_writes(struct lsm_store *store, const struct model_schema *before,
+                                   const struct model_schema *after)
 {
     for (size_t i = 0; i < after->table_count; i++) {
-        const struct base_table *table = after->tables_by_id[i];
-        const struct base_table *old = base_schema_table_by_id(before, table->id);
+        const struct model_table *table = after->tables_by_id[i];
+        const struct model_table *old = model_schema_table_by_id(before, table->id);
         struct lsm_table *stored = lsm_table_find(store, table->id);
         /* The schema may show a truncation only by its time, without its epoch. The first epoch
          * after `before` is then used, which is the earliest at which it can have happened. */

@@ -57,21 +57,21 @@ void nodei_leave_store(struct node_session *session)
 
 /* Looks up the table in the current schema and in the store, after a miss in the session's
  * cache. */
-static int find_table_uncached(struct node_session *session, const struct base_table *table,
+static int find_table_uncached(struct node_session *session, const struct model_table *table,
                                uint64_t epoch, struct nodei_table_ref *out, struct base_err *err)
 {
     struct node *node = session->node;
-    struct base_schema *schema = node_schema(node);
-    const struct base_table *current = base_schema_table_by_id(schema, table->id);
-    const struct base_keyspace *keyspace =
-        current ? base_schema_keyspace(schema, current->keyspace) : NULL;
+    struct model_schema *schema = node_schema(node);
+    const struct model_table *current = model_schema_table_by_id(schema, table->id);
+    const struct model_keyspace *keyspace =
+        current ? model_schema_keyspace(schema, current->keyspace) : NULL;
     struct lsm_table *stored = current ? lsm_table_find(node->store, table->id) : NULL;
     if (stored && keyspace)
         *out = (struct nodei_table_ref){.id = table->id,
                                         .epoch = epoch,
                                         .table = stored,
                                         .durable = keyspace->durable_writes && !node->temporary};
-    base_schema_release(schema);
+    model_schema_release(schema);
     if (!stored || !keyspace)
         return base_err_set(err, BASE_E_NOTFOUND, "table %.*s.%.*s was dropped",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
@@ -79,19 +79,19 @@ static int find_table_uncached(struct node_session *session, const struct base_t
 }
 
 static struct nodei_table_ref *get_slot(struct node_session *session,
-                                        const struct base_table *table)
+                                        const struct model_table *table)
 {
     return &session->refs[table->id.b[0] % NODEI_TABLE_REFS];
 }
 
-void nodei_table_mark_built(struct node_session *session, const struct base_table *view)
+void nodei_table_mark_built(struct node_session *session, const struct model_table *view)
 {
     struct nodei_table_ref *ref = get_slot(session, view);
     if (base_uuid_equal(ref->id, view->id))
         ref->is_built = true;
 }
 
-int nodei_table_find(struct node_session *session, const struct base_table *table,
+int nodei_table_find(struct node_session *session, const struct model_table *table,
                      struct nodei_table_ref *out, struct base_err *err)
 {
     BASE_ASSERT(atomic_load_explicit(&session->entered_epoch, memory_order_relaxed) != 0);

@@ -289,7 +289,7 @@ int64_t nodei_take_sequence(struct node *node)
     return take_timestamp(node, reference_us != BASE_REFERENCE_UNCONFIRMED);
 }
 
-int node_timestamp_check(struct node *node, const struct base_table *table, int64_t ts_us,
+int node_timestamp_check(struct node *node, const struct model_table *table, int64_t ts_us,
                          struct base_err *err)
 {
     struct base_err warning = {0};

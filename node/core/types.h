@@ -34,7 +34,7 @@ struct node_scan_options {
  * caller keeps this struct and the mutation bytes valid until `done` is called. `done` runs on the
  * cluster thread and must not block, but may start another write. */
 struct node_async_write {
-    struct base_write spec;
+    struct model_write spec;
     void (*done)(struct node_async_write *write);
     int rc; /* the result, as for node_write() */
     struct base_err err;
@@ -102,10 +102,10 @@ enum node_tracking {
     NODE_TRACK_LOCKED,   /* the read also waits for other writers, and keeps them waiting */
 };
 /* The callbacks of node_session_set_tracker(). They run on the session's thread. */
-struct base_table;
+struct model_table;
 struct node_tracker {
     /* Is called before each read of a standalone store. */
-    enum node_tracking (*choose)(void *ctx, const struct base_table *table);
+    enum node_tracking (*choose)(void *ctx, const struct model_table *table);
     /* Returns how long the session may wait for a row lock. */
     uint64_t (*get_busy_timeout_ns)(void *ctx);
 };

@@ -24,20 +24,20 @@ int nodei_handle_available(struct nodei_handler *handler, struct base_reader *in
         return rc;
 
     struct nodei_availability found = {.all_partitions = all_partitions != 0};
-    struct base_schema *schema = node_schema(handler->node);
-    const struct base_table *table = base_schema_table_by_id(schema, table_id);
+    struct model_schema *schema = node_schema(handler->node);
+    const struct model_table *table = model_schema_table_by_id(schema, table_id);
     if (table && handler->backend->check_available)
         rc = handler->backend->check_available(handler->session, table,
                                                base_slice(in->p, base_reader_left(in)), consistency,
                                                &found, err);
-    base_schema_release(schema);
+    model_schema_release(schema);
     if (rc == BASE_OK && (base_buf_put_u8(out, found.all_partitions) != BASE_OK ||
                           base_buf_put_varint(out, found.cluster_size_max) != BASE_OK))
         rc = base_err_no_memory(err, "availability check");
     return rc;
 }
 
-int nodei_check_available_at_owner(struct node_session *session, const struct base_table *table,
+int nodei_check_available_at_owner(struct node_session *session, const struct model_table *table,
                                    struct base_slice pkey, int consistency,
                                    struct nodei_availability *out, struct base_err *err)
 {

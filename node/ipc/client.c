@@ -24,9 +24,9 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "lsm/spill/spill.h"
 #include "model/page/command.h"
 #include "model/row/read.h"
-#include "lsm/spill/spill.h"
 #include "net/fork.h"
 #include "node/client.h"
 #include "node/core/core.h"
@@ -438,11 +438,11 @@ static int read_schema(struct node *node, struct base_err *err)
 {
     struct base_buf response;
     struct base_slice body;
-    struct base_schema *schema;
+    struct model_schema *schema;
     base_buf_init(&response, SIZE_MAX / 2);
     int rc = call_without_body(node, NODEI_REQUEST_SCHEMA, &response, &body, err);
     if (rc == BASE_OK)
-        rc = base_schema_decode(body, &schema, err);
+        rc = model_schema_decode(body, &schema, err);
     if (rc == BASE_OK)
         nodei_schema_follow(node, schema);
     base_buf_fini(&response);
@@ -608,14 +608,15 @@ static int wait_ready(struct node *node, const struct node_session *session, str
 
 /* Sets *durable to the durable_writes of the table's keyspace. Returns NOTFOUND if the table was
  * dropped. */
-static int check_table(struct node_session *session, const struct base_table *table, bool *durable,
+static int check_table(struct node_session *session, const struct model_table *table, bool *durable,
                        struct base_err *err)
 {
-    struct base_schema *schema = node_schema(session->node);
-    const struct base_table *now = base_schema_table_by_id(schema, table->id);
-    const struct base_keyspace *keyspace = now ? base_schema_keyspace(schema, now->keyspace) : NULL;
+    struct model_schema *schema = node_schema(session->node);
+    const struct model_table *now = model_schema_table_by_id(schema, table->id);
+    const struct model_keyspace *keyspace =
+        now ? model_schema_keyspace(schema, now->keyspace) : NULL;
     *durable = keyspace && keyspace->durable_writes;
-    base_schema_release(schema);
+    model_schema_release(schema);
     return keyspace ? BASE_OK
                     : base_err_set(err, BASE_E_NOTFOUND, "table %.*s.%.*s was dropped",
                                    BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
@@ -672,7 +673,7 @@ static int commit_spill_at_owner(struct node_session *session, struct lsm_spill 
                          : rc;
 }
 
-static int change_at_owner(struct node *node, const struct base_change *change,
+static int change_at_owner(struct node *node, const struct model_change *change,
                            struct base_err *err)
 {
     const uint8_t what = NODEI_REQUEST_SCHEMA_CHANGE;
@@ -680,7 +681,7 @@ static int change_at_owner(struct node *node, const struct base_change *change,
     struct base_slice body;
     base_buf_init(&request, SIZE_MAX / 2);
     base_buf_init(&response, SIZE_MAX / 2);
-    int rc = base_change_encode(change, &request);
+    int rc = model_change_encode(change, &request);
     const struct base_slice parts[] = {{&what, 1}, base_buf_view(&request)};
     rc = rc == BASE_OK
              ? nodei_call_owner(node, NULL, parts, BASE_COUNT(parts), false, &response, &body, err)
@@ -695,7 +696,7 @@ static int change_at_owner(struct node *node, const struct base_change *change,
 struct owner_pages {
     struct nodei_pages pages;
     struct node_session *session;
-    struct base_command command;
+    struct model_command command;
     struct base_buf request;
     struct base_slice part; /* the entire request */
     int consistency;
@@ -716,9 +717,9 @@ static struct owner_pages *owner_pages_of(struct nodei_pages *pages)
 
 /* Returns the type of the request for a page. An owner that runs an earlier release rejects the
  * types whose commands have options that it does not know. */
-static uint8_t get_page_request_type(const struct base_command *command)
+static uint8_t get_page_request_type(const struct model_command *command)
 {
-    return command->is_projected || command->blocks != BASE_PAGE_BLOCKS_NONE
+    return command->is_projected || command->blocks != MODEL_PAGE_BLOCKS_NONE
                ? NODEI_REQUEST_PROJECTED_PAGE
            : command->cmd.live_only ? NODEI_REQUEST_LIVE_PAGE
                                     : NODEI_REQUEST_PAGE;
@@ -736,7 +737,7 @@ static int request_page(struct nodei_pages *pages, struct base_err *err)
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&p->request, (uint8_t)p->consistency);
     if (rc == BASE_OK)
-        rc = base_command_encode(&p->command, &p->request);
+        rc = model_command_encode(&p->command, &p->request);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "read: %s", base_err_describe(rc));
     p->part = base_buf_view(&p->request);
@@ -748,7 +749,7 @@ static int request_page(struct nodei_pages *pages, struct base_err *err)
 }
 
 /* Advances the command so that the next page starts after `end`. */
-static int advance_command(struct owner_pages *p, const struct base_page_end *end,
+static int advance_command(struct owner_pages *p, const struct model_page_end *end,
                            struct base_err *err)
 {
     base_buf_reset(&p->after);
@@ -770,7 +771,7 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
 {
     struct owner_pages *p = owner_pages_of(pages);
     struct base_buf *response = &p->responses[p->at ^= 1];
-    struct base_page_end end;
+    struct model_page_end end;
     bool first = !p->command.after_pkey.len;
     int rc = end_call(&p->call, response, err);
     p->requested = false;
@@ -785,7 +786,7 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
     if (rc == BASE_E_VERSION && get_page_request_type(&p->command) != NODEI_REQUEST_PAGE) {
         /* The owner runs an earlier release. */
         p->command.cmd.live_only = p->command.is_projected = false;
-        p->command.blocks = BASE_PAGE_BLOCKS_NONE;
+        p->command.blocks = MODEL_PAGE_BLOCKS_NONE;
         base_err_clear(err);
         p->at ^= 1;
         rc = request_page(pages, err);
@@ -793,8 +794,8 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
     }
     if (rc != BASE_OK)
         return rc;
-    rc = base_page_validate(*page, p->command.cmd.reversed,
-                            p->command.blocks != BASE_PAGE_BLOCKS_NONE, &end);
+    rc = model_page_validate(*page, p->command.cmd.reversed,
+                             p->command.blocks != MODEL_PAGE_BLOCKS_NONE, &end);
     if (rc == BASE_E_NOMEM)
         return base_err_no_memory(err, "read");
     if (rc != BASE_OK)
@@ -846,19 +847,19 @@ static struct owner_pages *pages_new(struct node_session *session)
 
 /* Asks the owner for only the values that the command needs, unless those are all. The
  * filters' columns are included, because this process applies the filters again. */
-static void project_command(struct owner_pages *p, const struct base_table *table)
+static void project_command(struct owner_pages *p, const struct model_table *table)
 {
-    struct base_read *cmd = &p->command.cmd;
+    struct model_read *cmd = &p->command.cmd;
     p->command.is_projected = cmd->omits_values && cmd->columns &&
                               base_array_reserve((void **)&p->columns, &p->column_cap,
                                                  cmd->column_count + cmd->filter_count + 1,
                                                  sizeof *p->columns) == BASE_OK &&
-                              base_read_project(cmd, table, p->columns);
+                              model_read_project(cmd, table, p->columns);
 }
 
 /* Implements nodei_pages_open_fn. Sends the request for the first page of `cmd` to the owner. */
-static int open_pages(struct node_session *session, const struct base_table *table,
-                      const struct base_read *cmd, int consistency, struct nodei_stream *stream,
+static int open_pages(struct node_session *session, const struct model_table *table,
+                      const struct model_read *cmd, int consistency, struct nodei_stream *stream,
                       struct base_err *err)
 {
     struct owner_pages *p = stream->pages ? owner_pages_of(stream->pages) : pages_new(session);
@@ -870,7 +871,7 @@ static int open_pages(struct node_session *session, const struct base_table *tab
         return base_err_no_memory(err, "read");
     stream->pages = &p->pages;
     p->consistency = consistency;
-    p->command = (struct base_command){
+    p->command = (struct model_command){
         .cmd = *cmd,
         .limits = {.rows_max =
                        !filtered && !has_buffered_writes && cmd->row_limit < NODEI_IPC_PAGE_ROWS
@@ -879,22 +880,22 @@ static int open_pages(struct node_session *session, const struct base_table *tab
                    .partition_rows_max =
                        has_buffered_writes || filtered ? UINT64_MAX : cmd->partition_row_limit,
                    .bytes_max = NODEI_IPC_PAGE_BYTES,
-                   .count_static_only = base_page_counts_static_only(cmd)},
+                   .count_static_only = model_page_counts_static_only(cmd)},
         .by_index = filtered && !cmd->no_index,
         .index = cmd->filters,
         .index_count = cmd->no_index ? 0 : cmd->filter_count,
     };
     if (!has_buffered_writes && !stream->raw) /* a projected page must not be merged */
         project_command(p, table);
-    p->command.blocks = base_command_choose_blocks(&p->command, table);
+    p->command.blocks = model_command_choose_blocks(&p->command, table);
     int rc = request_page(&p->pages, err);
     if (rc == BASE_OK)
         nodei_pages_begin(&p->pages, cmd->reversed);
     return rc;
 }
 
-static int open_read(struct node_session *session, const struct base_table *table,
-                     struct base_read *cmd, int consistency, struct nodei_stream *stream,
+static int open_read(struct node_session *session, const struct model_table *table,
+                     struct model_read *cmd, int consistency, struct nodei_stream *stream,
                      struct base_err *err)
 {
     return nodei_pages_read(session, table, cmd, consistency, stream, open_pages, err);

@@ -15,6 +15,7 @@
 #include "model/schema/tombstone_gc.h"
 #include "node/client.h"
 #include "node/conflict/conflict.h"
+#include "node/core/features.h"
 #include "node/query/query.h"
 #include "node/session/pages.h"
 #include "node/session/session.h"
@@ -45,43 +46,43 @@ void nodei_handler_fini(struct nodei_handler *handler_state)
 
 /* A page request that is being answered. */
 struct page {
-    const struct base_table *table;
-    struct base_command command;
+    const struct model_table *table;
+    struct model_command command;
     int consistency;
-    struct base_page_writer writer;
+    struct model_page_writer writer;
 };
 
 /* Adds the rows of `source` to the page. If the command has `by_index` set, only rows that match
  * its filters are added. Sets *stopped if too many rejected or dead rows ended the page early. */
 static int add_rows(struct nodei_handler *handler_state, struct page *p,
-                    const struct base_read *cmd, struct base_source *source, bool *stopped,
+                    const struct model_read *cmd, struct model_source *source, bool *stopped,
                     struct base_err *err)
 {
-    const struct base_command *c = &p->command;
-    struct base_filtered filtered;
+    const struct model_command *c = &p->command;
+    struct model_filtered filtered;
     *stopped = false;
     (void)handler_state;
     if (!c->by_index && !c->cmd.live_only)
-        return base_page_add(&p->writer, source, c->after_pkey, c->rows_before, err);
-    int rc = base_filtered_init(&filtered, cmd, p->table, source, REJECTED_ROWS_MAX, err);
+        return model_page_add(&p->writer, source, c->after_pkey, c->rows_before, err);
+    int rc = model_filtered_init(&filtered, cmd, p->table, source, REJECTED_ROWS_MAX, err);
     if (rc == BASE_OK)
-        rc = base_page_add(&p->writer, &filtered.source, c->after_pkey, c->rows_before, err);
+        rc = model_page_add(&p->writer, &filtered.source, c->after_pkey, c->rows_before, err);
     *stopped = rc == BASE_OK && filtered.stopped && !p->writer.ended;
     if (*stopped) {
-        const struct base_page_end end = {.more = true,
-                                          .pkey = base_buf_view(&filtered.pkey),
-                                          .ckey = base_buf_view(&filtered.ckey)};
-        rc = base_page_finish(&p->writer, &end, err);
+        const struct model_page_end end = {.more = true,
+                                           .pkey = base_buf_view(&filtered.pkey),
+                                           .ckey = base_buf_view(&filtered.ckey)};
+        rc = model_page_finish(&p->writer, &end, err);
     }
-    base_filtered_fini(&filtered);
+    model_filtered_fini(&filtered);
     return rc;
 }
 
 /* Executes `cmd` on a system table or through the backend, and adds its rows to the page. */
 static int add_read_to_page(struct nodei_handler *handler_state, struct page *p,
-                            struct base_read *cmd, bool *stopped, struct base_err *err)
+                            struct model_read *cmd, bool *stopped, struct base_err *err)
 {
-    struct base_source *system = NULL;
+    struct model_source *system = NULL;
     int rc;
     if (nodei_is_system_table(p->table)) {
         rc = nodei_open_system_source(handler_state->node, p->table, cmd, &system, err);
@@ -91,7 +92,7 @@ static int add_read_to_page(struct nodei_handler *handler_state, struct page *p,
         system->ops->close(system);
         return rc;
     }
-    handler_state->stream.raw = base_read_needs_tombstones(cmd);
+    handler_state->stream.raw = model_read_needs_tombstones(cmd);
     rc = handler_state->backend->read(handler_state->session, p->table, cmd, p->consistency,
                                       &handler_state->stream, err);
     if (rc != BASE_OK)
@@ -106,27 +107,27 @@ static int add_read_to_page(struct nodei_handler *handler_state, struct page *p,
 static int read_page(struct nodei_handler *handler_state, struct page *p, struct base_buf *out,
                      struct base_err *err)
 {
-    const struct base_command *c = &p->command;
-    struct base_read partition, range = c->cmd;
+    const struct model_command *c = &p->command;
+    struct model_read partition, range = c->cmd;
     bool has_partition = false, has_range = true, stopped = false;
     int rc = BASE_OK;
     if (c->after_pkey.len &&
-        base_page_continue(&c->cmd, c->after_pkey, c->after_ckey, &handler_state->arena, &partition,
-                           &has_partition, &range, &has_range) != BASE_OK)
+        model_page_continue(&c->cmd, c->after_pkey, c->after_ckey, &handler_state->arena,
+                            &partition, &has_partition, &range, &has_range) != BASE_OK)
         return base_err_no_memory(err, "read");
-    base_page_begin(&p->writer, c->cmd.reversed, c->cmd.now_s,
-                    c->cmd.now_s - base_gc_get_grace_s(&p->table->options), &c->limits, out);
+    model_page_begin(&p->writer, c->cmd.reversed, c->cmd.now_s,
+                     c->cmd.now_s - model_gc_get_grace_s(&p->table->options), &c->limits, out);
     if (c->is_projected)
-        base_page_project(&p->writer, c->cmd.columns, c->cmd.column_count);
-    base_page_allow_blocks(&p->writer, c->blocks);
+        model_page_project(&p->writer, c->cmd.columns, c->cmd.column_count);
+    model_page_allow_blocks(&p->writer, c->blocks);
     if (has_partition)
         rc = add_read_to_page(handler_state, p, &partition, &stopped, err);
     if (rc == BASE_OK && has_range && !stopped && !p->writer.ended)
         rc = add_read_to_page(handler_state, p, &range, &stopped, err);
     if (rc == BASE_OK && !stopped)
-        rc = base_page_finish(&p->writer, NULL, err);
+        rc = model_page_finish(&p->writer, NULL, err);
     if (rc != BASE_OK)
-        base_page_abandon(&p->writer);
+        model_page_abandon(&p->writer);
     return rc;
 }
 
@@ -136,7 +137,7 @@ static int check_filters(struct page *p, struct base_err *err)
 {
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < p->command.index_count; i++)
-        rc = base_filter_check(&p->command.index[i], p->table, err);
+        rc = model_filter_check(&p->command.index[i], p->table, err);
     p->command.cmd.filters = p->command.index;
     p->command.cmd.filter_count = p->command.index_count;
     if (p->command.by_index) /* for the store's choice of an index */
@@ -152,14 +153,14 @@ static int handle_page(struct nodei_handler *handler_state, struct base_reader *
     if (!base_get_u8(in, &consistency))
         return base_err_set(err, BASE_E_CORRUPT, "read: truncated request");
     p.consistency = consistency;
-    int rc = base_command_decode(base_slice(in->p, base_reader_left(in)), &handler_state->arena,
-                                 &p.command, err);
+    int rc = model_command_decode(base_slice(in->p, base_reader_left(in)), &handler_state->arena,
+                                  &p.command, err);
     if (rc != BASE_OK)
         return rc;
-    struct base_schema *schema = node_schema(handler_state->node);
-    p.table = base_schema_table_by_id(schema, p.command.cmd.table_id);
+    struct model_schema *schema = node_schema(handler_state->node);
+    p.table = model_schema_table_by_id(schema, p.command.cmd.table_id);
     if (!p.table)
-        p.table = base_schema_table_by_id(nodei_system_schema(), p.command.cmd.table_id);
+        p.table = model_schema_table_by_id(nodei_system_schema(), p.command.cmd.table_id);
     if (!p.table)
         rc = base_err_set(err, BASE_E_STALE, "the table no longer exists");
     if (rc == BASE_OK)
@@ -168,7 +169,7 @@ static int handle_page(struct nodei_handler *handler_state, struct base_reader *
         rc = check_filters(&p, err);
     if (rc == BASE_OK)
         rc = read_page(handler_state, &p, out, err);
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 
@@ -176,18 +177,18 @@ static int handle_page(struct nodei_handler *handler_state, struct base_reader *
 
 /* Validates the encoding and the number of the mutations, and sets *table to the table of the first
  * one. */
-static int check_mutations(const struct base_schema *schema, const struct base_write *spec,
-                           const struct base_table **table, struct base_err *err)
+static int check_mutations(const struct model_schema *schema, const struct model_write *spec,
+                           const struct model_table **table, struct base_err *err)
 {
     struct base_reader in = base_reader(spec->mutations);
-    struct base_mutation m;
+    struct model_mutation m;
     size_t count = 0;
     *table = NULL;
     for (; base_reader_left(&in); count++) {
-        if (!base_mutation_decode(&in, &m) || !base_mutation_check(&m))
+        if (!model_mutation_decode(&in, &m) || !model_mutation_check(&m))
             return base_err_set(err, BASE_E_CORRUPT, "write: malformed mutations");
         if (count == 0)
-            *table = base_schema_table_by_id(schema, m.table_id);
+            *table = model_schema_table_by_id(schema, m.table_id);
     }
     if (count == 0 || count != spec->mutation_count)
         return base_err_set(err, BASE_E_CORRUPT, "write: mutation count mismatch");
@@ -197,8 +198,8 @@ static int check_mutations(const struct base_schema *schema, const struct base_w
 static int handle_write(struct nodei_handler *handler_state, bool has_shards,
                         struct base_reader *in, struct base_buf *out, struct base_err *err)
 {
-    struct base_write spec = {0};
-    const struct base_table *table;
+    struct model_write spec = {0};
+    const struct model_table *table;
     uint8_t consistency, flags;
     uint64_t count;
     if (!base_get_u8(in, &consistency) || !base_get_u8(in, &flags) ||
@@ -213,15 +214,15 @@ static int handle_write(struct nodei_handler *handler_state, bool has_shards,
     int rc = nodei_check_consistency(spec.consistency, true, err);
     if (rc != BASE_OK)
         return rc;
-    struct base_schema *schema = node_schema(handler_state->node);
+    struct model_schema *schema = node_schema(handler_state->node);
     rc = check_mutations(schema, &spec, &table, err);
-    if (rc == BASE_OK && base_table_has_counters(table))
+    if (rc == BASE_OK && model_table_has_counters(table))
         spec.keeps_timestamps = has_shards;
     handler_state->session->is_committing |= (flags & NODEI_WRITE_CLOCK_TIMESTAMPS) != 0;
     if (rc == BASE_OK)
         rc = handler_state->backend->write(handler_state->session, table, &spec,
                                            flags & NODEI_WRITE_DURABLE, out, err);
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 
@@ -248,24 +249,24 @@ static int begin_commit(struct nodei_handler *handler_state, struct base_reader 
 static int handle_get_schema(struct nodei_handler *handler_state, struct base_buf *out,
                              struct base_err *err)
 {
-    struct base_schema *schema = node_schema(handler_state->node);
-    int rc = base_schema_encode(schema, out);
-    base_schema_release(schema);
+    struct model_schema *schema = node_schema(handler_state->node);
+    int rc = model_schema_encode(schema, out);
+    model_schema_release(schema);
     return rc == BASE_OK ? rc : base_err_set(err, rc, "schema: %s", base_err_describe(rc));
 }
 
 static int handle_schema_change(struct nodei_handler *handler_state, struct base_reader *in,
                                 struct base_err *err)
 {
-    struct base_change change;
-    int rc = base_change_decode(&handler_state->arena, base_slice(in->p, base_reader_left(in)),
-                                &change, err);
+    struct model_change change;
+    int rc = model_change_decode(&handler_state->arena, base_slice(in->p, base_reader_left(in)),
+                                 &change, err);
     return rc == BASE_OK ? handler_state->backend->change(handler_state->node, &change, err) : rc;
 }
 
 /* Administration. */
 
-/* Reads a NUL-terminated string, as node_admin() expects. Returns false if it is malformed. */
+/* Reads a NUL-terminated string, as admin_run() expects. Returns false if it is malformed. */
 static bool get_text(struct base_reader *in, const char **out)
 {
     struct base_slice text;
@@ -293,7 +294,9 @@ static int handle_admin(struct nodei_handler *handler_state, struct base_reader 
     if (!ok)
         return base_err_set(err, BASE_E_CORRUPT, "malformed command arguments");
     node_session_on_interrupt(handler_state->session, is_admin_abandoned, handler_state);
-    const int rc = node_session_admin(handler_state->session, command, args, count, out, err);
+    struct node *node = handler_state->session->node;
+    const int rc =
+        node->features->run_admin(node, handler_state->session, command, args, count, out, err);
     node_session_on_interrupt(handler_state->session, NULL, NULL);
     return rc;
 }

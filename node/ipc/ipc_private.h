@@ -19,12 +19,12 @@
  * (varint length, bytes) unless the code is OK, and a body. The comments below give the format as
  * "request -> response body". */
 enum nodei_ipc_request {
-    NODEI_REQUEST_SCHEMA = 1, /* empty -> output of base_schema_encode() */
-    NODEI_REQUEST_PAGE, /* consistency u8, encoded base_command -> a page (model/page/page.h) */
+    NODEI_REQUEST_SCHEMA = 1, /* empty -> output of model_schema_encode() */
+    NODEI_REQUEST_PAGE, /* consistency u8, encoded model_command -> a page (model/page/page.h) */
     /* consistency u8, flags u8, count varint, condition (varint length, bytes), mutations -> the
      * current values if the code is CONDITION, otherwise empty */
     NODEI_REQUEST_WRITE,
-    NODEI_REQUEST_SCHEMA_CHANGE, /* output of base_change_encode() -> empty */
+    NODEI_REQUEST_SCHEMA_CHANGE, /* output of model_change_encode() -> empty */
     NODEI_REQUEST_ADMIN, /* command and arguments, each as varint length, bytes, NUL -> JSON */
     /* empty -> empty. The owner raises the timestamp limit, a bound on disk that lies above every
      * write timestamp that the directory's processes have issued. */
@@ -48,10 +48,10 @@ enum nodei_ipc_request {
     NODEI_REQUEST_COMMIT,
 };
 enum {
-    NODEI_WRITE_LOGGED = 1,       /* flags of NODEI_REQUEST_WRITE; this one is base_write.logged */
+    NODEI_WRITE_LOGGED = 1,       /* flags of NODEI_REQUEST_WRITE; this one is model_write.logged */
     NODEI_WRITE_DURABLE = 2,      /* the keyspace has durable_writes */
-    NODEI_WRITE_LOCAL_SERIAL = 4, /* base_write.local_serial */
-    /* base_write.keeps_timestamps */
+    NODEI_WRITE_LOCAL_SERIAL = 4, /* model_write.local_serial */
+    /* model_write.keeps_timestamps */
     NODEI_WRITE_KEEPS_TIMESTAMPS = 8,
     NODEI_WRITE_CLOCK_TIMESTAMPS = 16 /* it is a commit without txn.has_given_timestamps */
 };
@@ -131,22 +131,22 @@ BASE_MUST int nodei_call_owner(struct node *node, struct node_session *session,
 BASE_MUST int nodei_put_commit_head(const struct node_session *session, struct base_buf *out,
                                     struct base_err *err);
 /* Implements nodei_backend.write. (write.c) */
-BASE_MUST int nodei_write_at_owner(struct node_session *session, const struct base_table *table,
-                                   const struct base_write *what, bool durable,
+BASE_MUST int nodei_write_at_owner(struct node_session *session, const struct model_table *table,
+                                   const struct model_write *what, bool durable,
                                    struct base_buf *current, struct base_err *err);
 /* The owner's and the client's side of nodei_backend.transact. (transact.c) */
 BASE_MUST int nodei_handle_transaction(struct nodei_handler *handler, struct base_reader *in,
                                        struct base_buf *out, struct base_err *err);
-BASE_MUST int nodei_transact_at_owner(struct node_session *session, struct base_transaction *spec,
+BASE_MUST int nodei_transact_at_owner(struct node_session *session, struct model_transaction *spec,
                                       struct base_err *err);
 
 /* The owner's and the client's side of nodei_backend.check_available. (availability.c) */
 BASE_MUST int nodei_handle_available(struct nodei_handler *handler, struct base_reader *in,
                                      struct base_buf *out, struct base_err *err);
 BASE_MUST int nodei_check_available_at_owner(struct node_session *session,
-                                             const struct base_table *table, struct base_slice pkey,
-                                             int consistency, struct nodei_availability *out,
-                                             struct base_err *err);
+                                             const struct model_table *table,
+                                             struct base_slice pkey, int consistency,
+                                             struct nodei_availability *out, struct base_err *err);
 
 /* The owner's and the client's side of nodei_backend.call_logs. (change_logs.c) */
 BASE_MUST int nodei_handle_log_calls(struct nodei_handler *handler, struct base_reader *in,

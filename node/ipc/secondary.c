@@ -94,6 +94,7 @@ static struct node *new_node(const struct node *reader)
     node->settings = reader->settings;
     node->cql_limits = reader->cql_limits;
     node->log = reader->log;
+    node->features = reader->features;
     node->fs = nodei_read_only_fs();
     nodei_clocks_init(node);
     node->random = reader->random;

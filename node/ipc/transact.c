@@ -9,7 +9,7 @@
  *  - flags u8. Bit 0: a digest follows. Bits 4 to 7: the consistency level, or 0 for LOCAL_QUORUM,
  *    which an older owner also accepts.
  *  - optionally, the digest of the pages that the client has seen (16 bytes)
- *  - reads: count varint, then for each a varint length and an encoded base_command
+ *  - reads: count varint, then for each a varint length and an encoded model_command
  *  - mutations: count varint, bytes
  *
  * The response is u8 1 if the mutations were applied. Otherwise it is u8 0, followed by a varint
@@ -38,7 +38,7 @@ enum { HAS_DIGEST = 0x01, LEVEL_SHIFT = 4 };
 /* Owner side. */
 
 struct txn_request {
-    struct base_transaction spec;
+    struct model_transaction spec;
     const uint8_t *known; /* digest of the pages that the client has seen, or NULL */
     struct base_slice mutations;
     size_t mutation_count;
@@ -47,17 +47,18 @@ struct txn_request {
 };
 
 /* Appends the rows of one read to the response. Returns LIMIT if they do not fit in one page. */
-static int put_page(struct txn_request *txn_request, const struct base_transaction_read *read,
+static int put_page(struct txn_request *txn_request, const struct model_transaction_read *read,
                     struct base_err *err)
 {
-    const struct base_read *cmd = read->cmd;
-    struct base_page_limits limits = BASE_CONTAINER(cmd, const struct base_command, cmd)->limits;
-    struct base_page_end end = {0};
+    const struct model_read *cmd = read->cmd;
+    struct model_page_limits limits = BASE_CONTAINER(cmd, const struct model_command, cmd)->limits;
+    struct model_page_end end = {0};
     struct base_buf page;
-    limits.bytes_max = base_command_names_rows(cmd) ? UINT64_MAX : PAGES_BYTES_MAX;
+    limits.bytes_max = model_command_names_rows(cmd) ? UINT64_MAX : PAGES_BYTES_MAX;
     base_buf_init(&page, SIZE_MAX / 2);
-    int rc = base_page_write(read->rows, cmd->reversed, cmd->now_s, INT64_MIN, &limits, &page, err);
-    if (rc == BASE_OK && (!base_page_check(base_buf_view(&page), cmd->reversed, &end) ||
+    int rc =
+        model_page_write(read->rows, cmd->reversed, cmd->now_s, INT64_MIN, &limits, &page, err);
+    if (rc == BASE_OK && (!model_page_check(base_buf_view(&page), cmd->reversed, &end) ||
                           (end.more && end.rows < limits.rows_max)))
         rc = base_err_set(
             err, BASE_E_LIMIT,
@@ -71,7 +72,7 @@ static int put_page(struct txn_request *txn_request, const struct base_transacti
 
 /* The transaction's `decide` callback on the owner. Supplies the client's mutations if the current
  * rows match the client's digest, and otherwise leaves those rows in the response. */
-static int validate_reads(struct base_transaction *t, struct base_err *err)
+static int validate_reads(struct model_transaction *t, struct base_err *err)
 {
     struct txn_request *txn_request = t->ctx;
     uint8_t digest[BASE_DIGEST_LEN];
@@ -94,8 +95,8 @@ static int validate_reads(struct base_transaction *t, struct base_err *err)
 }
 
 /* Decodes the request's reads into `t`. */
-static int decode_reads(struct nodei_handler *handler, const struct base_schema *schema,
-                        struct base_reader *in, struct base_transaction *t, struct base_err *err)
+static int decode_reads(struct nodei_handler *handler, const struct model_schema *schema,
+                        struct base_reader *in, struct model_transaction *t, struct base_err *err)
 {
     uint64_t count;
     if (!base_get_varint(in, &count) || count > base_reader_left(in))
@@ -104,18 +105,18 @@ static int decode_reads(struct nodei_handler *handler, const struct base_schema 
     if (!t->reads)
         return base_err_no_memory(err, "transaction");
     for (; t->read_count < count; t->read_count++) {
-        struct base_transaction_read *read = &t->reads[t->read_count];
-        struct base_command *command = base_arena_zalloc(&handler->arena, sizeof *command);
+        struct model_transaction_read *read = &t->reads[t->read_count];
+        struct model_command *command = base_arena_zalloc(&handler->arena, sizeof *command);
         struct base_slice bytes;
         if (!command)
             return base_err_no_memory(err, "transaction");
         if (!base_get_bytes(in, &bytes))
             return base_err_set(err, BASE_E_CORRUPT, "transaction: truncated request");
-        int rc = base_command_decode(bytes, &handler->arena, command, err);
+        int rc = model_command_decode(bytes, &handler->arena, command, err);
         if (rc != BASE_OK)
             return rc;
         read->cmd = &command->cmd;
-        read->table = base_schema_table_by_id(schema, command->cmd.table_id);
+        read->table = model_schema_table_by_id(schema, command->cmd.table_id);
         if (!read->table || !command->cmd.pkey.len)
             return base_err_set(err, BASE_E_STALE, "the table no longer exists");
         /* In a cluster, a write to a table that is not transactional can come between a
@@ -134,12 +135,12 @@ static int decode_reads(struct nodei_handler *handler, const struct base_schema 
 static int decode_mutations(struct nodei_handler *handler, struct base_reader *in,
                             struct txn_request *txn_request, struct base_err *err)
 {
-    struct base_transaction *t = &txn_request->spec;
+    struct model_transaction *t = &txn_request->spec;
     uint64_t count;
     size_t n = 0;
     if (!base_get_varint(in, &count) || count > base_reader_left(in))
         return base_err_set(err, BASE_E_CORRUPT, "transaction: truncated request");
-    struct base_transaction_partition *all =
+    struct model_transaction_partition *all =
         base_arena_alloc(&handler->arena, (t->read_count + (size_t)count + 1) * sizeof *all);
     if (!all)
         return base_err_no_memory(err, "transaction");
@@ -148,14 +149,14 @@ static int decode_mutations(struct nodei_handler *handler, struct base_reader *i
     t->footprint = txn_request->mutations;
     for (size_t i = 0; i < t->read_count; i++)
         all[n++] =
-            (struct base_transaction_partition){t->reads[i].table->id, t->reads[i].cmd->pkey};
-    for (struct base_mutation m; base_reader_left(in); count--) {
-        if (!count || !base_mutation_decode(in, &m) || !base_mutation_check(&m))
+            (struct model_transaction_partition){t->reads[i].table->id, t->reads[i].cmd->pkey};
+    for (struct model_mutation m; base_reader_left(in); count--) {
+        if (!count || !model_mutation_decode(in, &m) || !model_mutation_check(&m))
             return base_err_set(err, BASE_E_CORRUPT, "transaction: malformed mutations");
-        all[n++] = (struct base_transaction_partition){m.table_id, m.pkey};
+        all[n++] = (struct model_transaction_partition){m.table_id, m.pkey};
     }
     t->partitions = all;
-    t->partition_count = base_transaction_sort_partitions(all, n);
+    t->partition_count = model_transaction_sort_partitions(all, n);
     return count ? base_err_set(err, BASE_E_CORRUPT, "transaction: truncated request") : BASE_OK;
 }
 
@@ -172,35 +173,35 @@ int nodei_handle_transaction(struct nodei_handler *handler, struct base_reader *
     txn_request.known = flags & HAS_DIGEST ? digest.data : NULL;
     txn_request.spec.consistency =
         flags >> LEVEL_SHIFT ? flags >> LEVEL_SHIFT : BASE_CL_LOCAL_QUORUM;
-    struct base_schema *schema = node_schema(handler->node);
+    struct model_schema *schema = node_schema(handler->node);
     int rc = decode_reads(handler, schema, in, &txn_request.spec, err);
     if (rc == BASE_OK)
         rc = decode_mutations(handler, in, &txn_request, err);
     if (rc == BASE_OK)
         rc = handler->backend->transact(handler->session, &txn_request.spec, err);
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 
 /* Client side. */
 
 /* Appends the count and the encoded commands of the transaction's reads to `out`. */
-static int put_reads(const struct base_transaction *t, struct base_buf *out, struct base_err *err)
+static int put_reads(const struct model_transaction *t, struct base_buf *out, struct base_err *err)
 {
     struct base_buf one;
     base_buf_init(&one, SIZE_MAX / 2);
     int rc = base_buf_put_varint(out, t->read_count);
     for (size_t i = 0; rc == BASE_OK && i < t->read_count; i++) {
-        const struct base_read *cmd = t->reads[i].cmd;
+        const struct model_read *cmd = t->reads[i].cmd;
         const bool filtered = cmd->filter_count > 0;
-        const struct base_command command = {
+        const struct model_command command = {
             .cmd = *cmd,
             .limits = {.rows_max = filtered ? UINT64_MAX : cmd->row_limit,
                        .partition_rows_max = filtered ? UINT64_MAX : cmd->partition_row_limit,
                        .bytes_max = PAGES_BYTES_MAX,
-                       .count_static_only = base_page_counts_static_only(cmd)}};
+                       .count_static_only = model_page_counts_static_only(cmd)}};
         base_buf_reset(&one);
-        rc = base_command_encode(&command, &one);
+        rc = model_command_encode(&command, &one);
         if (rc == BASE_OK)
             rc = base_buf_put_bytes(out, base_buf_view(&one));
     }
@@ -209,24 +210,24 @@ static int put_reads(const struct base_transaction *t, struct base_buf *out, str
 }
 
 /* Consumes the next page of the response and opens read->rows on it. */
-static int open_rows(struct base_transaction_read *read, struct base_reader *in,
+static int open_rows(struct model_transaction_read *read, struct base_reader *in,
                      struct base_err *err)
 {
-    const struct base_merge_options options = {
+    const struct model_merge_options options = {
         .reversed = read->cmd->reversed,
         .purge = {.now_s = read->cmd->now_s, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN}};
-    struct base_page_end end;
-    struct base_source *source;
+    struct model_page_end end;
+    struct model_source *source;
     struct base_slice page;
-    if (!base_get_bytes(in, &page) || !base_page_check(page, read->cmd->reversed, &end))
+    if (!base_get_bytes(in, &page) || !model_page_check(page, read->cmd->reversed, &end))
         return base_err_set(err, BASE_E_CORRUPT,
                             "malformed response from the process that owns the data directory");
-    int rc = base_page_open_source(page, read->cmd->reversed, NULL, &source, err);
-    return rc == BASE_OK ? base_merge_open(&source, 1, &options, &read->rows, err) : rc;
+    int rc = model_page_open_source(page, read->cmd->reversed, NULL, &source, err);
+    return rc == BASE_OK ? model_merge_open(&source, 1, &options, &read->rows, err) : rc;
 }
 
 /* Evaluates the transaction on the pages that the owner returned, which sets its mutations. */
-static int decide(struct base_transaction *t, struct base_slice pages, struct base_err *err)
+static int decide(struct model_transaction *t, struct base_slice pages, struct base_err *err)
 {
     struct base_reader in = base_reader(pages);
     int rc = BASE_OK;
@@ -234,11 +235,11 @@ static int decide(struct base_transaction *t, struct base_slice pages, struct ba
         rc = open_rows(&t->reads[i], &in, err);
     if (rc == BASE_OK)
         rc = t->decide(t, err);
-    base_transaction_close_rows(t);
+    model_transaction_close_rows(t);
     return rc;
 }
 
-int nodei_transact_at_owner(struct node_session *session, struct base_transaction *t,
+int nodei_transact_at_owner(struct node_session *session, struct model_transaction *t,
                             struct base_err *err)
 {
     struct node *node = session->node;

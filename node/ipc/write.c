@@ -25,15 +25,15 @@ int nodei_put_commit_head(const struct node_session *session, struct base_buf *o
                : base_err_no_memory(err, "commit");
 }
 
-int nodei_write_at_owner(struct node_session *session, const struct base_table *table,
-                         const struct base_write *what, bool durable, struct base_buf *current,
+int nodei_write_at_owner(struct node_session *session, const struct model_table *table,
+                         const struct model_write *what, bool durable, struct base_buf *current,
                          struct base_err *err)
 {
     uint8_t head[3 + 2 * BASE_VARINT_LEN_MAX], *p = head;
     struct base_buf commit, response;
     struct base_slice body = {0};
     const bool has_clock_timestamps = session->is_committing && !session->txn.has_given_timestamps;
-    const bool has_shards = what->keeps_timestamps && table && base_table_has_counters(table);
+    const bool has_shards = what->keeps_timestamps && table && model_table_has_counters(table);
     *p++ = has_shards ? NODEI_REQUEST_WRITE_SHARDS : NODEI_REQUEST_WRITE;
     *p++ = (uint8_t)what->consistency;
     *p++ = (uint8_t)((what->logged ? NODEI_WRITE_LOGGED : 0) | (durable ? NODEI_WRITE_DURABLE : 0) |

@@ -13,7 +13,7 @@
 #include "replication/replication.h"
 
 struct cql_context nodei_cql_context(struct node *node, const char *keyspace,
-                                     const struct base_schema *schema)
+                                     const struct model_schema *schema)
 {
     /* Choose `now_us`, the time that a DROP or TRUNCATE records. It must be later than every
      * earlier write. node_timestamp() would guarantee that, but it advances the node's timestamp
@@ -32,14 +32,14 @@ struct cql_context nodei_cql_context(struct node *node, const char *keyspace,
 }
 
 int nodei_admin_use(struct node *node, const struct cql_admin *admin,
-                    char keyspace[BASE_NAME_LEN_MAX + 1], struct base_err *err)
+                    char keyspace[MODEL_NAME_LEN_MAX + 1], struct base_err *err)
 {
     struct base_slice name = cql_use_keyspace(admin->statement);
-    struct base_schema *schema = node_schema(node);
-    bool found = base_schema_keyspace(schema, name) ||
-                 (nodei_system_schema() && base_schema_keyspace(nodei_system_schema(), name));
-    base_schema_release(schema);
-    if (!found || name.len > BASE_NAME_LEN_MAX)
+    struct model_schema *schema = node_schema(node);
+    bool found = model_schema_keyspace(schema, name) ||
+                 (nodei_system_schema() && model_schema_keyspace(nodei_system_schema(), name));
+    model_schema_release(schema);
+    if (!found || name.len > MODEL_NAME_LEN_MAX)
         return base_err_set(err, BASE_E_NOTFOUND, "Keyspace '%.*s' does not exist",
                             BASE_SLICE_ARG(name));
     memcpy(keyspace, name.data, name.len);
@@ -51,14 +51,14 @@ int nodei_admin_use(struct node *node, const struct cql_admin *admin,
 
 int nodei_admin_describe(struct node *node, const struct cql_admin *admin, struct base_err *err)
 {
-    struct base_schema *schema = node_schema(node);
+    struct model_schema *schema = node_schema(node);
     struct cql_context context = nodei_cql_context(node, "", schema);
     context.keyspace = admin->keyspace;
     const struct cql_describe_cluster_info facts = {.cluster_name = node->settings.cluster_name,
                                                     .snitch = nodei_snitch_class(&node->settings)};
     int rc =
         cql_execute_describe(admin->arena, admin->statement, &context, &facts, admin->result, err);
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 
@@ -126,8 +126,8 @@ int nodei_admin_analyze(struct node *node, struct cql_admin *admin, struct cql_c
 }
 
 int nodei_analyze_internal_ddl(struct node *node, struct base_arena *arena,
-                               const struct base_schema *schema, const char *text,
-                               struct base_change *change, bool *nothing, struct base_err *err)
+                               const struct model_schema *schema, const char *text,
+                               struct model_change *change, bool *nothing, struct base_err *err)
 {
     struct cql_context context = nodei_cql_context(node, "", schema);
     struct cql_statement *statement;
@@ -141,24 +141,24 @@ int nodei_analyze_internal_ddl(struct node *node, struct base_arena *arena,
     return rc;
 }
 
-int nodei_admin_set_change_result(const struct cql_admin *admin, const struct base_change *change,
+int nodei_admin_set_change_result(const struct cql_admin *admin, const struct model_change *change,
                                   struct base_err *err)
 {
     static const struct {
         const char *change, *target;
     } words[] = {
-        [BASE_CHANGE_KEYSPACE_CREATE] = {"CREATED", "KEYSPACE"},
-        [BASE_CHANGE_KEYSPACE_ALTER] = {"UPDATED", "KEYSPACE"},
-        [BASE_CHANGE_KEYSPACE_DROP] = {"DROPPED", "KEYSPACE"},
-        [BASE_CHANGE_TYPE_CREATE] = {"CREATED", "TYPE"},
-        [BASE_CHANGE_TYPE_ALTER] = {"UPDATED", "TYPE"},
-        [BASE_CHANGE_TYPE_DROP] = {"DROPPED", "TYPE"},
-        [BASE_CHANGE_TABLE_CREATE] = {"CREATED", "TABLE"},
-        [BASE_CHANGE_TABLE_ALTER] = {"UPDATED", "TABLE"},
-        [BASE_CHANGE_TABLE_DROP] = {"DROPPED", "TABLE"},
-        [BASE_CHANGE_TABLE_TRUNCATE] = {NULL, NULL},
-        [BASE_CHANGE_TOPOLOGY] = {NULL, NULL},
-        [BASE_CHANGE_TABLES_REPLACE] = {NULL, NULL},
+        [MODEL_CHANGE_KEYSPACE_CREATE] = {"CREATED", "KEYSPACE"},
+        [MODEL_CHANGE_KEYSPACE_ALTER] = {"UPDATED", "KEYSPACE"},
+        [MODEL_CHANGE_KEYSPACE_DROP] = {"DROPPED", "KEYSPACE"},
+        [MODEL_CHANGE_TYPE_CREATE] = {"CREATED", "TYPE"},
+        [MODEL_CHANGE_TYPE_ALTER] = {"UPDATED", "TYPE"},
+        [MODEL_CHANGE_TYPE_DROP] = {"DROPPED", "TYPE"},
+        [MODEL_CHANGE_TABLE_CREATE] = {"CREATED", "TABLE"},
+        [MODEL_CHANGE_TABLE_ALTER] = {"UPDATED", "TABLE"},
+        [MODEL_CHANGE_TABLE_DROP] = {"DROPPED", "TABLE"},
+        [MODEL_CHANGE_TABLE_TRUNCATE] = {NULL, NULL},
+        [MODEL_CHANGE_TOPOLOGY] = {NULL, NULL},
+        [MODEL_CHANGE_TABLES_REPLACE] = {NULL, NULL},
     };
     struct cql_result *result = admin->result;
     result->change = words[change->kind].change;

@@ -2,8 +2,8 @@
 #ifndef NODE_QUERY_ADMINISTER_H
 #define NODE_QUERY_ADMINISTER_H
 
-#include "model/schema/schema.h"
 #include "cql/core/context.h"
+#include "model/schema/schema.h"
 
 struct cql_admin;
 struct cql_ddl;
@@ -11,11 +11,11 @@ struct node;
 
 /* Returns the context for analyzing a statement against `schema` and the system schema. */
 struct cql_context nodei_cql_context(struct node *node, const char *keyspace,
-                                     const struct base_schema *schema);
+                                     const struct model_schema *schema);
 /* Executes USE by setting `keyspace` and admin->result. Returns NOTFOUND if the keyspace does not
  * exist. */
 BASE_MUST int nodei_admin_use(struct node *node, const struct cql_admin *admin,
-                              char keyspace[BASE_NAME_LEN_MAX + 1], struct base_err *err);
+                              char keyspace[MODEL_NAME_LEN_MAX + 1], struct base_err *err);
 /* Executes DESCRIBE against the current schema and fills admin->result. */
 BASE_MUST int nodei_admin_describe(struct node *node, const struct cql_admin *admin,
                                    struct base_err *err);
@@ -26,12 +26,13 @@ BASE_MUST int nodei_admin_analyze(struct node *node, struct cql_admin *admin,
                                   struct cql_ddl *out, struct base_err *err);
 /* Fills admin->result with the result that reports `change` to the client. */
 BASE_MUST int nodei_admin_set_change_result(const struct cql_admin *admin,
-                                            const struct base_change *change, struct base_err *err);
+                                            const struct model_change *change,
+                                            struct base_err *err);
 /* Analyzes a schema statement of the node itself, which may change system keyspaces. The outputs
  * are those of nodei_ddl_fn. */
 BASE_MUST int nodei_analyze_internal_ddl(struct node *node, struct base_arena *arena,
-                                         const struct base_schema *schema, const char *text,
-                                         struct base_change *change, bool *nothing,
+                                         const struct model_schema *schema, const char *text,
+                                         struct model_change *change, bool *nothing,
                                          struct base_err *err);
 
 #endif

@@ -7,8 +7,8 @@
  *     started the operation. `in_call` distinguishes the two cases. */
 #include "node/query/async.h"
 #include "base/log.h"
-#include "model/row/mutation.h"
 #include "cql/cql.h"
+#include "model/row/mutation.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
@@ -62,7 +62,7 @@ static bool describe_failed_replica(const struct repl *repl,
     return false;
 }
 
-int nodei_client_check_table(struct cql_ports *ports, const struct base_table *table,
+int nodei_client_check_table(struct cql_ports *ports, const struct model_table *table,
                              uint64_t epoch, struct base_err *err)
 {
     return node_check_table_intact(client_of(ports)->node, table, epoch, err);
@@ -158,11 +158,11 @@ static void write_done(struct repl_write *repl)
 static void trace_write(struct nodei_client *client, const struct cql_write *write)
 {
     struct base_reader in = base_reader(write->spec.mutations);
-    struct base_mutation m;
+    struct model_mutation m;
     for (size_t i = 0;
-         client->trace && i < write->spec.mutation_count && base_mutation_decode(&in, &m); i++) {
-        const struct base_table *table =
-            base_schema_table_by_id(repl_schema(client->node->cluster->repl), m.table_id);
+         client->trace && i < write->spec.mutation_count && model_mutation_decode(&in, &m); i++) {
+        const struct model_table *table =
+            model_schema_table_by_id(repl_schema(client->node->cluster->repl), m.table_id);
         if (table)
             nodei_trace_replicas(client, table, m.pkey, true);
     }
@@ -251,7 +251,7 @@ struct loop_change {
     struct nodei_client *client;
     struct cql_admin *admin;
     struct base_arena arena;
-    struct base_schema *schema; /* the snapshot that the current attempt was analyzed against */
+    struct model_schema *schema; /* the snapshot that the current attempt was analyzed against */
     struct cql_ddl ddl;
     int tries; /* retries so far */
     bool in_call, completed;
@@ -260,7 +260,7 @@ struct loop_change {
 static void change_free(struct loop_change *c)
 {
     if (c->schema)
-        base_schema_release(c->schema);
+        model_schema_release(c->schema);
     base_arena_fini(&c->arena);
     free(c);
 }
@@ -272,7 +272,7 @@ static bool submit_change(struct loop_change *c)
     struct cql_admin *admin = c->admin;
     struct node *node = c->client->node;
     if (c->schema)
-        base_schema_release(c->schema);
+        model_schema_release(c->schema);
     base_arena_reset(&c->arena);
     c->schema = node_schema(node);
     struct cql_context context = nodei_cql_context(node, "", c->schema);

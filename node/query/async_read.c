@@ -33,9 +33,9 @@ struct nodei_loop_read {
     struct nodei_client *client;
     struct cql_read *read; /* the CQL executor's request, which receives the rows */
     struct repl_read repl; /* the read at the coordinator */
-    struct base_read cmd;  /* for the coordinator; `rows` applies the limits */
-    struct base_rows rows;
-    struct base_source *merge;       /* reused across pages and reads */
+    struct model_read cmd; /* for the coordinator; `rows` applies the limits */
+    struct model_rows rows;
+    struct model_source *merge;      /* reused across pages and reads */
     struct nodei_read_ticket ticket; /* this read's state in read admission */
     bool is_started;                 /* the read has been started at the coordinator */
     bool rows_open;
@@ -52,7 +52,7 @@ struct nodei_loop_read {
 
 static size_t estimate_page_size(struct nodei_loop_read *r)
 {
-    const struct base_read *cmd = r->read->cmd;
+    const struct model_read *cmd = r->read->cmd;
     const struct nodei_row_sizes *sizes =
         nodei_row_sizes(r->client->node->cluster, r->read->table->id);
     uint64_t rows = r->repl.page_rows_max, bytes = rows * sizes->row;
@@ -118,8 +118,8 @@ static bool request_page(struct nodei_loop_read *r)
  * admission. */
 static int open_page(struct nodei_loop_read *r, struct base_err *err)
 {
-    struct base_source *page;
-    const struct base_merge_options options = {
+    struct model_source *page;
+    const struct model_merge_options options = {
         .reversed = r->cmd.reversed,
         .purge = {.now_s = r->cmd.now_s, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN},
         .tombstones = r->cmd.tombstones,
@@ -132,12 +132,12 @@ static int open_page(struct nodei_loop_read *r, struct base_err *err)
     if (rc == BASE_OK && r->rows.more) /* this page continues an earlier one */
         rc = node_check_table_intact(r->client->node, r->read->table, r->cmd.epoch, err);
     if (rc == BASE_OK)
-        rc = base_page_open_source(r->repl.page, r->cmd.reversed, NULL, &page, err);
+        rc = model_page_open_source(r->repl.page, r->cmd.reversed, NULL, &page, err);
     if (rc == BASE_OK)
-        rc = r->merge ? base_merge_reopen(r->merge, &page, 1, &options, err)
-                      : base_merge_open(&page, 1, &options, &r->merge, err);
+        rc = r->merge ? model_merge_reopen(r->merge, &page, 1, &options, err)
+                      : model_merge_open(&page, 1, &options, &r->merge, err);
     if (rc == BASE_OK)
-        base_rows_feed_page(&r->rows, r->merge, r->repl.more);
+        model_rows_feed_page(&r->rows, r->merge, r->repl.more);
     return rc;
 }
 
@@ -154,8 +154,8 @@ static enum cql_progress next_row(struct nodei_loop_read *r)
         if (r->is_page_pending && (read->rc = open_page(r, &read->err)) != BASE_OK)
             return CQL_DONE;
         read->rc = read->vectors
-                       ? base_vectors_next(read->vectors, &r->rows, &read->row, &read->err)
-                       : base_rows_next(&r->rows, &read->row, &read->err);
+                       ? model_vectors_next(read->vectors, &r->rows, &read->row, &read->err)
+                       : model_rows_next(&r->rows, &read->row, &read->err);
         r->follows_batch = read->vectors && read->vectors->count;
         if (read->rc != BASE_OK || read->row.pkey.len || r->rows.stopped || !r->rows.more)
             return CQL_DONE;
@@ -183,7 +183,7 @@ static struct nodei_loop_read *acquire_read(struct nodei_cluster *cluster)
         return calloc(1, sizeof *r);
     spares->first = r->next;
     spares->count--;
-    struct base_source *merge = r->merge;
+    struct model_source *merge = r->merge;
     *r = (struct nodei_loop_read){.merge = merge};
     return r;
 }
@@ -198,13 +198,13 @@ static void free_read(struct nodei_loop_read *r)
 /* Opens a read of a virtual table. */
 static int open_system(struct nodei_loop_read *r, struct base_err *err)
 {
-    struct base_source *source;
+    struct model_source *source;
     struct node *node = r->client->node;
     int rc =
         nodei_system_read(node, node->cluster->repl, r->read->table, r->read->cmd, &source, err);
     if (rc != BASE_OK)
         return rc;
-    base_rows_open(&r->rows, r->read->cmd, r->read->table, source);
+    model_rows_open(&r->rows, r->read->cmd, r->read->table, source);
     r->rows_open = true;
     return BASE_OK;
 }
@@ -245,7 +245,7 @@ static enum cql_progress read_open(struct nodei_client *client, struct cql_read 
         .consistency = nodei_get_read_consistency(read->table, read->cmd, read->consistency),
         .timeout_ns = client->read_timeout_ns,
         .done = page_done};
-    base_rows_open(&r->rows, read->cmd, read->table, NULL);
+    model_rows_open(&r->rows, read->cmd, read->table, NULL);
     r->rows_open = r->wants_page = true;
     return step_read(r);
 }
@@ -254,7 +254,7 @@ enum cql_progress nodei_loop_read_next(struct cql_ports *ports, struct cql_read 
 {
     struct nodei_client *client = BASE_CONTAINER(ports, struct nodei_client, ports);
     struct nodei_loop_read *r = read->state;
-    read->row = (struct base_live_row){0};
+    read->row = (struct model_live_row){0};
     return r ? step_read(r) : read_open(client, read);
 }
 
@@ -263,7 +263,7 @@ void nodei_loop_read_close(struct cql_ports *ports, struct cql_read *read)
     struct nodei_cluster *cluster =
         BASE_CONTAINER(ports, struct nodei_client, ports)->node->cluster;
     struct nodei_loop_read *r = read->state;
-    static const struct base_merge_options none;
+    static const struct model_merge_options none;
     if (!r)
         return;
     read->state = NULL;
@@ -273,11 +273,11 @@ void nodei_loop_read_close(struct cql_ports *ports, struct cql_read *read)
     if (r->rows_open) {
         if (r->rows.source == r->merge)
             r->rows.source = NULL; /* keep the merge for reuse */
-        base_rows_close(&r->rows);
+        model_rows_close(&r->rows);
     }
     struct spare_reads *spares = get_spares(cluster);
     if (spares->count == SPARE_MAX ||
-        (r->merge && base_merge_reopen(r->merge, NULL, 0, &none, NULL) != BASE_OK)) {
+        (r->merge && model_merge_reopen(r->merge, NULL, 0, &none, NULL) != BASE_OK)) {
         free_read(r);
         return;
     }

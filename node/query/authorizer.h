@@ -5,7 +5,7 @@
 
 #include "cql/core/execution.h"
 
-struct base_change;
+struct model_change;
 struct cql_context;
 struct nodei_client;
 
@@ -31,7 +31,7 @@ struct nodei_authorizer {
      * a new object to its creator, or removes the grants on a dropped one. `change` is used only
      * during the call. */
     enum cql_progress (*end_change)(struct nodei_client *client, struct cql_admin *admin,
-                                    const struct base_change *change);
+                                    const struct model_change *change);
     /* Returns true if the client's role is confirmed to be a superuser. */
     bool (*is_superuser)(const struct nodei_client *client);
 };

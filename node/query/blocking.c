@@ -8,9 +8,9 @@
 
 #include "base/consistency.h"
 #include "base/json.h"
-#include "model/sql/column.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
+#include "model/sql/column.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
@@ -34,7 +34,7 @@ struct session_client {
 
 struct node_query {
     struct session_client client;
-    struct base_schema *schema;
+    struct model_schema *schema;
     struct base_slice text;
     struct base_arena arena; /* holds the text, the syntax tree and `prepared` */
     struct cql_prepared *prepared;
@@ -58,15 +58,15 @@ static struct node_session *session_of(struct cql_ports *ports)
 
 struct session_read {
     struct node_read *read; /* of a stored table */
-    struct base_rows rows;  /* of a system table */
+    struct model_rows rows; /* of a system table */
     bool system;
 };
 
 struct system_call {
     struct node *node;
-    const struct base_table *table;
-    const struct base_read *cmd;
-    struct base_source *source;
+    const struct model_table *table;
+    const struct model_read *cmd;
+    struct model_source *source;
     int rc;
     struct base_err *err;
 };
@@ -78,8 +78,8 @@ static void read_system(void *ctx, struct repl *repl)
         nodei_system_read(call->node, repl, call->table, call->cmd, &call->source, call->err);
 }
 
-int nodei_open_system_source(struct node *node, const struct base_table *table,
-                             const struct base_read *cmd, struct base_source **out,
+int nodei_open_system_source(struct node *node, const struct model_table *table,
+                             const struct model_read *cmd, struct model_source **out,
                              struct base_err *err)
 {
     struct system_call call = {.node = node, .table = table, .cmd = cmd, .err = err};
@@ -94,11 +94,11 @@ int nodei_open_system_source(struct node *node, const struct base_table *table,
 
 static int open_system(struct node_session *session, struct session_read *r, struct cql_read *read)
 {
-    struct base_source *source;
+    struct model_source *source;
     int rc = nodei_open_system_source(session->node, read->table, read->cmd, &source, &read->err);
     if (rc != BASE_OK)
         return rc;
-    base_rows_open(&r->rows, read->cmd, read->table, source);
+    model_rows_open(&r->rows, read->cmd, read->table, source);
     r->system = true;
     return BASE_OK;
 }
@@ -108,7 +108,7 @@ static int session_read_open(struct node_session *session, struct cql_read *read
     struct session_read *r = calloc(1, sizeof *r);
     if (!r)
         return base_err_no_memory(&read->err, "read");
-    struct base_read cmd = *read->cmd;
+    struct model_read cmd = *read->cmd;
     cmd.tombstones = read->tombstones;
     int rc =
         nodei_is_system_table(read->table) && !atomic_load(&session->node->remote_owner)
@@ -125,14 +125,14 @@ static int session_read_open(struct node_session *session, struct cql_read *read
 
 static enum cql_progress session_read_next(struct cql_ports *ports, struct cql_read *read)
 {
-    read->row = (struct base_live_row){0};
+    read->row = (struct model_live_row){0};
     read->rc = BASE_OK;
     if (!read->state)
         read->rc = session_read_open(session_of(ports), read);
     if (read->rc != BASE_OK)
         return CQL_DONE;
     struct session_read *r = read->state;
-    read->rc = r->system ? base_rows_next(&r->rows, &read->row, &read->err)
+    read->rc = r->system ? model_rows_next(&r->rows, &read->row, &read->err)
                          : node_read_next_or_batch(r->read, &read->row, read->vectors, &read->err);
     return CQL_DONE;
 }
@@ -145,7 +145,7 @@ static void session_read_close(struct cql_ports *ports, struct cql_read *read)
         return;
     read->state = NULL;
     if (r->system)
-        base_rows_close(&r->rows);
+        model_rows_close(&r->rows);
     node_read_free(r->read);
     free(r);
 }
@@ -155,7 +155,7 @@ static void session_read_close(struct cql_ports *ports, struct cql_read *read)
 static enum cql_progress session_write(struct cql_ports *ports, struct cql_write *write)
 {
     struct node_session *session = session_of(ports);
-    struct base_write spec = write->spec;
+    struct model_write spec = write->spec;
     /* A transaction keeps its first write by reference if spec.bytes is set, and then skips the
      * checks of node/session/write_checks.h. Clear it, so that the write is copied and checked. */
     if (session->txn.open)
@@ -186,7 +186,7 @@ struct change_call {
 
 /* Implements nodei_ddl_fn for the CQL statement in `ctx`, a struct change_call. */
 static int analyze_change(struct node_session *session, struct base_arena *arena,
-                          const struct base_schema *schema, void *ctx, struct base_change *change,
+                          const struct model_schema *schema, void *ctx, struct model_change *change,
                           bool *nothing, struct base_err *err)
 {
     const struct change_call *call = ctx;
@@ -364,7 +364,7 @@ int node_query_prepare(struct node_session *session, struct base_slice text,
         .session = session};
     int rc = prepare(query, text, err);
     if (rc != BASE_OK && has_newer_schema(query)) {
-        base_schema_release(query->schema);
+        model_schema_release(query->schema);
         query->schema = NULL;
         base_err_clear(err);
         rc = prepare(query, text, err);
@@ -389,7 +389,8 @@ void nodei_query_ignore_tombstones(struct node_query *query)
 int nodei_query_check_table(const struct node_query *query, bool is_end, struct base_err *err)
 {
     struct node_session *session = query->client.session;
-    const struct base_table *table = query->is_foreign ? NULL : cql_prepared_table(query->prepared);
+    const struct model_table *table =
+        query->is_foreign ? NULL : cql_prepared_table(query->prepared);
     if (!table)
         return BASE_OK;
     const int rc =
@@ -439,7 +440,7 @@ static bool is_write(const struct node_query *query)
 
 static int32_t choose_page_size(const struct node *node, const struct node_query_options *options)
 {
-    const uint64_t max = base_guardrail_get_max(&node->settings.guardrails, BASE_GUARD_PAGE_SIZE);
+    const uint64_t max = model_guardrail_get_max(&node->settings.guardrails, MODEL_GUARD_PAGE_SIZE);
     return !options->is_page_size_exact && options->page_size > 0 &&
                    (uint64_t)options->page_size > max
                ? (int32_t)max
@@ -454,7 +455,7 @@ static void init_execution(struct node_query *query, const struct cql_value *val
     const struct node_session *session = query->client.session;
     /* Without USE, DESCRIBE TABLES lists all keyspaces unless the default one is in use. */
     const bool has_default =
-        base_schema_keyspace(query->schema, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)) != NULL;
+        model_schema_keyspace(query->schema, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)) != NULL;
     if (query->executed)
         cql_result_fini(&exec->result);
     base_arena_reset(&query->exec_arena);
@@ -502,7 +503,8 @@ int node_query_run(struct node_query *query, const struct cql_value *values, siz
     if (!options->paging_state.len || !query->executed)
         query->was_forwarded = query->is_foreign || should_forward(query);
     init_execution(query, values, value_count, options);
-    const struct base_table *table = query->is_foreign ? NULL : cql_prepared_table(query->prepared);
+    const struct model_table *table =
+        query->is_foreign ? NULL : cql_prepared_table(query->prepared);
     if (query->was_forwarded && (table || cql_prepared_kind(query->prepared) == CQL_TRANSACTION))
         rc = nodei_reject_unvalidated_read(query->client.session, table, "CQL over cassandra://",
                                            err);
@@ -604,7 +606,7 @@ void node_query_free(struct node_query *query)
     base_arena_fini(&query->exec_arena);
     base_arena_fini(&query->arena);
     if (query->schema)
-        base_schema_release(query->schema);
+        model_schema_release(query->schema);
     free(query);
 }
 
@@ -676,7 +678,7 @@ int node_query_row_json(const struct cql_result *result, size_t *at, struct base
             rc = base_buf_put(out, "null", 4);
             continue;
         }
-        rc = base_sql_put_result_json(column->type, base_slice(in.p, (size_t)len), out, err);
+        rc = model_sql_put_result_json(column->type, base_slice(in.p, (size_t)len), out, err);
         if (rc != BASE_OK)
             return rc;
         in.p += len;

@@ -8,10 +8,10 @@
 #include <stdio.h>
 
 #include "base/log.h"
-#include "model/schema/sql_definition.h"
-#include "model/type/type.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
+#include "model/schema/sql_definition.h"
+#include "model/type/type.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/query/administer.h"
@@ -20,9 +20,9 @@
 
 #define STATEMENT_SIZE_MAX (64u << 20)
 
-static int report_difference(struct base_err *err, const struct base_table *table, const char *fmt,
+static int report_difference(struct base_err *err, const struct model_table *table, const char *fmt,
                              ...) BASE_PRINTF(3, 4);
-static int report_difference(struct base_err *err, const struct base_table *table, const char *fmt,
+static int report_difference(struct base_err *err, const struct model_table *table, const char *fmt,
                              ...)
 {
     char what[512];
@@ -37,15 +37,15 @@ static int report_difference(struct base_err *err, const struct base_table *tabl
 
 /* Columns. */
 
-static int report_type_difference(const struct base_table *table,
-                                  const struct base_column *existing,
-                                  const struct base_column *wanted, struct base_err *err)
+static int report_type_difference(const struct model_table *table,
+                                  const struct model_column *existing,
+                                  const struct model_column *wanted, struct base_err *err)
 {
     struct base_buf a, b;
     base_buf_init(&a, 65536);
     base_buf_init(&b, 65536);
-    bool printed = base_type_print(existing->type, &a) == BASE_OK &&
-                   base_type_print(wanted->type, &b) == BASE_OK;
+    bool printed = model_type_print(existing->type, &a) == BASE_OK &&
+                   model_type_print(wanted->type, &b) == BASE_OK;
     int rc = printed ? report_difference(err, table, "column %.*s is %.*s, not %.*s",
                                          BASE_SLICE_ARG(existing->name),
                                          BASE_SLICE_ARG(base_buf_view(&a)),
@@ -57,30 +57,30 @@ static int report_type_difference(const struct base_table *table,
     return rc;
 }
 
-static void describe_column_kind(const struct base_column *column, char *text, size_t size)
+static void describe_column_kind(const struct model_column *column, char *text, size_t size)
 {
     switch (column->kind) {
-    case BASE_COLUMN_PARTITION_KEY:
+    case MODEL_COLUMN_PARTITION_KEY:
         snprintf(text, size, "partition key column %u", column->position + 1);
         break;
-    case BASE_COLUMN_CLUSTERING:
+    case MODEL_COLUMN_CLUSTERING:
         snprintf(text, size, "clustering column %u %s", column->position + 1,
                  column->descending ? "DESC" : "ASC");
         break;
-    case BASE_COLUMN_STATIC:
+    case MODEL_COLUMN_STATIC:
         snprintf(text, size, "a static column");
         break;
-    case BASE_COLUMN_REGULAR:
+    case MODEL_COLUMN_REGULAR:
         snprintf(text, size, "a regular column");
         break;
     }
 }
 
-static int compare_column(const struct base_table *table, const struct base_column *existing,
-                          const struct base_column *wanted, struct base_err *err)
+static int compare_column(const struct model_table *table, const struct model_column *existing,
+                          const struct model_column *wanted, struct base_err *err)
 {
     char a[64], b[64];
-    if (!base_type_equal(existing->type, wanted->type))
+    if (!model_type_equal(existing->type, wanted->type))
         return report_type_difference(table, existing, wanted, err);
     describe_column_kind(existing, a, sizeof a);
     describe_column_kind(wanted, b, sizeof b);
@@ -90,16 +90,16 @@ static int compare_column(const struct base_table *table, const struct base_colu
     return BASE_OK;
 }
 
-static int compare_columns(const struct base_table *table, const struct base_table *wanted,
+static int compare_columns(const struct model_table *table, const struct model_table *wanted,
                            bool ignores_names, struct base_err *err)
 {
     const size_t key_count = table->partition_key_count + table->clustering_count;
     if (ignores_names && key_count != wanted->partition_key_count + wanted->clustering_count)
         return report_difference(err, table, "it has another primary key");
     for (size_t i = 0; i < wanted->column_count; i++) {
-        const struct base_column *existing =
+        const struct model_column *existing =
             ignores_names && i < key_count ? &table->columns[i]
-                                           : base_table_column(table, wanted->columns[i].name);
+                                           : model_table_column(table, wanted->columns[i].name);
         if (!existing && ignores_names)
             continue;
         if (!existing)
@@ -112,7 +112,7 @@ static int compare_columns(const struct base_table *table, const struct base_tab
             return rc;
     }
     for (size_t i = 0; !ignores_names && i < table->column_count; i++)
-        if (!base_table_column(wanted, table->columns[i].name))
+        if (!model_table_column(wanted, table->columns[i].name))
             return report_difference(
                 err, table, "it also has a column %.*s (attach with USING ringlet(%.*s.%.*s))",
                 BASE_SLICE_ARG(table->columns[i].name), BASE_SLICE_ARG(table->keyspace),
@@ -124,8 +124,8 @@ static int compare_columns(const struct base_table *table, const struct base_tab
 
 /* Returns whether the `caching` option of an existing table can stem from the definition `wanted`.
  * Older releases stored the values as they were written, and stored an omitted `keys` as ALL. */
-static bool is_caching_compatible(const struct base_table_options *existing,
-                                  const struct base_table_options *wanted)
+static bool is_caching_compatible(const struct model_table_options *existing,
+                                  const struct model_table_options *wanted)
 {
     struct cql_storage has, wants;
     cql_table_storage(existing, &has);
@@ -147,11 +147,11 @@ static struct base_slice respell_boolean(struct base_slice value)
 
 /* Returns whether two `compaction` maps differ at most in spellings that older releases accepted,
  * such as 'hours' for 'HOURS' and 'yes' for 'true'. */
-static bool is_compaction_compatible(const struct base_options *existing,
-                                     const struct base_options *wanted)
+static bool is_compaction_compatible(const struct model_options *existing,
+                                     const struct model_options *wanted)
 {
     for (size_t i = 0; i < wanted->count; i++) {
-        const struct base_option *wants = &wanted->items[i];
+        const struct model_option *wants = &wanted->items[i];
         if (i == existing->count || !base_slice_equal(existing->items[i].key, wants->key) ||
             !base_slice_equal_nocase(respell_boolean(existing->items[i].value),
                                      respell_boolean(wants->value)))
@@ -161,24 +161,24 @@ static bool is_compaction_compatible(const struct base_options *existing,
 }
 
 /* Returns the name of the first option that differs between `existing` and `wanted`, or NULL. */
-static const char *find_differing_option(const struct base_table_options *existing,
-                                         const struct base_table_options *wanted)
+static const char *find_differing_option(const struct model_table_options *existing,
+                                         const struct model_table_options *wanted)
 {
-    for (size_t i = 0; i < base_table_option_count; i++) {
-        const struct base_table_option *row = &base_table_option_list[i];
+    for (size_t i = 0; i < model_table_option_count; i++) {
+        const struct model_table_option *row = &model_table_option_list[i];
         if (strcmp(row->name, "caching") == 0 && is_caching_compatible(existing, wanted))
             continue;
         if (strcmp(row->name, "compaction") == 0 &&
             is_compaction_compatible(&existing->compaction, &wanted->compaction))
             continue;
-        if (!base_table_option_equal(row, wanted, existing))
+        if (!model_table_option_equal(row, wanted, existing))
             return row->name;
     }
     return NULL;
 }
 
-int node_compare_table(struct node_session *session, const struct base_schema *schema,
-                       const struct base_table *table, const struct node_definition *definition,
+int node_compare_table(struct node_session *session, const struct model_schema *schema,
+                       const struct model_table *table, const struct node_definition *definition,
                        unsigned ignored, struct base_err *err)
 {
     struct cql_context context = nodei_cql_context(session->node, session->keyspace, schema);
@@ -202,15 +202,15 @@ int node_compare_table(struct node_session *session, const struct base_schema *s
 /* Creating. */
 
 /* Returns a copy of `table` in `arena` that stores `sql`, or NULL if memory is exhausted. */
-static struct base_table *add_definition(struct base_arena *arena, const struct base_table *table,
-                                         struct base_slice sql)
+static struct model_table *add_definition(struct base_arena *arena, const struct model_table *table,
+                                          struct base_slice sql)
 {
-    struct base_table *copy = base_arena_alloc(arena, sizeof *copy);
+    struct model_table *copy = base_arena_alloc(arena, sizeof *copy);
     if (!copy)
         return NULL;
     *copy = *table;
     const int rc = node_set_extension(arena, &copy->options.extensions,
-                                      BASE_SLICE_LIT(BASE_SQL_DEFINITION_KEY), sql);
+                                      BASE_SLICE_LIT(MODEL_SQL_DEFINITION_KEY), sql);
     return rc == BASE_OK ? copy : NULL;
 }
 
@@ -221,12 +221,12 @@ struct creation {
 
 /* Implements nodei_ddl_fn for the creation at `ctx`. */
 static int analyze_create(struct node_session *session, struct base_arena *arena,
-                          const struct base_schema *schema, void *ctx, struct base_change *change,
+                          const struct model_schema *schema, void *ctx, struct model_change *change,
                           bool *nothing, struct base_err *err)
 {
     struct creation *creation = ctx;
     const struct node_definition *d = creation->definition;
-    *nothing = creation->exists = base_schema_table(schema, d->keyspace, d->name) != NULL;
+    *nothing = creation->exists = model_schema_table(schema, d->keyspace, d->name) != NULL;
     if (*nothing)
         return BASE_OK;
     struct cql_context context = nodei_cql_context(session->node, session->keyspace, schema);
@@ -236,11 +236,11 @@ static int analyze_create(struct node_session *session, struct base_arena *arena
     *change = ddl.change;
     if (rc != BASE_OK)
         return rc;
-    BASE_ASSERT(!ddl.nothing && change->kind == BASE_CHANGE_TABLE_CREATE);
+    BASE_ASSERT(!ddl.nothing && change->kind == MODEL_CHANGE_TABLE_CREATE);
     for (size_t i = 0; i < ddl.warning_count; i++)
         base_logf(session->node->log, BASE_LOG_WARN, "table %.*s.%.*s: %s",
                   BASE_SLICE_ARG(d->keyspace), BASE_SLICE_ARG(d->name), ddl.warnings[i]);
-    struct base_table *table = add_definition(arena, change->table_new, d->sql);
+    struct model_table *table = add_definition(arena, change->table_new, d->sql);
     change->table_new = table;
     if (table && d->owner)
         table->id = d->id;
@@ -265,27 +265,27 @@ int node_create_table(struct node_session *session, const struct node_definition
 
 /* Implements nodei_ddl_fn for the `id` and the `sql` of the definition at `ctx`. */
 static int analyze_store(struct node_session *session, struct base_arena *arena,
-                         const struct base_schema *schema, void *ctx, struct base_change *change,
+                         const struct model_schema *schema, void *ctx, struct model_change *change,
                          bool *nothing, struct base_err *err)
 {
     const struct node_definition *d = ctx;
-    const struct base_table *table = base_schema_table_by_id(schema, d->id);
+    const struct model_table *table = model_schema_table_by_id(schema, d->id);
     (void)session;
-    *nothing = !table || base_table_get_sql_definition(table).len;
+    *nothing = !table || model_table_get_sql_definition(table).len;
     if (*nothing)
         return BASE_OK;
-    *change = (struct base_change){.kind = BASE_CHANGE_TABLE_ALTER,
-                                   .expected_epoch = schema->epoch,
-                                   .keyspace = table->keyspace,
-                                   .name = table->name,
-                                   .table_id = table->id,
-                                   .table_new = add_definition(arena, table, d->sql)};
+    *change = (struct model_change){.kind = MODEL_CHANGE_TABLE_ALTER,
+                                    .expected_epoch = schema->epoch,
+                                    .keyspace = table->keyspace,
+                                    .name = table->name,
+                                    .table_id = table->id,
+                                    .table_new = add_definition(arena, table, d->sql)};
     return change->table_new ? BASE_OK : base_err_no_memory(err, NULL);
 }
 
 /* Stores the definition over cassandra://. Apache Cassandra would accept the statement, announce a
  * schema change and discard the option, so it is first identified by a setting that it lacks. */
-static int store_on_server(struct node_session *session, const struct base_table *table,
+static int store_on_server(struct node_session *session, const struct model_table *table,
                            struct base_slice sql, struct base_err *err)
 {
     struct base_arena arena;
@@ -301,7 +301,7 @@ static int store_on_server(struct node_session *session, const struct base_table
     if (rc == BASE_OK && base_slice_equal(base_buf_view(&result), BASE_SLICE_LIT("[]")))
         rc = base_err_set(err, BASE_E_INVALID, "Apache Cassandra cannot store it");
     if (rc == BASE_OK) {
-        const struct base_table *altered = add_definition(&arena, table, sql);
+        const struct model_table *altered = add_definition(&arena, table, sql);
         rc = altered ? base_buf_printf(&text, "ALTER TABLE \"%.*s\".\"%.*s\" WITH extensions = ",
                                        BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name))
                      : BASE_E_NOMEM;
@@ -314,10 +314,10 @@ static int store_on_server(struct node_session *session, const struct base_table
     return rc;
 }
 
-int node_store_definition(struct node_session *session, const struct base_table *table,
+int node_store_definition(struct node_session *session, const struct model_table *table,
                           struct base_slice sql, struct base_err *err)
 {
-    if (table->view || base_table_get_sql_definition(table).len)
+    if (table->view || model_table_get_sql_definition(table).len)
         return BASE_OK;
     if (node_is_foreign(session->node))
         return store_on_server(session, table, sql, err);

@@ -31,15 +31,15 @@ enum {
 /* Returns EXISTS, with a message that describes the difference, if `table` does not match the CQL
  * text of the definition. `table` belongs to the snapshot `schema`. `ignored` is a combination of
  * NODE_IGNORE_*. Options that the definition omits always match. */
-BASE_MUST int node_compare_table(struct node_session *session, const struct base_schema *schema,
-                                 const struct base_table *table,
+BASE_MUST int node_compare_table(struct node_session *session, const struct model_schema *schema,
+                                 const struct model_table *table,
                                  const struct node_definition *definition, unsigned ignored,
                                  struct base_err *err);
 
 /* Stores the SQL definition `sql` with `table`, unless that has one or is a materialized view. The
  * session must have no buffered writes. Returns INVALID if the server is Apache Cassandra, which
  * discards `extensions`, or the error of the schema change. */
-BASE_MUST int node_store_definition(struct node_session *session, const struct base_table *table,
+BASE_MUST int node_store_definition(struct node_session *session, const struct model_table *table,
                                     struct base_slice sql, struct base_err *err);
 
 #endif

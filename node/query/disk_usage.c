@@ -31,18 +31,18 @@ struct monitor {
 static void measure(struct nodei_offload_job *job)
 {
     struct node *node = BASE_CONTAINER(job, struct monitor, job)->cluster->node;
-    const enum base_guard_level before = nodei_guardrails_get_disk_level(node);
+    const enum model_guard_level before = nodei_guardrails_get_disk_level(node);
     const uint64_t percent = nodei_guardrails_measure_disk(node);
-    struct base_violation violation;
+    struct model_violation violation;
     atomic_store(&node->guardrails.disk_usage_percent, percent);
-    const enum base_guard_level level = nodei_guardrails_get_disk_level(node);
+    const enum model_guard_level level = nodei_guardrails_get_disk_level(node);
     if (level < before)
         base_logf(node->log, BASE_LOG_INFO, "data disk usage has fallen to %u%%",
                   (unsigned)percent);
     else if (level > before &&
-             base_guardrail_find_violation(
-                 &node->settings.guardrails, BASE_GUARD_LOCAL_DISK_USAGE, percent,
-                 base_slice_str(level == BASE_GUARD_FAILS ? "FULL" : "STUFFED"), &violation))
+             model_guardrail_find_violation(
+                 &node->settings.guardrails, MODEL_GUARD_LOCAL_DISK_USAGE, percent,
+                 base_slice_str(level == MODEL_GUARD_FAILS ? "FULL" : "STUFFED"), &violation))
         nodei_guardrails_record(node, &violation);
 }
 
@@ -53,26 +53,26 @@ static void end_measurement(struct nodei_offload_job *job)
 
 static bool has_threshold(const struct node *node)
 {
-    return base_guardrail_is_on(&node->settings.guardrails, BASE_GUARD_LOCAL_DISK_USAGE);
+    return model_guardrail_is_on(&node->settings.guardrails, MODEL_GUARD_LOCAL_DISK_USAGE);
 }
 
 /* The levels of members. */
 
 /* Returns the level of the ring's member number `member`. A member that is down passes, because
  * its last state could otherwise block writes for as long as it stays down. */
-static enum base_guard_level get_member_level(const struct node *node, const struct repl *repl,
-                                              size_t member)
+static enum model_guard_level get_member_level(const struct node *node, const struct repl *repl,
+                                               size_t member)
 {
     struct repl_peer_info peer;
     repl_peer_get(repl, member, &peer);
     if (base_uuid_equal(peer.host_id, node->identity.host_id))
         return nodei_guardrails_get_disk_level(node);
     if (!peer.alive)
-        return BASE_GUARD_PASSES;
+        return MODEL_GUARD_PASSES;
     if (base_degraded_has(peer.degraded, BASE_DEGRADED_DISK_USAGE_EXCEEDED))
-        return BASE_GUARD_FAILS;
-    return base_degraded_has(peer.degraded, BASE_DEGRADED_DISK_USAGE_HIGH) ? BASE_GUARD_WARNS
-                                                                           : BASE_GUARD_PASSES;
+        return MODEL_GUARD_FAILS;
+    return base_degraded_has(peer.degraded, BASE_DEGRADED_DISK_USAGE_HIGH) ? MODEL_GUARD_WARNS
+                                                                           : MODEL_GUARD_PASSES;
 }
 
 struct level_call {
@@ -80,7 +80,7 @@ struct level_call {
     struct base_slice keyspace;
     int64_t token;
     bool has_views;
-    enum base_guard_level level;
+    enum model_guard_level level;
 };
 
 /* Returns true if the write may reach the member. The tokens of view rows depend on the stored
@@ -100,29 +100,29 @@ static bool may_receive(const struct level_call *call, const struct ring_placeme
 static void find_replica_level(void *ctx, struct repl *repl)
 {
     struct level_call *call = ctx;
-    const struct base_keyspace *keyspace =
-        repl ? base_schema_keyspace(repl_schema(repl), call->keyspace) : NULL;
+    const struct model_keyspace *keyspace =
+        repl ? model_schema_keyspace(repl_schema(repl), call->keyspace) : NULL;
     const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
     if (!placement) /* The write itself reports the problem. */
         return;
     for (size_t i = 0; i < repl_ring(repl)->member_count; i++) {
-        const enum base_guard_level level = get_member_level(call->node, repl, i);
+        const enum model_guard_level level = get_member_level(call->node, repl, i);
         if (level > call->level && may_receive(call, placement, (int)i))
             call->level = level;
     }
 }
 
-enum base_guard_level nodei_get_disk_level(struct cql_ports *ports, const struct base_table *table,
-                                           struct base_slice pkey)
+enum model_guard_level nodei_get_disk_level(struct cql_ports *ports,
+                                            const struct model_table *table, struct base_slice pkey)
 {
     struct node *node = BASE_CONTAINER(ports, struct nodei_client, ports)->node;
     if (BASE_LIKELY(!atomic_load_explicit(&node->guardrails.has_member_over_threshold,
                                           memory_order_relaxed)))
-        return BASE_GUARD_PASSES;
-    struct level_call call = {node, table->keyspace, base_token_get(pkey.data),
-                              table->view_count > 0, BASE_GUARD_PASSES};
+        return MODEL_GUARD_PASSES;
+    struct level_call call = {node, table->keyspace, model_token_get(pkey.data),
+                              table->view_count > 0, MODEL_GUARD_PASSES};
     return nodei_run_on_loop(node, find_replica_level, &call, NULL) == BASE_OK ? call.level
-                                                                               : BASE_GUARD_PASSES;
+                                                                               : MODEL_GUARD_PASSES;
 }
 
 /* The service. */
@@ -133,7 +133,7 @@ static void on_timer(struct net_timer *timer)
     struct nodei_cluster *cluster = m->cluster;
     bool is_over = false;
     for (size_t i = 0; !is_over && i < repl_ring(cluster->repl)->member_count; i++)
-        is_over = get_member_level(cluster->node, cluster->repl, i) != BASE_GUARD_PASSES;
+        is_over = get_member_level(cluster->node, cluster->repl, i) != MODEL_GUARD_PASSES;
     atomic_store(&cluster->node->guardrails.has_member_over_threshold, is_over);
     if (has_threshold(cluster->node) && !m->is_measuring)
         m->is_measuring = nodei_offload_submit(&cluster->offload, &m->job, &m->turn);
@@ -152,7 +152,7 @@ static int open_monitor(struct nodei_cluster *cluster, struct base_err *err)
     if (has_threshold(node)) /* so that a restart opens no window for writes */
         measure(&m->job);
     atomic_store(&node->guardrails.has_member_over_threshold,
-                 nodei_guardrails_get_disk_level(node) != BASE_GUARD_PASSES);
+                 nodei_guardrails_get_disk_level(node) != MODEL_GUARD_PASSES);
     net_loop_arm(cluster->loop, &m->timer, INTERVAL_NS);
     return BASE_OK;
 }
@@ -160,9 +160,9 @@ static int open_monitor(struct nodei_cluster *cluster, struct base_err *err)
 static void report_degraded(struct nodei_cluster *cluster, struct base_degraded *report)
 {
     const struct node *node = cluster->node;
-    const enum base_guard_level level = nodei_guardrails_get_disk_level(node);
-    const bool fails = level == BASE_GUARD_FAILS;
-    if (level != BASE_GUARD_PASSES)
+    const enum model_guard_level level = nodei_guardrails_get_disk_level(node);
+    const bool fails = level == MODEL_GUARD_FAILS;
+    if (level != MODEL_GUARD_PASSES)
         base_degraded_add(
             report, fails ? BASE_DEGRADED_DISK_USAGE_EXCEEDED : BASE_DEGRADED_DISK_USAGE_HIGH,
             "data disk usage is %" PRIu64 "%%, above data_disk_usage_percentage_%s_threshold",

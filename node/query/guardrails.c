@@ -22,7 +22,7 @@ static bool is_exempt(const struct nodei_client *client)
     return !client->principal || node->cluster->authorizer->is_superuser(client);
 }
 
-bool nodei_report_violation(struct cql_ports *ports, const struct base_violation *violation)
+bool nodei_report_violation(struct cql_ports *ports, const struct model_violation *violation)
 {
     const struct nodei_client *client = BASE_CONTAINER(ports, struct nodei_client, ports);
     if (is_exempt(client))
@@ -35,21 +35,21 @@ bool nodei_report_violation(struct cql_ports *ports, const struct base_violation
 
 struct change_check {
     struct nodei_client *client;
-    const struct base_schema *schema;
+    const struct model_schema *schema;
     struct cql_admin *admin;
     struct base_err *err;
 };
 
-static int guard(const struct change_check *c, enum base_guardrail id, size_t value,
+static int guard(const struct change_check *c, enum model_guardrail id, size_t value,
                  struct base_slice subject)
 {
     struct cql_admin *admin = c->admin;
-    struct base_violation violation;
-    if (!base_guardrail_find_violation(c->client->ports.limits->guardrails, id, value, subject,
-                                       &violation) ||
+    struct model_violation violation;
+    if (!model_guardrail_find_violation(c->client->ports.limits->guardrails, id, value, subject,
+                                        &violation) ||
         !nodei_report_violation(&c->client->ports, &violation))
         return BASE_OK;
-    if (violation.level == BASE_GUARD_FAILS)
+    if (violation.level == MODEL_GUARD_FAILS)
         return base_err_set(c->err, BASE_E_INVALID, "%s", violation.text);
     const char *text = base_arena_strdup(admin->arena, base_slice_str(violation.text));
     if (text && admin->warning_count < CQL_DDL_WARNINGS_MAX)
@@ -58,8 +58,8 @@ static int guard(const struct change_check *c, enum base_guardrail id, size_t va
 }
 
 /* Like guard(), for an index or a view called `name` that is added to `table`. */
-static int guard_on_table(const struct change_check *c, enum base_guardrail id, size_t value,
-                          struct base_slice name, const struct base_table *table)
+static int guard_on_table(const struct change_check *c, enum model_guardrail id, size_t value,
+                          struct base_slice name, const struct model_table *table)
 {
     char subject[320];
     snprintf(subject, sizeof subject, "%.*s on table %.*s", BASE_SLICE_ARG(name),
@@ -68,7 +68,7 @@ static int guard_on_table(const struct change_check *c, enum base_guardrail id, 
 }
 
 /* Returns the number of keyspaces, or of their tables and views, without the system keyspaces. */
-static size_t count_user_objects(const struct base_schema *schema, bool counts_tables)
+static size_t count_user_objects(const struct model_schema *schema, bool counts_tables)
 {
     size_t count = 0;
     for (size_t i = 0; i < schema->keyspace_count; i++)
@@ -77,46 +77,46 @@ static size_t count_user_objects(const struct base_schema *schema, bool counts_t
     return count;
 }
 
-static int guard_new_table(const struct change_check *c, const struct base_table *table)
+static int guard_new_table(const struct change_check *c, const struct model_table *table)
 {
     if (table->view) {
-        const struct base_table *base = base_schema_table_by_id(c->schema, table->view->table_id);
-        return guard_on_table(c, BASE_GUARD_VIEWS_PER_TABLE, base->view_count + 1, table->name,
+        const struct model_table *base = model_schema_table_by_id(c->schema, table->view->table_id);
+        return guard_on_table(c, MODEL_GUARD_VIEWS_PER_TABLE, base->view_count + 1, table->name,
                               base);
     }
-    const int rc = guard(c, BASE_GUARD_COLUMNS_PER_TABLE, table->column_count, table->name);
+    const int rc = guard(c, MODEL_GUARD_COLUMNS_PER_TABLE, table->column_count, table->name);
     return rc == BASE_OK
-               ? guard(c, BASE_GUARD_TABLES, count_user_objects(c->schema, true) + 1, table->name)
+               ? guard(c, MODEL_GUARD_TABLES, count_user_objects(c->schema, true) + 1, table->name)
                : rc;
 }
 
 /* Only growth is checked, so a table that is above a threshold can still be altered otherwise. */
-static int guard_altered_table(const struct change_check *c, const struct base_table *table)
+static int guard_altered_table(const struct change_check *c, const struct model_table *table)
 {
-    const struct base_table *before = base_schema_table_by_id(c->schema, table->id);
+    const struct model_table *before = model_schema_table_by_id(c->schema, table->id);
     if (table->column_count > before->column_count)
-        return guard(c, BASE_GUARD_COLUMNS_PER_TABLE, table->column_count, table->name);
+        return guard(c, MODEL_GUARD_COLUMNS_PER_TABLE, table->column_count, table->name);
     for (size_t i = 0; i < table->index_count; i++)
         if (table->indexes[i].id >= before->next_index_id)
-            return guard_on_table(c, BASE_GUARD_INDEXES_PER_TABLE, table->index_count,
+            return guard_on_table(c, MODEL_GUARD_INDEXES_PER_TABLE, table->index_count,
                                   table->indexes[i].name, table);
     return BASE_OK;
 }
 
-int nodei_guard_change(struct nodei_client *client, const struct base_schema *schema,
+int nodei_guard_change(struct nodei_client *client, const struct model_schema *schema,
                        const struct cql_ddl *ddl, struct cql_admin *admin, struct base_err *err)
 {
     const struct change_check c = {client, schema, admin, err};
-    const struct base_change *change = &ddl->change;
+    const struct model_change *change = &ddl->change;
     if (!client->ports.limits->guardrails || ddl->nothing)
         return BASE_OK;
     switch (change->kind) {
-    case BASE_CHANGE_KEYSPACE_CREATE:
-        return guard(&c, BASE_GUARD_KEYSPACES, count_user_objects(schema, false) + 1,
+    case MODEL_CHANGE_KEYSPACE_CREATE:
+        return guard(&c, MODEL_GUARD_KEYSPACES, count_user_objects(schema, false) + 1,
                      change->keyspace);
-    case BASE_CHANGE_TABLE_CREATE:
+    case MODEL_CHANGE_TABLE_CREATE:
         return guard_new_table(&c, change->table_new);
-    case BASE_CHANGE_TABLE_ALTER:
+    case MODEL_CHANGE_TABLE_ALTER:
         return guard_altered_table(&c, change->table_new);
     default:
         return BASE_OK;

@@ -19,9 +19,9 @@
  * before the coordinator has it. */
 static bool is_table_too_new(const struct nodei_query *query)
 {
-    const struct base_table *table = cql_prepared_table(query->exec.prepared);
-    return table && !base_schema_table(repl_schema(query->client.node->cluster->repl),
-                                       table->keyspace, table->name);
+    const struct model_table *table = cql_prepared_table(query->exec.prepared);
+    return table && !model_schema_table(repl_schema(query->client.node->cluster->repl),
+                                        table->keyspace, table->name);
 }
 
 static void copy_outcome(struct nodei_query *query)
@@ -115,7 +115,7 @@ void nodei_query_end(struct nodei_query *query)
     base_arena_fini(&query->arena);
     base_arena_fini(&query->exec_arena);
     if (query->schema)
-        base_schema_release(query->schema);
+        model_schema_release(query->schema);
     query->schema = NULL;
 }
 

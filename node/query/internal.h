@@ -18,7 +18,7 @@ struct nodei_query {
     /* The rest is private. */
     struct nodei_client client;
     struct base_arena arena, exec_arena; /* for the statement; for its execution */
-    struct base_schema *schema;
+    struct model_schema *schema;
     struct cql_exec exec;
     size_t at; /* read offset in exec.result.rows */
 };

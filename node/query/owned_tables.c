@@ -24,7 +24,7 @@
 #define ORIGINAL_KEY "sqlite_original_id"
 #define PREFIX_LEN 37 /* of the owner's entry: the table's ID and a space */
 #define ID_SUFFIX_BYTES 6
-#define STEM_LEN_MAX (BASE_NAME_LEN_MAX - 1 - 2 * ID_SUFFIX_BYTES)
+#define STEM_LEN_MAX (MODEL_NAME_LEN_MAX - 1 - 2 * ID_SUFFIX_BYTES)
 
 /* Returns at most `len_max` bytes of the name in lower case, with '_' for each byte that a CQL name
  * cannot contain. */
@@ -36,7 +36,7 @@ static struct node_cql_name fold_name(const char *sql_name, size_t len_max)
         name.text[i] = c;
         if (c >= 'A' && c <= 'Z')
             name.text[i] = (char)(c - 'A' + 'a');
-        else if (!base_name_valid(base_slice(&sql_name[i], 1)))
+        else if (!model_name_valid(base_slice(&sql_name[i], 1)))
             name.text[i] = '_';
     }
     return name;
@@ -54,8 +54,8 @@ struct node_cql_name node_make_provisional_name(const char *sql_name, struct bas
 
 struct node_cql_name node_make_preferred_name(const char *sql_name, struct base_uuid id)
 {
-    return base_name_valid(base_slice_str(sql_name)) ? fold_name(sql_name, BASE_NAME_LEN_MAX)
-                                                     : node_make_provisional_name(sql_name, id);
+    return model_name_valid(base_slice_str(sql_name)) ? fold_name(sql_name, MODEL_NAME_LEN_MAX)
+                                                      : node_make_provisional_name(sql_name, id);
 }
 
 bool node_may_be_named_after(struct base_slice name, const char *sql_name)
@@ -64,14 +64,14 @@ bool node_may_be_named_after(struct base_slice name, const char *sql_name)
         node_make_preferred_name(sql_name, (struct base_uuid){0});
     const size_t len = strlen(preferred.text),
                  stem_len =
-                     len - (base_name_valid(base_slice_str(sql_name)) ? 0 : 2 * ID_SUFFIX_BYTES);
+                     len - (model_name_valid(base_slice_str(sql_name)) ? 0 : 2 * ID_SUFFIX_BYTES);
     bool matches = name.len == len && memcmp(name.data, preferred.text, stem_len) == 0;
     for (size_t i = stem_len; matches && i < len; i++)
         matches = isxdigit(name.data[i]);
     return matches;
 }
 
-struct base_slice node_get_name_stem(const struct base_table *table)
+struct base_slice node_get_name_stem(const struct model_table *table)
 {
     const struct base_slice name = table->name;
     size_t len = name.len;
@@ -82,10 +82,10 @@ struct base_slice node_get_name_stem(const struct base_table *table)
     return base_slice(name.data, has_id && node_has_table_owner(table) ? len : 0);
 }
 
-struct base_uuid node_make_adopted_id(const struct base_table *table, const char *sql_name)
+struct base_uuid node_make_adopted_id(const struct model_table *table, const char *sql_name)
 {
     struct base_uuid id = table->id;
-    for (size_t i = 0; i < ID_SUFFIX_BYTES && !base_name_valid(base_slice_str(sql_name)); i++) {
+    for (size_t i = 0; i < ID_SUFFIX_BYTES && !model_name_valid(base_slice_str(sql_name)); i++) {
         const char *digits =
             (const char *)table->name.data + table->name.len - 2 * (ID_SUFFIX_BYTES - i);
         id.b[i] = (uint8_t)strtoul((char[]){digits[0], digits[1], 0}, NULL, 16);
@@ -99,9 +99,9 @@ static void format_prefix(struct base_uuid id, char *text)
     text[PREFIX_LEN - 1] = ' ';
 }
 
-struct base_slice node_get_table_owner(const struct base_table *table)
+struct base_slice node_get_table_owner(const struct model_table *table)
 {
-    const struct base_slice recorded = base_options_get(&table->options.extensions, OWNER_KEY);
+    const struct base_slice recorded = model_options_get(&table->options.extensions, OWNER_KEY);
     char prefix[PREFIX_LEN];
     format_prefix(table->id, prefix);
     return recorded.len > PREFIX_LEN && memcmp(recorded.data, prefix, PREFIX_LEN) == 0
@@ -109,43 +109,43 @@ struct base_slice node_get_table_owner(const struct base_table *table)
                : BASE_SLICE_LIT("");
 }
 
-bool node_has_table_owner(const struct base_table *table)
+bool node_has_table_owner(const struct model_table *table)
 {
     return node_get_table_owner(table).len > 0;
 }
 
-bool node_is_table_owner(const struct base_table *table, const char *owner)
+bool node_is_table_owner(const struct model_table *table, const char *owner)
 {
     return owner[0] && base_slice_equal(node_get_table_owner(table), base_slice_str(owner));
 }
 
-struct base_uuid node_get_original_id(const struct base_table *table)
+struct base_uuid node_get_original_id(const struct model_table *table)
 {
-    const struct base_slice text = base_options_get(&table->options.extensions, ORIGINAL_KEY);
+    const struct base_slice text = model_options_get(&table->options.extensions, ORIGINAL_KEY);
     struct base_uuid id;
     return text.len > 0 && node_has_table_owner(table) && base_uuid_parse(text, &id) ? id
                                                                                      : table->id;
 }
 
-const struct base_table *node_find_by_original_id(const struct base_schema *schema,
-                                                  struct base_uuid id)
+const struct model_table *node_find_by_original_id(const struct model_schema *schema,
+                                                   struct base_uuid id)
 {
-    const struct base_table *table = base_schema_table_by_id(schema, id);
+    const struct model_table *table = model_schema_table_by_id(schema, id);
     for (size_t i = 0; !table && i < schema->table_count; i++)
         if (base_uuid_equal(node_get_original_id(schema->tables_by_id[i]), id))
             table = schema->tables_by_id[i];
     return table;
 }
 
-bool node_is_restored_table(const struct base_table *table)
+bool node_is_restored_table(const struct model_table *table)
 {
-    return base_slice_equal(base_options_get(&table->options.extensions, RESTORED_KEY),
+    return base_slice_equal(model_options_get(&table->options.extensions, RESTORED_KEY),
                             table->name);
 }
 
-bool node_is_uncommitted_table(const struct base_table *table)
+bool node_is_uncommitted_table(const struct model_table *table)
 {
-    return base_options_get(&table->options.extensions, UNCOMMITTED_KEY).len > 0;
+    return model_options_get(&table->options.extensions, UNCOMMITTED_KEY).len > 0;
 }
 
 /* The arguments of a schema change. Each change uses only some of them. */
@@ -158,10 +158,10 @@ struct request {
 
 /* The entries of `extensions`. */
 
-int node_set_extension(struct base_arena *arena, struct base_options *extensions,
+int node_set_extension(struct base_arena *arena, struct model_options *extensions,
                        struct base_slice key, struct base_slice value)
 {
-    struct base_option *items = base_arena_alloc(arena, (extensions->count + 1) * sizeof *items);
+    struct model_option *items = base_arena_alloc(arena, (extensions->count + 1) * sizeof *items);
     size_t count = 0;
     if (!items)
         return BASE_E_NOMEM;
@@ -169,15 +169,15 @@ int node_set_extension(struct base_arena *arena, struct base_options *extensions
         if (base_slice_compare(extensions->items[i].key, key) < 0)
             items[count++] = extensions->items[i];
     if (value.len > 0)
-        items[count++] = (struct base_option){key, value};
+        items[count++] = (struct model_option){key, value};
     for (size_t i = 0; i < extensions->count; i++)
         if (base_slice_compare(extensions->items[i].key, key) > 0)
             items[count++] = extensions->items[i];
-    *extensions = (struct base_options){items, count};
+    *extensions = (struct model_options){items, count};
     return BASE_OK;
 }
 
-static int set_owner(struct base_arena *arena, struct base_table *table, struct base_slice owner)
+static int set_owner(struct base_arena *arena, struct model_table *table, struct base_slice owner)
 {
     char *value = base_arena_alloc(arena, PREFIX_LEN + owner.len);
     if (!value)
@@ -188,13 +188,13 @@ static int set_owner(struct base_arena *arena, struct base_table *table, struct 
                               base_slice(value, PREFIX_LEN + owner.len));
 }
 
-static int set_uncommitted(struct base_arena *arena, struct base_table *table, bool is_uncommitted)
+static int set_uncommitted(struct base_arena *arena, struct model_table *table, bool is_uncommitted)
 {
     return node_set_extension(arena, &table->options.extensions, BASE_SLICE_LIT(UNCOMMITTED_KEY),
                               base_slice_str(is_uncommitted ? "true" : ""));
 }
 
-int node_set_table_owner(struct base_arena *arena, struct base_table *table, const char *owner,
+int node_set_table_owner(struct base_arena *arena, struct model_table *table, const char *owner,
                          bool is_uncommitted)
 {
     int rc = node_remove_table_owner(arena, table);
@@ -203,7 +203,7 @@ int node_set_table_owner(struct base_arena *arena, struct base_table *table, con
     return rc == BASE_OK ? set_uncommitted(arena, table, is_uncommitted) : rc;
 }
 
-int node_set_original_id(struct base_arena *arena, struct base_table *table,
+int node_set_original_id(struct base_arena *arena, struct model_table *table,
                          const struct base_uuid *id)
 {
     struct base_slice value = {0};
@@ -217,7 +217,8 @@ int node_set_original_id(struct base_arena *arena, struct base_table *table,
                               value);
 }
 
-int node_assign_restored_id(struct base_arena *arena, struct base_table *table, struct base_uuid id)
+int node_assign_restored_id(struct base_arena *arena, struct model_table *table,
+                            struct base_uuid id)
 {
     const struct base_slice owner = node_get_table_owner(table);
     table->id = id;
@@ -229,9 +230,9 @@ int node_assign_restored_id(struct base_arena *arena, struct base_table *table, 
                          : rc;
 }
 
-int node_remove_table_owner(struct base_arena *arena, struct base_table *table)
+int node_remove_table_owner(struct base_arena *arena, struct model_table *table)
 {
-    struct base_options *extensions = &table->options.extensions;
+    struct model_options *extensions = &table->options.extensions;
     const struct base_slice none = {0};
     int rc = node_set_extension(arena, extensions, BASE_SLICE_LIT(OWNER_KEY), none);
     if (rc == BASE_OK)
@@ -245,11 +246,11 @@ int node_remove_table_owner(struct base_arena *arena, struct base_table *table)
 /* Schema changes. */
 
 /* Returns the table that the request may change, or NULL. */
-static const struct base_table *find_table(const struct node_session *session,
-                                           const struct base_schema *schema,
-                                           const struct request *request)
+static const struct model_table *find_table(const struct node_session *session,
+                                            const struct model_schema *schema,
+                                            const struct request *request)
 {
-    const struct base_table *table = base_schema_table_by_id(schema, request->id);
+    const struct model_table *table = model_schema_table_by_id(schema, request->id);
     return table && node_is_table_owner(table, request->owner) && node_is_standalone(session->node)
                ? table
                : NULL;
@@ -257,53 +258,53 @@ static const struct base_table *find_table(const struct node_session *session,
 
 /* Drops one view of the table, or the table if it has none. */
 static int analyze_drop(struct node_session *session, struct base_arena *arena,
-                        const struct base_schema *schema, void *ctx, struct base_change *change,
+                        const struct model_schema *schema, void *ctx, struct model_change *change,
                         bool *nothing, struct base_err *err)
 {
-    const struct base_table *table = find_table(session, schema, ctx);
+    const struct model_table *table = find_table(session, schema, ctx);
     (void)arena, (void)err;
     *nothing = !table;
     if (table && table->view_count)
         table = table->views[0];
     if (table)
-        *change = (struct base_change){.kind = BASE_CHANGE_TABLE_DROP,
-                                       .expected_epoch = schema->epoch,
-                                       .keyspace = table->keyspace,
-                                       .name = table->name,
-                                       .table_id = table->id};
+        *change = (struct model_change){.kind = MODEL_CHANGE_TABLE_DROP,
+                                        .expected_epoch = schema->epoch,
+                                        .keyspace = table->keyspace,
+                                        .name = table->name,
+                                        .table_id = table->id};
     return BASE_OK;
 }
 
 /* Sets *change to an ALTER that replaces `table` with a copy, and returns the copy, or NULL if
  * memory is exhausted. */
-static struct base_table *begin_alter(struct base_arena *arena, const struct base_schema *schema,
-                                      const struct base_table *table, struct base_change *change)
+static struct model_table *begin_alter(struct base_arena *arena, const struct model_schema *schema,
+                                       const struct model_table *table, struct model_change *change)
 {
-    struct base_table *copy = base_arena_alloc(arena, sizeof *copy);
+    struct model_table *copy = base_arena_alloc(arena, sizeof *copy);
     if (copy)
         *copy = *table;
-    *change = (struct base_change){.kind = BASE_CHANGE_TABLE_ALTER,
-                                   .expected_epoch = schema->epoch,
-                                   .keyspace = table->keyspace,
-                                   .name = table->name,
-                                   .table_new = copy};
+    *change = (struct model_change){.kind = MODEL_CHANGE_TABLE_ALTER,
+                                    .expected_epoch = schema->epoch,
+                                    .keyspace = table->keyspace,
+                                    .name = table->name,
+                                    .table_new = copy};
     return copy;
 }
 
 static int analyze_rename(struct node_session *session, struct base_arena *arena,
-                          const struct base_schema *schema, void *ctx, struct base_change *change,
+                          const struct model_schema *schema, void *ctx, struct model_change *change,
                           bool *nothing, struct base_err *err)
 {
     const struct request *request = ctx;
-    const struct base_table *table = find_table(session, schema, request);
-    const bool renames = table && !base_schema_table(schema, table->keyspace, request->name);
+    const struct model_table *table = find_table(session, schema, request);
+    const bool renames = table && !model_schema_table(schema, table->keyspace, request->name);
     *nothing = !renames && !(table && node_is_uncommitted_table(table));
     if (*nothing)
         return BASE_OK;
-    struct base_table *copy = begin_alter(arena, schema, table, change);
+    struct model_table *copy = begin_alter(arena, schema, table, change);
     if (!copy || set_uncommitted(arena, copy, false) != BASE_OK ||
         (renames &&
-         node_set_extension(arena, &copy->options.extensions, BASE_SLICE_LIT(BASE_SQL_RENAMED_KEY),
+         node_set_extension(arena, &copy->options.extensions, BASE_SLICE_LIT(MODEL_SQL_RENAMED_KEY),
                             BASE_SLICE_LIT("true")) != BASE_OK))
         return base_err_no_memory(err, NULL);
     if (renames)
@@ -312,15 +313,15 @@ static int analyze_rename(struct node_session *session, struct base_arena *arena
 }
 
 static int analyze_adopt(struct node_session *session, struct base_arena *arena,
-                         const struct base_schema *schema, void *ctx, struct base_change *change,
+                         const struct model_schema *schema, void *ctx, struct model_change *change,
                          bool *nothing, struct base_err *err)
 {
     const struct request *request = ctx;
-    const struct base_table *table = base_schema_table_by_id(schema, request->id);
+    const struct model_table *table = model_schema_table_by_id(schema, request->id);
     *nothing = false;
     if (!table || !node_is_standalone(session->node))
         return base_err_set(err, BASE_E_CONFLICT, "the table was dropped meanwhile; try again");
-    struct base_table *copy = begin_alter(arena, schema, table, change);
+    struct model_table *copy = begin_alter(arena, schema, table, change);
     return copy && node_set_table_owner(arena, copy, request->owner, false) == BASE_OK &&
                    node_set_original_id(arena, copy, &request->original_id) == BASE_OK
                ? BASE_OK
@@ -343,10 +344,10 @@ int node_drop_owned_table(struct node *node, struct base_uuid id, const char *ow
                           struct base_err *err)
 {
     struct request request = {.id = id, .owner = owner};
-    struct base_schema *schema = node_schema(node);
-    const struct base_table *table = base_schema_table_by_id(schema, id);
+    struct model_schema *schema = node_schema(node);
+    const struct model_table *table = model_schema_table_by_id(schema, id);
     const size_t change_count = table ? table->view_count + 1 : 0;
-    base_schema_release(schema);
+    model_schema_release(schema);
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < change_count; i++)
         rc = run_change(node, analyze_drop, &request, err);
@@ -367,15 +368,15 @@ int node_adopt_table(struct node *node, struct base_uuid id, const char *owner,
     return run_change(node, analyze_adopt, &request, err);
 }
 
-int node_test_table_empty(struct node *node, const struct base_table *table, bool *is_empty,
+int node_test_table_empty(struct node *node, const struct model_table *table, bool *is_empty,
                           struct base_err *err)
 {
     struct node_session *session;
     struct node_read *read = NULL;
-    struct base_live_row row;
-    struct base_read command = BASE_READ_INIT;
+    struct model_live_row row;
+    struct model_read command = MODEL_READ_INIT;
     command.table_id = table->id;
-    command.slices = base_slices_all;
+    command.slices = model_slices_all;
     command.row_limit = 1;
     int rc = node_session_new(node, &session, err);
     if (rc == BASE_OK)

@@ -9,7 +9,7 @@
 struct node;
 
 struct node_cql_name {
-    char text[BASE_NAME_LEN_MAX + 1];
+    char text[MODEL_NAME_LEN_MAX + 1];
 };
 
 /* Returns the CQL name that an owned table should have: its SQL name in lower case, or the
@@ -21,52 +21,52 @@ struct node_cql_name node_make_provisional_name(const char *sql_name, struct bas
 /* Returns true if `name` is the preferred name of `sql_name` for some ID. */
 bool node_may_be_named_after(struct base_slice name, const char *sql_name);
 /* Returns an owned table's name without the digits of its ID, or an empty slice if it has none. */
-struct base_slice node_get_name_stem(const struct base_table *table);
+struct base_slice node_get_name_stem(const struct model_table *table);
 /* Returns an ID for which the table's name stays the preferred one of `sql_name`. The table must
  * pass node_may_be_named_after(). */
-struct base_uuid node_make_adopted_id(const struct base_table *table, const char *sql_name);
+struct base_uuid node_make_adopted_id(const struct model_table *table, const char *sql_name);
 
 /* Sets an entry of a table's `extensions` option, which stays sorted by key, or removes the entry
  * if `value` is empty. The new array is allocated in `arena`, and borrows `key` and `value`.
  * Returns OK or NOMEM. */
-BASE_MUST int node_set_extension(struct base_arena *arena, struct base_options *extensions,
+BASE_MUST int node_set_extension(struct base_arena *arena, struct model_options *extensions,
                                  struct base_slice key, struct base_slice value);
 /* Returns the table's owner, which is untrusted, or an empty slice. */
-struct base_slice node_get_table_owner(const struct base_table *table);
+struct base_slice node_get_table_owner(const struct model_table *table);
 /* Gives `table`, a definition that is not in a snapshot, a new owner, and marks it if
  * `is_uncommitted` is set. The new options are allocated in `arena`. Returns OK or NOMEM. */
-BASE_MUST int node_set_table_owner(struct base_arena *arena, struct base_table *table,
+BASE_MUST int node_set_table_owner(struct base_arena *arena, struct model_table *table,
                                    const char *owner, bool is_uncommitted);
 /* Returns true if the table is marked, because the SQLite transaction that created it is not known
  * to have committed. node_rename_owned_table() removes the mark. */
-bool node_is_uncommitted_table(const struct base_table *table);
+bool node_is_uncommitted_table(const struct model_table *table);
 /* Makes `owner` the owner of a table in a standalone store, and sets its original ID. The caller
  * must have checked that it may write. Returns CONFLICT if the table no longer exists. */
 BASE_MUST int node_adopt_table(struct node *node, struct base_uuid id, const char *owner,
                                struct base_uuid original_id, struct base_err *err);
 /* Returns true if the table belongs to any SQLite database. */
-bool node_has_table_owner(const struct base_table *table);
+bool node_has_table_owner(const struct model_table *table);
 /* Returns the ID by which the registry knows an owned table. That is the ID of the table that its
  * definition first created, however often a restore has replaced it since. For any other table,
  * the function returns table->id. */
-struct base_uuid node_get_original_id(const struct base_table *table);
+struct base_uuid node_get_original_id(const struct model_table *table);
 /* Returns the table whose own or original ID is `id`, or NULL. */
-const struct base_table *node_find_by_original_id(const struct base_schema *schema,
-                                                  struct base_uuid id);
+const struct model_table *node_find_by_original_id(const struct model_schema *schema,
+                                                   struct base_uuid id);
 /* Sets the original ID in a definition from a backup, or removes it if `id` is NULL. The new
  * options are allocated in `arena`. Returns OK or NOMEM. */
-BASE_MUST int node_set_original_id(struct base_arena *arena, struct base_table *table,
+BASE_MUST int node_set_original_id(struct base_arena *arena, struct model_table *table,
                                    const struct base_uuid *id);
 /* Returns true if a restore created the table under its present name. The registry of its owner
  * may then have no record of it. */
-bool node_is_restored_table(const struct base_table *table);
+bool node_is_restored_table(const struct model_table *table);
 /* Gives `table`, a definition from a backup, the ID `id`. If it has an owner and is in the default
  * keyspace, it keeps that owner and is marked as restored. The new options are allocated in
  * `arena`. Returns OK or NOMEM. */
-BASE_MUST int node_assign_restored_id(struct base_arena *arena, struct base_table *table,
+BASE_MUST int node_assign_restored_id(struct base_arena *arena, struct model_table *table,
                                       struct base_uuid id);
 /* Removes the owner from a copy of a definition. The new options are allocated in `arena`. Returns
  * OK or NOMEM. */
-BASE_MUST int node_remove_table_owner(struct base_arena *arena, struct base_table *table);
+BASE_MUST int node_remove_table_owner(struct base_arena *arena, struct model_table *table);
 
 #endif

@@ -9,12 +9,12 @@
 
 #include <unistd.h>
 
-#include "model/schema/schema.h"
 #include "cql/core/execution.h"
+#include "model/schema/schema.h"
 #include "node/cluster/service.h"
 
 struct node;
-struct nodei_principal;
+struct auth_principal;
 struct nodei_reader;
 
 /* A client is the state of a connection or an internal caller that runs statements, independent of
@@ -24,10 +24,10 @@ struct nodei_trace; /* tracing.c */
 struct nodei_client {
     struct cql_ports ports; /* passed to cql_exec; the ops derive the client from it */
     struct node *node;
-    char keyspace[BASE_NAME_LEN_MAX + 1]; /* set by USE, or empty */
+    char keyspace[MODEL_NAME_LEN_MAX + 1]; /* set by USE, or empty */
     /* The login whose rights apply (auth/rights.h), or NULL for a caller that has all rights.
      * The client's creator holds the reference. */
-    struct nodei_principal *principal;
+    struct auth_principal *principal;
     bool internal; /* the node itself, which may change system keyspaces */
     /* The remote address, for system_views.clients and traces. It is empty within this process. */
     char address[80];
@@ -44,7 +44,7 @@ BASE_MUST int nodei_client_authorize(struct cql_ports *ports, const struct cql_p
                                      struct base_slice keyspace, struct base_err *err);
 /* These implement cql_port_ops.check_table and accepts_paging_stamps for all clients (async.c). Any
  * thread may call them. */
-BASE_MUST int nodei_client_check_table(struct cql_ports *ports, const struct base_table *table,
+BASE_MUST int nodei_client_check_table(struct cql_ports *ports, const struct model_table *table,
                                        uint64_t epoch, struct base_err *err);
 bool nodei_client_accepts_paging_stamps(struct cql_ports *ports);
 /* Implements cql_port_ops.report_tombstones for all clients (async.c). Any thread may call it. */
@@ -91,7 +91,7 @@ void nodei_trace_event(struct nodei_client *client, const char *text);
  * started. */
 uint64_t nodei_trace_install_observer(const struct nodei_client *client);
 /* Adds an event that lists the partition's replicas to the client's trace, if any. */
-void nodei_trace_replicas(struct nodei_client *client, const struct base_table *table,
+void nodei_trace_replicas(struct nodei_client *client, const struct model_table *table,
                           struct base_slice pkey, bool write);
 
 /* nodei_record_repair_history() records a finished repair of a keyspace in system_distributed, in
@@ -120,7 +120,7 @@ struct nodei_native_stats {
 struct node_query;
 struct node_query_options;
 struct nodei_query_client {
-    struct nodei_principal *principal; /* as in struct nodei_client */
+    struct auth_principal *principal; /* as in struct nodei_client */
     bool traced;               /* trace the statement, and store the trace's id in `trace_id` */
     struct base_uuid trace_id; /* output */
 };
@@ -143,8 +143,8 @@ extern const struct nodei_service nodei_reads_service, nodei_spans_service;
 
 /* Opens a source over the rows of a virtual table (blocking.c). Any thread but the loop's may call
  * this. */
-BASE_MUST int nodei_open_system_source(struct node *node, const struct base_table *table,
-                                       const struct base_read *cmd, struct base_source **out,
+BASE_MUST int nodei_open_system_source(struct node *node, const struct model_table *table,
+                                       const struct model_read *cmd, struct model_source **out,
                                        struct base_err *err);
 
 #endif

@@ -134,11 +134,11 @@ static struct cql_value encode_participant_set(struct history *h,
 /* Returns the names of the repaired tables as a set<text>. */
 static struct cql_value tables(struct history *h, const struct repl_repair_report *r)
 {
-    const struct base_schema *schema = repl_schema(h->node->cluster->repl);
+    const struct model_schema *schema = repl_schema(h->node->cluster->repl);
     struct base_slice *items = base_arena_alloc(&h->arena, (r->table_count + 1) * sizeof *items);
     size_t n = 0;
     for (size_t i = 0; items && i < r->table_count; i++) {
-        const struct base_table *table = base_schema_table_by_id(schema, r->tables[i]);
+        const struct model_table *table = model_schema_table_by_id(schema, r->tables[i]);
         if (table)
             items[n++] = table->name;
     }
@@ -157,7 +157,7 @@ static size_t put_table_inserts(struct history *h, const struct repl_repair_repo
         "INSERT INTO system_distributed.repair_history (keyspace_name, columnfamily_name, id, "
         "parent_id, range_begin, range_end, participants_v2, status, started_at, finished_at, "
         "exception_message) VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?); ";
-    const struct base_schema *schema = repl_schema(h->node->cluster->repl);
+    const struct model_schema *schema = repl_schema(h->node->cluster->repl);
     struct cql_value participant_set = encode_participant_set(h, r),
                      first = text_of(token_text(h, r->bounds[0])),
                      last = text_of(token_text(h, r->bounds[2 * r->count - 1])),
@@ -169,7 +169,7 @@ static size_t put_table_inserts(struct history *h, const struct repl_repair_repo
     for (size_t i = 0; i < r->count; i++)
         all &= r->done[i];
     for (size_t i = 0; i < r->table_count && i < TABLES_MAX; i++) {
-        const struct base_table *table = base_schema_table_by_id(schema, r->tables[i]);
+        const struct model_table *table = model_schema_table_by_id(schema, r->tables[i]);
         struct base_uuid *id = base_arena_alloc(&h->arena, sizeof *id);
         if (!table || !id || base_buf_put(text, insert, sizeof insert - 1) != BASE_OK)
             continue;

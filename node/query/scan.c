@@ -15,11 +15,11 @@
 
 #include "base/clock.h"
 #include "base/consistency.h"
+#include "cql/cql.h"
+#include "cql/exec.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
-#include "cql/cql.h"
-#include "cql/exec.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/os/os.h"
@@ -139,7 +139,7 @@ static int scan_range(struct node_scan *scan, struct node_query *query, unsigned
 {
     uint8_t tokens[2][8];
     int64_t after, upto;
-    base_token_get_subrange(part, RANGE_COUNT, &after, &upto);
+    model_token_get_subrange(part, RANGE_COUNT, &after, &upto);
     base_put_be64(tokens[0], (uint64_t)after);
     base_put_be64(tokens[1], (uint64_t)upto);
     const struct cql_value values[] = {{CQL_VALUE_SET, {tokens[0], 8}},
@@ -252,7 +252,7 @@ void node_scan_free(struct node_scan *scan)
 
 /* Builds the statement for one range. The caller's selection and condition are inserted verbatim
  * and validated later as CQL. */
-static int build_range_statement(struct node_scan *scan, const struct base_table *table)
+static int build_range_statement(struct node_scan *scan, const struct model_table *table)
 {
     const struct node_scan_options *o = &scan->options;
     struct base_buf *text = &scan->text;
@@ -291,13 +291,13 @@ static int prepare(struct node_scan *scan, struct base_err *err)
     base_buf_fini(&text);
     if (rc != BASE_OK)
         return rc;
-    const struct base_table *table = cql_prepared_table(node_query_prepared(scan->whole));
+    const struct model_table *table = cql_prepared_table(node_query_prepared(scan->whole));
     rc = table ? build_range_statement(scan, table)
                : base_err_set(err, BASE_E_INVALID, "%.*s is not a table", BASE_SLICE_ARG(name));
     if (rc == BASE_OK)
         rc = nodei_reject_unvalidated_read(scan->session, table, "ringlet_scan", err);
     if (rc == BASE_OK)
-        rc = nodei_note_read(scan->session, table, &(struct base_read){0}, err);
+        rc = nodei_note_read(scan->session, table, &(struct model_read){0}, err);
     bool has_written = false;
     if (rc == BASE_OK)
         rc = nodei_txn_has_written(scan->session, table->view ? table->view->table_id : table->id,

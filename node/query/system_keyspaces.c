@@ -6,8 +6,8 @@
  *  1. One statement runs at a time. Each CREATE has IF NOT EXISTS, so any node can repeat it at any
  *     time.
  *  2. system_auth, and the default keyspace of a store that has reached a cluster, have one replica
- *     per member, up to three, until a user sets their replication (base_keyspace.grows). The count
- *     is per data centre if there are several, and for system_auth also if any keyspace uses
+ *     per member, up to three, until a user sets their replication (model_keyspace.grows). The
+ *     count is per data centre if there are several, and for system_auth also if any keyspace uses
  *     NetworkTopologyStrategy. All nodes maintain this. The first members act at once, and the
  *     others later if the change is still needed.
  *  3. The work runs in the background. A statement that fails, for example without a majority, is
@@ -15,7 +15,6 @@
 #include "base/log.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
-#include "backup/local/load.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
@@ -137,9 +136,9 @@ static void ready(struct cql_admin *admin);
 
 /* Replication of the keyspaces that grow. */
 
-static bool uses_network_topology(const struct base_keyspace *keyspace)
+static bool uses_network_topology(const struct model_keyspace *keyspace)
 {
-    return base_slice_equal(base_options_get(&keyspace->replication, "class"),
+    return base_slice_equal(model_options_get(&keyspace->replication, "class"),
                             BASE_SLICE_LIT("NetworkTopologyStrategy"));
 }
 
@@ -164,7 +163,7 @@ static unsigned count_replicas(const struct ring_state *ring, const struct base_
 }
 
 /* Returns true if the replication option `key` already has the value `replicas`. */
-static bool has_replication_factor(const struct base_keyspace *keyspace, struct base_slice key,
+static bool has_replication_factor(const struct model_keyspace *keyspace, struct base_slice key,
                                    unsigned replicas)
 {
     for (size_t i = 0; i < keyspace->replication.count; i++) {
@@ -178,10 +177,10 @@ static bool has_replication_factor(const struct base_keyspace *keyspace, struct 
 
 /* Writes the ALTER KEYSPACE that a keyspace that grows needs to `text`. Returns false if there is
  * none. */
-static bool format_alter(const struct repl *repl, const struct base_keyspace *keyspace, char *text,
+static bool format_alter(const struct repl *repl, const struct model_keyspace *keyspace, char *text,
                          size_t size)
 {
-    const struct base_schema *schema = repl_schema(repl);
+    const struct model_schema *schema = repl_schema(repl);
     const struct ring_state *ring = repl_ring(repl);
     const bool is_auth = base_slice_equal(keyspace->name, BASE_SLICE_LIT("system_auth"));
     bool by_dc = uses_network_topology(keyspace), was_by_dc = by_dc, differs = false;
@@ -225,7 +224,7 @@ static bool format_alter(const struct repl *repl, const struct base_keyspace *ke
 /* Calls format_alter() for the keyspaces that grow, until one needs a change. */
 static bool format_next_alter(const struct repl *repl, char *text, size_t size)
 {
-    const struct base_schema *schema = repl_schema(repl);
+    const struct model_schema *schema = repl_schema(repl);
     for (size_t i = 0; i < schema->keyspace_count; i++)
         if (schema->keyspaces[i].grows && format_alter(repl, &schema->keyspaces[i], text, size))
             return true;
@@ -354,8 +353,8 @@ static void stop_creator(struct nodei_cluster *cluster)
 
 /* Implements nodei_ddl_fn for the element of `statements` whose index is at `ctx`. */
 static int analyze_statement(struct node_session *session, struct base_arena *arena,
-                             const struct base_schema *schema, void *ctx,
-                             struct base_change *change, bool *nothing, struct base_err *err)
+                             const struct model_schema *schema, void *ctx,
+                             struct model_change *change, bool *nothing, struct base_err *err)
 {
     return nodei_analyze_internal_ddl(node_session_node(session), arena, schema,
                                       statements[*(size_t *)ctx], change, nothing, err);

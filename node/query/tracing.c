@@ -291,19 +291,19 @@ void nodei_trace_event(struct nodei_client *client, const char *text)
     trace->event_count++;
 }
 
-void nodei_trace_replicas(struct nodei_client *client, const struct base_table *table,
+void nodei_trace_replicas(struct nodei_client *client, const struct model_table *table,
                           struct base_slice pkey, bool write)
 {
     char text[512];
     int len;
     struct repl *repl = client->trace ? client->node->cluster->repl : NULL;
-    const struct base_keyspace *keyspace =
-        repl ? base_schema_keyspace(repl_schema(repl), table->keyspace) : NULL;
+    const struct model_keyspace *keyspace =
+        repl ? model_schema_keyspace(repl_schema(repl), table->keyspace) : NULL;
     const struct ring_placement *placement =
         keyspace && pkey.len > 8 ? repl_placement(repl, keyspace) : NULL;
     if (!placement)
         return;
-    int64_t token = base_token_get(pkey.data);
+    int64_t token = model_token_get(pkey.data);
     const struct ring_range *range = ring_placement_find(placement, token);
     const struct ring_set *set = write ? &range->write : &range->read;
     len = snprintf(text, sizeof text, "Token %lld of %.*s.%.*s: replicas", (long long)token,

@@ -34,8 +34,8 @@ void nodei_record_view_status(struct node *node, struct base_uuid view_id, bool 
 {
     static const char insert[] = "INSERT INTO system_distributed.view_build_status (keyspace_name, "
                                  "view_name, host_id, status) VALUES (?, ?, ?, ?)";
-    const struct base_table *view =
-        base_schema_table_by_id(repl_schema(node->cluster->repl), view_id);
+    const struct model_table *view =
+        model_schema_table_by_id(repl_schema(node->cluster->repl), view_id);
     struct status_write *s = view ? calloc(1, sizeof *s) : NULL;
     if (!s)
         return;

@@ -98,12 +98,12 @@ int node_refresh_schema(struct node_session *session, bool force, struct base_er
     return BASE_OK;
 }
 
-int nodei_check_available_in_cluster(struct node_session *session, const struct base_table *table,
+int nodei_check_available_in_cluster(struct node_session *session, const struct model_table *table,
                                      struct base_slice pkey, int consistency,
                                      struct nodei_availability *out, struct base_err *err)
 {
     struct repl_availability check = {.keyspace = table->keyspace,
-                                      .token = base_token_get(pkey.data),
+                                      .token = model_token_get(pkey.data),
                                       .consistency = consistency,
                                       .check_all_ranges = out->all_partitions};
     int rc = nodei_cluster_wait(session->node, session, err);

@@ -15,17 +15,17 @@
 
 struct base_arena;
 struct base_buf;
-struct base_change;
+struct model_change;
 struct base_err;
-struct base_filter;
-struct base_index;
-struct base_live_row;
-struct base_read;
-struct base_schema;
-struct base_source;
-struct base_table;
-struct base_transaction;
-struct base_write;
+struct model_filter;
+struct model_index;
+struct model_live_row;
+struct model_read;
+struct model_schema;
+struct model_source;
+struct model_table;
+struct model_transaction;
+struct model_write;
 struct cql_exec;
 struct cql_prepared;
 struct lsm_spill;
@@ -38,9 +38,9 @@ struct nodei_write_totals;
  * `release_stream` releases the stream but keeps its memory, which the next read on the same
  * backend reuses. */
 struct nodei_stream {
-    struct base_source *source; /* includes the transaction's writes; open, released or NULL */
-    struct nodei_pages *pages;  /* remote pages (node/session/pages.h) */
-    bool raw;                   /* set before opening to keep tombstones for a later merge */
+    struct model_source *source; /* includes the transaction's writes; open, released or NULL */
+    struct nodei_pages *pages;   /* remote pages (node/session/pages.h) */
+    bool raw;                    /* set before opening to keep tombstones for a later merge */
     /* set by a backend that returns finished rows through its `next` instead of `source` */
     bool values;
 };
@@ -71,12 +71,12 @@ struct nodei_log_call {
  * and the request had no effect. Repeat it with the new backend. */
 struct nodei_backend {
     /* Implements node_find_index(). NULL if the backend has Ringlet's own indexes. */
-    const struct base_index *(*find_index)(const struct base_table *table,
-                                           const struct base_filter *filter);
+    const struct model_index *(*find_index)(const struct model_table *table,
+                                            const struct model_filter *filter);
     /* The number of reads that an IN should keep in flight. */
     unsigned reads_ahead;
-    /* The number of partition keys that one read may list (base_read.row_keys, with empty ckeys) if
-     * the partition key has one column, or 0 if such a read would save nothing. */
+    /* The number of partition keys that one read may list (model_read.row_keys, with empty ckeys)
+     * if the partition key has one column, or 0 if such a read would save nothing. */
     unsigned keys_ahead;
     /* True if conditions are evaluated by the replicas, outside the session's transaction. */
     bool evaluates_remotely;
@@ -85,12 +85,12 @@ struct nodei_backend {
     int (*wait)(struct node *node, const struct node_session *session, struct base_err *err);
     /* Checks that the table exists before a write is buffered, and sets *durable if its keyspace
      * has durable writes. Returns NOTFOUND if the table does not exist. */
-    int (*check_table)(struct node_session *session, const struct base_table *table, bool *durable,
+    int (*check_table)(struct node_session *session, const struct model_table *table, bool *durable,
                        struct base_err *err);
     /* Returns UNAVAILABLE if too few replicas are alive to write the partition `pkey` at the level
      * `consistency`, which is SERIAL for a transactional write. Writes nothing, and returns BASE_OK
      * when in doubt. NULL if the backend has no replicas. */
-    int (*check_available)(struct node_session *session, const struct base_table *table,
+    int (*check_available)(struct node_session *session, const struct model_table *table,
                            struct base_slice pkey, int consistency, struct nodei_availability *out,
                            struct base_err *err);
     /* How long a session may rely on a successful check_available. */
@@ -102,12 +102,12 @@ struct nodei_backend {
                        struct base_err *err);
     /* Executes a write immediately, with the semantics of node_write. `durable` comes from
      * `check_table`. */
-    int (*write)(struct node_session *session, const struct base_table *table,
-                 const struct base_write *spec, bool durable, struct base_buf *current,
+    int (*write)(struct node_session *session, const struct model_table *table,
+                 const struct model_write *spec, bool durable, struct base_buf *current,
                  struct base_err *err);
     /* Executes a transaction immediately, independently of the session's own. NULL if the backend
      * does not support transactions. */
-    int (*transact)(struct node_session *session, struct base_transaction *spec,
+    int (*transact)(struct node_session *session, struct model_transaction *spec,
                     struct base_err *err);
     /* Commits the writes in `spill` atomically. If `spill` is NULL, only tests whether the store
      * can do so. NULL if the backend never can. */
@@ -115,20 +115,21 @@ struct nodei_backend {
                         struct base_err *err);
     /* Opens stream->source. `cmd` must stay valid until the stream is released with
      * `release_stream`. */
-    int (*read)(struct node_session *session, const struct base_table *table, struct base_read *cmd,
-                int consistency, struct nodei_stream *stream, struct base_err *err);
+    int (*read)(struct node_session *session, const struct model_table *table,
+                struct model_read *cmd, int consistency, struct nodei_stream *stream,
+                struct base_err *err);
     /* Starts the reads that `read` has left in session->read_group. NULL if it leaves none. */
     void (*submit_reads)(struct node_session *session);
     /* Ends the read and releases what it holds, but keeps the stream's memory for reuse. */
     void (*release_stream)(struct nodei_stream *stream);
     /* Reads the next row of a stream that has `values` set. out->pkey is empty at the end. */
-    int (*next)(struct nodei_stream *stream, struct base_live_row *out, struct base_err *err);
+    int (*next)(struct nodei_stream *stream, struct model_live_row *out, struct base_err *err);
     /* Implements node_refresh_schema() for a remote server. NULL if the node learns of changes by
      * other means. */
     int (*refresh_schema)(struct node *node, const struct node_session *session, bool force,
                           struct base_err *err);
     /* Applies one schema change. Returns STALE if another change came first. */
-    int (*change)(struct node *node, const struct base_change *change, struct base_err *err);
+    int (*change)(struct node *node, const struct model_change *change, struct base_err *err);
     /* Executes the calls concurrently and sets the result of each. On success, the node knows every
      * schema that the responding nodes knew, unless the backend has `fetch_log_schema`. An error,
      * such as INTERRUPTED, applies to all calls. */
@@ -136,7 +137,7 @@ struct nodei_backend {
                      struct base_err *err);
     /* Fetches the schema whose IDs the change logs use, at `epoch` or later. The caller releases
      * *out, which is NULL after a failure. NULL if the node's own schema has those IDs. */
-    int (*fetch_log_schema)(struct node_session *session, uint64_t epoch, struct base_schema **out,
+    int (*fetch_log_schema)(struct node_session *session, uint64_t epoch, struct model_schema **out,
                             struct base_err *err);
     /* Forwards a CQL statement unchanged to the remote server, unless a transaction buffers it, and
      * fills *exec as cql_exec_start does. If NULL, statements are executed locally through the

@@ -284,7 +284,7 @@ static struct nodei_write_call *write_call_new(struct nodei_cluster *cluster)
 
 /* Sets write->spec to `spec` with a reference to its bytes or a copy of them, because the caller
  * may return before the write completes. */
-static int retain_write_bytes(struct repl_write *write, const struct base_write *spec,
+static int retain_write_bytes(struct repl_write *write, const struct model_write *spec,
                               struct base_err *err)
 {
     struct base_buf bytes;
@@ -310,7 +310,7 @@ static int retain_write_bytes(struct repl_write *write, const struct base_write 
 }
 
 /* Always succeeds, because the replicas check the table themselves. */
-static int check_table(struct node_session *session, const struct base_table *table, bool *durable,
+static int check_table(struct node_session *session, const struct model_table *table, bool *durable,
                        struct base_err *err)
 {
     (void)session, (void)table, (void)err;
@@ -320,8 +320,8 @@ static int check_table(struct node_session *session, const struct base_table *ta
 
 /* Posts one attempt at a write and waits for it. `timeout_ns` is 0 for the configured timeout.
  * Returns UNKNOWN if the session is interrupted. */
-static int write_once(struct node_session *session, const struct base_table *table,
-                      const struct base_write *spec, uint64_t timeout_ns, struct base_buf *current,
+static int write_once(struct node_session *session, const struct model_table *table,
+                      const struct model_write *spec, uint64_t timeout_ns, struct base_buf *current,
                       struct base_err *err)
 {
     struct nodei_cluster *cluster = session->node->cluster;
@@ -363,8 +363,8 @@ static int write_once(struct node_session *session, const struct base_table *tab
  * enough time is left before `deadline_ns`. Returns OK if the second attempt succeeds, and
  * otherwise TIMEOUT. The second attempt's own error is not reported, because it might claim that
  * nothing was written although the first attempt took effect. */
-static int repeat_write(struct node_session *session, const struct base_table *table,
-                        const struct base_write *spec, uint64_t deadline_ns)
+static int repeat_write(struct node_session *session, const struct model_table *table,
+                        const struct model_write *spec, uint64_t deadline_ns)
 {
     struct base_clock *clock = session->node->clock;
     struct base_err ignored = {0};
@@ -383,8 +383,8 @@ static int repeat_write(struct node_session *session, const struct base_table *t
  * example during a rolling restart, so a write can fail although enough replicas are up. After
  * UNAVAILABLE, or a timeout of a write that is safe to repeat, the node therefore fetches the
  * liveness again and repeats the write (decision 51). */
-static int write_with_retry(struct node_session *session, const struct base_table *table,
-                            const struct base_write *spec, bool durable, struct base_buf *current,
+static int write_with_retry(struct node_session *session, const struct model_table *table,
+                            const struct model_write *spec, bool durable, struct base_buf *current,
                             struct base_err *err)
 {
     struct node *node = session->node;
@@ -406,7 +406,7 @@ static int write_with_retry(struct node_session *session, const struct base_tabl
 
 /* Runs a transaction. After UNAVAILABLE, a coordinator-only node refreshes the members' liveness
  * and tries once more. */
-static int transact(struct node_session *session, struct base_transaction *spec,
+static int transact(struct node_session *session, struct model_transaction *spec,
                     struct base_err *err)
 {
     int rc = nodei_transact_in_cluster(session, spec, err);
@@ -497,7 +497,7 @@ static void retry_change(struct net_timer *timer)
 }
 
 void nodei_change_start(struct node *node, struct nodei_change *change,
-                        const struct base_change *spec)
+                        const struct model_change *spec)
 {
     struct nodei_cluster *cluster = node->cluster;
     change->cluster = cluster;
@@ -510,7 +510,7 @@ void nodei_change_start(struct node *node, struct nodei_change *change,
 struct change_call {
     struct net_task task;
     struct node *node;
-    const struct base_change *spec;
+    const struct model_change *spec;
     struct nodei_change change;
     struct waiter waiter;
 };
@@ -528,7 +528,7 @@ static void change_call_start(struct net_task *task)
 
 /* Implements nodei_backend.change. The wait cannot be interrupted, because the loop uses the
  * caller's memory until the change ends. The change has its own timeout. */
-static int change_schema(struct node *node, const struct base_change *change, struct base_err *err)
+static int change_schema(struct node *node, const struct model_change *change, struct base_err *err)
 {
     struct change_call call = {.task.run = change_call_start,
                                .node = node,
@@ -549,7 +549,7 @@ struct cluster_pages {
     struct nodei_cluster *cluster;
     struct node_session *session;
     struct repl_read read;
-    struct base_read cmd;
+    struct model_read cmd;
     struct waiter waiter, close_waiter;
     bool open; /* the loop may still reference the read */
     /* Set by the loop when it has closed the read after the last page. */
@@ -753,8 +753,8 @@ static struct cluster_pages *pages_new(struct node_session *session)
 
 /* Requests the first page without waiting for it. The consumer enforces the limits of `cmd`; here
  * they only determine how much is fetched. */
-static int open_pages(struct node_session *session, const struct base_table *table,
-                      const struct base_read *cmd, int consistency, struct nodei_stream *stream,
+static int open_pages(struct node_session *session, const struct model_table *table,
+                      const struct model_read *cmd, int consistency, struct nodei_stream *stream,
                       struct base_err *err)
 {
     int rc = nodei_cluster_wait(session->node, session, err);
@@ -788,8 +788,8 @@ static int open_pages(struct node_session *session, const struct base_table *tab
     return BASE_OK;
 }
 
-static int open_read(struct node_session *session, const struct base_table *table,
-                     struct base_read *cmd, int consistency, struct nodei_stream *stream,
+static int open_read(struct node_session *session, const struct model_table *table,
+                     struct model_read *cmd, int consistency, struct nodei_stream *stream,
                      struct base_err *err)
 {
     return nodei_pages_read(session, table, cmd, consistency, stream, open_pages, err);

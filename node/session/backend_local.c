@@ -1,7 +1,7 @@
 /* The standalone backend of a session. Uses the node's own store on the caller's thread.
  *
  * Two things are called a transaction. A session transaction (BEGIN ... COMMIT) only buffers writes
- * until it commits. A serializable transaction (`struct base_transaction`) reads, decides and
+ * until it commits. A serializable transaction (`struct model_transaction`) reads, decides and
  * writes in one call of transact(). Below, "transaction" alone means the serializable kind.
  *
  * Invariants:
@@ -27,15 +27,15 @@
 #include <unistd.h>
 
 #include "base/consistency.h"
+#include "lsm/cdc/changes.h"
+#include "lsm/lsm.h"
+#include "lsm/spill/spill.h"
 #include "model/row/condition.h"
 #include "model/row/counter_add.h"
 #include "model/row/mutation.h"
 #include "model/row/transaction.h"
 #include "model/schema/guardrails.h"
 #include "model/schema/schema.h"
-#include "lsm/cdc/changes.h"
-#include "lsm/lsm.h"
-#include "lsm/spill/spill.h"
 #include "node/client.h"
 #include "node/conflict/conflict.h"
 #include "node/core/changes_port.h"
@@ -95,25 +95,25 @@ static void unlock_partitions(struct node_session *session, uint64_t locks)
 
 /* Returns the locks of the partitions that `spec` writes in transactional tables and in tables with
  * a change feed. Sets *is_transactional to whether it writes one of the former. */
-static uint64_t get_write_locks(const struct node_session *session, const struct base_write *spec,
+static uint64_t get_write_locks(const struct node_session *session, const struct model_write *spec,
                                 bool *is_transactional)
 {
     struct base_reader in = base_reader(spec->mutations);
-    struct base_mutation m;
+    struct model_mutation m;
     uint64_t locks = 0;
     *is_transactional = false;
     if (BASE_LIKELY(!atomic_load_explicit(&session->node->transactional, memory_order_relaxed) &&
                     !atomic_load_explicit(&session->node->has_feeds, memory_order_relaxed)))
         return 0;
-    struct base_schema *schema = node_schema(session->node);
-    for (size_t i = 0; i < spec->mutation_count && base_mutation_decode(&in, &m); i++) {
-        const struct base_table *table = base_schema_table_by_id(schema, m.table_id);
+    struct model_schema *schema = node_schema(session->node);
+    for (size_t i = 0; i < spec->mutation_count && model_mutation_decode(&in, &m); i++) {
+        const struct model_table *table = model_schema_table_by_id(schema, m.table_id);
         if (table && (table->options.transactional || table->options.cdc)) {
             locks |= get_lock_mask(m.pkey);
             *is_transactional |= table->options.transactional;
         }
     }
-    base_schema_release(schema);
+    model_schema_release(schema);
     return locks;
 }
 
@@ -126,7 +126,7 @@ static uint64_t get_write_locks(const struct node_session *session, const struct
 
 /* Implements nodei_backend.check_table. Returns NOTFOUND if `table` no longer exists, and sets
  * *durable to whether its keyspace has durable_writes. */
-static int check_table(struct node_session *session, const struct base_table *table, bool *durable,
+static int check_table(struct node_session *session, const struct model_table *table, bool *durable,
                        struct base_err *err)
 {
     struct nodei_table_ref ref;
@@ -146,7 +146,7 @@ static int check_table(struct node_session *session, const struct base_table *ta
  * `has_view_updates` means that the caller has already included any materialized view updates in
  * `spec`. If it is false and the schema has views, the write goes to nodei_write_with_views(),
  * which adds the updates and comes back through nodei_store_write(). */
-static int write_group(struct node_session *session, const struct base_write *spec, bool durable,
+static int write_group(struct node_session *session, const struct model_write *spec, bool durable,
                        bool has_view_updates, struct base_err *err)
 {
     struct node *node = session->node;
@@ -179,12 +179,12 @@ static int write_group(struct node_session *session, const struct base_write *sp
 int nodei_store_write(struct node_session *session, struct base_slice mutations,
                       size_t mutation_count, bool durable, struct base_err *err)
 {
-    const struct base_write spec = {.mutations = mutations, .mutation_count = mutation_count};
+    const struct model_write spec = {.mutations = mutations, .mutation_count = mutation_count};
     return write_group(session, &spec, durable, true, err);
 }
 
 /* Writes a group under the locks of its partitions (invariant 5). */
-static int write_in_order(struct node_session *session, struct base_write spec, bool durable,
+static int write_in_order(struct node_session *session, struct model_write spec, bool durable,
                           struct base_err *err)
 {
     struct node *node = session->node;
@@ -206,7 +206,7 @@ static int write_in_order(struct node_session *session, struct base_write spec, 
 }
 
 /* Writes a group unless it depends on a row that has changed (invariant 7). */
-static int write_validated(struct node_session *session, struct base_write spec, bool durable,
+static int write_validated(struct node_session *session, struct model_write spec, bool durable,
                            struct base_err *err)
 {
     struct nodei_commit entry = {.mutations = spec.mutations};
@@ -223,10 +223,10 @@ static int write_validated(struct node_session *session, struct base_write spec,
 }
 
 /* Writes t->mutations with the timestamps of their commit (invariant 4). */
-static int commit(struct node_session *session, const struct base_transaction *t, bool durable,
+static int commit(struct node_session *session, const struct model_transaction *t, bool durable,
                   struct base_err *err)
 {
-    struct base_write spec = {0};
+    struct model_write spec = {0};
     struct base_buf stamped;
     base_buf_init(&stamped, SIZE_MAX / 2);
     int rc = nodei_stamp_commit(session, t, &stamped, &spec.mutation_count, err);
@@ -242,7 +242,7 @@ static int commit(struct node_session *session, const struct base_transaction *t
 
 struct rows {
     struct base_arena arena;
-    struct base_condition_rows live;
+    struct model_condition_rows live;
 };
 
 static int add_row(struct rows *rows, struct base_slice ckey, struct base_slice row)
@@ -250,16 +250,16 @@ static int add_row(struct rows *rows, struct base_slice ckey, struct base_slice 
     int rc = base_arena_copy(&rows->arena, ckey, &ckey);
     if (rc == BASE_OK)
         rc = base_arena_copy(&rows->arena, row, &row);
-    return rc == BASE_OK ? base_condition_rows_append(&rows->live, &rows->arena, ckey, row) : rc;
+    return rc == BASE_OK ? model_condition_rows_append(&rows->live, &rows->arena, ckey, row) : rc;
 }
 
 /* Copies the live rows that `cmd` selects into `rows`, the static row first. */
-static int read_rows(struct node_session *session, const struct base_table *table,
-                     const struct base_read *cmd, int consistency, struct rows *rows,
+static int read_rows(struct node_session *session, const struct model_table *table,
+                     const struct model_read *cmd, int consistency, struct rows *rows,
                      struct base_err *err)
 {
     struct node_read *read = NULL;
-    struct base_live_row row = {0};
+    struct model_live_row row = {0};
     bool is_static_only = cmd->slices.count == 0;
     int rc = node_read_open(session, table, cmd, consistency, &read, err);
     while (rc == BASE_OK && (rc = node_read_next(read, &row, err)) == BASE_OK && row.pkey.len) {
@@ -275,13 +275,13 @@ static int read_rows(struct node_session *session, const struct base_table *tabl
 }
 
 /* Reads the rows that the conditions refer to, evaluates the conditions and sets *is_met. */
-static int evaluate_condition(struct node_session *session, const struct base_table *table,
-                              struct base_slice pkey, const struct base_write *spec,
+static int evaluate_condition(struct node_session *session, const struct model_table *table,
+                              struct base_slice pkey, const struct model_write *spec,
                               struct base_buf *current, bool *is_met, struct base_err *err)
 {
     struct rows rows = {0};
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_slices slices;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_slices slices;
     struct base_buf unused;
     int level = spec->consistency == BASE_CL_ANY ? BASE_CL_ONE : spec->consistency;
     base_arena_init(&rows.arena);
@@ -289,35 +289,35 @@ static int evaluate_condition(struct node_session *session, const struct base_ta
     cmd.table_id = table->id;
     cmd.epoch = node_schema_epoch(session->node);
     cmd.pkey = pkey;
-    int rc = base_conditions_compute_slices(&rows.arena, spec->condition, (struct base_slice){0},
-                                            &slices, err);
+    int rc = model_conditions_compute_slices(&rows.arena, spec->condition, (struct base_slice){0},
+                                             &slices, err);
     cmd.slices = slices;
     if (rc == BASE_OK && slices.count)
         rc = read_rows(session, table, &cmd, level, &rows, err);
-    cmd.slices = (struct base_slices){0};
+    cmd.slices = (struct model_slices){0};
     /* A row that was found comes with its partition's static row. If none was found, the static row
      * has to be read separately. */
     if (rc == BASE_OK && rows.live.count == 0 && table->static_count)
         rc = read_rows(session, table, &cmd, level, &rows, err);
     if (rc == BASE_OK)
-        rc = base_conditions_evaluate(spec->condition, table, rows.live.items, rows.live.count,
-                                      is_met, current ? current : &unused, err);
+        rc = model_conditions_evaluate(spec->condition, table, rows.live.items, rows.live.count,
+                                       is_met, current ? current : &unused, err);
     base_buf_fini(&unused);
     base_arena_fini(&rows.arena);
     return rc;
 }
 
-int nodei_evaluate_and_write(struct node_session *session, const struct base_table *table,
-                             const struct base_write *spec, struct base_buf *current,
+int nodei_evaluate_and_write(struct node_session *session, const struct model_table *table,
+                             const struct model_write *spec, struct base_buf *current,
                              struct base_err *err)
 {
     struct base_reader in = base_reader(spec->mutations);
-    struct base_mutation m;
+    struct model_mutation m;
     bool is_met = false;
-    if (!base_mutation_decode(&in, &m) || base_reader_left(&in))
+    if (!model_mutation_decode(&in, &m) || base_reader_left(&in))
         return base_err_set(err, BASE_E_INVALID,
                             "a conditional write must consist of one mutation of one partition");
-    int rc = base_conditions_check(spec->condition, table, err);
+    int rc = model_conditions_check(spec->condition, table, err);
     if (rc != BASE_OK)
         return rc;
     rc = evaluate_condition(session, table, m.pkey, spec, current, &is_met, err);
@@ -325,7 +325,7 @@ int nodei_evaluate_and_write(struct node_session *session, const struct base_tab
         rc = base_err_set(err, BASE_E_CONDITION, "the condition was not met; nothing was written");
     /* The write must replace the data that the condition saw, so its timestamps are raised above
      * those of the stored data. */
-    if (rc == BASE_OK && !base_mutation_is_empty(&m))
+    if (rc == BASE_OK && !model_mutation_is_empty(&m))
         rc = nodei_write_above_stored(session, table, spec, err);
     return rc;
 }
@@ -336,7 +336,7 @@ int nodei_evaluate_and_write(struct node_session *session, const struct base_tab
 /* The state of a counter write. Each update sees the results of the earlier ones in the group. */
 struct counter_write {
     struct node_session *session;
-    struct base_schema *schema;
+    struct model_schema *schema;
     struct lsm_overlay *results; /* results so far; NULL if there is only one mutation */
     struct base_arena arena;
     struct base_buf group;
@@ -344,10 +344,10 @@ struct counter_write {
 };
 
 /* Opens a read of the stored counters, merged with the earlier results of this write. */
-static int read_counters(struct counter_write *c, const struct base_table *table,
-                         const struct base_read *cmd, struct base_source **out)
+static int read_counters(struct counter_write *c, const struct model_table *table,
+                         const struct model_read *cmd, struct model_source **out)
 {
-    struct base_source *results = NULL;
+    struct model_source *results = NULL;
     struct nodei_table_ref ref;
     int rc = c->results ? lsm_overlay_read(c->results, cmd, &results, c->err) : BASE_OK;
     if (rc == BASE_OK)
@@ -367,22 +367,22 @@ static int read_counters(struct counter_write *c, const struct base_table *table
 
 /* Adds the increments of `m` to the current values, and appends the resulting mutation to
  * c->group. */
-static int apply_counter_update(struct counter_write *c, const struct base_mutation *m)
+static int apply_counter_update(struct counter_write *c, const struct model_mutation *m)
 {
     struct node *node = c->session->node;
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_source *source;
-    const struct base_table *table = base_schema_table_by_id(c->schema, m->table_id);
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_source *source;
+    const struct model_table *table = model_schema_table_by_id(c->schema, m->table_id);
     if (!table)
         return base_err_set(c->err, BASE_E_NOTFOUND, "the target table was dropped");
-    if (!base_table_has_counters(table))
+    if (!model_table_has_counters(table))
         return base_err_set(c->err, BASE_E_INVALID,
                             "Counter and non-counter mutations cannot exist in the same batch");
     base_arena_reset(&c->arena);
     cmd.table_id = m->table_id;
     cmd.pkey = m->pkey;
     cmd.now_s = node_now_s(node);
-    int rc = base_counters_compute_slices(&c->arena, m, &cmd.slices, c->err);
+    int rc = model_counters_compute_slices(&c->arena, m, &cmd.slices, c->err);
     if (rc == BASE_OK)
         rc = read_counters(c, table, &cmd, &source);
     if (rc != BASE_OK)
@@ -391,8 +391,8 @@ static int apply_counter_update(struct counter_write *c, const struct base_mutat
     /* The increments go to this node's shard of each counter, which node->counter_id identifies.
      * `counts` records that the id has been used, so that a clean shutdown saves it for reuse. */
     atomic_store(&node->counter_id.counts, true);
-    rc = base_counters_add(m, source, base_counters_get_shard_id(node->counter_id.host, table),
-                           node_timestamp(node), &c->arena, &c->group, c->err);
+    rc = model_counters_add(m, source, model_counters_get_shard_id(node->counter_id.host, table),
+                            node_timestamp(node), &c->arena, &c->group, c->err);
     source->ops->close(source);
     return rc == BASE_OK && c->results
                ? lsm_overlay_apply(c->results, base_slice(c->group.data + at, c->group.len - at),
@@ -404,23 +404,23 @@ static int apply_counter_update(struct counter_write *c, const struct base_mutat
 static bool get_all_locks(struct base_slice mutations, uint64_t *locks)
 {
     struct base_reader in = base_reader(mutations);
-    struct base_mutation m;
+    struct model_mutation m;
     *locks = 0;
     while (base_reader_left(&in)) {
-        if (!base_mutation_decode(&in, &m))
+        if (!model_mutation_decode(&in, &m))
             return false;
         *locks |= get_lock_mask(m.pkey);
     }
     return true;
 }
 
-static int write_counters(struct node_session *session, const struct base_write *spec, bool durable,
-                          struct base_err *err)
+static int write_counters(struct node_session *session, const struct model_write *spec,
+                          bool durable, struct base_err *err)
 {
     struct node *node = session->node;
     struct counter_write c = {.session = session, .err = err};
     struct base_reader in = base_reader(spec->mutations);
-    struct base_mutation m;
+    struct model_mutation m;
     uint64_t locks;
     if (spec->condition.len)
         return base_err_set(err, BASE_E_INVALID,
@@ -434,26 +434,26 @@ static int write_counters(struct node_session *session, const struct base_write 
     c.results = spec->mutation_count > 1 ? lsm_overlay_new() : NULL;
     int rc = spec->mutation_count > 1 && !c.results ? base_err_no_memory(err, "counters") : BASE_OK;
     while (rc == BASE_OK && base_reader_left(&in)) {
-        bool read = base_mutation_decode(&in, &m);
+        bool read = model_mutation_decode(&in, &m);
         BASE_ASSERT(read); /* get_all_locks already decoded it */
         rc = apply_counter_update(&c, &m);
     }
-    const struct base_write results = {.mutations = base_buf_view(&c.group),
-                                       .mutation_count = spec->mutation_count};
+    const struct model_write results = {.mutations = base_buf_view(&c.group),
+                                        .mutation_count = spec->mutation_count};
     if (rc == BASE_OK)
         rc = write_validated(session, results, durable, err);
     unlock_partitions(session, locks);
     if (c.results)
         lsm_overlay_release(c.results);
-    base_schema_release(c.schema);
+    model_schema_release(c.schema);
     base_buf_fini(&c.group);
     base_arena_fini(&c.arena);
     return rc;
 }
 
 /* Evaluates and applies a conditional write under the lock of its partition. */
-static int write_conditionally(struct node_session *session, const struct base_table *table,
-                               const struct base_write *spec, struct base_buf *current,
+static int write_conditionally(struct node_session *session, const struct model_table *table,
+                               const struct model_write *spec, struct base_buf *current,
                                struct base_err *err)
 {
     uint64_t locks;
@@ -468,8 +468,8 @@ static int write_conditionally(struct node_session *session, const struct base_t
 /* Makes one attempt at a write, under the partition locks that its kind needs. A plain write to a
  * transactional table gets commit timestamps (invariant 4), unless spec->keeps_timestamps is
  * set. */
-static int write_once(struct node_session *session, const struct base_table *table,
-                      const struct base_write *spec, bool durable, struct base_buf *current,
+static int write_once(struct node_session *session, const struct model_table *table,
+                      const struct model_write *spec, bool durable, struct base_buf *current,
                       struct base_err *err)
 {
     if (BASE_UNLIKELY(nodei_is_counter_write(session, table, spec)))
@@ -482,8 +482,8 @@ static int write_once(struct node_session *session, const struct base_table *tab
         return base_err_set(err, BASE_E_CORRUPT, "write: malformed mutations");
     if (BASE_LIKELY(!locks))
         return write_validated(session, *spec, durable, err);
-    const struct base_transaction t = {.mutations = spec->mutations,
-                                       .mutation_count = spec->mutation_count};
+    const struct model_transaction t = {.mutations = spec->mutations,
+                                        .mutation_count = spec->mutation_count};
     locks = lock_partitions(session, locks);
     const int rc = is_transactional && !spec->keeps_timestamps
                        ? commit(session, &t, durable, err)
@@ -513,8 +513,8 @@ static bool end_attempt(struct node_session *session, int rc)
 /* Implements nodei_backend.write. Calls write_once() until end_attempt() accepts the result. A
  * nonzero session->write_epoch means that this call is nested in another attempt, whose caller does
  * the retrying. */
-static int write_with_retry(struct node_session *session, const struct base_table *table,
-                            const struct base_write *spec, bool durable, struct base_buf *current,
+static int write_with_retry(struct node_session *session, const struct model_table *table,
+                            const struct model_write *spec, bool durable, struct base_buf *current,
                             struct base_err *err)
 {
     if (session->write_epoch) /* part of a conditional write */
@@ -604,7 +604,7 @@ static int commit_spill(struct node_session *session, struct lsm_spill *spill, s
 
 /* Finishes building a materialized view, if necessary, before it is read. The session caches the
  * fact that the view is built, so later reads skip the check. */
-static int ensure_view_built(struct node_session *session, const struct base_table *view,
+static int ensure_view_built(struct node_session *session, const struct model_table *view,
                              struct base_err *err)
 {
     struct nodei_table_ref ref;
@@ -630,11 +630,11 @@ static int ensure_view_built(struct node_session *session, const struct base_tab
 /* Opens a read of the store, merged with `own`, the uncommitted writes of the session
  * transaction. Takes ownership of `own`, which may be NULL. Takes no partition lock: its callers,
  * open_read() and the reads of transact_once(), already hold those that are needed. */
-static int open_store_read(struct node_session *session, const struct base_table *table,
-                           const struct base_read *cmd, struct base_source *own,
+static int open_store_read(struct node_session *session, const struct model_table *table,
+                           const struct model_read *cmd, struct model_source *own,
                            struct nodei_stream *stream, struct base_err *err)
 {
-    struct base_source *reuse = stream->source;
+    struct model_source *reuse = stream->source;
     struct nodei_table_ref ref;
     int rc = BASE_UNLIKELY(table->view != NULL) ? ensure_view_built(session, table, err) : BASE_OK;
     if (rc == BASE_OK)
@@ -661,15 +661,15 @@ static int open_store_read(struct node_session *session, const struct base_table
     return rc;
 }
 
-static int open_read(struct node_session *session, const struct base_table *table,
-                     struct base_read *cmd, int consistency, struct nodei_stream *stream,
+static int open_read(struct node_session *session, const struct model_table *table,
+                     struct model_read *cmd, int consistency, struct nodei_stream *stream,
                      struct base_err *err)
 {
     (void)consistency;
     bool needs_lock = table->options.transactional && cmd->pkey.len;
     uint64_t locks =
         BASE_UNLIKELY(needs_lock) ? lock_partitions(session, get_lock_mask(cmd->pkey)) : 0;
-    struct base_source *own = NULL;
+    struct model_source *own = NULL;
     int rc = nodei_txn_open_source(session, cmd, &own, err);
     if (rc == BASE_OK)
         rc = open_store_read(session, table, cmd, own, stream, err);
@@ -687,10 +687,10 @@ static void release_read(struct nodei_stream *stream)
 /* A read that is open only while its rows are being consumed. A multi-row INSERT OR IGNORE has one
  * read for each row, and an open read holds a buffer for each SSTable. */
 struct lazy_read {
-    struct base_source source;
+    struct model_source source;
     struct node_session *session;
-    const struct base_transaction_read *read;
-    struct base_source *rows; /* NULL before the first partition and after the last */
+    const struct model_transaction_read *read;
+    struct model_source *rows; /* NULL before the first partition and after the last */
     bool started;
 };
 
@@ -701,11 +701,12 @@ static void close_lazy_rows(struct lazy_read *lazy)
     lazy->rows = NULL;
 }
 
-static int lazy_partition(struct base_source *src, struct base_partition *out, struct base_err *err)
+static int lazy_partition(struct model_source *src, struct model_partition *out,
+                          struct base_err *err)
 {
     struct lazy_read *lazy = BASE_CONTAINER(src, struct lazy_read, source);
     int rc = BASE_OK;
-    *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+    *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     if (!lazy->started) {
         struct nodei_stream stream = {0};
         rc = open_store_read(lazy->session, lazy->read->table, lazy->read->cmd, NULL, &stream, err);
@@ -719,14 +720,14 @@ static int lazy_partition(struct base_source *src, struct base_partition *out, s
     return rc;
 }
 
-static int lazy_next(struct base_source *src, struct base_item *out, struct base_err *err)
+static int lazy_next(struct model_source *src, struct model_item *out, struct base_err *err)
 {
     struct lazy_read *lazy = BASE_CONTAINER(src, struct lazy_read, source);
-    *out = (struct base_item){.kind = BASE_ITEM_END};
+    *out = (struct model_item){.kind = MODEL_ITEM_END};
     return lazy->rows ? lazy->rows->ops->next(lazy->rows, out, err) : BASE_OK;
 }
 
-static void lazy_close(struct base_source *src)
+static void lazy_close(struct model_source *src)
 {
     struct lazy_read *lazy = BASE_CONTAINER(src, struct lazy_read, source);
     close_lazy_rows(lazy);
@@ -734,10 +735,10 @@ static void lazy_close(struct base_source *src)
 }
 
 /* Gives each read of the transaction a source that opens on first use. */
-static int open_lazy_reads(struct node_session *session, struct base_transaction *t,
+static int open_lazy_reads(struct node_session *session, struct model_transaction *t,
                            struct base_err *err)
 {
-    static const struct base_source_ops ops = {
+    static const struct model_source_ops ops = {
         .partition = lazy_partition, .next = lazy_next, .close = lazy_close};
     for (size_t i = 0; i < t->read_count; i++) {
         struct lazy_read *lazy = malloc(sizeof *lazy);
@@ -751,7 +752,7 @@ static int open_lazy_reads(struct node_session *session, struct base_transaction
 
 /* Makes one attempt at a transaction. Locks all its partitions, lets `decide` read the rows and
  * choose the mutations, and commits them. */
-static int transact_once(struct node_session *session, struct base_transaction *t,
+static int transact_once(struct node_session *session, struct model_transaction *t,
                          struct base_err *err)
 {
     uint64_t locks = 0;
@@ -761,14 +762,14 @@ static int transact_once(struct node_session *session, struct base_transaction *
     int rc = open_lazy_reads(session, t, err);
     if (rc == BASE_OK)
         rc = t->decide(t, err);
-    base_transaction_close_rows(t);
+    model_transaction_close_rows(t);
     if (rc == BASE_OK && t->mutation_count)
         rc = commit(session, t, true, err);
     unlock_partitions(session, locks);
     return rc;
 }
 
-static int transact(struct node_session *session, struct base_transaction *t, struct base_err *err)
+static int transact(struct node_session *session, struct model_transaction *t, struct base_err *err)
 {
     for (;;) {
         session->write_epoch = atomic_load(&session->node->schema_epoch);
@@ -783,15 +784,15 @@ static int transact(struct node_session *session, struct base_transaction *t, st
 
 /* Schema changes. */
 
-static int apply_change(struct node *node, const struct base_change *change,
-                        struct base_schema *after, struct base_err *err)
+static int apply_change(struct node *node, const struct model_change *change,
+                        struct model_schema *after, struct base_err *err)
 {
     const struct nodei_row_id table = nodei_identify_table(change->table_id);
     struct nodei_commit write = {.tables = &table,
-                                 .table_count = change->kind == BASE_CHANGE_TABLE_TRUNCATE};
+                                 .table_count = change->kind == MODEL_CHANGE_TABLE_TRUNCATE};
     struct base_buf entry;
     base_buf_init(&entry, NODEI_CHANGE_SIZE_MAX);
-    int rc = base_change_encode(change, &entry);
+    int rc = model_change_encode(change, &entry);
     if (rc != BASE_OK)
         base_err_set(err, rc, "schema change: %s", base_err_describe(rc));
     if (rc == BASE_OK && (rc = nodei_history_begin(node, NULL, &write, err)) == BASE_OK) {
@@ -806,41 +807,41 @@ static int apply_change(struct node *node, const struct base_change *change,
 /* Returns the change as a standalone store applies it. A change log needs the epoch of a TRUNCATE
  * to recover from a crash. The owner decides this, because the flag is not part of an encoded
  * change. */
-static struct base_change complete_change(const struct base_schema *schema,
-                                          struct base_change change)
+static struct model_change complete_change(const struct model_schema *schema,
+                                           struct model_change change)
 {
-    const struct base_table *truncated = change.kind == BASE_CHANGE_TABLE_TRUNCATE
-                                             ? base_schema_table_by_id(schema, change.table_id)
-                                             : NULL;
+    const struct model_table *truncated = change.kind == MODEL_CHANGE_TABLE_TRUNCATE
+                                              ? model_schema_table_by_id(schema, change.table_id)
+                                              : NULL;
     change.records_epoch = truncated && truncated->options.cdc;
     return change;
 }
 
-static int change_schema(struct node *node, const struct base_change *requested,
+static int change_schema(struct node *node, const struct model_change *requested,
                          struct base_err *err)
 {
-    struct base_schema *after;
+    struct model_schema *after;
     pthread_mutex_lock(&node->ddl_mutex);
-    const struct base_change completed = complete_change(node->schema, *requested),
-                             *change = &completed;
+    const struct model_change completed = complete_change(node->schema, *requested),
+                              *change = &completed;
     int rc =
         atomic_load(&node->remote_owner)
             ? base_err_set(err, BASE_E_STALE, "ownership of the store has changed")
-            : base_change_check_guardrails(node->schema, change,
-                                           nodei_settings_forbidden_changes(&node->settings), err);
+            : model_change_check_guardrails(node->schema, change,
+                                            nodei_settings_forbidden_changes(&node->settings), err);
     /* A migration copies rows to a new owned table and then drops the old one. The DROP is durable
      * at once, so the copies must be too. */
-    if (rc == BASE_OK && change->kind == BASE_CHANGE_TABLE_DROP && !node->temporary &&
+    if (rc == BASE_OK && change->kind == MODEL_CHANGE_TABLE_DROP && !node->temporary &&
         base_slice_equal(change->keyspace, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)))
         rc = lsm_sync(node->store, err);
     if (rc == BASE_OK)
-        rc = base_schema_apply(node->schema, change, &after, err);
+        rc = model_schema_apply(node->schema, change, &after, err);
     if (rc == BASE_OK) {
         rc = apply_change(node, change, after, err);
-        base_schema_release(after);
+        model_schema_release(after);
     }
     pthread_mutex_unlock(&node->ddl_mutex);
-    if (rc == BASE_OK && change->kind == BASE_CHANGE_TABLE_CREATE && change->table_new->view)
+    if (rc == BASE_OK && change->kind == MODEL_CHANGE_TABLE_CREATE && change->table_new->view)
         rc = nodei_build_view(node, change->table_new->id, err);
     return rc;
 }

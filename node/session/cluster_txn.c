@@ -33,22 +33,22 @@ static void fail_as_dropped(struct repl_outcome *outcome)
 
 static bool is_dropped(struct node *node, struct base_uuid table_id)
 {
-    struct base_schema *schema = node_schema(node);
-    const bool dropped = !base_schema_table_by_id(schema, table_id);
-    base_schema_release(schema);
+    struct model_schema *schema = node_schema(node);
+    const bool dropped = !model_schema_table_by_id(schema, table_id);
+    model_schema_release(schema);
     return dropped;
 }
 
 void nodei_write_check_dropped(struct node *node, struct repl_write *write)
 {
     struct base_reader in = base_reader(write->spec.mutations);
-    struct base_mutation m;
+    struct model_mutation m;
     if (write->outcome.rc == BASE_OK || write->outcome.rc == BASE_E_CONDITION)
         return;
     bool dropped = write->outcome.rc == BASE_E_NOTFOUND;
     for (unsigned i = 0; i < write->outcome.failures && i < REPL_FAILED_MAX; i++)
         dropped |= write->outcome.failed[i].rc == BASE_E_NOTFOUND;
-    while (!dropped && base_reader_left(&in) && base_mutation_decode(&in, &m))
+    while (!dropped && base_reader_left(&in) && model_mutation_decode(&in, &m))
         dropped = is_dropped(node, m.table_id);
     if (dropped)
         fail_as_dropped(&write->outcome);
@@ -73,7 +73,7 @@ void nodei_transaction_start(struct nodei_cluster *cluster, struct nodei_transac
 
 /* Plain reads. */
 
-int nodei_get_read_consistency(const struct base_table *table, const struct base_read *cmd,
+int nodei_get_read_consistency(const struct model_table *table, const struct model_read *cmd,
                                int consistency)
 {
     if (BASE_LIKELY(!table->options.transactional))
@@ -88,47 +88,47 @@ int nodei_get_read_consistency(const struct base_table *table, const struct base
 /* A plain write that is executed as one or more transactions. */
 struct transactional_write {
     struct nodei_transaction transaction;
-    struct base_transaction spec;
+    struct model_transaction spec;
     struct nodei_cluster *cluster;
     struct repl_write *write;
-    struct base_arena arena;   /* holds the decoded mutations and the partition list */
-    struct base_mutation *all; /* sorted by partition */
-    size_t count, next;        /* next: index at which the next transaction starts */
-    struct base_buf mutations; /* of the current transaction */
-    bool has_committed;        /* an earlier transaction of this write has committed */
+    struct base_arena arena;    /* holds the decoded mutations and the partition list */
+    struct model_mutation *all; /* sorted by partition */
+    size_t count, next;         /* next: index at which the next transaction starts */
+    struct base_buf mutations;  /* of the current transaction */
+    bool has_committed;         /* an earlier transaction of this write has committed */
 };
 
 static int compare_by_partition(const void *a, const void *b)
 {
-    const struct base_mutation *x = a, *y = b;
+    const struct model_mutation *x = a, *y = b;
     int c = memcmp(x->table_id.b, y->table_id.b, sizeof x->table_id.b);
     return c ? c : base_slice_compare(x->pkey, y->pkey);
 }
 
-int nodei_sort_mutations(const struct base_write *spec, struct base_arena *arena,
-                         struct base_mutation **out)
+int nodei_sort_mutations(const struct model_write *spec, struct base_arena *arena,
+                         struct model_mutation **out)
 {
     struct base_reader in = base_reader(spec->mutations);
-    struct base_mutation *all = base_arena_alloc(arena, spec->mutation_count * sizeof *all);
+    struct model_mutation *all = base_arena_alloc(arena, spec->mutation_count * sizeof *all);
     if (!all)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < spec->mutation_count; i++)
-        if (!base_mutation_decode(&in, &all[i]))
+        if (!model_mutation_decode(&in, &all[i]))
             return BASE_E_CORRUPT;
     qsort(all, spec->mutation_count, sizeof *all, compare_by_partition);
     *out = all;
     return BASE_OK;
 }
 
-int nodei_merge_partition(const struct base_mutation *all, size_t count, size_t *at,
+int nodei_merge_partition(const struct model_mutation *all, size_t count, size_t *at,
                           struct base_buf *out, struct base_arena *scratch)
 {
-    const struct base_mutation *first = &all[*at];
+    const struct model_mutation *first = &all[*at];
     size_t n = 1;
     while (*at + n < count && compare_by_partition(first, first + n) == 0)
         n++;
     *at += n;
-    return base_mutation_put_merged(out, first, n, scratch);
+    return model_mutation_put_merged(out, first, n, scratch);
 }
 
 static void finish_write(struct transactional_write *p)
@@ -149,7 +149,7 @@ static void finish_write(struct transactional_write *p)
 }
 
 /* The transaction's `decide` callback. It supplies the collected mutations unconditionally. */
-static int supply_mutations(struct base_transaction *t, struct base_err *err)
+static int supply_mutations(struct model_transaction *t, struct base_err *err)
 {
     const struct transactional_write *p = t->ctx;
     (void)err;
@@ -158,22 +158,22 @@ static int supply_mutations(struct base_transaction *t, struct base_err *err)
     return BASE_OK;
 }
 
-/* Collects the mutations of the next transaction, up to BASE_TRANSACTION_PARTITIONS_MAX
+/* Collects the mutations of the next transaction, up to MODEL_TRANSACTION_PARTITIONS_MAX
  * partitions. */
 static int collect_mutations(struct transactional_write *p)
 {
-    struct base_transaction_partition *partitions =
-        (struct base_transaction_partition *)(uintptr_t)p->spec.partitions;
+    struct model_transaction_partition *partitions =
+        (struct model_transaction_partition *)(uintptr_t)p->spec.partitions;
     struct base_arena scratch;
     int rc = BASE_OK;
     p->spec.partition_count = 0;
     base_buf_reset(&p->mutations);
     base_arena_init(&scratch);
     while (rc == BASE_OK && p->next < p->count &&
-           p->spec.partition_count < BASE_TRANSACTION_PARTITIONS_MAX) {
-        const struct base_mutation *first = &p->all[p->next];
+           p->spec.partition_count < MODEL_TRANSACTION_PARTITIONS_MAX) {
+        const struct model_mutation *first = &p->all[p->next];
         partitions[p->spec.partition_count++] =
-            (struct base_transaction_partition){first->table_id, first->pkey};
+            (struct model_transaction_partition){first->table_id, first->pkey};
         rc = nodei_merge_partition(p->all, p->count, &p->next, &p->mutations, &scratch);
     }
     base_arena_fini(&scratch);
@@ -189,7 +189,7 @@ static void start_next_transaction(struct transactional_write *p)
         rc = base_err_set(
             &outcome->err, BASE_E_INVALID,
             "a write to transactional tables is limited to %d partitions; commit more often",
-            BASE_TRANSACTION_PARTITIONS_MAX);
+            MODEL_TRANSACTION_PARTITIONS_MAX);
     if (rc == BASE_OK) {
         nodei_transaction_start(p->cluster, &p->transaction);
         return;
@@ -212,7 +212,7 @@ static void transaction_done(struct nodei_transaction *t)
 static int read_mutations(struct transactional_write *p)
 {
     p->spec.partitions =
-        base_arena_alloc(&p->arena, BASE_TRANSACTION_PARTITIONS_MAX * sizeof *p->spec.partitions);
+        base_arena_alloc(&p->arena, MODEL_TRANSACTION_PARTITIONS_MAX * sizeof *p->spec.partitions);
     p->count = p->write->spec.mutation_count;
     return p->spec.partitions ? nodei_sort_mutations(&p->write->spec, &p->arena, &p->all)
                               : BASE_E_NOMEM;
@@ -227,10 +227,10 @@ static void write_as_transaction(struct nodei_cluster *cluster, struct repl_writ
         return;
     }
     p->transaction = (struct nodei_transaction){.spec = &p->spec, .done = transaction_done};
-    p->spec = (struct base_transaction){.keeps_timestamps = write->spec.keeps_timestamps,
-                                        .consistency = write->spec.consistency,
-                                        .decide = supply_mutations,
-                                        .ctx = p};
+    p->spec = (struct model_transaction){.keeps_timestamps = write->spec.keeps_timestamps,
+                                         .consistency = write->spec.consistency,
+                                         .decide = supply_mutations,
+                                         .ctx = p};
     p->cluster = cluster;
     p->write = write;
     base_arena_init(&p->arena);
@@ -243,16 +243,16 @@ static void write_as_transaction(struct nodei_cluster *cluster, struct repl_writ
 }
 
 /* Returns true if `spec` is an unconditional write that includes a transactional table. */
-static bool is_transactional(const struct nodei_cluster *cluster, const struct base_write *spec)
+static bool is_transactional(const struct nodei_cluster *cluster, const struct model_write *spec)
 {
-    const struct base_schema *schema = repl_schema(cluster->repl);
+    const struct model_schema *schema = repl_schema(cluster->repl);
     struct base_reader in = base_reader(spec->mutations);
-    struct base_mutation m;
+    struct model_mutation m;
     if (BASE_LIKELY(!atomic_load_explicit(&cluster->node->transactional, memory_order_relaxed)) ||
         spec->condition.len)
         return false;
-    for (size_t i = 0; i < spec->mutation_count && base_mutation_decode(&in, &m); i++) {
-        const struct base_table *table = base_schema_table_by_id(schema, m.table_id);
+    for (size_t i = 0; i < spec->mutation_count && model_mutation_decode(&in, &m); i++) {
+        const struct model_table *table = model_schema_table_by_id(schema, m.table_id);
         if (table && table->options.transactional)
             return true;
     }
@@ -289,7 +289,7 @@ static void call_start(struct net_task *task)
 
 /* The wait cannot be interrupted, because the loop uses the caller's memory until the transaction
  * ends. The transaction has its own timeout. */
-int nodei_transact_in_cluster(struct node_session *session, struct base_transaction *spec,
+int nodei_transact_in_cluster(struct node_session *session, struct model_transaction *spec,
                               struct base_err *err)
 {
     struct call call = {.task.run = call_start,

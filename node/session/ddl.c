@@ -11,24 +11,24 @@
 /* Creates the default keyspace, and returns STALE so that the change that needs it is analyzed
  * again. It gains replicas if the store becomes part of a cluster. In a cluster, the operator
  * creates it instead. */
-static int create_default_keyspace(struct node_session *session, const struct base_schema *schema,
+static int create_default_keyspace(struct node_session *session, const struct model_schema *schema,
                                    struct base_err *err)
 {
     struct node *node = session->node;
     if (!node_is_standalone(node))
         return session->explain_missing_keyspace ? session->explain_missing_keyspace(session, err)
                                                  : BASE_E_NOTFOUND;
-    const struct base_option replication[] = {
+    const struct model_option replication[] = {
         {BASE_SLICE_LIT("class"), BASE_SLICE_LIT("SimpleStrategy")},
         {BASE_SLICE_LIT("replication_factor"), BASE_SLICE_LIT("1")}};
-    const struct base_keyspace keyspace = {.name = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE),
-                                           .replication = {replication, BASE_COUNT(replication)},
-                                           .durable_writes = true,
-                                           .grows = true};
-    const struct base_change change = {.kind = BASE_CHANGE_KEYSPACE_CREATE,
-                                       .expected_epoch = schema->epoch,
-                                       .keyspace = keyspace.name,
-                                       .keyspace_new = &keyspace};
+    const struct model_keyspace keyspace = {.name = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE),
+                                            .replication = {replication, BASE_COUNT(replication)},
+                                            .durable_writes = true,
+                                            .grows = true};
+    const struct model_change change = {.kind = MODEL_CHANGE_KEYSPACE_CREATE,
+                                        .expected_epoch = schema->epoch,
+                                        .keyspace = keyspace.name,
+                                        .keyspace_new = &keyspace};
     base_err_clear(err);
     int rc = node_prepare_write(session, err);
     if (rc == BASE_OK)
@@ -37,12 +37,12 @@ static int create_default_keyspace(struct node_session *session, const struct ba
 }
 
 static bool lacks_default_keyspace(const struct node_session *session,
-                                   const struct base_schema *schema,
-                                   const struct base_change *change)
+                                   const struct model_schema *schema,
+                                   const struct model_change *change)
 {
     return (session->uses_default_keyspace || session->node->foreign) &&
            base_slice_equal(change->keyspace, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)) &&
-           !base_schema_keyspace(schema, change->keyspace);
+           !model_schema_keyspace(schema, change->keyspace);
 }
 
 int nodei_run_ddl(struct node_session *session, nodei_ddl_fn *analyze, void *ctx,
@@ -52,10 +52,10 @@ int nodei_run_ddl(struct node_session *session, nodei_ddl_fn *analyze, void *ctx
     int rc = node->backend->wait(node, session, err);
     for (int tries = 0; rc == BASE_OK; tries++) {
         struct base_arena arena;
-        struct base_change change = {0};
+        struct model_change change = {0};
         bool nothing = false;
         base_arena_init(&arena);
-        struct base_schema *schema = node_schema(node);
+        struct model_schema *schema = node_schema(node);
         rc = analyze(session, &arena, schema, ctx, &change, &nothing, err);
         if (rc == BASE_E_NOTFOUND && lacks_default_keyspace(session, schema, &change))
             rc = create_default_keyspace(session, schema, err);
@@ -63,7 +63,7 @@ int nodei_run_ddl(struct node_session *session, nodei_ddl_fn *analyze, void *ctx
             rc = node_prepare_write(session, err);
         if (rc == BASE_OK && !nothing)
             rc = node->backend->change(node, &change, err);
-        base_schema_release(schema);
+        model_schema_release(schema);
         base_arena_fini(&arena);
         if (rc != BASE_E_STALE || tries == DDL_TRIES_MAX || nodei_interrupted(session))
             return rc;

@@ -8,15 +8,15 @@
 #include "base/assert.h"
 
 struct base_arena;
-struct base_change;
+struct model_change;
 struct base_err;
-struct base_schema;
+struct model_schema;
 struct node_session;
 
 /* Builds *change from the snapshot `schema`, allocating in `arena`. Sets *nothing if no change is
  * needed. If it fails because a keyspace does not exist, change->keyspace names that keyspace. */
 typedef int nodei_ddl_fn(struct node_session *session, struct base_arena *arena,
-                         const struct base_schema *schema, void *ctx, struct base_change *change,
+                         const struct model_schema *schema, void *ctx, struct model_change *change,
                          bool *nothing, struct base_err *err);
 /* Applies the schema change that `analyze` builds. If another change comes first, calls `analyze`
  * again with a newer snapshot. On success the change is durable, applied and published. After an

@@ -29,9 +29,9 @@
 /* The row that a conditional insert requires to be absent. */
 struct target {
     struct base_slice bytes; /* the encoded mutation */
-    struct base_mutation mutation;
-    struct base_range row; /* empty: the static row */
-    struct base_read cmd;  /* reads that row; points to `row` */
+    struct model_mutation mutation;
+    struct model_range row; /* empty: the static row */
+    struct model_read cmd;  /* reads that row; points to `row` */
 };
 
 /* Fills *out from the first mutation in `mutations`. This process encoded it, so decoding cannot
@@ -40,16 +40,16 @@ static void decode_target(struct base_slice mutations, int64_t now_s, struct tar
 {
     struct base_reader in = base_reader(mutations);
     struct base_slice ckey = {0}, row;
-    bool decoded = base_mutation_decode(&in, &out->mutation);
+    bool decoded = model_mutation_decode(&in, &out->mutation);
     struct base_reader rows = out->mutation.rows;
-    decoded = decoded && (!out->mutation.row_count || base_mutation_next_row(&rows, &ckey, &row));
+    decoded = decoded && (!out->mutation.row_count || model_mutation_next_row(&rows, &ckey, &row));
     BASE_ASSERT(decoded);
     out->bytes = base_slice(mutations.data, (size_t)(in.p - mutations.data));
-    out->row = (struct base_range){ckey, ckey};
-    out->cmd = BASE_READ_INIT;
+    out->row = (struct model_range){ckey, ckey};
+    out->cmd = MODEL_READ_INIT;
     out->cmd.table_id = out->mutation.table_id;
     out->cmd.pkey = out->mutation.pkey;
-    out->cmd.slices = (struct base_slices){&out->row, ckey.len ? 1 : 0};
+    out->cmd.slices = (struct model_slices){&out->row, ckey.len ? 1 : 0};
     out->cmd.row_limit = 1;
     out->cmd.now_s = now_s;
 }
@@ -60,8 +60,8 @@ static int report_exists(struct base_err *err)
 }
 
 /* Executes a conditional write outside the session's transaction. */
-static int write_now(struct node_session *session, const struct base_table *table,
-                     const struct base_write *spec, struct base_err *err)
+static int write_now(struct node_session *session, const struct model_table *table,
+                     const struct model_write *spec, struct base_err *err)
 {
     const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
     const int rc = node_write(session, table, spec, NULL, err);
@@ -70,15 +70,15 @@ static int write_now(struct node_session *session, const struct base_table *tabl
 }
 
 /* Writes the row of `spec` with IF NOT EXISTS, outside the session's transaction. */
-static int write_if_absent(struct node_session *session, const struct base_table *table,
-                           struct base_write spec, const struct target *target,
+static int write_if_absent(struct node_session *session, const struct model_table *table,
+                           struct model_write spec, const struct target *target,
                            struct base_err *err)
 {
     struct base_buf condition;
     base_buf_init(&condition, SIZE_MAX / 2);
     int rc = base_buf_put_varint(&condition, 1);
     if (rc == BASE_OK)
-        rc = base_condition_put_row(&condition, BASE_CONDITION_NOT_EXISTS, target->row.lo);
+        rc = model_condition_put_row(&condition, MODEL_CONDITION_NOT_EXISTS, target->row.lo);
     spec.condition = base_buf_view(&condition);
     rc = rc == BASE_OK ? write_now(session, table, &spec, err)
                        : base_err_no_memory(err, "conditional insert");
@@ -87,10 +87,10 @@ static int write_if_absent(struct node_session *session, const struct base_table
 }
 
 /* Returns CONDITION if the session sees the row, whose values it then notes if `notes` is set. */
-static int check_absent(struct node_session *session, const struct base_table *table,
+static int check_absent(struct node_session *session, const struct model_table *table,
                         struct target *target, int consistency, bool notes, struct base_err *err)
 {
-    struct base_live_row row = {0};
+    struct model_live_row row = {0};
     target->cmd.epoch = node_schema_epoch(session->node);
     target->cmd.prefers_own_writes = !node_is_standalone(session->node);
     int rc = node_read_open(session, table, &target->cmd,
@@ -118,10 +118,10 @@ static int report_not_alone(struct base_err *err)
 static bool is_one_partition(struct base_slice reference, struct base_slice mutations)
 {
     struct base_reader in = base_reader(reference);
-    struct base_mutation first, m;
-    bool is_same = base_mutation_decode(&in, &first);
+    struct model_mutation first, m;
+    bool is_same = model_mutation_decode(&in, &first);
     for (in = base_reader(mutations); is_same && base_reader_left(&in);)
-        is_same = base_mutation_decode(&in, &m) && base_uuid_equal(m.table_id, first.table_id) &&
+        is_same = model_mutation_decode(&in, &m) && base_uuid_equal(m.table_id, first.table_id) &&
                   base_slice_equal(m.pkey, first.pkey);
     return is_same;
 }
@@ -140,14 +140,14 @@ int nodei_check_guarded_partition(const struct node_session *session, struct bas
                : report_not_alone(err);
 }
 
-static int commit_by_partition(struct node_session *session, const struct base_write *spec,
+static int commit_by_partition(struct node_session *session, const struct model_write *spec,
                                const struct nodei_guard *guards, size_t guard_count,
                                struct base_err *err);
 
 /* Adds `spec` to the transaction with `count` guards, whose offsets are relative to it. In unlogged
  * mode it is committed at once, after the earlier writes. */
-static int write_with_guards(struct node_session *session, const struct base_table *table,
-                             const struct base_write *spec, const struct nodei_guard *guards,
+static int write_with_guards(struct node_session *session, const struct model_table *table,
+                             const struct model_write *spec, const struct nodei_guard *guards,
                              size_t count, struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
@@ -183,7 +183,7 @@ static int write_with_guards(struct node_session *session, const struct base_tab
 /* Chooses the guard of a mutation whose row the transaction has found absent. If the transaction
  * itself has deleted the row, the committed row must stay as it is now. A standalone store then
  * needs no guard, because the deletion has read the row. */
-static int guard_new_row(struct node_session *session, const struct base_table *table,
+static int guard_new_row(struct node_session *session, const struct model_table *table,
                          struct target *target, int consistency, struct nodei_guard *guards,
                          size_t *count, struct base_err *err)
 {
@@ -204,8 +204,8 @@ static int guard_new_row(struct node_session *session, const struct base_table *
 }
 
 /* Implements node_write_rows() for a cluster. */
-static int guard_rows(struct node_session *session, const struct base_table *table,
-                      const struct base_write *spec, unsigned flags, struct base_err *err)
+static int guard_rows(struct node_session *session, const struct model_table *table,
+                      const struct model_write *spec, unsigned flags, struct base_err *err)
 {
     struct nodei_guard guards[2];
     struct target target;
@@ -234,8 +234,8 @@ static int guard_rows(struct node_session *session, const struct base_table *tab
     return rc;
 }
 
-int node_write_rows(struct node_session *session, const struct base_table *table,
-                    const struct base_write *spec, unsigned flags, struct base_err *err)
+int node_write_rows(struct node_session *session, const struct model_table *table,
+                    const struct model_write *spec, unsigned flags, struct base_err *err)
 {
     session->txn.has_given_timestamps |= (flags & NODE_WRITE_GIVEN_TIMESTAMP) != 0;
     const bool may_need_guard =
@@ -245,8 +245,8 @@ int node_write_rows(struct node_session *session, const struct base_table *table
                : nodei_write(session, table, spec, NULL, err);
 }
 
-int node_insert_if_absent(struct node_session *session, const struct base_table *table,
-                          const struct base_write *spec, enum node_insert_scope scope,
+int node_insert_if_absent(struct node_session *session, const struct model_table *table,
+                          const struct model_write *spec, enum node_insert_scope scope,
                           struct base_err *err)
 {
     struct target target;
@@ -288,7 +288,7 @@ static int report_race(struct base_err *err)
 
 /* Decodes the mutation of the transaction's guard number `guard` from `spec`, the transaction's
  * buffer. */
-static void decode_guarded(const struct node_session *session, const struct base_write *spec,
+static void decode_guarded(const struct node_session *session, const struct model_write *spec,
                            size_t guard, int64_t now_s, struct target *out)
 {
     const size_t offset = session->txn.guards[guard].offset;
@@ -296,27 +296,27 @@ static void decode_guarded(const struct node_session *session, const struct base
                   out);
 }
 
-static int find_table(const struct base_schema *schema, struct base_uuid table_id,
-                      const struct base_table **out, struct base_err *err)
+static int find_table(const struct model_schema *schema, struct base_uuid table_id,
+                      const struct model_table **out, struct base_err *err)
 {
-    *out = base_schema_table_by_id(schema, table_id);
+    *out = model_schema_table_by_id(schema, table_id);
     return *out ? BASE_OK : base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
 }
 
-/* base_transaction.decide: writes everything if no read finds a row. */
-static int write_if_all_absent(struct base_transaction *t, struct base_err *err)
+/* model_transaction.decide: writes everything if no read finds a row. */
+static int write_if_all_absent(struct model_transaction *t, struct base_err *err)
 {
-    const struct base_write *spec = t->ctx;
+    const struct model_write *spec = t->ctx;
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < t->read_count; i++) {
-        struct base_rows rows = {0};
-        struct base_live_row row;
-        base_rows_open(&rows, t->reads[i].cmd, t->reads[i].table, t->reads[i].rows);
+        struct model_rows rows = {0};
+        struct model_live_row row;
+        model_rows_open(&rows, t->reads[i].cmd, t->reads[i].table, t->reads[i].rows);
         t->reads[i].rows = NULL;
-        rc = base_rows_next(&rows, &row, err);
+        rc = model_rows_next(&rows, &row, err);
         if (rc == BASE_OK && row.pkey.len)
             rc = report_race(err);
-        base_rows_close(&rows);
+        model_rows_close(&rows);
     }
     t->mutations = spec->mutations;
     t->mutation_count = spec->mutation_count;
@@ -326,19 +326,19 @@ static int write_if_all_absent(struct base_transaction *t, struct base_err *err)
 /* Tests all guards and writes the buffer in one transaction. Returns INVALID, having written
  * nothing, if this process forwards its requests to a cluster node, which cannot run a transaction
  * on ordinary tables. */
-static int commit_atomically(struct node_session *session, const struct base_schema *schema,
-                             const struct base_write *spec, struct base_err *err)
+static int commit_atomically(struct node_session *session, const struct model_schema *schema,
+                             const struct model_write *spec, struct base_err *err)
 {
     const size_t count = session->txn.guard_count;
     const int64_t now_s = node_now_s(session->node);
     struct target *targets = calloc(count, sizeof *targets);
-    struct base_transaction_partition *partitions =
+    struct model_transaction_partition *partitions =
         calloc(spec->mutation_count, sizeof *partitions);
-    struct base_transaction t = {.reads = calloc(count, sizeof *t.reads),
-                                 .read_count = count,
-                                 .partitions = partitions,
-                                 .decide = write_if_all_absent,
-                                 .ctx = (void *)(uintptr_t)spec};
+    struct model_transaction t = {.reads = calloc(count, sizeof *t.reads),
+                                  .read_count = count,
+                                  .partitions = partitions,
+                                  .decide = write_if_all_absent,
+                                  .ctx = (void *)(uintptr_t)spec};
     int rc = targets && partitions && t.reads ? BASE_OK : base_err_no_memory(err, NULL);
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
         decode_guarded(session, spec, i, now_s, &targets[i]);
@@ -346,11 +346,11 @@ static int commit_atomically(struct node_session *session, const struct base_sch
         rc = find_table(schema, targets[i].mutation.table_id, &t.reads[i].table, err);
     }
     struct base_reader in = base_reader(spec->mutations);
-    struct base_mutation m;
-    while (rc == BASE_OK && base_reader_left(&in) && base_mutation_decode(&in, &m))
-        partitions[t.partition_count++] = (struct base_transaction_partition){m.table_id, m.pkey};
+    struct model_mutation m;
+    while (rc == BASE_OK && base_reader_left(&in) && model_mutation_decode(&in, &m))
+        partitions[t.partition_count++] = (struct model_transaction_partition){m.table_id, m.pkey};
     if (rc == BASE_OK) {
-        t.partition_count = base_transaction_sort_partitions(partitions, t.partition_count);
+        t.partition_count = model_transaction_sort_partitions(partitions, t.partition_count);
         rc = nodei_transact_now(session, &t, err);
     }
     free(t.reads);
@@ -361,7 +361,7 @@ static int commit_atomically(struct node_session *session, const struct base_sch
 
 /* A mutation of a commit in a cluster. */
 struct item {
-    struct base_mutation mutation;
+    struct model_mutation mutation;
     struct base_slice bytes;
     const struct nodei_guard *guard; /* NULL if it has none */
     bool is_written;
@@ -383,7 +383,7 @@ static int compare_items(const void *left, const void *right)
 }
 
 /* Appends the conditions of a guarded mutation to `out`, and adds their number to *count. */
-static int put_conditions(struct node_session *session, const struct base_table *table,
+static int put_conditions(struct node_session *session, const struct model_table *table,
                           const struct item *item, struct base_buf *out, size_t *count)
 {
     struct target target;
@@ -391,13 +391,13 @@ static int put_conditions(struct node_session *session, const struct base_table 
         return nodei_put_noted_conditions(session, table, &item->mutation, out, count);
     decode_target(item->bytes, 0, &target);
     ++*count;
-    return base_condition_put_row(out, BASE_CONDITION_NOT_EXISTS, target.row.lo);
+    return model_condition_put_row(out, MODEL_CONDITION_NOT_EXISTS, target.row.lo);
 }
 
 /* Writes the `count` mutations of one partition as one conditional write. `spec` supplies the
  * consistency levels. */
-static int write_partition(struct node_session *session, const struct base_table *table,
-                           struct item **items, size_t count, struct base_write spec,
+static int write_partition(struct node_session *session, const struct model_table *table,
+                           struct item **items, size_t count, struct model_write spec,
                            struct base_err *err)
 {
     struct base_arena arena;
@@ -407,7 +407,7 @@ static int write_partition(struct node_session *session, const struct base_table
     base_buf_init_in_arena(&merged, &arena, SIZE_MAX / 2);
     base_buf_init_in_arena(&list, &arena, SIZE_MAX / 2);
     base_buf_init_in_arena(&conditions, &arena, SIZE_MAX / 2);
-    struct base_mutation *all = base_arena_alloc(&arena, count * sizeof *all);
+    struct model_mutation *all = base_arena_alloc(&arena, count * sizeof *all);
     int rc = all ? BASE_OK : BASE_E_NOMEM;
     nodei_begin_conditions(session);
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
@@ -417,7 +417,7 @@ static int write_partition(struct node_session *session, const struct base_table
             rc = put_conditions(session, table, items[i], &list, &condition_count);
     }
     if (rc == BASE_OK)
-        rc = base_mutation_put_merged(&merged, all, count, &arena);
+        rc = model_mutation_put_merged(&merged, all, count, &arena);
     if (rc == BASE_OK && condition_count)
         rc = base_buf_put_varint(&conditions, condition_count);
     if (rc == BASE_OK)
@@ -431,10 +431,10 @@ static int write_partition(struct node_session *session, const struct base_table
 }
 
 /* Writes the mutations that are left over, in partitions without a guard, as one batch. */
-static int write_unguarded(struct node_session *session, const struct base_write *spec,
+static int write_unguarded(struct node_session *session, const struct model_write *spec,
                            const struct item *items, struct base_err *err)
 {
-    struct base_write rest = {.consistency = spec->consistency, .logged = spec->logged};
+    struct model_write rest = {.consistency = spec->consistency, .logged = spec->logged};
     struct base_buf bytes;
     int rc = BASE_OK;
     base_buf_init(&bytes, SIZE_MAX / 2);
@@ -452,15 +452,15 @@ static int write_unguarded(struct node_session *session, const struct base_write
 
 /* Writes each partition that has a guard with its own lightweight transaction, in the order of
  * `items`, and then the other mutations. Partitions that were written before a failure remain. */
-static int write_partitions(struct node_session *session, const struct base_write *spec,
+static int write_partitions(struct node_session *session, const struct model_write *spec,
                             struct item *items, struct item **sorted, struct base_err *err)
 {
     const size_t count = spec->mutation_count;
-    const struct base_write levels = {
+    const struct model_write levels = {
         .mutation_count = 1, .consistency = spec->consistency, .local_serial = spec->local_serial};
     size_t written = 0;
     int rc = session->values ? node_refresh_schema(session, false, err) : BASE_OK;
-    struct base_schema *schema = node_schema(session->node);
+    struct model_schema *schema = node_schema(session->node);
     for (struct item *item = items; rc == BASE_OK && item < items + count; item++) {
         if (!item->guard || item->is_written)
             continue;
@@ -470,13 +470,13 @@ static int write_partitions(struct node_session *session, const struct base_writ
             from--;
         while (upto < sorted + count && compare_partitions(*upto, item) == 0)
             upto++;
-        const struct base_table *table;
+        const struct model_table *table;
         rc = find_table(schema, item->mutation.table_id, &table, err);
         if (rc == BASE_OK)
             rc = write_partition(session, table, from, (size_t)(upto - from), levels, err);
         written += rc == BASE_OK ? (size_t)(upto - from) : 0;
     }
-    base_schema_release(schema);
+    model_schema_release(schema);
     if (rc == BASE_E_CONDITION && written == 0)
         return report_race(err);
     if (rc == BASE_E_CONDITION)
@@ -488,7 +488,7 @@ static int write_partitions(struct node_session *session, const struct base_writ
     return base_err_wrap(err, rc, "partial write: %zu of %zu rows remain written", written, count);
 }
 
-static int commit_by_partition(struct node_session *session, const struct base_write *spec,
+static int commit_by_partition(struct node_session *session, const struct model_write *spec,
                                const struct nodei_guard *guards, size_t guard_count,
                                struct base_err *err)
 {
@@ -498,7 +498,7 @@ static int commit_by_partition(struct node_session *session, const struct base_w
     int rc = items && sorted ? BASE_OK : base_err_no_memory(err, NULL);
     for (size_t i = 0, next_guard = 0; rc == BASE_OK && i < count; i++) {
         const uint8_t *start = in.p;
-        const bool is_decoded = base_mutation_decode(&in, &items[i].mutation);
+        const bool is_decoded = model_mutation_decode(&in, &items[i].mutation);
         BASE_ASSERT(is_decoded); /* this process encoded it */
         items[i].bytes = base_slice(start, (size_t)(in.p - start));
         if (next_guard < guard_count && spec->mutations.data + guards[next_guard].offset == start)
@@ -514,20 +514,20 @@ static int commit_by_partition(struct node_session *session, const struct base_w
     return rc;
 }
 
-int nodei_write_guarded(struct node_session *session, const struct base_write *spec,
+int nodei_write_guarded(struct node_session *session, const struct model_write *spec,
                         struct base_err *err)
 {
     const struct nodei_txn *txn = &session->txn;
-    struct base_write guarded = *spec;
+    struct model_write guarded = *spec;
     int rc;
     if (nodei_has_validated_reads(session)) {
         rc = must_be_alone(txn) ? report_not_alone(err) : nodei_validate_reads(session, spec, err);
         if (rc != BASE_OK)
             return rc;
     } else if (node_is_standalone(session->node) && !session->values) {
-        struct base_schema *schema = node_schema(session->node);
+        struct model_schema *schema = node_schema(session->node);
         rc = commit_atomically(session, schema, spec, err);
-        base_schema_release(schema);
+        model_schema_release(schema);
         if (rc != BASE_E_INVALID)
             return rc;
     }

@@ -7,7 +7,7 @@
 #ifndef NODE_SESSION_LOG_RELAY_H
 #define NODE_SESSION_LOG_RELAY_H
 
-/* The result is one row, the node's schema as base_schema_encode() writes it. */
+/* The result is one row, the node's schema as model_schema_encode() writes it. */
 #define NODEI_RELAY_SCHEMA "RINGLET SCHEMA"
 /* Each of the 1 to NODEI_RELAY_CALLS_MAX bound values is a host ID (16 bytes) and a request
  * (replication/cdc/messages.h). The result has a row for each: a BASE_E_* code (u8), a metadata

@@ -28,24 +28,24 @@ int64_t nodei_issue_commit_timestamp(struct node *node)
 }
 
 /* Sets *cmd to a read of the rows that `m` writes or deletes. */
-static int make_read(struct node_session *session, const struct base_mutation *m,
-                     struct base_arena *arena, struct base_read *cmd, struct base_err *err)
+static int make_read(struct node_session *session, const struct model_mutation *m,
+                     struct base_arena *arena, struct model_read *cmd, struct base_err *err)
 {
-    *cmd = (struct base_read)BASE_READ_INIT;
+    *cmd = (struct model_read)MODEL_READ_INIT;
     cmd->table_id = m->table_id;
     cmd->epoch = node_schema_epoch(session->node);
     cmd->pkey = m->pkey;
     cmd->now_s = node_now_s(session->node);
-    return describe_failure(base_overwrite_find_slices(m, 1, arena, &cmd->slices), err);
+    return describe_failure(model_overwrite_find_slices(m, 1, arena, &cmd->slices), err);
 }
 
 /* Reads the data that `m` overwrites, as the session sees it, and sets *out to its summary: the
  * timestamps at or after `since_us`, without the values. */
-static int read_summary(struct node_session *session, const struct base_table *table,
-                        const struct base_mutation *m, int64_t since_us, int consistency,
+static int read_summary(struct node_session *session, const struct model_table *table,
+                        const struct model_mutation *m, int64_t since_us, int consistency,
                         struct base_arena *arena, struct base_slice *out, struct base_err *err)
 {
-    struct base_read cmd;
+    struct model_read cmd;
     const struct nodei_backend *backend;
     int rc = make_read(session, m, arena, &cmd, err);
     if (rc != BASE_OK)
@@ -55,7 +55,7 @@ static int read_summary(struct node_session *session, const struct base_table *t
         backend = session->node->backend;
         rc = backend->read(session, table, &cmd, consistency, &stream, err);
         if (rc == BASE_OK)
-            rc = base_overwrite_summarize(table, m, stream.source, since_us, arena, out, err);
+            rc = model_overwrite_summarize(table, m, stream.source, since_us, arena, out, err);
         if (stream.source)
             stream.source->ops->close(stream.source);
         nodei_pages_free(stream.pages);
@@ -64,31 +64,31 @@ static int read_summary(struct node_session *session, const struct base_table *t
 }
 
 /* Reads the data that *mutation overwrites, and replaces *mutation with the result of the rule. */
-static int raise_timestamps(struct node_session *session, const struct base_table *table,
-                            struct base_overwrite rule, int consistency, struct base_arena *arena,
+static int raise_timestamps(struct node_session *session, const struct model_table *table,
+                            struct model_overwrite rule, int consistency, struct base_arena *arena,
                             struct base_slice *mutation, struct base_err *err)
 {
     struct base_reader in = base_reader(*mutation);
-    struct base_mutation m;
+    struct model_mutation m;
     struct base_slice summary = {0};
     int64_t since_us, newest_us;
-    if (!base_mutation_decode(&in, &m) ||
-        !base_mutation_get_timestamp_range(&m, &since_us, &newest_us))
+    if (!model_mutation_decode(&in, &m) ||
+        !model_mutation_get_timestamp_range(&m, &since_us, &newest_us))
         return describe_failure(BASE_E_CORRUPT, err);
-    if (rule.time != BASE_OVERWRITE_OWN_TIME)
+    if (rule.time != MODEL_OVERWRITE_OWN_TIME)
         since_us = rule.commit_us - 1;
     rule.table = table;
     rule.summaries = &summary;
     rule.summary_count = 1;
     const int rc = read_summary(session, table, &m, since_us, consistency, arena, &summary, err);
-    return rc == BASE_OK ? base_overwrite_apply(*mutation, &rule, arena, mutation, err) : rc;
+    return rc == BASE_OK ? model_overwrite_apply(*mutation, &rule, arena, mutation, err) : rc;
 }
 
-int nodei_write_above_stored(struct node_session *session, const struct base_table *table,
-                             const struct base_write *spec, struct base_err *err)
+int nodei_write_above_stored(struct node_session *session, const struct model_table *table,
+                             const struct model_write *spec, struct base_err *err)
 {
-    const struct base_overwrite rule = {.time = BASE_OVERWRITE_OWN_TIME};
-    struct base_write raised = *spec;
+    const struct model_overwrite rule = {.time = MODEL_OVERWRITE_OWN_TIME};
+    struct model_write raised = *spec;
     struct base_arena arena;
     int rc = BASE_OK;
     base_arena_init(&arena);
@@ -109,28 +109,28 @@ int nodei_write_above_stored(struct node_session *session, const struct base_tab
 /* Commits. */
 
 /* Returns true if a summary shows only `m` itself, which an owner that has died may have stored. */
-static bool is_own_summary(struct base_slice summary, const struct base_mutation *m)
+static bool is_own_summary(struct base_slice summary, const struct model_mutation *m)
 {
     struct base_reader in = base_reader(summary);
-    struct base_mutation stored;
+    struct model_mutation stored;
     int64_t unused, stored_us, own_us;
-    return base_mutation_decode(&in, &stored) &&
-           base_mutation_get_timestamp_range(&stored, &unused, &stored_us) &&
-           base_mutation_get_timestamp_range(m, &unused, &own_us) && stored_us == own_us;
+    return model_mutation_decode(&in, &stored) &&
+           model_mutation_get_timestamp_range(&stored, &unused, &stored_us) &&
+           model_mutation_get_timestamp_range(m, &unused, &own_us) && stored_us == own_us;
 }
 
 int nodei_check_not_overwritten(struct node_session *session, struct base_slice mutations,
                                 struct base_err *err)
 {
     const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
-    struct base_schema *schema = node_schema(session->node);
+    struct model_schema *schema = node_schema(session->node);
     struct base_reader in = base_reader(mutations);
-    struct base_mutation m;
+    struct model_mutation m;
     struct base_arena arena;
     int rc = BASE_OK;
     base_arena_init(&arena);
-    while (rc == BASE_OK && base_reader_left(&in) && base_mutation_decode(&in, &m)) {
-        const struct base_table *table = base_schema_table_by_id(schema, m.table_id);
+    while (rc == BASE_OK && base_reader_left(&in) && model_mutation_decode(&in, &m)) {
+        const struct model_table *table = model_schema_table_by_id(schema, m.table_id);
         const int64_t read_us =
             nodei_find_first_read(&session->reads, nodei_identify_partition(m.table_id, m.pkey));
         struct base_slice summary = {0};
@@ -141,39 +141,39 @@ int nodei_check_not_overwritten(struct node_session *session, struct base_slice 
             rc = nodei_report_handover(err);
     }
     base_arena_fini(&arena);
-    base_schema_release(schema);
+    model_schema_release(schema);
     nodei_txn_resume(session, suspended);
     return rc;
 }
 
 struct commit {
     struct node_session *session;
-    struct base_schema *schema;
+    struct model_schema *schema;
     bool is_serializable; /* it reads or writes a transactional table */
     int64_t commit_us;
-    struct base_transaction_partition *read; /* sorted */
+    struct model_transaction_partition *read; /* sorted */
     size_t read_count;
 };
 
-static bool is_transactional(const struct base_schema *schema, struct base_uuid table_id)
+static bool is_transactional(const struct model_schema *schema, struct base_uuid table_id)
 {
-    const struct base_table *table = base_schema_table_by_id(schema, table_id);
+    const struct model_table *table = model_schema_table_by_id(schema, table_id);
     return table && table->options.transactional;
 }
 
 /* Fills c->read with the partitions that `t` reads, and sets c->is_serializable if one of them
  * belongs to a transactional table. */
-static int list_reads(struct commit *c, const struct base_transaction *t, struct base_arena *arena)
+static int list_reads(struct commit *c, const struct model_transaction *t, struct base_arena *arena)
 {
     c->read = base_arena_alloc(arena, (t->read_count + 1) * sizeof *c->read);
     if (!c->read)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < t->read_count; i++) {
-        const struct base_transaction_read *read = &t->reads[i];
-        c->read[i] = (struct base_transaction_partition){read->table->id, read->cmd->pkey};
+        const struct model_transaction_read *read = &t->reads[i];
+        c->read[i] = (struct model_transaction_partition){read->table->id, read->cmd->pkey};
         c->is_serializable |= read->table->options.transactional;
     }
-    c->read_count = base_transaction_sort_partitions(c->read, t->read_count);
+    c->read_count = model_transaction_sort_partitions(c->read, t->read_count);
     return BASE_OK;
 }
 
@@ -184,34 +184,35 @@ static int list_reads(struct commit *c, const struct base_transaction *t, struct
  * table. A commit that involves no transactional table comes from conditional inserts
  * (guards.c). There, only mutations of partitions that were read are raised. All get the commit's
  * time unless the application has chosen timestamps, so that they follow concurrent updates. */
-static int stamp_partition(const struct commit *c, struct base_transaction_partition partition,
+static int stamp_partition(const struct commit *c, struct model_transaction_partition partition,
                            struct base_arena *arena, struct base_slice *mutation,
                            struct base_err *err)
 {
-    const struct base_table *table = base_schema_table_by_id(c->schema, partition.table_id);
-    struct base_overwrite rule = {.time = BASE_OVERWRITE_OWN_TIME, .commit_us = c->commit_us};
+    const struct model_table *table = model_schema_table_by_id(c->schema, partition.table_id);
+    struct model_overwrite rule = {.time = MODEL_OVERWRITE_OWN_TIME, .commit_us = c->commit_us};
     if (!table)
         return base_err_set(err, BASE_E_NOTFOUND, "the target table was dropped");
     if (c->is_serializable)
-        rule.time = table->options.transactional ? BASE_OVERWRITE_COMMIT_TIME
-                                                 : BASE_OVERWRITE_LATER_OF_BOTH;
+        rule.time = table->options.transactional ? MODEL_OVERWRITE_COMMIT_TIME
+                                                 : MODEL_OVERWRITE_LATER_OF_BOTH;
     else if (c->session->is_committing && !c->session->txn.has_given_timestamps)
-        rule.time = BASE_OVERWRITE_LATER_OF_BOTH;
-    return c->is_serializable || base_transaction_contains(c->read, c->read_count, partition)
+        rule.time = MODEL_OVERWRITE_LATER_OF_BOTH;
+    return c->is_serializable || model_transaction_contains(c->read, c->read_count, partition)
                ? raise_timestamps(c->session, table, rule, BASE_CL_ONE, arena, mutation, err)
-               : base_overwrite_apply(*mutation, &rule, arena, mutation, err);
+               : model_overwrite_apply(*mutation, &rule, arena, mutation, err);
 }
 
-int nodei_stamp_commit(struct node_session *session, const struct base_transaction *t,
+int nodei_stamp_commit(struct node_session *session, const struct model_transaction *t,
                        struct base_buf *out, size_t *count, struct base_err *err)
 {
-    const struct base_write spec = {.mutations = t->mutations, .mutation_count = t->mutation_count};
+    const struct model_write spec = {.mutations = t->mutations,
+                                     .mutation_count = t->mutation_count};
     const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
     struct commit c = {.session = session,
                        .schema = node_schema(session->node),
                        .commit_us = nodei_issue_commit_timestamp(session->node)};
     struct base_arena arena, scratch;
-    struct base_mutation *all = NULL;
+    struct model_mutation *all = NULL;
     base_arena_init(&arena);
     base_arena_init(&scratch);
     int rc = nodei_sort_mutations(&spec, &arena, &all);
@@ -220,7 +221,7 @@ int nodei_stamp_commit(struct node_session *session, const struct base_transacti
         c.is_serializable |= is_transactional(c.schema, all[i].table_id);
     *count = 0;
     for (size_t i = 0; rc == BASE_OK && i < spec.mutation_count; ++*count) {
-        const struct base_transaction_partition partition = {all[i].table_id, all[i].pkey};
+        const struct model_transaction_partition partition = {all[i].table_id, all[i].pkey};
         struct base_buf merged;
         base_arena_reset(&scratch);
         base_buf_init_in_arena(&merged, &scratch, SIZE_MAX / 2);
@@ -234,7 +235,7 @@ int nodei_stamp_commit(struct node_session *session, const struct base_transacti
     }
     base_arena_fini(&scratch);
     base_arena_fini(&arena);
-    base_schema_release(c.schema);
+    model_schema_release(c.schema);
     nodei_txn_resume(session, suspended);
     return rc;
 }
@@ -246,12 +247,12 @@ int nodei_stamp_commit(struct node_session *session, const struct base_transacti
  * final positions when they are buffered, not at commit. The read is recorded for validation, so
  * the commit fails if another write changes the list meanwhile. Leaves *out unchanged if the
  * session's reads are not validated. */
-static int read_list_positions(struct node_session *session, const struct base_table *table,
-                               const struct base_mutation *m, struct base_arena *arena,
+static int read_list_positions(struct node_session *session, const struct model_table *table,
+                               const struct model_mutation *m, struct base_arena *arena,
                                struct base_slice *out, struct base_err *err)
 {
-    struct base_read cmd;
-    struct base_source *rows;
+    struct model_read cmd;
+    struct model_source *rows;
     struct base_buf page;
     bool needs_validation = false;
     int rc = nodei_prepare_transactional_access(session, table, false, &needs_validation, err);
@@ -262,7 +263,7 @@ static int read_list_positions(struct node_session *session, const struct base_t
         rc = nodei_open_validated_read(session, table, &cmd, &page, &rows, err);
     if (rc != BASE_OK)
         return rc;
-    rc = base_overwrite_summarize(table, m, rows, INT64_MAX, arena, out, err);
+    rc = model_overwrite_summarize(table, m, rows, INT64_MAX, arena, out, err);
     rows->ops->close(rows);
     base_buf_fini(&page);
     return rc;
@@ -270,61 +271,61 @@ static int read_list_positions(struct node_session *session, const struct base_t
 
 /* Replaces *mutation, the encoding of `m`, with one that has the current time and final positions
  * for its new list elements. */
-static int stamp_buffered_mutation(struct node_session *session, const struct base_table *table,
-                                   const struct base_mutation *m, struct base_arena *arena,
+static int stamp_buffered_mutation(struct node_session *session, const struct model_table *table,
+                                   const struct model_mutation *m, struct base_arena *arena,
                                    struct base_slice *mutation, struct base_err *err)
 {
     struct base_slice positions = {0};
-    const int rc = base_overwrite_extends_list(table, m)
+    const int rc = model_overwrite_extends_list(table, m)
                        ? read_list_positions(session, table, m, arena, &positions, err)
                        : BASE_OK;
-    const struct base_overwrite rule = {.table = table,
-                                        .time = BASE_OVERWRITE_COMMIT_TIME,
-                                        .commit_us = nodei_issue_commit_timestamp(session->node),
-                                        .summaries = &positions,
-                                        .summary_count = 1};
-    return rc == BASE_OK ? base_overwrite_apply(*mutation, &rule, arena, mutation, err) : rc;
+    const struct model_overwrite rule = {.table = table,
+                                         .time = MODEL_OVERWRITE_COMMIT_TIME,
+                                         .commit_us = nodei_issue_commit_timestamp(session->node),
+                                         .summaries = &positions,
+                                         .summary_count = 1};
+    return rc == BASE_OK ? model_overwrite_apply(*mutation, &rule, arena, mutation, err) : rc;
 }
 
 int nodei_stamp_buffered(struct node_session *session, struct base_arena *arena,
-                         struct base_write *spec, struct base_err *err)
+                         struct model_write *spec, struct base_err *err)
 {
-    struct base_schema *schema = node_schema(session->node);
+    struct model_schema *schema = node_schema(session->node);
     struct base_reader in = base_reader(spec->mutations);
     struct base_buf stamped;
     int rc = BASE_OK;
     base_buf_init_in_arena(&stamped, arena, SIZE_MAX / 2);
     while (rc == BASE_OK && base_reader_left(&in)) {
         const uint8_t *start = in.p;
-        struct base_mutation m;
-        rc = describe_failure(base_mutation_decode(&in, &m) ? BASE_OK : BASE_E_CORRUPT, err);
+        struct model_mutation m;
+        rc = describe_failure(model_mutation_decode(&in, &m) ? BASE_OK : BASE_E_CORRUPT, err);
         struct base_slice mutation = base_slice(start, (size_t)(in.p - start));
         if (rc == BASE_OK && is_transactional(schema, m.table_id))
-            rc = stamp_buffered_mutation(session, base_schema_table_by_id(schema, m.table_id), &m,
+            rc = stamp_buffered_mutation(session, model_schema_table_by_id(schema, m.table_id), &m,
                                          arena, &mutation, err);
         if (rc == BASE_OK)
             rc = describe_failure(base_buf_put_slice(&stamped, mutation), err);
     }
-    base_schema_release(schema);
+    model_schema_release(schema);
     spec->mutations = base_buf_view(&stamped);
     spec->bytes = NULL;
     return rc;
 }
 
 /* Finds the oldest and the newest timestamp in `source`, and closes it. */
-static int find_times_and_close(struct base_source *source, int64_t *oldest, int64_t *newest,
+static int find_times_and_close(struct model_source *source, int64_t *oldest, int64_t *newest,
                                 struct base_err *err)
 {
-    const int rc = base_overwrite_find_timestamp_range(source, oldest, newest, err);
+    const int rc = model_overwrite_find_timestamp_range(source, oldest, newest, err);
     source->ops->close(source);
     return rc;
 }
 
 /* Sets *oldest to the least timestamp of the buffered writes that `cmd` reads, or to INT64_MAX. */
-static int find_oldest_buffered(struct node_session *session, const struct base_read *cmd,
+static int find_oldest_buffered(struct node_session *session, const struct model_read *cmd,
                                 int64_t *oldest, struct base_err *err)
 {
-    struct base_source *source;
+    struct model_source *source;
     int64_t unused;
     *oldest = INT64_MAX;
     const int rc = nodei_txn_open_source(session, cmd, &source, err);
@@ -337,17 +338,17 @@ static uint64_t compute_shift(int64_t own_oldest, int64_t stored_newest)
     return stored_newest < own_oldest ? 0 : (uint64_t)stored_newest - (uint64_t)own_oldest + 1;
 }
 
-int nodei_txn_open_source_above(struct node_session *session, const struct base_read *cmd,
-                                struct base_slice page, struct base_source **out,
+int nodei_txn_open_source_above(struct node_session *session, const struct model_read *cmd,
+                                struct base_slice page, struct model_source **out,
                                 struct base_err *err)
 {
-    struct base_source *source;
-    int64_t own_oldest, stored_newest = BASE_TS_NONE, unused;
+    struct model_source *source;
+    int64_t own_oldest, stored_newest = MODEL_TS_NONE, unused;
     *out = NULL;
     int rc = find_oldest_buffered(session, cmd, &own_oldest, err);
     if (rc != BASE_OK || own_oldest == INT64_MAX)
         return rc;
-    rc = base_page_open_source(page, cmd->reversed, NULL, &source, err);
+    rc = model_page_open_source(page, cmd->reversed, NULL, &source, err);
     if (rc == BASE_OK)
         rc = find_times_and_close(source, &unused, &stored_newest, err);
     session->txn.read_shift_us = compute_shift(own_oldest, stored_newest);
@@ -358,11 +359,11 @@ int nodei_txn_open_source_above(struct node_session *session, const struct base_
 }
 
 /* Sets *newest to the greatest stored timestamp in the rows and ranges that `cmd` names. */
-static int find_newest_stored(struct node_session *session, const struct base_table *table,
-                              const struct base_read *cmd, int consistency, int64_t *newest,
+static int find_newest_stored(struct node_session *session, const struct model_table *table,
+                              const struct model_read *cmd, int consistency, int64_t *newest,
                               struct base_err *err)
 {
-    struct base_read unlimited = BASE_READ_INIT;
+    struct model_read unlimited = MODEL_READ_INIT;
     struct nodei_stream stream = {.raw = true};
     int64_t unused;
     unlimited.table_id = cmd->table_id;
@@ -373,7 +374,7 @@ static int find_newest_stored(struct node_session *session, const struct base_ta
     const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
     int rc = session->node->backend->read(session, table, &unlimited, consistency, &stream, err);
     if (rc == BASE_OK)
-        rc = base_overwrite_find_timestamp_range(stream.source, &unused, newest, err);
+        rc = model_overwrite_find_timestamp_range(stream.source, &unused, newest, err);
     if (stream.source)
         stream.source->ops->close(stream.source);
     nodei_pages_free(stream.pages);
@@ -381,13 +382,13 @@ static int find_newest_stored(struct node_session *session, const struct base_ta
     return rc;
 }
 
-int nodei_read_ordinary(struct node_session *session, const struct base_table *table,
-                        struct base_read *cmd, int consistency, struct nodei_stream *stream,
+int nodei_read_ordinary(struct node_session *session, const struct model_table *table,
+                        struct model_read *cmd, int consistency, struct nodei_stream *stream,
                         struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
     const struct nodei_backend *backend = session->node->backend;
-    int64_t own_oldest = INT64_MAX, stored_newest = BASE_TS_NONE;
+    int64_t own_oldest = INT64_MAX, stored_newest = MODEL_TS_NONE;
     int rc = BASE_OK;
     /* A guard accepts a concurrent write of the value that was read. If that write hid a buffered
      * one, the transaction's next statement would continue from the old value. */
@@ -399,7 +400,7 @@ int nodei_read_ordinary(struct node_session *session, const struct base_table *t
     if (rc == BASE_OK && own_oldest != INT64_MAX)
         rc = find_newest_stored(session, table, cmd, consistency, &stored_newest, err);
     txn->read_shift_us =
-        prefers_own ? BASE_OWN_WRITE_SHIFT_US : compute_shift(own_oldest, stored_newest);
+        prefers_own ? MODEL_OWN_WRITE_SHIFT_US : compute_shift(own_oldest, stored_newest);
     if (rc == BASE_OK)
         rc = backend->read(session, table, cmd, consistency, stream, err);
     txn->read_shift_us = 0;

@@ -42,7 +42,7 @@ static int take_page(struct nodei_pages *pages, struct base_err *err)
     if (rc == BASE_OK && !pages->is_first_page)
         rc = node_check_table_intact(pages->node, pages->table, pages->epoch, err);
     pages->is_first_page &= rc != BASE_OK;
-    return rc == BASE_OK ? base_page_open_source(page, pages->reversed, NULL, &pages->page, err)
+    return rc == BASE_OK ? model_page_open_source(page, pages->reversed, NULL, &pages->page, err)
                          : rc;
 }
 
@@ -63,7 +63,7 @@ static int next_page(struct nodei_pages *pages, bool *end, struct base_err *err)
     return take_page(pages, err);
 }
 
-static int copy_partition_header(struct nodei_pages *pages, struct base_partition *partition,
+static int copy_partition_header(struct nodei_pages *pages, struct model_partition *partition,
                                  struct base_err *err)
 {
     base_buf_reset(&pages->pkey);
@@ -77,11 +77,11 @@ static int copy_partition_header(struct nodei_pages *pages, struct base_partitio
 }
 
 /* Advances to the next partition, fetching as many pages as necessary. */
-static int pages_partition(struct base_source *src, struct base_partition *out,
+static int pages_partition(struct model_source *src, struct model_partition *out,
                            struct base_err *err)
 {
     struct nodei_pages *pages = BASE_CONTAINER(src, struct nodei_pages, source);
-    *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+    *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     if (pages->has_pending) {
         *out = pages->pending;
         pages->has_pending = false;
@@ -107,17 +107,17 @@ static int pages_partition(struct base_source *src, struct base_partition *out,
     }
 }
 
-static int pages_next(struct base_source *src, struct base_item *out, struct base_err *err)
+static int pages_next(struct model_source *src, struct model_item *out, struct base_err *err)
 {
     struct nodei_pages *pages = BASE_CONTAINER(src, struct nodei_pages, source);
-    *out = (struct base_item){.kind = BASE_ITEM_END};
+    *out = (struct model_item){.kind = MODEL_ITEM_END};
     while (pages->page && !pages->has_pending) {
         int rc = pages->page->ops->next(pages->page, out, err);
-        if (rc != BASE_OK || out->kind != BASE_ITEM_END)
+        if (rc != BASE_OK || out->kind != MODEL_ITEM_END)
             return rc;
         /* The partition ended on this page. It continues if the next page begins with the same
          * key. */
-        struct base_partition partition;
+        struct model_partition partition;
         rc = pages->page->ops->partition(pages->page, &partition, err);
         while (rc == BASE_OK && partition.pkey.len == 0) { /* pages may be empty */
             bool end;
@@ -138,18 +138,18 @@ static int pages_next(struct base_source *src, struct base_item *out, struct bas
 }
 
 /* Passes the request to the current page. A batch never crosses the end of a page. */
-static int pages_batch(struct base_source *src, const struct base_batch_limits *limits,
-                       struct base_batch *out, struct base_err *err)
+static int pages_batch(struct model_source *src, const struct model_batch_limits *limits,
+                       struct model_batch *out, struct base_err *err)
 {
     struct nodei_pages *pages = BASE_CONTAINER(src, struct nodei_pages, source);
-    *out = (struct base_batch){0};
+    *out = (struct model_batch){0};
     return pages->page && !pages->has_pending
                ? pages->page->ops->batch(pages->page, limits, out, err)
                : BASE_OK;
 }
 
 /* Does not free the struct, which the nodei_stream owns and reuses. */
-static void pages_close(struct base_source *src)
+static void pages_close(struct model_source *src)
 {
     struct nodei_pages *pages = BASE_CONTAINER(src, struct nodei_pages, source);
     drop_page(pages);
@@ -157,7 +157,7 @@ static void pages_close(struct base_source *src)
     pages->is_page_requested = false;
 }
 
-static const struct base_source_ops source_ops = {
+static const struct model_source_ops source_ops = {
     .partition = pages_partition, .next = pages_next, .close = pages_close, .batch = pages_batch};
 
 void nodei_pages_init(struct nodei_pages *pages, const struct nodei_pages_ops *ops)
@@ -189,26 +189,26 @@ void nodei_pages_free(struct nodei_pages *pages)
 
 /* Opens or reopens stream->source as the merge of the pages and `own`, the transaction's writes,
  * which may be NULL. */
-static int open_merge(struct nodei_stream *stream, const struct base_read *cmd,
-                      struct base_source *own, struct base_err *err)
+static int open_merge(struct nodei_stream *stream, const struct model_read *cmd,
+                      struct model_source *own, struct base_err *err)
 {
-    struct base_source *sources[2] = {&stream->pages->source, own};
-    const struct base_merge_options options = {
+    struct model_source *sources[2] = {&stream->pages->source, own};
+    const struct model_merge_options options = {
         .reversed = cmd->reversed,
         .keep_tombstones = stream->raw,
         .purge = {.now_s = cmd->now_s, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN},
         .tombstones = cmd->tombstones,
     };
     size_t n = own ? 2 : 1;
-    return stream->source ? base_merge_reopen(stream->source, sources, n, &options, err)
-                          : base_merge_open(sources, n, &options, &stream->source, err);
+    return stream->source ? model_merge_reopen(stream->source, sources, n, &options, err)
+                          : model_merge_open(sources, n, &options, &stream->source, err);
 }
 
-int nodei_pages_read(struct node_session *session, const struct base_table *table,
-                     struct base_read *cmd, int consistency, struct nodei_stream *stream,
+int nodei_pages_read(struct node_session *session, const struct model_table *table,
+                     struct model_read *cmd, int consistency, struct nodei_stream *stream,
                      nodei_pages_open_fn *request_next, struct base_err *err)
 {
-    struct base_source *own;
+    struct model_source *own;
     int rc = nodei_txn_open_source(session, cmd, &own, err);
     if (rc != BASE_OK)
         return rc;
@@ -231,7 +231,7 @@ int nodei_pages_read(struct node_session *session, const struct base_table *tabl
 
 void nodei_pages_release_stream(struct nodei_stream *stream)
 {
-    static const struct base_merge_options none;
-    int rc = base_merge_reopen(stream->source, NULL, 0, &none, NULL); /* closes the pages */
+    static const struct model_merge_options none;
+    int rc = model_merge_reopen(stream->source, NULL, 0, &none, NULL); /* closes the pages */
     BASE_ASSERT(rc == BASE_OK);
 }

@@ -5,8 +5,8 @@
 
 #include "model/row/merge.h"
 
-struct base_read;
-struct base_table;
+struct model_read;
+struct model_table;
 struct node_session;
 struct nodei_pages;
 struct nodei_stream;
@@ -24,21 +24,21 @@ struct nodei_pages_ops {
 
 /* Paging state, embedded in the struct of the implementation that fetches the pages. */
 struct nodei_pages {
-    struct base_source source;
+    struct model_source source;
     const struct nodei_pages_ops *ops;
     /* What is read, for node_check_table_intact(). nodei_pages_read() sets these. */
     struct node *node;
-    const struct base_table *table;
+    const struct model_table *table;
     uint64_t epoch;
     bool is_first_page; /* no page has been taken yet */
     bool reversed;
-    bool is_page_requested;   /* a page was requested and has not been taken yet */
-    bool more;                /* more pages follow the current one */
-    struct base_source *page; /* the current page */
-    struct base_buf pkey;     /* key of the current partition; empty between partitions */
+    bool is_page_requested;    /* a page was requested and has not been taken yet */
+    bool more;                 /* more pages follow the current one */
+    struct model_source *page; /* the current page */
+    struct base_buf pkey;      /* key of the current partition; empty between partitions */
     struct base_buf static_row;
     /* The next partition, already read from a page but not yet returned. */
-    struct base_partition pending;
+    struct model_partition pending;
     bool has_pending;
 };
 void nodei_pages_init(struct nodei_pages *pages, const struct nodei_pages_ops *ops);
@@ -47,13 +47,13 @@ void nodei_pages_begin(struct nodei_pages *pages, bool reversed);
 void nodei_pages_free(struct nodei_pages *pages); /* accepts NULL */
 
 /* Requests the first page of a read and sets stream->pages. */
-typedef int nodei_pages_open_fn(struct node_session *session, const struct base_table *table,
-                                const struct base_read *cmd, int consistency,
+typedef int nodei_pages_open_fn(struct node_session *session, const struct model_table *table,
+                                const struct model_read *cmd, int consistency,
                                 struct nodei_stream *stream, struct base_err *err);
 /* Implements nodei_backend.read (backend.h) over pages. Starts the read with `request_next` and
  * opens stream->source as the merge of the pages and the transaction's own writes. */
-BASE_MUST int nodei_pages_read(struct node_session *session, const struct base_table *table,
-                               struct base_read *cmd, int consistency, struct nodei_stream *stream,
+BASE_MUST int nodei_pages_read(struct node_session *session, const struct model_table *table,
+                               struct model_read *cmd, int consistency, struct nodei_stream *stream,
                                nodei_pages_open_fn *request_next, struct base_err *err);
 /* Implements nodei_backend.release_stream. Closes the pages and the source of the transaction's
  * writes, and keeps the stream's memory for reuse. */

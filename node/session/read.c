@@ -1,5 +1,5 @@
 /* Session reads. Merges the backend's stream with the open transaction's writes and returns live
- * rows through base_rows.
+ * rows through model_rows.
  *
  * A point read allocates nothing once its node_read has been used: closing releases the pins of the
  * store's stream but keeps its memory, and opening reuses it. No lock shared with other sessions is
@@ -26,8 +26,8 @@
 
 struct node_read {
     struct node_session *session;
-    struct base_read cmd; /* copy of the caller's command, with now_s filled in */
-    struct base_rows rows;
+    struct model_read cmd; /* copy of the caller's command, with now_s filled in */
+    struct model_rows rows;
     struct nodei_stream stream;
     const struct nodei_backend *backend; /* the backend that opened `stream` */
     unsigned age;                        /* node->age when opened; detects a fork */
@@ -36,7 +36,7 @@ struct node_read {
     struct base_buf page;
     uint32_t row_count;
     /* Wraps `stream` for `rows` when a single call may run long and must check for interrupts: */
-    struct base_source poll;
+    struct model_source poll;
     uint32_t item_count;
 };
 
@@ -56,7 +56,8 @@ static inline bool poll_interrupt(struct node_read *read, uint32_t n)
     return nodei_interrupted(read->session);
 }
 
-static int poll_partition(struct base_source *src, struct base_partition *out, struct base_err *err)
+static int poll_partition(struct model_source *src, struct model_partition *out,
+                          struct base_err *err)
 {
     struct node_read *read = BASE_CONTAINER(src, struct node_read, poll);
     if (poll_interrupt(read, 1))
@@ -64,7 +65,7 @@ static int poll_partition(struct base_source *src, struct base_partition *out, s
     return read->stream.source->ops->partition(read->stream.source, out, err);
 }
 
-static int poll_next(struct base_source *src, struct base_item *out, struct base_err *err)
+static int poll_next(struct model_source *src, struct model_item *out, struct base_err *err)
 {
     struct node_read *read = BASE_CONTAINER(src, struct node_read, poll);
     if (poll_interrupt(read, 1))
@@ -72,24 +73,24 @@ static int poll_next(struct base_source *src, struct base_item *out, struct base
     return read->stream.source->ops->next(read->stream.source, out, err);
 }
 
-static int poll_batch(struct base_source *src, const struct base_batch_limits *limits,
-                      struct base_batch *out, struct base_err *err)
+static int poll_batch(struct model_source *src, const struct model_batch_limits *limits,
+                      struct model_batch *out, struct base_err *err)
 {
     struct node_read *read = BASE_CONTAINER(src, struct node_read, poll);
-    struct base_source *source = read->stream.source;
-    *out = (struct base_batch){0};
+    struct model_source *source = read->stream.source;
+    *out = (struct model_batch){0};
     const int rc = source->ops->batch ? source->ops->batch(source, limits, out, err) : BASE_OK;
     if (out->begin < out->end && poll_interrupt(read, ITEMS_PER_BATCH))
         return report_interrupt(err);
     return rc;
 }
 
-static void ignore_close(struct base_source *src)
+static void ignore_close(struct model_source *src)
 {
     (void)src; /* the node_read owns the stream */
 }
 
-static const struct base_source_ops poll_ops = {
+static const struct model_source_ops poll_ops = {
     .partition = poll_partition, .next = poll_next, .close = ignore_close, .batch = poll_batch};
 
 /* Opening, reading and closing. */
@@ -108,12 +109,12 @@ static void free_stream(struct node_read *read)
 int nodei_txn_has_written(struct node_session *session, struct base_uuid table_id,
                           bool *has_written, struct base_err *err)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_partition written = {0};
-    struct base_source *own = NULL;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_partition written = {0};
+    struct model_source *own = NULL;
     int rc = BASE_OK;
     cmd.table_id = table_id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     if (session->read_scope == NODE_READS_TRANSACTION)
         rc = nodei_txn_open_source(session, &cmd, &own, err);
     if (own) {
@@ -128,7 +129,7 @@ int nodei_txn_has_written(struct node_session *session, struct base_uuid table_i
  * BEGIN a view would not show the transaction's own writes to its base table, and the read is
  * rejected if there are any. A statement outside BEGIN does not expect to see its own writes. A
  * view of a transactional table cannot be read inside a transaction at all. */
-static int check_view_readable(struct node_session *session, const struct base_table *view,
+static int check_view_readable(struct node_session *session, const struct model_table *view,
                                struct base_err *err)
 {
     bool has_written = false;
@@ -144,7 +145,7 @@ static int check_view_readable(struct node_session *session, const struct base_t
 
 /* Opens read->stream, through read validation if the table requires it and otherwise through the
  * backend. Reuses the previous stream's memory if the backend is the same. */
-static int open_stream(struct node_read *read, const struct base_table *table, int consistency,
+static int open_stream(struct node_read *read, const struct model_table *table, int consistency,
                        struct base_err *err)
 {
     struct node_session *session = read->session;
@@ -182,21 +183,21 @@ static int open_stream(struct node_read *read, const struct base_table *table, i
 
 /* A transactional table validates its reads itself, but its statements wait for each other like any
  * others. Counters commute. */
-int nodei_note_read(struct node_session *session, const struct base_table *table,
-                    const struct base_read *cmd, struct base_err *err)
+int nodei_note_read(struct node_session *session, const struct model_table *table,
+                    const struct model_read *cmd, struct base_err *err)
 {
     if (!session->tracker || session->skips_tracking || session->has_locks ||
         !node_is_standalone(session->node))
         return BASE_OK;
     const enum node_tracking tracking = session->tracker->choose(session->tracker_ctx, table);
-    if (BASE_LIKELY(tracking == NODE_TRACK_NONE) || base_table_has_counters(table) ||
+    if (BASE_LIKELY(tracking == NODE_TRACK_NONE) || model_table_has_counters(table) ||
         (table->options.transactional && tracking != NODE_TRACK_LOCKED))
         return BASE_OK;
     return nodei_track_read(session, table, cmd, tracking, err);
 }
 
-int node_read_open(struct node_session *session, const struct base_table *table,
-                   const struct base_read *cmd, int consistency, struct node_read **read_io,
+int node_read_open(struct node_session *session, const struct model_table *table,
+                   const struct model_read *cmd, int consistency, struct node_read **read_io,
                    struct base_err *err)
 {
     struct node_read *read = *read_io;
@@ -231,7 +232,7 @@ int node_read_open(struct node_session *session, const struct base_table *table,
         return base_err_wrap(err, rc, "read %.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
                              BASE_SLICE_ARG(table->name));
     bool may_skip = read->cmd.pkey.len == 0 || read->cmd.filter_count > 0;
-    base_rows_open(&read->rows, &read->cmd, table, may_skip ? &read->poll : read->stream.source);
+    model_rows_open(&read->rows, &read->cmd, table, may_skip ? &read->poll : read->stream.source);
     read->open = true;
     session->open_reads++;
     return BASE_OK;
@@ -243,23 +244,23 @@ static bool is_inherited(const struct node_read *read)
     return read->age != read->session->node->age;
 }
 
-static inline int fetch(struct node_read *read, struct base_live_row *row,
-                        struct base_vectors *vectors, struct base_err *err)
+static inline int fetch(struct node_read *read, struct model_live_row *row,
+                        struct model_vectors *vectors, struct base_err *err)
 {
     if (read->stream.values)
         return read->backend->next(&read->stream, row, err);
-    return vectors ? base_vectors_next(vectors, &read->rows, row, err)
-                   : base_rows_next(&read->rows, row, err);
+    return vectors ? model_vectors_next(vectors, &read->rows, row, err)
+                   : model_rows_next(&read->rows, row, err);
 }
 
 /* This is not inlined, so that the rows between two checks need no stack frame. */
 __attribute__((noinline)) static int check_and_fetch(struct node_read *read,
-                                                     struct base_live_row *row,
-                                                     struct base_vectors *vectors,
+                                                     struct model_live_row *row,
+                                                     struct model_vectors *vectors,
                                                      struct base_err *err)
 {
     BASE_ASSERT(read->open);
-    *row = (struct base_live_row){0};
+    *row = (struct model_live_row){0};
     if (is_inherited(read))
         return base_err_set(err, BASE_E_CLOSED,
                             "this statement began before the process was forked: run it again");
@@ -268,8 +269,8 @@ __attribute__((noinline)) static int check_and_fetch(struct node_read *read,
                                             : fetch(read, row, vectors, err);
 }
 
-int node_read_next_or_batch(struct node_read *read, struct base_live_row *row,
-                            struct base_vectors *vectors, struct base_err *err)
+int node_read_next_or_batch(struct node_read *read, struct model_live_row *row,
+                            struct model_vectors *vectors, struct base_err *err)
 {
     if (vectors && vectors->count) {
         read->row_count += ITEMS_PER_BATCH - 1;
@@ -280,16 +281,16 @@ int node_read_next_or_batch(struct node_read *read, struct base_live_row *row,
     return fetch(read, row, vectors, err);
 }
 
-int node_read_next(struct node_read *read, struct base_live_row *row, struct base_err *err)
+int node_read_next(struct node_read *read, struct model_live_row *row, struct base_err *err)
 {
     return node_read_next_or_batch(read, row, NULL, err);
 }
 
-const struct base_index *node_find_index(const struct node *node, const struct base_table *table,
-                                         const struct base_filter *filter)
+const struct model_index *node_find_index(const struct node *node, const struct model_table *table,
+                                          const struct model_filter *filter)
 {
     return node->backend->find_index ? node->backend->find_index(table, filter)
-                                     : base_index_find(table, filter);
+                                     : model_index_find(table, filter);
 }
 
 unsigned node_max_concurrent_reads(const struct node_session *session)
@@ -310,7 +311,7 @@ void node_read_group_end(struct node_session *session)
         session->node->backend->submit_reads(session);
 }
 
-unsigned node_max_grouped_reads(const struct node_session *session, const struct base_table *table)
+unsigned node_max_grouped_reads(const struct node_session *session, const struct model_table *table)
 {
     const struct nodei_read_group *group = &session->read_group;
     return group->small_count >= SMALL_READS_MIN && base_uuid_equal(group->table_id, table->id)
@@ -318,7 +319,7 @@ unsigned node_max_grouped_reads(const struct node_session *session, const struct
                : node_max_concurrent_reads(session);
 }
 
-size_t node_keys_per_read(const struct node_session *session, const struct base_table *table,
+size_t node_keys_per_read(const struct node_session *session, const struct model_table *table,
                           size_t count)
 {
     const struct nodei_backend *backend = session->node->backend;
@@ -336,9 +337,9 @@ void node_read_close(struct node_read *read)
     read->open = false;
     if (node_is_forked(read->session->node) || is_inherited(read))
         return;
-    /* Prevent base_rows_close from closing the stream, which is kept for reuse. */
+    /* Prevent model_rows_close from closing the stream, which is kept for reuse. */
     read->rows.source = &read->poll;
-    base_rows_close(&read->rows);
+    model_rows_close(&read->rows);
     if (read->checked)
         free_stream(read);
     else

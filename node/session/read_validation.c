@@ -83,8 +83,9 @@ static int call_access_callback(struct node_session *session, bool writes, struc
                : BASE_OK;
 }
 
-int nodei_prepare_transactional_access(struct node_session *session, const struct base_table *table,
-                                       bool writes, bool *needs_validation, struct base_err *err)
+int nodei_prepare_transactional_access(struct node_session *session,
+                                       const struct model_table *table, bool writes,
+                                       bool *needs_validation, struct base_err *err)
 {
     *needs_validation = false;
     if (!table->options.transactional)
@@ -98,18 +99,18 @@ int nodei_prepare_transactional_access(struct node_session *session, const struc
 }
 
 /* Returns true for a transactional table and for a materialized view of one. */
-static bool shows_transactional_rows(struct node_session *session, const struct base_table *table)
+static bool shows_transactional_rows(struct node_session *session, const struct model_table *table)
 {
     if (!table->view)
         return table->options.transactional;
-    struct base_schema *schema = node_schema(session->node);
-    const struct base_table *base = base_schema_table_by_id(schema, table->view->table_id);
+    struct model_schema *schema = node_schema(session->node);
+    const struct model_table *base = model_schema_table_by_id(schema, table->view->table_id);
     const bool is_transactional = base && base->options.transactional;
-    base_schema_release(schema);
+    model_schema_release(schema);
     return is_transactional;
 }
 
-int nodei_reject_unvalidated_read(struct node_session *session, const struct base_table *table,
+int nodei_reject_unvalidated_read(struct node_session *session, const struct model_table *table,
                                   const char *operation, struct base_err *err)
 {
     if (table && !shows_transactional_rows(session, table))
@@ -145,29 +146,29 @@ void node_txn_set_read_scope(struct node_session *session, enum node_read_scope 
 /* Validation rounds. */
 
 struct round {
-    struct base_transaction spec;
+    struct model_transaction spec;
     struct node_session *session;
     struct base_arena arena;
-    struct base_read *cmds;
-    const struct base_write *write;   /* NULL if the round only reads */
+    struct model_read *cmds;
+    const struct model_write *write;  /* NULL if the round only reads */
     struct base_buf *page, mutations; /* receives the rows of each read in turn */
     size_t mutation_count;
     bool conflict; /* a digest has changed */
 };
 
 /* Serializes the rows of `read` into `page`. */
-static int serialize_rows(struct base_transaction_read *read, struct base_buf *page,
+static int serialize_rows(struct model_transaction_read *read, struct base_buf *page,
                           struct base_err *err)
 {
-    static const struct base_page_limits all = BASE_PAGE_LIMITS_NONE;
+    static const struct model_page_limits all = MODEL_PAGE_LIMITS_NONE;
     base_buf_reset(page);
-    return base_page_write(read->rows, read->cmd->reversed, read->cmd->now_s, INT64_MIN, &all, page,
-                           err);
+    return model_page_write(read->rows, read->cmd->reversed, read->cmd->now_s, INT64_MIN, &all,
+                            page, err);
 }
 
 /* The round's `decide` callback. Compares the digest of each recorded read and supplies the
  * mutations. A new read comes last, so its rows remain in round->page. */
-static int decide(struct base_transaction *spec, struct base_err *err)
+static int decide(struct model_transaction *spec, struct base_err *err)
 {
     struct round *round = BASE_CONTAINER(spec, struct round, spec);
     const struct read_list *reads = &round->session->checked->partitions;
@@ -192,33 +193,34 @@ static int decide(struct base_transaction *spec, struct base_err *err)
 static int add_partition(struct round *round, const struct base_uuid *table_id,
                          struct base_slice pkey)
 {
-    struct base_transaction_partition *all =
-        (struct base_transaction_partition *)(uintptr_t)round->spec.partitions;
+    struct model_transaction_partition *all =
+        (struct model_transaction_partition *)(uintptr_t)round->spec.partitions;
     for (size_t i = 0; i < round->spec.partition_count; i++)
         if (base_uuid_equal(all[i].table_id, *table_id) && base_slice_equal(all[i].pkey, pkey))
             return BASE_OK;
-    if (round->spec.partition_count == BASE_TRANSACTION_PARTITIONS_MAX)
+    if (round->spec.partition_count == MODEL_TRANSACTION_PARTITIONS_MAX)
         return BASE_E_LIMIT;
-    all[round->spec.partition_count++] = (struct base_transaction_partition){*table_id, pkey};
+    all[round->spec.partition_count++] = (struct model_transaction_partition){*table_id, pkey};
     return BASE_OK;
 }
 
 /* Decodes `command`, and adds the read and its partition to the round. */
-static int add_read(struct round *round, const struct base_schema *schema,
+static int add_read(struct round *round, const struct model_schema *schema,
                     const struct base_uuid *table_id, struct base_slice command,
                     struct base_err *err)
 {
     const size_t at = round->spec.read_count;
-    struct base_command decoded;
-    const struct base_table *table = base_schema_table_by_id(schema, *table_id);
+    struct model_command decoded;
+    const struct model_table *table = model_schema_table_by_id(schema, *table_id);
     if (!table)
         return base_err_set(err, BASE_E_NOTFOUND, "a table that was read has been dropped");
-    int rc = base_command_decode(command, &round->arena, &decoded, err);
+    int rc = model_command_decode(command, &round->arena, &decoded, err);
     if (rc != BASE_OK)
         return rc;
     round->cmds[at] = decoded.cmd;
     round->cmds[at].now_s = node_now_s(round->session->node);
-    round->spec.reads[at] = (struct base_transaction_read){.table = table, .cmd = &round->cmds[at]};
+    round->spec.reads[at] =
+        (struct model_transaction_read){.table = table, .cmd = &round->cmds[at]};
     round->spec.read_count++;
     return add_partition(round, table_id, decoded.cmd.pkey);
 }
@@ -226,8 +228,8 @@ static int add_read(struct round *round, const struct base_schema *schema,
 /* Adds the buffered writes to the round, merged into one mutation per partition. */
 static int add_writes(struct round *round)
 {
-    const struct base_write *write = round->write;
-    struct base_mutation *all;
+    const struct model_write *write = round->write;
+    struct model_mutation *all;
     struct base_arena scratch;
     int rc = nodei_sort_mutations(write, &round->arena, &all);
     base_arena_init(&scratch);
@@ -245,19 +247,19 @@ static int add_writes(struct round *round)
 
 /* Runs one atomic round. It validates all recorded partition reads, reads `command` into `page`
  * unless it is empty, and applies `write` unless it is NULL. */
-static int run_round(struct node_session *session, const struct base_table *table,
-                     struct base_slice command, const struct base_write *write,
+static int run_round(struct node_session *session, const struct model_table *table,
+                     struct base_slice command, const struct model_write *write,
                      struct base_buf *page, struct base_err *err)
 {
     const struct read_list *reads = &session->checked->partitions;
     struct round round = {.session = session, .write = write, .page = page, .spec.decide = decide};
-    struct base_schema *schema = node_schema(session->node);
+    struct model_schema *schema = node_schema(session->node);
     base_arena_init(&round.arena);
     base_buf_init(&round.mutations, SIZE_MAX / 2);
     round.cmds = base_arena_alloc(&round.arena, (reads->count + 1) * sizeof *round.cmds);
     round.spec.reads =
         base_arena_alloc(&round.arena, (reads->count + 1) * sizeof *round.spec.reads);
-    round.spec.partitions = base_arena_alloc(&round.arena, BASE_TRANSACTION_PARTITIONS_MAX *
+    round.spec.partitions = base_arena_alloc(&round.arena, MODEL_TRANSACTION_PARTITIONS_MAX *
                                                                sizeof *round.spec.partitions);
     int rc = round.cmds && round.spec.reads && round.spec.partitions ? BASE_OK : BASE_E_NOMEM;
     for (size_t i = 0; i < reads->count && rc == BASE_OK; i++)
@@ -270,7 +272,7 @@ static int run_round(struct node_session *session, const struct base_table *tabl
         (void)base_err_set(err, rc,
                            "a transaction that uses transactional tables can read and write at "
                            "most %d partitions: split it into smaller ones",
-                           BASE_TRANSACTION_PARTITIONS_MAX);
+                           MODEL_TRANSACTION_PARTITIONS_MAX);
     else if (rc != BASE_OK)
         (void)base_err_set(err, rc, "%s", base_err_message(err, rc));
     if (rc == BASE_OK)
@@ -281,7 +283,7 @@ static int run_round(struct node_session *session, const struct base_table *tabl
         reads->all[i].has_digest = true;
     base_buf_fini(&round.mutations);
     base_arena_fini(&round.arena);
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 
@@ -326,31 +328,31 @@ static int record_read(struct nodei_checked_reads *reads, struct read_list *list
 }
 
 /* Appends the command in a form that does not depend on the time or the schema's epoch. */
-static int encode_command(const struct base_read *cmd, struct base_buf *out, struct base_err *err)
+static int encode_command(const struct model_read *cmd, struct base_buf *out, struct base_err *err)
 {
-    struct base_command command = {.cmd = *cmd, .limits = BASE_PAGE_LIMITS_NONE};
+    struct model_command command = {.cmd = *cmd, .limits = MODEL_PAGE_LIMITS_NONE};
     command.cmd.now_s = 0;
-    return base_command_encode(&command, out) == BASE_OK ? BASE_OK
-                                                         : base_err_no_memory(err, "read");
+    return model_command_encode(&command, out) == BASE_OK ? BASE_OK
+                                                          : base_err_no_memory(err, "read");
 }
 
 /* Reads the committed rows of a scan into `page`. */
-static int read_scan(struct node_session *session, const struct base_table *table,
+static int read_scan(struct node_session *session, const struct model_table *table,
                      struct base_slice command, struct base_buf *page, struct base_err *err)
 {
     const struct nodei_backend *backend = session->node->backend;
     struct nodei_stream stream = {0};
-    struct base_command decoded;
+    struct model_command decoded;
     struct base_arena arena;
     base_arena_init(&arena);
-    int rc = base_command_decode(command, &arena, &decoded, err);
+    int rc = model_command_decode(command, &arena, &decoded, err);
     if (rc == BASE_OK) {
         decoded.cmd.now_s = node_now_s(session->node);
         const struct nodei_suspended_txn suspended = nodei_txn_suspend(session);
         rc = backend->read(session, table, &decoded.cmd, BASE_CL_QUORUM, &stream, err);
         nodei_txn_resume(session, suspended);
     }
-    struct base_transaction_read read = {.cmd = &decoded.cmd, .rows = stream.source};
+    struct model_transaction_read read = {.cmd = &decoded.cmd, .rows = stream.source};
     if (rc == BASE_OK)
         rc = serialize_rows(&read, page, err);
     if (stream.source)
@@ -366,8 +368,9 @@ static int read_scan(struct node_session *session, const struct base_table *tabl
 }
 
 /* Reads the committed rows into `page` and records the read. */
-static int read_and_record(struct node_session *session, const struct base_table *table,
-                           const struct base_read *cmd, struct base_buf *page, struct base_err *err)
+static int read_and_record(struct node_session *session, const struct model_table *table,
+                           const struct model_read *cmd, struct base_buf *page,
+                           struct base_err *err)
 {
     struct nodei_checked_reads *reads = session->checked;
     struct base_buf command;
@@ -415,11 +418,11 @@ static int handle_read_result(struct node_session *session, int rc, struct base_
     return rc;
 }
 
-int nodei_open_validated_read(struct node_session *session, const struct base_table *table,
-                              const struct base_read *cmd, struct base_buf *page,
-                              struct base_source **out, struct base_err *err)
+int nodei_open_validated_read(struct node_session *session, const struct model_table *table,
+                              const struct model_read *cmd, struct base_buf *page,
+                              struct model_source **out, struct base_err *err)
 {
-    struct base_source *sources[2];
+    struct model_source *sources[2];
     if (!cmd->pkey.len && is_explicit_transaction(session->read_scope))
         return base_err_set(err, BASE_E_INVALID,
                             "inside BEGIN a transactional table can be read only by partition "
@@ -437,15 +440,15 @@ int nodei_open_validated_read(struct node_session *session, const struct base_ta
     if (rc == BASE_OK)
         rc = nodei_txn_open_source_above(session, cmd, base_buf_view(page), &sources[1], err);
     if (rc == BASE_OK) {
-        rc = base_page_open_source(base_buf_view(page), cmd->reversed, NULL, &sources[0], err);
+        rc = model_page_open_source(base_buf_view(page), cmd->reversed, NULL, &sources[0], err);
         if (rc != BASE_OK && sources[1])
             sources[1]->ops->close(sources[1]);
     }
-    const struct base_merge_options options = {
+    const struct model_merge_options options = {
         .reversed = cmd->reversed,
         .purge = {.now_s = cmd->now_s, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN}};
     if (rc == BASE_OK)
-        rc = base_merge_open(sources, sources[1] ? 2 : 1, &options, out, err);
+        rc = model_merge_open(sources, sources[1] ? 2 : 1, &options, out, err);
     if (rc != BASE_OK)
         base_buf_fini(page);
     return rc == BASE_OK ? rc : base_err_set(err, rc, "%s", base_err_message(err, rc));
@@ -460,24 +463,24 @@ bool nodei_has_validated_reads(const struct node_session *session)
 
 /* Adds every partition of a transactional table that `write` changes to the record. */
 static int record_written_partitions(struct nodei_checked_reads *reads,
-                                     const struct base_schema *schema,
-                                     const struct base_write *write, struct base_err *err)
+                                     const struct model_schema *schema,
+                                     const struct model_write *write, struct base_err *err)
 {
     struct base_reader in = base_reader(write->mutations);
-    struct base_mutation m;
+    struct model_mutation m;
     struct base_buf command;
     int rc = BASE_OK;
     base_buf_init(&command, SIZE_MAX / 2);
-    while (rc == BASE_OK && reads->partitions.count <= BASE_TRANSACTION_PARTITIONS_MAX &&
-           base_reader_left(&in) && base_mutation_decode(&in, &m)) {
-        const struct base_table *table = base_schema_table_by_id(schema, m.table_id);
+    while (rc == BASE_OK && reads->partitions.count <= MODEL_TRANSACTION_PARTITIONS_MAX &&
+           base_reader_left(&in) && model_mutation_decode(&in, &m)) {
+        const struct model_table *table = model_schema_table_by_id(schema, m.table_id);
         if (!table || !table->options.transactional)
             continue;
-        struct base_read cmd = BASE_READ_INIT;
+        struct model_read cmd = MODEL_READ_INIT;
         cmd.table_id = m.table_id;
         cmd.epoch = schema->epoch;
         cmd.pkey = m.pkey;
-        cmd.slices = base_slices_all;
+        cmd.slices = model_slices_all;
         base_buf_reset(&command);
         rc = encode_command(&cmd, &command, err);
         if (rc == BASE_OK)
@@ -493,22 +496,22 @@ static int record_written_partitions(struct nodei_checked_reads *reads,
 /* Repeats the recorded scans, and returns CONFLICT if one gives other rows (invariant 4). It first
  * records the current digests of the partitions that `write` changes. The commit's round validates
  * those, which detects a change to them between the repeated scan and the commit. */
-static int validate_scans(struct node_session *session, const struct base_write *write,
+static int validate_scans(struct node_session *session, const struct model_write *write,
                           struct base_buf *page, struct base_err *err)
 {
     struct nodei_checked_reads *reads = session->checked;
-    struct base_schema *schema = node_schema(session->node);
+    struct model_schema *schema = node_schema(session->node);
     int rc = record_written_partitions(reads, schema, write, err);
     if (rc == BASE_OK && reads->partitions.count)
         rc = run_round(session, NULL, (struct base_slice){0}, NULL, page, err);
     for (size_t i = 0; rc == BASE_OK && i < reads->scans.count; i++) {
         const struct checked *scan = &reads->scans.all[i];
-        const struct base_table *table = base_schema_table_by_id(schema, scan->table_id);
+        const struct model_table *table = model_schema_table_by_id(schema, scan->table_id);
         rc = table ? read_scan(session, table, scan->command, page, err) : conflict(err);
         if (rc == BASE_OK && base_checksum(page->data, page->len) != scan->digest)
             rc = conflict(err);
     }
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 
@@ -519,7 +522,7 @@ size_t nodei_count_partitions_with_reads(const struct node_session *session,
         return 0;
     const struct read_list *reads = &session->checked->partitions;
     size_t total = count + reads->count;
-    for (size_t i = 0; i < reads->count && total > BASE_TRANSACTION_PARTITIONS_MAX; i++) {
+    for (size_t i = 0; i < reads->count && total > MODEL_TRANSACTION_PARTITIONS_MAX; i++) {
         bool is_duplicate = false;
         for (size_t j = 0; j < count && !is_duplicate; j++)
             is_duplicate = written[j] == reads->all[i].partition;
@@ -531,7 +534,7 @@ size_t nodei_count_partitions_with_reads(const struct node_session *session,
 }
 
 /* Validates all reads. The last round also applies `write` if `applies` is set. */
-static int validate_reads(struct node_session *session, const struct base_write *write,
+static int validate_reads(struct node_session *session, const struct model_write *write,
                           bool applies, struct base_err *err)
 {
     struct base_buf page;
@@ -546,13 +549,13 @@ static int validate_reads(struct node_session *session, const struct base_write 
     return rc;
 }
 
-int nodei_validate_reads(struct node_session *session, const struct base_write *write,
+int nodei_validate_reads(struct node_session *session, const struct model_write *write,
                          struct base_err *err)
 {
     return validate_reads(session, write, false, err);
 }
 
-int nodei_validate_and_write(struct node_session *session, const struct base_write *write,
+int nodei_validate_and_write(struct node_session *session, const struct model_write *write,
                              struct base_err *err)
 {
     /* A round may apply its mutations more than once, which counters do not tolerate. */

@@ -20,7 +20,7 @@
 struct noted_value {
     struct noted_value *next;
     uint32_t column;
-    struct base_condition_operand operand;
+    struct model_condition_operand operand;
 };
 
 struct noted_row {
@@ -53,34 +53,34 @@ struct nodei_read_values {
 /* Returns true if the encoded row determines the whole value of the column. */
 static bool replaces_column(struct base_slice encoded, uint32_t column)
 {
-    struct base_row row;
-    struct base_cell cell;
-    if (!encoded.len || !base_row_decode(encoded, &row))
+    struct model_row row;
+    struct model_cell cell;
+    if (!encoded.len || !model_row_decode(encoded, &row))
         return false;
-    struct base_cells it = base_cells_begin(&row);
-    while (base_cells_next(&it, &cell) > 0)
+    struct model_cells it = model_cells_begin(&row);
+    while (model_cells_next(&it, &cell) > 0)
         if (cell.column == column)
             return true;
-    return !base_deletion_is_none(row.deletion);
+    return !model_deletion_is_none(row.deletion);
 }
 
-int nodei_find_own_write(struct node_session *session, const struct base_read *cmd, uint32_t column,
-                         struct nodei_own_write *out, struct base_err *err)
+int nodei_find_own_write(struct node_session *session, const struct model_read *cmd,
+                         uint32_t column, struct nodei_own_write *out, struct base_err *err)
 {
-    struct base_source *own;
-    struct base_partition partition = {.deletion = BASE_DELETION_NONE};
-    struct base_item item = {.kind = BASE_ITEM_END};
+    struct model_source *own;
+    struct model_partition partition = {.deletion = MODEL_DELETION_NONE};
+    struct model_item item = {.kind = MODEL_ITEM_END};
     *out = (struct nodei_own_write){0};
     int rc = nodei_txn_open_source(session, cmd, &own, err);
     if (rc != BASE_OK || !own)
         return rc;
     rc = own->ops->partition(own, &partition, err);
     if (rc == BASE_OK && partition.pkey.len && (rc = own->ops->next(own, &item, err)) == BASE_OK) {
-        const struct base_slice row = !cmd->slices.count           ? partition.static_row
-                                      : item.kind == BASE_ITEM_ROW ? item.row
-                                                                   : (struct base_slice){0};
-        const bool is_deleted = !base_deletion_is_none(partition.deletion) ||
-                                (item.kind != BASE_ITEM_END && item.kind != BASE_ITEM_ROW);
+        const struct base_slice row = !cmd->slices.count            ? partition.static_row
+                                      : item.kind == MODEL_ITEM_ROW ? item.row
+                                                                    : (struct base_slice){0};
+        const bool is_deleted = !model_deletion_is_none(partition.deletion) ||
+                                (item.kind != MODEL_ITEM_END && item.kind != MODEL_ITEM_ROW);
         out->has_row = is_deleted || row.len;
         out->has_column = is_deleted || replaces_column(row, column);
     }
@@ -184,26 +184,26 @@ static int note_overflow(struct nodei_read_values *all, struct base_uuid table_i
 /* Returns the first column that has a value in an encoded live row, or 0. */
 static uint32_t find_live_column(struct base_slice encoded)
 {
-    struct base_row row;
-    struct base_cell cell;
-    if (!base_row_decode(encoded, &row))
+    struct model_row row;
+    struct model_cell cell;
+    if (!model_row_decode(encoded, &row))
         return 0;
-    struct base_cells it = base_cells_begin(&row);
-    return base_cells_next(&it, &cell) > 0 ? cell.column : 0;
+    struct model_cells it = model_cells_begin(&row);
+    return model_cells_next(&it, &cell) > 0 ? cell.column : 0;
 }
 
 static int add_value(struct nodei_read_values *all, struct noted_row *row,
-                     const struct base_column *column, struct base_slice encoded,
+                     const struct model_column *column, struct base_slice encoded,
                      struct base_err *err)
 {
     struct noted_value *value = base_arena_zalloc(&all->arena, sizeof *value);
     struct base_buf scratch;
     if (!value)
         return base_err_no_memory(err, "read");
-    struct base_condition_operand *operand = &value->operand;
+    struct model_condition_operand *operand = &value->operand;
     base_buf_init(&scratch, SIZE_MAX / 2);
-    int rc = base_row_get_column(encoded, column->id, column->type, &scratch, &operand->value,
-                                 &operand->is_null, err);
+    int rc = model_row_get_column(encoded, column->id, column->type, &scratch, &operand->value,
+                                  &operand->is_null, err);
     if (rc == BASE_OK && base_arena_copy(&all->arena, operand->value, &operand->value) != BASE_OK)
         rc = base_err_no_memory(err, "read");
     base_buf_fini(&scratch);
@@ -217,12 +217,12 @@ static int add_value(struct nodei_read_values *all, struct noted_row *row,
 }
 
 /* Notes one column of `live`, or only the existence of the row if `column` is NULL. */
-static int note_column(struct node_session *session, const struct base_table *table,
-                       const struct base_live_row *live, const struct base_column *column,
+static int note_column(struct node_session *session, const struct model_table *table,
+                       const struct model_live_row *live, const struct model_column *column,
                        struct base_err *err)
 {
     struct nodei_read_values *all = session->values;
-    const bool is_static = column && column->kind == BASE_COLUMN_STATIC;
+    const bool is_static = column && column->kind == MODEL_COLUMN_STATIC;
     const struct base_slice ckey = is_static ? (struct base_slice){0} : live->ckey;
     const uint32_t id = column ? column->id : 0;
     if (!is_static && !ckey.len)
@@ -232,12 +232,12 @@ static int note_column(struct node_session *session, const struct base_table *ta
     struct noted_row *row = find_row(all, table->id, live->pkey, ckey);
     if (has_value(row, id))
         return BASE_OK;
-    const struct base_range range = {ckey, ckey};
+    const struct model_range range = {ckey, ckey};
     struct nodei_own_write own;
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.table_id = table->id;
     cmd.pkey = live->pkey;
-    cmd.slices = (struct base_slices){&range, is_static ? 0 : 1};
+    cmd.slices = (struct model_slices){&range, is_static ? 0 : 1};
     const int rc = nodei_find_own_write(session, &cmd, id, &own, err);
     if (rc != BASE_OK || own.has_column)
         return rc;
@@ -253,11 +253,11 @@ static int note_column(struct node_session *session, const struct base_table *ta
                   : BASE_OK;
 }
 
-int node_txn_note_values(struct node_session *session, const struct base_table *table,
-                         const struct base_live_row *row, const struct base_column *column,
+int node_txn_note_values(struct node_session *session, const struct model_table *table,
+                         const struct model_live_row *row, const struct model_column *column,
                          struct base_err *err)
 {
-    if (column && column->kind != BASE_COLUMN_REGULAR && column->kind != BASE_COLUMN_STATIC)
+    if (column && column->kind != MODEL_COLUMN_REGULAR && column->kind != MODEL_COLUMN_STATIC)
         return BASE_OK;
     if (!session->values) {
         if (!(session->values = calloc(1, sizeof *session->values)))
@@ -298,13 +298,14 @@ struct part {
     struct noted_row *noted;   /* NULL if nothing is noted, or if `written` is empty */
 };
 
-static void split_mutation(const struct nodei_read_values *all, const struct base_mutation *m,
+static void split_mutation(const struct nodei_read_values *all, const struct model_mutation *m,
                            struct part parts[PART_COUNT])
 {
     struct base_reader rows = m->rows;
     struct base_slice ckeys[PART_COUNT] = {0};
     parts[STATIC_PART].written = m->static_row;
-    if (!m->row_count || !base_mutation_next_row(&rows, &ckeys[ROW_PART], &parts[ROW_PART].written))
+    if (!m->row_count ||
+        !model_mutation_next_row(&rows, &ckeys[ROW_PART], &parts[ROW_PART].written))
         parts[ROW_PART].written = (struct base_slice){0};
     for (size_t i = 0; i < PART_COUNT; i++)
         parts[i].noted =
@@ -320,7 +321,7 @@ static int report_overflow(struct base_err *err)
                         SIZE_BYTES_MAX >> 20);
 }
 
-int nodei_test_dependence(struct node_session *session, const struct base_mutation *m,
+int nodei_test_dependence(struct node_session *session, const struct model_mutation *m,
                           bool is_whole, bool *depends, struct base_err *err)
 {
     const struct nodei_read_values *all = session->values;
@@ -331,14 +332,14 @@ int nodei_test_dependence(struct node_session *session, const struct base_mutati
     if (all && is_whole && is_unnoted(all, m->table_id, 0))
         return report_overflow(err);
     for (size_t i = 0; all && i < PART_COUNT; i++) {
-        struct base_row row;
-        struct base_cell cell;
-        if (!parts[i].written.len || !base_row_decode(parts[i].written, &row))
+        struct model_row row;
+        struct model_cell cell;
+        if (!parts[i].written.len || !model_row_decode(parts[i].written, &row))
             continue;
         /* INSERT OR REPLACE also assigns the columns for which it has no cell. */
-        *depends |= row.flags & BASE_ROW_LIVENESS && row.flags & BASE_ROW_DELETION &&
+        *depends |= row.flags & MODEL_ROW_LIVENESS && row.flags & MODEL_ROW_DELETION &&
                     parts[i].noted && parts[i].noted->values;
-        for (struct base_cells it = base_cells_begin(&row); base_cells_next(&it, &cell) > 0;) {
+        for (struct model_cells it = model_cells_begin(&row); model_cells_next(&it, &cell) > 0;) {
             if (has_value(parts[i].noted, cell.column))
                 *depends = true;
             else if (is_unnoted(all, m->table_id, cell.column))
@@ -354,11 +355,11 @@ void nodei_begin_conditions(struct node_session *session)
         session->values->list_number++;
 }
 
-static int put_condition(const struct noted_row *row, uint32_t column, enum base_condition_op op,
-                         struct base_condition_operand operand, struct base_buf *out)
+static int put_condition(const struct noted_row *row, uint32_t column, enum model_condition_op op,
+                         struct model_condition_operand operand, struct base_buf *out)
 {
-    return base_condition_put_column(out, row->ckey, column, op, BASE_CONDITION_WHOLE,
-                                     (struct base_slice){0}, 0, &operand, 1);
+    return model_condition_put_column(out, row->ckey, column, op, MODEL_CONDITION_WHOLE,
+                                      (struct base_slice){0}, 0, &operand, 1);
 }
 
 static int put_row_conditions(const struct noted_row *row, bool is_foreign, struct base_buf *out,
@@ -367,7 +368,7 @@ static int put_row_conditions(const struct noted_row *row, bool is_foreign, stru
     bool needs_existence = row->exists;
     int rc = BASE_OK;
     for (const struct noted_value *at = row->values; rc == BASE_OK && at; at = at->next, ++*count) {
-        rc = put_condition(row, at->column, BASE_CONDITION_EQ, at->operand, out);
+        rc = put_condition(row, at->column, MODEL_CONDITION_EQ, at->operand, out);
         needs_existence &= at->operand.is_null;
     }
     if (rc != BASE_OK || !needs_existence)
@@ -375,13 +376,13 @@ static int put_row_conditions(const struct noted_row *row, bool is_foreign, stru
     ++*count;
     /* CQL cannot combine IF EXISTS with conditions on columns. */
     return is_foreign && row->live_column
-               ? put_condition(row, row->live_column, BASE_CONDITION_NE,
-                               (struct base_condition_operand){.is_null = true}, out)
-               : base_condition_put_row(out, BASE_CONDITION_EXISTS, row->ckey);
+               ? put_condition(row, row->live_column, MODEL_CONDITION_NE,
+                               (struct model_condition_operand){.is_null = true}, out)
+               : model_condition_put_row(out, MODEL_CONDITION_EXISTS, row->ckey);
 }
 
-int nodei_put_noted_conditions(struct node_session *session, const struct base_table *table,
-                               const struct base_mutation *m, struct base_buf *out, size_t *count)
+int nodei_put_noted_conditions(struct node_session *session, const struct model_table *table,
+                               const struct model_mutation *m, struct base_buf *out, size_t *count)
 {
     struct part parts[PART_COUNT];
     int rc = BASE_OK;
@@ -401,9 +402,9 @@ int nodei_put_noted_conditions(struct node_session *session, const struct base_t
 void nodei_forget_written_values(struct node_session *session, struct base_slice mutations)
 {
     struct base_reader in = base_reader(mutations);
-    struct base_mutation m;
+    struct model_mutation m;
     struct part parts[PART_COUNT];
-    while (base_reader_left(&in) && base_mutation_decode(&in, &m)) {
+    while (base_reader_left(&in) && model_mutation_decode(&in, &m)) {
         split_mutation(session->values, &m, parts);
         for (size_t i = 0; i < PART_COUNT; i++)
             if (parts[i].noted) {

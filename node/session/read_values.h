@@ -6,8 +6,8 @@
 
 #include "model/row/mutation.h"
 
-struct base_read;
-struct base_table;
+struct model_read;
+struct model_table;
 struct node_session;
 
 /* What a transaction has written to one row. */
@@ -17,13 +17,13 @@ struct nodei_own_write {
 };
 /* Fills *out for the row that `cmd` selects, which is the static row if it has no slices. Returns
  * an error of nodei_txn_open_source(). */
-BASE_MUST int nodei_find_own_write(struct node_session *session, const struct base_read *cmd,
+BASE_MUST int nodei_find_own_write(struct node_session *session, const struct model_read *cmd,
                                    uint32_t column, struct nodei_own_write *out,
                                    struct base_err *err);
 
 /* Sets *depends if `m` assigns a column that is noted for the same row. With `is_whole`, any noted
  * column of its row counts. Returns INVALID if such a value was read but did not fit. */
-BASE_MUST int nodei_test_dependence(struct node_session *session, const struct base_mutation *m,
+BASE_MUST int nodei_test_dependence(struct node_session *session, const struct model_mutation *m,
                                     bool is_whole, bool *depends, struct base_err *err);
 /* Starts a list of conditions, in which the next function includes each row only once. */
 void nodei_begin_conditions(struct node_session *session);
@@ -31,8 +31,8 @@ void nodei_begin_conditions(struct node_session *session);
  * number to *count. Returns NOMEM, LIMIT, or CONDITION if `table` has gained a column since, whose
  * value the write could erase. */
 BASE_MUST int nodei_put_noted_conditions(struct node_session *session,
-                                         const struct base_table *table,
-                                         const struct base_mutation *m, struct base_buf *out,
+                                         const struct model_table *table,
+                                         const struct model_mutation *m, struct base_buf *out,
                                          size_t *count);
 /* Forgets the rows of mutations that are committed before the transaction ends. */
 void nodei_forget_written_values(struct node_session *session, struct base_slice mutations);

@@ -14,14 +14,14 @@
 
 struct base_arena;
 struct base_buf;
-struct base_mutation;
-struct base_change;
+struct model_mutation;
+struct model_change;
 struct base_err;
-struct base_read;
-struct base_source;
-struct base_table;
-struct base_transaction;
-struct base_write;
+struct model_read;
+struct model_source;
+struct model_table;
+struct model_transaction;
+struct model_write;
 struct node;
 struct node_session;
 struct nodei_change;
@@ -37,8 +37,8 @@ BASE_MUST int nodei_check_consistency(int consistency, bool is_write, struct bas
 
 /* Opens the transaction's buffered writes as a source for `cmd`, which the caller closes. Sets *out
  * to NULL if there are none. In unlogged mode the writes are sent instead, and *out is NULL. */
-BASE_MUST int nodei_txn_open_source(struct node_session *session, const struct base_read *cmd,
-                                    struct base_source **out, struct base_err *err);
+BASE_MUST int nodei_txn_open_source(struct node_session *session, const struct model_read *cmd,
+                                    struct model_source **out, struct base_err *err);
 /* Discards the session's transaction and frees its buffers. */
 void nodei_txn_fini(struct node_session *session);
 /* Between suspend and resume the session behaves as if no transaction were open: reads see only
@@ -56,27 +56,28 @@ struct base_slice nodei_txn_get_buffer(const struct nodei_txn *txn);
 BASE_MUST int nodei_check_guarded_partition(const struct node_session *session,
                                             struct base_slice mutations, struct base_err *err);
 /* Implements node_write(), but leaves it to the caller to set txn.has_given_timestamps. */
-BASE_MUST int nodei_write(struct node_session *session, const struct base_table *table,
-                          const struct base_write *spec, struct base_buf *current,
+BASE_MUST int nodei_write(struct node_session *session, const struct model_table *table,
+                          const struct model_write *spec, struct base_buf *current,
                           struct base_err *err);
 /* Commits `spec`, the transaction's buffer, if its guards hold (guards.c). */
-BASE_MUST int nodei_write_guarded(struct node_session *session, const struct base_write *spec,
+BASE_MUST int nodei_write_guarded(struct node_session *session, const struct model_write *spec,
                                   struct base_err *err);
 /* Commits writes of the transaction that have no guard, after validating its reads. */
-BASE_MUST int nodei_write_unguarded(struct node_session *session, const struct base_write *spec,
+BASE_MUST int nodei_write_unguarded(struct node_session *session, const struct model_write *spec,
                                     struct base_err *err);
 /* Like nodei_write_unguarded, but does not validate the reads. */
-BASE_MUST int nodei_txn_send(struct node_session *session, const struct base_write *spec,
+BASE_MUST int nodei_txn_send(struct node_session *session, const struct model_write *spec,
                              struct base_err *err);
 /* Evaluates spec->condition on the rows that the session sees. If it holds, passes the mutation to
  * node_write; otherwise returns CONDITION. The caller prevents or detects concurrent changes. */
-BASE_MUST int nodei_evaluate_and_write(struct node_session *session, const struct base_table *table,
-                                       const struct base_write *spec, struct base_buf *current,
+BASE_MUST int nodei_evaluate_and_write(struct node_session *session,
+                                       const struct model_table *table,
+                                       const struct model_write *spec, struct base_buf *current,
                                        struct base_err *err);
 /* Returns true if a write updates counters, and so is not idempotent. `table` is the table of one
  * of its mutations, or NULL for the session's transaction. */
-bool nodei_is_counter_write(const struct node_session *session, const struct base_table *table,
-                            const struct base_write *spec);
+bool nodei_is_counter_write(const struct node_session *session, const struct model_table *table,
+                            const struct model_write *spec);
 
 /* Waits until the node serves requests, for at most the metadata timeout. Returns UNAVAILABLE or
  * INTERRUPTED on failure. `session` may be NULL. */
@@ -93,7 +94,7 @@ BASE_MUST int nodei_store_write(struct node_session *session, struct base_slice 
                                 size_t mutation_count, bool durable, struct base_err *err);
 /* Writes `spec` to a standalone store, in one group with the materialized view updates that it
  * causes. */
-BASE_MUST int nodei_write_with_views(struct node_session *session, const struct base_write *spec,
+BASE_MUST int nodei_write_with_views(struct node_session *session, const struct model_write *spec,
                                      bool durable, struct base_err *err);
 /* Returns OK once the materialized view of a standalone store is complete. An unfinished build is
  * resumed on the caller's thread, which must be outside the store; a build in another thread is
@@ -102,50 +103,51 @@ BASE_MUST int nodei_write_with_views(struct node_session *session, const struct 
 BASE_MUST int nodei_build_view(struct node *node, struct base_uuid view_id, struct base_err *err);
 /* Executes a CQL transaction immediately. Returns INVALID if the backend does not support
  * transactions, or inside an SQL transaction (see nodei_reject_unvalidated_read). */
-BASE_MUST int nodei_transact(struct node_session *session, struct base_transaction *spec,
+BASE_MUST int nodei_transact(struct node_session *session, struct model_transaction *spec,
                              struct base_err *err);
 
 /* Like nodei_transact, but may be used inside an SQL transaction. */
-BASE_MUST int nodei_transact_now(struct node_session *session, struct base_transaction *spec,
+BASE_MUST int nodei_transact_now(struct node_session *session, struct model_transaction *spec,
                                  struct base_err *err);
 
 /* Timestamps of conditional writes and transactions (overwrite.c). */
 
 /* Reserves the two consecutive timestamps that a commit uses, and returns the later one
- * (base_overwrite.commit_us). Tombstones of partitions, ranges, rows and collections get the
+ * (model_overwrite.commit_us). Tombstones of partitions, ranges, rows and collections get the
  * earlier one, so that they do not shadow the commit's own cells. */
 int64_t nodei_issue_commit_timestamp(struct node *node);
 /* Passes the single mutation of `spec`, whose condition has been found to hold, to node_write. The
  * write must replace the data that the condition saw, even if that data has later timestamps, so
  * the mutation's timestamps are first raised above them. This step is skipped for a transactional
  * table, whose commit raises them, and for a backend whose replicas evaluate conditions. */
-BASE_MUST int nodei_write_above_stored(struct node_session *session, const struct base_table *table,
-                                       const struct base_write *spec, struct base_err *err);
+BASE_MUST int nodei_write_above_stored(struct node_session *session,
+                                       const struct model_table *table,
+                                       const struct model_write *spec, struct base_err *err);
 /* Returns CONFLICT if the store has newer data under `mutations` than the session has read. */
 BASE_MUST int nodei_check_not_overwritten(struct node_session *session, struct base_slice mutations,
                                           struct base_err *err);
 /* Appends t->mutations to `out` with their final timestamps, one mutation for each partition, and
  * sets *count. For a standalone store; the caller holds the locks of the partitions. */
-BASE_MUST int nodei_stamp_commit(struct node_session *session, const struct base_transaction *t,
+BASE_MUST int nodei_stamp_commit(struct node_session *session, const struct model_transaction *t,
                                  struct base_buf *out, size_t *count, struct base_err *err);
 /* Replaces the timestamps of the mutations of transactional tables with the current time, so that a
  * transaction's statements take effect in their order. The new mutations live in `arena`. */
 BASE_MUST int nodei_stamp_buffered(struct node_session *session, struct base_arena *arena,
-                                   struct base_write *spec, struct base_err *err);
+                                   struct model_write *spec, struct base_err *err);
 /* Like nodei_txn_open_source, but shifts the timestamps of the buffered writes above all those in
  * `page`, which holds the stored rows. The commit will raise them too, so a merge of the two shows
  * what the transaction is going to store. */
-BASE_MUST int nodei_txn_open_source_above(struct node_session *session, const struct base_read *cmd,
-                                          struct base_slice page, struct base_source **out,
-                                          struct base_err *err);
+BASE_MUST int nodei_txn_open_source_above(struct node_session *session,
+                                          const struct model_read *cmd, struct base_slice page,
+                                          struct model_source **out, struct base_err *err);
 
 /* Opens the backend's read of an ordinary table. If the transaction has used a transactional table,
  * its commit will raise the timestamps of all its writes above the stored data. The read then has
  * to show the buffered writes in place of stored rows with later timestamps. If `cmd` covers any
  * buffered write, that costs a second read, which finds the newest stored timestamp. */
 struct nodei_stream;
-BASE_MUST int nodei_read_ordinary(struct node_session *session, const struct base_table *table,
-                                  struct base_read *cmd, int consistency,
+BASE_MUST int nodei_read_ordinary(struct node_session *session, const struct model_table *table,
+                                  struct model_read *cmd, int consistency,
                                   struct nodei_stream *stream, struct base_err *err);
 
 /* Validation of an SQL transaction's reads of transactional tables (read_validation.c). */
@@ -155,7 +157,7 @@ BASE_MUST int nodei_read_ordinary(struct node_session *session, const struct bas
  * a read goes through nodei_open_validated_read instead of the backend. Returns the error of the
  * callback. */
 BASE_MUST int nodei_prepare_transactional_access(struct node_session *session,
-                                                 const struct base_table *table, bool writes,
+                                                 const struct model_table *table, bool writes,
                                                  bool *needs_validation, struct base_err *err);
 /* Sets *has_written if the session's explicit transaction has buffered a write to the table. In
  * unlogged mode it sends the buffer instead, and returns any error from that. */
@@ -164,37 +166,37 @@ BASE_MUST int nodei_txn_has_written(struct node_session *session, struct base_uu
 /* Returns INVALID if `operation`, which cannot be validated, would read a transactional table
  * or a view of one inside a transaction. `table` is NULL if it is known to be transactional. */
 BASE_MUST int nodei_reject_unvalidated_read(struct node_session *session,
-                                            const struct base_table *table, const char *operation,
+                                            const struct model_table *table, const char *operation,
                                             struct base_err *err);
 /* Adds `cmd` to the read set of a standalone store if a write of the transaction may depend on it.
  * Returns the errors of nodei_track_read(). */
-BASE_MUST int nodei_note_read(struct node_session *session, const struct base_table *table,
-                              const struct base_read *cmd, struct base_err *err);
+BASE_MUST int nodei_note_read(struct node_session *session, const struct model_table *table,
+                              const struct model_read *cmd, struct base_err *err);
 /* Executes and records `cmd`, and validates the transaction's earlier reads. *out yields the rows
  * merged with the transaction's own writes. It reads from `page`, which this function initializes;
  * on success the caller closes *out and then frees `page`. Returns CONFLICT if an earlier read has
  * changed. */
 BASE_MUST int nodei_open_validated_read(struct node_session *session,
-                                        const struct base_table *table, const struct base_read *cmd,
-                                        struct base_buf *page, struct base_source **out,
-                                        struct base_err *err);
+                                        const struct model_table *table,
+                                        const struct model_read *cmd, struct base_buf *page,
+                                        struct model_source **out, struct base_err *err);
 /* Returns true if the session has a record of reads of transactional tables, which its commit must
  * validate. */
 bool nodei_has_validated_reads(const struct node_session *session);
 /* Returns a hash that identifies a partition among those of one transaction. */
 uint64_t nodei_hash_partition(struct base_uuid table_id, struct base_slice pkey);
 /* Counts the partitions that a transaction reads or writes, for comparison with
- * BASE_TRANSACTION_PARTITIONS_MAX. `written` holds the `count` hashes of the written partitions.
+ * MODEL_TRANSACTION_PARTITIONS_MAX. `written` holds the `count` hashes of the written partitions.
  * Duplicates are removed only while the total exceeds the limit, so a result within the limit may
  * be too high. Returns 0 if no partition has been read. */
 size_t nodei_count_partitions_with_reads(const struct node_session *session,
                                          const uint64_t *written, size_t count);
 /* Returns CONFLICT if a recorded read has changed. The caller applies `write` afterwards. */
-BASE_MUST int nodei_validate_reads(struct node_session *session, const struct base_write *write,
+BASE_MUST int nodei_validate_reads(struct node_session *session, const struct model_write *write,
                                    struct base_err *err);
 /* Applies `write` if no recorded read has changed, and otherwise returns CONFLICT. */
-BASE_MUST int nodei_validate_and_write(struct node_session *session, const struct base_write *write,
-                                       struct base_err *err);
+BASE_MUST int nodei_validate_and_write(struct node_session *session,
+                                       const struct model_write *write, struct base_err *err);
 
 /* Fetches the members' liveness again after a request of a coordinator-only node has found too few
  * replicas. Such a node learns liveness from its contact points, so a replica that it considers
@@ -208,15 +210,15 @@ void nodei_write_call_free(struct nodei_write_call *call);
 
 /* Returns the consistency level at which to execute a read. For a transactional table that is
  * SERIAL for one partition and at least QUORUM for several, whatever the client requested. */
-int nodei_get_read_consistency(const struct base_table *table, const struct base_read *cmd,
+int nodei_get_read_consistency(const struct model_table *table, const struct model_read *cmd,
                                int consistency);
 /* Decodes the write's mutations into an array in `arena`, sorted by table and partition. Returns
  * NOMEM or CORRUPT on failure. */
-BASE_MUST int nodei_sort_mutations(const struct base_write *spec, struct base_arena *arena,
-                                   struct base_mutation **out);
+BASE_MUST int nodei_sort_mutations(const struct model_write *spec, struct base_arena *arena,
+                                   struct model_mutation **out);
 /* Merges the sorted mutations of the partition at index *at into one and appends it to `out`.
  * Advances *at to the next partition. */
-BASE_MUST int nodei_merge_partition(const struct base_mutation *all, size_t count, size_t *at,
+BASE_MUST int nodei_merge_partition(const struct model_mutation *all, size_t count, size_t *at,
                                     struct base_buf *out, struct base_arena *scratch);
 /* Starts a write like repl_write_start, but runs an unconditional write to a transactional table as
  * a transaction. Call on the loop thread. */
@@ -226,12 +228,12 @@ void nodei_write_check_dropped(struct node *node, struct repl_write *write);
 /* Starts a transaction, whose `spec` and `done` the caller has set. Call on the loop thread. */
 void nodei_transaction_start(struct nodei_cluster *cluster, struct nodei_transaction *transaction);
 /* Runs a transaction on the loop thread and waits for it. Used by nodei_backend_cluster. */
-BASE_MUST int nodei_transact_in_cluster(struct node_session *session, struct base_transaction *spec,
-                                        struct base_err *err);
+BASE_MUST int nodei_transact_in_cluster(struct node_session *session,
+                                        struct model_transaction *spec, struct base_err *err);
 
 /* Starts the schema change `spec`, which must stay valid until change->done is called. Call on the
  * loop thread. */
 void nodei_change_start(struct node *node, struct nodei_change *change,
-                        const struct base_change *spec);
+                        const struct model_change *spec);
 
 #endif

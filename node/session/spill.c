@@ -9,8 +9,8 @@
  * schema has no table that it could then no longer use. */
 #include "node/session/spill.h"
 
-#include "model/row/mutation.h"
 #include "lsm/spill/spill.h"
+#include "model/row/mutation.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/backend.h"
@@ -52,45 +52,45 @@ bool nodei_spill_has_guards(const struct lsm_spill *spill)
 
 /* Returns LIMIT if a write to `table` must read the stored data when it commits. `table` is NULL if
  * it was dropped, which the commit reports. */
-static int check_table(const struct node *node, const struct base_table *table,
+static int check_table(const struct node *node, const struct model_table *table,
                        struct base_err *err)
 {
     if (!table)
         return BASE_OK;
-    const char *property = table->view_count                ? "has a materialized view"
-                           : table->options.transactional   ? "is transactional"
-                           : base_table_has_counters(table) ? "has counters"
-                                                            : NULL;
+    const char *property = table->view_count                 ? "has a materialized view"
+                           : table->options.transactional    ? "is transactional"
+                           : model_table_has_counters(table) ? "has counters"
+                                                             : NULL;
     return property ? nodei_report_size_exceeded(node, err, "%.*s.%.*s %s",
                                                  BASE_SLICE_ARG(table->keyspace),
                                                  BASE_SLICE_ARG(table->name), property)
                     : BASE_OK;
 }
 
-int nodei_spill_check_tables(const struct node *node, const struct base_schema *schema,
+int nodei_spill_check_tables(const struct node *node, const struct model_schema *schema,
                              const struct lsm_spill *spill, struct base_err *err)
 {
     size_t count;
     const struct lsm_spill_run *runs = lsm_spill_get_runs(spill, &count);
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
-        rc = check_table(node, base_schema_table_by_id(schema, runs[i].table_id), err);
+        rc = check_table(node, model_schema_table_by_id(schema, runs[i].table_id), err);
     return rc;
 }
 
 static int check_buffered_tables(struct node_session *session, struct base_err *err)
 {
-    struct base_schema *schema = node_schema(session->node);
+    struct model_schema *schema = node_schema(session->node);
     struct base_reader in = base_reader(base_buf_view(&session->txn.buf));
     struct base_uuid checked = {{0}};
-    struct base_mutation m;
+    struct model_mutation m;
     int rc = BASE_OK;
-    while (rc == BASE_OK && base_reader_left(&in) && base_mutation_decode(&in, &m)) {
+    while (rc == BASE_OK && base_reader_left(&in) && model_mutation_decode(&in, &m)) {
         if (!base_uuid_equal(m.table_id, checked))
-            rc = check_table(session->node, base_schema_table_by_id(schema, m.table_id), err);
+            rc = check_table(session->node, model_schema_table_by_id(schema, m.table_id), err);
         checked = m.table_id;
     }
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 
@@ -142,7 +142,7 @@ static int commit_at_backend(struct node_session *session, struct lsm_spill *spi
 
 /* Returns LIMIT if a transaction that has spilled could not commit after a write to `table`. A
  * daemon may have taken the store over since it began. */
-static int check_can_continue(const struct node_session *session, const struct base_table *table,
+static int check_can_continue(const struct node_session *session, const struct model_table *table,
                               struct base_err *err)
 {
     if (!node_is_standalone(session->node))
@@ -152,7 +152,7 @@ static int check_can_continue(const struct node_session *session, const struct b
 }
 
 /* Creates txn.spill if the transaction could be committed that way, and otherwise returns LIMIT. */
-static int begin_spill(struct node_session *session, const struct base_table *table,
+static int begin_spill(struct node_session *session, const struct model_table *table,
                        struct base_err *err)
 {
     int rc = commit_at_backend(session, NULL, err);
@@ -197,8 +197,8 @@ static int write_runs(struct node_session *session, const struct savepoints *sav
             const bool is_guarded =
                 next_guard < txn->guard_count &&
                 txn->guards[next_guard].offset == (size_t)(in.p - txn->buf.data);
-            struct base_mutation m;
-            const bool is_decoded = base_mutation_decode(&in, &m);
+            struct model_mutation m;
+            const bool is_decoded = model_mutation_decode(&in, &m);
             BASE_ASSERT(is_decoded); /* this process encoded it */
             next_guard += is_guarded;
             const enum lsm_guard guard = m.row_count ? LSM_GUARD_ROWS : LSM_GUARD_STATIC;
@@ -244,7 +244,7 @@ static bool should_spill_early(const struct node_session *session)
            !atomic_load(&session->node->view_count) && !atomic_load(&session->node->transactional);
 }
 
-int nodei_spill_if_needed(struct node_session *session, const struct base_table *table, size_t len,
+int nodei_spill_if_needed(struct node_session *session, const struct model_table *table, size_t len,
                           bool *has_spilled, struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;

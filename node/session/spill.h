@@ -7,8 +7,8 @@
 #include "lsm/lsm.h"
 
 struct base_err;
-struct base_schema;
-struct base_table;
+struct model_schema;
+struct model_table;
 struct lsm_spill;
 struct node;
 struct node_session;
@@ -23,7 +23,7 @@ struct lsm_spill *nodei_spill_new(const struct node *node);
 /* Prepares the transaction for a write of `len` bytes to `table`, and sets *has_spilled if that
  * copied the buffer to txn.spill. The caller must then empty the buffer. Returns LIMIT if the write
  * cannot be accepted, also because of a disk error, and INTERRUPTED. */
-BASE_MUST int nodei_spill_if_needed(struct node_session *session, const struct base_table *table,
+BASE_MUST int nodei_spill_if_needed(struct node_session *session, const struct model_table *table,
                                     size_t len, bool *has_spilled, struct base_err *err);
 /* Copies the buffer to txn.spill, which must exist. The caller then empties the buffer. A failure
  * changes nothing. */
@@ -35,7 +35,7 @@ void nodei_spill_rollback(struct node_session *session, size_t count);
 BASE_MUST int nodei_spill_commit(struct node_session *session, struct base_err *err);
 
 /* Returns LIMIT if `schema` gives a table of the spill a property that a load cannot maintain. */
-BASE_MUST int nodei_spill_check_tables(const struct node *node, const struct base_schema *schema,
+BASE_MUST int nodei_spill_check_tables(const struct node *node, const struct model_schema *schema,
                                        const struct lsm_spill *spill, struct base_err *err);
 /* Returns a wait that stops a long operation when the session is interrupted. */
 struct lsm_wait nodei_spill_make_wait(struct node_session *session);

@@ -5,22 +5,22 @@
  *
  * Writes to tables with views are serialized by node->views_mutex, so each reads the rows as the
  * previous one left them. */
+#include "lsm/lsm.h"
 #include "model/row/mutation.h"
 #include "model/type/key.h"
 #include "model/view/view.h"
-#include "lsm/lsm.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/session.h"
 #include "replication/replication.h"
 
-#define UPDATES_MAX (256u << 20) /* base_view_writer.size_max of a write with its view updates */
+#define UPDATES_MAX (256u << 20) /* model_view_writer.size_max of a write with its view updates */
 #define GROUP_MAX ((size_t)2047 << 20) /* has room for the largest row */
 #define PAGE_BYTES (1u << 20)
 
 /* Opens a source over the stored rows, including tombstones. */
-static int open_source(struct node_session *session, const struct base_read *cmd,
-                       struct base_source **out, struct base_err *err)
+static int open_source(struct node_session *session, const struct model_read *cmd,
+                       struct model_source **out, struct base_err *err)
 {
     *out = NULL;
     int rc = nodei_store_enter(session, err);
@@ -35,39 +35,39 @@ static int open_source(struct node_session *session, const struct base_read *cmd
 
 /* Reads the stored rows of one base partition, and writes the view updates that its mutations cause
  * to `w`. */
-static int add_updates(struct node_session *session, const struct base_view_partition *partition,
-                       struct base_arena *arena, struct base_view_writer *w, struct base_err *err)
+static int add_updates(struct node_session *session, const struct model_view_partition *partition,
+                       struct base_arena *arena, struct model_view_writer *w, struct base_err *err)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_source *before;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_source *before;
     w->table = partition->table;
-    int rc = base_view_prepare_read(arena, partition, &cmd);
+    int rc = model_view_prepare_read(arena, partition, &cmd);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "materialized views: %s", base_err_describe(rc));
     rc = open_source(session, &cmd, &before, err);
     if (rc == BASE_OK) {
-        rc = base_view_update(w, base_buf_view(&partition->mutations), before, err);
+        rc = model_view_update(w, base_buf_view(&partition->mutations), before, err);
         before->ops->close(before);
     }
     return rc;
 }
 
-int nodei_write_with_views(struct node_session *session, const struct base_write *spec,
+int nodei_write_with_views(struct node_session *session, const struct model_write *spec,
                            bool durable, struct base_err *err)
 {
     struct node *node = session->node;
     struct base_arena arena;
     struct base_buf group;
-    struct base_view_partition *partition;
-    struct base_view_writer w = {
+    struct model_view_partition *partition;
+    struct model_view_writer w = {
         .now_s = base_clock_wall_s(node->clock), .out = &group, .size_max = UPDATES_MAX};
     base_arena_init(&arena);
     base_buf_init(&group, GROUP_MAX);
     pthread_mutex_lock(&node->views_mutex);
-    struct base_schema *schema = node_schema(node);
+    struct model_schema *schema = node_schema(node);
     int rc = base_buf_put_slice(&group, spec->mutations);
     if (rc == BASE_OK)
-        rc = base_view_find_partitions(schema, spec->mutations, &arena, &partition);
+        rc = model_view_find_partitions(schema, spec->mutations, &arena, &partition);
     if (rc != BASE_OK)
         (void)base_err_set(err, rc, "materialized views: %s", base_err_describe(rc));
     for (; rc == BASE_OK && partition; partition = partition->next)
@@ -75,7 +75,7 @@ int nodei_write_with_views(struct node_session *session, const struct base_write
     if (rc == BASE_OK)
         rc = nodei_store_write(session, base_buf_view(&group), spec->mutation_count + w.count,
                                durable, err);
-    base_schema_release(schema);
+    model_schema_release(schema);
     pthread_mutex_unlock(&node->views_mutex);
     base_buf_fini(&group);
     base_arena_fini(&arena);
@@ -106,10 +106,10 @@ static int take_progress(void *ctx, struct base_uuid view_id, struct repl_view_p
 
 static int read_progress(struct node_session *session, struct progress *p, struct base_err *err)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_source *source;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_source *source;
     cmd.table_id = repl_views_table_id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.now_s = base_clock_wall_s(session->node->clock);
     int rc = open_source(session, &cmd, &source, err);
     if (rc == BASE_OK) {
@@ -121,29 +121,29 @@ static int read_progress(struct node_session *session, struct progress *p, struc
 
 /* Builds one page of the view from the base rows in the token range (`after`, `upto`], continuing
  * where `scan` stopped. Writes the view's rows and the build progress as one group. */
-static int build_page(struct node_session *session, const struct base_schema *schema,
-                      const struct base_table *view, struct base_view_scan *scan,
+static int build_page(struct node_session *session, const struct model_schema *schema,
+                      const struct model_table *view, struct model_view_scan *scan,
                       struct progress *p, int64_t after, int64_t upto, struct base_err *err)
 {
     struct node *node = session->node;
     struct base_buf group;
-    struct base_source *source;
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_source *source;
+    struct model_read cmd = MODEL_READ_INIT;
     bool end = false;
     base_buf_init(&group, GROUP_MAX);
     cmd.table_id = view->view->table_id;
-    struct base_view_writer w = {.table = base_schema_table_by_id(schema, cmd.table_id),
-                                 .only = view,
-                                 .now_s = base_clock_wall_s(node->clock),
-                                 .out = &group};
-    int rc = base_view_scan_prepare_read(scan, after, upto, &cmd);
+    struct model_view_writer w = {.table = model_schema_table_by_id(schema, cmd.table_id),
+                                  .only = view,
+                                  .now_s = base_clock_wall_s(node->clock),
+                                  .out = &group};
+    int rc = model_view_scan_prepare_read(scan, after, upto, &cmd);
     if (rc == BASE_OK)
         rc = open_source(session, &cmd, &source, err);
     if (rc == BASE_OK) {
-        rc = base_view_scan_rows(scan, &w, source, PAGE_BYTES, &end, err);
+        rc = model_view_scan_rows(scan, &w, source, PAGE_BYTES, &end, err);
         source->ops->close(source);
     }
-    int64_t until = end || rc != BASE_OK ? upto : base_token_get(scan->pkey.data) - 1;
+    int64_t until = end || rc != BASE_OK ? upto : model_token_get(scan->pkey.data) - 1;
     if (rc == BASE_OK && until > after)
         rc = repl_view_progress_add(&p->found, after, until);
     p->found.done = end;
@@ -157,7 +157,7 @@ static int build_page(struct node_session *session, const struct base_schema *sc
 }
 
 /* Records that the view is built without adding any more rows to it. */
-static int mark_view_built(struct node_session *session, const struct base_table *view,
+static int mark_view_built(struct node_session *session, const struct model_table *view,
                            struct progress *p, struct base_err *err)
 {
     struct base_buf group;
@@ -173,7 +173,7 @@ static int mark_view_built(struct node_session *session, const struct base_table
 }
 
 /* Waits for the writes that began before `schema` was published, which do not update its views. */
-static void wait_for_earlier_writes(struct node *node, const struct base_schema *schema)
+static void wait_for_earlier_writes(struct node *node, const struct model_schema *schema)
 {
     nodei_wait_for_sessions(node, schema->epoch);
     pthread_mutex_lock(&node->views_mutex);
@@ -181,10 +181,10 @@ static void wait_for_earlier_writes(struct node *node, const struct base_schema 
 }
 
 /* Builds the part of the view that is not recorded as built. The caller holds build_mutex. */
-static int build_remaining(struct node_session *session, const struct base_schema *schema,
-                           const struct base_table *view, struct progress *p, struct base_err *err)
+static int build_remaining(struct node_session *session, const struct model_schema *schema,
+                           const struct model_table *view, struct progress *p, struct base_err *err)
 {
-    struct base_view_scan scan = {0};
+    struct model_view_scan scan = {0};
     int64_t after, upto;
     int rc = read_progress(session, p, err);
     if (rc != BASE_OK ||
@@ -201,14 +201,14 @@ static int build_remaining(struct node_session *session, const struct base_schem
         base_err_clear(err);
         rc = mark_view_built(session, view, p, err);
     }
-    base_view_scan_fini(&scan);
+    model_view_scan_fini(&scan);
     return rc;
 }
 
 /* Builds the rest of the view unless its recorded progress shows that it is complete. Takes
  * build_mutex only for an incomplete view, so that a build delays no reads of other views. */
-static int build_if_incomplete(struct node_session *session, const struct base_schema *schema,
-                               const struct base_table *view, struct base_err *err)
+static int build_if_incomplete(struct node_session *session, const struct model_schema *schema,
+                               const struct model_table *view, struct base_err *err)
 {
     struct node *node = session->node;
     struct progress p = {.view_id = view->id};
@@ -230,8 +230,8 @@ static int build_if_incomplete(struct node_session *session, const struct base_s
 
 int nodei_build_view(struct node *node, struct base_uuid view_id, struct base_err *err)
 {
-    struct base_schema *schema = node_schema(node);
-    const struct base_table *view = base_schema_table_by_id(schema, view_id);
+    struct model_schema *schema = node_schema(node);
+    const struct model_table *view = model_schema_table_by_id(schema, view_id);
     struct node_session *session = NULL;
     int rc = view ? nodei_session_internal_new(node, &session, err) : BASE_OK;
     if (session)
@@ -242,6 +242,6 @@ int nodei_build_view(struct node *node, struct base_uuid view_id, struct base_er
                       "resume the build and fail while the cause lasts",
                       BASE_SLICE_ARG(view->keyspace), BASE_SLICE_ARG(view->name));
     nodei_session_internal_free(session);
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }

@@ -21,11 +21,11 @@
  *  6. Every other write passes the checks of write_checks.h before it counts as buffered. Only
  *     node_txn_end clears `aborted`. */
 #include "base/consistency.h"
+#include "lsm/lsm.h"
+#include "lsm/spill/spill.h"
 #include "model/row/mutation.h"
 #include "model/row/overwrite/overwrite.h"
 #include "model/schema/schema.h"
-#include "lsm/lsm.h"
-#include "lsm/spill/spill.h"
 #include "node/client.h"
 #include "node/conflict/conflict.h"
 #include "node/core/core.h"
@@ -51,10 +51,10 @@ static int stronger_consistency(int a, int b)
     return rank[a] >= rank[b] ? a : b;
 }
 
-bool nodei_is_counter_write(const struct node_session *session, const struct base_table *table,
-                            const struct base_write *spec)
+bool nodei_is_counter_write(const struct node_session *session, const struct model_table *table,
+                            const struct model_write *spec)
 {
-    return (table ? base_table_has_counters(table) : session->txn.counts) &&
+    return (table ? model_table_has_counters(table) : session->txn.counts) &&
            !spec->keeps_timestamps;
 }
 
@@ -121,8 +121,8 @@ static void discard_writes(struct node_session *session)
 }
 
 /* Passes a write to the backend, and repeats it if the store has changed owners meanwhile. */
-static int write_to_backend(struct node_session *session, const struct base_table *table,
-                            const struct base_write *spec, bool durable, struct base_buf *current,
+static int write_to_backend(struct node_session *session, const struct model_table *table,
+                            const struct model_write *spec, bool durable, struct base_buf *current,
                             struct base_err *err)
 {
     for (;;) {
@@ -134,19 +134,19 @@ static int write_to_backend(struct node_session *session, const struct base_tabl
 }
 
 /* Sends an unconditional write. `table` is the table of one of the mutations, or NULL. */
-static int send_write(struct node_session *session, const struct base_table *table,
-                      const struct base_write *spec, bool durable, struct base_err *err)
+static int send_write(struct node_session *session, const struct model_table *table,
+                      const struct model_write *spec, bool durable, struct base_err *err)
 {
     return write_to_backend(session, table, spec, durable, NULL, err);
 }
 
-int nodei_txn_send(struct node_session *session, const struct base_write *spec,
+int nodei_txn_send(struct node_session *session, const struct model_write *spec,
                    struct base_err *err)
 {
     return send_write(session, NULL, spec, session->txn.durable, err);
 }
 
-int nodei_write_unguarded(struct node_session *session, const struct base_write *spec,
+int nodei_write_unguarded(struct node_session *session, const struct model_write *spec,
                           struct base_err *err)
 {
     return nodei_has_validated_reads(session) ? nodei_validate_and_write(session, spec, err)
@@ -180,12 +180,12 @@ static int send_buffer(struct node_session *session, struct base_slice mutations
                        struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
-    const struct base_write spec = {.mutations = mutations,
-                                    .bytes = txn->first,
-                                    .mutation_count = txn->count,
-                                    .consistency = txn->consistency,
-                                    .logged =
-                                        !node_session_is_batch_unlogged(session) && txn->count > 1};
+    const struct model_write spec = {.mutations = mutations,
+                                     .bytes = txn->first,
+                                     .mutation_count = txn->count,
+                                     .consistency = txn->consistency,
+                                     .logged = !node_session_is_batch_unlogged(session) &&
+                                               txn->count > 1};
     const int rc = txn->guard_count ? nodei_write_guarded(session, &spec, err)
                                     : nodei_write_unguarded(session, &spec, err);
     if (rc != BASE_OK && txn->counts)
@@ -223,7 +223,7 @@ static int apply_buffer(struct node_session *session, struct base_err *err)
 }
 
 /* Spills the buffer if a write of `len` bytes to `table` requires it. */
-static int make_room(struct node_session *session, const struct base_table *table, size_t len,
+static int make_room(struct node_session *session, const struct model_table *table, size_t len,
                      struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
@@ -238,7 +238,7 @@ static int make_room(struct node_session *session, const struct base_table *tabl
 }
 
 /* Copies a write into the buffer, unless COMMIT at `consistency` would then be known to fail. */
-static int buffer_write(struct node_session *session, const struct base_table *table,
+static int buffer_write(struct node_session *session, const struct model_table *table,
                         struct base_slice mutations, int consistency, struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
@@ -258,11 +258,11 @@ static int buffer_write(struct node_session *session, const struct base_table *t
 }
 
 /* Adds a write to the transaction, by reference if invariant 5 allows it. */
-static int append_write(struct node_session *session, const struct base_table *table,
-                        const struct base_write *spec, bool durable, struct base_err *err)
+static int append_write(struct node_session *session, const struct model_table *table,
+                        const struct model_write *spec, bool durable, struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
-    const bool counts = base_table_has_counters(table);
+    const bool counts = model_table_has_counters(table);
     const int consistency =
         txn->count ? stronger_consistency(txn->consistency, spec->consistency) : spec->consistency;
     if (txn->count && txn->counts != counts) /* Cassandra's rule for batches */
@@ -291,8 +291,8 @@ static int append_write(struct node_session *session, const struct base_table *t
 /* Returns true if the write may include a transactional table and so needs append_stamped().
  * `table` is the table of only one mutation, so any write of several mutations qualifies. Returns
  * false for a backend without transactions (cassandra://), where the server orders the writes. */
-static bool may_be_transactional(const struct node_session *session, const struct base_table *table,
-                                 const struct base_write *spec)
+static bool may_be_transactional(const struct node_session *session,
+                                 const struct model_table *table, const struct model_write *spec)
 {
     return atomic_load_explicit(&session->node->transactional, memory_order_relaxed) &&
            (table->options.transactional || spec->mutation_count > 1) &&
@@ -300,8 +300,8 @@ static bool may_be_transactional(const struct node_session *session, const struc
 }
 
 /* Like append_write(), but first gives the mutations of transactional tables the current time. */
-static int append_stamped(struct node_session *session, const struct base_table *table,
-                          struct base_write spec, bool durable, struct base_err *err)
+static int append_stamped(struct node_session *session, const struct model_table *table,
+                          struct model_write spec, bool durable, struct base_err *err)
 {
     struct base_arena arena;
     base_arena_init(&arena);
@@ -316,8 +316,8 @@ static int append_stamped(struct node_session *session, const struct base_table 
  * mode, where a transaction is not atomic, the buffer is sent whenever it would exceed one
  * chunk. A write that must itself be atomic (spec->logged), such as the two halves of a row that
  * changes its key, is then sent alone, after the buffer. */
-static int write_plain(struct node_session *session, const struct base_table *table,
-                       const struct base_write *spec, struct base_err *err)
+static int write_plain(struct node_session *session, const struct model_table *table,
+                       const struct model_write *spec, struct base_err *err)
 {
     bool durable = false;
     struct nodei_txn *txn = &session->txn;
@@ -356,8 +356,8 @@ static int write_plain(struct node_session *session, const struct base_table *ta
     return rc == BASE_OK ? rc : nodei_reject_write(session, rc, err);
 }
 
-int nodei_write(struct node_session *session, const struct base_table *table,
-                const struct base_write *spec, struct base_buf *current, struct base_err *err)
+int nodei_write(struct node_session *session, const struct model_table *table,
+                const struct model_write *spec, struct base_buf *current, struct base_err *err)
 {
     BASE_ASSERT(spec->mutation_count > 0 && spec->mutations.len > 0);
     int rc = nodei_begin_request(session, err);
@@ -390,14 +390,14 @@ int nodei_write(struct node_session *session, const struct base_table *table,
                          BASE_SLICE_ARG(table->name));
 }
 
-int node_write(struct node_session *session, const struct base_table *table,
-               const struct base_write *spec, struct base_buf *current, struct base_err *err)
+int node_write(struct node_session *session, const struct model_table *table,
+               const struct model_write *spec, struct base_buf *current, struct base_err *err)
 {
     session->txn.has_given_timestamps |= session->txn.open;
     return nodei_write(session, table, spec, current, err);
 }
 
-int nodei_transact(struct node_session *session, struct base_transaction *spec,
+int nodei_transact(struct node_session *session, struct model_transaction *spec,
                    struct base_err *err)
 {
     if (session->txn.count)
@@ -410,7 +410,7 @@ int nodei_transact(struct node_session *session, struct base_transaction *spec,
     return rc == BASE_OK ? nodei_transact_now(session, spec, err) : rc;
 }
 
-int nodei_transact_now(struct node_session *session, struct base_transaction *spec,
+int nodei_transact_now(struct node_session *session, struct model_transaction *spec,
                        struct base_err *err)
 {
     int rc = nodei_begin_request(session, err);
@@ -572,8 +572,8 @@ static int update_overlay(struct nodei_txn *txn, struct base_err *err)
         struct base_reader reader = {txn->buf.data + txn->overlay_upto,
                                      txn->buf.data + txn->buf.len};
         const uint8_t *from = reader.p;
-        struct base_mutation mutation;
-        bool decoded = base_mutation_decode(&reader, &mutation);
+        struct model_mutation mutation;
+        bool decoded = model_mutation_decode(&reader, &mutation);
         BASE_ASSERT(decoded); /* our own encoding */
         size_t len = (size_t)(reader.p - from);
         int rc = lsm_overlay_apply(txn->overlay, base_slice(from, len), err);
@@ -585,19 +585,19 @@ static int update_overlay(struct nodei_txn *txn, struct base_err *err)
     return BASE_OK;
 }
 
-static int open_writes(struct nodei_txn *txn, const struct base_read *cmd, struct base_source **out,
-                       struct base_err *err)
+static int open_writes(struct nodei_txn *txn, const struct model_read *cmd,
+                       struct model_source **out, struct base_err *err)
 {
     const int rc = lsm_overlay_read(txn->overlay, cmd, out, err);
     return rc == BASE_OK && txn->spill ? lsm_spill_read(txn->spill, cmd, out, err) : rc;
 }
 
 /* Sets *found to whether the transaction has written to a partition that the command reads. */
-static int find_writes(struct nodei_txn *txn, const struct base_read *cmd, bool *found,
+static int find_writes(struct nodei_txn *txn, const struct model_read *cmd, bool *found,
                        struct base_err *err)
 {
-    struct base_source *writes;
-    struct base_partition first;
+    struct model_source *writes;
+    struct model_partition first;
     int rc = open_writes(txn, cmd, &writes, err);
     if (rc != BASE_OK)
         return rc;
@@ -607,8 +607,8 @@ static int find_writes(struct nodei_txn *txn, const struct base_read *cmd, bool 
     return rc;
 }
 
-int nodei_txn_open_source(struct node_session *session, const struct base_read *cmd,
-                          struct base_source **out, struct base_err *err)
+int nodei_txn_open_source(struct node_session *session, const struct model_read *cmd,
+                          struct model_source **out, struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
     *out = NULL;
@@ -631,7 +631,7 @@ int nodei_txn_open_source(struct node_session *session, const struct base_read *
     if (rc == BASE_OK && is_needed)
         rc = open_writes(txn, cmd, out, err);
     if (rc == BASE_OK && *out && txn->read_shift_us &&
-        base_overwrite_shift(out, txn->read_shift_us) != BASE_OK) {
+        model_overwrite_shift(out, txn->read_shift_us) != BASE_OK) {
         (*out)->ops->close(*out);
         *out = NULL;
         rc = base_err_no_memory(err, NULL);

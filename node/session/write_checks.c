@@ -114,7 +114,7 @@ uint64_t nodei_hash_partition(struct base_uuid table_id, struct base_slice pkey)
 
 /* Counts the mutation's partition if it is new. The count stops at one above the limit. */
 static void count_partition(struct nodei_write_checks *checks, struct nodei_write_totals *tally,
-                            const struct base_mutation *m)
+                            const struct model_mutation *m)
 {
     if (tally->partition_count == BASE_COUNT(checks->partitions))
         return;
@@ -126,7 +126,7 @@ static void count_partition(struct nodei_write_checks *checks, struct nodei_writ
 }
 
 /* Returns LIMIT if COMMIT would run as a serializable transaction over more than
- * BASE_TRANSACTION_PARTITIONS_MAX partitions. It runs as one in two cases. If the transaction has
+ * MODEL_TRANSACTION_PARTITIONS_MAX partitions. It runs as one in two cases. If the transaction has
  * validated reads, it does so on every backend, and the partitions that it has read count too.
  * Without reads, it does so only for a logged write to a transactional table in a cluster, which a
  * nonzero `cluster_size_max` indicates. */
@@ -140,13 +140,13 @@ static int check_partition_count(const struct node_session *session,
     if (!has_read && tally->transactional && checks->cluster_size_max &&
         !node_session_is_batch_unlogged(session))
         count = tally->partition_count;
-    if (count <= BASE_TRANSACTION_PARTITIONS_MAX)
+    if (count <= MODEL_TRANSACTION_PARTITIONS_MAX)
         return BASE_OK;
     return base_err_set(
         err, BASE_E_LIMIT,
         "a transaction that uses a transactional table is limited to %d partitions: commit more "
         "often%s",
-        BASE_TRANSACTION_PARTITIONS_MAX,
+        MODEL_TRANSACTION_PARTITIONS_MAX,
         has_read ? ""
                  : ", or SELECT ringlet_batch('unlogged'), which streams writes without atomicity");
 }
@@ -172,7 +172,7 @@ static struct nodei_available_keyspace *find_cached(struct nodei_write_checks *c
 /* Asks the backend whether the partition can be written, unless a cached result covers the whole
  * keyspace. */
 static int check_available(struct node_session *session, const struct nodei_backend *backend,
-                           const struct base_table *table, struct base_slice pkey, int consistency,
+                           const struct model_table *table, struct base_slice pkey, int consistency,
                            struct base_err *err)
 {
     struct base_clock *clock = session->node->clock;
@@ -199,9 +199,9 @@ static int check_available(struct node_session *session, const struct nodei_back
 struct walk {
     struct node_session *session;
     struct base_reader in;
-    struct base_mutation mutation;
-    const struct base_table *table; /* of `mutation` */
-    struct base_schema *schema;     /* acquired when a mutation belongs to another table */
+    struct model_mutation mutation;
+    const struct model_table *table; /* of `mutation` */
+    struct model_schema *schema;     /* acquired when a mutation belongs to another table */
 };
 
 static void seek(struct walk *walk, size_t offset)
@@ -214,12 +214,12 @@ static void seek(struct walk *walk, size_t offset)
  * COMMIT. Returns false at the end of the buffer. */
 static bool next_mutation(struct walk *walk)
 {
-    while (base_reader_left(&walk->in) && base_mutation_decode(&walk->in, &walk->mutation)) {
+    while (base_reader_left(&walk->in) && model_mutation_decode(&walk->in, &walk->mutation)) {
         if (walk->table && base_uuid_equal(walk->table->id, walk->mutation.table_id))
             return true;
         if (!walk->schema)
             walk->schema = node_schema(walk->session->node);
-        walk->table = base_schema_table_by_id(walk->schema, walk->mutation.table_id);
+        walk->table = model_schema_table_by_id(walk->schema, walk->mutation.table_id);
         if (walk->table)
             return true;
     }
@@ -240,7 +240,7 @@ static int check_replicas(struct walk *walk, const struct nodei_backend *backend
     return rc;
 }
 
-int nodei_check_buffered_writes(struct node_session *session, const struct base_table *table,
+int nodei_check_buffered_writes(struct node_session *session, const struct model_table *table,
                                 int consistency, struct base_err *err)
 {
     const struct nodei_backend *backend = session->node->backend;
@@ -265,7 +265,7 @@ int nodei_check_buffered_writes(struct node_session *session, const struct base_
          * have set one, before this process became the owner of the data directory. */
         checks->cluster_size_max = 0;
     if (walk.schema)
-        base_schema_release(walk.schema);
+        model_schema_release(walk.schema);
 
     if (rc == BASE_OK)
         rc = check_partition_count(session, &tally, err);

@@ -12,7 +12,7 @@
 #include "base/bytes.h"
 
 struct base_err;
-struct base_table;
+struct model_table;
 struct node;
 struct node_session;
 struct nodei_availability;
@@ -24,7 +24,7 @@ struct nodei_availability;
  * INVALID if the backend cannot express a mutation. After an error the caller must remove the
  * newest write from the buffer. */
 BASE_MUST int nodei_check_buffered_writes(struct node_session *session,
-                                          const struct base_table *table, int consistency,
+                                          const struct model_table *table, int consistency,
                                           struct base_err *err);
 
 /* Describes why the transaction's buffer could not grow. `rc` is LIMIT or NOMEM. Returns LIMIT in
@@ -50,7 +50,7 @@ BASE_MUST int nodei_check_not_aborted(const struct node_session *session, struct
 
 /* nodei_backend_cluster.check_available (availability.c). */
 BASE_MUST int nodei_check_available_in_cluster(struct node_session *session,
-                                               const struct base_table *table,
+                                               const struct model_table *table,
                                                struct base_slice pkey, int consistency,
                                                struct nodei_availability *out,
                                                struct base_err *err);

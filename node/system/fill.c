@@ -10,10 +10,10 @@
 #include <stdio.h>
 #include <sys/socket.h>
 
+#include "lsm/lsm.h"
 #include "model/row/multicell.h"
 #include "model/row/mutation.h"
 #include "model/type/key.h"
-#include "lsm/lsm.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/system/system.h"
@@ -29,8 +29,8 @@ int nodei_fill_begin(struct nodei_fill *fill, struct base_err *err)
     base_buf_init(&fill->collection, VALUE_LEN_MAX);
     base_buf_init(&fill->row, VALUE_LEN_MAX);
     base_buf_init(&fill->mutation, 2 * VALUE_LEN_MAX);
-    base_buf_init(&fill->pkey, BASE_PKEY_LEN_MAX);
-    base_buf_init(&fill->ckey, BASE_CKEY_LEN_MAX);
+    base_buf_init(&fill->pkey, MODEL_PKEY_LEN_MAX);
+    base_buf_init(&fill->ckey, MODEL_CKEY_LEN_MAX);
     fill->ts_us = base_clock_wall(fill->node->clock).us;
     fill->values = calloc(fill->table->column_count, sizeof *fill->values);
     fill->overlay = lsm_overlay_new();
@@ -68,7 +68,7 @@ static void note_failure(struct nodei_fill *fill, int rc)
 
 static size_t find_column_index(const struct nodei_fill *fill, const char *name)
 {
-    const struct base_column *column = base_table_column(fill->table, base_slice_str(name));
+    const struct model_column *column = model_table_column(fill->table, base_slice_str(name));
     BASE_ASSERT(column); /* fill functions name only columns that exist */
     return (size_t)(column - fill->table->columns);
 }
@@ -166,16 +166,16 @@ void nodei_fill_collection(struct nodei_fill *fill, const char *column)
     uint8_t count[4];
     if (fill->collection_count == 0)
         base_buf_reset(&fill->collection);
-    const struct base_type *type = fill->table->columns[find_column_index(fill, column)].type;
-    base_put_be32(count, fill->collection_count / (type->kind == BASE_TYPE_MAP ? 2 : 1));
+    const struct model_type *type = fill->table->columns[find_column_index(fill, column)].type;
+    base_put_be32(count, fill->collection_count / (type->kind == MODEL_TYPE_MAP ? 2 : 1));
     fill->collection_count = 0;
     base_buf_reset(&fill->scratch);
     note_failure(fill, base_buf_put(&fill->scratch, count, sizeof count));
     note_failure(fill, base_buf_put_slice(&fill->scratch, base_buf_view(&fill->collection)));
     base_buf_reset(&fill->collection);
     if (fill->rc == BASE_OK)
-        fill->rc =
-            base_value_normalize(type, base_buf_view(&fill->scratch), &fill->collection, fill->err);
+        fill->rc = model_value_normalize(type, base_buf_view(&fill->scratch), &fill->collection,
+                                         fill->err);
     nodei_fill_put(fill, column, base_buf_view(&fill->collection));
 }
 
@@ -186,54 +186,54 @@ static int put_pkey(struct nodei_fill *fill)
     base_buf_reset(&fill->scratch);
     base_buf_reset(&fill->pkey);
     int rc =
-        base_pk_compose(fill->values, fill->table->partition_key_count, &fill->scratch, fill->err);
-    return rc == BASE_OK ? base_pkey_put(base_buf_view(&fill->scratch), &fill->pkey) : rc;
+        model_pk_compose(fill->values, fill->table->partition_key_count, &fill->scratch, fill->err);
+    return rc == BASE_OK ? model_pkey_put(base_buf_view(&fill->scratch), &fill->pkey) : rc;
 }
 
 static int put_ckey(struct nodei_fill *fill)
 {
-    const struct base_table *t = fill->table;
+    const struct model_table *t = fill->table;
     bool exact = true;
     int rc = BASE_OK;
     base_buf_reset(&fill->ckey);
     for (size_t i = t->partition_key_count;
          rc == BASE_OK && i < t->partition_key_count + t->clustering_count; i++) {
         BASE_ASSERT(fill->values[i].data);
-        rc = base_ckey_put(t->columns[i].type, t->columns[i].descending, fill->values[i],
-                           &fill->ckey, &exact, fill->err);
+        rc = model_ckey_put(t->columns[i].type, t->columns[i].descending, fill->values[i],
+                            &fill->ckey, &exact, fill->err);
     }
     BASE_ASSERT(exact);
-    return rc == BASE_OK ? base_ckey_end(BASE_KEY_AT, &fill->ckey) : rc;
+    return rc == BASE_OK ? model_ckey_end(MODEL_KEY_AT, &fill->ckey) : rc;
 }
 
 /* Appends the value of one column: a single cell, or one cell per element of a non-frozen
  * collection. */
-static int put_cells(struct nodei_fill *fill, struct base_row_builder *builder,
-                     const struct base_column *column, struct base_slice value)
+static int put_cells(struct nodei_fill *fill, struct model_row_builder *builder,
+                     const struct model_column *column, struct base_slice value)
 {
-    if (!base_type_is_multicell(column->type))
-        return base_row_put_value(builder, column->id, value);
-    struct base_cell_splitter it;
-    struct base_cell cell = {.column = column->id, .ts = fill->ts_us};
+    if (!model_type_is_multicell(column->type))
+        return model_row_put_value(builder, column->id, value);
+    struct model_cell_splitter it;
+    struct model_cell cell = {.column = column->id, .ts = fill->ts_us};
     bool end = false;
-    BASE_ASSERT(column->type->kind != BASE_TYPE_LIST); /* list elements would need ids */
-    int rc = base_cell_splitter_begin(&it, column->type, value, fill->err);
+    BASE_ASSERT(column->type->kind != MODEL_TYPE_LIST); /* list elements would need ids */
+    int rc = model_cell_splitter_begin(&it, column->type, value, fill->err);
     while (rc == BASE_OK &&
-           (rc = base_cell_splitter_next(&it, NULL, &cell, &end, fill->err)) == BASE_OK && !end)
-        rc = base_row_put_cell(builder, &cell);
-    base_cell_splitter_fini(&it);
+           (rc = model_cell_splitter_next(&it, NULL, &cell, &end, fill->err)) == BASE_OK && !end)
+        rc = model_row_put_cell(builder, &cell);
+    model_cell_splitter_fini(&it);
     return rc;
 }
 
 static int put_row(struct nodei_fill *fill)
 {
-    const struct base_table *t = fill->table;
+    const struct model_table *t = fill->table;
     size_t keys = t->partition_key_count + t->clustering_count;
-    struct base_row_builder builder;
+    struct model_row_builder builder;
     base_buf_reset(&fill->row);
-    int rc = base_row_begin(&builder, &fill->row, fill->ts_us);
+    int rc = model_row_begin(&builder, &fill->row, fill->ts_us);
     if (rc == BASE_OK)
-        rc = base_row_put_liveness(&builder, 0, 0);
+        rc = model_row_put_liveness(&builder, 0, 0);
     /* cells are ordered by column id */
     for (size_t i = 0; rc == BASE_OK && i < t->column_count; i++) {
         size_t at = t->columns_by_id[i];
@@ -241,7 +241,7 @@ static int put_row(struct nodei_fill *fill)
             rc = put_cells(fill, &builder, &t->columns[at], fill->values[at]);
     }
     if (rc == BASE_OK)
-        base_row_end(&builder);
+        model_row_end(&builder);
     return rc;
 }
 
@@ -255,21 +255,21 @@ void nodei_fill_discard_row(struct nodei_fill *fill)
  * row. Rows that are not selected are never stored, so they use no memory. */
 static bool is_partition_selected(const struct nodei_fill *fill)
 {
-    const struct base_read *cmd = fill->cmd;
+    const struct model_read *cmd = fill->cmd;
     struct base_slice pkey = base_buf_view(&fill->pkey);
     if (cmd->pkey.len)
         return base_slice_equal(cmd->pkey, pkey);
-    int64_t token = base_token_get(pkey.data);
+    int64_t token = model_token_get(pkey.data);
     return token > cmd->token_after && token <= cmd->token_upto &&
            (!cmd->start_pkey.len || base_slice_compare(pkey, cmd->start_pkey) >= 0);
 }
 
 static bool is_row_selected(const struct nodei_fill *fill)
 {
-    const struct base_slices *slices = &fill->cmd->slices;
+    const struct model_slices *slices = &fill->cmd->slices;
     struct base_slice ckey = base_buf_view(&fill->ckey);
     for (size_t i = 0; i < slices->count; i++) {
-        const struct base_range *range = &slices->ranges[i];
+        const struct model_range *range = &slices->ranges[i];
         if ((!range->lo.len || base_slice_compare(ckey, range->lo) >= 0) &&
             (!range->hi.len || base_slice_compare(ckey, range->hi) <= 0))
             return true;
@@ -290,7 +290,8 @@ void nodei_fill_finish_row(struct nodei_fill *fill)
         rc = put_row(fill);
         base_buf_reset(&fill->mutation);
         if (rc == BASE_OK)
-            rc = base_mutation_put_row(&fill->mutation, fill->table->id, base_buf_view(&fill->pkey),
+            rc =
+                model_mutation_put_row(&fill->mutation, fill->table->id, base_buf_view(&fill->pkey),
                                        base_buf_view(&fill->ckey), base_buf_view(&fill->row));
         if (rc == BASE_OK)
             rc = lsm_overlay_apply(fill->overlay, base_buf_view(&fill->mutation), fill->err);
@@ -302,9 +303,9 @@ void nodei_fill_finish_row(struct nodei_fill *fill)
 /* Calls `with_stored` or, if that is NULL, `with_stats` for every user table in the local store. */
 static void
 for_each_table(struct nodei_fill *fill,
-               void (*with_stats)(struct nodei_fill *fill, const struct base_table *table,
+               void (*with_stats)(struct nodei_fill *fill, const struct model_table *table,
                                   const struct lsm_table_stats *stats),
-               void (*with_stored)(struct nodei_fill *fill, const struct base_table *table,
+               void (*with_stored)(struct nodei_fill *fill, const struct model_table *table,
                                    struct lsm_table *stored))
 {
     struct node_session *session;
@@ -315,7 +316,7 @@ for_each_table(struct nodei_fill *fill,
         return;
     /* Tables that are in the schema now stay in the store until nodei_leave_store(). */
     nodei_enter_store(session);
-    struct base_schema *schema = node_schema(fill->node);
+    struct model_schema *schema = node_schema(fill->node);
     for (size_t i = 0; i < schema->table_count; i++) {
         struct lsm_table *stored = lsm_table_find(fill->node->store, schema->tables_by_id[i]->id);
         struct lsm_table_stats stats;
@@ -328,13 +329,13 @@ for_each_table(struct nodei_fill *fill,
         lsm_table_get_stats(stored, &stats);
         with_stats(fill, schema->tables_by_id[i], &stats);
     }
-    base_schema_release(schema);
+    model_schema_release(schema);
     nodei_leave_store(session);
     nodei_session_internal_free(session);
 }
 
 void nodei_fill_each_table(struct nodei_fill *fill,
-                           void (*each)(struct nodei_fill *fill, const struct base_table *table,
+                           void (*each)(struct nodei_fill *fill, const struct model_table *table,
                                         const struct lsm_table_stats *stats))
 {
     for_each_table(fill, each, NULL);
@@ -342,7 +343,7 @@ void nodei_fill_each_table(struct nodei_fill *fill,
 
 void nodei_fill_each_stored_table(struct nodei_fill *fill,
                                   void (*each)(struct nodei_fill *fill,
-                                               const struct base_table *table,
+                                               const struct model_table *table,
                                                struct lsm_table *stored))
 {
     for_each_table(fill, NULL, each);
@@ -353,10 +354,10 @@ bool nodei_fill_may_select_partition(const struct nodei_fill *fill, struct base_
     struct base_buf pk, pkey;
     if (!fill->cmd->pkey.len || fill->table->partition_key_count != 1)
         return true;
-    base_buf_init(&pk, BASE_KEY_LEN_MAX);
-    base_buf_init(&pkey, BASE_PKEY_LEN_MAX);
-    bool wants = base_pk_compose(&value, 1, &pk, NULL) != BASE_OK ||
-                 base_pkey_put(base_buf_view(&pk), &pkey) != BASE_OK ||
+    base_buf_init(&pk, MODEL_KEY_LEN_MAX);
+    base_buf_init(&pkey, MODEL_PKEY_LEN_MAX);
+    bool wants = model_pk_compose(&value, 1, &pk, NULL) != BASE_OK ||
+                 model_pkey_put(base_buf_view(&pk), &pkey) != BASE_OK ||
                  base_slice_equal(base_buf_view(&pkey), fill->cmd->pkey);
     base_buf_fini(&pk);
     base_buf_fini(&pkey);

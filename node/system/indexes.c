@@ -5,25 +5,26 @@
  * the table, or that may read the column only masked. */
 #include <inttypes.h>
 
+#include "lsm/index/admin.h"
+#include "lsm/lsm.h"
 #include "model/schema/index_options.h"
 #include "model/text/analyzer.h"
 #include "model/type/type.h"
-#include "lsm/index/admin.h"
-#include "lsm/lsm.h"
 #include "node/system/system.h"
 
 /* The index whose rows are being added. */
 struct listed_index {
     struct nodei_fill *fill;
-    const struct base_table *table;
-    const struct base_index *index;
-    const struct base_column *column;
+    const struct model_table *table;
+    const struct model_index *index;
+    const struct model_column *column;
 };
 
-static struct listed_index list_index(struct nodei_fill *fill, const struct base_table *table,
-                                      const struct base_index *index)
+static struct listed_index list_index(struct nodei_fill *fill, const struct model_table *table,
+                                      const struct model_index *index)
 {
-    return (struct listed_index){fill, table, index, base_table_column_by_id(table, index->column)};
+    return (struct listed_index){fill, table, index,
+                                 model_table_column_by_id(table, index->column)};
 }
 
 /* Sets the columns that all sai_* tables have. */
@@ -39,7 +40,7 @@ static void put_names(const struct listed_index *listed)
 
 /* Calls `put` with the build state of each index of the table. */
 static void
-for_each_index(struct nodei_fill *fill, const struct base_table *table, struct lsm_table *stored,
+for_each_index(struct nodei_fill *fill, const struct model_table *table, struct lsm_table *stored,
                void (*put)(const struct listed_index *listed, const struct lsm_index_stats *stats))
 {
     if (table->index_count == 0 || fill->rc != BASE_OK)
@@ -73,10 +74,10 @@ static void put_index_info(const struct listed_index *listed, const struct lsm_i
 /* Returns whether Cassandra treats the index's terms as strings of bytes rather than as numbers. */
 static bool has_string_terms(const struct listed_index *listed)
 {
-    const struct base_type *type =
-        base_index_get_term_type(listed->column->type, listed->index->target);
-    return type->kind == BASE_TYPE_TEXT || type->kind == BASE_TYPE_ASCII ||
-           type->kind == BASE_TYPE_BOOLEAN || type->kind >= BASE_TYPE_LIST;
+    const struct model_type *type =
+        model_index_get_term_type(listed->column->type, listed->index->target);
+    return type->kind == MODEL_TYPE_TEXT || type->kind == MODEL_TYPE_ASCII ||
+           type->kind == MODEL_TYPE_BOOLEAN || type->kind >= MODEL_TYPE_LIST;
 }
 
 static const char *format_bool(bool value)
@@ -92,9 +93,9 @@ static void put_column_index(const struct listed_index *listed, const struct lsm
     if (analysis || listed->index->named_options)
         nodei_fill_printf(fill, "analyzer",
                           "NonTokenizingAnalyzer{caseSensitive=%s, normalized=%s, ascii=%s}",
-                          format_bool(!(analysis & BASE_ANALYSIS_LOWER_CASE)),
-                          format_bool(analysis & BASE_ANALYSIS_NORMALIZE),
-                          format_bool(analysis & BASE_ANALYSIS_ASCII));
+                          format_bool(!(analysis & MODEL_ANALYSIS_LOWER_CASE)),
+                          format_bool(analysis & MODEL_ANALYSIS_NORMALIZE),
+                          format_bool(analysis & MODEL_ANALYSIS_ASCII));
     else
         nodei_fill_text(fill, "analyzer", "NoOpAnalyzer");
     nodei_fill_bool(fill, "is_building", stats->is_building);
@@ -103,13 +104,13 @@ static void put_column_index(const struct listed_index *listed, const struct lsm
     nodei_fill_finish_row(fill);
 }
 
-static void put_table_index_info(struct nodei_fill *fill, const struct base_table *table,
+static void put_table_index_info(struct nodei_fill *fill, const struct model_table *table,
                                  struct lsm_table *stored)
 {
     for_each_index(fill, table, stored, put_index_info);
 }
 
-static void put_column_indexes(struct nodei_fill *fill, const struct base_table *table,
+static void put_column_indexes(struct nodei_fill *fill, const struct model_table *table,
                                struct lsm_table *stored)
 {
     for_each_index(fill, table, stored, put_column_index);
@@ -156,7 +157,7 @@ static void put_segment(void *ctx, const struct lsm_index_file *file)
     nodei_fill_finish_row(listed->fill);
 }
 
-static void for_each_file(struct nodei_fill *fill, const struct base_table *table,
+static void for_each_file(struct nodei_fill *fill, const struct model_table *table,
                           struct lsm_table *stored,
                           void (*put)(void *ctx, const struct lsm_index_file *file))
 {
@@ -166,13 +167,13 @@ static void for_each_file(struct nodei_fill *fill, const struct base_table *tabl
     }
 }
 
-static void put_sstable_indexes(struct nodei_fill *fill, const struct base_table *table,
+static void put_sstable_indexes(struct nodei_fill *fill, const struct model_table *table,
                                 struct lsm_table *stored)
 {
     for_each_file(fill, table, stored, put_sstable_index);
 }
 
-static void put_segments(struct nodei_fill *fill, const struct base_table *table,
+static void put_segments(struct nodei_fill *fill, const struct model_table *table,
                          struct lsm_table *stored)
 {
     for_each_file(fill, table, stored, put_segment);

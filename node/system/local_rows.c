@@ -108,7 +108,7 @@ static void put_truncations(struct nodei_fill *fill)
 {
     bool any = false;
     for (size_t i = 0; i < fill->schema->table_count; i++) {
-        const struct base_table *table = fill->schema->tables_by_id[i];
+        const struct model_table *table = fill->schema->tables_by_id[i];
         /* A commit log position, which is not recorded and stays zero, then the time in ms. */
         uint8_t blob[20] = {0};
         if (table->truncated_us == INT64_MIN)
@@ -293,7 +293,7 @@ struct estimate {
 
 /* Adds the row for the tokens (after, upto]. Equal bounds stand for the whole ring of 2^64
  * tokens. */
-static void put_estimate(struct nodei_fill *fill, const struct base_table *table,
+static void put_estimate(struct nodei_fill *fill, const struct model_table *table,
                          const struct estimate *e, int64_t after, int64_t upto)
 {
     double width =
@@ -311,11 +311,11 @@ static void put_estimate(struct nodei_fill *fill, const struct base_table *table
 
 /* Adds a row for each of this node's primary ranges, or one for the whole ring if it is not a
  * member. */
-static void put_estimates(struct nodei_fill *fill, const struct base_table *table,
+static void put_estimates(struct nodei_fill *fill, const struct model_table *table,
                           const struct lsm_table_stats *stats, const char *type)
 {
     int self = self_index(fill);
-    const struct base_keyspace *keyspace = base_schema_keyspace(fill->schema, table->keyspace);
+    const struct model_keyspace *keyspace = model_schema_keyspace(fill->schema, table->keyspace);
     double owned_fraction = 1;
     if (!nodei_fill_may_select_partition(fill, table->keyspace))
         return;
@@ -347,13 +347,13 @@ static void put_estimates(struct nodei_fill *fill, const struct base_table *tabl
     }
 }
 
-static void put_size_estimates(struct nodei_fill *fill, const struct base_table *table,
+static void put_size_estimates(struct nodei_fill *fill, const struct model_table *table,
                                const struct lsm_table_stats *stats)
 {
     put_estimates(fill, table, stats, NULL);
 }
 
-static void put_table_estimates(struct nodei_fill *fill, const struct base_table *table,
+static void put_table_estimates(struct nodei_fill *fill, const struct model_table *table,
                                 const struct lsm_table_stats *stats)
 {
     put_estimates(fill, table, stats, "primary");
@@ -372,7 +372,7 @@ static void fill_table_estimates(struct nodei_fill *fill)
 
 /* Adds the compactions and index builds in progress. Tasks have no ids, so one is derived from the
  * table id and the kind of task. */
-static void put_sstable_tasks(struct nodei_fill *fill, const struct base_table *table,
+static void put_sstable_tasks(struct nodei_fill *fill, const struct model_table *table,
                               struct lsm_table *stored)
 {
     struct lsm_task tasks[LSM_TASKS_MAX];

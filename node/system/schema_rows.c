@@ -5,9 +5,9 @@
  * keyspaces. */
 #include <stdio.h>
 
+#include "cql/cql.h"
 #include "model/schema/index_options.h"
 #include "model/type/type.h"
-#include "cql/cql.h"
 #include "node/system/system.h"
 #include "ring/members.h"
 
@@ -15,22 +15,22 @@
  * `virtual` is set, otherwise only the others. */
 static void for_each_keyspace(struct nodei_fill *fill, bool virtual,
                               void (*each)(struct nodei_fill *fill,
-                                           const struct base_keyspace *keyspace))
+                                           const struct model_keyspace *keyspace))
 {
-    const struct base_schema *const schemas[] = {fill->schema, fill->system};
+    const struct model_schema *const schemas[] = {fill->schema, fill->system};
     for (size_t s = 0; s < BASE_COUNT(schemas); s++)
         for (size_t i = 0; fill->rc == BASE_OK && i < schemas[s]->keyspace_count; i++) {
-            const struct base_keyspace *keyspace = &schemas[s]->keyspaces[i];
+            const struct model_keyspace *keyspace = &schemas[s]->keyspaces[i];
             if (nodei_is_virtual_keyspace(keyspace->name) == virtual &&
                 nodei_fill_may_select_partition(fill, keyspace->name))
                 each(fill, keyspace);
         }
 }
 
-static void put_type(struct nodei_fill *fill, const char *column, const struct base_type *type)
+static void put_type(struct nodei_fill *fill, const char *column, const struct model_type *type)
 {
     base_buf_reset(&fill->row); /* usable as scratch space until the row ends */
-    int rc = base_type_print_in_schema(type, &fill->row);
+    int rc = model_type_print_in_schema(type, &fill->row);
     if (rc != BASE_OK && fill->rc == BASE_OK)
         fill->rc = base_err_set(fill->err, rc, "system_schema: cannot format a type: %s",
                                 base_err_describe(rc));
@@ -41,7 +41,7 @@ static void put_type(struct nodei_fill *fill, const char *column, const struct b
 
 /* Appends an option to the pending map. An unqualified class name is prefixed with `package`,
  * because drivers and tools compare full Java class names. A qualified name is left unchanged. */
-static void add_option(struct nodei_fill *fill, const char *package, const struct base_option *o)
+static void add_option(struct nodei_fill *fill, const char *package, const struct model_option *o)
 {
     char full[256];
     nodei_fill_add_element(fill, o->key);
@@ -55,7 +55,7 @@ static void add_option(struct nodei_fill *fill, const char *package, const struc
 }
 
 static void put_options(struct nodei_fill *fill, const char *column, const char *package,
-                        const struct base_options *options)
+                        const struct model_options *options)
 {
     for (size_t i = 0; i < options->count; i++)
         add_option(fill, package, &options->items[i]);
@@ -65,12 +65,12 @@ static void put_options(struct nodei_fill *fill, const char *column, const char 
 /* Sets the replication column. A NetworkTopologyStrategy keyspace that was created before the data
  * centres were known has one factor for all of them. Drivers look for a factor per data centre, so
  * it is expanded. */
-static void put_replication(struct nodei_fill *fill, const struct base_options *options)
+static void put_replication(struct nodei_fill *fill, const struct model_options *options)
 {
-    bool each = fill->ring && base_slice_equal(base_options_get(options, "class"),
+    bool each = fill->ring && base_slice_equal(model_options_get(options, "class"),
                                                BASE_SLICE_LIT("NetworkTopologyStrategy"));
     struct base_slice factor =
-        each ? base_options_get(options, "replication_factor") : (struct base_slice){0};
+        each ? model_options_get(options, "replication_factor") : (struct base_slice){0};
     for (size_t i = 0; factor.data && i < fill->ring->member_count; i++) {
         nodei_fill_add_element(fill, fill->ring->members[i].dc);
         nodei_fill_add_element(fill, factor);
@@ -82,7 +82,7 @@ static void put_replication(struct nodei_fill *fill, const struct base_options *
     nodei_fill_collection(fill, "replication");
 }
 
-static void put_keyspace(struct nodei_fill *fill, const struct base_keyspace *keyspace)
+static void put_keyspace(struct nodei_fill *fill, const struct model_keyspace *keyspace)
 {
     nodei_fill_put(fill, "keyspace_name", keyspace->name);
     nodei_fill_bool(fill, "durable_writes", keyspace->durable_writes);
@@ -95,7 +95,7 @@ static void fill_keyspaces(struct nodei_fill *fill)
     for_each_keyspace(fill, false, put_keyspace);
 }
 
-static void put_virtual_keyspace(struct nodei_fill *fill, const struct base_keyspace *keyspace)
+static void put_virtual_keyspace(struct nodei_fill *fill, const struct model_keyspace *keyspace)
 {
     nodei_fill_put(fill, "keyspace_name", keyspace->name);
     nodei_fill_finish_row(fill);
@@ -109,37 +109,37 @@ static void fill_virtual_keyspaces(struct nodei_fill *fill)
 /* Tables. */
 
 /* Returns true if the option has its default value. Handles only boolean and text options, which
- * suffices for BASE_OPTION_UNLESS_DEFAULT. */
-static bool is_default(const struct base_table_option *row, union base_table_option_ref at)
+ * suffices for MODEL_OPTION_UNLESS_DEFAULT. */
+static bool is_default(const struct model_table_option *row, union model_table_option_ref at)
 {
-    return row->kind == BASE_OPTION_BOOL ? *at.flag == (row->number != 0)
-                                         : !at.text->len || base_slice_equal(*at.text, row->text);
+    return row->kind == MODEL_OPTION_BOOL ? *at.flag == (row->number != 0)
+                                          : !at.text->len || base_slice_equal(*at.text, row->text);
 }
 
-static void put_table_options(struct nodei_fill *fill, const struct base_table_options *o)
+static void put_table_options(struct nodei_fill *fill, const struct model_table_options *o)
 {
-    for (size_t i = 0; i < base_table_option_count; i++) {
-        const struct base_table_option *row = &base_table_option_list[i];
-        union base_table_option_ref at = base_table_option_get_ref(o, row);
-        if (row->in_schema == BASE_OPTION_UNLESS_DEFAULT && is_default(row, at))
+    for (size_t i = 0; i < model_table_option_count; i++) {
+        const struct model_table_option *row = &model_table_option_list[i];
+        union model_table_option_ref at = model_table_option_get_ref(o, row);
+        if (row->in_schema == MODEL_OPTION_UNLESS_DEFAULT && is_default(row, at))
             continue;
         switch (row->kind) {
-        case BASE_OPTION_I32:
+        case MODEL_OPTION_I32:
             nodei_fill_int(fill, row->name, *at.i32);
             break;
-        case BASE_OPTION_DOUBLE:
+        case MODEL_OPTION_DOUBLE:
             nodei_fill_double(fill, row->name, *at.number);
             break;
-        case BASE_OPTION_BOOL:
+        case MODEL_OPTION_BOOL:
             if (row->on)
                 nodei_fill_put(fill, row->name, base_slice_str(*at.flag ? row->on : row->off));
             else
                 nodei_fill_bool(fill, row->name, *at.flag);
             break;
-        case BASE_OPTION_TEXT:
+        case MODEL_OPTION_TEXT:
             nodei_fill_put(fill, row->name, *at.text);
             break;
-        case BASE_OPTION_MAP:
+        case MODEL_OPTION_MAP:
             put_options(fill, row->name, row->package, at.map);
             break;
         }
@@ -151,10 +151,10 @@ static void put_table_options(struct nodei_fill *fill, const struct base_table_o
     nodei_fill_double(fill, "read_repair_chance", 0);
 }
 
-static void put_tables(struct nodei_fill *fill, const struct base_keyspace *keyspace)
+static void put_tables(struct nodei_fill *fill, const struct model_keyspace *keyspace)
 {
     for (size_t i = 0; i < keyspace->table_count; i++) {
-        const struct base_table *table = keyspace->tables[i];
+        const struct model_table *table = keyspace->tables[i];
         if (table->view)
             continue;
         nodei_fill_put(fill, "keyspace_name", keyspace->name);
@@ -163,7 +163,7 @@ static void put_tables(struct nodei_fill *fill, const struct base_keyspace *keys
         /* Without "compound", drivers assume COMPACT STORAGE and hide columns. */
         if (!table->options.compact || table->clustering_count > 1)
             nodei_fill_add_element(fill, BASE_SLICE_LIT("compound"));
-        if (base_table_has_counters(table))
+        if (model_table_has_counters(table))
             nodei_fill_add_element(fill, BASE_SLICE_LIT("counter"));
         if (table->options.compact && table->clustering_count)
             nodei_fill_add_element(fill, BASE_SLICE_LIT("dense"));
@@ -178,8 +178,8 @@ static void fill_tables(struct nodei_fill *fill)
     for_each_keyspace(fill, false, put_tables);
 }
 
-static void put_view(struct nodei_fill *fill, const struct base_table *view,
-                     const struct base_table *table)
+static void put_view(struct nodei_fill *fill, const struct model_table *view,
+                     const struct model_table *table)
 {
     nodei_fill_put(fill, "keyspace_name", view->keyspace);
     nodei_fill_put(fill, "view_name", view->name);
@@ -197,7 +197,7 @@ static void put_view(struct nodei_fill *fill, const struct base_table *view,
     nodei_fill_finish_row(fill);
 }
 
-static void put_views(struct nodei_fill *fill, const struct base_keyspace *keyspace)
+static void put_views(struct nodei_fill *fill, const struct model_keyspace *keyspace)
 {
     for (size_t i = 0; i < keyspace->table_count; i++)
         for (size_t k = 0; k < keyspace->tables[i]->view_count; k++)
@@ -209,7 +209,7 @@ static void fill_views(struct nodei_fill *fill)
     for_each_keyspace(fill, false, put_views);
 }
 
-static void put_virtual_tables(struct nodei_fill *fill, const struct base_keyspace *keyspace)
+static void put_virtual_tables(struct nodei_fill *fill, const struct model_keyspace *keyspace)
 {
     for (size_t i = 0; i < keyspace->table_count; i++) {
         nodei_fill_put(fill, "keyspace_name", keyspace->name);
@@ -228,24 +228,24 @@ static void fill_virtual_tables(struct nodei_fill *fill)
 
 /* Adds the row that describes `column`. If `type` is not NULL, it is reported instead of the
  * column's own type. */
-static void put_column(struct nodei_fill *fill, const struct base_table *table,
-                       const struct base_column *column, const char *type)
+static void put_column(struct nodei_fill *fill, const struct model_table *table,
+                       const struct model_column *column, const char *type)
 {
     static const char *const kinds[] = {
-        [BASE_COLUMN_PARTITION_KEY] = "partition_key",
-        [BASE_COLUMN_CLUSTERING] = "clustering",
-        [BASE_COLUMN_STATIC] = "static",
-        [BASE_COLUMN_REGULAR] = "regular",
+        [MODEL_COLUMN_PARTITION_KEY] = "partition_key",
+        [MODEL_COLUMN_CLUSTERING] = "clustering",
+        [MODEL_COLUMN_STATIC] = "static",
+        [MODEL_COLUMN_REGULAR] = "regular",
     };
     bool is_key =
-        column->kind == BASE_COLUMN_PARTITION_KEY || column->kind == BASE_COLUMN_CLUSTERING;
+        column->kind == MODEL_COLUMN_PARTITION_KEY || column->kind == MODEL_COLUMN_CLUSTERING;
     nodei_fill_put(fill, "keyspace_name", table->keyspace);
     nodei_fill_put(fill, "table_name", table->name);
     nodei_fill_put(fill, "column_name", column->name);
     nodei_fill_text(fill, "clustering_order",
-                    column->kind != BASE_COLUMN_CLUSTERING ? "none"
-                    : column->descending                   ? "desc"
-                                                           : "asc");
+                    column->kind != MODEL_COLUMN_CLUSTERING ? "none"
+                    : column->descending                    ? "desc"
+                                                            : "asc");
     nodei_fill_put(fill, "column_name_bytes", column->name);
     nodei_fill_text(fill, "kind", kinds[column->kind]);
     nodei_fill_int(fill, "position", is_key ? (int32_t)column->position : -1);
@@ -259,26 +259,27 @@ static void put_column(struct nodei_fill *fill, const struct base_table *table,
 /* Adds the hidden columns of a COMPACT STORAGE table, which drivers expect although statements
  * cannot name them. In Cassandra, such a table without clustering columns has a hidden name and
  * value column, and its declared regular columns are static. */
-static void put_hidden_columns(struct nodei_fill *fill, const struct base_table *table)
+static void put_hidden_columns(struct nodei_fill *fill, const struct model_table *table)
 {
-    const struct base_column name = {.kind = BASE_COLUMN_CLUSTERING,
-                                     .name = BASE_SLICE_LIT("column1")},
-                             value = {.kind = BASE_COLUMN_REGULAR, .name = BASE_SLICE_LIT("value")};
+    const struct model_column name = {.kind = MODEL_COLUMN_CLUSTERING,
+                                      .name = BASE_SLICE_LIT("column1")},
+                              value = {.kind = MODEL_COLUMN_REGULAR,
+                                       .name = BASE_SLICE_LIT("value")};
     if (table->clustering_count == 0)
         put_column(fill, table, &name, "text");
-    if (table->clustering_count == 0 || base_table_writes_row_markers(table))
+    if (table->clustering_count == 0 || model_table_writes_row_markers(table))
         put_column(fill, table, &value, table->clustering_count ? "empty" : "blob");
 }
 
-static void put_columns(struct nodei_fill *fill, const struct base_keyspace *keyspace)
+static void put_columns(struct nodei_fill *fill, const struct model_keyspace *keyspace)
 {
     for (size_t i = 0; i < keyspace->table_count; i++) {
-        const struct base_table *table = keyspace->tables[i];
+        const struct model_table *table = keyspace->tables[i];
         bool compact = table->options.compact;
         for (size_t k = 0; k < table->column_count; k++) {
-            struct base_column column = table->columns[k];
-            if (compact && table->clustering_count == 0 && column.kind == BASE_COLUMN_REGULAR)
-                column.kind = BASE_COLUMN_STATIC;
+            struct model_column column = table->columns[k];
+            if (compact && table->clustering_count == 0 && column.kind == MODEL_COLUMN_REGULAR)
+                column.kind = MODEL_COLUMN_STATIC;
             put_column(fill, table, &column, NULL);
         }
         if (compact)
@@ -296,13 +297,13 @@ static void fill_virtual_columns(struct nodei_fill *fill)
     for_each_keyspace(fill, true, put_columns);
 }
 
-static void put_dropped_columns(struct nodei_fill *fill, const struct base_keyspace *keyspace)
+static void put_dropped_columns(struct nodei_fill *fill, const struct model_keyspace *keyspace)
 {
     for (size_t i = 0; i < keyspace->table_count; i++) {
-        const struct base_table *table = keyspace->tables[i];
+        const struct model_table *table = keyspace->tables[i];
         for (size_t k = 0; k < table->dropped_count;
              k++) { /* if a name was dropped twice, report the later drop */
-            const struct base_dropped_column *dropped = &table->dropped[k];
+            const struct model_dropped_column *dropped = &table->dropped[k];
             bool later = false;
             for (size_t m = 0; m < table->dropped_count && !later; m++)
                 later = base_slice_equal(table->dropped[m].name, dropped->name) &&
@@ -327,10 +328,10 @@ static void fill_dropped_columns(struct nodei_fill *fill)
 
 /* Types and indexes. */
 
-static void put_types(struct nodei_fill *fill, const struct base_keyspace *keyspace)
+static void put_types(struct nodei_fill *fill, const struct model_keyspace *keyspace)
 {
     for (size_t i = 0; i < keyspace->type_count; i++) {
-        const struct base_type *type = keyspace->types[i].type;
+        const struct model_type *type = keyspace->types[i].type;
         nodei_fill_put(fill, "keyspace_name", keyspace->name);
         nodei_fill_put(fill, "type_name", keyspace->types[i].name);
         for (uint32_t k = 0; k < type->param_count; k++)
@@ -338,7 +339,7 @@ static void put_types(struct nodei_fill *fill, const struct base_keyspace *keysp
         nodei_fill_collection(fill, "field_names");
         for (uint32_t k = 0; k < type->param_count; k++) {
             base_buf_reset(&fill->row);
-            int rc = base_type_print_in_schema(type->params[k], &fill->row);
+            int rc = model_type_print_in_schema(type->params[k], &fill->row);
             if (rc != BASE_OK && fill->rc == BASE_OK)
                 fill->rc = base_err_set(fill->err, rc, "system_schema: cannot format a type: %s",
                                         base_err_describe(rc));
@@ -355,15 +356,15 @@ static void fill_types(struct nodei_fill *fill)
 }
 
 /* Appends the "target" option in CREATE INDEX syntax, such as "v" or "values(v)". */
-static void add_target_option(struct nodei_fill *fill, const struct base_table *table,
-                              const struct base_index *index)
+static void add_target_option(struct nodei_fill *fill, const struct model_table *table,
+                              const struct model_index *index)
 {
     static const char *const words[] = {
-        [BASE_INDEX_VALUE] = NULL,  [BASE_INDEX_VALUES] = "values",
-        [BASE_INDEX_KEYS] = "keys", [BASE_INDEX_ENTRIES] = "entries",
-        [BASE_INDEX_FULL] = "full",
+        [MODEL_INDEX_VALUE] = NULL,  [MODEL_INDEX_VALUES] = "values",
+        [MODEL_INDEX_KEYS] = "keys", [MODEL_INDEX_ENTRIES] = "entries",
+        [MODEL_INDEX_FULL] = "full",
     };
-    const struct base_column *column = base_table_column_by_id(table, index->column);
+    const struct model_column *column = model_table_column_by_id(table, index->column);
     const char *word = words[index->target];
     base_buf_reset(&fill->row);
     int rc = word ? base_buf_printf(&fill->row, "%s(", word) : BASE_OK;
@@ -379,12 +380,12 @@ static void add_target_option(struct nodei_fill *fill, const struct base_table *
 }
 
 /* Appends the named options whose names lie between `after` and `before`. */
-static void add_index_options(struct nodei_fill *fill, const struct base_index *index,
+static void add_index_options(struct nodei_fill *fill, const struct model_index *index,
                               const char *after, const char *before)
 {
-    for (size_t i = 0; i < BASE_INDEX_OPTION_COUNT; i++) {
-        const char *name = base_index_options[i].name,
-                   *value = base_index_get_option(index, &base_index_options[i]);
+    for (size_t i = 0; i < MODEL_INDEX_OPTION_COUNT; i++) {
+        const char *name = model_index_options[i].name,
+                   *value = model_index_get_option(index, &model_index_options[i]);
         if (value && strcmp(name, after) > 0 && strcmp(name, before) < 0) {
             nodei_fill_add_element(fill, base_slice_str(name));
             nodei_fill_add_element(fill, base_slice_str(value));
@@ -392,12 +393,12 @@ static void add_index_options(struct nodei_fill *fill, const struct base_index *
     }
 }
 
-static void put_indexes(struct nodei_fill *fill, const struct base_keyspace *keyspace)
+static void put_indexes(struct nodei_fill *fill, const struct model_keyspace *keyspace)
 {
     for (size_t i = 0; i < keyspace->table_count; i++) {
-        const struct base_table *table = keyspace->tables[i];
+        const struct model_table *table = keyspace->tables[i];
         for (size_t k = 0; k < table->index_count; k++) {
-            const struct base_index *index = &table->indexes[k];
+            const struct model_index *index = &table->indexes[k];
             nodei_fill_put(fill, "keyspace_name", keyspace->name);
             nodei_fill_put(fill, "table_name", table->name);
             nodei_fill_put(fill, "index_name", index->name);

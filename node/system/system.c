@@ -47,25 +47,26 @@ static struct base_uuid make_name_uuid(const void *bytes, size_t len)
 }
 
 /* Replaces *schema with the snapshot that results from `change`. Leaves it unchanged on failure. */
-static int apply_change(struct base_schema **schema, const struct base_change *change,
+static int apply_change(struct model_schema **schema, const struct model_change *change,
                         struct base_err *err)
 {
-    struct base_schema *next;
-    int rc = base_schema_apply(*schema, change, &next, err);
+    struct model_schema *next;
+    int rc = model_schema_apply(*schema, change, &next, err);
     if (rc != BASE_OK)
         return rc;
-    base_schema_release(*schema);
+    model_schema_release(*schema);
     *schema = next;
     return BASE_OK;
 }
 
-static int add_keyspace(struct base_schema **schema, const char *name, struct base_err *err)
+static int add_keyspace(struct model_schema **schema, const char *name, struct base_err *err)
 {
-    const struct base_option local[] = {{BASE_SLICE_LIT("class"), BASE_SLICE_LIT("LocalStrategy")}};
-    const struct base_keyspace keyspace = {
+    const struct model_option local[] = {
+        {BASE_SLICE_LIT("class"), BASE_SLICE_LIT("LocalStrategy")}};
+    const struct model_keyspace keyspace = {
         .name = base_slice_str(name), .replication = {local, 1}, .durable_writes = true};
-    const struct base_change change = {
-        .kind = BASE_CHANGE_KEYSPACE_CREATE,
+    const struct model_change change = {
+        .kind = MODEL_CHANGE_KEYSPACE_CREATE,
         .expected_epoch = (*schema)->epoch,
         .keyspace = keyspace.name,
         .keyspace_new = &keyspace,
@@ -73,7 +74,7 @@ static int add_keyspace(struct base_schema **schema, const char *name, struct ba
     return apply_change(schema, &change, err);
 }
 
-static int add_table(struct base_schema **schema, const struct nodei_system_table *def,
+static int add_table(struct model_schema **schema, const struct nodei_system_table *def,
                      struct base_err *err)
 {
     struct base_arena arena;
@@ -104,9 +105,9 @@ static int add_table(struct base_schema **schema, const struct nodei_system_tabl
     return rc;
 }
 
-static struct base_schema *make_schema(void)
+static struct model_schema *make_schema(void)
 {
-    struct base_schema *schema = base_schema_new();
+    struct model_schema *schema = model_schema_new();
     struct base_err err = {0};
     int rc = schema ? BASE_OK : BASE_E_NOMEM;
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(keyspaces); i++)
@@ -119,25 +120,25 @@ static struct base_schema *make_schema(void)
     if (rc == BASE_OK)
         return schema;
     if (schema)
-        base_schema_release(schema);
+        model_schema_release(schema);
     return NULL;
 }
 
-const struct base_schema *nodei_system_schema(void)
+const struct model_schema *nodei_system_schema(void)
 {
     /* There is no mutex, because a forked child could inherit it locked. */
-    static _Atomic(struct base_schema *) schema;
-    struct base_schema *known = atomic_load(&schema);
+    static _Atomic(struct model_schema *) schema;
+    struct model_schema *known = atomic_load(&schema);
     if (known)
         return known;
-    struct base_schema *made = make_schema();
+    struct model_schema *made = make_schema();
     if (!made || atomic_compare_exchange_strong(&schema, &known, made))
         return made;
-    base_schema_release(made); /* another thread was faster */
+    model_schema_release(made); /* another thread was faster */
     return known;
 }
 
-static const struct nodei_system_table *find_definition(const struct base_table *table)
+static const struct nodei_system_table *find_definition(const struct model_table *table)
 {
     const struct base_slice system = BASE_SLICE_LIT("system"); /* prefix of every system keyspace */
     if (table->keyspace.len < system.len ||
@@ -151,7 +152,7 @@ static const struct nodei_system_table *find_definition(const struct base_table 
     return NULL;
 }
 
-bool nodei_is_system_table(const struct base_table *table)
+bool nodei_is_system_table(const struct model_table *table)
 {
     return find_definition(table) != NULL;
 }
@@ -170,8 +171,8 @@ struct base_uuid nodei_schema_version(const char *cluster_name, uint64_t epoch)
 
 /* Reading. */
 
-int nodei_system_read(struct node *node, struct repl *repl, const struct base_table *table,
-                      const struct base_read *cmd, struct base_source **out, struct base_err *err)
+int nodei_system_read(struct node *node, struct repl *repl, const struct model_table *table,
+                      const struct model_read *cmd, struct model_source **out, struct base_err *err)
 {
     const struct nodei_system_table *def = find_definition(table);
     BASE_ASSERT(def);
@@ -181,7 +182,8 @@ int nodei_system_read(struct node *node, struct repl *repl, const struct base_ta
             err, BASE_E_INVALID,
             "system_views describes one node, and a connection over http:// belongs to none; query "
             "the node over cassandra:// or with `ringlet shell`");
-    struct base_schema *schema = repl ? base_schema_acquire(repl_schema(repl)) : node_schema(node);
+    struct model_schema *schema =
+        repl ? model_schema_acquire(repl_schema(repl)) : node_schema(node);
     struct nodei_fill fill = {
         .node = node,
         .repl = repl,
@@ -191,7 +193,7 @@ int nodei_system_read(struct node *node, struct repl *repl, const struct base_ta
         .table = table,
         .cmd = cmd,
     };
-    struct base_source *rows = NULL;
+    struct model_source *rows = NULL;
     int rc = nodei_fill_begin(&fill, err);
     if (rc == BASE_OK && def->fill)
         def->fill(&fill);
@@ -199,11 +201,11 @@ int nodei_system_read(struct node *node, struct repl *repl, const struct base_ta
     if (rc == BASE_OK)
         rc = lsm_overlay_read(fill.overlay, cmd, &rows, err);
     if (rc == BASE_OK) {
-        const struct base_merge_options options = {.reversed = cmd->reversed,
-                                                   .purge.now_s = cmd->now_s};
-        rc = base_merge_open(&rows, 1, &options, out, err);
+        const struct model_merge_options options = {.reversed = cmd->reversed,
+                                                    .purge.now_s = cmd->now_s};
+        rc = model_merge_open(&rows, 1, &options, out, err);
     }
     nodei_fill_fini(&fill);
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }

@@ -8,10 +8,10 @@
 
 #include "base/arena.h"
 
-struct base_read;
-struct base_schema;
-struct base_source;
-struct base_table;
+struct model_read;
+struct model_schema;
+struct model_source;
+struct model_table;
 struct lsm_overlay;
 struct lsm_table;
 struct lsm_table_stats;
@@ -48,12 +48,12 @@ bool nodei_is_virtual_keyspace(struct base_slice name);
  * error is kept in `rc`, so fill functions need not check for errors. */
 struct nodei_fill {
     struct node *node;
-    struct repl *repl;                /* NULL on a standalone node */
-    const struct base_schema *schema; /* user schema, from the metadata log */
-    const struct base_schema *system; /* the system keyspaces, from nodei_system_schema() */
-    const struct ring_state *ring;    /* NULL on a standalone node */
-    const struct base_table *table;   /* the system table being read */
-    const struct base_read *cmd;
+    struct repl *repl;                 /* NULL on a standalone node */
+    const struct model_schema *schema; /* user schema, from the metadata log */
+    const struct model_schema *system; /* the system keyspaces, from nodei_system_schema() */
+    const struct ring_state *ring;     /* NULL on a standalone node */
+    const struct model_table *table;   /* the system table being read */
+    const struct model_read *cmd;
     int rc;
     struct base_err *err;
     /* The row being built, one value per column. A value whose data is NULL is unset. */
@@ -98,12 +98,12 @@ void nodei_fill_discard_row(struct nodei_fill *fill);
 bool nodei_fill_may_select_partition(const struct nodei_fill *fill, struct base_slice value);
 /* Calls `each` with the statistics of every table of the user schema that is in the local store. */
 void nodei_fill_each_table(struct nodei_fill *fill,
-                           void (*each)(struct nodei_fill *fill, const struct base_table *table,
+                           void (*each)(struct nodei_fill *fill, const struct model_table *table,
                                         const struct lsm_table_stats *stats));
 /* Like nodei_fill_each_table(), but passes the store's table instead of its statistics. */
 void nodei_fill_each_stored_table(struct nodei_fill *fill,
                                   void (*each)(struct nodei_fill *fill,
-                                               const struct base_table *table,
+                                               const struct model_table *table,
                                                struct lsm_table *stored));
 /* Returns true if `column` is set in the current row and no error has occurred. */
 bool nodei_fill_has_column(const struct nodei_fill *fill, const char *column);
@@ -121,14 +121,14 @@ const char *nodei_cluster_name(struct nodei_fill *fill);
 /* Returns the schema of system, system_schema, system_virtual_schema and system_views, or NULL if
  * memory runs out. The first call builds one immutable snapshot, which lives as long as the process
  * and must not be released. Table ids are derived from the table names. Thread-safe. */
-const struct base_schema *nodei_system_schema(void);
-bool nodei_is_system_table(const struct base_table *table);
+const struct model_schema *nodei_system_schema(void);
+bool nodei_is_system_table(const struct model_table *table);
 
 /* Executes `cmd` on the system table `table` and sets *out to a source of its rows. The source does
  * not refer to the node's state afterwards. `repl` is NULL on a standalone node. */
 BASE_MUST int nodei_system_read(struct node *node, struct repl *repl,
-                                const struct base_table *table, const struct base_read *cmd,
-                                struct base_source **out, struct base_err *err);
+                                const struct model_table *table, const struct model_read *cmd,
+                                struct model_source **out, struct base_err *err);
 /* Returns the schema version, a version 3 UUID of the epoch and the cluster name. All nodes at the
  * same epoch report the same value. */
 struct base_uuid nodei_schema_version(const char *cluster_name, uint64_t epoch);

@@ -332,33 +332,33 @@ static void fill_cql_metrics(struct nodei_fill *fill)
 
 /* Per-table statistics. */
 
-static void put_table_name(struct nodei_fill *fill, const struct base_table *table)
+static void put_table_name(struct nodei_fill *fill, const struct model_table *table)
 {
     nodei_fill_put(fill, "keyspace_name", table->keyspace);
     nodei_fill_put(fill, "table_name", table->name);
 }
 
 /* Adds a row with the table's name and `bytes` in MiB, rounded up. */
-static void put_mebibytes(struct nodei_fill *fill, const struct base_table *table, uint64_t bytes)
+static void put_mebibytes(struct nodei_fill *fill, const struct model_table *table, uint64_t bytes)
 {
     put_table_name(fill, table);
     nodei_fill_count(fill, "mebibytes", (bytes + (1u << 20) - 1) >> 20);
     nodei_fill_finish_row(fill);
 }
 
-static void put_disk_usage(struct nodei_fill *fill, const struct base_table *table,
+static void put_disk_usage(struct nodei_fill *fill, const struct model_table *table,
                            const struct lsm_table_stats *stats)
 {
     put_mebibytes(fill, table, stats->disk_bytes);
 }
 
-static void put_max_partition_size(struct nodei_fill *fill, const struct base_table *table,
+static void put_max_partition_size(struct nodei_fill *fill, const struct model_table *table,
                                    const struct lsm_table_stats *stats)
 {
     put_mebibytes(fill, table, stats->partition_size_max);
 }
 
-static void put_read_count(struct nodei_fill *fill, const struct base_table *table,
+static void put_read_count(struct nodei_fill *fill, const struct model_table *table,
                            const struct lsm_table_stats *stats)
 {
     put_table_name(fill, table);
@@ -366,7 +366,7 @@ static void put_read_count(struct nodei_fill *fill, const struct base_table *tab
     nodei_fill_finish_row(fill);
 }
 
-static void put_write_count(struct nodei_fill *fill, const struct base_table *table,
+static void put_write_count(struct nodei_fill *fill, const struct model_table *table,
                             const struct lsm_table_stats *stats)
 {
     put_table_name(fill, table);

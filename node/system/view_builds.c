@@ -7,7 +7,7 @@
 #include "node/system/system.h"
 #include "replication/replication.h"
 
-static void put_name(struct nodei_fill *fill, const struct base_table *view)
+static void put_name(struct nodei_fill *fill, const struct model_table *view)
 {
     nodei_fill_put(fill, "keyspace_name", view->keyspace);
     nodei_fill_put(fill, "view_name", view->name);
@@ -16,7 +16,7 @@ static void put_name(struct nodei_fill *fill, const struct base_table *view)
 static void put_built(void *ctx, struct base_uuid view_id, const struct repl_view_progress *p)
 {
     struct nodei_fill *fill = ctx;
-    const struct base_table *view = base_schema_table_by_id(fill->schema, view_id);
+    const struct model_table *view = model_schema_table_by_id(fill->schema, view_id);
     if (!view || !p->done)
         return;
     put_name(fill, view);
@@ -40,7 +40,7 @@ static void fill_built(struct nodei_fill *fill)
 static void put_in_progress(void *ctx, struct base_uuid view_id, const struct repl_view_progress *p)
 {
     struct nodei_fill *fill = ctx;
-    const struct base_table *view = base_schema_table_by_id(fill->schema, view_id);
+    const struct model_table *view = model_schema_table_by_id(fill->schema, view_id);
     if (!view || p->done)
         return;
     put_name(fill, view);

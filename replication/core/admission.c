@@ -79,15 +79,15 @@ static void store_op_done(struct repl_store_op *op)
 static bool touches_user_table(const struct repl *repl, const struct repl_store_op *op)
 {
     struct base_reader in = base_reader(op->group);
-    struct base_mutation m;
+    struct model_mutation m;
     if (op->kind == REPL_STORE_READ)
-        return base_schema_table_by_id(repl->schema, op->cmd->table_id) != NULL;
+        return model_schema_table_by_id(repl->schema, op->cmd->table_id) != NULL;
     if (op->kind == REPL_STORE_BLOCKS)
         return op->blocks->step == REPL_BLOCKS_EXPORT || op->blocks->step == REPL_BLOCKS_READ;
     if (op->kind != REPL_STORE_WRITE)
         return true;
-    while (base_reader_left(&in) > 0 && base_mutation_decode(&in, &m))
-        if (base_schema_table_by_id(repl->schema, m.table_id))
+    while (base_reader_left(&in) > 0 && model_mutation_decode(&in, &m))
+        if (model_schema_table_by_id(repl->schema, m.table_id))
             return true;
     return false;
 }

@@ -214,7 +214,7 @@ struct repli_paxos_hooks {
     bool (*has_unresolved_before_move)(const struct repl *repl);
     /* Returns whether the read must wait, and queues `wait` if so. Called only while
      * `repl->undecided` is nonzero. */
-    bool (*defer_read)(struct repl *repl, const struct base_read *cmd,
+    bool (*defer_read)(struct repl *repl, const struct model_read *cmd,
                        struct repli_paxos_waiter *wait);
     /* Like `defer_read` for a whole table, but ignores the values that were accepted after the
      * monotonic time `since_ns`, so that continuous proposals cannot prolong the wait. */
@@ -222,7 +222,7 @@ struct repli_paxos_hooks {
                            struct repli_paxos_waiter *wait);
     /* Returns false if the read might overlook a chosen value because this node has lost Paxos
      * state. Called only while repl->is_abstaining. */
-    bool (*may_read)(struct repl *repl, const struct base_read *cmd);
+    bool (*may_read)(struct repl *repl, const struct model_read *cmd);
     /* Reports that the store has applied these mutations. Called only while `repl->undecided` is
      * nonzero. */
     void (*written)(struct repl *repl, struct base_slice group);
@@ -251,8 +251,8 @@ struct repli_clock_sample {
 #define REPLI_PLACEMENTS_MAX 64
 
 struct repli_placement_entry {
-    struct base_options replication; /* points into the current schema snapshot */
-    const struct ring_moves *moves;  /* points into the current ring snapshot */
+    struct model_options replication; /* points into the current schema snapshot */
+    const struct ring_moves *moves;   /* points into the current ring snapshot */
     struct ring_placement *placement;
 };
 
@@ -264,7 +264,7 @@ struct repl {
     uint64_t now_ns;               /* monotonic time of the current event */
     unsigned depth;                /* nesting depth of events; 0 outside any */
     /* Current snapshots, always of the same epoch. */
-    struct base_schema *schema;
+    struct model_schema *schema;
     struct ring_state *ring;
     unsigned version; /* ring_cluster_version() of `ring` */
     /* The cluster time minus the local monotonic clock, and how far the local wall clock is ahead
@@ -404,7 +404,7 @@ struct base_slice repli_member_address(const struct repl *repl, struct base_uuid
 /* Installs new snapshots and takes over both references. Clears the placement cache, resumes the
  * requests that waited for the epoch, and calls every subsystem's `on_epoch`. Only
  * replication/metadata/metadata.c and replication/metadata/coordinator_only.c call it. */
-void repli_publish_snapshots(struct repl *repl, struct base_schema *schema,
+void repli_publish_snapshots(struct repl *repl, struct model_schema *schema,
                              struct ring_state *ring);
 /* Clears the placement cache. */
 void repli_placements_clear(struct repl *repl);
@@ -418,14 +418,14 @@ void repli_liveness_changed(struct repl *repl, size_t member, bool alive);
 
 /* Returns INVALID if the change needs a feature that some member does not support. */
 BASE_MUST int repli_check_change_supported(const struct repl *repl,
-                                           const struct base_change *change, struct base_err *err);
+                                           const struct model_change *change, struct base_err *err);
 /* Returns VERSION if the cluster uses a later version than this program supports. */
 BASE_MUST int repli_check_cluster_version(const struct repl *repl, struct base_err *err);
 
 /* Appends `mutations` to `out`, stamped with `epoch`, the metadata epoch under which they were
- * accepted (base_mutations_put_with_epoch). Every writer that stores mutations for later or retries
- * them must do this: if the table is truncated in between, the stamp tells the store that the
- * mutations predate the TRUNCATE and must be discarded. They are appended unchanged until all
+ * accepted (model_mutations_put_with_epoch). Every writer that stores mutations for later or
+ * retries them must do this: if the table is truncated in between, the stamp tells the store that
+ * the mutations predate the TRUNCATE and must be discarded. They are appended unchanged until all
  * members support stamps. Returns CORRUPT, NOMEM or LIMIT. */
 BASE_MUST int repli_put_with_epoch(const struct repl *repl, struct base_buf *out,
                                    struct base_slice mutations, uint64_t epoch);
@@ -459,7 +459,7 @@ bool repli_batchlog_has_pending_removals(const struct repl *repl);
  * (topology.c). The result is the same on every node. Otherwise one replica could purge a tombstone
  * that another still returns, or a hint or batchlog entry could bring back a row whose tombstone is
  * gone. */
-int64_t repli_gc_before(struct repl *repl, const struct base_table *table, int64_t now_s);
+int64_t repli_gc_before(struct repl *repl, const struct model_table *table, int64_t now_s);
 
 /* Consistency levels (consistency.c). */
 

@@ -59,7 +59,7 @@ bool repl_has_feature(const struct repl *repl, enum repl_feature feature)
     return repl->version >= repl_features[feature].version;
 }
 
-void repl_change_set_features(struct base_change *change, const struct ring_state *ring)
+void repl_change_set_features(struct model_change *change, const struct ring_state *ring)
 {
     change->records_epoch =
         ring_cluster_version(ring) >= repl_features[REPL_FEATURE_WRITE_EPOCHS].version;
@@ -69,7 +69,7 @@ int repli_put_with_epoch(const struct repl *repl, struct base_buf *out, struct b
                          uint64_t epoch)
 {
     return repl_has_feature(repl, REPL_FEATURE_WRITE_EPOCHS)
-               ? base_mutations_put_with_epoch(out, mutations, epoch)
+               ? model_mutations_put_with_epoch(out, mutations, epoch)
                : base_buf_put_slice(out, mutations);
 }
 
@@ -120,37 +120,37 @@ int repl_require_feature(const struct repl *repl, enum repl_feature feature, str
 }
 
 /* Returns the feature needed to apply the change, or REPL_FEATURE_COUNT if it needs none. */
-static enum repl_feature required_feature(const struct base_change *change)
+static enum repl_feature required_feature(const struct model_change *change)
 {
-    if (change->kind == BASE_CHANGE_TOPOLOGY &&
+    if (change->kind == MODEL_CHANGE_TOPOLOGY &&
         ring_change_kind(change->topology) == RING_CHANGE_EXCLUDE)
         return REPL_FEATURE_REPAIR_EXCLUSION;
-    if (change->kind == BASE_CHANGE_TOPOLOGY &&
+    if (change->kind == MODEL_CHANGE_TOPOLOGY &&
         ring_change_kind(change->topology) == RING_CHANGE_REBUILD)
         return REPL_FEATURE_REBUILD;
-    if (change->kind == BASE_CHANGE_TABLES_REPLACE)
+    if (change->kind == MODEL_CHANGE_TABLES_REPLACE)
         return REPL_FEATURE_REPLACED_TABLES;
-    if (change->keyspace_new && !base_uuid_is_zero(change->keyspace_new->id))
+    if (change->keyspace_new && !model_uuid_is_zero(change->keyspace_new->id))
         return REPL_FEATURE_PERMISSIONS;
-    if (change->table_new && base_table_has_index_options(change->table_new))
+    if (change->table_new && model_table_has_index_options(change->table_new))
         return REPL_FEATURE_INDEX_OPTIONS;
     if (change->table_new && change->table_new->options.transactional)
         return REPL_FEATURE_TRANSACTIONS;
-    const struct base_options *extensions =
+    const struct model_options *extensions =
         change->table_new ? &change->table_new->options.extensions : NULL;
     if (change->table_new && change->table_new->view)
-        return base_view_has_extended_conditions(change->table_new->view)
+        return model_view_has_extended_conditions(change->table_new->view)
                    ? REPL_FEATURE_VIEW_CONDITIONS
                    : REPL_FEATURE_VIEWS;
     for (size_t i = 0; extensions && i < extensions->count; i++)
         if (base_slice_equal(extensions->items[i].key, BASE_SLICE_LIT("made_up")))
             return REPL_FEATURE_TEST_ONLY;
-    if (change->table_new && base_table_has_counters(change->table_new))
+    if (change->table_new && model_table_has_counters(change->table_new))
         return REPL_FEATURE_COUNTERS;
     return REPL_FEATURE_COUNT;
 }
 
-int repli_check_change_supported(const struct repl *repl, const struct base_change *change,
+int repli_check_change_supported(const struct repl *repl, const struct model_change *change,
                                  struct base_err *err)
 {
     enum repl_feature feature = required_feature(change);

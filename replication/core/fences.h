@@ -21,8 +21,8 @@ struct repli_fence {
     /* The keys to take out of quarantine: all of the fence, unless every replica has lost some.
      * Those before `next` have been refetched. This progress survives failed attempts, but not a
      * restart. */
-    struct base_key_range keys_to_clear;
-    struct base_key_bound next;
+    struct model_key_range keys_to_clear;
+    struct model_key_bound next;
     unsigned failures; /* consecutive failed attempts */
     uint64_t retry_ns; /* monotonic time of the next attempt */
 };

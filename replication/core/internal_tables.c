@@ -22,22 +22,22 @@ int repli_internal_row_put(struct base_buf *out, struct base_uuid table_id, stru
                            struct base_slice value)
 {
     struct base_buf row;
-    struct base_row_builder builder;
-    struct base_cell cell = {.column = 1, .ts = ts_us, .value = value};
+    struct model_row_builder builder;
+    struct model_cell cell = {.column = 1, .ts = ts_us, .value = value};
     if (ttl > 0) {
-        cell.flags = BASE_CELL_EXPIRING;
-        cell.ttl = ttl < BASE_TTL_MAX ? ttl : BASE_TTL_MAX;
+        cell.flags = MODEL_CELL_EXPIRING;
+        cell.ttl = ttl < MODEL_TTL_MAX ? ttl : MODEL_TTL_MAX;
         cell.local_s = ts_us / 1000000 + cell.ttl;
-        if (cell.local_s > BASE_EXPIRES_MAX)
-            cell.local_s = BASE_EXPIRES_MAX;
+        if (cell.local_s > MODEL_EXPIRES_MAX)
+            cell.local_s = MODEL_EXPIRES_MAX;
     }
     base_buf_init(&row, SIZE_MAX);
-    int rc = base_row_begin(&builder, &row, ts_us);
+    int rc = model_row_begin(&builder, &row, ts_us);
     if (rc == BASE_OK)
-        rc = base_row_put_cell(&builder, &cell);
+        rc = model_row_put_cell(&builder, &cell);
     if (rc == BASE_OK) {
-        base_row_end(&builder);
-        rc = base_mutation_put_row(out, table_id, pkey, ckey, base_buf_view(&row));
+        model_row_end(&builder);
+        rc = model_mutation_put_row(out, table_id, pkey, ckey, base_buf_view(&row));
     }
     base_buf_fini(&row);
     return rc;
@@ -45,14 +45,14 @@ int repli_internal_row_put(struct base_buf *out, struct base_uuid table_id, stru
 
 bool repli_internal_row_get(struct base_slice row, int64_t now_s, struct base_slice *value)
 {
-    struct base_row head;
-    struct base_cell cell;
+    struct model_row head;
+    struct model_cell cell;
     *value = (struct base_slice){0};
-    if (!base_row_decode(row, &head))
+    if (!model_row_decode(row, &head))
         return false;
-    struct base_cells it = base_cells_begin(&head);
-    if (base_cells_next(&it, &cell) != 1 || cell.column != 1 || (cell.flags & BASE_CELL_DEAD) ||
-        ((cell.flags & BASE_CELL_EXPIRING) && cell.local_s <= now_s))
+    struct model_cells it = model_cells_begin(&head);
+    if (model_cells_next(&it, &cell) != 1 || cell.column != 1 || (cell.flags & MODEL_CELL_DEAD) ||
+        ((cell.flags & MODEL_CELL_EXPIRING) && cell.local_s <= now_s))
         return false;
     *value = cell.value;
     return true;

@@ -9,13 +9,13 @@
 #include "base/bytes.h"
 
 struct base_err;
-struct base_read;
-struct base_schema;
-struct base_source;
-struct base_table;
+struct model_read;
+struct model_schema;
+struct model_source;
+struct model_table;
 
 struct repl_offline {
-    const struct base_schema *schema;
+    const struct model_schema *schema;
     int64_t now_s; /* the instant of the stores, in seconds since 1970 */
     /* For each keyspace of `schema`, the value of ring_placement.repaired_s. */
     const int64_t *repaired_s;
@@ -23,12 +23,12 @@ struct repl_offline {
     size_t node_count;
     /* Opens a source of the live rows of an internal table. It is closed before `cmd` goes out of
      * scope. */
-    int (*read)(void *ctx, size_t node, const struct base_read *cmd, struct base_source **out,
+    int (*read)(void *ctx, size_t node, const struct model_read *cmd, struct model_source **out,
                 struct base_err *err);
     /* Returns whether the node served reads of the token. */
-    bool (*is_replica)(void *ctx, size_t node, const struct base_table *table, int64_t token);
+    bool (*is_replica)(void *ctx, size_t node, const struct model_table *table, int64_t token);
     /* Receives one valid mutation of `table`. An error ends the recovery and is returned. */
-    int (*apply)(void *ctx, const struct base_table *table, struct base_slice mutation,
+    int (*apply)(void *ctx, const struct model_table *table, struct base_slice mutation,
                  struct base_err *err);
     void *ctx;
 };

@@ -12,16 +12,16 @@
 #include "model/row/repaired.h"
 #include "model/type/key_range.h"
 
-struct base_change;
+struct model_change;
 struct base_clock;
 struct base_degraded;
 struct base_log;
 struct base_random;
-struct base_read;
-struct base_schema;
-struct base_source;
-struct base_transaction;
-struct base_table;
+struct model_read;
+struct model_schema;
+struct model_source;
+struct model_transaction;
+struct model_table;
 struct repl;
 struct repl_alarm_ops;
 struct repl_meta_ops;
@@ -89,21 +89,21 @@ struct repl_fence {
     struct base_uuid table_id;
     int64_t first, last; /* the tokens of `keys`; first > INT64_MIN */
     bool is_pending;     /* the store has not salvaged the corrupt file yet */
-    struct base_key_range keys;
+    struct model_key_range keys;
 };
 /* Arguments and results of lsm_repair_begin() and lsm_repair_end(). */
 struct repl_store_repair {
     const struct base_uuid *tables; /* BEGIN */
     size_t table_count;
     /* result of BEGIN: the total and unrepaired size of each table */
-    struct base_repair_bytes *bytes;
+    struct model_repair_bytes *bytes;
     /* Identifies the SSTables that existed when the repair began. BEGIN sets it, and END marks only
      * those. */
-    struct base_repair_watermark mark;
+    struct model_repair_watermark mark;
     /* END records the ranges as repaired at `at_s`. In both steps, repairs from before `since_s` no
      * longer count. Both are seconds since 1970. */
     int64_t at_s, since_s;
-    const struct base_repaired *repaired; /* END */
+    const struct model_repaired *repaired; /* END */
     size_t repaired_count;
 };
 /* Steps of streaming whole SSTable blocks between stores. They correspond to lsm_export_* and
@@ -159,12 +159,12 @@ struct repl_store_op {
     bool includes_view_updates; /* internal: the group already has its materialized view updates */
     uint64_t timeout_ns;        /* longest wait for memory, after which the result is OVERLOADED */
     /* READ: the store opens a source (a partition iterator) for `cmd`, passes it to `consume`, and
-     * closes it afterwards. The source includes tombstones if base_read_needs_tombstones() is true.
-     * If `cmd` has filters, an index may omit rows that do not match. `consume` runs where it may
-     * block (on another thread in production), so it may access only the operation's own memory and
-     * immutable data. Its result becomes `rc`. */
-    const struct base_read *cmd;
-    int (*consume)(struct repl_store_op *op, struct base_source *source, struct base_err *err);
+     * closes it afterwards. The source includes tombstones if model_read_needs_tombstones() is
+     * true. If `cmd` has filters, an index may omit rows that do not match. `consume` runs where it
+     * may block (on another thread in production), so it may access only the operation's own memory
+     * and immutable data. Its result becomes `rc`. */
+    const struct model_read *cmd;
+    int (*consume)(struct repl_store_op *op, struct model_source *source, struct base_err *err);
     /* READ: if not 0, the result is STALE if the table was truncated or lost a column after this
      * epoch, which is the one that the read's coordinator knows. */
     uint64_t reader_epoch;
@@ -228,10 +228,10 @@ struct repl_meta_op {
     enum repl_meta_kind kind;
     void (*done)(struct repl_meta_op *op);
     uint64_t epoch;
-    struct base_slice entry;          /* APPEND: the encoded base_change */
-    const struct base_change *change; /* APPEND: the same, decoded */
+    struct base_slice entry;           /* APPEND: the encoded model_change */
+    const struct model_change *change; /* APPEND: the same, decoded */
     /* APPEND, INSTALL: borrowed until `done`. The new snapshots are of `epoch`. */
-    struct base_schema *schema_after;
+    struct model_schema *schema_after;
     struct ring_state *ring_before, *ring_after;
     /* APPEND: the number of entries to retain, including this one. Older entries, and those beyond
      * a total of REPL_LOG_BYTES_MAX, may be deleted in the same transaction. */
@@ -286,7 +286,7 @@ enum repl_feature {
     REPL_FEATURE_PROJECTED_PAGES, /* pages with the values of only some columns */
     REPL_FEATURE_BLOCK_PAGES,     /* pages with columnar blocks */
     REPL_FEATURE_PERMISSIONS,     /* grants, and the keyspace IDs that they refer to */
-    REPL_FEATURE_REPLACED_TABLES, /* BASE_CHANGE_TABLES_REPLACE */
+    REPL_FEATURE_REPLACED_TABLES, /* MODEL_CHANGE_TABLES_REPLACE */
     REPL_FEATURE_PIECES,          /* messages that travel in pieces */
     REPL_FEATURE_PAGING_STAMPS,   /* paging states that identify the table's contents */
     REPL_FEATURE_TEST_ONLY,       /* for tests */
@@ -424,9 +424,9 @@ struct repl_ports {
 };
 /* The durable state as of the last shutdown. repl_open() acquires its own references. */
 struct repl_initial {
-    struct base_schema *schema; /* the last schema applied */
-    struct ring_state *ring;    /* of the same epoch as `schema` */
-    struct base_slice acceptor; /* the value last PUT under REPL_ACCEPTOR_KEY, or empty */
+    struct model_schema *schema; /* the last schema applied */
+    struct ring_state *ring;     /* of the same epoch as `schema` */
+    struct base_slice acceptor;  /* the value last PUT under REPL_ACCEPTOR_KEY, or empty */
     /* when the data was last known to be current: the le64 last PUT under REPL_CURRENT_KEY, or 0 */
     int64_t current_s;
 };
@@ -531,7 +531,7 @@ struct repl_outcome {
  * repl_write_start() returns. */
 struct repl_write {
     /* Its bytes must remain valid until `done`. */
-    struct base_write spec;
+    struct model_write spec;
     uint64_t timeout_ns; /* 0 uses the configured timeout */
     void (*done)(struct repl_write *write);
     struct repl_outcome outcome;
@@ -546,7 +546,7 @@ struct repl_write {
  * repl_transaction_start() returns. After UNKNOWN or TIMEOUT it may or may not have been
  * applied. */
 struct repl_transaction {
-    struct base_transaction *spec;
+    struct model_transaction *spec;
     uint64_t timeout_ns; /* 0 uses the configured timeout */
     void (*done)(struct repl_transaction *transaction);
     struct repl_outcome outcome;
@@ -561,8 +561,8 @@ struct repl_read {
      * set. If `columns` is not NULL, a page may lack the values of the columns that are neither
      * listed nor filtered, and must not be stored or merged with other data. With `takes_batches`,
      * a page may contain columnar blocks if the consistency level needs only one replica. */
-    const struct base_read *cmd;
-    const struct base_table *table;
+    const struct model_read *cmd;
+    const struct model_table *table;
     int consistency;
     uint64_t timeout_ns; /* per page; 0 uses the configured timeout */
     /* Live rows wanted in the next page. The page may have fewer, or a few more. */
@@ -639,7 +639,7 @@ struct repl_quorum_recovery {
 /* A request to append a change to the metadata log. The bytes must remain valid until `done`. */
 struct repl_change {
     /* Its `expected_epoch` identifies the snapshot that it was analysed against. */
-    const struct base_change *change;
+    const struct model_change *change;
     uint64_t timeout_ns; /* 0 uses the configured timeout */
     /* Delay `done` until the other live members have applied the change too, but for at most a
      * second. */

@@ -12,7 +12,7 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 
-struct base_schema *repl_schema(const struct repl *repl)
+struct model_schema *repl_schema(const struct repl *repl)
 {
     return repl->schema;
 }
@@ -46,7 +46,7 @@ int repli_self_index(const struct repl *repl)
 
 bool repli_is_outdated(const struct repl *repl, uint64_t epoch)
 {
-    return epoch < repl->ring->fence || base_schema_truncated_since(repl->schema, epoch);
+    return epoch < repl->ring->fence || model_schema_truncated_since(repl->schema, epoch);
 }
 
 /* Returns STALE if the sender's `epoch` is before `horizon_epoch`. The sender may have been
@@ -73,16 +73,17 @@ void repli_placements_clear(struct repl *repl)
     repl->placement_count = 0;
 }
 
-const struct ring_placement *repl_placement(struct repl *repl, const struct base_keyspace *keyspace)
+const struct ring_placement *repl_placement(struct repl *repl,
+                                            const struct model_keyspace *keyspace)
 {
-    const struct base_keyspace *own = base_schema_keyspace(repl->schema, keyspace->name);
+    const struct model_keyspace *own = model_schema_keyspace(repl->schema, keyspace->name);
     if (!own)
         return NULL;
     const struct ring_moves *moves = ring_find_keyspace_moves(repl->ring, own->name);
     for (size_t i = 0; i < repl->placement_count; i++)
         if (repl->placements[i].moves == moves &&
             (repl->placements[i].replication.items == own->replication.items ||
-             base_options_equal(&repl->placements[i].replication, &own->replication)))
+             model_options_equal(&repl->placements[i].replication, &own->replication)))
             return repl->placements[i].placement;
     struct ring_placement *placement;
     if (ring_placement_new(repl->ring, own->name, &own->replication, repl->config.host_id,
@@ -95,22 +96,23 @@ const struct ring_placement *repl_placement(struct repl *repl, const struct base
     return placement;
 }
 
-int64_t repli_gc_before(struct repl *repl, const struct base_table *table, int64_t now_s)
+int64_t repli_gc_before(struct repl *repl, const struct model_table *table, int64_t now_s)
 {
-    const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, table->keyspace);
+    const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, table->keyspace);
     const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
     return ring_gc_before(
-        base_gc_get_repair_limit_s(&table->options, placement ? placement->repaired_s : 0),
-        base_gc_get_grace_s(&table->options), now_s);
+        model_gc_get_repair_limit_s(&table->options, placement ? placement->repaired_s : 0),
+        model_gc_get_grace_s(&table->options), now_s);
 }
 
 /* Installs new snapshots, takes over both references, and notifies the subsystems. Also records how
  * many store writes are still pending from before an ownership change or a schema with views, so
  * that streaming and view builds can wait for them. */
-void repli_publish_snapshots(struct repl *repl, struct base_schema *schema, struct ring_state *ring)
+void repli_publish_snapshots(struct repl *repl, struct model_schema *schema,
+                             struct ring_state *ring)
 {
     BASE_ASSERT(schema->epoch == ring->epoch && ring->epoch >= repl->ring->epoch);
-    struct base_schema *old_schema = repl->schema;
+    struct model_schema *old_schema = repl->schema;
     struct ring_state *old_ring = repl->ring;
     repli_placements_clear(repl);
     if (ring->fence > old_ring->fence)
@@ -125,7 +127,7 @@ void repli_publish_snapshots(struct repl *repl, struct base_schema *schema, stru
     repl->ring = ring;
     repl->version = ring_cluster_version(ring);
     repli_routes_prune(repl);
-    base_schema_release(old_schema);
+    model_schema_release(old_schema);
     ring_state_release(old_ring);
     REPLI_EACH_SUBSYSTEM (repl, subsystem, on_epoch)
         subsystem->on_epoch(repl);

@@ -2,7 +2,7 @@
  * below read "request → reply".
  *
  * Bodies are untrusted input. They are decoded with base_reader and fully validated
- * (base_mutation_check() and others), never by assertions. Every request that is not one-way gets
+ * (model_mutation_check() and others), never by assertions. Every request that is not one-way gets
  * one reply with the same verb and id, which is either a body or FAILED with a code, detail and
  * text. */
 #ifndef REPLICATION_CORE_VERBS_H

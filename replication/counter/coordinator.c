@@ -152,18 +152,18 @@ static int choose_leader(struct repl *repl, const struct ring_placement *placeme
 }
 
 int repli_counter_find_leader(struct repl *repl, struct base_slice mutation, int consistency,
-                              const struct repli_failed_leaders *failed, struct base_mutation *m,
+                              const struct repli_failed_leaders *failed, struct model_mutation *m,
                               int *leader, struct repl_outcome *outcome)
 {
     struct base_reader in = base_reader(mutation);
     struct repli_requirement need;
     *leader = -1;
-    if (!base_mutation_decode(&in, m) || !base_mutation_check(m))
+    if (!model_mutation_decode(&in, m) || !model_mutation_check(m))
         return set_error(outcome, BASE_E_INVALID, "write: malformed mutations");
-    const struct base_table *table = base_schema_table_by_id(repl->schema, m->table_id);
+    const struct model_table *table = model_schema_table_by_id(repl->schema, m->table_id);
     if (!table)
         return set_error(outcome, BASE_E_NOTFOUND, "the table was dropped");
-    if (!base_table_has_counters(table))
+    if (!model_table_has_counters(table))
         return set_error(outcome, BASE_E_INVALID,
                          "Counter and non-counter mutations cannot exist in the same batch");
     if (consistency == BASE_CL_ANY)
@@ -171,10 +171,10 @@ int repli_counter_find_leader(struct repl *repl, struct base_slice mutation, int
                             "Consistency level ANY is not yet supported for counter table %.*s",
                             BASE_SLICE_ARG(table->name));
     const struct ring_placement *placement =
-        repl_placement(repl, base_schema_keyspace(repl->schema, table->keyspace));
+        repl_placement(repl, model_schema_keyspace(repl->schema, table->keyspace));
     if (!placement)
         return base_err_no_memory(&outcome->err, "write");
-    const struct ring_range *range = ring_placement_find(placement, base_token_get(m->pkey.data));
+    const struct ring_range *range = ring_placement_find(placement, model_token_get(m->pkey.data));
     int rc = repli_get_requirement(repl, placement, consistency, true, &need, &outcome->err);
     if (rc == BASE_OK)
         rc = repli_check_alive(repl, &need, placement, range, true, outcome);
@@ -406,7 +406,7 @@ static void lead_locally(struct repl *repl, struct repli_counter_task *task)
 static void start_task(struct repl *repl, struct repli_counter_task *task)
 {
     struct repl_outcome outcome = {0};
-    struct base_mutation m;
+    struct model_mutation m;
     int leader;
     int rc = repli_counter_find_leader(repl, task->mutation, task->request->consistency,
                                        &task->failed, &m, &leader, &outcome);
@@ -465,8 +465,8 @@ static void advance_request(struct repl *repl, struct counter_request *c)
     c->running = true;
     while (c->remaining_count && !c->failed && !repl->closing) {
         struct base_reader in = c->remaining;
-        struct base_mutation m;
-        bool read = base_mutation_decode(&in, &m);
+        struct model_mutation m;
+        bool read = model_mutation_decode(&in, &m);
         BASE_ASSERT(read); /* all were validated when the request started */
         struct repli_counter_task *task = find_idle_task(c, m.pkey);
         if (!task)
@@ -497,8 +497,8 @@ bool repli_is_counter_write(const struct repl *repl, const struct repl_write *wr
     if (write->spec.keeps_timestamps || write->spec.mutations.len < sizeof id.b)
         return false;
     memcpy(id.b, write->spec.mutations.data, sizeof id.b);
-    const struct base_table *table = base_schema_table_by_id(repl->schema, id);
-    return table && base_table_has_counters(table);
+    const struct model_table *table = model_schema_table_by_id(repl->schema, id);
+    return table && model_table_has_counters(table);
 }
 
 static int validate_request(struct repl *repl, struct repl_write *write)
@@ -511,9 +511,9 @@ static int validate_request(struct repl *repl, struct repl_write *write)
                        "Conditional updates are not supported on counter tables");
     for (; rc == BASE_OK && base_reader_left(&in) > 0; n++) {
         const uint8_t *start = in.p;
-        struct base_mutation m;
+        struct model_mutation m;
         int leader;
-        if (!base_mutation_decode(&in, &m))
+        if (!model_mutation_decode(&in, &m))
             return set_error(&write->outcome, BASE_E_INVALID, "write: malformed mutations");
         rc = repli_counter_find_leader(repl, base_slice(start, (size_t)(in.p - start)),
                                        write->spec.consistency, NULL, &m, &leader, &write->outcome);
@@ -526,7 +526,7 @@ static int validate_request(struct repl *repl, struct repl_write *write)
 
 /* Takes a reference to the mutations, or copies them. The local leader may still read them after
  * the client has received a timeout. */
-static int retain_mutations(struct counter_request *c, const struct base_write *spec)
+static int retain_mutations(struct counter_request *c, const struct model_write *spec)
 {
     struct base_buf copy;
     c->remaining = base_reader(spec->mutations);

@@ -6,7 +6,7 @@
 #include "replication/core/core.h"
 #include "replication/counter/counter.h"
 
-struct base_mutation;
+struct model_mutation;
 struct repli_counter_task;
 
 /* The result of a counter update at its leader. */
@@ -52,7 +52,7 @@ struct repli_failed_leaders {
  * OK, or INVALID, NOTFOUND, UNAVAILABLE or NOMEM with `outcome` filled in. */
 BASE_MUST int repli_counter_find_leader(struct repl *repl, struct base_slice mutation,
                                         int consistency, const struct repli_failed_leaders *failed,
-                                        struct base_mutation *m, int *leader,
+                                        struct model_mutation *m, int *leader,
                                         struct repl_outcome *outcome);
 
 /* Applies a counter update with this node as its leader. Takes ownership of `update` (from malloc)

@@ -57,14 +57,14 @@ struct round {
     struct round *next, **prev;
     enum stage stage;
     struct repli_counter_update *updates;
-    struct base_mutation mutation;    /* the merged updates; points into them or into the arena */
+    struct model_mutation mutation;   /* the merged updates; points into them or into the arena */
     size_t count;                     /* number of `updates` */
     struct base_arena arena, scratch; /* `scratch` is for the store's thread */
-    struct base_schema *schema;       /* keeps the table definition alive */
+    struct model_schema *schema;      /* keeps the table definition alive */
     uint64_t epoch;                   /* metadata epoch at the time of the read */
     int64_t truncated_us;             /* the table's truncation time when the round began */
     bool durable;                     /* the keyspace's durable_writes */
-    struct base_read cmd;
+    struct model_read cmd;
     struct base_uuid shard_id;
     int64_t now;            /* write timestamp in microseconds */
     struct base_buf shards; /* the resulting mutation, with this node's shards */
@@ -146,7 +146,7 @@ static void free_round(struct round *r)
     if (r->next)
         r->next->prev = r->prev;
     if (r->schema)
-        base_schema_release(r->schema);
+        model_schema_release(r->schema);
     base_shared_release(r->bytes);
     base_buf_fini(&r->shards);
     base_arena_fini(&r->scratch);
@@ -186,7 +186,7 @@ static void replication_done(struct repl_write *write)
 {
     struct round *r = BASE_CONTAINER(write, struct round, write);
     const struct repl_outcome *o = &write->outcome;
-    const struct base_table *table = base_schema_table_by_id(r->repl->schema, r->cmd.table_id);
+    const struct model_table *table = model_schema_table_by_id(r->repl->schema, r->cmd.table_id);
     if (table && r->epoch < table->truncated_epoch) {
         /* The table was truncated after the epoch at which the round read it. The shard is stamped
          * with that epoch, so every replica discards it. The client may nevertheless have sent the
@@ -239,13 +239,14 @@ static void replicate(struct repl *repl, struct round *r)
 
 /* Adds the updates to the shards read from `source`, producing r->shards. May block; uses only the
  * round's own memory. */
-static int add_to_shards(struct repl_store_op *op, struct base_source *source, struct base_err *err)
+static int add_to_shards(struct repl_store_op *op, struct model_source *source,
+                         struct base_err *err)
 {
     struct round *r = BASE_CONTAINER(op, struct round, store_op);
     base_buf_reset(&r->shards);
     base_arena_reset(&r->scratch);
-    return base_counters_add(&r->mutation, source, r->shard_id, r->now, &r->scratch, &r->shards,
-                             err);
+    return model_counters_add(&r->mutation, source, r->shard_id, r->now, &r->scratch, &r->shards,
+                              err);
 }
 
 static void store_op_done(struct repl_store_op *op);
@@ -275,8 +276,8 @@ static enum repl_progress submit_read(struct repl *repl, struct round *r)
     store_op_init(r, REPL_STORE_READ);
     r->stage = STAGE_READING;
     r->now = repl->ports.timestamp(repl->ports.ctx);
-    r->shard_id = base_counters_get_shard_id(get_counter_id(repl),
-                                             base_schema_table_by_id(r->schema, r->cmd.table_id));
+    r->shard_id = model_counters_get_shard_id(get_counter_id(repl),
+                                              model_schema_table_by_id(r->schema, r->cmd.table_id));
     r->cmd.now_s = repli_now_s(repl);
     r->cmd.epoch = r->epoch = repl_epoch(repl);
     r->store_op.cmd = &r->cmd;
@@ -306,7 +307,7 @@ static enum repl_progress submit_write(struct repl *repl, struct round *r)
  * that the round needs. */
 static int check_round(struct repl *repl, struct round *r, struct repl_outcome *outcome)
 {
-    struct base_mutation m;
+    struct model_mutation m;
     int leader, rc = repli_write_check_allowed(repl, false, &outcome->err);
     if (rc == BASE_OK)
         rc = repli_counter_find_leader(repl, r->updates->mutation, r->updates->consistency, NULL,
@@ -317,10 +318,10 @@ static int check_round(struct repl *repl, struct round *r, struct repl_outcome *
         return base_err_set(&outcome->err, BASE_E_STALE,
                             "this node is not (yet) a replica of the partition");
     if (r->schema)
-        base_schema_release(r->schema);
-    r->schema = base_schema_acquire(repl->schema);
-    const struct base_table *table = base_schema_table_by_id(r->schema, m.table_id);
-    r->durable = base_schema_keyspace(r->schema, table->keyspace)->durable_writes;
+        model_schema_release(r->schema);
+    r->schema = model_schema_acquire(repl->schema);
+    const struct model_table *table = model_schema_table_by_id(r->schema, m.table_id);
+    r->durable = model_schema_keyspace(r->schema, table->keyspace)->durable_writes;
     r->truncated_us = table->truncated_us;
     return BASE_OK;
 }
@@ -329,7 +330,7 @@ static int check_round(struct repl *repl, struct round *r, struct repl_outcome *
  * so that the values read must not be used. */
 static bool is_outdated(const struct repl *repl, const struct round *r)
 {
-    const struct base_table *table = base_schema_table_by_id(repl->schema, r->cmd.table_id);
+    const struct model_table *table = model_schema_table_by_id(repl->schema, r->cmd.table_id);
     return r->epoch < repl->ring->fence || !table || table->truncated_us != r->truncated_us;
 }
 
@@ -400,7 +401,7 @@ static bool can_merge(const struct repli_counter_update *update,
 
 static int merge_updates(struct round *r)
 {
-    struct base_mutation *mutations_to_merge =
+    struct model_mutation *mutations_to_merge =
         base_arena_alloc(&r->arena, r->count * sizeof *mutations_to_merge);
     struct base_buf merged;
     size_t n = 0;
@@ -408,16 +409,16 @@ static int merge_updates(struct round *r)
         return BASE_E_NOMEM;
     for (const struct repli_counter_update *update = r->updates; update; update = update->next) {
         struct base_reader in = base_reader(update->mutation);
-        if (!base_mutation_decode(&in, &mutations_to_merge[n++]))
+        if (!model_mutation_decode(&in, &mutations_to_merge[n++]))
             return BASE_E_CORRUPT;
     }
     r->mutation = mutations_to_merge[0];
     if (n == 1)
         return BASE_OK;
     base_buf_init_in_arena(&merged, &r->arena, SIZE_MAX / 4);
-    int rc = base_mutation_put_merged(&merged, mutations_to_merge, n, &r->scratch);
+    int rc = model_mutation_put_merged(&merged, mutations_to_merge, n, &r->scratch);
     struct base_reader in = base_reader(base_buf_view(&merged));
-    return rc != BASE_OK || base_mutation_decode(&in, &r->mutation) ? rc : BASE_E_CORRUPT;
+    return rc != BASE_OK || model_mutation_decode(&in, &r->mutation) ? rc : BASE_E_CORRUPT;
 }
 
 /* Merges the round's updates into one mutation, and builds the command that reads the counters that
@@ -427,10 +428,10 @@ static int prepare_round_read(struct round *r, struct base_err *err)
     int rc = merge_updates(r);
     if (rc != BASE_OK)
         return base_err_set(err, rc, "counters: %s", base_err_describe(rc));
-    r->cmd = BASE_READ_INIT;
+    r->cmd = MODEL_READ_INIT;
     r->cmd.table_id = r->updates->table_id;
     r->cmd.pkey = r->updates->pkey;
-    return base_counters_compute_slices(&r->arena, &r->mutation, &r->cmd.slices, err);
+    return model_counters_compute_slices(&r->arena, &r->mutation, &r->cmd.slices, err);
 }
 
 /* Builds a round from the head of the queue and the updates that can be merged with it. No update
@@ -511,9 +512,9 @@ void repli_counter_lead(struct repl *repl, struct repli_counter_update *update)
     struct repli_counter_leader *leader = repl->counter_leader;
     struct base_reader in = base_reader(update->mutation);
     const size_t cost = update->mutation.len + UPDATE_OVERHEAD_BYTES;
-    struct base_mutation m;
+    struct model_mutation m;
     struct repli_counter_result result = {.required = 1};
-    if (!base_mutation_decode(&in, &m) || base_reader_left(&in) > 0 || !base_mutation_check(&m)) {
+    if (!model_mutation_decode(&in, &m) || base_reader_left(&in) > 0 || !model_mutation_check(&m)) {
         result.rc = BASE_E_CORRUPT;
         result.text = BASE_SLICE_LIT("a counter update must consist of exactly one valid mutation");
     } else if (leader->count >= UPDATES_MAX || !repli_admit(repl, cost)) {
@@ -528,7 +529,7 @@ void repli_counter_lead(struct repl *repl, struct repli_counter_update *update)
     }
     update->table_id = m.table_id;
     update->pkey = m.pkey;
-    update->has_only_increments = base_counters_has_only_increments(&m);
+    update->has_only_increments = model_counters_has_only_increments(&m);
     update->next = NULL;
     struct queue *queue = &leader->queues[base_checksum(m.pkey.data, m.pkey.len) % QUEUE_COUNT];
     bool idle = !queue->head && !queue->round && !queue->running;

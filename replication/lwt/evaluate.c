@@ -21,14 +21,14 @@
 
 /* Detecting a mutation that is already stored. */
 
-static bool has_cell(const struct base_row *row, const struct base_cell *wanted)
+static bool has_cell(const struct model_row *row, const struct model_cell *wanted)
 {
-    const uint8_t kind = BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION;
-    struct base_cells it = base_cells_begin(row);
-    struct base_cell cell;
-    while (base_cells_next(&it, &cell) > 0)
+    const uint8_t kind = MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION;
+    struct model_cells it = model_cells_begin(row);
+    struct model_cell cell;
+    while (model_cells_next(&it, &cell) > 0)
         if (cell.column == wanted->column && (cell.flags & kind) == (wanted->flags & kind) &&
-            base_slice_equal(cell.path, wanted->path) && base_cell_compare(&cell, wanted) == 0)
+            base_slice_equal(cell.path, wanted->path) && model_cell_compare(&cell, wanted) == 0)
             return true;
     return false;
 }
@@ -36,24 +36,24 @@ static bool has_cell(const struct base_row *row, const struct base_cell *wanted)
 /* Returns true if the `stored` row contains everything in the `written` row. */
 static bool contains_row(struct base_slice stored, struct base_slice written)
 {
-    struct base_row a, b;
-    struct base_cell cell;
-    if (!stored.len || !base_row_decode(stored, &a) || !base_row_decode(written, &b))
+    struct model_row a, b;
+    struct model_cell cell;
+    if (!stored.len || !model_row_decode(stored, &a) || !model_row_decode(written, &b))
         return false;
-    if (b.flags & BASE_ROW_LIVENESS &&
-        !(a.flags & BASE_ROW_LIVENESS && a.row_ts == b.row_ts && a.ttl == b.ttl))
+    if (b.flags & MODEL_ROW_LIVENESS &&
+        !(a.flags & MODEL_ROW_LIVENESS && a.row_ts == b.row_ts && a.ttl == b.ttl))
         return false;
-    if (!base_deletion_is_none(b.deletion) && !base_deletion_equal(a.deletion, b.deletion))
+    if (!model_deletion_is_none(b.deletion) && !model_deletion_equal(a.deletion, b.deletion))
         return false;
-    struct base_cells it = base_cells_begin(&b);
+    struct model_cells it = model_cells_begin(&b);
     int more;
-    while ((more = base_cells_next(&it, &cell)) > 0)
+    while ((more = model_cells_next(&it, &cell)) > 0)
         if (!has_cell(&a, &cell))
             return false;
     return more == 0;
 }
 
-static struct base_slice find_row(const struct base_condition_row *rows, size_t count,
+static struct base_slice find_row(const struct model_condition_row *rows, size_t count,
                                   struct base_slice ckey)
 {
     for (size_t i = 0; i < count; i++)
@@ -65,21 +65,22 @@ static struct base_slice find_row(const struct base_condition_row *rows, size_t 
 /* Returns whether the mutation's partition deletion, static row and rows are all present in the
  * stored `partition` and its `rows`. Returns false for a mutation that has none of these. */
 static bool contains_mutation(const struct repli_evaluation *evaluation,
-                              const struct base_partition *partition,
-                              const struct base_condition_row *rows, size_t count)
+                              const struct model_partition *partition,
+                              const struct model_condition_row *rows, size_t count)
 {
     struct base_reader reader = base_reader(evaluation->mutation);
-    struct base_mutation m;
+    struct model_mutation m;
     struct base_slice ckey, row;
-    if (!base_mutation_decode(&reader, &m))
+    if (!model_mutation_decode(&reader, &m))
         return false;
-    bool any = !base_deletion_is_none(m.deletion) || m.static_row.len || m.row_count;
-    if (!base_deletion_is_none(m.deletion) && !base_deletion_equal(partition->deletion, m.deletion))
+    bool any = !model_deletion_is_none(m.deletion) || m.static_row.len || m.row_count;
+    if (!model_deletion_is_none(m.deletion) &&
+        !model_deletion_equal(partition->deletion, m.deletion))
         return false;
     if (m.static_row.len && !contains_row(partition->static_row, m.static_row))
         return false;
     while (m.row_count-- > 0)
-        if (!base_mutation_next_row(&m.rows, &ckey, &row) ||
+        if (!model_mutation_next_row(&m.rows, &ckey, &row) ||
             !contains_row(find_row(rows, count, ckey), row))
             return false;
     return any;
@@ -88,15 +89,15 @@ static bool contains_mutation(const struct repli_evaluation *evaluation,
 /* Returns whether `m` may have to be adjusted so that it supersedes the stored data. That is so if
  * stored cells or a column drop are not older than `m`, if `m` deletes rows that may not have been
  * read, or if it adds list elements, which must be placed beyond the stored ones. */
-bool repli_lwt_may_conflict(const struct base_table *table, const struct base_mutation *m,
+bool repli_lwt_may_conflict(const struct model_table *table, const struct model_mutation *m,
                             int64_t newest_us, int64_t *since_us)
 {
     int64_t own_newest_us;
-    (void)base_mutation_get_timestamp_range(m, since_us,
-                                            &own_newest_us); /* the mutation has been checked */
-    return newest_us >= *since_us || m->range_count || !base_deletion_is_none(m->deletion) ||
-           base_overwrite_extends_list(table, m) ||
-           base_overwrite_find_drop_time(table, 0) >= *since_us;
+    (void)model_mutation_get_timestamp_range(m, since_us,
+                                             &own_newest_us); /* the mutation has been checked */
+    return newest_us >= *since_us || m->range_count || !model_deletion_is_none(m->deletion) ||
+           model_overwrite_extends_list(table, m) ||
+           model_overwrite_find_drop_time(table, 0) >= *since_us;
 }
 
 /* Reading the rows. */
@@ -104,8 +105,8 @@ bool repli_lwt_may_conflict(const struct base_table *table, const struct base_mu
 /* The rows of the partition as stored, and their live parts. */
 struct rows {
     struct repli_evaluation *evaluation;
-    struct base_condition_rows stored, live; /* `stored` excludes the static row */
-    struct base_row_stats stats;
+    struct model_condition_rows stored, live; /* `stored` excludes the static row */
+    struct model_row_stats stats;
 };
 
 /* Copies the row to *stored and appends it to r->stored. Appends its live part, if any, to
@@ -113,35 +114,36 @@ struct rows {
 static int add_row(struct rows *r, struct base_slice ckey, struct base_slice row,
                    struct base_slice *stored)
 {
-    const struct base_purge purge = {.now_s = r->evaluation->now_s,
-                                     .gc_before_s = INT64_MIN,
-                                     .purgeable_ts = INT64_MIN,
-                                     .live_only = true};
+    const struct model_purge purge = {.now_s = r->evaluation->now_s,
+                                      .gc_before_s = INT64_MIN,
+                                      .purgeable_ts = INT64_MIN,
+                                      .live_only = true};
     struct base_buf live;
     struct base_slice key;
     bool is_live;
     int rc = base_arena_copy(&r->evaluation->arena, ckey, &key);
     if (rc == BASE_OK)
         rc = base_arena_copy(&r->evaluation->arena, row, stored);
-    if (rc == BASE_OK && !base_row_stats(row, &r->stats))
+    if (rc == BASE_OK && !model_row_stats(row, &r->stats))
         rc = BASE_E_CORRUPT;
     if (rc != BASE_OK)
         return rc;
     base_buf_init_in_arena(&live, &r->evaluation->arena, SIZE_MAX / 4);
-    rc = base_row_purge(*stored, &purge, &live, NULL, &is_live);
+    rc = model_row_purge(*stored, &purge, &live, NULL, &is_live);
     if (rc == BASE_OK && is_live && live.len)
-        rc = base_condition_rows_append(&r->live, &r->evaluation->arena, key, base_buf_view(&live));
+        rc =
+            model_condition_rows_append(&r->live, &r->evaluation->arena, key, base_buf_view(&live));
     if (rc == BASE_OK && key.len)
-        rc = base_condition_rows_append(&r->stored, &r->evaluation->arena, key, *stored);
+        rc = model_condition_rows_append(&r->stored, &r->evaluation->arena, key, *stored);
     return rc;
 }
 
 /* Reads the first partition of `source` into `r`, and records the timestamps of its partition and
  * range deletions in `newest_us`. */
-static int collect_rows(struct rows *r, struct base_source *source,
-                        struct base_partition *partition, struct base_err *err)
+static int collect_rows(struct rows *r, struct model_source *source,
+                        struct model_partition *partition, struct base_err *err)
 {
-    struct base_item item = {.kind = BASE_ITEM_ROW};
+    struct model_item item = {.kind = MODEL_ITEM_ROW};
     struct base_slice copy;
     int rc = source->ops->partition(source, partition, err);
     if (rc != BASE_OK || partition->pkey.len == 0)
@@ -153,9 +155,9 @@ static int collect_rows(struct rows *r, struct base_source *source,
     }
     while (rc == BASE_OK) {
         rc = source->ops->next(source, &item, err);
-        if (rc != BASE_OK || item.kind == BASE_ITEM_END)
+        if (rc != BASE_OK || item.kind == MODEL_ITEM_END)
             return rc;
-        if (item.kind == BASE_ITEM_ROW)
+        if (item.kind == MODEL_ITEM_ROW)
             rc = add_row(r, item.ckey, item.row, &copy);
         else if (item.before.ts > r->evaluation->newest_us)
             r->evaluation->newest_us = item.before.ts;
@@ -164,21 +166,21 @@ static int collect_rows(struct rows *r, struct base_source *source,
                                 : base_err_no_memory(err, "condition");
 }
 
-int repli_lwt_evaluate(struct repli_evaluation *evaluation, struct base_source *source,
+int repli_lwt_evaluate(struct repli_evaluation *evaluation, struct model_source *source,
                        struct base_err *err)
 {
-    struct rows r = {.evaluation = evaluation, .stats = BASE_ROW_STATS_INIT};
-    struct base_partition partition = {.deletion = BASE_DELETION_NONE};
+    struct rows r = {.evaluation = evaluation, .stats = MODEL_ROW_STATS_INIT};
+    struct model_partition partition = {.deletion = MODEL_DELETION_NONE};
     evaluation->holds = evaluation->is_stored = false;
     base_buf_reset(&evaluation->current);
     base_arena_reset(&evaluation->arena);
-    evaluation->newest_us = BASE_TS_NONE;
+    evaluation->newest_us = MODEL_TS_NONE;
     int rc = collect_rows(&r, source, &partition, err);
     if (r.stats.ts_max > evaluation->newest_us)
         evaluation->newest_us = r.stats.ts_max;
     if (rc == BASE_OK)
-        rc = base_conditions_evaluate(evaluation->conditions, evaluation->table, r.live.items,
-                                      r.live.count, &evaluation->holds, &evaluation->current, err);
+        rc = model_conditions_evaluate(evaluation->conditions, evaluation->table, r.live.items,
+                                       r.live.count, &evaluation->holds, &evaluation->current, err);
     if (rc == BASE_OK && !evaluation->holds)
         evaluation->is_stored =
             contains_mutation(evaluation, &partition, r.stored.items, r.stored.count);

@@ -6,28 +6,28 @@
 #include "base/arena.h"
 
 struct base_err;
-struct base_mutation;
-struct base_source;
-struct base_table;
+struct model_mutation;
+struct model_source;
+struct model_table;
 
 /* The input and result of an evaluation. The caller initializes and frees `arena` and `current`. */
 struct repli_evaluation {
     struct base_slice conditions, mutation; /* already validated */
-    const struct base_table *table;
+    const struct model_table *table;
     int64_t now_s;
     bool holds; /* the conditions are true */
     /* The conditions are false, but the mutation itself is already stored. The request may then be
      * a duplicate whose own earlier write made its conditions false, so the caller cannot simply
      * report that it was not applied. */
     bool is_stored;
-    int64_t newest_us;       /* greatest timestamp in the data read, or BASE_TS_NONE */
+    int64_t newest_us;       /* greatest timestamp in the data read, or MODEL_TS_NONE */
     struct base_buf current; /* the values that the conditions saw (model/row/condition.h) */
     struct base_arena arena;
 };
 /* Evaluates the conditions and sets `holds`, `is_stored`, `newest_us` and `current`. `source` must
- * yield the rows selected by base_conditions_compute_slices(), including tombstones. May block, so
+ * yield the rows selected by model_conditions_compute_slices(), including tombstones. May block, so
  * it must not run on the event loop. */
-BASE_MUST int repli_lwt_evaluate(struct repli_evaluation *evaluation, struct base_source *source,
+BASE_MUST int repli_lwt_evaluate(struct repli_evaluation *evaluation, struct model_source *source,
                                  struct base_err *err);
 
 /* Returns whether `m` may have to be adjusted to the stored data before it is written
@@ -39,8 +39,8 @@ BASE_MUST int repli_lwt_evaluate(struct repli_evaluation *evaluation, struct bas
  *  - `m` deletes a range or the partition, which may cover newer rows that were not read.
  *  - `m` appends or prepends to a list. The new elements must be placed beyond the stored ones.
  *
- * Sets *since_us to the oldest timestamp of `m`, for base_overwrite_summarize(). */
-bool repli_lwt_may_conflict(const struct base_table *table, const struct base_mutation *m,
+ * Sets *since_us to the oldest timestamp of `m`, for model_overwrite_summarize(). */
+bool repli_lwt_may_conflict(const struct model_table *table, const struct model_mutation *m,
                             int64_t newest_us, int64_t *since_us);
 
 #endif

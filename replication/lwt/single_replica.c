@@ -20,8 +20,8 @@
  *  6. Like other reads, the read waits while Paxos may have chosen a value for the partition that
  *     is not in the local store yet.
  *  7. The mutation's timestamps are raised above the data that it overwrites
- *     (model/row/overwrite/overwrite.h). That takes a second read if the first one found recent data
- *     or did not cover the mutation. */
+ *     (model/row/overwrite/overwrite.h). That takes a second read if the first one found recent
+ *     data or did not cover the mutation. */
 #include "replication/lwt/lwt.h"
 
 #include <stdlib.h>
@@ -63,14 +63,14 @@ struct request {
     uint64_t deadline_ns, epoch;
     struct repli_paxos_waiter wait; /* see invariant 6 */
     /* `is_read_only`: the mutation is empty, so the request only evaluates its conditions. */
-    bool durable, is_read_only; /* `durable`: the keyspace's durable_writes */
-    struct base_schema *schema; /* keeps the table definition alive */
-    struct base_read cmd;
+    bool durable, is_read_only;  /* `durable`: the keyspace's durable_writes */
+    struct model_schema *schema; /* keeps the table definition alive */
+    struct model_read cmd;
     struct repli_evaluation evaluation;
-    struct base_mutation decoded; /* the mutation as it arrived */
-    int64_t since_us;             /* its oldest timestamp */
-    struct base_arena arena;      /* cmd's slices, and the raised mutation */
-    size_t admitted;              /* bytes charged to admission control */
+    struct model_mutation decoded; /* the mutation as it arrived */
+    int64_t since_us;              /* its oldest timestamp */
+    struct base_arena arena;       /* cmd's slices, and the raised mutation */
+    size_t admitted;               /* bytes charged to admission control */
 };
 struct queue {
     struct request *head, **end;
@@ -125,7 +125,7 @@ static void handle_replica_result(struct repl *repl, struct client *client,
 /* The replica side. */
 
 /* Evaluates the conditions. May block; uses only the operation's own memory. */
-static int evaluate_conditions(struct repl_store_op *op, struct base_source *source,
+static int evaluate_conditions(struct repl_store_op *op, struct model_source *source,
                                struct base_err *err)
 {
     struct request *request = BASE_CONTAINER(op, struct request, store_op);
@@ -205,7 +205,7 @@ static void free_request(struct request *request)
     if (!request)
         return;
     if (request->schema)
-        base_schema_release(request->schema);
+        model_schema_release(request->schema);
     base_buf_fini(&request->evaluation.current);
     base_arena_fini(&request->evaluation.arena);
     base_arena_fini(&request->arena);
@@ -282,17 +282,17 @@ static void store_op_init(struct request *request, enum repl_store_kind kind)
 
 /* Raises the mutation's timestamps (invariant 7). May block; uses only the operation's own
  * memory. */
-static int raise_timestamps(struct repl_store_op *op, struct base_source *source,
+static int raise_timestamps(struct repl_store_op *op, struct model_source *source,
                             struct base_err *err)
 {
     struct request *request = BASE_CONTAINER(op, struct request, store_op);
     struct base_slice summary;
-    const struct base_overwrite rule = {
+    const struct model_overwrite rule = {
         .table = request->evaluation.table, .summaries = &summary, .summary_count = 1};
-    const int rc = base_overwrite_summarize(rule.table, &request->decoded, source,
-                                            request->since_us, &request->arena, &summary, err);
-    return rc == BASE_OK ? base_overwrite_apply(request->evaluation.mutation, &rule,
-                                                &request->arena, &request->mutation, err)
+    const int rc = model_overwrite_summarize(rule.table, &request->decoded, source,
+                                             request->since_us, &request->arena, &summary, err);
+    return rc == BASE_OK ? model_overwrite_apply(request->evaluation.mutation, &rule,
+                                                 &request->arena, &request->mutation, err)
                          : rc;
 }
 
@@ -386,8 +386,8 @@ static enum repl_progress advance_request(struct repl *repl, struct request *req
             !repli_lwt_may_conflict(request->evaluation.table, &request->decoded,
                                     request->evaluation.newest_us, &request->since_us))
             return submit_write_or_finish(repl, request, rc);
-        rc =
-            base_overwrite_find_slices(&request->decoded, 1, &request->arena, &request->cmd.slices);
+        rc = model_overwrite_find_slices(&request->decoded, 1, &request->arena,
+                                         &request->cmd.slices);
         return rc == BASE_OK ? submit_read(repl, request, STAGE_RAISING_TIMESTAMPS)
                              : submit_write_or_finish(repl, request, rc);
     case STAGE_RAISING_TIMESTAMPS:
@@ -423,41 +423,41 @@ static bool prepare_request(struct repl *repl, struct request *request, int *rc,
                             struct base_err *err)
 {
     struct base_reader reader = base_reader(request->mutation);
-    struct base_mutation m;
-    if (!base_mutation_decode(&reader, &m) || base_reader_left(&reader) > 0 ||
-        !base_mutation_check(&m)) {
+    struct model_mutation m;
+    if (!model_mutation_decode(&reader, &m) || base_reader_left(&reader) > 0 ||
+        !model_mutation_check(&m)) {
         *rc = base_err_set(err, BASE_E_CORRUPT,
                            "a conditional write must consist of exactly one valid mutation");
         return false;
     }
-    const struct base_table *table = base_schema_table_by_id(repl->schema, m.table_id);
+    const struct model_table *table = model_schema_table_by_id(repl->schema, m.table_id);
     if (!table) {
         *rc = base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
         return false;
     }
-    const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, table->keyspace);
+    const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, table->keyspace);
     if (request->in && request->in->message.epoch < repl->ring->fence) {
         *rc = base_err_set(err, BASE_E_STALE,
                            "range ownership changed after the request was planned");
         return false;
     }
     if (request->in && request->in->message.epoch < repl_epoch(repl) &&
-        !repli_owns(repl, keyspace, base_token_get(m.pkey.data))) {
+        !repli_owns(repl, keyspace, model_token_get(m.pkey.data))) {
         *rc = base_err_set(err, BASE_E_STALE, "this node is no longer a replica of the partition");
         return false;
     }
-    *rc = base_conditions_check(request->conditions, table, err);
-    request->cmd = BASE_READ_INIT;
+    *rc = model_conditions_check(request->conditions, table, err);
+    request->cmd = MODEL_READ_INIT;
     if (*rc == BASE_OK)
-        *rc = base_conditions_compute_slices(&request->arena, request->conditions,
-                                             request->mutation, &request->cmd.slices, err);
+        *rc = model_conditions_compute_slices(&request->arena, request->conditions,
+                                              request->mutation, &request->cmd.slices, err);
     if (*rc != BASE_OK)
         return false;
     request->durable = keyspace->durable_writes;
-    request->is_read_only = base_mutation_is_empty(&m);
+    request->is_read_only = model_mutation_is_empty(&m);
     request->decoded = m;
     request->epoch = repl_epoch(repl);
-    request->schema = base_schema_acquire(repl->schema);
+    request->schema = model_schema_acquire(repl->schema);
     request->cmd.table_id = m.table_id;
     request->cmd.pkey = m.pkey;
     request->evaluation.conditions = request->conditions;
@@ -698,7 +698,7 @@ static bool decode_response(struct base_slice body, struct lwt_result *lwt_resul
         return false;
     lwt_result->applied = body.data[0] != 0;
     lwt_result->current = base_slice(body.data + 1, body.len - 1);
-    return lwt_result->applied || base_conditions_check_current_rows(lwt_result->current);
+    return lwt_result->applied || model_conditions_check_current_rows(lwt_result->current);
 }
 
 static void client_call_done(struct repl *repl, struct repli_call *call, int rc,
@@ -735,17 +735,17 @@ static void client_timed_out(struct repl *repl, struct repli_timer *timer)
 static int find_replica(struct repl *repl, struct repl_write *write, int *rc, bool *needs_paxos)
 {
     struct base_reader reader = base_reader(write->spec.mutations);
-    struct base_mutation m;
+    struct model_mutation m;
     struct base_err *err = &write->outcome.err;
     struct repli_requirement need;
-    if (write->spec.mutation_count != 1 || !base_mutation_decode(&reader, &m) ||
-        base_reader_left(&reader) > 0 || !base_mutation_check(&m)) {
+    if (write->spec.mutation_count != 1 || !model_mutation_decode(&reader, &m) ||
+        base_reader_left(&reader) > 0 || !model_mutation_check(&m)) {
         *rc = base_err_set(
             err, BASE_E_INVALID,
             "a conditional write must consist of one valid mutation of a single partition");
         return -1;
     }
-    const struct base_table *table = base_schema_table_by_id(repl->schema, m.table_id);
+    const struct model_table *table = model_schema_table_by_id(repl->schema, m.table_id);
     if (!table) {
         *rc = base_err_set(
             err, BASE_E_STALE,
@@ -753,16 +753,16 @@ static int find_replica(struct repl *repl, struct repl_write *write, int *rc, bo
         return -1;
     }
     const struct ring_placement *placement =
-        repl_placement(repl, base_schema_keyspace(repl->schema, table->keyspace));
+        repl_placement(repl, model_schema_keyspace(repl->schema, table->keyspace));
     if (!placement) {
         *rc = base_err_no_memory(err, "write");
         return -1;
     }
-    const struct ring_range *range = ring_placement_find(placement, base_token_get(m.pkey.data));
+    const struct ring_range *range = ring_placement_find(placement, model_token_get(m.pkey.data));
     *needs_paxos = placement->rf_total > 1 || range->move || table->options.transactional;
     if (*needs_paxos)
         return -1;
-    *rc = base_conditions_check(write->spec.condition, table, err);
+    *rc = model_conditions_check(write->spec.condition, table, err);
     if (*rc != BASE_OK)
         return -1;
     /* A hint cannot evaluate a condition, so ANY is treated as ONE. */

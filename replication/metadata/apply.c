@@ -12,7 +12,7 @@ int repl_entry_record(const struct ring_state *before, struct base_slice entry,
     return ring_history_extend(before, entry, shared, after);
 }
 
-static int apply_topology(const struct base_schema *schema, const struct ring_state *ring,
+static int apply_topology(const struct model_schema *schema, const struct ring_state *ring,
                           struct repli_applied *out, uint64_t epoch, struct base_err *err)
 {
     struct ring_change change;
@@ -26,18 +26,18 @@ static int apply_topology(const struct base_schema *schema, const struct ring_st
     return rc;
 }
 
-int repli_entry_apply(const struct base_schema *schema, const struct ring_state *ring,
+int repli_entry_apply(const struct model_schema *schema, const struct ring_state *ring,
                       struct base_slice entry, struct repli_applied *out, struct base_err *err)
 {
     BASE_ASSERT(schema->epoch == ring->epoch);
     *out = (struct repli_applied){0};
     base_arena_init(&out->arena);
     uint64_t epoch = ring->epoch + 1;
-    int rc = base_change_decode(&out->arena, entry, &out->change, err);
+    int rc = model_change_decode(&out->arena, entry, &out->change, err);
     repl_change_set_features(&out->change, ring);
     if (rc == BASE_OK) /* returns STALE if the entry was built for another epoch */
-        rc = base_schema_apply(schema, &out->change, &out->schema, err);
-    if (rc == BASE_OK && out->change.kind == BASE_CHANGE_TOPOLOGY)
+        rc = model_schema_apply(schema, &out->change, &out->schema, err);
+    if (rc == BASE_OK && out->change.kind == MODEL_CHANGE_TOPOLOGY)
         rc = apply_topology(schema, ring, out, epoch, err);
     else if (rc == BASE_OK)
         rc = ring_state_advance(ring, epoch, schema, out->schema, &out->ring, err);
@@ -53,7 +53,7 @@ int repli_entry_apply(const struct base_schema *schema, const struct ring_state 
 void repli_applied_fini(struct repli_applied *applied)
 {
     if (applied->schema)
-        base_schema_release(applied->schema);
+        model_schema_release(applied->schema);
     if (applied->ring)
         ring_state_release(applied->ring);
     base_arena_fini(&applied->arena);

@@ -51,7 +51,7 @@ static int build_checkpoint(struct repl *repl, struct repli_checkpoint *checkpoi
     struct base_buf part;
     expiry(checkpoint);
     base_buf_init(&part, REPL_CHECKPOINT_SIZE_MAX);
-    int rc = base_schema_encode(repl->schema, &part);
+    int rc = model_schema_encode(repl->schema, &part);
     if (rc == BASE_OK)
         rc = base_buf_put_bytes(&checkpoint->bytes, base_buf_view(&part));
     base_buf_reset(&part);
@@ -150,7 +150,7 @@ bad:
 }
 
 int repli_incoming_decode(const struct repli_incoming_checkpoint *incoming,
-                          struct base_uuid cluster_id, struct base_schema **schema,
+                          struct base_uuid cluster_id, struct model_schema **schema,
                           struct ring_state **ring, struct base_err *err)
 {
     static const struct base_uuid any_cluster;
@@ -160,7 +160,7 @@ int repli_incoming_decode(const struct repli_incoming_checkpoint *incoming,
     *ring = NULL;
     int rc = base_get_bytes(&in, &schema_bytes) && base_get_bytes(&in, &ring_bytes) &&
                      !base_reader_left(&in)
-                 ? base_schema_decode(schema_bytes, schema, err)
+                 ? model_schema_decode(schema_bytes, schema, err)
                  : base_err_set(err, BASE_E_CORRUPT, "malformed checkpoint");
     if (rc == BASE_OK)
         rc = ring_state_decode(ring_bytes, ring, err);
@@ -173,7 +173,7 @@ int repli_incoming_decode(const struct repli_incoming_checkpoint *incoming,
     if (rc == BASE_OK)
         return BASE_OK;
     if (*schema)
-        base_schema_release(*schema);
+        model_schema_release(*schema);
     if (*ring)
         ring_state_release(*ring);
     *schema = NULL;

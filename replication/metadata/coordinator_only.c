@@ -256,7 +256,7 @@ static void update_readiness(struct repl *repl)
 
 /* Publishes new snapshots and takes over their references. Remaps `alive`, because member indexes
  * may have changed. */
-static void publish(struct repl *repl, struct base_schema *schema, struct ring_state *ring)
+static void publish(struct repl *repl, struct model_schema *schema, struct ring_state *ring)
 {
     struct repli_coordinator_only *node = repl->coordinator_only;
     const struct ring_state *old = repl->ring;
@@ -279,7 +279,7 @@ static void publish(struct repl *repl, struct base_schema *schema, struct ring_s
 static bool receive_piece(struct repl *repl, struct base_reader *in, bool *more)
 {
     struct repli_coordinator_only *node = repl->coordinator_only;
-    struct base_schema *schema;
+    struct model_schema *schema;
     struct ring_state *ring;
     enum repli_piece_result piece = repli_incoming_add_piece(&node->incoming, in);
     *more = piece == REPLI_PIECE_MORE;
@@ -292,7 +292,7 @@ static bool receive_piece(struct repl *repl, struct base_reader *in, bool *more)
     if (ok && ring->epoch > repl_epoch(repl)) {
         publish(repl, schema, ring);
     } else if (ok) {
-        base_schema_release(schema);
+        model_schema_release(schema);
         ring_state_release(ring);
     }
     return ok;
@@ -313,7 +313,7 @@ static bool apply_entries(struct repl *repl, struct base_reader *in)
         if (epoch != repl_epoch(repl) + 1 ||
             repli_entry_apply(repl->schema, repl->ring, entry, &applied, NULL) != BASE_OK)
             return false;
-        struct base_schema *schema = applied.schema;
+        struct model_schema *schema = applied.schema;
         struct ring_state *ring = applied.ring;
         applied.schema = NULL;
         applied.ring = NULL;

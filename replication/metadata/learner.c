@@ -166,7 +166,7 @@ static void finish_append(struct repl *repl)
                   (unsigned long long)current->epoch);
     l->failures = 0;
     l->current = NULL;
-    struct base_schema *schema = l->applied.schema;
+    struct model_schema *schema = l->applied.schema;
     struct ring_state *ring = l->applied.ring;
     l->applied.schema = NULL;
     l->applied.ring = NULL;
@@ -326,7 +326,7 @@ static void discard_checkpoint(struct repli_learner *l)
     repli_incoming_reset(&l->incoming);
     l->needs_checkpoint = false;
     if (l->schema)
-        base_schema_release(l->schema);
+        model_schema_release(l->schema);
     if (l->ring)
         ring_state_release(l->ring);
     l->schema = NULL;

@@ -110,7 +110,7 @@ static struct repli_proposal *detach_proposals(struct repl *repl)
 /* A sole voter decides an entry by its own durable write, without Paxos (`is_decided_locally`). The
  * other members have not heard of such an entry yet, so it is announced to them here. */
 void repli_metadata_publish_entry(struct repl *repl, struct base_slice entry,
-                                  struct base_schema *schema, struct ring_state *ring)
+                                  struct model_schema *schema, struct ring_state *ring)
 {
     uint64_t epoch = ring->epoch;
     bool is_decided_locally = proposer_of(repl)->is_decided_locally;
@@ -132,7 +132,7 @@ void repli_metadata_publish_entry(struct repl *repl, struct base_slice entry,
     repli_proposer_start_if_idle(repl);
 }
 
-void repli_metadata_publish_checkpoint(struct repl *repl, struct base_schema *schema,
+void repli_metadata_publish_checkpoint(struct repl *repl, struct model_schema *schema,
                                        struct ring_state *ring)
 {
     uint64_t epoch = ring->epoch;
@@ -180,12 +180,12 @@ void repli_metadata_stop(struct repl *repl, enum base_log_level level, const cha
 
 /* Changes. */
 
-int repli_change_encode(struct repl *repl, const struct base_change *change, struct base_buf *entry,
-                        struct base_err *err)
+int repli_change_encode(struct repl *repl, const struct model_change *change,
+                        struct base_buf *entry, struct base_err *err)
 {
     static const struct base_uuid zero_id;
     struct repli_applied applied;
-    struct base_change proposed = *change;
+    struct model_change proposed = *change;
     if (change->expected_epoch != repl_epoch(repl))
         return base_err_set(
             err, BASE_E_STALE,
@@ -199,7 +199,7 @@ int repli_change_encode(struct repl *repl, const struct base_change *change, str
                                       sizeof proposed.proposal.b);
         proposed.proposal.b[0] |= 1; /* never zero */
     }
-    rc = base_change_encode(&proposed, entry);
+    rc = model_change_encode(&proposed, entry);
     if (rc == BASE_E_LIMIT)
         return base_err_set(err, rc, "the change is larger than %zu MiB",
                             REPLI_PROPOSAL_SIZE_MAX >> 20);
@@ -212,7 +212,7 @@ int repli_change_encode(struct repl *repl, const struct base_change *change, str
 }
 
 /* Checks that this node may propose `change` now, and encodes it into `entry`. */
-static int prepare_entry(struct repl *repl, const struct base_change *change,
+static int prepare_entry(struct repl *repl, const struct model_change *change,
                          struct base_buf *entry, struct base_err *err)
 {
     if (repl->metadata->stopped)
@@ -227,7 +227,7 @@ static int prepare_entry(struct repl *repl, const struct base_change *change,
      * cluster of the same name. The node has then probably lost its data directory and formed a new
      * cluster by mistake. As long as no table can be created in that cluster, clients cannot write
      * data to it. */
-    if (change->kind != BASE_CHANGE_TOPOLOGY && repl->ring->member_count == 1 &&
+    if (change->kind != MODEL_CHANGE_TOPOLOGY && repl->ring->member_count == 1 &&
         repli_discovery_check_no_rival(repl, err) != BASE_OK)
         return base_err_wrap(err, BASE_E_UNAVAILABLE, "cannot change the schema");
     if (proposer_of(repl)->count >= PROPOSALS_MAX)
@@ -275,8 +275,8 @@ void repli_change_submit(struct repl *repl, struct repl_change *change)
     int rc = proposal ? BASE_OK : base_err_no_memory(&err, NULL);
     if (rc == BASE_OK) {
         base_buf_init(&proposal->entry, REPLI_PROPOSAL_SIZE_MAX);
-        rc = base_change_check_guardrails(repl->schema, change->change,
-                                          repl->config.forbidden_changes, &err);
+        rc = model_change_check_guardrails(repl->schema, change->change,
+                                           repl->config.forbidden_changes, &err);
     }
     if (rc == BASE_OK)
         rc = prepare_entry(repl, change->change, &proposal->entry, &err);
@@ -350,7 +350,7 @@ struct repli_forwarded_proposal {
     struct repl *repl;
     struct repl_inbound *in;
     struct base_arena arena;
-    struct base_change decoded;
+    struct model_change decoded;
     struct repl_change change;
     struct repli_forwarded_proposal *next;
 };
@@ -439,13 +439,13 @@ static void handle_propose(struct repl *repl, struct repl_inbound *in)
     forwarded->next = repl->metadata->serving;
     repl->metadata->serving = forwarded;
     base_arena_init(&forwarded->arena);
-    int rc = base_change_decode(&forwarded->arena, entry, &forwarded->decoded, &err);
+    int rc = model_change_decode(&forwarded->arena, entry, &forwarded->decoded, &err);
     if (rc == BASE_OK && repl->draining)
         rc = base_err_set(&err, BASE_E_CLOSED, "the contacted node is shutting down");
     if (rc == BASE_OK && repl_stage(repl) != REPL_MEMBER)
         rc = base_err_set(&err, BASE_E_UNAVAILABLE, "the contacted node is not a member: %s",
                           repl_stage_text(repl));
-    if (rc == BASE_OK && forwarded->decoded.kind == BASE_CHANGE_TOPOLOGY)
+    if (rc == BASE_OK && forwarded->decoded.kind == MODEL_CHANGE_TOPOLOGY)
         rc = base_err_set(&err, BASE_E_INVALID, "only a member can propose a membership change");
     if (rc != BASE_OK) {
         repli_reply_failure(repl, in, rc, none, err.text);

@@ -37,8 +37,8 @@ struct repli_topology_proposal {
     struct repl *repl;
     /* the request that is submitted to the log; it points to `log_change` */
     struct repl_change change;
-    struct base_change log_change; /* the contents of the log entry, which wrap `bytes` */
-    struct base_buf bytes;         /* the encoded ring change */
+    struct model_change log_change; /* the contents of the log entry, which wrap `bytes` */
+    struct base_buf bytes;          /* the encoded ring change */
     bool pending; /* a proposal is in progress, and `done` has not been called yet */
 };
 /* Proposes `change_to_propose` against the current epoch. The outcome is STALE if another change

@@ -117,15 +117,15 @@ struct base_uuid repli_acceptor_get_followed_cluster(const struct repl *repl);
 /* The result of applying one entry: the decoded change and the new snapshots. */
 struct repli_applied {
     struct base_arena arena; /* holds the memory of `change` */
-    struct base_change change;
-    struct base_schema *schema;
+    struct model_change change;
+    struct model_schema *schema;
     struct ring_state *ring;
 };
 /* Computes the schema and ring that result from applying `entry` to the given snapshots. The
  * function is pure, so every node gets the same result. Returns STALE if the entry was built for
- * another epoch, CORRUPT, VERSION, NOMEM, or an error of base_schema_apply() or ring_state_apply().
- * On failure `out` needs no cleanup. */
-BASE_MUST int repli_entry_apply(const struct base_schema *schema, const struct ring_state *ring,
+ * another epoch, CORRUPT, VERSION, NOMEM, or an error of model_schema_apply() or
+ * ring_state_apply(). On failure `out` needs no cleanup. */
+BASE_MUST int repli_entry_apply(const struct model_schema *schema, const struct ring_state *ring,
                                 struct base_slice entry, struct repli_applied *out,
                                 struct base_err *err);
 /* Releases the arena and any snapshots that the caller has not taken. */
@@ -168,7 +168,7 @@ enum repli_piece_result repli_incoming_add_piece(struct repli_incoming_checkpoin
 /* Decodes a complete checkpoint into new references that the caller must release. Returns INVALID
  * if `cluster_id` is nonzero and names another cluster, or CORRUPT, VERSION or NOMEM. */
 BASE_MUST int repli_incoming_decode(const struct repli_incoming_checkpoint *incoming,
-                                    struct base_uuid cluster_id, struct base_schema **schema,
+                                    struct base_uuid cluster_id, struct model_schema **schema,
                                     struct ring_state **ring, struct base_err *err);
 
 /* The learner (learner.c). */
@@ -210,7 +210,7 @@ struct repli_learner {
     /* The source has truncated the missing entries, so a checkpoint is being fetched. */
     bool needs_checkpoint;
     struct repli_incoming_checkpoint incoming; /* the pieces of that checkpoint received so far */
-    struct base_schema *schema; /* the checkpoint that awaits installation, or NULL */
+    struct model_schema *schema; /* the checkpoint that awaits installation, or NULL */
     struct ring_state *ring;
     /* Serving META_FETCH. */
     struct repli_checkpoint checkpoint;
@@ -387,7 +387,7 @@ struct repli_metadata {
 };
 /* Encodes `change` as a log entry with a unique proposal ID, and appends it to `entry`. Returns
  * STALE, LIMIT, NOMEM, or the error from a trial application to the current snapshots. */
-BASE_MUST int repli_change_encode(struct repl *repl, const struct base_change *change,
+BASE_MUST int repli_change_encode(struct repl *repl, const struct model_change *change,
                                   struct base_buf *entry, struct base_err *err);
 /* Proposes `change` from this node, which may be a member or about to join. Unlike
  * repl_change_start(), it does not check the stage or whether the node is draining. */
@@ -408,10 +408,10 @@ void repli_proposal_abandon(struct repl *repl, struct repli_proposal *proposal);
  * Completes the proposals that competed for the entry: OK for the chosen one, STALE for the
  * rest. */
 void repli_metadata_publish_entry(struct repl *repl, struct base_slice entry,
-                                  struct base_schema *schema, struct ring_state *ring);
+                                  struct model_schema *schema, struct ring_state *ring);
 /* Publishes a durable checkpoint, and takes over the references. Waiting proposals end as STALE, or
  * as UNKNOWN if they may have been chosen. */
-void repli_metadata_publish_checkpoint(struct repl *repl, struct base_schema *schema,
+void repli_metadata_publish_checkpoint(struct repl *repl, struct model_schema *schema,
                                        struct ring_state *ring);
 /* Ends all proposals with `text`: as UNKNOWN if they may still be chosen, and otherwise with `rc`.
  * Also resumes the acceptor requests that were waiting for the learner. */

@@ -9,8 +9,8 @@
  *  3. A value is chosen when a majority of the voters has accepted it at one ballot. It is then
  *     sent to all members and learned locally. The proposals for that entry end when it is applied
  *     here (repli_metadata_publish_entry()). They are matched by comparing bytes: each entry
- *     contains a unique ID (base_change.proposal), so equal bytes mean the same proposal, whichever
- *     node completed it.
+ *     contains a unique ID (model_change.proposal), so equal bytes mean the same proposal,
+ *     whichever node completed it.
  *  4. A sole voter whose acceptor has accepted nothing for the entry decides by making the entry
  *     durable. Its acceptor gives no vote meanwhile (acceptor.c, invariant 4), and the entry is not
  *     announced before the write completes. A cluster's first entry is decided in the same way.

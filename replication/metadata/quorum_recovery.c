@@ -129,12 +129,12 @@ static size_t list_entry_acceptors(const struct repl *repl, struct base_slice en
                                    struct base_uuid acceptors[RING_VOTERS_MAX])
 {
     struct base_arena arena;
-    struct base_change change;
+    struct model_change change;
     struct ring_change topology;
     size_t count = 0;
     base_arena_init(&arena);
-    if (base_change_decode(&arena, entry, &change, NULL) == BASE_OK &&
-        change.kind == BASE_CHANGE_TOPOLOGY &&
+    if (model_change_decode(&arena, entry, &change, NULL) == BASE_OK &&
+        change.kind == MODEL_CHANGE_TOPOLOGY &&
         ring_change_kind(change.topology) == RING_CHANGE_RECOVER &&
         ring_change_decode(&arena, change.topology, &topology, NULL) == BASE_OK)
         count = list_acceptors(repl, topology.hosts, topology.host_count, acceptors);

@@ -49,7 +49,7 @@ struct repli_agreement {
 /* Returns true for a TRUNCATE that waits for schema agreement. */
 static bool is_truncate(const struct repl_change *change)
 {
-    return change->agreed && change->change->kind == BASE_CHANGE_TABLE_TRUNCATE;
+    return change->agreed && change->change->kind == MODEL_CHANGE_TABLE_TRUNCATE;
 }
 
 /* Returns a member's progress. If `agreement` is NULL, assumes that every live member will apply
@@ -100,10 +100,10 @@ static const struct ring_member *find_blocking_replica(struct repl *repl,
                                                        struct repl_change *change,
                                                        const struct repli_agreement *agreement)
 {
-    const struct base_table *table =
-        base_schema_table_by_id(repl->schema, change->change->table_id);
-    const struct base_keyspace *keyspace =
-        table ? base_schema_keyspace(repl->schema, table->keyspace) : NULL;
+    const struct model_table *table =
+        model_schema_table_by_id(repl->schema, change->change->table_id);
+    const struct model_keyspace *keyspace =
+        table ? model_schema_keyspace(repl->schema, table->keyspace) : NULL;
     const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
     uint8_t progress[RING_MEMBERS_MAX];
     for (size_t i = 0; i < repl->ring->member_count; i++)

@@ -71,13 +71,13 @@ struct repli_paxos_request {
     struct base_slice read_spec, mutation;
     struct base_reader read_spec_left; /* the part of `read_spec` that is yet to be read */
     bool needs_summary, reading_summary;
-    struct base_mutation footprint; /* `mutation`, decoded */
-    struct base_schema *schema;     /* holds `table` while a summary is needed */
-    const struct base_table *table;
+    struct model_mutation footprint; /* `mutation`, decoded */
+    struct model_schema *schema;     /* holds `table` while a summary is needed */
+    const struct model_table *table;
     int64_t since_us;         /* the summary covers data from this timestamp on */
     struct repli_value value; /* ACCEPT only, as is `value_bytes` */
     struct base_slice value_bytes;
-    struct base_read cmd;
+    struct model_read cmd;
     int64_t gc_before_s;
     uint64_t stored_done_ballot;  /* the last done ballot on disk */
     struct repli_promise promise; /* the response being built */
@@ -96,7 +96,7 @@ static void request_free(struct repl *repl, struct repli_paxos_request *request)
     if (request->admitted_bytes)
         repli_release_admission(repl, request->admitted_bytes);
     base_shared_release(request->shared);
-    base_schema_release(request->schema);
+    model_schema_release(request->schema);
     base_buf_fini(&request->page);
     base_buf_fini(&request->group);
     base_arena_fini(&request->arena);
@@ -154,39 +154,39 @@ static void reject_ballot(struct repl *repl, struct repli_paxos_request *request
 /* Finds the highest timestamp in a page. */
 static int find_newest_timestamp(struct base_slice page, int64_t *newest, struct base_err *err)
 {
-    struct base_source *source;
+    struct model_source *source;
     int64_t oldest;
-    int rc = base_page_open_source(page, false, NULL, &source, err);
+    int rc = model_page_open_source(page, false, NULL, &source, err);
     if (rc != BASE_OK)
         return rc;
-    rc = base_overwrite_find_timestamp_range(source, &oldest, newest, err);
+    rc = model_overwrite_find_timestamp_range(source, &oldest, newest, err);
     source->ops->close(source);
     return rc;
 }
 
 /* Consumes the result of a store read: the last done ballot, the summary, or a page of rows for the
  * response. The store may call it on a worker thread, so it uses only the request's memory. */
-static int consume(struct repl_store_op *op, struct base_source *source, struct base_err *err)
+static int consume(struct repl_store_op *op, struct model_source *source, struct base_err *err)
 {
     struct repli_paxos_request *request = BASE_CONTAINER(op, struct repli_paxos_request, store_op);
     /* Only a scan is limited. Rows that are named by their keys are read whatever their size. */
-    const struct base_page_limits limits = {
-        UINT64_MAX, UINT64_MAX, base_command_names_rows(op->cmd) ? UINT64_MAX : READ_BYTES_MAX,
+    const struct model_page_limits limits = {
+        UINT64_MAX, UINT64_MAX, model_command_names_rows(op->cmd) ? UINT64_MAX : READ_BYTES_MAX,
         true};
-    struct base_page_end end;
+    struct model_page_end end;
     struct base_buf page;
-    int64_t newest = BASE_TS_NONE;
+    int64_t newest = MODEL_TS_NONE;
     if (request->reading_done_ballot)
         return repli_paxos_get_done_ballot(source, request->cmd.now_s, &request->stored_done_ballot,
                                            err);
     if (request->reading_summary)
-        return base_overwrite_summarize(request->table, &request->footprint, source,
-                                        request->since_us, &request->arena,
-                                        &request->promise.summary, err);
+        return model_overwrite_summarize(request->table, &request->footprint, source,
+                                         request->since_us, &request->arena,
+                                         &request->promise.summary, err);
     base_buf_init(&page, REPLI_BODY_SIZE_MAX);
-    int rc = base_page_write(source, false, request->cmd.now_s, request->gc_before_s, &limits,
-                             &page, err);
-    if (rc == BASE_OK && (!base_page_check(base_buf_view(&page), false, &end) || end.more))
+    int rc = model_page_write(source, false, request->cmd.now_s, request->gc_before_s, &limits,
+                              &page, err);
+    if (rc == BASE_OK && (!model_page_check(base_buf_view(&page), false, &end) || end.more))
         rc = base_err_set(err, BASE_E_LIMIT,
                           "the operation reads more than %u MiB from one partition",
                           (unsigned)(READ_BYTES_MAX >> 20));
@@ -210,9 +210,9 @@ static void on_store_done(struct repl_store_op *op)
     continue_request(request->repl, request);
 }
 
-static bool has_range_or_partition_deletion(const struct base_mutation *m)
+static bool has_range_or_partition_deletion(const struct model_mutation *m)
 {
-    return m->range_count || !base_deletion_is_none(m->deletion);
+    return m->range_count || !model_deletion_is_none(m->deletion);
 }
 
 /* Submits the read in `cmd` or the synced write in `group` to the store. */
@@ -244,23 +244,23 @@ static int build_rows_read(struct repl *repl, struct repli_paxos_request *reques
                            struct base_err *err)
 {
     const struct repli_instance *i = request->instance;
-    const struct base_table *table = base_schema_table_by_id(repl->schema, i->table_id);
-    struct base_command command = {.cmd = BASE_READ_INIT};
+    const struct model_table *table = model_schema_table_by_id(repl->schema, i->table_id);
+    struct model_command command = {.cmd = MODEL_READ_INIT};
     struct base_slice bytes;
     int rc = BASE_OK;
     if (!table) /* dropped while the request waited */
         return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
     if (request->reading_summary) {
-        rc = base_overwrite_find_slices(&request->footprint, 1, &request->arena,
-                                        &command.cmd.slices);
+        rc = model_overwrite_find_slices(&request->footprint, 1, &request->arena,
+                                         &command.cmd.slices);
     } else if (request->has_reads) {
         rc = base_get_bytes(&request->read_spec_left, &bytes)
-                 ? base_command_decode(bytes, &request->arena, &command, err)
+                 ? model_command_decode(bytes, &request->arena, &command, err)
                  : BASE_E_CORRUPT;
     } else {
         request->read_spec_left = base_reader((struct base_slice){0});
-        rc = base_conditions_compute_slices(&request->arena, request->read_spec, request->mutation,
-                                            &command.cmd.slices, err);
+        rc = model_conditions_compute_slices(&request->arena, request->read_spec, request->mutation,
+                                             &command.cmd.slices, err);
     }
     request->cmd = command.cmd;
     request->cmd.table_id = i->table_id;
@@ -334,7 +334,7 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
     request->read_spec_left = base_reader(request->read_spec);
     if (without_promise) {
         request->promise = (struct repli_promise){
-            .rows_only = true, .ballot = i->promised, .newest_us = BASE_TS_NONE};
+            .rows_only = true, .ballot = i->promised, .newest_us = MODEL_TS_NONE};
     } else {
         i->promised = request->ballot;
         i->lease_until_ns = repli_now(repl) + REPLI_PAXOS_LEASE_NS;
@@ -343,7 +343,7 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
                                                   .done = i->done,
                                                   .accepted = i->accepted,
                                                   .written = i->written,
-                                                  .newest_us = BASE_TS_NONE};
+                                                  .newest_us = MODEL_TS_NONE};
         request->promise.is_partial = BASE_UNLIKELY(repl->is_abstaining) &&
                                       repl_has_feature(repl, REPL_FEATURE_FENCES) &&
                                       !repli_paxos_may_vote(repl, i, false);
@@ -625,7 +625,7 @@ static void handle_accept(struct repl *repl, struct repli_paxos_request *request
      * written the value. The ACCEPT is acknowledged but not stored: storing it would make reads
      * wait for a round that has ended. */
     if (request->ballot == i->done) {
-        request->promise = (struct repli_promise){.agreed = true, .newest_us = BASE_TS_NONE};
+        request->promise = (struct repli_promise){.agreed = true, .newest_us = MODEL_TS_NONE};
         send_promise(repl, request);
         return;
     }
@@ -654,7 +654,7 @@ static void continue_request(struct repl *repl, struct repli_paxos_request *requ
         send_response(repl, request, request->store_op.rc, (struct base_slice){0},
                       request->store_op.err.text);
     } else if (request->accept) {
-        request->promise = (struct repli_promise){.agreed = true, .newest_us = BASE_TS_NONE};
+        request->promise = (struct repli_promise){.agreed = true, .newest_us = MODEL_TS_NONE};
         send_promise(repl, request);
     } else {
         continue_prepare(repl, request);
@@ -667,7 +667,7 @@ static void continue_request(struct repl *repl, struct repli_paxos_request *requ
 static bool decode_prepare(struct repli_paxos_request *request, struct base_reader *in,
                            struct base_uuid *table_id, struct base_slice *pkey)
 {
-    struct base_mutation m;
+    struct model_mutation m;
     uint64_t since_us = 0;
     uint8_t flags;
     if (!base_get_u64le(in, &request->previous_ballot) || !base_get_u8(in, &flags) ||
@@ -682,7 +682,7 @@ static bool decode_prepare(struct repli_paxos_request *request, struct base_read
     request->is_confirmation = flags & REPLI_PREPARE_CONFIRM;
     request->is_own_transaction = flags & REPLI_PREPARE_OWN_TRANSACTION;
     request->mutation = base_slice(in->p, base_reader_left(in));
-    if (!base_mutation_decode(in, &m) || base_reader_left(in) > 0 || !base_mutation_check(&m))
+    if (!model_mutation_decode(in, &m) || base_reader_left(in) > 0 || !model_mutation_check(&m))
         return false;
     request->footprint = m;
     *table_id = m.table_id;
@@ -716,10 +716,10 @@ static int decode_request(struct repl *repl, struct repli_paxos_request *request
     if (request->ballot / 1000000 > (uint64_t)repli_now_s(repl) + BALLOT_AHEAD_US_MAX / 1000000)
         return base_err_set(err, BASE_E_INVALID,
                             "the ballot is more than a day in the future: a node's clock is wrong");
-    const struct base_table *table = base_schema_table_by_id(repl->schema, table_id);
+    const struct model_table *table = model_schema_table_by_id(repl->schema, table_id);
     if (!table)
         return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
-    const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, table->keyspace);
+    const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, table->keyspace);
     request->epoch = request->in ? request->in->message.epoch : repl_epoch(repl);
     if (request->epoch < repl->ring->fence)
         return base_err_set(err, BASE_E_STALE,
@@ -729,15 +729,15 @@ static int decode_request(struct repl *repl, struct repli_paxos_request *request
     if (!request->accept && request->epoch < table->truncated_epoch)
         return base_err_set(err, BASE_E_STALE,
                             "the table was truncated after the request was planned");
-    if (!repli_owns(repl, keyspace, base_token_get(pkey.data)))
+    if (!repli_owns(repl, keyspace, model_token_get(pkey.data)))
         return base_err_set(err, BASE_E_STALE, "this node is not a replica of the partition");
     int rc = request->read_spec.len && !request->has_reads
-                 ? base_conditions_check(request->read_spec, table, err)
+                 ? model_conditions_check(request->read_spec, table, err)
                  : BASE_OK;
     if (rc != BASE_OK)
         return rc;
     if (request->needs_summary) {
-        request->schema = base_schema_acquire(repl->schema);
+        request->schema = model_schema_acquire(repl->schema);
         request->table = table;
     }
     request->instance = repli_instance_find_or_create(repl, &table_id, pkey);
@@ -756,7 +756,7 @@ static void handle_prepare(struct repl *repl, struct repli_paxos_request *reques
         request->promise =
             (struct repli_promise){.agreed = request->instance->promised == request->ballot,
                                    .ballot = request->instance->promised,
-                                   .newest_us = BASE_TS_NONE};
+                                   .newest_us = MODEL_TS_NONE};
         send_promise(repl, request);
         return;
     }
@@ -866,8 +866,8 @@ void repli_paxos_on_written(struct repl *repl, struct base_slice group)
     struct base_reader in = base_reader(group);
     while (base_reader_left(&in) > 0) {
         const uint8_t *start = in.p;
-        struct base_mutation m;
-        if (!base_mutation_decode(&in, &m))
+        struct model_mutation m;
+        if (!model_mutation_decode(&in, &m))
             return; /* the store's internal tables use other formats */
         struct repli_instance *i = repli_instance_find(repl, &m.table_id, m.pkey);
         if (!i || i->written || !i->accepted ||

@@ -47,12 +47,12 @@ int repli_promise_put(struct base_buf *out, const struct repli_promise *p)
 static bool has_valid_pages(const struct repli_promise *p)
 {
     struct base_reader in = base_reader(p->page);
-    struct base_page_end end;
+    struct model_page_end end;
     struct base_slice page;
     if (!p->has_pages)
-        return base_page_check(p->page, false, &end);
+        return model_page_check(p->page, false, &end);
     while (base_reader_left(&in) > 0)
-        if (!base_get_bytes(&in, &page) || !base_page_check(page, false, &end))
+        if (!base_get_bytes(&in, &page) || !model_page_check(page, false, &end))
             return false;
     return true;
 }

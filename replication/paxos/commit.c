@@ -36,8 +36,8 @@ void repli_paxos_commit(struct repl *repl, uint64_t ballot, struct base_shared *
 {
     struct commit_write *c = calloc(1, sizeof *c + host_count * sizeof c->hosts[0]);
     struct base_reader in = base_reader(mutation);
-    struct base_mutation m;
-    bool is_decoded = base_mutation_decode(&in, &m);
+    struct model_mutation m;
+    bool is_decoded = model_mutation_decode(&in, &m);
     BASE_ASSERT(is_decoded);               /* validated before it was proposed */
     mutation.len -= base_reader_left(&in); /* strip the proposal id */
     if (!c)
@@ -50,10 +50,10 @@ void repli_paxos_commit(struct repl *repl, uint64_t ballot, struct base_shared *
     c->host_count = host_count;
     memcpy(c->hosts, hosts, host_count * sizeof c->hosts[0]);
     c->write.spec =
-        (struct base_write){.mutations = mutation,
-                            .mutation_count = 1,
-                            .bytes = bytes,
-                            .consistency = local ? BASE_CL_LOCAL_QUORUM : BASE_CL_QUORUM};
+        (struct model_write){.mutations = mutation,
+                             .mutation_count = 1,
+                             .bytes = bytes,
+                             .consistency = local ? BASE_CL_LOCAL_QUORUM : BASE_CL_QUORUM};
     c->write.done = on_commit_written;
     repli_write_deliver_or_hint(repl, &c->write);
 }

@@ -11,7 +11,7 @@
 
 static struct repli_contention_queue *find_queue(struct repl *repl, const struct repli_round *r)
 {
-    return &repl->paxos->queues[(uint64_t)base_token_get(r->pkey.data) % REPLI_PAXOS_QUEUES];
+    return &repl->paxos->queues[(uint64_t)model_token_get(r->pkey.data) % REPLI_PAXOS_QUEUES];
 }
 
 void repli_contention_queue_enter(struct repl *repl, struct repli_round *r,

@@ -22,23 +22,23 @@ struct page_read {
     struct repl_store_op store_op;
     struct repl *repl;
     struct repl_inbound *in;
-    struct base_read cmd;
+    struct model_read cmd;
     struct base_buf reply;
 };
 
 /* Builds the reply: the last token that the page covers (le64), followed by the records. A page
  * ends only between two tokens. The store may call this on a worker thread. */
-static int collect_page(struct repl_store_op *op, struct base_source *source, struct base_err *err)
+static int collect_page(struct repl_store_op *op, struct model_source *source, struct base_err *err)
 {
     struct page_read *read = BASE_CONTAINER(op, struct page_read, store_op);
-    struct base_partition partition;
+    struct model_partition partition;
     int64_t last = read->cmd.token_after;
     int rc = base_buf_put_le64(&read->reply, (uint64_t)read->cmd.token_upto);
     for (size_t n = 0; rc == BASE_OK; n++) {
         rc = source->ops->partition(source, &partition, err);
         if (rc != BASE_OK || partition.pkey.len == 0)
             break;
-        const int64_t token = base_token_get(partition.pkey.data);
+        const int64_t token = model_token_get(partition.pkey.data);
         if (token != last && (n >= PAGE_PARTITIONS || read->reply.len >= PAGE_BYTES)) {
             base_put_le64(read->reply.data, (uint64_t)last);
             break;
@@ -73,8 +73,8 @@ static bool has_unrecorded_round(const struct repl *repl, int64_t after, int64_t
 {
     const struct repli_paxos *subsystem = repl->paxos;
     BASE_HASH_FOREACH (const struct repli_instance, i, &subsystem->instances, by_key)
-        if (repli_instance_predates_ring_change(repl, i) && base_token_get(i->pkey) > after &&
-            base_token_get(i->pkey) <= upto)
+        if (repli_instance_predates_ring_change(repl, i) && model_token_get(i->pkey) > after &&
+            model_token_get(i->pkey) <= upto)
             return true;
     return !subsystem->loaded || subsystem->older_prune_writes > 0 || repl->writes_before_move > 0;
 }
@@ -104,11 +104,11 @@ void repli_paxos_handle_records(struct repl *repl, struct repl_inbound *in)
     read->repl = repl;
     read->in = in;
     base_buf_init(&read->reply, SIZE_MAX / 2);
-    read->cmd = BASE_READ_INIT;
+    read->cmd = MODEL_READ_INIT;
     read->cmd.table_id = repl_paxos_done_table_id;
     read->cmd.token_after = after;
     read->cmd.token_upto = upto;
-    read->cmd.slices = base_slices_all;
+    read->cmd.slices = model_slices_all;
     read->cmd.epoch = repl_epoch(repl);
     read->cmd.now_s = repli_now_s(repl);
     read->store_op = (struct repl_store_op){.kind = REPL_STORE_READ,
@@ -138,7 +138,7 @@ int repli_paxos_decode_records(const struct repl *repl, struct base_slice keyspa
             ballot.len != REPLI_BALLOT_LEN || base_get_le64(ballot.data) >= INT64_MAX)
             return BASE_E_CORRUPT;
         memcpy(table_id.b, id.data, id.len);
-        const struct base_table *table = base_schema_table_by_id(repl->schema, table_id);
+        const struct model_table *table = model_schema_table_by_id(repl->schema, table_id);
         if (!table || !base_slice_equal(table->keyspace, keyspace))
             continue;
         rc = repli_paxos_put_done_record(group, &table_id, pkey, base_get_le64(ballot.data));

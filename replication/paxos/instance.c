@@ -90,9 +90,9 @@ void repli_instance_free_if_idle(struct repl *repl, struct repli_instance *i)
 
 bool repli_instance_is_locally_replicated(struct repl *repl, const struct repli_instance *i)
 {
-    const struct base_table *table = base_schema_table_by_id(repl->schema, i->table_id);
-    return table && repli_owns(repl, base_schema_keyspace(repl->schema, table->keyspace),
-                               base_token_get(i->pkey));
+    const struct model_table *table = model_schema_table_by_id(repl->schema, i->table_id);
+    return table && repli_owns(repl, model_schema_keyspace(repl->schema, table->keyspace),
+                               model_token_get(i->pkey));
 }
 
 bool repli_instance_predates_ring_change(const struct repl *repl, const struct repli_instance *i)

@@ -22,7 +22,7 @@
 
 struct accepted {
     struct repli_value value;
-    const struct base_table *table;
+    const struct model_table *table;
     uint64_t ballot;
     size_t node;
     bool is_open;
@@ -40,11 +40,11 @@ struct completion {
 
 static int read_rows(struct completion *c, size_t node)
 {
-    struct base_source *source;
-    struct base_partition partition;
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_source *source;
+    struct model_partition partition;
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.table_id = repl_paxos_table_id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.now_s = c->cluster->now_s;
     base_buf_init(&c->rows[node], NODE_VALUES_SIZE_MAX);
     int rc = c->cluster->read(c->cluster->ctx, node, &cmd, &source, c->err);
@@ -72,7 +72,7 @@ static int decode_rows(struct completion *c, size_t node)
                                base_get_bytes(&in, &pkey) && base_get_bytes(&in, &bytes);
         BASE_ASSERT(is_framed && bytes.len >= REPLI_BALLOT_LEN);
         memcpy(table_id.b, id.data, id.len);
-        if (!(a.table = base_schema_table_by_id(c->cluster->schema, table_id)))
+        if (!(a.table = model_schema_table_by_id(c->cluster->schema, table_id)))
             continue;
         a.ballot = base_get_le64(bytes.data);
         if (!repli_value_get(
@@ -81,7 +81,7 @@ static int decode_rows(struct completion *c, size_t node)
             !base_uuid_equal(a.value.table_id, table_id))
             return base_err_set(c->err, BASE_E_CORRUPT, "an accepted Paxos value is malformed");
         if (!c->cluster->is_replica(c->cluster->ctx, node, a.table,
-                                    base_token_get(a.value.pkey.data)))
+                                    model_token_get(a.value.pkey.data)))
             continue;
         if (base_array_reserve((void **)&c->all, &c->capacity, c->count + 1, sizeof a) != BASE_OK)
             return base_err_no_memory(c->err, "read the accepted Paxos values");
@@ -94,8 +94,8 @@ static int read_done_ballot(struct completion *c, size_t node, const struct repl
                             uint64_t *ballot)
 {
     struct base_arena arena;
-    struct base_source *source;
-    struct base_read cmd;
+    struct model_source *source;
+    struct model_read cmd;
     base_arena_init(&arena);
     int rc =
         repli_paxos_build_done_read(&arena, &value->table_id, value->pkey, c->cluster->now_s, &cmd);
@@ -150,7 +150,7 @@ static int classify(struct completion *c, struct accepted *a)
     return BASE_OK;
 }
 
-static bool has_open_part(const struct completion *c, const struct base_transaction_partition *p,
+static bool has_open_part(const struct completion *c, const struct model_transaction_partition *p,
                           struct base_uuid transaction_id)
 {
     size_t low = 0;
@@ -172,9 +172,9 @@ static bool has_open_part(const struct completion *c, const struct base_transact
 static bool has_all_parts(const struct completion *c, const struct repli_value *value)
 {
     struct base_reader in = value->partitions;
-    struct base_transaction_partition p;
+    struct model_transaction_partition p;
     for (size_t i = 0; i < value->partition_count && repli_value_next_partition(&in, &p); i++)
-        if (base_schema_table_by_id(c->cluster->schema, p.table_id) &&
+        if (model_schema_table_by_id(c->cluster->schema, p.table_id) &&
             !has_open_part(c, &p, value->id))
             return false;
     return true;
@@ -183,9 +183,9 @@ static bool has_all_parts(const struct completion *c, const struct repli_value *
 static bool must_apply(const struct completion *c, const struct accepted *a)
 {
     struct base_reader in = base_reader(a->value.mutation);
-    struct base_mutation m;
-    return a->is_open && a->value.has_changes && base_mutation_decode(&in, &m) &&
-           !base_mutation_is_truncated(&m, a->table->truncated_epoch) &&
+    struct model_mutation m;
+    return a->is_open && a->value.has_changes && model_mutation_decode(&in, &m) &&
+           !model_mutation_is_truncated(&m, a->table->truncated_epoch) &&
            has_all_parts(c, &a->value);
 }
 

@@ -11,19 +11,19 @@
 #include "ring/members.h"
 
 /* Returns whether the read covers the instance's partition. */
-static bool reads(const struct base_read *cmd, const struct repli_instance *i)
+static bool reads(const struct model_read *cmd, const struct repli_instance *i)
 {
     if (!base_uuid_equal(cmd->table_id, i->table_id))
         return false;
     if (cmd->pkey.len)
         return base_slice_equal(cmd->pkey, repli_instance_pkey(i));
-    const int64_t token = base_token_get(i->pkey);
+    const int64_t token = model_token_get(i->pkey);
     return token > cmd->token_after && token <= cmd->token_upto;
 }
 
 /* Queues `wait` and returns true if the acceptor's state is not loaded yet, or if the read covers a
  * value that is accepted but not yet written here. */
-static bool defer_read(struct repl *repl, const struct base_read *cmd,
+static bool defer_read(struct repl *repl, const struct model_read *cmd,
                        struct repli_paxos_waiter *wait)
 {
     struct repli_paxos *subsystem = repl->paxos;

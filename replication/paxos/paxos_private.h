@@ -28,9 +28,9 @@
 #include "replication/core/core.h"
 #include "replication/paxos/paxos.h"
 
-struct base_mutation;
-struct base_overwrite;
-struct base_transaction_partition;
+struct model_mutation;
+struct model_overwrite;
+struct model_transaction_partition;
 struct repli_paxos_request;
 struct repli_paxos_recovery;
 struct transaction;
@@ -75,10 +75,10 @@ struct repli_value {
 /* Validates and decodes a value. *out borrows from `bytes`. Returns false if it is malformed. */
 bool repli_value_get(struct base_slice bytes, struct repli_value *out);
 /* Decodes the next entry of repli_value.partitions. Returns false if it is malformed. */
-bool repli_value_next_partition(struct base_reader *in, struct base_transaction_partition *out);
+bool repli_value_next_partition(struct base_reader *in, struct model_transaction_partition *out);
 /* Appends the description of a transaction. `out` must already end with the part's mutation. */
 BASE_MUST int repli_value_put_transaction(struct base_buf *out, struct base_uuid id, bool aborted,
-                                          const struct base_transaction_partition *partitions,
+                                          const struct model_transaction_partition *partitions,
                                           size_t count);
 
 /* The acceptor's in-memory state for one partition. It is freed when only the promised ballot
@@ -309,12 +309,12 @@ BASE_MUST int repli_paxos_put_reserved(struct base_buf *out, uint64_t reserved);
  * ballot from the result, or sets it to 0 if none is recorded. */
 BASE_MUST int repli_paxos_build_done_read(struct base_arena *arena,
                                           const struct base_uuid *table_id, struct base_slice pkey,
-                                          int64_t now_s, struct base_read *cmd);
-BASE_MUST int repli_paxos_get_done_ballot(struct base_source *source, int64_t now_s,
+                                          int64_t now_s, struct model_read *cmd);
+BASE_MUST int repli_paxos_get_done_ballot(struct model_source *source, int64_t now_s,
                                           uint64_t *ballot, struct base_err *err);
 /* Appends the live rows of the source's current partition, `pkey`, of either Paxos table. Each is
  * the user's table id, `pkey` as bytes, and the row's value as bytes. */
-BASE_MUST int repli_paxos_collect_rows(struct base_source *source, struct base_slice pkey,
+BASE_MUST int repli_paxos_collect_rows(struct model_source *source, struct base_slice pkey,
                                        int64_t now_s, struct base_buf *out, struct base_err *err);
 /* Starts loading the accepted values and the ballot reservation. Retries until it succeeds. */
 void repli_paxos_load(struct repl *repl);
@@ -343,7 +343,7 @@ bool repli_paxos_find_unfenced_loss(struct repl *repl, struct repl_fence *out);
  * These return whether it may vote on the partition, and whether it may serve the read. `completes`
  * is true for an ACCEPT, and for the PREPARE of a round that completes an earlier value. */
 bool repli_paxos_may_vote(struct repl *repl, const struct repli_instance *instance, bool completes);
-bool repli_paxos_may_read(struct repl *repl, const struct base_read *cmd);
+bool repli_paxos_may_read(struct repl *repl, const struct model_read *cmd);
 /* Returns whether a live member may still hold a chosen value that this node has forgotten. */
 bool repli_paxos_awaits_live_members(const struct repl *repl);
 
@@ -378,8 +378,8 @@ struct repli_round {
     /* Called after sending the requests and after each response. It may close the round. */
     void (*on_response)(struct repl *repl, struct repli_round *round);
     /* Maintained by the functions below: */
-    struct base_schema *schema;
-    const struct base_table *table; /* belongs to `schema` */
+    struct model_schema *schema;
+    const struct model_table *table; /* belongs to `schema` */
     struct ring_placement *placement;
     const struct ring_range *range;
     uint64_t epoch; /* the epoch in which the round was planned */
@@ -472,19 +472,19 @@ void repli_contention_queue_leave(struct repl *repl, struct repli_round *round);
 /* Opens a source that merges the rows which the replicas returned for read number `read` (0 for
  * conditions). The caller closes *out. */
 BASE_MUST int repli_round_merge_rows(const struct repli_round *round, struct base_arena *arena,
-                                     size_t read, const struct base_merge_options *options,
-                                     struct base_source **out, struct base_err *err);
+                                     size_t read, const struct model_merge_options *options,
+                                     struct model_source **out, struct base_err *err);
 /* Replaces *rows, a forward source of the live rows of at most one partition, with a source that
  * returns the same rows in descending order and borrows from `arena`. The original source is always
  * closed. On failure (NOMEM, or an error from the source), *rows is NULL. */
-BASE_MUST int repli_reverse_rows(struct base_arena *arena, struct base_source **rows,
+BASE_MUST int repli_reverse_rows(struct base_arena *arena, struct model_source **rows,
                                  struct base_err *err);
 /* Sets *out to a copy of `mutation` whose timestamps are raised above those of the data that it
  * overwrites, as reported by the promises. `rule` selects the base time. If no summaries were
  * requested, all timestamps are raised above those of the returned rows and above rule.floor_us.
- * Returns the errors of base_overwrite_apply(). */
+ * Returns the errors of model_overwrite_apply(). */
 BASE_MUST int repli_round_raise_timestamps(const struct repli_round *round,
-                                           struct base_slice mutation, struct base_overwrite rule,
+                                           struct base_slice mutation, struct model_overwrite rule,
                                            struct base_arena *arena, struct base_slice *out,
                                            struct base_err *err);
 

@@ -204,14 +204,14 @@ static bool has_local_replica(const struct repl *repl, const struct ring_set *se
 static bool holds_local_serial_value(struct repl *repl, const struct repli_round *round)
 {
     const struct repli_instance *i = repli_instance_find(repl, &round->table_id, round->pkey);
-    const struct base_table *table = base_schema_table_by_id(repl->schema, round->table_id);
+    const struct model_table *table = model_schema_table_by_id(repl->schema, round->table_id);
     struct repli_value value;
     if (!table || !i || !i->accepted || !repli_value_get(i->value_bytes, &value) || !value.is_local)
         return false;
     const struct ring_placement *placement =
-        repl_placement(repl, base_schema_keyspace(repl->schema, table->keyspace));
+        repl_placement(repl, model_schema_keyspace(repl->schema, table->keyspace));
     const struct ring_move *move =
-        placement ? ring_placement_find(placement, base_token_get(i->pkey))->move : NULL;
+        placement ? ring_placement_find(placement, model_token_get(i->pkey))->move : NULL;
     return !move || has_local_replica(repl, &move->to);
 }
 
@@ -219,13 +219,13 @@ static bool holds_local_serial_value(struct repl *repl, const struct repli_round
 static int plan_round(struct repl *repl, struct repli_proposal *p, struct repl_outcome *outcome)
 {
     struct base_reader in = base_reader(p->mutation);
-    struct base_mutation m;
-    if (!base_mutation_decode(&in, &m) || base_reader_left(&in) > 0 || !base_mutation_check(&m))
+    struct model_mutation m;
+    if (!model_mutation_decode(&in, &m) || base_reader_left(&in) > 0 || !model_mutation_check(&m))
         return base_err_set(
             &outcome->err, BASE_E_INVALID,
             "a conditional write must consist of one valid mutation of a single partition");
     int64_t newest_us;
-    (void)base_mutation_get_timestamp_range(&m, &p->round.since_us, &newest_us);
+    (void)model_mutation_get_timestamp_range(&m, &p->round.since_us, &newest_us);
     p->round.pkey = m.pkey;
     p->round.table_id = m.table_id;
     const int level = !p->write || p->write->spec.consistency == BASE_CL_ANY
@@ -235,7 +235,7 @@ static int plan_round(struct repl *repl, struct repli_proposal *p, struct repl_o
         p->write ? p->write->spec.local_serial : holds_local_serial_value(repl, &p->round);
     int rc = repli_round_plan(repl, &p->round, &p->arena, level, local, outcome);
     return rc == BASE_OK && p->conditions.len
-               ? base_conditions_check(p->conditions, p->round.table, &outcome->err)
+               ? model_conditions_check(p->conditions, p->round.table, &outcome->err)
                : rc;
 }
 
@@ -345,7 +345,8 @@ static int append_id(const struct repl *repl, struct repli_proposal *p, struct b
 static int make_value(struct repl *repl, struct repli_proposal *p, struct base_slice *out,
                       struct base_err *err)
 {
-    const struct base_overwrite rule = {.time = BASE_OVERWRITE_OWN_TIME, .floor_us = BASE_TS_NONE};
+    const struct model_overwrite rule = {.time = MODEL_OVERWRITE_OWN_TIME,
+                                         .floor_us = MODEL_TS_NONE};
     int rc = repli_round_raise_timestamps(&p->round, p->mutation, rule, &p->arena, out, err);
     if (rc == BASE_OK)
         rc = repli_round_stamp_epoch(repl, &p->round, &p->arena, out);
@@ -381,8 +382,8 @@ static int make_empty_mutation(struct repli_proposal *p, struct base_uuid table_
 {
     struct base_buf mutation;
     base_buf_init_in_arena(&mutation, &p->arena, SIZE_MAX / 2);
-    const int rc = base_mutation_put(&mutation, table_id, pkey, BASE_DELETION_NONE,
-                                     (struct base_slice){0}, NULL, 0, NULL, 0);
+    const int rc = model_mutation_put(&mutation, table_id, pkey, MODEL_DELETION_NONE,
+                                      (struct base_slice){0}, NULL, 0, NULL, 0);
     *out = base_buf_view(&mutation);
     return rc;
 }
@@ -429,18 +430,18 @@ static void finalize_unknown_outcome(struct repl *repl, struct repli_proposal *p
 static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, bool majority_promised)
 {
     const int64_t now_s = repli_now_s(repl);
-    const struct base_merge_options options = {.keep_tombstones = true,
-                                               .purge = {.now_s = now_s, .gc_before_s = INT64_MIN}};
+    const struct model_merge_options options = {
+        .keep_tombstones = true, .purge = {.now_s = now_s, .gc_before_s = INT64_MIN}};
     struct base_err err = {0};
-    struct base_source *source = NULL;
+    struct model_source *source = NULL;
     struct base_slice mutation = {0};
     struct repli_evaluation evaluation = {.conditions = p->conditions,
                                           .mutation = p->mutation,
                                           .table = p->round.table,
                                           .now_s = now_s};
     struct base_reader in = base_reader(p->mutation);
-    struct base_mutation m;
-    const bool is_empty = base_mutation_decode(&in, &m) && base_mutation_is_empty(&m);
+    struct model_mutation m;
+    const bool is_empty = model_mutation_decode(&in, &m) && model_mutation_is_empty(&m);
     base_arena_init(&evaluation.arena);
     base_buf_init(&evaluation.current, SIZE_MAX / 2);
     int rc = repli_round_merge_rows(&p->round, &p->arena, 0, &options, &source, &err);
@@ -577,10 +578,10 @@ static void write_at_level(struct repl *repl, struct repli_proposal *p)
     p->phase = PHASE_WAITING;
     p->level_write = w;
     w->proposal = p;
-    w->write.spec = (struct base_write){.mutations = value.mutation,
-                                        .mutation_count = 1,
-                                        .bytes = base_shared_acquire(p->round.value),
-                                        .consistency = p->round.level.consistency};
+    w->write.spec = (struct model_write){.mutations = value.mutation,
+                                         .mutation_count = 1,
+                                         .bytes = base_shared_acquire(p->round.value),
+                                         .consistency = p->round.level.consistency};
     w->write.done = on_level_write_done;
     repli_write_start_plain(repl, &w->write);
 }

@@ -242,7 +242,7 @@ static bool end_rounds(struct repl *repl, struct base_slice entries, bool have_w
         uint8_t end = END_RELEASED;
         is_valid = base_get_u64le(&in, &ballot) && base_get_u8(&in, &end) && end <= END_DROPPED &&
                    base_get_raw(&in, 16, &id) && base_get_bytes(&in, &pkey) && pkey.len > 0 &&
-                   base_pkey_len(pkey) == pkey.len && ballot < INT64_MAX;
+                   model_pkey_len(pkey) == pkey.len && ballot < INT64_MAX;
         if (!is_valid)
             break;
         memcpy(table_id.b, id.data, 16);

@@ -298,11 +298,11 @@ void repli_paxos_on_fences(struct repl *repl)
 /* Partitions without another replica. */
 
 /* Returns whether this node is the only replica of any token in [first, last]. */
-static bool is_only_replica(struct repl *repl, const struct base_table *table, int64_t first,
+static bool is_only_replica(struct repl *repl, const struct model_table *table, int64_t first,
                             int64_t last)
 {
     const struct ring_placement *placement =
-        repl_placement(repl, base_schema_keyspace(repl->schema, table->keyspace));
+        repl_placement(repl, model_schema_keyspace(repl->schema, table->keyspace));
     if (!placement)
         return true; /* Memory is exhausted, and a needless fence is the safe mistake. */
     for (const struct ring_range *range = ring_placement_find(placement, first);; range++) {
@@ -332,7 +332,8 @@ static bool is_fenced(const struct repl *repl, struct base_uuid table_id, int64_
  * not use Paxos there. A transaction needs at least one transactional table, but an SQL transaction
  * may write ordinary user tables along with it. So all user tables qualify once any table is
  * transactional. Views and system tables qualify only if they are transactional themselves. */
-static bool may_be_in_transaction(const struct base_schema *schema, const struct base_table *table)
+static bool may_be_in_transaction(const struct model_schema *schema,
+                                  const struct model_table *table)
 {
     static const char system[] = "system_";
     if (table->view || (table->keyspace.len >= strlen(system) &&
@@ -351,7 +352,7 @@ bool repli_paxos_find_unfenced_loss(struct repl *repl, struct repl_fence *out)
         if (lost->is_pending || !base_uuid_equal(lost->table_id, repl_paxos_table_id))
             continue;
         for (size_t t = 0; t < repl->schema->table_count; t++) {
-            const struct base_table *table = repl->schema->tables_by_id[t];
+            const struct model_table *table = repl->schema->tables_by_id[t];
             *out = (struct repl_fence){
                 .table_id = table->id, .first = lost->first, .last = lost->last};
             if (!is_fenced(repl, table->id, lost->first, lost->last) &&
@@ -406,9 +407,9 @@ static bool has_intact_majority(const struct repl *repl, const struct ring_set *
 static const struct ring_placement *get_table_placement(struct repl *repl,
                                                         struct base_uuid table_id)
 {
-    const struct base_table *table = base_schema_table_by_id(repl->schema, table_id);
+    const struct model_table *table = model_schema_table_by_id(repl->schema, table_id);
     return table && repl->paxos->recovery
-               ? repl_placement(repl, base_schema_keyspace(repl->schema, table->keyspace))
+               ? repl_placement(repl, model_schema_keyspace(repl->schema, table->keyspace))
                : NULL;
 }
 
@@ -425,7 +426,7 @@ bool repli_paxos_may_vote(struct repl *repl, const struct repli_instance *i, boo
     const struct ring_placement *placement = get_table_placement(repl, i->table_id);
     if (!placement)
         return false;
-    const int64_t token = base_token_get(i->pkey);
+    const int64_t token = model_token_get(i->pkey);
     const struct ring_range *range = ring_placement_find(placement, token);
     /* This node is the only replica and may have lost the value that a committed multi-partition
      * transaction stored here. If it voted, a node that resolves that transaction would find the
@@ -443,14 +444,14 @@ bool repli_paxos_may_vote(struct repl *repl, const struct repli_instance *i, boo
     return completes && is_needed && progress != PROGRESS_NONE;
 }
 
-bool repli_paxos_may_read(struct repl *repl, const struct base_read *cmd)
+bool repli_paxos_may_read(struct repl *repl, const struct model_read *cmd)
 {
     if (repl->paxos->recovery && !repl->paxos->recovery->lost_accepted)
         return true;
     const struct ring_placement *placement = get_table_placement(repl, cmd->table_id);
     if (!placement)
         return false;
-    const int64_t first = cmd->pkey.len ? base_token_get(cmd->pkey.data) : cmd->token_after + 1,
+    const int64_t first = cmd->pkey.len ? model_token_get(cmd->pkey.data) : cmd->token_after + 1,
                   last = cmd->pkey.len ? first : cmd->token_upto;
     const struct ring_range *range = ring_placement_find(placement, first);
     while (get_range_progress(repl, range) == PROGRESS_RECOVERED && range->upto < last)

@@ -35,7 +35,7 @@ void repli_round_unplan(struct repl *repl, struct repli_round *r)
     ring_placement_release(r->placement);
     r->placement = NULL;
     if (r->schema)
-        base_schema_release(r->schema);
+        model_schema_release(r->schema);
     r->schema = NULL;
 }
 
@@ -63,18 +63,18 @@ int repli_round_plan(struct repl *repl, struct repli_round *r, struct base_arena
     struct base_err *err = &outcome->err;
     r->epoch = repl_epoch(repl);
     r->outdated = false;
-    r->schema = base_schema_acquire(repl->schema);
-    r->table = base_schema_table_by_id(repl->schema, r->table_id);
+    r->schema = model_schema_acquire(repl->schema);
+    r->table = model_schema_table_by_id(repl->schema, r->table_id);
     if (!r->table)
         return base_err_set(
             err, BASE_E_STALE,
             "the target table is no longer in the schema; prepare the statement again");
     r->placement = (struct ring_placement *)repl_placement(
-        repl, base_schema_keyspace(repl->schema, r->table->keyspace));
+        repl, model_schema_keyspace(repl->schema, r->table->keyspace));
     if (!r->placement)
         return base_err_no_memory(err, "write");
     r->placement = ring_placement_acquire(r->placement);
-    r->range = ring_placement_find(r->placement, base_token_get(r->pkey.data));
+    r->range = ring_placement_find(r->placement, model_token_get(r->pkey.data));
     local = local && !r->table->options.transactional;
     int rc = repli_get_requirement(
         repl, r->placement, local ? BASE_CL_LOCAL_SERIAL : BASE_CL_SERIAL, false, &r->serial, err);

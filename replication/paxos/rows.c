@@ -17,10 +17,10 @@ static bool find_page(const struct repli_promise *promise, size_t read, struct b
 }
 
 int repli_round_merge_rows(const struct repli_round *r, struct base_arena *arena, size_t read,
-                           const struct base_merge_options *options, struct base_source **out,
+                           const struct model_merge_options *options, struct model_source **out,
                            struct base_err *err)
 {
-    struct base_source **pages = base_arena_alloc(arena, r->vote_count * sizeof *pages);
+    struct model_source **pages = base_arena_alloc(arena, r->vote_count * sizeof *pages);
     struct base_slice page;
     size_t n = 0;
     int rc = pages ? BASE_OK : base_err_no_memory(err, "condition");
@@ -28,11 +28,11 @@ int repli_round_merge_rows(const struct repli_round *r, struct base_arena *arena
         const struct repli_vote *vote = &r->votes[i];
         if (!repli_vote_has_rows(vote) || !find_page(&vote->promise, read, &page))
             continue;
-        rc = base_page_open_source(page, false, NULL, &pages[n], err);
+        rc = model_page_open_source(page, false, NULL, &pages[n], err);
         n += rc == BASE_OK;
     }
     if (rc == BASE_OK)
-        return base_merge_open(pages, n, options, out, err);
+        return model_merge_open(pages, n, options, out, err);
     for (size_t i = 0; i < n; i++)
         pages[i]->ops->close(pages[i]);
     return rc;
@@ -44,12 +44,12 @@ struct stacked_row {
 };
 
 /* Copies the remaining rows of the current partition into the arena. *top is the last of them. */
-static int stack_rows(struct base_arena *arena, struct base_source *rows,
+static int stack_rows(struct base_arena *arena, struct model_source *rows,
                       const struct stacked_row **top, struct base_err *err)
 {
-    struct base_item item;
+    struct model_item item;
     int rc;
-    while ((rc = rows->ops->next(rows, &item, err)) == BASE_OK && item.kind != BASE_ITEM_END) {
+    while ((rc = rows->ops->next(rows, &item, err)) == BASE_OK && item.kind != MODEL_ITEM_END) {
         struct stacked_row *copy = base_arena_alloc(arena, sizeof *copy);
         if (!copy || base_arena_copy(arena, item.ckey, &copy->ckey) != BASE_OK ||
             base_arena_copy(arena, item.row, &copy->row) != BASE_OK)
@@ -61,38 +61,38 @@ static int stack_rows(struct base_arena *arena, struct base_source *rows,
 }
 
 /* Encodes the first partition of `rows` into `page`, with its rows in reverse order. */
-static int write_reversed_page(struct base_arena *arena, struct base_source *rows,
+static int write_reversed_page(struct base_arena *arena, struct model_source *rows,
                                struct base_buf *page, struct base_err *err)
 {
     const struct stacked_row *top = NULL;
-    struct base_page_end end = {0};
-    struct base_partition partition;
+    struct model_page_end end = {0};
+    struct model_partition partition;
     int rc = rows->ops->partition(rows, &partition, err);
     if (rc == BASE_OK && partition.pkey.len)
         rc = stack_rows(arena, rows, &top, err);
     if (rc != BASE_OK)
         return rc;
     if (partition.pkey.len)
-        rc = base_page_put_partition(page, partition.pkey, partition.static_row);
+        rc = model_page_put_partition(page, partition.pkey, partition.static_row);
     for (; rc == BASE_OK && top; top = top->previous, end.rows++)
-        rc = base_page_put_row(page, top->ckey, top->row);
+        rc = model_page_put_row(page, top->ckey, top->row);
     if (rc == BASE_OK)
-        rc = base_page_put_end(page, &end);
+        rc = model_page_put_end(page, &end);
     return rc == BASE_OK ? rc : base_err_no_memory(err, "reversed read");
 }
 
-int repli_reverse_rows(struct base_arena *arena, struct base_source **rows, struct base_err *err)
+int repli_reverse_rows(struct base_arena *arena, struct model_source **rows, struct base_err *err)
 {
     struct base_buf page;
     base_buf_init_in_arena(&page, arena, SIZE_MAX / 2);
     const int rc = write_reversed_page(arena, *rows, &page, err);
     (*rows)->ops->close(*rows);
     *rows = NULL;
-    return rc == BASE_OK ? base_page_open_source(base_buf_view(&page), true, NULL, rows, err) : rc;
+    return rc == BASE_OK ? model_page_open_source(base_buf_view(&page), true, NULL, rows, err) : rc;
 }
 
 int repli_round_raise_timestamps(const struct repli_round *r, struct base_slice mutation,
-                                 struct base_overwrite rule, struct base_arena *arena,
+                                 struct model_overwrite rule, struct base_arena *arena,
                                  struct base_slice *out, struct base_err *err)
 {
     struct base_slice *summaries = base_arena_alloc(arena, r->vote_count * sizeof *summaries);
@@ -109,5 +109,5 @@ int repli_round_raise_timestamps(const struct repli_round *r, struct base_slice 
         if (promise->newest_us > rule.floor_us)
             rule.floor_us = promise->newest_us;
     }
-    return base_overwrite_apply(mutation, &rule, arena, out, err);
+    return model_overwrite_apply(mutation, &rule, arena, out, err);
 }

@@ -27,9 +27,9 @@
 
 static void put_ckey(uint8_t ckey[CKEY_LEN], const struct base_uuid *table_id)
 {
-    ckey[0] = BASE_KEY_NEXT;
+    ckey[0] = MODEL_KEY_NEXT;
     memcpy(ckey + 1, table_id->b, 16);
-    ckey[CKEY_LEN - 1] = BASE_KEY_AT;
+    ckey[CKEY_LEN - 1] = MODEL_KEY_AT;
 }
 
 int repli_paxos_put_accepted(struct base_buf *out, const struct base_uuid *table_id,
@@ -54,15 +54,15 @@ int repli_paxos_put_accepted(struct base_buf *out, const struct base_uuid *table
 static int put_deletion(struct base_buf *out, struct base_slice pkey, struct base_slice ckey,
                         uint64_t ballot, int64_t now_s)
 {
-    struct base_row_builder builder;
+    struct model_row_builder builder;
     struct base_buf row;
     base_buf_init(&row, 64);
-    int rc = base_row_begin(&builder, &row, (int64_t)ballot);
+    int rc = model_row_begin(&builder, &row, (int64_t)ballot);
     if (rc == BASE_OK)
-        rc = base_row_put_deletion(&builder, (struct base_deletion){(int64_t)ballot, now_s});
+        rc = model_row_put_deletion(&builder, (struct model_deletion){(int64_t)ballot, now_s});
     if (rc == BASE_OK) {
-        base_row_end(&builder);
-        rc = base_mutation_put_row(out, repl_paxos_table_id, pkey, ckey, base_buf_view(&row));
+        model_row_end(&builder);
+        rc = model_mutation_put_row(out, repl_paxos_table_id, pkey, ckey, base_buf_view(&row));
     }
     base_buf_fini(&row);
     return rc;
@@ -101,7 +101,7 @@ int repli_paxos_put_reserved(struct base_buf *out, uint64_t reserved)
 {
     struct base_buf pkey;
     base_buf_init(&pkey, 64);
-    int rc = base_pkey_put(BASE_SLICE_LIT("reserved"), &pkey);
+    int rc = model_pkey_put(BASE_SLICE_LIT("reserved"), &pkey);
     if (rc == BASE_OK)
         rc = repli_paxos_put_accepted(out, &reservation_table_id, base_buf_view(&pkey), reserved,
                                       (struct base_slice){0});
@@ -112,36 +112,36 @@ int repli_paxos_put_reserved(struct base_buf *out, uint64_t reserved)
 /* Reading a partition's last done ballot. */
 
 int repli_paxos_build_done_read(struct base_arena *arena, const struct base_uuid *table_id,
-                                struct base_slice pkey, int64_t now_s, struct base_read *cmd)
+                                struct base_slice pkey, int64_t now_s, struct model_read *cmd)
 {
     struct {
-        struct base_range range;
+        struct model_range range;
         uint8_t ckey[CKEY_LEN];
     } *memory = base_arena_alloc(arena, sizeof *memory);
     if (!memory)
         return BASE_E_NOMEM;
     put_ckey(memory->ckey, table_id);
     memory->range.lo = memory->range.hi = base_slice(memory->ckey, CKEY_LEN);
-    *cmd = BASE_READ_INIT;
+    *cmd = MODEL_READ_INIT;
     cmd->table_id = repl_paxos_done_table_id;
     cmd->pkey = pkey;
-    cmd->slices = (struct base_slices){&memory->range, 1};
+    cmd->slices = (struct model_slices){&memory->range, 1};
     cmd->now_s = now_s;
     return BASE_OK;
 }
 
-int repli_paxos_get_done_ballot(struct base_source *source, int64_t now_s, uint64_t *ballot,
+int repli_paxos_get_done_ballot(struct model_source *source, int64_t now_s, uint64_t *ballot,
                                 struct base_err *err)
 {
-    struct base_partition partition;
-    struct base_item item;
+    struct model_partition partition;
+    struct model_item item;
     struct base_slice value;
     *ballot = 0;
     int rc = source->ops->partition(source, &partition, err);
     if (rc != BASE_OK || partition.pkey.len == 0)
         return rc;
     rc = source->ops->next(source, &item, err);
-    if (rc == BASE_OK && item.kind == BASE_ITEM_ROW &&
+    if (rc == BASE_OK && item.kind == MODEL_ITEM_ROW &&
         repli_internal_row_get(item.row, now_s, &value) && value.len == 8)
         *ballot = base_get_le64(value.data);
     return rc;
@@ -152,17 +152,17 @@ int repli_paxos_get_done_ballot(struct base_source *source, int64_t now_s, uint6
 struct load {
     struct repl_store_op store_op;
     struct repl *repl;
-    struct base_read cmd;
+    struct model_read cmd;
     struct base_buf found;  /* rows in the format of repli_paxos_collect_rows() */
     struct repl_fence loss; /* the fence that is being raised */
 };
 
 /* Appends a live row in the format of repli_paxos_collect_rows(). Skips any other item. */
-static int append_live_row(struct base_buf *found, const struct base_item *item,
+static int append_live_row(struct base_buf *found, const struct model_item *item,
                            struct base_slice pkey, int64_t now_s)
 {
     struct base_slice value;
-    if (item->kind != BASE_ITEM_ROW || item->ckey.len != CKEY_LEN ||
+    if (item->kind != MODEL_ITEM_ROW || item->ckey.len != CKEY_LEN ||
         !repli_internal_row_get(item->row, now_s, &value) || value.len < 8)
         return BASE_OK;
     int rc = base_buf_put(found, item->ckey.data + 1, 16);
@@ -171,26 +171,26 @@ static int append_live_row(struct base_buf *found, const struct base_item *item,
     return rc == BASE_OK ? base_buf_put_bytes(found, value) : rc;
 }
 
-int repli_paxos_collect_rows(struct base_source *source, struct base_slice pkey, int64_t now_s,
+int repli_paxos_collect_rows(struct model_source *source, struct base_slice pkey, int64_t now_s,
                              struct base_buf *out, struct base_err *err)
 {
-    struct base_item item;
+    struct model_item item;
     int rc;
     do {
         rc = source->ops->next(source, &item, err);
         if (rc == BASE_OK)
             rc = append_live_row(out, &item, pkey, now_s);
-    } while (rc == BASE_OK && item.kind != BASE_ITEM_END);
+    } while (rc == BASE_OK && item.kind != MODEL_ITEM_END);
     return rc;
 }
 
 /* Collects all rows into load->found. The store may call it on a worker thread, so it uses only the
  * operation's memory. */
-static int collect_all_rows(struct repl_store_op *store_op, struct base_source *source,
+static int collect_all_rows(struct repl_store_op *store_op, struct model_source *source,
                             struct base_err *err)
 {
     struct load *load = BASE_CONTAINER(store_op, struct load, store_op);
-    struct base_partition partition;
+    struct model_partition partition;
     for (;;) {
         int rc = source->ops->partition(source, &partition, err);
         if (rc != BASE_OK || partition.pkey.len == 0)
@@ -239,7 +239,7 @@ static void on_load_op_done(struct repl_store_op *store_op);
  * that completed at once; otherwise on_load_op_done() is called later. */
 static bool raise_fence(struct repl *repl, struct load *load)
 {
-    const struct base_table *table = base_schema_table_by_id(repl->schema, load->loss.table_id);
+    const struct model_table *table = model_schema_table_by_id(repl->schema, load->loss.table_id);
     base_logf(repl->ports.log, BASE_LOG_ERROR,
               "table %.*s.%.*s: fencing tokens [%" PRId64 ", %" PRId64 "]: lost Paxos state may "
               "have held a committed transaction, and there is no other replica; restore a backup, "
@@ -301,9 +301,9 @@ void repli_paxos_load(struct repl *repl)
     }
     load->repl = repl;
     base_buf_init(&load->found, SIZE_MAX);
-    load->cmd = BASE_READ_INIT;
+    load->cmd = MODEL_READ_INIT;
     load->cmd.table_id = repl_paxos_table_id;
-    load->cmd.slices = base_slices_all;
+    load->cmd.slices = model_slices_all;
     load->cmd.epoch = repl_epoch(repl);
     load->cmd.now_s = repli_now_s(repl);
     load->store_op.kind = REPL_STORE_READ;

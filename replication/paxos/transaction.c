@@ -89,7 +89,7 @@ struct transaction {
     unsigned busy;        /* send loops in progress; after the commit, a reference count */
     struct part *parts;
     size_t part_count;
-    struct base_transaction_partition *partitions;
+    struct model_transaction_partition *partitions;
     uint64_t started_ns, deadline_ns;
     uint64_t proposed_ns, proposed_ballot, proposed_epoch; /* of the first ACCEPT */
     struct repli_timer deadline, retry_timer;
@@ -256,7 +256,7 @@ static bool plan_rounds(struct repl *repl, struct transaction *t)
         if (r->placement && !r->outdated && !repli_is_outdated(repl, r->epoch))
             continue;
         repli_round_unplan(repl, r);
-        const struct base_table *table = base_schema_table_by_id(repl->schema, r->table_id);
+        const struct model_table *table = model_schema_table_by_id(repl->schema, r->table_id);
         const int level =
             t->client && table && !table->options.transactional ? t->level : BASE_CL_ONE;
         int rc = repli_round_plan(repl, r, &t->arena, level, false, outcome);
@@ -420,9 +420,9 @@ static int write_parts(struct repl *repl, struct transaction *t, bool at_level)
         return count ? BASE_E_NOMEM : BASE_E_NOTFOUND;
     }
     *h = (struct commit_write){.repl = repl, .group = group, .of = t};
-    h->write.spec = (struct base_write){.mutations = base_buf_view(&h->group),
-                                        .mutation_count = count,
-                                        .consistency = at_level ? t->level : BASE_CL_QUORUM};
+    h->write.spec = (struct model_write){.mutations = base_buf_view(&h->group),
+                                         .mutation_count = count,
+                                         .consistency = at_level ? t->level : BASE_CL_QUORUM};
     h->write.done = at_level ? on_level_written : on_majority_written;
     if (at_level)
         h->write.timeout_ns =
@@ -454,7 +454,7 @@ static void commit(struct repl *repl, struct transaction *t)
 /* Executing a client's transaction. */
 
 /* Encodes the read commands for this partition into part->read_spec. */
-static int encode_part_reads(struct transaction *t, const struct base_transaction *spec,
+static int encode_part_reads(struct transaction *t, const struct model_transaction *spec,
                              struct part *part)
 {
     struct base_buf read_spec, command;
@@ -462,14 +462,14 @@ static int encode_part_reads(struct transaction *t, const struct base_transactio
     base_buf_init_in_arena(&read_spec, &t->arena, SIZE_MAX / 2);
     base_buf_init(&command, SIZE_MAX / 2);
     for (size_t i = 0; i < spec->read_count && rc == BASE_OK; i++) {
-        const struct base_transaction_read *read = &spec->reads[i];
-        struct base_command bytes = {.cmd = *read->cmd, .limits = BASE_PAGE_LIMITS_NONE};
+        const struct model_transaction_read *read = &spec->reads[i];
+        struct model_command bytes = {.cmd = *read->cmd, .limits = MODEL_PAGE_LIMITS_NONE};
         bytes.cmd.reversed = false; /* Acceptors only read forward. See open_read_rows(). */
         if (!base_uuid_equal(read->table->id, part->round.table_id) ||
             !base_slice_equal(read->cmd->pkey, part->round.pkey))
             continue;
         base_buf_reset(&command);
-        rc = base_command_encode(&bytes, &command);
+        rc = model_command_encode(&bytes, &command);
         if (rc == BASE_OK)
             rc = base_buf_put_bytes(&read_spec, base_buf_view(&command));
     }
@@ -490,16 +490,16 @@ static struct part *find_partition_part(struct transaction *t, const struct base
 
 /* Sets each part's `footprint` from the writes that the client has declared. Returns INVALID for an
  * undeclared partition. */
-static int put_footprints(struct transaction *t, const struct base_transaction *spec)
+static int put_footprints(struct transaction *t, const struct model_transaction *spec)
 {
     struct base_reader in = base_reader(spec->footprint);
     int rc = BASE_OK;
     while (rc == BASE_OK && !spec->keeps_timestamps && base_reader_left(&in)) {
-        struct base_mutation m;
+        struct model_mutation m;
         struct part *part =
-            base_mutation_decode(&in, &m) ? find_partition_part(t, &m.table_id, m.pkey) : NULL;
-        rc = part ? base_overwrite_make_footprint(
-                        base_schema_table_by_id(t->repl->schema, m.table_id), &m,
+            model_mutation_decode(&in, &m) ? find_partition_part(t, &m.table_id, m.pkey) : NULL;
+        rc = part ? model_overwrite_make_footprint(
+                        model_schema_table_by_id(t->repl->schema, m.table_id), &m,
                         spec->footprint_lacks_cells, &t->arena, &part->footprint)
                   : BASE_E_INVALID;
     }
@@ -507,15 +507,15 @@ static int put_footprints(struct transaction *t, const struct base_transaction *
 }
 
 /* Opens the merged rows of each of the transaction's reads. */
-static int open_read_rows(struct repl *repl, struct transaction *t, struct base_transaction *spec,
+static int open_read_rows(struct repl *repl, struct transaction *t, struct model_transaction *spec,
                           struct base_err *err)
 {
     const int64_t now_s = repli_now_s(repl);
-    const struct base_merge_options options = {
+    const struct model_merge_options options = {
         .purge = {.now_s = now_s, .gc_before_s = now_s, .purgeable_ts = INT64_MAX}};
     int rc = BASE_OK;
     for (size_t i = 0; i < spec->read_count && rc == BASE_OK; i++) {
-        struct base_transaction_read *read = &spec->reads[i];
+        struct model_transaction_read *read = &spec->reads[i];
         const struct part *part = find_partition_part(t, &read->table->id, read->cmd->pkey);
         size_t number = 0;
         for (size_t k = 0; k < i; k++)
@@ -535,17 +535,17 @@ static int open_read_rows(struct repl *repl, struct transaction *t, struct base_
 static int assign_timestamps(struct transaction *t, struct part *part, int64_t commit_us,
                              struct base_err *err)
 {
-    const struct base_overwrite rule = {.time = part->round.table->options.transactional
-                                                    ? BASE_OVERWRITE_COMMIT_TIME
-                                                    : BASE_OVERWRITE_LATER_OF_BOTH,
-                                        .commit_us = commit_us,
-                                        .floor_us = (int64_t)part->round.ballot - 1};
+    const struct model_overwrite rule = {.time = part->round.table->options.transactional
+                                                     ? MODEL_OVERWRITE_COMMIT_TIME
+                                                     : MODEL_OVERWRITE_LATER_OF_BOTH,
+                                         .commit_us = commit_us,
+                                         .floor_us = (int64_t)part->round.ballot - 1};
     return repli_round_raise_timestamps(&part->round, part->value, rule, &t->arena, &part->value,
                                         err);
 }
 
 /* Sets the value of each part: its mutation and the list of all partitions. */
-static int build_part_values(struct transaction *t, const struct base_transaction *spec,
+static int build_part_values(struct transaction *t, const struct model_transaction *spec,
                              struct base_err *err)
 {
     struct base_reader in = base_reader(spec->mutations);
@@ -561,9 +561,9 @@ static int build_part_values(struct transaction *t, const struct base_transactio
     }
     for (size_t i = 0; i < spec->mutation_count && rc == BASE_OK; i++) {
         const uint8_t *start = in.p;
-        struct base_mutation m;
+        struct model_mutation m;
         struct part *part =
-            base_mutation_decode(&in, &m) ? find_partition_part(t, &m.table_id, m.pkey) : NULL;
+            model_mutation_decode(&in, &m) ? find_partition_part(t, &m.table_id, m.pkey) : NULL;
         if (!part)
             return base_err_set(err, BASE_E_INVALID,
                                 "the transaction writes to a partition that it did not declare");
@@ -603,7 +603,7 @@ static bool recover_if_unfinished(struct repl *repl, struct part *part)
  * mutations. */
 static void on_all_promised(struct repl *repl, struct transaction *t)
 {
-    struct base_transaction *spec = t->client->spec;
+    struct model_transaction *spec = t->client->spec;
     struct base_err err = {0};
     bool open = false;
     for (size_t i = 0; i < t->part_count; i++)
@@ -618,7 +618,7 @@ static void on_all_promised(struct repl *repl, struct transaction *t)
     int rc = open_read_rows(repl, t, spec, &err);
     if (rc == BASE_OK)
         rc = spec->decide(spec, &err);
-    base_transaction_close_rows(spec);
+    model_transaction_close_rows(spec);
     if (rc == BASE_OK && spec->mutation_count)
         rc = build_part_values(t, spec, &err);
     if (rc != BASE_OK) {
@@ -866,7 +866,7 @@ static struct transaction *transaction_new(struct repl *repl, size_t part_count)
     return t;
 }
 
-static int add_part(struct transaction *t, const struct base_transaction_partition *partition)
+static int add_part(struct transaction *t, const struct model_transaction_partition *partition)
 {
     struct part *part = &t->parts[t->part_count];
     struct base_buf empty_mutation;
@@ -875,15 +875,16 @@ static int add_part(struct transaction *t, const struct base_transaction_partiti
     if (rc != BASE_OK)
         return rc;
     base_buf_init_in_arena(&empty_mutation, &t->arena, SIZE_MAX / 2);
-    rc = base_mutation_put(&empty_mutation, partition->table_id, pkey, BASE_DELETION_NONE,
-                           (struct base_slice){0}, NULL, 0, NULL, 0);
+    rc = model_mutation_put(&empty_mutation, partition->table_id, pkey, MODEL_DELETION_NONE,
+                            (struct base_slice){0}, NULL, 0, NULL, 0);
     *part = (struct part){.of = t,
                           .empty_mutation = base_buf_view(&empty_mutation),
                           .round = {.table_id = partition->table_id,
                                     .pkey = pkey,
                                     .deadline_ns = t->deadline_ns,
                                     .on_response = on_response}};
-    t->partitions[t->part_count++] = (struct base_transaction_partition){partition->table_id, pkey};
+    t->partitions[t->part_count++] =
+        (struct model_transaction_partition){partition->table_id, pkey};
     return rc;
 }
 
@@ -892,15 +893,15 @@ static int admit_client_transaction(struct repl *repl, struct repl_transaction *
                                     struct transaction **out)
 {
     struct base_err *err = &client->outcome.err;
-    const struct base_transaction *spec = client->spec;
+    const struct model_transaction *spec = client->spec;
     struct transaction *t = NULL;
     int rc = repli_write_check_allowed(repl, true, err);
     if (rc == BASE_OK &&
-        (spec->partition_count == 0 || spec->partition_count > BASE_TRANSACTION_PARTITIONS_MAX))
+        (spec->partition_count == 0 || spec->partition_count > MODEL_TRANSACTION_PARTITIONS_MAX))
         return base_err_set(
             err, BASE_E_LIMIT,
             "a transaction must involve 1 to %d partitions, but this one involves %zu",
-            BASE_TRANSACTION_PARTITIONS_MAX, spec->partition_count);
+            MODEL_TRANSACTION_PARTITIONS_MAX, spec->partition_count);
     const size_t cost = REQUEST_OVERHEAD_BYTES * (1 + spec->partition_count);
     bool admitted = rc == BASE_OK && repli_admit(repl, cost);
     if (admitted)
@@ -959,7 +960,7 @@ void repl_transaction_start(struct repl *repl, struct repl_transaction *client)
 void repli_transaction_resolve(struct repl *repl, const struct repli_value *value)
 {
     struct base_reader in = value->partitions;
-    struct base_transaction_partition partition;
+    struct model_transaction_partition partition;
     const struct transaction *same = repl->paxos->transactions;
     while (same && !base_uuid_equal(same->id, value->id))
         same = same->next;

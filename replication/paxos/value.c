@@ -7,11 +7,11 @@
 
 enum { FLAG_ABORTED = 0x01 };
 
-bool repli_value_next_partition(struct base_reader *in, struct base_transaction_partition *out)
+bool repli_value_next_partition(struct base_reader *in, struct model_transaction_partition *out)
 {
     struct base_slice id;
     if (!base_get_raw(in, sizeof out->table_id.b, &id) || !base_get_bytes(in, &out->pkey) ||
-        out->pkey.len == 0 || base_pkey_len(out->pkey) != out->pkey.len)
+        out->pkey.len == 0 || model_pkey_len(out->pkey) != out->pkey.len)
         return false;
     memcpy(out->table_id.b, id.data, id.len);
     return true;
@@ -20,18 +20,18 @@ bool repli_value_next_partition(struct base_reader *in, struct base_transaction_
 bool repli_value_get(struct base_slice bytes, struct repli_value *out)
 {
     struct base_reader in = base_reader(bytes);
-    struct base_transaction_partition partition;
-    struct base_mutation m;
+    struct model_transaction_partition partition;
+    struct model_mutation m;
     struct base_slice id;
     uint64_t count;
     uint8_t flags;
     *out = (struct repli_value){0};
-    if (!base_mutation_decode(&in, &m) || !base_mutation_check(&m))
+    if (!model_mutation_decode(&in, &m) || !model_mutation_check(&m))
         return false;
     out->mutation = base_slice(bytes.data, (size_t)(in.p - bytes.data));
     out->table_id = m.table_id;
     out->pkey = m.pkey;
-    out->has_changes = !base_mutation_is_empty(&m);
+    out->has_changes = !model_mutation_is_empty(&m);
     out->is_local = base_reader_left(&in) == REPLI_PROPOSAL_ID_LEN &&
                     (base_get_le64(in.p) & REPLI_PROPOSAL_ID_LOCAL);
     if (base_reader_left(&in) == 0 || base_reader_left(&in) == REPLI_PROPOSAL_ID_LEN)
@@ -39,7 +39,7 @@ bool repli_value_get(struct base_slice bytes, struct repli_value *out)
     out->transaction = base_slice(in.p, base_reader_left(&in));
     if (!base_get_raw(&in, sizeof out->id.b, &id) || !base_get_u8(&in, &flags) ||
         (flags & ~FLAG_ABORTED) || !base_get_varint(&in, &count) || count == 0 ||
-        count > BASE_TRANSACTION_PARTITIONS_MAX)
+        count > MODEL_TRANSACTION_PARTITIONS_MAX)
         return false;
     memcpy(out->id.b, id.data, id.len);
     out->aborted = flags & FLAG_ABORTED;
@@ -56,7 +56,7 @@ bool repli_value_get(struct base_slice bytes, struct repli_value *out)
 }
 
 int repli_value_put_transaction(struct base_buf *out, struct base_uuid id, bool aborted,
-                                const struct base_transaction_partition *partitions, size_t count)
+                                const struct model_transaction_partition *partitions, size_t count)
 {
     int rc = base_buf_put(out, id.b, sizeof id.b);
     if (rc == BASE_OK)

@@ -25,19 +25,19 @@
 
 /* Choosing the filters. */
 
-static bool is_key_column(const struct base_column *column)
+static bool is_key_column(const struct model_column *column)
 {
-    return column->kind == BASE_COLUMN_PARTITION_KEY || column->kind == BASE_COLUMN_CLUSTERING;
+    return column->kind == MODEL_COLUMN_PARTITION_KEY || column->kind == MODEL_COLUMN_CLUSTERING;
 }
 
 /* Returns how many lookups in indexes the command's filters allow. Adjacent bounds on a column are
  * one lookup. */
-static size_t count_lookups(const struct base_table *table, const struct base_read *cmd)
+static size_t count_lookups(const struct model_table *table, const struct model_read *cmd)
 {
     size_t n = 0;
     for (size_t i = 0; i < cmd->filter_count && !cmd->no_index; i++)
-        n += base_index_can_narrow(table, cmd, &cmd->filters[i]) &&
-             !(i && base_index_bounds_same_column(&cmd->filters[i - 1], &cmd->filters[i]));
+        n += model_index_can_narrow(table, cmd, &cmd->filters[i]) &&
+             !(i && model_index_bounds_same_column(&cmd->filters[i - 1], &cmd->filters[i]));
     return n;
 }
 
@@ -49,41 +49,42 @@ static bool reserve_filters(struct repli_fetch *f)
 
 /* Returns whether the replicas may evaluate `filter` in addition to `index_filter`, the filter
  * whose index is used. */
-static bool can_push_with(const struct repli_fetch *f, const struct base_filter *index_filter,
-                          const struct base_filter *filter)
+static bool can_push_with(const struct repli_fetch *f, const struct model_filter *index_filter,
+                          const struct model_filter *filter)
 {
-    const struct base_column *column = base_table_column_by_id(f->table, filter->column),
-                             *index_column =
-                                 base_table_column_by_id(f->table, index_filter->column);
+    const struct model_column *column = model_table_column_by_id(f->table, filter->column),
+                              *index_column =
+                                  model_table_column_by_id(f->table, index_filter->column);
     if (filter == index_filter || f->required == 1 ||
-        base_index_bounds_same_column(filter, index_filter))
+        model_index_bounds_same_column(filter, index_filter))
         return true;
     return column && is_key_column(column) &&
-           (index_column->kind != BASE_COLUMN_STATIC || column->kind == BASE_COLUMN_PARTITION_KEY);
+           (index_column->kind != MODEL_COLUMN_STATIC ||
+            column->kind == MODEL_COLUMN_PARTITION_KEY);
 }
 
-bool repli_can_push_all_filters(const struct base_table *table, const struct base_read *cmd,
+bool repli_can_push_all_filters(const struct model_table *table, const struct model_read *cmd,
                                 unsigned required)
 {
     bool is_one_filter = true;
     for (size_t i = 1; i < cmd->filter_count; i++)
-        is_one_filter &= base_index_bounds_same_column(&cmd->filters[0], &cmd->filters[i]);
+        is_one_filter &= model_index_bounds_same_column(&cmd->filters[0], &cmd->filters[i]);
     return (is_one_filter || required == 1) && count_lookups(table, cmd) > 0;
 }
 
 int repli_select_replica_filters(struct repli_fetch *f)
 {
-    struct base_command *r = &f->request;
-    const struct base_read *cmd = &r->cmd;
+    struct model_command *r = &f->request;
+    const struct model_read *cmd = &r->cmd;
     r->by_index = r->count = false;
     r->index_count = 0;
     if (!count_lookups(f->table, cmd))
         return BASE_OK;
     if (!reserve_filters(f))
         return BASE_E_NOMEM;
-    const struct base_filter *index_filter = base_index_choose_filter(f->table, cmd);
+    const struct model_filter *index_filter = model_index_choose_filter(f->table, cmd);
     if (f->index_choice < cmd->filter_count &&
-        base_index_can_narrow(f->table, cmd, &cmd->filters[f->index_choice]))
+        model_index_can_narrow(f->table, cmd, &cmd->filters[f->index_choice]))
         index_filter = &cmd->filters[f->index_choice];
     for (size_t i = 0; i < cmd->filter_count; i++)
         if (can_push_with(f, index_filter, &cmd->filters[i]))
@@ -103,28 +104,28 @@ bool repli_needs_index_choice(const struct repli_fetch *f)
 
 int repli_index_choice_encode_request(struct repli_fetch *f)
 {
-    struct base_command request = f->request;
-    const struct base_read *cmd = &f->request.cmd;
+    struct model_command request = f->request;
+    const struct model_read *cmd = &f->request.cmd;
     if (!reserve_filters(f))
         return BASE_E_NOMEM;
     request.by_index = request.count = true;
     request.index = f->filters;
     request.index_count = 0;
     for (size_t i = 0; i < cmd->filter_count; i++)
-        if (base_index_can_narrow(f->table, cmd, &cmd->filters[i]))
+        if (model_index_can_narrow(f->table, cmd, &cmd->filters[i]))
             f->filters[request.index_count++] = cmd->filters[i];
     base_buf_reset(&f->body);
-    return base_command_encode(&request, &f->body);
+    return model_command_encode(&request, &f->body);
 }
 
 void repli_index_choice_apply_counts(struct repli_fetch *f, const struct base_slice *response)
 {
-    const struct base_read *cmd = &f->request.cmd;
+    const struct model_read *cmd = &f->request.cmd;
     struct base_reader in = base_reader(response ? *response : (struct base_slice){0});
     uint64_t least = UINT64_MAX, count;
-    f->index_choice = (size_t)(base_index_choose_filter(f->table, cmd) - cmd->filters);
+    f->index_choice = (size_t)(model_index_choose_filter(f->table, cmd) - cmd->filters);
     for (size_t i = 0; i < cmd->filter_count; i++) {
-        if (!base_index_can_narrow(f->table, cmd, &cmd->filters[i]))
+        if (!model_index_can_narrow(f->table, cmd, &cmd->filters[i]))
             continue;
         if (!base_get_varint(&in, &count))
             break; /* use the counts received so far */
@@ -170,23 +171,23 @@ static int add_row_key(struct key_collector *collector, struct base_slice pkey, 
  * from another's page only because it counts as repaired there. All these keys are therefore read
  * again without the filter. The partition's deletion and static row are returned with any of its
  * keys, so a key before all rows is added to request them. */
-static int add_unrepaired_keys(struct key_collector *collector, struct base_source *source,
-                               const struct base_partition *p)
+static int add_unrepaired_keys(struct key_collector *collector, struct model_source *source,
+                               const struct model_partition *p)
 {
-    static const uint8_t before[] = {BASE_KEY_BEFORE};
+    static const uint8_t before[] = {MODEL_KEY_BEFORE};
     size_t pkey_at = SIZE_MAX;
     bool has_whole_partition = false;
-    struct base_item item;
+    struct model_item item;
     int rc = BASE_OK;
-    if (!base_deletion_is_none(p->deletion) || p->static_row.len)
+    if (!model_deletion_is_none(p->deletion) || p->static_row.len)
         rc = add_row_key(collector, p->pkey, &pkey_at, base_slice(before, sizeof before));
     while (rc == BASE_OK && (rc = source->ops->next(source, &item, NULL)) == BASE_OK &&
-           item.kind != BASE_ITEM_END) {
-        if (item.kind == BASE_ITEM_ROW)
+           item.kind != MODEL_ITEM_END) {
+        if (item.kind == MODEL_ITEM_ROW)
             rc = add_row_key(collector, p->pkey, &pkey_at, item.ckey);
         else if (!has_whole_partition) /* a range tombstone may cover any row */
             rc = add_row_key(collector, p->pkey, &pkey_at, (struct base_slice){0});
-        has_whole_partition |= item.kind == BASE_ITEM_MARKER;
+        has_whole_partition |= item.kind == MODEL_ITEM_MARKER;
     }
     return rc;
 }
@@ -194,17 +195,17 @@ static int add_unrepaired_keys(struct key_collector *collector, struct base_sour
 /* Adds the keys in the contact's page up to `end`: those of its rows if `by_row` is set, and
  * otherwise those of its partitions. */
 static int add_page_keys(struct key_collector *collector, const struct repli_fetch *f,
-                         const struct repli_contact *c, const struct base_page_end *end,
+                         const struct repli_contact *c, const struct model_page_end *end,
                          bool by_row)
 {
-    struct base_source *source;
-    struct base_partition p;
-    int rc =
-        base_page_open_source(base_buf_view(&c->page), f->request.cmd.reversed, end, &source, NULL);
+    struct model_source *source;
+    struct model_partition p;
+    int rc = model_page_open_source(base_buf_view(&c->page), f->request.cmd.reversed, end, &source,
+                                    NULL);
     if (rc != BASE_OK)
         return rc;
     while ((rc = source->ops->partition(source, &p, NULL)) == BASE_OK && p.pkey.len) {
-        struct base_item item;
+        struct model_item item;
         size_t pkey_at = SIZE_MAX;
         if (f->request.cmd.unrepaired_s) {
             if ((rc = add_unrepaired_keys(collector, source, &p)) != BASE_OK)
@@ -215,9 +216,9 @@ static int add_page_keys(struct key_collector *collector, const struct repli_fet
             rc = add_row_key(collector, p.pkey, &pkey_at, (struct base_slice){0});
         while (rc == BASE_OK && by_row &&
                (rc = source->ops->next(source, &item, NULL)) == BASE_OK &&
-               item.kind != BASE_ITEM_END)
-            rc = item.kind == BASE_ITEM_ROW ? add_row_key(collector, p.pkey, &pkey_at, item.ckey)
-                                            : BASE_OK;
+               item.kind != MODEL_ITEM_END)
+            rc = item.kind == MODEL_ITEM_ROW ? add_row_key(collector, p.pkey, &pkey_at, item.ckey)
+                                             : BASE_OK;
         if (rc != BASE_OK)
             break;
     }
@@ -260,14 +261,14 @@ int repli_collect_row_keys(struct repli_fetch *f)
 {
     bool by_row = false;
     for (size_t i = 0; i < f->request.index_count; i++) {
-        const struct base_column *column =
-            base_table_column_by_id(f->table, f->request.index[i].column);
+        const struct model_column *column =
+            model_table_column_by_id(f->table, f->request.index[i].column);
         by_row |= column &&
-                  (column->kind == BASE_COLUMN_REGULAR || column->kind == BASE_COLUMN_CLUSTERING);
+                  (column->kind == MODEL_COLUMN_REGULAR || column->kind == MODEL_COLUMN_CLUSTERING);
     }
     struct key_collector collector = {0};
     size_t n;
-    struct base_page_end end = repli_find_smallest_page_end(f, &n);
+    struct model_page_end end = repli_find_smallest_page_end(f, &n);
     int rc = BASE_OK;
     base_buf_init(&collector.bytes, ROW_KEYS_BYTES_MAX);
     for (struct repli_contact *c = f->contacts; rc == BASE_OK && c; c = c->next)

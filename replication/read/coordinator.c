@@ -59,7 +59,7 @@ struct read_state {
     uint64_t unavailable_ns;      /* when this page first found too few replicas; 0: it has not */
     bool is_stepping, needs_step; /* round_begin() is running; it must start another round. */
     bool has_merged; /* SERIAL: the last round's page was merged, and `merged` is its digest */
-    uint8_t merged[BASE_PAGE_DIGEST_LEN];
+    uint8_t merged[MODEL_PAGE_DIGEST_LEN];
 };
 
 static void round_begin(struct read_state *s);
@@ -142,7 +142,7 @@ static bool is_filtered_by_replicas(const struct read_state *s)
 /* Returns the number of live rows wanted for this page. */
 static uint64_t rows_wanted(const struct read_state *s)
 {
-    const struct base_read *cmd = s->read->cmd;
+    const struct model_read *cmd = s->read->cmd;
     uint64_t want = s->read->page_rows_max ? s->read->page_rows_max : UINT64_MAX;
     if (is_filtered(s) && is_filtered_by_replicas(s))
         return want < cmd->row_limit ? want : cmd->row_limit; /* the replicas filter */
@@ -165,7 +165,7 @@ static uint64_t get_partition_row_limit(const struct read_state *s)
 /* Returns whether the command's row limits have been reached. */
 static bool has_reached_limits(const struct read_state *s)
 {
-    const struct base_read *cmd = s->read->cmd;
+    const struct model_read *cmd = s->read->cmd;
     if (is_filtered(s))
         return false;
     return s->rows >= cmd->row_limit ||
@@ -176,7 +176,7 @@ static bool has_reached_limits(const struct read_state *s)
 
 /* Returns the reason why a keyspace has no placement: NOMEM, or UNAVAILABLE if its replication
  * options are invalid. */
-static int diagnose_missing_placement(struct repl *repl, const struct base_keyspace *keyspace,
+static int diagnose_missing_placement(struct repl *repl, const struct model_keyspace *keyspace,
                                       struct base_err *err)
 {
     struct ring_placement *placement;
@@ -190,13 +190,13 @@ static int diagnose_missing_placement(struct repl *repl, const struct base_keysp
                          BASE_SLICE_ARG(keyspace->name));
 }
 
-int repli_read_plan(struct repl *repl, const struct base_table *table, int consistency,
+int repli_read_plan(struct repl *repl, const struct model_table *table, int consistency,
                     const struct ring_placement **placement, struct repli_requirement *need,
                     struct base_err *err)
 {
-    const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, table->keyspace);
+    const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, table->keyspace);
     *placement = NULL;
-    if (!keyspace || !base_schema_table_by_id(repl->schema, table->id))
+    if (!keyspace || !model_schema_table_by_id(repl->schema, table->id))
         return base_err_set(err, BASE_E_STALE, "table %.*s.%.*s no longer exists",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     *placement = repl_placement(repl, keyspace);
@@ -258,7 +258,7 @@ static int plan_partition_fetch(struct read_state *s)
     if (rc != BASE_OK)
         return rc;
     const struct ring_range *range =
-        ring_placement_find(placement, base_token_get(read->cmd->pkey.data));
+        ring_placement_find(placement, model_token_get(read->cmd->pkey.data));
     repli_limit_repair_need(repl, read, placement, range, &need);
     rc = repli_check_alive(repl, &need, placement, range, false, &read->outcome);
     if (rc != BASE_OK)
@@ -279,7 +279,7 @@ static void on_partition_fetched(struct repli_fetch *f);
 static void start_partition_fetch(struct read_state *s)
 {
     struct repl_read *read = s->read;
-    const struct base_read *cmd = read->cmd;
+    const struct model_read *cmd = read->cmd;
     struct repli_fetch *f = s->fetch;
     int rc = plan_partition_fetch(s);
     if (rc != BASE_OK) {
@@ -288,11 +288,11 @@ static void start_partition_fetch(struct read_state *s)
     }
     uint64_t bytes = s->repl->config.page_size_bytes, rows = rows_wanted(s);
     f->table = read->table;
-    f->request = (struct base_command){
+    f->request = (struct model_command){
         .cmd = *cmd,
         .limits = {rows > s->rows_min ? rows : s->rows_min, get_partition_row_limit(s),
                    cmd->size_bytes_max < bytes ? cmd->size_bytes_max : bytes,
-                   base_page_counts_static_only(cmd)},
+                   model_page_counts_static_only(cmd)},
         .skip_paxos_wait =
             read->consistency == BASE_CL_ONE || read->consistency == BASE_CL_LOCAL_ONE,
         .after_pkey = position_pkey(s),
@@ -339,7 +339,7 @@ static void end_stale_page(struct read_state *s)
     const struct repl *repl = s->repl;
     struct repl_read *read = s->read;
     if (!is_client_read(read) || repl->reads->peer_epoch > repl_epoch(repl) ||
-        base_schema_table_by_id(repl->schema, read->table->id) != read->table)
+        model_schema_table_by_id(repl->schema, read->table->id) != read->table)
         page_end(s, BASE_E_STALE);
     else
         page_end(s, base_err_wrap(&read->outcome.err, BASE_E_TIMEOUT,
@@ -444,8 +444,8 @@ static bool is_consistent_snapshot(struct read_state *s, const struct repli_fetc
     int level = s->read->consistency;
     if ((level != BASE_CL_SERIAL && level != BASE_CL_LOCAL_SERIAL) || !f->differed)
         return true;
-    uint8_t digest[BASE_PAGE_DIGEST_LEN];
-    base_page_digest(base_buf_view(&f->page), digest);
+    uint8_t digest[MODEL_PAGE_DIGEST_LEN];
+    model_page_digest(base_buf_view(&f->page), digest);
     bool same = s->has_merged && memcmp(digest, s->merged, sizeof digest) == 0;
     memcpy(s->merged, digest, sizeof digest);
     s->has_merged = true;
@@ -569,7 +569,7 @@ static struct read_state *state_new(struct repl *repl, struct repl_read *read)
                              .rows_min = 1,
                              .timer = {.fired = retry_timer_fired},
                              .index_choice = SIZE_MAX};
-    base_buf_init(&s->position, BASE_PKEY_LEN_MAX + BASE_CKEY_LEN_MAX);
+    base_buf_init(&s->position, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX);
     s->prev = &repl->reads->states;
     s->next = *s->prev;
     if (s->next)

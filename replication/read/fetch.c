@@ -109,20 +109,20 @@ static const char *copy_error_text(const struct base_message *reply, int rc, cha
 
 /* Returns whether the page stays within the requested keys and ends after the position that the
  * request resumed from. */
-static bool is_page_in_bounds(const struct repli_fetch *f, const struct base_page_end *end)
+static bool is_page_in_bounds(const struct repli_fetch *f, const struct model_page_end *end)
 {
-    const struct base_command *r = &f->request;
-    struct base_page_end after = {.more = true, .pkey = r->after_pkey, .ckey = r->after_ckey};
+    const struct model_command *r = &f->request;
+    struct model_page_end after = {.more = true, .pkey = r->after_pkey, .ckey = r->after_ckey};
     const struct base_slice keys[] = {end->last_pkey,
                                       end->more ? end->pkey : (struct base_slice){0}};
     for (size_t i = 0; i < BASE_COUNT(keys); i++) {
         if (!keys[i].len)
             continue;
         if (r->cmd.pkey.len ? !base_slice_equal(keys[i], r->cmd.pkey)
-                            : base_token_get(keys[i].data) > r->cmd.token_upto)
+                            : model_token_get(keys[i].data) > r->cmd.token_upto)
             return false;
     }
-    return !r->after_pkey.len || base_page_end_compare(&after, end, r->cmd.reversed) < 0;
+    return !r->after_pkey.len || model_page_end_compare(&after, end, r->cmd.reversed) < 0;
 }
 
 /* Validates a replica's response and stores it: index counts, subrange digests, a digest or a
@@ -146,8 +146,8 @@ static void on_contact_response(struct repli_contact *c, struct base_slice body)
         memcpy(c->digest, body.data, sizeof c->digest);
         c->has_digest = true;
     } else {
-        int rc = base_page_validate(body, f->request.cmd.reversed,
-                                    f->request.blocks != BASE_PAGE_BLOCKS_NONE, &c->end);
+        int rc = model_page_validate(body, f->request.cmd.reversed,
+                                     f->request.blocks != MODEL_PAGE_BLOCKS_NONE, &c->end);
         if (rc == BASE_OK && !is_page_in_bounds(f, &c->end))
             rc = BASE_E_CORRUPT;
         if (rc != BASE_OK) {
@@ -218,8 +218,8 @@ static void send_request(struct repli_contact *c, bool digest)
     struct repl *repl = f->repl;
     struct base_slice body = base_buf_view(&f->body);
     uint64_t now = repli_now(repl);
-    f->body.data[0] = (uint8_t)(digest ? f->body.data[0] | BASE_COMMAND_DIGEST
-                                       : f->body.data[0] & ~BASE_COMMAND_DIGEST);
+    f->body.data[0] = (uint8_t)(digest ? f->body.data[0] | MODEL_COMMAND_DIGEST
+                                       : f->body.data[0] & ~MODEL_COMMAND_DIGEST);
     c->digest_requested = digest;
     c->state = REPLI_CONTACT_PENDING;
     c->sent_ns = now;
@@ -363,7 +363,8 @@ static void on_deadline(struct repl *repl, struct repli_timer *timer)
 }
 
 /* Completes the fetch with the page in `from`, swapping buffers to avoid a copy. */
-static void finish_with_page(struct repli_fetch *f, struct base_buf *from, struct base_page_end end)
+static void finish_with_page(struct repli_fetch *f, struct base_buf *from,
+                             struct model_page_end end)
 {
     struct base_buf swap = f->page;
     f->page = *from;
@@ -379,7 +380,7 @@ static bool encode_request(struct repli_fetch *f)
 {
     base_buf_reset(&f->body);
     if ((f->phase != REPLI_FETCH_FIRST || repli_select_replica_filters(f) == BASE_OK) &&
-        base_command_encode(&f->request, &f->body) == BASE_OK)
+        model_command_encode(&f->request, &f->body) == BASE_OK)
         return true;
     base_err_no_memory(&f->err, "read");
     finish(f, BASE_E_NOMEM);
@@ -436,7 +437,7 @@ static void begin_full_read(struct repli_fetch *f)
 {
     const bool is_incomplete = f->request.limits.partition_rows_max != UINT64_MAX ||
                                f->request.is_projected ||
-                               f->request.blocks != BASE_PAGE_BLOCKS_NONE;
+                               f->request.blocks != MODEL_PAGE_BLOCKS_NONE;
     f->phase = f->request.by_index || f->request.cmd.unrepaired_s ? REPLI_FETCH_ROW_KEYS
                                                                   : REPLI_FETCH_FULL;
     f->differed = true;
@@ -446,7 +447,7 @@ static void begin_full_read(struct repli_fetch *f)
     f->is_speculation_due = false;
     f->request.limits.partition_rows_max = UINT64_MAX;
     f->request.is_projected = false;
-    f->request.blocks = BASE_PAGE_BLOCKS_NONE;
+    f->request.blocks = MODEL_PAGE_BLOCKS_NONE;
     request_pages(f, is_incomplete, false);
 }
 
@@ -515,7 +516,7 @@ static void send_repair(struct repli_fetch *f, struct repli_contact *c)
 {
     struct repl *repl = f->repl;
     uint64_t now = repli_now(repl);
-    const struct base_table *table = base_schema_table_by_id(repl->schema, f->table->id);
+    const struct model_table *table = model_schema_table_by_id(repl->schema, f->table->id);
     if (!table || table->truncated_us != f->request.truncated_us) {
         on_repair_response(c, BASE_OK, ""); /* do not resurrect dropped or truncated data */
         return;
@@ -811,11 +812,11 @@ void repli_fetch_start(struct repli_fetch *f)
     f->next_member = 0;
     f->partition_rows_max = f->request.limits.partition_rows_max;
     f->ring = ring_state_acquire(repl->ring);
-    const struct base_table *table = base_schema_table_by_id(repl->schema, f->table->id);
+    const struct model_table *table = model_schema_table_by_id(repl->schema, f->table->id);
     f->request.truncated_us = table ? table->truncated_us : f->table->truncated_us;
     f->request.gc_before_s =
-        ring_gc_before(base_gc_get_repair_limit_s(&f->table->options, f->repaired_s),
-                       base_gc_get_grace_s(&f->table->options), f->request.cmd.now_s);
+        ring_gc_before(model_gc_get_repair_limit_s(&f->table->options, f->repaired_s),
+                       model_gc_get_grace_s(&f->table->options), f->request.cmd.now_s);
     f->is_speculation_due = false;
     repli_timer_arm(repl, &f->timer, f->deadline_ns);
     if (repli_needs_index_choice(f))

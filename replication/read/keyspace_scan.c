@@ -31,7 +31,7 @@ static void end_read(struct repli_keyspace_scan *scan)
         repl_read_close(scan->repl, &scan->read);
     scan->is_open = false;
     if (scan->schema)
-        base_schema_release(scan->schema);
+        model_schema_release(scan->schema);
     scan->schema = NULL;
     scan->table = NULL;
 }
@@ -156,11 +156,11 @@ static bool is_table_selected(const struct repli_keyspace_scan *scan, struct bas
 
 /* Returns the wanted table with the smallest id greater than `table_id`, or NULL if there is
  * none. */
-static const struct base_table *next_table(const struct repli_keyspace_scan *scan)
+static const struct model_table *next_table(const struct repli_keyspace_scan *scan)
 {
-    const struct base_schema *schema = scan->repl->schema;
+    const struct model_schema *schema = scan->repl->schema;
     for (size_t i = 0; i < schema->table_count; i++) {
-        const struct base_table *table = schema->tables_by_id[i];
+        const struct model_table *table = schema->tables_by_id[i];
         if (base_slice_equal(table->keyspace, scan->keyspace) &&
             is_table_selected(scan, table->id) &&
             memcmp(table->id.b, scan->table_id.b, sizeof table->id.b) > 0)
@@ -174,8 +174,8 @@ static const struct base_table *next_table(const struct repli_keyspace_scan *sca
 static void start_next_read(struct repli_keyspace_scan *scan)
 {
     struct repl *repl = scan->repl;
-    const struct base_table *table =
-        scan->in_table ? base_schema_table_by_id(repl->schema, scan->table_id) : NULL;
+    const struct model_table *table =
+        scan->in_table ? model_schema_table_by_id(repl->schema, scan->table_id) : NULL;
     if (!table) {
         table = next_table(scan);
         scan->table_after = scan->after;
@@ -186,16 +186,16 @@ static void start_next_read(struct repli_keyspace_scan *scan)
         scan->ended(scan, BASE_OK);
         return;
     }
-    scan->schema = base_schema_acquire(repl->schema);
+    scan->schema = model_schema_acquire(repl->schema);
     scan->table = table;
     scan->table_id = table->id;
-    scan->cmd = BASE_READ_INIT;
+    scan->cmd = MODEL_READ_INIT;
     scan->cmd.table_id = table->id;
     scan->cmd.token_after = scan->table_after;
     scan->cmd.token_upto = scan->upto;
     if (scan->span && scan->span < (uint64_t)scan->upto - (uint64_t)scan->table_after)
         scan->cmd.token_upto = (int64_t)((uint64_t)scan->table_after + scan->span);
-    scan->cmd.slices = base_slices_all;
+    scan->cmd.slices = model_slices_all;
     scan->cmd.now_s = repli_now_s(repl);
     scan->read =
         (struct repl_read){.cmd = &scan->cmd, .table = table, .done = on_page_done, .ctx = scan};
@@ -220,16 +220,16 @@ void repli_keyspace_scan_start(struct repli_keyspace_scan *scan)
 static int convert_page(const struct repli_keyspace_scan *scan, struct base_buf *group,
                         size_t *count, struct base_err *err)
 {
-    static const struct base_merge_options keep = {.keep_tombstones = true};
-    struct base_source *rows, *empty_source;
-    struct base_page_end end;
+    static const struct model_merge_options keep = {.keep_tombstones = true};
+    struct model_source *rows, *empty_source;
+    struct model_page_end end;
     base_buf_reset(group);
-    if (!base_page_check(scan->read.page, false, &end))
+    if (!model_page_check(scan->read.page, false, &end))
         return base_err_set(err, BASE_E_CORRUPT, "malformed page");
-    int rc = base_merge_open(NULL, 0, &keep, &empty_source, err);
+    int rc = model_merge_open(NULL, 0, &keep, &empty_source, err);
     if (rc != BASE_OK)
         return rc;
-    rc = base_page_open_source(scan->read.page, false, NULL, &rows, err);
+    rc = model_page_open_source(scan->read.page, false, NULL, &rows, err);
     if (rc != BASE_OK) {
         empty_source->ops->close(empty_source);
         return rc;
@@ -246,7 +246,7 @@ int repli_keyspace_scan_prepare_write(const struct repli_keyspace_scan *scan,
     int rc = convert_page(scan, group, &count, err);
     if (rc != BASE_OK)
         return rc;
-    const struct base_keyspace *keyspace = base_schema_keyspace(scan->schema, scan->keyspace);
+    const struct model_keyspace *keyspace = model_schema_keyspace(scan->schema, scan->keyspace);
     *op = (struct repl_store_op){
         .kind = REPL_STORE_WRITE,
         .group = base_buf_view(group),
@@ -264,7 +264,7 @@ void repli_keyspace_scan_next(struct repli_keyspace_scan *scan)
 {
     if (scan->read.more) {
         /* The page's last partition may continue, so a retry must include its token. */
-        const int64_t upto = base_token_get(scan->read.end_pkey.data) - 1;
+        const int64_t upto = model_token_get(scan->read.end_pkey.data) - 1;
         if (upto > scan->table_after)
             advance(scan, upto);
         repl_read_next(scan->repl, &scan->read);

@@ -30,14 +30,14 @@ struct repli_keyspace_scan {
     void (*paused)(struct repli_keyspace_scan *scan, int rc);
     /* Optional. If set, a failure does not end the scan unless it is UNAVAILABLE. The scan reports
      * the tokens (after, upto] of `table` that it leaves out, with the error, and continues. */
-    void (*skipped)(struct repli_keyspace_scan *scan, const struct base_table *table, int64_t after,
-                    int64_t upto, int rc, const char *text);
+    void (*skipped)(struct repli_keyspace_scan *scan, const struct model_table *table,
+                    int64_t after, int64_t upto, int rc, const char *text);
     /* Valid between the calls of `prepare` and `ended`. */
-    struct base_read cmd;
+    struct model_read cmd;
     struct repl_read read;
-    const struct base_table *table; /* kept alive by `schema` */
+    const struct model_table *table; /* kept alive by `schema` */
     /* Private state. */
-    struct base_schema *schema;
+    struct model_schema *schema;
     struct base_uuid table_id; /* tables with smaller ids are finished */
     bool in_table;             /* the table `table_id` is not finished */
     int64_t table_after;       /* that table is finished up to this token */

@@ -11,7 +11,7 @@
 
 static void project_request(struct repli_fetch *f, uint64_t rows_min)
 {
-    struct base_read *cmd = &f->request.cmd;
+    struct model_read *cmd = &f->request.cmd;
     /* After a mismatch, the rest of the read is not projected. A complete page may cover far fewer
      * rows than a projected one, so the same difference would be found again for each of them. */
     const bool has_differed = rows_min > 1;
@@ -20,12 +20,12 @@ static void project_request(struct repli_fetch *f, uint64_t rows_min)
                               base_array_reserve((void **)&f->columns, &f->column_cap,
                                                  cmd->column_count + cmd->filter_count + 1,
                                                  sizeof *f->columns) == BASE_OK &&
-                              base_read_project(cmd, f->table, f->columns);
+                              model_read_project(cmd, f->table, f->columns);
 }
 
 void repli_choose_page_form(struct repli_fetch *f, uint64_t rows_min)
 {
     if (f->required == 1 && repl_has_feature(f->repl, REPL_FEATURE_BLOCK_PAGES))
-        f->request.blocks = base_command_choose_blocks(&f->request, f->table);
+        f->request.blocks = model_command_choose_blocks(&f->request, f->table);
     project_request(f, rows_min);
 }

@@ -43,8 +43,8 @@ struct slot {
 struct repli_range {
     struct repl *repl;
     const struct repl_read *read;
-    const struct base_read *cmd;
-    const struct base_table *table;
+    const struct model_read *cmd;
+    const struct model_table *table;
     int consistency;
     void (*done)(struct repli_range *range, void *ctx);
     void *ctx;
@@ -75,7 +75,7 @@ static void range_step(struct repli_range *range);
 struct repli_range *repli_range_new(struct repl *repl, const struct repl_read *read,
                                     void (*done)(struct repli_range *range, void *ctx), void *ctx)
 {
-    const struct base_read *cmd = read->cmd;
+    const struct model_read *cmd = read->cmd;
     BASE_ASSERT(cmd->pkey.len == 0);
     struct repli_range *range = calloc(1, sizeof *range);
     if (!range)
@@ -95,7 +95,7 @@ struct repli_range *repli_range_new(struct repl *repl, const struct repl_read *r
         .rows_min = 1,
     };
     base_buf_init(&range->out, REPLI_BODY_SIZE_MAX);
-    base_buf_init(&range->end, BASE_PKEY_LEN_MAX + BASE_CKEY_LEN_MAX);
+    base_buf_init(&range->end, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX);
     return range;
 }
 
@@ -263,14 +263,14 @@ static void page_end(struct repli_range *range, int rc, bool more)
 /* Completes the page. If `more` is set, its end position is range->end. */
 static void page_finish(struct repli_range *range, bool more, uint64_t partition_rows)
 {
-    struct base_page_end all = {.more = more, .rows = range->result.rows};
+    struct model_page_end all = {.more = more, .rows = range->result.rows};
     if (more) {
         all.pkey = range->result.end_pkey = base_slice(range->end.data, range->end_pkey_len);
         all.ckey = range->result.end_ckey =
             base_slice(range->end.data + range->end_pkey_len, range->end.len - range->end_pkey_len);
         all.partition_rows = partition_rows;
     }
-    int rc = base_page_put_end(&range->out, &all);
+    int rc = model_page_put_end(&range->out, &all);
     if (rc != BASE_OK)
         base_err_set(&range->result.err, rc, "read: %s", base_err_describe(rc));
     page_end(range, rc, more);
@@ -333,7 +333,7 @@ static bool queue_remainder(struct slot *slot, int64_t upto)
     if (!rest)
         return false;
     *rest = (struct slot){.range = range, .next = slot->next, .after = slot->upto, .upto = upto};
-    base_buf_init(&rest->position, BASE_PKEY_LEN_MAX + BASE_CKEY_LEN_MAX);
+    base_buf_init(&rest->position, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX);
     rest->fetch = repli_fetch_acquire(range->repl);
     if (!rest->fetch) {
         free(rest);
@@ -360,12 +360,12 @@ static int start_slot_fetch(struct slot *slot)
     if (slot->upto < upto && !queue_remainder(slot, upto))
         return base_err_no_memory(&range->result.err, "read");
     f->table = range->table;
-    f->request = (struct base_command){
+    f->request = (struct model_command){
         .cmd = *range->cmd,
         .limits = {range->rows_wanted > range->rows_min ? range->rows_wanted : range->rows_min,
                    range->partition_row_limit,
                    range->cmd->size_bytes_max < bytes ? range->cmd->size_bytes_max : bytes,
-                   base_page_counts_static_only(range->cmd)},
+                   model_page_counts_static_only(range->cmd)},
         .skip_paxos_wait =
             !range->read->copies && !range->cmd->unrepaired_s &&
             (range->consistency == BASE_CL_ONE || range->consistency == BASE_CL_LOCAL_ONE),
@@ -406,7 +406,7 @@ static int queue_next_subrange(struct repli_range *range)
     slot->range = range;
     slot->after = range->next_after;
     slot->upto = range->cmd->token_upto;
-    base_buf_init(&slot->position, BASE_PKEY_LEN_MAX + BASE_CKEY_LEN_MAX);
+    base_buf_init(&slot->position, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX);
     while (*tail)
         tail = &(*tail)->next;
     *tail = slot;
@@ -430,7 +430,7 @@ static int save_page_end(struct repli_range *range, struct base_slice pkey, stru
  * ends at its last partition or, if it has none, at the smallest key of the subrange's last
  * token. */
 static int save_page_end_after_slot(struct repli_range *range, const struct slot *slot,
-                                    const struct base_page_end *end)
+                                    const struct model_page_end *end)
 {
     uint8_t key[10] = {[9] = 0x01};
     if (end->more)
@@ -439,7 +439,7 @@ static int save_page_end_after_slot(struct repli_range *range, const struct slot
         return save_page_end(range, end->last_pkey, (struct base_slice){0});
     if (range->end.len && range->out.len)
         return BASE_OK;
-    base_token_put(key, slot->upto);
+    model_token_put(key, slot->upto);
     return save_page_end(range, base_slice(key, sizeof key), (struct base_slice){0});
 }
 
@@ -456,13 +456,13 @@ static int append_fetched_page(struct repli_range *range, struct repli_fetch *f)
 }
 
 /* Makes the slot idle again, to be resumed after `end`. */
-static int set_slot_position(struct slot *slot, const struct base_page_end *end)
+static int set_slot_position(struct slot *slot, const struct model_page_end *end)
 {
     base_buf_reset(&slot->position);
     slot->pkey_len = end->pkey.len;
     slot->rows_before = end->partition_rows;
     slot->state = SLOT_IDLE;
-    int64_t token = base_token_get(end->pkey.data);
+    int64_t token = model_token_get(end->pkey.data);
     if (token - 1 > slot->after) /* no overflow: tokens exceed INT64_MIN */
         /* Start the slot at the position's token, so that the position stays in the first part if
          * the slot is split later. */
@@ -493,7 +493,7 @@ static void emit_head_slot(struct repli_range *range)
 {
     struct slot *slot = range->head;
     struct repli_fetch *f = slot->fetch;
-    struct base_page_end end = f->end;
+    struct model_page_end end = f->end;
     int rc = save_page_end_after_slot(range, slot, &end);
     bool ended_early = end.more;
     slot->rows += end.rows;
@@ -575,8 +575,8 @@ static void range_step(struct repli_range *range)
         if (!range->head && range
                                 /* The range is exhausted or was empty, so this is the last page. */
                                 ->is_fully_queued) {
-            struct base_page_end end = {.rows = range->result.rows};
-            int rc = base_page_put_end(&range->out, &end);
+            struct model_page_end end = {.rows = range->result.rows};
+            int rc = model_page_put_end(&range->out, &end);
             page_end(range, rc, false);
             continue;
         }

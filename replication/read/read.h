@@ -9,8 +9,8 @@
  * `merged`, and stores their number in *count. Both sources must come from the same command and
  * keep tombstones. Closes both. */
 BASE_MUST int repli_repair_compute_difference(struct base_uuid table_id, bool reversed,
-                                              struct base_source *merged,
-                                              struct base_source *replica_version,
+                                              struct model_source *merged,
+                                              struct model_source *replica_version,
                                               struct base_buf *out, size_t *count,
                                               struct base_err *err);
 

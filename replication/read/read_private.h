@@ -43,20 +43,20 @@ struct repli_replica_read {
     struct repl *repl;
     struct repl_store_op op;
     struct base_arena arena; /* holds the request body and the decoded command */
-    struct base_command request;
+    struct model_command request;
     /* The store reads: the rest of the partition in which the previous page ended, and what
      * follows. */
-    struct base_read partition, range;
+    struct model_read partition, range;
     bool has_partition, has_range;
     bool salvage;   /* Return what is left inside fences instead of failing with CORRUPT. */
     uint64_t fence; /* the last epoch that changed range ownership, as of admission */
     uint64_t epoch; /* the coordinator's epoch */
-    struct base_schema *schema; /* index reads: keeps the table alive for another thread */
-    struct base_page_writer writer;
+    struct model_schema *schema; /* index reads: keeps the table alive for another thread */
+    struct model_page_writer writer;
     bool writing; /* `writer` has an unfinished page */
     struct base_buf page;
-    uint8_t digest[BASE_PAGE_DIGEST_LEN]; /* the page's digest, if requested */
-    uint64_t *counts;                     /* index match counts, if requested instead of a page */
+    uint8_t digest[MODEL_PAGE_DIGEST_LEN]; /* the page's digest, if requested */
+    uint64_t *counts;                      /* index match counts, if requested instead of a page */
     int rc;
     struct base_err err;
     struct repl_inbound *in; /* the peer's request, or NULL for a local coordinator */
@@ -101,10 +101,10 @@ struct repli_contact {
     int rc;
     bool has_page, has_digest;
     struct base_buf page;
-    struct base_page_end end;
-    uint8_t digest[BASE_PAGE_DIGEST_LEN];
+    struct model_page_end end;
+    uint8_t digest[MODEL_PAGE_DIGEST_LEN];
     uint8_t
-        digests[BASE_PAGE_SUBRANGES * sizeof(uint64_t)]; /* subrange digests, in phase COMPARE */
+        digests[MODEL_PAGE_SUBRANGES * sizeof(uint64_t)]; /* subrange digests, in phase COMPARE */
     struct base_buf repair; /* encoded mutations that the replica lacks */
     size_t repair_count;    /* mutations in `repair` that are not acknowledged yet */
     bool is_repair_target;  /* its page was merged, or it takes a repair for another replica */
@@ -128,8 +128,8 @@ struct repli_fetch {
     struct repl *repl;
     /* Parameters. They are set before the fetch starts and must stay valid until `done` is
      * called. */
-    const struct base_table *table;
-    struct base_command request;
+    const struct model_table *table;
+    struct model_command request;
     unsigned required; /* responses that the consistency level needs */
     uint64_t deadline_ns;
     enum repl_lane lane;
@@ -170,14 +170,14 @@ struct repli_fetch {
     bool data_present; /* some replica has returned a page, not only a digest */
     bool differed;     /* the page was merged from pages that differed */
     struct base_buf page;
-    struct base_page_end end; /* points into `page` */
+    struct model_page_end end; /* points into `page` */
     /* Private state. */
     enum repli_fetch_phase phase;
     uint64_t partition_rows_max; /* the original limit, which phase FULL removes from the request */
     struct ring_state *ring;
     struct repli_contact *contacts;
-    struct base_buf body;        /* the encoded request */
-    struct base_filter *filters; /* storage for request.index */
+    struct base_buf body;         /* the encoded request */
+    struct model_filter *filters; /* storage for request.index */
     size_t filter_cap;
     uint32_t *columns; /* storage for request.cmd.columns */
     size_t column_cap;
@@ -191,7 +191,7 @@ struct repli_fetch {
     /* Repair only. The request was narrowed to fewer tokens than the original,
      * `original_request`. */
     bool narrowed;
-    struct base_command original_request;
+    struct model_command original_request;
     uint64_t compared_bytes;       /* estimated size of the data that is being compared */
     uint8_t narrowed_end_pkey[10]; /* storage for end.pkey after a narrowed request */
     /* The timers for the deadline and for the speculative retry. */
@@ -276,7 +276,7 @@ BASE_MUST int repli_index_choice_encode_request(struct repli_fetch *fetch);
 void repli_index_choice_apply_counts(struct repli_fetch *fetch, const struct base_slice *response);
 /* Returns whether the replicas evaluate all of the command's filters. The result is an estimate,
  * used to decide how many rows to request. */
-bool repli_can_push_all_filters(const struct base_table *table, const struct base_read *cmd,
+bool repli_can_push_all_filters(const struct model_table *table, const struct model_read *cmd,
                                 unsigned required);
 
 /* Collects the union of the keys in the contacts' pages, up to the smallest page end, into
@@ -285,7 +285,7 @@ bool repli_can_push_all_filters(const struct base_table *table, const struct bas
 BASE_MUST int repli_collect_row_keys(struct repli_fetch *fetch);
 /* Returns the smallest end among the contacts' pages and, if `by_row_keys` is set, `row_keys_end`.
  * Stores the number of pages in *n (read_repair.c). */
-struct base_page_end repli_find_smallest_page_end(const struct repli_fetch *fetch, size_t *n);
+struct model_page_end repli_find_smallest_page_end(const struct repli_fetch *fetch, size_t *n);
 
 /* Digest mismatches and read repair (read_repair.c). */
 
@@ -295,7 +295,7 @@ bool repli_pages_equal(struct repli_fetch *fetch, struct repli_contact *page);
 enum repli_pages { REPLI_PAGES_ALL, REPLI_PAGES_LOCAL, REPLI_PAGES_REMOTE };
 /* Opens the selected contacts' pages, up to `end`, as one source that keeps tombstones. */
 BASE_MUST int repli_merge_pages(const struct repli_fetch *fetch, enum repli_pages which,
-                                const struct base_page_end *end, struct base_source **out,
+                                const struct model_page_end *end, struct model_source **out,
                                 struct base_err *err);
 /* Returns the smallest row limit for the fetches of a read that follow the completed `fetch`, given
  * the previous one, `rows_min`, which is 1 at first.
@@ -317,7 +317,7 @@ struct repli_local_write;
  * returns REPL_DONE, the result is in *rc and `err`. If it returns REPL_PENDING, `done` receives
  * the result unless *out is passed to repli_local_write_detach() first. */
 enum repl_progress repli_local_write_start(
-    struct repl *repl, const struct base_table *table, struct base_buf *group, size_t count,
+    struct repl *repl, const struct model_table *table, struct base_buf *group, size_t count,
     void (*done)(struct repl *repl, struct repli_contact *contact, int rc, const char *text),
     struct repli_contact *contact, struct repli_local_write **out, int *rc, struct base_err *err);
 /* Cancels the callback of a pending write. The write itself still completes. */
@@ -369,7 +369,7 @@ struct repli_reads {
 /* Looks up the table's placement and the requirements of the consistency level in the current
  * metadata snapshot. Returns STALE, INVALID, UNAVAILABLE (if the keyspace has no placement) or
  * NOMEM on failure. */
-BASE_MUST int repli_read_plan(struct repl *repl, const struct base_table *table, int consistency,
+BASE_MUST int repli_read_plan(struct repl *repl, const struct model_table *table, int consistency,
                               const struct ring_placement **placement,
                               struct repli_requirement *need, struct base_err *err);
 /* If `read` belongs to a repair, lowers `need` to the number of replicas that the range has. That

@@ -10,7 +10,7 @@
  *  2. A replica's page merged with its difference equals the merged data within those bounds.
  *  3. A difference omits the cells that the replica already has, with two exceptions. A row whose
  *     clustering values are represented differently (1.0, 1.00) is sent whole. So is a materialized
- *     view row with a view liveness cell (BASE_COLUMN_VIEW_LIVENESS). The merge keeps only the
+ *     view row with a view liveness cell (MODEL_COLUMN_VIEW_LIVENESS). The merge keeps only the
  *     versions with the latest such cell, and would discard either the difference or the cells that
  *     it omits. */
 #include "model/row/mutation.h"
@@ -20,20 +20,20 @@
 
 /* Rows. */
 
-static int compare_cell_keys(const struct base_cell *a, const struct base_cell *b)
+static int compare_cell_keys(const struct model_cell *a, const struct model_cell *b)
 {
     if (a->column != b->column)
         return a->column < b->column ? -1 : 1;
-    bool a_first = a->flags & BASE_CELL_COMPLEX_DELETION,
-         b_first = b->flags & BASE_CELL_COMPLEX_DELETION;
+    bool a_first = a->flags & MODEL_CELL_COMPLEX_DELETION,
+         b_first = b->flags & MODEL_CELL_COMPLEX_DELETION;
     if (a_first != b_first)
         return a_first ? -1 : 1;
     return base_slice_compare(a->path, b->path);
 }
 
-static bool is_same_cell(const struct base_cell *a, const struct base_cell *b)
+static bool is_same_cell(const struct model_cell *a, const struct model_cell *b)
 {
-    unsigned ignored_flags = BASE_CELL_OWN_TS; /* this flag affects only the encoding */
+    unsigned ignored_flags = MODEL_CELL_OWN_TS; /* this flag affects only the encoding */
     return (a->flags & ~ignored_flags) == (b->flags & ~ignored_flags) && a->ts == b->ts &&
            a->ttl == b->ttl && a->local_s == b->local_s && base_slice_equal(a->value, b->value) &&
            base_slice_equal(a->path_original, b->path_original);
@@ -41,18 +41,19 @@ static bool is_same_cell(const struct base_cell *a, const struct base_cell *b)
 
 /* Adds the cells of `merged` that `replica_version` lacks or has in another version. Sets *any if
  * there is one. */
-static int put_lacking_cells(struct base_row_builder *b, const struct base_row *merged,
-                             const struct base_row *replica_version, bool *any)
+static int put_lacking_cells(struct model_row_builder *b, const struct model_row *merged,
+                             const struct model_row *replica_version, bool *any)
 {
-    struct base_cells in = base_cells_begin(merged), on_replica = base_cells_begin(replica_version);
-    struct base_cell cell, other;
-    int more, more_other = base_cells_next(&on_replica, &other);
-    while ((more = base_cells_next(&in, &cell)) > 0) {
+    struct model_cells in = model_cells_begin(merged),
+                       on_replica = model_cells_begin(replica_version);
+    struct model_cell cell, other;
+    int more, more_other = model_cells_next(&on_replica, &other);
+    while ((more = model_cells_next(&in, &cell)) > 0) {
         while (more_other > 0 && compare_cell_keys(&other, &cell) < 0)
-            more_other = base_cells_next(&on_replica, &other);
+            more_other = model_cells_next(&on_replica, &other);
         if (more_other > 0 && compare_cell_keys(&other, &cell) == 0 && is_same_cell(&other, &cell))
             continue;
-        int rc = base_row_put_cell(b, &cell);
+        int rc = model_row_put_cell(b, &cell);
         if (rc != BASE_OK)
             return rc;
         *any = true;
@@ -60,17 +61,17 @@ static int put_lacking_cells(struct base_row_builder *b, const struct base_row *
     return more < 0 || more_other < 0 ? BASE_E_CORRUPT : BASE_OK;
 }
 
-static bool is_same_liveness(const struct base_row *a, const struct base_row *b)
+static bool is_same_liveness(const struct model_row *a, const struct model_row *b)
 {
-    return base_row_liveness_ts(a) == base_row_liveness_ts(b) && a->ttl == b->ttl &&
+    return model_row_liveness_ts(a) == model_row_liveness_ts(b) && a->ttl == b->ttl &&
            a->expires_s == b->expires_s;
 }
 
-static bool has_view_liveness_cell(const struct base_row *row)
+static bool has_view_liveness_cell(const struct model_row *row)
 {
-    struct base_cells cells = base_cells_begin(row);
-    struct base_cell first;
-    return base_cells_next(&cells, &first) > 0 && first.column == BASE_COLUMN_VIEW_LIVENESS;
+    struct model_cells cells = model_cells_begin(row);
+    struct model_cell first;
+    return model_cells_next(&cells, &first) > 0 && first.column == MODEL_COLUMN_VIEW_LIVENESS;
 }
 
 /* Appends a row with the parts of `merged` that `replica_version` (which may be empty) lacks.
@@ -78,34 +79,34 @@ static bool has_view_liveness_cell(const struct base_row *row)
 static int put_lacking_row(struct base_slice merged, struct base_slice replica_version,
                            struct base_buf *out)
 {
-    struct base_row row, on_replica;
+    struct model_row row, on_replica;
     size_t start = out->len;
     if (!merged.len || base_slice_equal(merged, replica_version))
         return BASE_OK;
     if (!replica_version.len)
         return base_buf_put_slice(out, merged);
-    if (!base_row_decode(merged, &row) || !base_row_decode(replica_version, &on_replica))
+    if (!model_row_decode(merged, &row) || !model_row_decode(replica_version, &on_replica))
         return BASE_E_CORRUPT;
     if (!base_slice_equal(row.originals, on_replica.originals))
         return base_buf_put_slice(out, merged);
-    struct base_row_builder b;
+    struct model_row_builder b;
     bool any = false;
-    int rc = base_row_begin(&b, out, row.row_ts);
-    if (rc == BASE_OK && (row.flags & BASE_ROW_LIVENESS) && !is_same_liveness(&row, &on_replica)) {
+    int rc = model_row_begin(&b, out, row.row_ts);
+    if (rc == BASE_OK && (row.flags & MODEL_ROW_LIVENESS) && !is_same_liveness(&row, &on_replica)) {
         any = true;
-        rc = base_row_put_liveness(&b, row.ttl, row.expires_s);
+        rc = model_row_put_liveness(&b, row.ttl, row.expires_s);
     }
-    if (rc == BASE_OK && !base_deletion_is_none(row.deletion) &&
-        !base_deletion_equal(row.deletion, on_replica.deletion)) {
+    if (rc == BASE_OK && !model_deletion_is_none(row.deletion) &&
+        !model_deletion_equal(row.deletion, on_replica.deletion)) {
         any = true;
-        rc = base_row_put_deletion(&b, row.deletion);
+        rc = model_row_put_deletion(&b, row.deletion);
     }
     if (rc == BASE_OK)
-        rc = base_row_put_originals(&b, row.originals);
+        rc = model_row_put_originals(&b, row.originals);
     if (rc == BASE_OK)
         rc = put_lacking_cells(&b, &row, &on_replica, &any);
     if (rc == BASE_OK && any && !has_view_liveness_cell(&row)) {
-        base_row_end(&b);
+        model_row_end(&b);
         return BASE_OK;
     }
     out->len = start;
@@ -116,10 +117,10 @@ static int put_lacking_row(struct base_slice merged, struct base_slice replica_v
 
 /* A cursor over one of the two inputs of a comparison. */
 struct side {
-    struct base_source *source;
-    struct base_partition partition;
-    struct base_item item;
-    struct base_deletion open; /* the range tombstone that covers the current position */
+    struct model_source *source;
+    struct model_partition partition;
+    struct model_item item;
+    struct model_deletion open; /* the range tombstone that covers the current position */
 };
 
 /* A row that the replica lacks. */
@@ -135,16 +136,16 @@ struct difference {
     struct side merged, replica_version;
     bool replica_has_partition; /* `replica_version` has the current partition */
     struct base_arena arena;    /* holds copies of keys */
-    /* Arrays of struct base_range_deletion and of struct missing_row, and the encoded rows. */
+    /* Arrays of struct model_range_deletion and of struct missing_row, and the encoded rows. */
     struct base_buf ranges, missing_rows, rows;
     /* The range tombstone that `replica_version` lacks at the current position, and the key where
      * that began. */
-    struct base_deletion missing_tombstone;
+    struct model_deletion missing_tombstone;
     struct base_slice missing_since;
     struct base_err *err;
 };
 
-static bool supersedes(struct base_deletion a, struct base_deletion b)
+static bool supersedes(struct model_deletion a, struct model_deletion b)
 {
     return a.ts > b.ts || (a.ts == b.ts && a.local_s > b.local_s);
 }
@@ -158,20 +159,20 @@ static int advance(struct difference *d, struct side *side)
  * at `at`. Records the previous one if it ends here. */
 static int track_missing_tombstone(struct difference *d, struct base_slice at)
 {
-    struct base_deletion on_replica =
+    struct model_deletion on_replica =
         d->replica_has_partition
-            ? base_deletion_max(d->replica_version.partition.deletion, d->replica_version.open)
-            : BASE_DELETION_NONE;
-    struct base_deletion missing_tombstone =
-        supersedes(d->merged.open, on_replica) ? d->merged.open : BASE_DELETION_NONE;
-    if (base_deletion_equal(missing_tombstone, d->missing_tombstone))
+            ? model_deletion_max(d->replica_version.partition.deletion, d->replica_version.open)
+            : MODEL_DELETION_NONE;
+    struct model_deletion missing_tombstone =
+        supersedes(d->merged.open, on_replica) ? d->merged.open : MODEL_DELETION_NONE;
+    if (model_deletion_equal(missing_tombstone, d->missing_tombstone))
         return BASE_OK;
     struct base_slice here;
     int rc = base_arena_copy(&d->arena, at, &here);
-    if (rc == BASE_OK && !base_deletion_is_none(d->missing_tombstone)) {
-        struct base_range_deletion range = {d->reversed ? here : d->missing_since,
-                                            d->reversed ? d->missing_since : here,
-                                            d->missing_tombstone};
+    if (rc == BASE_OK && !model_deletion_is_none(d->missing_tombstone)) {
+        struct model_range_deletion range = {d->reversed ? here : d->missing_since,
+                                             d->reversed ? d->missing_since : here,
+                                             d->missing_tombstone};
         rc = base_buf_put(&d->ranges, &range, sizeof range);
     }
     d->missing_tombstone = missing_tombstone;
@@ -206,15 +207,16 @@ static int diff_items(struct difference *d)
     int rc = advance(d, m);
     if (rc == BASE_OK && d->replica_has_partition)
         rc = advance(d, t);
-    while (rc == BASE_OK && (m->item.kind != BASE_ITEM_END ||
-                             (d->replica_has_partition && t->item.kind != BASE_ITEM_END))) {
-        bool has_m = m->item.kind != BASE_ITEM_END,
-             has_t = d->replica_has_partition && t->item.kind != BASE_ITEM_END;
+    while (rc == BASE_OK && (m->item.kind != MODEL_ITEM_END ||
+                             (d->replica_has_partition && t->item.kind != MODEL_ITEM_END))) {
+        bool has_m = m->item.kind != MODEL_ITEM_END,
+             has_t = d->replica_has_partition && t->item.kind != MODEL_ITEM_END;
         int c = !has_t ? -1 : !has_m ? 1 : base_slice_compare(m->item.ckey, t->item.ckey);
         if (has_m && has_t && d->reversed)
             c = -c;
         struct base_slice at = c <= 0 ? m->item.ckey : t->item.ckey;
-        bool marker = c <= 0 ? m->item.kind == BASE_ITEM_MARKER : t->item.kind == BASE_ITEM_MARKER;
+        bool marker =
+            c <= 0 ? m->item.kind == MODEL_ITEM_MARKER : t->item.kind == MODEL_ITEM_MARKER;
         if (marker) {
             if (c <= 0)
                 pass_marker(d, m);
@@ -235,57 +237,58 @@ static int diff_items(struct difference *d)
 
 /* Appends the recorded rows and tombstones as one mutation and increments *count, unless there are
  * none. */
-static int put_partition(struct difference *d, struct base_deletion deletion,
+static int put_partition(struct difference *d, struct model_deletion deletion,
                          struct base_slice static_row, struct base_buf *out, size_t *count)
 {
     const struct missing_row *missing_rows = (const void *)d->missing_rows.data;
-    const struct base_range_deletion *ranges = (const void *)d->ranges.data;
+    const struct model_range_deletion *ranges = (const void *)d->ranges.data;
     size_t n = d->missing_rows.len / sizeof *missing_rows,
            range_count = d->ranges.len / sizeof *ranges;
-    if (base_deletion_is_none(deletion) && !static_row.len && !n && !range_count)
+    if (model_deletion_is_none(deletion) && !static_row.len && !n && !range_count)
         return BASE_OK;
-    struct base_mutation_row_part *rows = base_arena_alloc(&d->arena, (n + 1) * sizeof *rows);
+    struct model_mutation_row_part *rows = base_arena_alloc(&d->arena, (n + 1) * sizeof *rows);
     if (!rows)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < n; i++) { /* ascending, even for a reversed read */
         const struct missing_row *missing_row = &missing_rows[d->reversed ? n - 1 - i : i];
-        rows[i] = (struct base_mutation_row_part){
+        rows[i] = (struct model_mutation_row_part){
             missing_row->ckey, base_slice(d->rows.data + missing_row->at, missing_row->len)};
     }
     ++*count;
-    return base_mutation_put(out, d->table_id, d->merged.partition.pkey, deletion, static_row,
-                             ranges, range_count, rows, n);
+    return model_mutation_put(out, d->table_id, d->merged.partition.pkey, deletion, static_row,
+                              ranges, range_count, rows, n);
 }
 
 /* Appends the mutation that `replica_version` lacks for the current partition of `merged`, if
  * any. */
 static int diff_partition(struct difference *d, struct base_buf *out, size_t *count)
 {
-    const struct base_partition none = {.deletion = BASE_DELETION_NONE};
-    const struct base_partition *m = &d->merged.partition, *t = d->replica_has_partition
-                                                                    ? &d->replica_version.partition
-                                                                    : &none;
+    const struct model_partition none = {.deletion = MODEL_DELETION_NONE};
+    const struct model_partition *m = &d->merged.partition, *t = d->replica_has_partition
+                                                                     ? &d->replica_version.partition
+                                                                     : &none;
     struct base_buf static_row;
     base_buf_init(&static_row, REPLI_BODY_SIZE_MAX);
     base_arena_reset(&d->arena);
     base_buf_reset(&d->ranges);
     base_buf_reset(&d->missing_rows);
     base_buf_reset(&d->rows);
-    d->missing_tombstone = d->merged.open = d->replica_version.open = BASE_DELETION_NONE;
+    d->missing_tombstone = d->merged.open = d->replica_version.open = MODEL_DELETION_NONE;
     int rc = put_lacking_row(m->static_row, t->static_row, &static_row);
     if (rc == BASE_OK)
         rc = diff_items(d);
     if (rc == BASE_OK)
         rc = put_partition(d,
-                           supersedes(m->deletion, t->deletion) ? m->deletion : BASE_DELETION_NONE,
+                           supersedes(m->deletion, t->deletion) ? m->deletion : MODEL_DELETION_NONE,
                            base_buf_view(&static_row), out, count);
     base_buf_fini(&static_row);
     return rc;
 }
 
 int repli_repair_compute_difference(struct base_uuid table_id, bool reversed,
-                                    struct base_source *merged, struct base_source *replica_version,
-                                    struct base_buf *out, size_t *count, struct base_err *err)
+                                    struct model_source *merged,
+                                    struct model_source *replica_version, struct base_buf *out,
+                                    size_t *count, struct base_err *err)
 {
     struct difference d = {.table_id = table_id,
                            .reversed = reversed,
@@ -322,14 +325,14 @@ int repli_repair_compute_difference(struct base_uuid table_id, bool reversed,
 int repli_repair_put_merged_page(struct repli_fetch *f, struct repli_contact *c,
                                  struct base_err *err)
 {
-    static const struct base_merge_options keep = {.keep_tombstones = true};
-    struct base_source *merged, *nothing;
+    static const struct model_merge_options keep = {.keep_tombstones = true};
+    struct model_source *merged, *nothing;
     base_buf_reset(&c->repair);
-    int rc = base_merge_open(NULL, 0, &keep, &nothing, err);
+    int rc = model_merge_open(NULL, 0, &keep, &nothing, err);
     if (rc != BASE_OK)
         return rc;
-    rc = base_page_open_source(base_buf_view(&f->merged), f->request.cmd.reversed, &f->end, &merged,
-                               err);
+    rc = model_page_open_source(base_buf_view(&f->merged), f->request.cmd.reversed, &f->end,
+                                &merged, err);
     if (rc != BASE_OK) {
         nothing->ops->close(nothing);
         return rc;
@@ -347,44 +350,44 @@ static bool has_page(const struct repli_contact *c)
 
 /* The merged page may extend only to the smallest end, because beyond it the rows of at least one
  * replica are unknown (invariant 1). */
-struct base_page_end repli_find_smallest_page_end(const struct repli_fetch *f, size_t *n)
+struct model_page_end repli_find_smallest_page_end(const struct repli_fetch *f, size_t *n)
 {
-    struct base_page_end least = {0};
+    struct model_page_end least = {0};
     *n = 0;
     for (const struct repli_contact *c = f->contacts; c; c = c->next) {
         if (!has_page(c))
             continue;
-        if (++*n == 1 || base_page_end_compare(&c->end, &least, f->request.cmd.reversed) < 0)
+        if (++*n == 1 || model_page_end_compare(&c->end, &least, f->request.cmd.reversed) < 0)
             least = c->end;
     }
     if (f->by_row_keys && f->row_keys_more) { /* no keys after this position were requested */
-        struct base_page_end end = {
+        struct model_page_end end = {
             .more = true,
             .pkey = base_slice(f->row_keys_end.data, f->row_keys_end_pkey_len),
             .ckey = base_slice(f->row_keys_end.data + f->row_keys_end_pkey_len,
                                f->row_keys_end.len - f->row_keys_end_pkey_len)};
-        if (base_page_end_compare(&end, &least, f->request.cmd.reversed) < 0)
+        if (model_page_end_compare(&end, &least, f->request.cmd.reversed) < 0)
             least = end;
     }
     return least;
 }
 
 int repli_merge_pages(const struct repli_fetch *f, enum repli_pages which,
-                      const struct base_page_end *end, struct base_source **out,
+                      const struct model_page_end *end, struct model_source **out,
                       struct base_err *err)
 {
-    const struct base_read *cmd = &f->request.cmd;
-    struct base_source **sources = calloc(f->member_count, sizeof *sources);
+    const struct model_read *cmd = &f->request.cmd;
+    struct model_source **sources = calloc(f->member_count, sizeof *sources);
     size_t opened = 0;
     int rc = sources ? BASE_OK : base_err_no_memory(err, "read repair");
     for (struct repli_contact *c = f->contacts; rc == BASE_OK && c; c = c->next) {
         if (!has_page(c) || (which != REPLI_PAGES_ALL && c->self != (which == REPLI_PAGES_LOCAL)))
             continue;
-        rc = base_page_open_source(base_buf_view(&c->page), cmd->reversed, end, &sources[opened],
-                                   err);
+        rc = model_page_open_source(base_buf_view(&c->page), cmd->reversed, end, &sources[opened],
+                                    err);
         opened += rc == BASE_OK;
     }
-    struct base_merge_options options = {
+    struct model_merge_options options = {
         .reversed = cmd->reversed,
         .keep_tombstones = true,
         .purge = {.now_s = cmd->now_s,
@@ -392,7 +395,7 @@ int repli_merge_pages(const struct repli_fetch *f, enum repli_pages which,
                   .purgeable_ts = INT64_MAX},
     };
     if (rc == BASE_OK) {
-        rc = base_merge_open(sources, opened, &options, out, err);
+        rc = model_merge_open(sources, opened, &options, out, err);
     } else {
         for (size_t i = 0; i < opened; i++)
             sources[i]->ops->close(sources[i]);
@@ -402,23 +405,23 @@ int repli_merge_pages(const struct repli_fetch *f, enum repli_pages which,
 }
 
 /* Writes `source` into f->merged as a page that ends at `end` at the latest, and sets f->end. */
-static int write_merged(struct repli_fetch *f, struct base_source *source,
-                        const struct base_page_end *end, struct base_err *err)
+static int write_merged(struct repli_fetch *f, struct model_source *source,
+                        const struct model_page_end *end, struct base_err *err)
 {
-    const struct base_read *cmd = &f->request.cmd;
-    struct base_page_limits limits = BASE_PAGE_LIMITS_NONE;
-    struct base_page_writer w;
+    const struct model_read *cmd = &f->request.cmd;
+    struct model_page_limits limits = MODEL_PAGE_LIMITS_NONE;
+    struct model_page_writer w;
     limits.count_static_only = f->request.limits.count_static_only;
     /* The replicas' rows are merged now, so the per-partition limit can be applied. */
     limits.partition_rows_max = f->partition_rows_max;
     base_buf_reset(&f->merged);
-    base_page_begin(&w, cmd->reversed, cmd->now_s, f->request.gc_before_s, &limits, &f->merged);
-    int rc = base_page_add(&w, source, f->request.after_pkey, f->request.rows_before, err);
+    model_page_begin(&w, cmd->reversed, cmd->now_s, f->request.gc_before_s, &limits, &f->merged);
+    int rc = model_page_add(&w, source, f->request.after_pkey, f->request.rows_before, err);
     if (rc == BASE_OK)
-        rc = base_page_finish(&w, end, err);
+        rc = model_page_finish(&w, end, err);
     else
-        base_page_abandon(&w);
-    if (rc == BASE_OK && !base_page_check(base_buf_view(&f->merged), cmd->reversed, &f->end))
+        model_page_abandon(&w);
+    if (rc == BASE_OK && !model_page_check(base_buf_view(&f->merged), cmd->reversed, &f->end))
         rc = base_err_set(err, BASE_E_CORRUPT,
                           "read repair: merging the replicas' pages produced an invalid page");
     return rc;
@@ -429,11 +432,11 @@ static int write_merged(struct repli_fetch *f, struct base_source *source,
 static int diff_contact_page(struct repli_fetch *f, struct repli_contact *c, struct base_err *err)
 {
     bool reversed = f->request.cmd.reversed;
-    struct base_source *merged, *replica_version;
-    int rc = base_page_open_source(base_buf_view(&f->merged), reversed, NULL, &merged, err);
+    struct model_source *merged, *replica_version;
+    int rc = model_page_open_source(base_buf_view(&f->merged), reversed, NULL, &merged, err);
     if (rc != BASE_OK)
         return rc;
-    rc = base_page_open_source(base_buf_view(&c->page), reversed, &f->end, &replica_version, err);
+    rc = model_page_open_source(base_buf_view(&c->page), reversed, &f->end, &replica_version, err);
     if (rc != BASE_OK) {
         merged->ops->close(merged);
         return rc;
@@ -446,8 +449,8 @@ static int diff_contact_page(struct repli_fetch *f, struct repli_contact *c, str
 int repli_repair_merge(struct repli_fetch *f, bool repair, struct base_err *err)
 {
     size_t n;
-    struct base_page_end end = repli_find_smallest_page_end(f, &n);
-    struct base_source *merged;
+    struct model_page_end end = repli_find_smallest_page_end(f, &n);
+    struct model_source *merged;
     BASE_ASSERT(n >= f->required);
     int rc = repli_merge_pages(f, REPLI_PAGES_ALL, &end, &merged, err);
     if (rc != BASE_OK)
@@ -516,11 +519,11 @@ static void on_local_write_done(struct repl_store_op *op)
 }
 
 enum repl_progress repli_local_write_start(
-    struct repl *repl, const struct base_table *table, struct base_buf *group, size_t count,
+    struct repl *repl, const struct model_table *table, struct base_buf *group, size_t count,
     void (*done)(struct repl *repl, struct repli_contact *contact, int rc, const char *text),
     struct repli_contact *contact, struct repli_local_write **out, int *rc, struct base_err *err)
 {
-    const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, table->keyspace);
+    const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, table->keyspace);
     struct repli_local_write *w = repl->reads->local_writes;
     *out = NULL;
     if (w)
@@ -561,11 +564,11 @@ bool repli_pages_equal(struct repli_fetch *f, struct repli_contact *page)
         if (c == page || c->state != REPLI_CONTACT_RESPONDED)
             continue;
         if (!page->has_digest) {
-            base_page_digest(base_buf_view(&page->page), page->digest);
+            model_page_digest(base_buf_view(&page->page), page->digest);
             page->has_digest = true;
         }
         if (c->has_page && !c->has_digest) {
-            base_page_digest(base_buf_view(&c->page), c->digest);
+            model_page_digest(base_buf_view(&c->page), c->digest);
             c->has_digest = true;
         }
         if (memcmp(page->digest, c->digest, sizeof page->digest) != 0)

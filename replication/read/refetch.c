@@ -31,8 +31,8 @@
 #include "ring/members.h"
 
 #define PAGE_BYTES ((uint64_t)256 << 10)
-#define FENCES_REQUEST_LEN (16 + BASE_KEY_BOUND_LEN)
-#define FENCES_REPLY_LEN (1 + 8 + 1 + BASE_KEY_BOUND_LEN)
+#define FENCES_REQUEST_LEN (16 + MODEL_KEY_BOUND_LEN)
+#define FENCES_REPLY_LEN (1 + 8 + 1 + MODEL_KEY_BOUND_LEN)
 #define PURGEABLE_DELETION_S 1 /* the deletion time of a tombstone that may be purged at once */
 
 /* Another replica that is alive. */
@@ -42,7 +42,7 @@ struct source {
     uint16_t member; /* in the placement's snapshot */
     bool is_fenced;  /* it is fenced in the segment's tokens */
     bool has_lost;   /* it has lost the segment's first key; the same holds up to `same_upto` */
-    struct base_key_bound same_upto;
+    struct model_key_bound same_upto;
 };
 
 /* The refetch of one segment. A fence is a key range in which a replica may have lost data, and a
@@ -52,12 +52,12 @@ struct repli_refetch {
     void (*done)(struct repl *repl, const struct repli_refetch_result *result);
     struct repli_refetch_result result;
     struct base_uuid table_id;
-    struct base_key_range keys; /* the segment's keys */
-    int64_t after, upto;        /* the segment's tokens that are yet to be fetched */
+    struct model_key_range keys; /* the segment's keys */
+    int64_t after, upto;         /* the segment's tokens that are yet to be fetched */
     struct repli_timer timer;
 
-    struct base_schema *schema;
-    const struct base_table *table;
+    struct model_schema *schema;
+    const struct model_table *table;
     struct ring_placement *placement;
     const struct ring_range *range;
     struct source *sources;
@@ -75,8 +75,8 @@ struct repli_refetch {
     /* The bytes and the number of the mutations that this node lacks, and the number of
      * deletions. */
     size_t lacking_len, lacking_count, deletion_count;
-    uint8_t
-        deletions_digest[BASE_PAGE_DIGEST_LEN]; /* the digest of the deletions when last computed */
+    uint8_t deletions_digest
+        [MODEL_PAGE_DIGEST_LEN]; /* the digest of the deletions when last computed */
     struct repl_store_op write;
 };
 
@@ -90,7 +90,7 @@ void repli_refetch_close(struct repli_refetch *r)
     if (r->fetch)
         repli_fetch_release(r->fetch);
     if (r->schema)
-        base_schema_release(r->schema);
+        model_schema_release(r->schema);
     ring_placement_release(r->placement);
     base_buf_fini(&r->position);
     base_buf_fini(&r->group);
@@ -122,10 +122,10 @@ static void finish(struct repli_refetch *r, int rc)
 }
 
 /* Records that the keys up to `last`, but none beyond the segment, are finished. */
-static void record_progress(struct repli_refetch *r, struct base_key_bound last)
+static void record_progress(struct repli_refetch *r, struct model_key_bound last)
 {
     r->result.has_advanced = true;
-    r->result.last = base_key_bound_compare(&last, &r->keys.last) < 0 ? last : r->keys.last;
+    r->result.last = model_key_bound_compare(&last, &r->keys.last) < 0 ? last : r->keys.last;
 }
 
 static void limit_segment(struct repli_refetch *r, int64_t upto)
@@ -133,7 +133,7 @@ static void limit_segment(struct repli_refetch *r, int64_t upto)
     if (upto >= r->upto)
         return;
     r->upto = upto;
-    r->keys.last = base_key_bound_end_token(upto);
+    r->keys.last = model_key_bound_end_token(upto);
 }
 
 static void finish_segment(struct repli_refetch *r)
@@ -158,37 +158,37 @@ static bool check_plan(struct repli_refetch *r)
 static int put_row_deletion(const struct repli_refetch *r, struct base_slice encoded,
                             int64_t horizon_s, struct base_buf *out)
 {
-    struct base_row row;
-    struct base_row_builder builder;
-    struct base_cell cell;
+    struct model_row row;
+    struct model_row_builder builder;
+    struct model_cell cell;
     if (!encoded.len)
         return BASE_OK;
-    if (!base_row_decode(encoded, &row))
+    if (!model_row_decode(encoded, &row))
         return BASE_E_CORRUPT;
-    int rc = base_row_begin(&builder, out, row.row_ts);
-    if (rc == BASE_OK && (row.flags & BASE_ROW_LIVENESS) && row.row_ts / 1000000 < horizon_s)
+    int rc = model_row_begin(&builder, out, row.row_ts);
+    if (rc == BASE_OK && (row.flags & MODEL_ROW_LIVENESS) && row.row_ts / 1000000 < horizon_s)
         /* A row's liveness has no tombstone of its own. It is replaced by one with the same
          * timestamp that expired long ago, because at equal timestamps an expiring liveness
          * wins. */
-        rc = base_row_put_liveness(&builder, 1, PURGEABLE_DELETION_S + 1);
-    struct base_cells cells = base_cells_begin(&row);
-    while (rc == BASE_OK && base_cells_next(&cells, &cell) > 0) {
+        rc = model_row_put_liveness(&builder, 1, PURGEABLE_DELETION_S + 1);
+    struct model_cells cells = model_cells_begin(&row);
+    while (rc == BASE_OK && model_cells_next(&cells, &cell) > 0) {
         /* A counter cell appears as surplus even if the other replicas have it and only one of its
          * shards differs. It is deleted only if it is older than the last repair, which would have
          * made the shards equal. */
         bool may_differ =
-            (cell.flags & BASE_CELL_COUNTER) && cell.ts / 1000000 >= r->placement->repaired_s;
-        if ((cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION)) || may_differ ||
+            (cell.flags & MODEL_CELL_COUNTER) && cell.ts / 1000000 >= r->placement->repaired_s;
+        if ((cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)) || may_differ ||
             cell.ts / 1000000 >= horizon_s)
             continue;
-        rc = base_row_put_cell(&builder, &(struct base_cell){.column = cell.column,
-                                                             .flags = BASE_CELL_DEAD,
-                                                             .ts = cell.ts,
-                                                             .local_s = PURGEABLE_DELETION_S,
-                                                             .path = cell.path});
+        rc = model_row_put_cell(&builder, &(struct model_cell){.column = cell.column,
+                                                               .flags = MODEL_CELL_DEAD,
+                                                               .ts = cell.ts,
+                                                               .local_s = PURGEABLE_DELETION_S,
+                                                               .path = cell.path});
     }
     if (rc == BASE_OK)
-        base_row_end(&builder);
+        model_row_end(&builder);
     return rc;
 }
 
@@ -197,11 +197,11 @@ static int put_deletions(struct repli_refetch *r, struct base_slice surplus)
 {
     const int64_t horizon_s = r->fetch->request.gc_before_s;
     struct base_reader in = base_reader(surplus);
-    struct base_mutation m;
+    struct model_mutation m;
     struct base_buf row;
     int rc = BASE_OK;
     base_buf_init(&row, REPLI_BODY_SIZE_MAX);
-    while (rc == BASE_OK && base_reader_left(&in) && base_mutation_decode(&in, &m)) {
+    while (rc == BASE_OK && base_reader_left(&in) && model_mutation_decode(&in, &m)) {
         struct base_slice ckey = {0}, encoded = m.static_row;
         do {
             base_buf_reset(&row);
@@ -209,12 +209,12 @@ static int put_deletions(struct repli_refetch *r, struct base_slice surplus)
             if (rc != BASE_OK || !row.len)
                 continue;
             r->deletion_count++;
-            rc = ckey.len ? base_mutation_put_row(&r->group, m.table_id, m.pkey, ckey,
-                                                  base_buf_view(&row))
-                          : base_mutation_put(&r->group, m.table_id, m.pkey, BASE_DELETION_NONE,
-                                              base_buf_view(&row), NULL, 0, NULL, 0);
+            rc = ckey.len ? model_mutation_put_row(&r->group, m.table_id, m.pkey, ckey,
+                                                   base_buf_view(&row))
+                          : model_mutation_put(&r->group, m.table_id, m.pkey, MODEL_DELETION_NONE,
+                                               base_buf_view(&row), NULL, 0, NULL, 0);
         } while (rc == BASE_OK && m.row_count-- &&
-                 base_mutation_next_row(&m.rows, &ckey, &encoded));
+                 model_mutation_next_row(&m.rows, &ckey, &encoded));
     }
     base_buf_fini(&row);
     return rc;
@@ -223,12 +223,12 @@ static int put_deletions(struct repli_refetch *r, struct base_slice surplus)
 /* Appends what the pages of the contacts selected by `self` lack of the merged page. */
 static int put_difference(struct repli_fetch *f, bool self, struct base_buf *out, size_t *count)
 {
-    struct base_source *merged, *part;
+    struct model_source *merged, *part;
     int rc = repli_merge_pages(f, self ? REPLI_PAGES_LOCAL : REPLI_PAGES_REMOTE, &f->end, &part,
                                &f->err);
     if (rc != BASE_OK)
         return rc;
-    rc = base_page_open_source(base_buf_view(&f->merged), false, NULL, &merged, &f->err);
+    rc = model_page_open_source(base_buf_view(&f->merged), false, NULL, &merged, &f->err);
     if (rc == BASE_OK)
         return repli_repair_compute_difference(f->table->id, false, merged, part, out, count,
                                                &f->err);
@@ -268,7 +268,7 @@ static void query_fences(struct repli_refetch *r);
 static void on_page_written(struct repl_store_op *op)
 {
     struct repli_refetch *r = op->ctx;
-    const struct base_page_end *end = &r->fetch->end;
+    const struct model_page_end *end = &r->fetch->end;
     const uint64_t rate = r->repl->config.stream_bytes_s;
     const bool has_unfenced = r->fenced_count < r->source_count;
     if (op->rc != BASE_OK) {
@@ -285,9 +285,9 @@ static void on_page_written(struct repl_store_op *op)
         return;
     }
     /* The partition at the end of the page may continue. */
-    r->after = base_token_get(end->pkey.data) - 1;
-    if (has_unfenced && r->after >= base_key_bound_get_token(&r->keys.first))
-        record_progress(r, base_key_bound_end_token(r->after));
+    r->after = model_token_get(end->pkey.data) - 1;
+    if (has_unfenced && r->after >= model_key_bound_get_token(&r->keys.first))
+        record_progress(r, model_key_bound_end_token(r->after));
     base_buf_reset(&r->position);
     r->pkey_len = end->pkey.len;
     if (base_buf_put_slice(&r->position, end->pkey) != BASE_OK ||
@@ -302,9 +302,9 @@ static void on_page_written(struct repl_store_op *op)
 /* Returns whether the page's deletions were the same in the previous fetch (invariant 3). */
 static bool confirm_deletions(struct repli_refetch *r)
 {
-    uint8_t digest[BASE_PAGE_DIGEST_LEN];
-    base_page_digest(base_slice(r->group.data + r->lacking_len, r->group.len - r->lacking_len),
-                     digest);
+    uint8_t digest[MODEL_PAGE_DIGEST_LEN];
+    model_page_digest(base_slice(r->group.data + r->lacking_len, r->group.len - r->lacking_len),
+                      digest);
     bool same = memcmp(digest, r->deletions_digest, sizeof digest) == 0;
     memcpy(r->deletions_digest, digest, sizeof digest);
     return same;
@@ -368,11 +368,11 @@ static void fetch_page(struct repl *repl, struct repli_timer *timer)
     base_buf_reset(&r->group);
     r->lacking_len = r->lacking_count = r->deletion_count = 0;
     f->table = r->table;
-    f->request = (struct base_command){.cmd = BASE_READ_INIT, .limits = BASE_PAGE_LIMITS_NONE};
+    f->request = (struct model_command){.cmd = MODEL_READ_INIT, .limits = MODEL_PAGE_LIMITS_NONE};
     f->request.cmd.table_id = r->table_id;
     f->request.cmd.token_after = r->after;
     f->request.cmd.token_upto = r->upto;
-    f->request.cmd.slices = base_slices_all;
+    f->request.cmd.slices = model_slices_all;
     /* Do not wait for values that Paxos has accepted but not yet written; their acceptors complete
      * those rounds anyway. Waiting could deadlock: the write of such a value may be refused until
      * this range is restored, and restoring it needs this read. */
@@ -448,9 +448,9 @@ static void compare_losses(struct repli_refetch *r)
     const struct source *intact = NULL, *shortest = &r->sources[0];
     for (const struct source *s = r->sources; s < r->sources + r->source_count; s++) {
         if (!s->has_lost &&
-            (!intact || base_key_bound_compare(&s->same_upto, &intact->same_upto) > 0))
+            (!intact || model_key_bound_compare(&s->same_upto, &intact->same_upto) > 0))
             intact = s;
-        if (base_key_bound_compare(&s->same_upto, &shortest->same_upto) < 0)
+        if (model_key_bound_compare(&s->same_upto, &shortest->same_upto) < 0)
             shortest = s;
     }
     r->result.is_lost = !intact;
@@ -461,14 +461,14 @@ static void compare_losses(struct repli_refetch *r)
 /* Decodes a source's reply to FENCES. Returns STALE if it contradicts the source's first reply. */
 static int decode_fences(struct repli_refetch *r, struct source *source, struct base_slice body)
 {
-    struct base_key_bound same_upto;
+    struct model_key_bound same_upto;
     if (body.len != FENCES_REPLY_LEN)
         return BASE_E_CORRUPT;
     const int64_t last = (int64_t)base_get_le64(body.data + 1);
     const bool is_fenced = body.data[0], has_lost = body.data[9];
     memcpy(same_upto.bytes, body.data + 10, sizeof same_upto.bytes);
-    if (last < base_key_bound_get_token(&r->keys.first) ||
-        base_key_bound_compare(&same_upto, &r->keys.first) < 0)
+    if (last < model_key_bound_get_token(&r->keys.first) ||
+        model_key_bound_compare(&same_upto, &r->keys.first) < 0)
         return BASE_E_CORRUPT;
     if (!r->is_fetched) {
         source->is_fenced = is_fenced;
@@ -476,7 +476,7 @@ static int decode_fences(struct repli_refetch *r, struct source *source, struct 
         r->fenced_count += is_fenced;
         limit_segment(r, last);
     }
-    if (!r->is_fetched || base_key_bound_compare(&same_upto, &source->same_upto) < 0)
+    if (!r->is_fetched || model_key_bound_compare(&same_upto, &source->same_upto) < 0)
         source->same_upto = same_upto;
     return has_lost == source->has_lost ? BASE_OK : BASE_E_STALE;
 }
@@ -512,7 +512,7 @@ static void query_fences(struct repli_refetch *r)
     struct repl *repl = r->repl;
     uint8_t body[FENCES_REQUEST_LEN];
     memcpy(body, r->table_id.b, 16);
-    memcpy(body + 16, r->keys.first.bytes, BASE_KEY_BOUND_LEN);
+    memcpy(body + 16, r->keys.first.bytes, MODEL_KEY_BOUND_LEN);
     for (size_t i = 0; i < r->source_count && repl_has_feature(repl, REPL_FEATURE_FENCES); i++) {
         struct source *source = &r->sources[i];
         source->call = (struct repli_call){.done = on_fences_response};
@@ -542,14 +542,14 @@ static void choose_sources(struct repl *repl, struct repli_refetch *r)
  * node does not own is finished at once. */
 static void plan_segment(struct repl *repl, struct repli_refetch *r)
 {
-    r->schema = base_schema_acquire(repl->schema);
-    r->table = base_schema_table_by_id(r->schema, r->table_id);
+    r->schema = model_schema_acquire(repl->schema);
+    r->table = model_schema_table_by_id(r->schema, r->table_id);
     if (!r->table) {
         finish(r, base_err_set(&r->result.err, BASE_E_STALE, "the table is not in the schema"));
         return;
     }
     const struct ring_placement *placement =
-        repl_placement(repl, base_schema_keyspace(r->schema, r->table->keyspace));
+        repl_placement(repl, model_schema_keyspace(r->schema, r->table->keyspace));
     if (placement) {
         r->placement = ring_placement_acquire((struct ring_placement *)placement);
         r->range = ring_placement_find(placement, r->after + 1);
@@ -564,9 +564,10 @@ static void plan_segment(struct repl *repl, struct repli_refetch *r)
         choose_sources(repl, r);
 }
 
-struct repli_refetch *
-repli_refetch_start(struct repl *repl, struct base_uuid table_id, const struct base_key_range *keys,
-                    void (*done)(struct repl *repl, const struct repli_refetch_result *result))
+struct repli_refetch *repli_refetch_start(struct repl *repl, struct base_uuid table_id,
+                                          const struct model_key_range *keys,
+                                          void (*done)(struct repl *repl,
+                                                       const struct repli_refetch_result *result))
 {
     struct repli_refetch *r = calloc(1, sizeof *r);
     if (!r)
@@ -575,9 +576,9 @@ repli_refetch_start(struct repl *repl, struct base_uuid table_id, const struct b
     r->done = done;
     r->table_id = table_id;
     r->keys = *keys;
-    r->after = base_key_bound_get_token(&keys->first) - 1;
-    r->upto = base_key_bound_get_token(&keys->last);
-    base_buf_init(&r->position, BASE_PKEY_LEN_MAX + BASE_CKEY_LEN_MAX);
+    r->after = model_key_bound_get_token(&keys->first) - 1;
+    r->upto = model_key_bound_get_token(&keys->last);
+    base_buf_init(&r->position, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX);
     base_buf_init(&r->group, REPLI_BODY_SIZE_MAX);
     plan_segment(repl, r);
     return r;
@@ -588,22 +589,22 @@ repli_refetch_start(struct repl *repl, struct base_uuid table_id, const struct b
 /* Returns whether `key` lies in a fence of the table, and sets *upto to a bound up to which the
  * same holds. With `by_token`, a fence covers all keys of its tokens. */
 static bool find_fence(const struct repl *repl, struct base_uuid table_id, bool by_token,
-                       const struct base_key_bound *key, struct base_key_bound *upto)
+                       const struct model_key_bound *key, struct model_key_bound *upto)
 {
-    *upto = base_key_bound_end_token(INT64_MAX);
+    *upto = model_key_bound_end_token(INT64_MAX);
     for (size_t i = 0; i < repl->fence_count; i++) {
         const struct repl_fence *fence = &repl->fences[i].range;
-        const struct base_key_range keys =
-            by_token ? base_key_range_from_tokens(fence->first, fence->last) : fence->keys;
+        const struct model_key_range keys =
+            by_token ? model_key_range_from_tokens(fence->first, fence->last) : fence->keys;
         if (!base_uuid_equal(fence->table_id, table_id) ||
-            base_key_bound_compare(&keys.last, key) < 0)
+            model_key_bound_compare(&keys.last, key) < 0)
             continue;
-        if (base_key_bound_compare(&keys.first, key) <= 0) {
+        if (model_key_bound_compare(&keys.first, key) <= 0) {
             *upto = keys.last;
             return true;
         }
-        if (base_key_bound_compare(&keys.first, upto) <= 0)
-            *upto = base_key_bound_decrement(&keys.first);
+        if (model_key_bound_compare(&keys.first, upto) <= 0)
+            *upto = model_key_bound_decrement(&keys.first);
     }
     return false;
 }
@@ -612,7 +613,7 @@ void repli_fences_handle(struct repl *repl, struct repl_inbound *in)
 {
     const struct base_slice body = in->message.body;
     struct base_uuid table_id;
-    struct base_key_bound key, upto;
+    struct model_key_bound key, upto;
     uint8_t reply[FENCES_REPLY_LEN];
     if (body.len != FENCES_REQUEST_LEN) {
         repli_reply_failure(repl, in, BASE_E_CORRUPT, (struct base_slice){0},
@@ -623,7 +624,7 @@ void repli_fences_handle(struct repl *repl, struct repl_inbound *in)
     memcpy(key.bytes, body.data + 16, sizeof key.bytes);
     repli_fences_refresh(repl);
     reply[0] = find_fence(repl, table_id, true, &key, &upto);
-    base_put_le64(reply + 1, (uint64_t)base_key_bound_get_token(&upto));
+    base_put_le64(reply + 1, (uint64_t)model_key_bound_get_token(&upto));
     reply[9] = find_fence(repl, table_id, false, &key, &upto);
     memcpy(reply + 10, upto.bytes, sizeof upto.bytes);
     repli_reply(repl, in, base_slice(reply, sizeof reply));

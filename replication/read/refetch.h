@@ -22,16 +22,17 @@ struct repli_refetch_result {
      * and must stay fenced, although their remaining data has been merged. Otherwise they are
      * restored. */
     bool has_advanced, is_lost;
-    struct base_key_bound last;
-    struct base_key_bound segment_last; /* the end of the segment, whatever the outcome */
+    struct model_key_bound last;
+    struct model_key_bound segment_last; /* the end of the segment, whatever the outcome */
 };
 
 /* Refetches the first segment of `keys`, which is part of a fence. This node must be a member.
  * `done` is called once, from a later event, and the refetch is freed when it returns. Returns NULL
  * if memory is exhausted. */
-struct repli_refetch *
-repli_refetch_start(struct repl *repl, struct base_uuid table_id, const struct base_key_range *keys,
-                    void (*done)(struct repl *repl, const struct repli_refetch_result *result));
+struct repli_refetch *repli_refetch_start(struct repl *repl, struct base_uuid table_id,
+                                          const struct model_key_range *keys,
+                                          void (*done)(struct repl *repl,
+                                                       const struct repli_refetch_result *result));
 /* Frees a refetch without calling `done`. No store operation may be pending. Accepts NULL. */
 void repli_refetch_close(struct repli_refetch *refetch);
 

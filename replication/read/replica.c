@@ -51,12 +51,12 @@ static struct repli_replica_read *read_new(struct repl *repl)
 void repli_replica_read_release(struct repl *repl, struct repli_replica_read *r)
 {
     if (r->writing)
-        base_page_abandon(&r->writer);
+        model_page_abandon(&r->writer);
     r->writing = false;
     r->in = NULL;
     r->done = NULL;
     if (r->schema)
-        base_schema_release(r->schema);
+        model_schema_release(r->schema);
     r->schema = NULL;
     base_arena_reset(&r->arena);
     base_buf_reset(&r->page);
@@ -91,13 +91,13 @@ void repli_replica_reads_free(struct repl *repl)
  * the range. For a salvage read of a token range it is enough to be a write replica, because a
  * pending replica heals too. */
 static bool is_replica_for(const struct repl *repl, const struct ring_placement *placement,
-                           const struct base_read *cmd, bool salvage)
+                           const struct model_read *cmd, bool salvage)
 {
     int self = repli_self_index(repl);
     if (self < 0)
         return false;
     if (cmd->pkey.len)
-        return ring_set_has(&ring_placement_find(placement, base_token_get(cmd->pkey.data))->read,
+        return ring_set_has(&ring_placement_find(placement, model_token_get(cmd->pkey.data))->read,
                             self);
     const struct ring_range *range = ring_placement_find(placement, cmd->token_after + 1),
                             *end = placement->ranges + placement->range_count;
@@ -114,25 +114,25 @@ static bool is_replica_for(const struct repl *repl, const struct ring_placement 
  * thread pool. Returns STALE for an unknown column, which means that one of the two nodes has an
  * outdated schema. */
 static int admit_index(struct repl *repl, struct repli_replica_read *r,
-                       const struct base_table *table)
+                       const struct model_table *table)
 {
     for (size_t i = 0; i < r->request.index_count; i++) {
-        int rc = base_filter_check(&r->request.index[i], table, &r->err);
+        int rc = model_filter_check(&r->request.index[i], table, &r->err);
         if (rc != BASE_OK)
             return rc == BASE_E_NOTFOUND ? base_err_wrap(&r->err, BASE_E_STALE, "index read") : rc;
     }
     r->request.cmd.filters = r->request.index;
     r->request.cmd.filter_count = r->request.index_count;
     r->request.cmd.row_limit = r->request.limits.rows_max; /* for the store's choice of an index */
-    r->schema = base_schema_acquire(repl->schema);
+    r->schema = model_schema_acquire(repl->schema);
     return BASE_OK;
 }
 
 /* Checks invariant 1, and prepares the filters of an index read. */
 static int admit_command(struct repl *repl, struct repli_replica_read *r)
 {
-    const struct base_read *cmd = &r->request.cmd;
-    const struct base_table *table = base_schema_table_by_id(repl->schema, cmd->table_id);
+    const struct model_read *cmd = &r->request.cmd;
+    const struct model_table *table = model_schema_table_by_id(repl->schema, cmd->table_id);
     if (r->in && r->in->message.epoch < repl->ring->fence)
         return base_err_set(&r->err, BASE_E_STALE,
                             "range ownership changed after the request was planned");
@@ -140,7 +140,7 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
         return BASE_E_STALE;
     if (!table)
         return base_err_set(&r->err, BASE_E_STALE, "the table no longer exists");
-    const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, table->keyspace);
+    const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, table->keyspace);
     const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
     if (!placement)
         return base_err_set(&r->err, BASE_E_NOMEM,
@@ -163,30 +163,31 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
 /* Replaces the page with its subrange digests. */
 static int write_subrange_digests(struct repli_replica_read *r, struct base_err *err)
 {
-    const struct base_read *cmd = &r->request.cmd;
-    uint64_t digests[BASE_PAGE_SUBRANGES];
+    const struct model_read *cmd = &r->request.cmd;
+    uint64_t digests[MODEL_PAGE_SUBRANGES];
     int rc = BASE_OK;
-    base_page_subrange_digests(base_buf_view(&r->page), cmd->token_after, cmd->token_upto, digests);
+    model_page_subrange_digests(base_buf_view(&r->page), cmd->token_after, cmd->token_upto,
+                                digests);
     base_buf_reset(&r->page);
-    for (size_t i = 0; i < BASE_PAGE_SUBRANGES && rc == BASE_OK; i++)
+    for (size_t i = 0; i < MODEL_PAGE_SUBRANGES && rc == BASE_OK; i++)
         rc = base_buf_put_le64(&r->page, digests[i]);
     return rc == BASE_OK ? rc : base_err_no_memory(err, "read");
 }
 
 /* Finishes the page and computes the requested digests. `stopped` is not NULL if the read
  * passed too many unmatched or dead rows, and then gives the end position. */
-static int end_page(struct repli_replica_read *r, const struct base_filtered *stopped,
+static int end_page(struct repli_replica_read *r, const struct model_filtered *stopped,
                     struct base_err *err)
 {
-    struct base_page_end end = {.more = true};
+    struct model_page_end end = {.more = true};
     if (stopped) {
         end.pkey = base_buf_view(&stopped->pkey);
         end.ckey = base_buf_view(&stopped->ckey);
     }
     r->writing = false;
-    int rc = base_page_finish(&r->writer, stopped ? &end : NULL, err);
+    int rc = model_page_finish(&r->writer, stopped ? &end : NULL, err);
     if (rc == BASE_OK && r->request.digest)
-        base_page_digest(base_buf_view(&r->page), r->digest);
+        model_page_digest(base_buf_view(&r->page), r->digest);
     return rc == BASE_OK && r->request.subrange_digests ? write_subrange_digests(r, err) : rc;
 }
 
@@ -195,8 +196,8 @@ static int end_page(struct repli_replica_read *r, const struct base_filtered *st
 static bool is_short(const struct repli_replica_read *r)
 {
     enum { ROWS = 100 };
-    const struct base_read *cmd = &r->request.cmd;
-    const struct base_slices *slices = &cmd->slices;
+    const struct model_read *cmd = &r->request.cmd;
+    const struct model_slices *slices = &cmd->slices;
     if (cmd->pkey.len == 0 || r->request.by_index || slices->count > ROWS)
         return false;
     size_t i = 0;
@@ -215,31 +216,31 @@ static bool has_range_left(const struct repli_replica_read *r, const struct repl
 
 /* Consumes a source without tombstones, which may end the page early. For an index read, the store
  * has skipped the rows that it could, and the remaining ones are filtered here. */
-static int consume_live_rows(struct repl_store_op *op, struct base_source *source,
+static int consume_live_rows(struct repl_store_op *op, struct model_source *source,
                              struct base_err *err)
 {
     struct repli_replica_read *r = op->ctx;
-    struct base_filtered filtered;
-    const struct base_table *table =
-        r->request.by_index ? base_schema_table_by_id(r->schema, op->cmd->table_id) : NULL;
-    int rc = base_filtered_init(&filtered, op->cmd, table, source, UNMATCHED_ROWS_MAX, err);
+    struct model_filtered filtered;
+    const struct model_table *table =
+        r->request.by_index ? model_schema_table_by_id(r->schema, op->cmd->table_id) : NULL;
+    int rc = model_filtered_init(&filtered, op->cmd, table, source, UNMATCHED_ROWS_MAX, err);
     if (rc == BASE_OK)
-        rc = base_page_add(&r->writer, &filtered.source, r->request.after_pkey,
-                           r->request.rows_before, err);
+        rc = model_page_add(&r->writer, &filtered.source, r->request.after_pkey,
+                            r->request.rows_before, err);
     bool stopped = filtered.stopped && !r->writer.ended;
     if (rc == BASE_OK && (stopped || !has_range_left(r, op)))
         rc = end_page(r, stopped ? &filtered : NULL, err);
-    base_filtered_fini(&filtered);
+    model_filtered_fini(&filtered);
     return rc;
 }
 
 /* Writes the store's source into the page. Runs on a thread that may block. */
-static int consume(struct repl_store_op *op, struct base_source *source, struct base_err *err)
+static int consume(struct repl_store_op *op, struct model_source *source, struct base_err *err)
 {
     struct repli_replica_read *r = op->ctx;
     if (r->request.by_index || op->cmd->live_only)
         return consume_live_rows(op, source, err);
-    int rc = base_page_add(&r->writer, source, r->request.after_pkey, r->request.rows_before, err);
+    int rc = model_page_add(&r->writer, source, r->request.after_pkey, r->request.rows_before, err);
     return rc != BASE_OK || has_range_left(r, op) ? rc : end_page(r, NULL, err);
 }
 
@@ -291,7 +292,7 @@ static bool continue_read(struct repli_replica_read *r)
     if (r->counts)
         return continue_counting(r);
     for (;;) {
-        const struct base_read *last = r->op.cmd;
+        const struct model_read *last = r->op.cmd;
         if (r->rc != BASE_OK || !r->writing || (last == &r->range) || (last && !r->has_range))
             return true;
         r->op = (struct repl_store_op){
@@ -410,12 +411,12 @@ static int prepare_read(struct repl *repl, struct repli_replica_read *r, struct 
     r->counts = NULL;
     int rc = base_arena_copy(&r->arena, body, &body_copy);
     if (rc == BASE_OK)
-        rc = base_command_decode(body_copy, &r->arena, &r->request, &r->err);
+        rc = model_command_decode(body_copy, &r->arena, &r->request, &r->err);
     else
         base_err_set(&r->err, rc, "read: %s", base_err_describe(rc));
     if (rc != BASE_OK || (rc = admit_command(repl, r)) != BASE_OK)
         return rc;
-    const struct base_command *request = &r->request;
+    const struct model_command *request = &r->request;
     if (request->count) {
         r->counts = base_arena_zalloc(&r->arena, request->index_count * sizeof *r->counts);
         return r->counts ? BASE_OK : base_err_no_memory(&r->err, "read");
@@ -424,11 +425,11 @@ static int prepare_read(struct repl *repl, struct repli_replica_read *r, struct 
     r->has_range = true;
     r->range = request->cmd;
     if (request->after_pkey.len)
-        rc = base_page_continue(&request->cmd, request->after_pkey, request->after_ckey, &r->arena,
-                                &r->partition, &r->has_partition, &r->range, &r->has_range);
+        rc = model_page_continue(&request->cmd, request->after_pkey, request->after_ckey, &r->arena,
+                                 &r->partition, &r->has_partition, &r->range, &r->has_range);
     if (rc != BASE_OK)
         return base_err_set(&r->err, rc, "read: %s", base_err_describe(rc));
-    struct base_page_limits limits = request->limits;
+    struct model_page_limits limits = request->limits;
     if (limits.bytes_max > REPLI_READ_BYTES_MAX)
         limits.bytes_max = REPLI_READ_BYTES_MAX;
     /* The next COPY waits until the throttle has paid for this page, and must not time out. */
@@ -441,18 +442,18 @@ static int prepare_read(struct repl *repl, struct repli_replica_read *r, struct 
         base_buf_fini(&r->page);
         base_buf_init(&r->page, size_max);
     }
-    base_page_begin(&r->writer, request->cmd.reversed, request->cmd.now_s, request->gc_before_s,
-                    &limits, &r->page);
+    model_page_begin(&r->writer, request->cmd.reversed, request->cmd.now_s, request->gc_before_s,
+                     &limits, &r->page);
     if (request->is_projected)
-        base_page_project(&r->writer, request->cmd.columns, request->cmd.column_count);
-    base_page_allow_blocks(&r->writer, request->blocks);
+        model_page_project(&r->writer, request->cmd.columns, request->cmd.column_count);
+    model_page_allow_blocks(&r->writer, request->blocks);
     r->writing = true;
     if (r->has_partition || r->has_range)
         return BASE_OK;
     r->writing = false; /* nothing is left to read, so the page is empty */
-    rc = base_page_finish(&r->writer, NULL, &r->err);
+    rc = model_page_finish(&r->writer, NULL, &r->err);
     if (rc == BASE_OK && request->digest)
-        base_page_digest(base_buf_view(&r->page), r->digest);
+        model_page_digest(base_buf_view(&r->page), r->digest);
     return rc;
 }
 

@@ -75,7 +75,7 @@ static const char *get_loss_consequence(struct base_uuid id)
 static void postpone_fence(struct repl *repl, struct repli_fence *fence, bool is_blocked,
                            bool needs_scrub, const char *cause)
 {
-    const struct base_table *table = base_schema_table_by_id(repl->schema, fence->range.table_id);
+    const struct model_table *table = model_schema_table_by_id(repl->schema, fence->range.table_id);
     const uint64_t wait_ns = RETRY_NS << (fence->failures < 16 ? fence->failures : 16);
     fence->retry_ns = repli_now(repl) + (wait_ns < RETRY_MAX_NS ? wait_ns : RETRY_MAX_NS);
     fence->failures++;
@@ -133,10 +133,10 @@ static void add_availability(struct repl *repl, const struct ring_placement *pla
 
 /* Summarizes the other replicas of all the table's pending fences, because the store salvages them
  * together. */
-static struct availability get_availability(struct repl *repl, const struct base_table *table)
+static struct availability get_availability(struct repl *repl, const struct model_table *table)
 {
     const struct ring_placement *placement =
-        repl_placement(repl, base_schema_keyspace(repl->schema, table->keyspace));
+        repl_placement(repl, model_schema_keyspace(repl->schema, table->keyspace));
     struct availability availability = {.has_down_replicas = !placement};
     for (size_t i = 0; placement && i < repl->fence_count; i++) {
         const struct repl_fence *fence = &repl->fences[i].range;
@@ -150,7 +150,7 @@ static struct availability get_availability(struct repl *repl, const struct base
  * the data and none is about to inherit the fence, leaves the files in place and marks the fence as
  * blocked instead. `table` is NULL for a node-local table. */
 static void request_salvage(struct repl *repl, struct repli_fence *fence,
-                            const struct base_table *table)
+                            const struct model_table *table)
 {
     const struct availability availability =
         table ? get_availability(repl, table) : (struct availability){0};
@@ -167,9 +167,9 @@ static void request_salvage(struct repl *repl, struct repli_fence *fence,
 
 /* Salvaged fences. */
 
-static bool is_at_end(const struct repli_fence *fence, const struct base_key_bound *key)
+static bool is_at_end(const struct repli_fence *fence, const struct model_key_bound *key)
 {
-    return base_key_bound_compare(key, &fence->range.keys.last) == 0;
+    return model_key_bound_compare(key, &fence->range.keys.last) == 0;
 }
 
 /* Discards the fence's progress, so that the next attempt starts at its first key. */
@@ -181,25 +181,25 @@ static void rewind_fence(struct repli_fence *fence)
 }
 
 /* Records that the keys from fence->next to `last` are restored. */
-static void mark_keys_restored(struct repli_fence *fence, const struct base_key_bound *last)
+static void mark_keys_restored(struct repli_fence *fence, const struct model_key_bound *last)
 {
     fence->failures = 0;
     fence->is_blocked = false;
     fence->is_released = is_at_end(fence, last);
-    fence->next = base_key_bound_increment(last);
+    fence->next = model_key_bound_increment(last);
 }
 
 /* Records that the keys from fence->next to `last` stay fenced for now. If earlier keys have been
  * restored, releases those. Otherwise continues after `last`, or backs off if that is the end of
  * the fence. */
 static void skip_keys(struct repl *repl, struct repli_fence *fence,
-                      const struct base_key_bound *last, bool needs_scrub, const char *cause)
+                      const struct model_key_bound *last, bool needs_scrub, const char *cause)
 {
-    if (base_key_bound_compare(&fence->keys_to_clear.first, &fence->next) < 0) {
-        fence->keys_to_clear.last = base_key_bound_decrement(&fence->next);
+    if (model_key_bound_compare(&fence->keys_to_clear.first, &fence->next) < 0) {
+        fence->keys_to_clear.last = model_key_bound_decrement(&fence->next);
         fence->is_released = true;
     } else if (!is_at_end(fence, last)) {
-        fence->next = fence->keys_to_clear.first = base_key_bound_increment(last);
+        fence->next = fence->keys_to_clear.first = model_key_bound_increment(last);
     } else { /* Try again later: a replica may return, or be restored or scrubbed. */
         rewind_fence(fence);
         repl->stats.refetch_failures++;
@@ -238,7 +238,7 @@ static void start_refetch(struct repl *repl, struct repli_fence *fence)
     struct repli_heal *heal = repl->heal;
     heal->current = fence->range;
     heal->refetch = repli_refetch_start(
-        repl, fence->range.table_id, &(struct base_key_range){fence->next, fence->range.keys.last},
+        repl, fence->range.table_id, &(struct model_key_range){fence->next, fence->range.keys.last},
         end_refetch);
     heal->is_busy = heal->refetch != NULL;
     if (!heal->refetch)
@@ -253,7 +253,7 @@ static void end_clear(struct repl_store_op *op)
     struct repl *repl = op->ctx;
     struct repli_heal *heal = repl->heal;
     const struct repl_fence *range = &heal->current;
-    const struct base_table *table = base_schema_table_by_id(repl->schema, range->table_id);
+    const struct model_table *table = model_schema_table_by_id(repl->schema, range->table_id);
     const char *consequence = get_loss_consequence(range->table_id);
     heal->is_busy = false;
     repl->stats.fences_healed += op->rc == BASE_OK;
@@ -261,8 +261,8 @@ static void end_clear(struct repl_store_op *op)
         base_logf(repl->ports.log, BASE_LOG_INFO,
                   "table %.*s.%.*s: tokens [%" PRId64 ", %" PRId64 "] are healed",
                   BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name),
-                  base_key_bound_get_token(&range->keys.first),
-                  base_key_bound_get_token(&range->keys.last));
+                  model_key_bound_get_token(&range->keys.first),
+                  model_key_bound_get_token(&range->keys.last));
     else if (op->rc == BASE_OK && consequence)
         base_logf(repl->ports.log, BASE_LOG_WARN, "an SSTable was corrupt: %s", consequence);
     repli_fences_refresh(repl);
@@ -299,7 +299,7 @@ static bool can_advance_fence(const struct repl *repl, const struct repli_fence 
     if (base_uuid_equal(id, repl_paxos_table_id) || base_uuid_equal(id, repl_paxos_done_table_id))
         return fence->range.is_pending || fence->is_released;
     return get_loss_consequence(id) ||
-           (repli_self_index(repl) >= 0 && base_schema_table_by_id(repl->schema, id));
+           (repli_self_index(repl) >= 0 && model_schema_table_by_id(repl->schema, id));
 }
 
 /* Starts the next step for the fence that is due first: salvaging, refetching or clearing. */
@@ -317,7 +317,7 @@ static void take_step(struct repl *repl, struct repli_timer *timer)
         return;
     }
     if (next->range.is_pending)
-        request_salvage(repl, next, base_schema_table_by_id(repl->schema, next->range.table_id));
+        request_salvage(repl, next, model_schema_table_by_id(repl->schema, next->range.table_id));
     else if (next->is_released || get_loss_consequence(next->range.table_id))
         start_clear(repl, next);
     else

@@ -152,7 +152,7 @@ bool repli_incremental_needs_full_comparison(const struct repli_incremental *ses
 void repli_incremental_begin(struct repli_incremental *session)
 {
     struct base_buf body;
-    static const struct base_repair_watermark none;
+    static const struct model_repair_watermark none;
     base_buf_init(&body, BODY_MAX);
     step_begin(session, REPLI_INCREMENTAL_BEGIN);
     int rc =

@@ -24,7 +24,7 @@ struct replica_step {
 /* Request encoding. */
 
 int repli_incremental_put_header(struct base_buf *out, enum repli_incremental_step step,
-                                 int64_t at_s, int64_t since_s, struct base_repair_watermark mark)
+                                 int64_t at_s, int64_t since_s, struct model_repair_watermark mark)
 {
     int rc = base_buf_put_u8(out, (uint8_t)step);
     if (rc == BASE_OK && step != REPLI_INCREMENTAL_SYNC)
@@ -37,7 +37,7 @@ int repli_incremental_put_header(struct base_buf *out, enum repli_incremental_st
     return rc == BASE_OK ? base_buf_put_varint(out, mark.place) : rc;
 }
 
-int repli_incremental_put_repaired(struct base_buf *out, const struct base_repaired *r)
+int repli_incremental_put_repaired(struct base_buf *out, const struct model_repaired *r)
 {
     int rc = base_buf_put_varint(out, r->table_count);
     if (rc == BASE_OK)
@@ -69,7 +69,7 @@ static int decode_table_ids(struct base_reader *in, struct base_arena *arena, si
 /* Decodes what repli_incremental_put_repaired() wrote. The ranges must be non-empty, ascending and
  * disjoint. */
 static int decode_repaired_ranges(struct base_reader *in, struct base_arena *arena,
-                                  struct base_repaired *out)
+                                  struct model_repaired *out)
 {
     uint64_t tables, count, bound;
     if (!base_get_varint(in, &tables) || tables > base_reader_left(in))
@@ -104,7 +104,7 @@ static int decode_end_request(struct replica_step *m, struct base_reader *in)
         !base_get_varint(in, &r->mark.place))
         return BASE_E_CORRUPT;
     r->at_s = base_unzigzag(at);
-    struct base_repaired *repaired = NULL;
+    struct model_repaired *repaired = NULL;
     size_t cap = 0;
     int rc = BASE_OK;
     while (rc == BASE_OK && base_reader_left(in)) {
@@ -112,7 +112,7 @@ static int decode_end_request(struct replica_step *m, struct base_reader *in)
         if (rc == BASE_OK)
             rc = decode_repaired_ranges(in, &m->arena, &repaired[r->repaired_count++]);
     }
-    struct base_repaired *arena_copy = base_arena_alloc(&m->arena, (cap + 1) * sizeof *arena_copy);
+    struct model_repaired *arena_copy = base_arena_alloc(&m->arena, (cap + 1) * sizeof *arena_copy);
     if (arena_copy && r->repaired_count)
         memcpy(arena_copy, repaired, r->repaired_count * sizeof *arena_copy);
     free(repaired);

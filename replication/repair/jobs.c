@@ -96,7 +96,7 @@ static bool is_in_dcs(const struct repli_repair_job *job, uint16_t member)
 }
 
 /* Returns whether the repair checks any materialized view of the keyspace, which may be NULL. */
-static bool has_views(const struct repli_repair_job *job, const struct base_keyspace *keyspace)
+static bool has_views(const struct repli_repair_job *job, const struct model_keyspace *keyspace)
 {
     for (size_t i = 0; keyspace && i < keyspace->table_count; i++)
         if (repli_view_check_includes(job->repair, keyspace->tables[i]))
@@ -154,7 +154,7 @@ static int add_range(struct repli_repair_job *job, const struct ring_range *rang
 }
 
 /* Adds the keyspace and its selected tables to the job. */
-static int add_keyspace(struct repli_repair_job *job, const struct base_keyspace *keyspace)
+static int add_keyspace(struct repli_repair_job *job, const struct model_keyspace *keyspace)
 {
     const struct repl_repair *repair = job->repair;
     struct job_keyspace job_keyspace = {.table_count = repair->table_count ? repair->table_count
@@ -179,7 +179,7 @@ static int add_keyspace(struct repli_repair_job *job, const struct base_keyspace
 }
 
 /* Adds the keyspace's ranges that this node repairs, clipped to the requested tokens. */
-static int plan_keyspace(struct repli_repair_job *job, const struct base_keyspace *keyspace)
+static int plan_keyspace(struct repli_repair_job *job, const struct model_keyspace *keyspace)
 {
     const struct repl_repair *repair = job->repair;
     const struct ring_placement *placement = repl_placement(job->repl, keyspace);
@@ -207,11 +207,11 @@ static int plan_keyspace(struct repli_repair_job *job, const struct base_keyspac
 
 static int plan_job(struct repli_repair_job *job)
 {
-    const struct base_schema *schema = job->repl->schema;
+    const struct model_schema *schema = job->repl->schema;
     const struct repl_repair *repair = job->repair;
     int rc = BASE_OK;
     for (size_t i = 0; i < schema->keyspace_count && rc == BASE_OK; i++) {
-        const struct base_keyspace *keyspace = &schema->keyspaces[i];
+        const struct model_keyspace *keyspace = &schema->keyspaces[i];
         if (keyspace->table_count &&
             (!repair->keyspace.len || base_slice_equal(repair->keyspace, keyspace->name)))
             rc = plan_keyspace(job, keyspace);
@@ -340,8 +340,8 @@ static int put_repaired_ranges(void *ctx, size_t member, struct base_buf *out)
                 bounds[2 * n] = job_range->after;
             bounds[2 * n++ + 1] = job_range->upto;
         }
-        struct base_repaired done = {job->job_keyspaces[job_keyspace].tables,
-                                     job->job_keyspaces[job_keyspace].table_count, bounds, n};
+        struct model_repaired done = {job->job_keyspaces[job_keyspace].tables,
+                                      job->job_keyspaces[job_keyspace].table_count, bounds, n};
         if (n)
             rc = repli_incremental_put_repaired(out, &done);
     }
@@ -397,7 +397,7 @@ static void finish_range(void *ctx, int rc, const char *text)
 }
 
 /* Reports data that the scan leaves out. */
-static void on_tokens_skipped(struct repli_keyspace_scan *scan, const struct base_table *table,
+static void on_tokens_skipped(struct repli_keyspace_scan *scan, const struct model_table *table,
                               int64_t after, int64_t upto, int rc, const char *text)
 {
     struct repli_repair_job *job = BASE_CONTAINER(scan, struct repli_repair_job, scan);
@@ -485,7 +485,8 @@ static void on_scan_ended(struct repli_keyspace_scan *scan, int rc)
 {
     struct repli_repair_job *job = BASE_CONTAINER(scan, struct repli_repair_job, scan);
     const struct job_range *job_range = &job->job_ranges[job->at];
-    if (rc != BASE_OK || !has_views(job, base_schema_keyspace(job->repl->schema, scan->keyspace))) {
+    if (rc != BASE_OK ||
+        !has_views(job, model_schema_keyspace(job->repl->schema, scan->keyspace))) {
         finish_range(job, rc, scan->read.outcome.err.text);
         return;
     }

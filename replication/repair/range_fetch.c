@@ -50,7 +50,8 @@ static void finish(struct repli_range_fetch *fetch, int rc, const char *text)
 static bool check_ownership(struct repli_range_fetch *fetch)
 {
     const struct repli_keyspace_scan *scan = &fetch->scan;
-    const struct base_keyspace *keyspace = base_schema_keyspace(scan->repl->schema, scan->keyspace);
+    const struct model_keyspace *keyspace =
+        model_schema_keyspace(scan->repl->schema, scan->keyspace);
     const struct ring_placement *placement = keyspace ? repl_placement(scan->repl, keyspace) : NULL;
     const int self = repli_self_index(scan->repl);
     if (!placement)
@@ -146,7 +147,8 @@ static int choose_sources(struct repli_range_fetch *fetch, struct base_err *err)
 {
     struct repl *repl = fetch->scan.repl;
     const struct repl_repair *rebuild = fetch->request.rebuild;
-    const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, fetch->scan.keyspace);
+    const struct model_keyspace *keyspace =
+        model_schema_keyspace(repl->schema, fetch->scan.keyspace);
     if (!keyspace) /* it has been dropped */
         return BASE_OK;
     const struct ring_placement *placement = repl_placement(repl, keyspace);
@@ -157,7 +159,7 @@ static int choose_sources(struct repli_range_fetch *fetch, struct base_err *err)
     size_t others = add_sources(fetch, replicas, dc, true);
     if (!rebuild->dc_count)
         others += add_sources(fetch, replicas, dc, false);
-    if (fetch->source_count || base_keyspace_is_diagnostic(keyspace->name))
+    if (fetch->source_count || model_keyspace_is_diagnostic(keyspace->name))
         return BASE_OK;
     if (others)
         return base_err_set(err, BASE_E_UNAVAILABLE,

@@ -30,7 +30,7 @@ struct repli_incremental_member {
     int rc;                     /* result of the last step */
     bool has_watermark;         /* the member answered BEGIN, so `mark` is valid */
     bool is_durable;            /* set before END if the member acknowledged SYNC */
-    struct base_repair_watermark mark;
+    struct model_repair_watermark mark;
 };
 /* A table of a session, with the sizes that the replicas reported in response to BEGIN. */
 struct repli_incremental_table {
@@ -91,9 +91,9 @@ void repli_incremental_replica_handle(struct repl *repl, struct repl_inbound *in
 /* Appends the header of a step's request (docs/formats/messages.md). */
 BASE_MUST int repli_incremental_put_header(struct base_buf *out, enum repli_incremental_step step,
                                            int64_t at_s, int64_t since_s,
-                                           struct base_repair_watermark mark);
+                                           struct model_repair_watermark mark);
 /* Appends a set of tables and their repaired token ranges to an END request. */
-BASE_MUST int repli_incremental_put_repaired(struct base_buf *out, const struct base_repaired *r);
+BASE_MUST int repli_incremental_put_repaired(struct base_buf *out, const struct model_repaired *r);
 
 /* The state of the repair subsystem. */
 

@@ -25,10 +25,10 @@
 
 /* The read of one base row. */
 struct lookup {
-    struct base_view_row view_row, base; /* the view row, and the base row that it derives from */
-    struct base_deletion covering;       /* the partition or range deletion over the base row */
-    struct base_range slice;
-    struct base_read cmd;
+    struct model_view_row view_row, base; /* the view row, and the base row that it derives from */
+    struct model_deletion covering;       /* the partition or range deletion over the base row */
+    struct model_range slice;
+    struct model_read cmd;
     struct repl_read read;
 };
 
@@ -40,8 +40,8 @@ struct repli_view_check {
     struct repli_timer timer;
 
     /* The current page. */
-    struct base_source *page; /* NULL after its last row */
-    struct base_partition partition;
+    struct model_source *page; /* NULL after its last row */
+    struct model_partition partition;
     uint64_t bytes_read; /* since the last pause */
     int rc;
     struct base_err err;
@@ -50,7 +50,7 @@ struct repli_view_check {
     struct base_arena arena;
     struct lookup lookups[BATCH_ROWS];
     size_t lookup_count, unanswered;
-    struct base_view_check rows; /* compares the rows and appends to `deletions` */
+    struct model_view_check rows; /* compares the rows and appends to `deletions` */
     struct base_buf deletions;
     struct repl_write write;
     bool is_writing;
@@ -115,20 +115,20 @@ void repli_view_check_close(struct repli_view_check *c)
  * page ends before that row. */
 static int compare_row(struct repli_view_check *c, struct lookup *lookup, bool *needs_more)
 {
-    struct base_source *source;
-    struct base_partition partition;
-    struct base_item item = {.kind = BASE_ITEM_END};
-    int rc = base_page_open_source(lookup->read.page, false, NULL, &source, &c->err);
+    struct model_source *source;
+    struct model_partition partition;
+    struct model_item item = {.kind = MODEL_ITEM_END};
+    int rc = model_page_open_source(lookup->read.page, false, NULL, &source, &c->err);
     if (rc != BASE_OK)
         return rc;
     rc = source->ops->partition(source, &partition, &c->err);
     if (rc == BASE_OK && partition.pkey.len) {
-        lookup->covering = base_deletion_max(lookup->covering, partition.deletion);
+        lookup->covering = model_deletion_max(lookup->covering, partition.deletion);
         while ((rc = source->ops->next(source, &item, &c->err)) == BASE_OK &&
-               item.kind == BASE_ITEM_MARKER)
-            lookup->covering = base_deletion_max(lookup->covering, item.after);
+               item.kind == MODEL_ITEM_MARKER)
+            lookup->covering = model_deletion_max(lookup->covering, item.after);
     }
-    if (rc == BASE_OK && item.kind == BASE_ITEM_ROW)
+    if (rc == BASE_OK && item.kind == MODEL_ITEM_ROW)
         lookup->base.row = item.row;
     *needs_more = rc == BASE_OK && !lookup->base.row.len && lookup->read.more;
     /* A view row that has no counterpart in the base table is deleted only by a full repair that
@@ -138,8 +138,8 @@ static int compare_row(struct repli_view_check *c, struct lookup *lookup, bool *
     c->rows.deletes_unmatched = c->request.repair->full && get_consistency(c) == BASE_CL_ALL &&
                                 ring_is_keyspace_stable(c->repl->ring, c->request.keyspace);
     if (rc == BASE_OK && !*needs_more)
-        rc = base_view_check_row(&c->rows, &lookup->view_row, &lookup->base, lookup->covering,
-                                 &c->err);
+        rc = model_view_check_row(&c->rows, &lookup->view_row, &lookup->base, lookup->covering,
+                                  &c->err);
     source->ops->close(source);
     return rc;
 }
@@ -160,16 +160,16 @@ static void end_lookup(struct repl_read *read)
 }
 
 /* Starts the lookup for a row of the view, unless the row is not live. */
-static int start_lookup(struct repli_view_check *c, const struct base_item *item)
+static int start_lookup(struct repli_view_check *c, const struct model_item *item)
 {
-    const struct base_view_writer *w = &c->rows.writer;
-    const struct base_purge purge = {
+    const struct model_view_writer *w = &c->rows.writer;
+    const struct model_purge purge = {
         .now_s = w->now_s, .purgeable_ts = INT64_MAX, .live_only = true};
     struct lookup *lookup = &c->lookups[c->lookup_count];
     struct base_buf live;
-    *lookup = (struct lookup){.covering = BASE_DELETION_NONE, .cmd = BASE_READ_INIT};
+    *lookup = (struct lookup){.covering = MODEL_DELETION_NONE, .cmd = MODEL_READ_INIT};
     base_buf_init_in_arena(&live, &c->arena, SIZE_MAX);
-    int rc = base_row_purge(item->row, &purge, &live, NULL, NULL);
+    int rc = model_row_purge(item->row, &purge, &live, NULL, NULL);
     if (rc == BASE_OK && !live.len)
         return BASE_OK;
     if (rc == BASE_OK)
@@ -179,14 +179,14 @@ static int start_lookup(struct repli_view_check *c, const struct base_item *item
     if (rc != BASE_OK)
         return base_err_set(&c->err, rc, "read a row of the view: %s", base_err_describe(rc));
     lookup->view_row.row = base_buf_view(&live);
-    rc = base_view_find_base_key(w->table, w->only, &lookup->view_row, &c->arena, &lookup->base,
-                                 &c->err);
+    rc = model_view_find_base_key(w->table, w->only, &lookup->view_row, &c->arena, &lookup->base,
+                                  &c->err);
     if (rc != BASE_OK)
         return rc;
-    lookup->slice = (struct base_range){lookup->base.ckey, lookup->base.ckey};
+    lookup->slice = (struct model_range){lookup->base.ckey, lookup->base.ckey};
     lookup->cmd.table_id = w->table->id;
     lookup->cmd.pkey = lookup->base.pkey;
-    lookup->cmd.slices = (struct base_slices){&lookup->slice, 1};
+    lookup->cmd.slices = (struct model_slices){&lookup->slice, 1};
     lookup->cmd.now_s = w->now_s;
     lookup->read = (struct repl_read){.cmd = &lookup->cmd,
                                       .table = w->table,
@@ -205,11 +205,11 @@ static void start_batch(struct repli_view_check *c)
 {
     c->unanswered = 1; /* until all lookups have started */
     while (c->rc == BASE_OK && c->page && c->lookup_count < BATCH_ROWS) {
-        struct base_item item = {.kind = BASE_ITEM_END};
+        struct model_item item = {.kind = MODEL_ITEM_END};
         int rc = c->partition.pkey.len ? c->page->ops->next(c->page, &item, &c->err) : BASE_OK;
-        if (rc == BASE_OK && item.kind == BASE_ITEM_ROW)
+        if (rc == BASE_OK && item.kind == MODEL_ITEM_ROW)
             rc = start_lookup(c, &item);
-        else if (rc == BASE_OK && item.kind == BASE_ITEM_END)
+        else if (rc == BASE_OK && item.kind == MODEL_ITEM_END)
             rc = c->page->ops->partition(c->page, &c->partition, &c->err);
         if (rc != BASE_OK)
             c->rc = rc;
@@ -262,7 +262,7 @@ static void write_deletions(struct repli_view_check *c)
  * table. */
 static void end_page(struct repli_view_check *c)
 {
-    const struct base_table *view = c->scan.table;
+    const struct model_table *view = c->scan.table;
     if (c->rows.ahead_count && c->rows.deletes_unmatched && !c->scan.read.more)
         base_logf(c->repl->ports.log, BASE_LOG_WARN,
                   "repair: %" PRIu64 " rows of materialized view %.*s.%.*s have newer data than "
@@ -284,7 +284,7 @@ static void take_step(struct repl *repl, struct repli_timer *timer)
     if (rate && bytes) {
         schedule(c, bytes * UINT64_C(1000000000) / rate, take_step);
     } else if (c->rc != BASE_OK) {
-        const struct base_table *view = c->scan.table;
+        const struct model_table *view = c->scan.table;
         close_page(c);
         base_err_set(&c->scan.read.outcome.err, c->rc,
                      "check materialized view %.*s.%.*s against its base table: %s",
@@ -303,14 +303,14 @@ static void start_page(struct repli_keyspace_scan *scan)
 {
     struct repli_view_check *c = BASE_CONTAINER(scan, struct repli_view_check, scan);
     base_buf_reset(&c->deletions);
-    c->rows.writer = (struct base_view_writer){
-        .table = base_schema_table_by_id(scan->schema, scan->table->view->table_id),
+    c->rows.writer = (struct model_view_writer){
+        .table = model_schema_table_by_id(scan->schema, scan->table->view->table_id),
         .only = scan->table,
         .now_s = scan->cmd.now_s,
         .out = &c->deletions};
-    c->partition = (struct base_partition){0};
+    c->partition = (struct model_partition){0};
     c->bytes_read = scan->read.page.len;
-    c->rc = base_page_open_source(scan->read.page, false, NULL, &c->page, &c->err);
+    c->rc = model_page_open_source(scan->read.page, false, NULL, &c->page, &c->err);
     schedule(c, 0, take_step);
 }
 
@@ -337,7 +337,7 @@ static void start_scan(struct repl *repl, struct repli_timer *timer)
     repli_keyspace_scan_start(&BASE_CONTAINER(timer, struct repli_view_check, timer)->scan);
 }
 
-bool repli_view_check_includes(const struct repl_repair *repair, const struct base_table *table)
+bool repli_view_check_includes(const struct repl_repair *repair, const struct model_table *table)
 {
     for (size_t i = 0; table->view && i < repair->table_count; i++)
         if (base_uuid_equal(repair->tables[i], table->id) ||
@@ -349,7 +349,7 @@ bool repli_view_check_includes(const struct repl_repair *repair, const struct ba
 struct repli_view_check *repli_view_check_start(struct repl *repl,
                                                 const struct repli_view_check_request *request)
 {
-    const struct base_schema *schema = repl->schema;
+    const struct model_schema *schema = repl->schema;
     struct repli_view_check *c = calloc(1, sizeof *c);
     struct base_uuid *views = calloc(schema->table_count + 1, sizeof *views);
     size_t view_count = 0;

@@ -20,7 +20,7 @@ struct repli_view_check_request {
 
 /* Returns whether the check applies to `table`: it is a view, and the repair includes it or its
  * base table. */
-bool repli_view_check_includes(const struct repl_repair *repair, const struct base_table *table);
+bool repli_view_check_includes(const struct repl_repair *repair, const struct model_table *table);
 
 /* Starts a check. The request is copied, and what it points to must stay valid until the check is
  * closed. Returns NULL if memory runs out. */

@@ -361,11 +361,11 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
 /* Iterating over tables. */
 
 /* Returns the keyspace's next table in ID order, or NULL. */
-static const struct base_table *next_table(const struct repli_stream_session *d)
+static const struct model_table *next_table(const struct repli_stream_session *d)
 {
-    const struct base_schema *schema = d->repl->schema;
+    const struct model_schema *schema = d->repl->schema;
     for (size_t i = 0; i < schema->table_count; i++) {
-        const struct base_table *table = schema->tables_by_id[i];
+        const struct model_table *table = schema->tables_by_id[i];
         if (base_slice_equal(table->keyspace, base_slice(d->keyspace, d->keyspace_len)) &&
             memcmp(table->id.b, d->table_id.b, sizeof table->id.b) > 0)
             return table;
@@ -377,8 +377,8 @@ static const struct base_table *next_table(const struct repli_stream_session *d)
  * the last table. */
 static void open_table(struct repli_stream_session *d)
 {
-    const struct base_table *table =
-        d->in_table ? base_schema_table_by_id(d->repl->schema, d->table_id) : NULL;
+    const struct model_table *table =
+        d->in_table ? model_schema_table_by_id(d->repl->schema, d->table_id) : NULL;
     if (!table) {
         table = next_table(d);
         d->restarts = 0;

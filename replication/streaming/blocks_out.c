@@ -238,7 +238,7 @@ static bool is_read_replica_of_span(const struct repl *repl, const struct ring_p
 static bool has_lost_paxos_state(struct repl *repl, struct base_uuid table_id,
                                  const struct repl_span *span)
 {
-    const struct base_read cmd = {
+    const struct model_read cmd = {
         .table_id = table_id, .token_after = span->after, .token_upto = span->upto};
     return repl->is_abstaining && !repl->paxos_hooks->may_read(repl, &cmd);
 }
@@ -247,9 +247,9 @@ static bool has_lost_paxos_state(struct repl *repl, struct base_uuid table_id,
 static int check_open_request(struct repl *repl, struct task *task,
                               const struct repli_blocks_request *request, struct base_err *err)
 {
-    const struct base_table *table = base_schema_table_by_id(repl->schema, request->table_id);
-    const struct base_keyspace *keyspace =
-        table ? base_schema_keyspace(repl->schema, table->keyspace) : NULL;
+    const struct model_table *table = model_schema_table_by_id(repl->schema, request->table_id);
+    const struct model_keyspace *keyspace =
+        table ? model_schema_keyspace(repl->schema, table->keyspace) : NULL;
     if (task->in->message.epoch < repl->ring->fence)
         return base_err_set(err, BASE_E_STALE,
                             "range ownership changed after the request was planned");

@@ -26,13 +26,13 @@ enum step { NEXT_TABLE, LIST_OWN, NEXT_RECEIVER, LIST_RECEIVER, NEXT_LOG, EXPORT
 
 struct repli_log_handover {
     struct repl *repl;
-    struct base_schema *schema; /* of the running round; NULL between rounds */
-    uint64_t completed_epoch;   /* of the last round that succeeded */
-    bool lacks_log;             /* the running or last round found a table without a log */
-    size_t next_table;          /* index into schema->tables_by_id */
-    size_t failure_count;       /* of receivers; selects the next one */
-    size_t visited_count;       /* members that were considered as receivers of the current table */
-    size_t missing_count;       /* receivers that the current table still needs */
+    struct model_schema *schema; /* of the running round; NULL between rounds */
+    uint64_t completed_epoch;    /* of the last round that succeeded */
+    bool lacks_log;              /* the running or last round found a table without a log */
+    size_t next_table;           /* index into schema->tables_by_id */
+    size_t failure_count;        /* of receivers; selects the next one */
+    size_t visited_count; /* members that were considered as receivers of the current table */
+    size_t missing_count; /* receivers that the current table still needs */
     uint64_t next_warning_ns;
     enum step step; /* what `timer` does next, or what `call` is doing */
     struct repli_timer timer;
@@ -53,22 +53,22 @@ static void continue_with(struct repli_log_handover *h, enum step step, uint64_t
 static void retry_round(struct repli_log_handover *h, const char *cause)
 {
     struct repl *repl = h->repl;
-    const struct base_table *table = h->schema->tables_by_id[h->next_table - 1];
+    const struct model_table *table = h->schema->tables_by_id[h->next_table - 1];
     if (repli_now(repl) >= h->next_warning_ns && !repl->draining && !repl->closing) {
         h->next_warning_ns = repli_now(repl) + WARNING_INTERVAL_NS;
         base_logf(repl->ports.log, BASE_LOG_WARN,
                   "decommission: cannot hand over the change logs of %.*s.%.*s yet: %s; retrying",
                   BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name), cause);
     }
-    base_schema_release(h->schema);
+    model_schema_release(h->schema);
     h->schema = NULL;
     continue_with(h, NEXT_TABLE, RETRY_NS);
 }
 
 static const struct ring_placement *get_placement(const struct repli_log_handover *h)
 {
-    const struct base_table *table = h->schema->tables_by_id[h->next_table - 1];
-    const struct base_keyspace *keyspace = base_schema_keyspace(h->repl->schema, table->keyspace);
+    const struct model_table *table = h->schema->tables_by_id[h->next_table - 1];
+    const struct model_keyspace *keyspace = model_schema_keyspace(h->repl->schema, table->keyspace);
     return keyspace ? repl_placement(h->repl, keyspace) : NULL;
 }
 
@@ -118,12 +118,12 @@ static void start_next_receiver(struct repli_log_handover *h)
 static void start_next_table(struct repli_log_handover *h)
 {
     if (!h->schema) {
-        h->schema = base_schema_acquire(h->repl->schema);
+        h->schema = model_schema_acquire(h->repl->schema);
         h->next_table = 0;
         h->lacks_log = false;
     }
     while (h->next_table < h->schema->table_count) {
-        const struct base_table *table = h->schema->tables_by_id[h->next_table++];
+        const struct model_table *table = h->schema->tables_by_id[h->next_table++];
         if (!table->options.cdc || table->view)
             continue;
         h->target.table_id = table->id;
@@ -133,7 +133,7 @@ static void start_next_table(struct repli_log_handover *h)
         return;
     }
     h->completed_epoch = h->schema->epoch;
-    base_schema_release(h->schema);
+    model_schema_release(h->schema);
     h->schema = NULL;
 }
 
@@ -276,7 +276,7 @@ void repli_log_handover_close(struct repl *repl)
         return;
     repli_cdc_abort_calls(repl);
     repli_timer_disarm(repl, &h->timer);
-    base_schema_release(h->schema);
+    model_schema_release(h->schema);
     base_buf_fini(&h->request);
     base_buf_fini(&h->own_logs);
     base_buf_fini(&h->receiver_logs);

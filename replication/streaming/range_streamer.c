@@ -171,7 +171,7 @@ static void finish_rows(struct repl *repl, struct repli_copy *copy)
     copy->paused_ns = 0;
     copy->state = QUEUED;
     if (!repl_has_feature(repl, REPL_FEATURE_PAXOS_RECORDS) ||
-        base_keyspace_is_diagnostic(copy->scan.keyspace))
+        model_keyspace_is_diagnostic(copy->scan.keyspace))
         set_ready(repl, copy);
 }
 
@@ -254,7 +254,7 @@ static void warn_of_lost_writes(struct repl *repl, const struct repli_copy *copy
     const struct ring_move *move = find_move(repl->ring, scan->keyspace, scan->after, scan->upto,
                                              (uint16_t)repli_self_index(repl));
     bool warned = false;
-    if (!move || copy->warned || base_keyspace_is_diagnostic(scan->keyspace))
+    if (!move || copy->warned || model_keyspace_is_diagnostic(scan->keyspace))
         return;
     for (uint16_t i = 0; i < move->from.count; i++) {
         const struct ring_member *member = &repl->ring->members[move->from.members[i]];
@@ -346,7 +346,7 @@ static void prepare(struct repli_keyspace_scan *scan)
     bool is_single_source = source >= 0 && repl_is_alive(repl, repl->ring->members[source].host_id);
     scan->cmd.size_bytes_max = PAGE_BYTES;
     scan->read.copies = true;
-    scan->read.consistency = is_single_source || base_keyspace_is_diagnostic(scan->keyspace)
+    scan->read.consistency = is_single_source || model_keyspace_is_diagnostic(scan->keyspace)
                                  ? BASE_CL_ONE
                                  : BASE_CL_EACH_QUORUM;
     if (is_single_source)
@@ -382,7 +382,7 @@ static bool fence_remaining_tokens(struct repli_copy *copy)
 {
     const struct repli_keyspace_scan *scan = &copy->scan;
     struct repl *repl = scan->repl;
-    const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, scan->keyspace);
+    const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, scan->keyspace);
     const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
     if (!placement || !scan->in_table || !repl_has_feature(repl, REPL_FEATURE_FENCES))
         return false;
@@ -527,7 +527,8 @@ static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
     const int source = ring_move_find_source(repl->ring, move, (uint16_t)repli_self_index(repl));
     if (source >= 0 && has_records_of(repl, copy, (uint16_t)source))
         return true;
-    const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, copy->scan.keyspace);
+    const struct model_keyspace *keyspace =
+        model_schema_keyspace(repl->schema, copy->scan.keyspace);
     const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
     for (uint16_t i = 0; placement && i < move->from.count; i++) {
         const uint16_t absent = move->from.members[i];
@@ -807,7 +808,7 @@ static bool must_heal_first(const struct repl *repl, const struct repli_copy *co
 {
     for (size_t i = 0; i < repl->fence_count; i++) {
         const struct repl_fence *fence = &repl->fences[i].range;
-        const struct base_table *table = base_schema_table_by_id(repl->schema, fence->table_id);
+        const struct model_table *table = model_schema_table_by_id(repl->schema, fence->table_id);
         if (!table || !base_slice_equal(table->keyspace, copy->scan.keyspace) ||
             fence->last <= copy->scan.after || fence->first > copy->scan.upto)
             continue;

@@ -51,12 +51,12 @@ struct repli_view_build {
     /* The token range being built. */
     struct view_state *current; /* its view, or NULL if there is no current range */
     int64_t after, upto;
-    struct base_view_scan scan;
+    struct model_view_scan scan;
     bool end; /* the scan has reached the end of the range */
     /* The current page. */
-    struct base_schema *schema;
-    struct base_read cmd;
-    struct base_view_writer writer;
+    struct model_schema *schema;
+    struct model_read cmd;
+    struct model_view_writer writer;
     struct base_buf out; /* the mutations to write: view rows or progress */
 };
 
@@ -85,8 +85,8 @@ static struct view_state *find_view_state(struct repli_view_build *b, struct bas
 
 static void drop_range(struct repli_view_build *b)
 {
-    base_view_scan_fini(&b->scan);
-    b->scan = (struct base_view_scan){0};
+    model_view_scan_fini(&b->scan);
+    b->scan = (struct model_view_scan){0};
     b->current = NULL;
 }
 
@@ -116,7 +116,8 @@ static int adopt_progress(void *ctx, struct base_uuid view_id, struct repl_view_
 
 /* Loads the saved progress of all views. May block; nothing else uses the list of views
  * meanwhile. */
-static int read_progress(struct repl_store_op *op, struct base_source *source, struct base_err *err)
+static int read_progress(struct repl_store_op *op, struct model_source *source,
+                         struct base_err *err)
 {
     struct repli_view_build *b = BASE_CONTAINER(op, struct repli_view_build, store_op);
     return repl_view_progress_read(source, b->cmd.now_s, adopt_progress, b, err);
@@ -139,9 +140,9 @@ static void load_progress(struct repl *repl)
 {
     struct repli_view_build *b = repl->view_build;
     op_init(b, REPL_STORE_READ, load_done);
-    b->cmd = BASE_READ_INIT;
+    b->cmd = MODEL_READ_INIT;
     b->cmd.table_id = repl_views_table_id;
-    b->cmd.slices = base_slices_all;
+    b->cmd.slices = model_slices_all;
     b->cmd.epoch = repl_epoch(repl);
     b->cmd.now_s = repli_now_s(repl);
     b->store_op.cmd = &b->cmd;
@@ -198,7 +199,7 @@ static void finish_page(struct repl *repl, bool written)
     struct repli_view_build *b = repl->view_build;
     struct view_state *state = b->current;
     b->busy = false;
-    base_schema_release(b->schema);
+    model_schema_release(b->schema);
     b->schema = NULL;
     base_buf_reset(&b->out);
     if (!written) { /* restart from the recorded progress */
@@ -207,7 +208,7 @@ static void finish_page(struct repl *repl, bool written)
         return;
     }
     /* Unless the range is complete, exclude the current partition, which is unfinished. */
-    int64_t upto = b->end ? b->upto : base_token_get(b->scan.pkey.data) - 1;
+    int64_t upto = b->end ? b->upto : model_token_get(b->scan.pkey.data) - 1;
     state->progress.rows += b->scan.rows;
     b->scan.rows = 0;
     state->saved = false;
@@ -253,28 +254,28 @@ static void read_done(struct repl_store_op *op)
 
 /* Generates the view updates for one page of base rows. May block; uses only the operation's own
  * memory. */
-static int generate_view_rows(struct repl_store_op *op, struct base_source *source,
+static int generate_view_rows(struct repl_store_op *op, struct model_source *source,
                               struct base_err *err)
 {
     struct repli_view_build *b = BASE_CONTAINER(op, struct repli_view_build, store_op);
-    return base_view_scan_rows(&b->scan, &b->writer, source, PAGE_BYTES, &b->end, err);
+    return model_view_scan_rows(&b->scan, &b->writer, source, PAGE_BYTES, &b->end, err);
 }
 
-static void begin_page(struct repl *repl, const struct base_table *view)
+static void begin_page(struct repl *repl, const struct model_table *view)
 {
     struct repli_view_build *b = repl->view_build;
-    b->cmd = BASE_READ_INIT;
+    b->cmd = MODEL_READ_INIT;
     b->cmd.table_id = view->view->table_id;
     b->cmd.epoch = repl_epoch(repl);
-    if (base_view_scan_prepare_read(&b->scan, b->after, b->upto, &b->cmd) != BASE_OK) {
+    if (model_view_scan_prepare_read(&b->scan, b->after, b->upto, &b->cmd) != BASE_OK) {
         schedule_step(repl, RETRY_NS);
         return;
     }
     op_init(b, REPL_STORE_READ, read_done);
-    b->schema = base_schema_acquire(repl->schema);
+    b->schema = model_schema_acquire(repl->schema);
     base_buf_reset(&b->out);
-    b->writer = (struct base_view_writer){
-        .table = base_schema_table_by_id(repl->schema, view->view->table_id),
+    b->writer = (struct model_view_writer){
+        .table = model_schema_table_by_id(repl->schema, view->view->table_id),
         .only = view,
         .now_s = repli_now_s(repl),
         .out = &b->out};
@@ -288,12 +289,12 @@ static void begin_page(struct repl *repl, const struct base_table *view)
 
 /* Finds a range that this node has yet to build for the view and makes it the current range.
  * Returns false if there is none. Reports changes of the build status to the view_built port. */
-static bool find_unbuilt_range(struct repl *repl, const struct base_table *view,
+static bool find_unbuilt_range(struct repl *repl, const struct model_table *view,
                                struct view_state *state)
 {
     struct repli_view_build *b = repl->view_build;
     const struct ring_placement *placement =
-        repl_placement(repl, base_schema_keyspace(repl->schema, view->keyspace));
+        repl_placement(repl, model_schema_keyspace(repl->schema, view->keyspace));
     int64_t *bounds = placement ? malloc((2 * placement->range_count + 2) * sizeof *bounds) : NULL;
     if (!bounds)
         return false;
@@ -333,7 +334,7 @@ static void run_next_step(struct repl *repl, struct repli_timer *timer)
         return;
     }
     for (struct view_state **at = &b->states, *state; (state = *at) != NULL;) {
-        if (base_schema_table_by_id(repl->schema, state->id)) {
+        if (model_schema_table_by_id(repl->schema, state->id)) {
             at = &state->next;
             continue;
         }
@@ -345,14 +346,14 @@ static void run_next_step(struct repl *repl, struct repli_timer *timer)
         free(state);
         return;
     }
-    const struct base_table *view =
-        b->current ? base_schema_table_by_id(repl->schema, b->current->id) : NULL;
+    const struct model_table *view =
+        b->current ? model_schema_table_by_id(repl->schema, b->current->id) : NULL;
     if (view && !b->current->saved && repli_now(repl) - b->saved_ns >= SAVE_INTERVAL_NS) {
         save_progress(repl, b->current, false);
         return;
     }
     for (size_t i = 0; !view && repl->schema->view_count && i < repl->schema->table_count; i++) {
-        const struct base_table *table = repl->schema->tables_by_id[i];
+        const struct model_table *table = repl->schema->tables_by_id[i];
         struct view_state *state = table->view ? find_view_state(b, table->id, true) : NULL;
         if (state && find_unbuilt_range(repl, table, state))
             view = table;
@@ -425,7 +426,7 @@ static void build_close(struct repl *repl)
         free(state);
     }
     if (b->schema)
-        base_schema_release(b->schema);
+        model_schema_release(b->schema);
     base_buf_fini(&b->out);
     free(b);
     repl->view_build = NULL;

@@ -10,7 +10,7 @@
 #include "replication/core/core.h"
 #include "replication/replication.h"
 
-static const uint8_t ckey[1] = {BASE_KEY_AT};
+static const uint8_t ckey[1] = {MODEL_KEY_AT};
 
 void repl_view_progress_fini(struct repl_view_progress *p)
 {
@@ -89,7 +89,7 @@ static int put_value(const struct repl_view_progress *p, struct base_buf *out)
 
 static int put_pkey(struct base_uuid view_id, struct base_buf *out)
 {
-    return base_pkey_put(base_slice(view_id.b, sizeof view_id.b), out);
+    return model_pkey_put(base_slice(view_id.b, sizeof view_id.b), out);
 }
 
 int repl_view_progress_put(struct base_buf *out, struct base_uuid view_id,
@@ -116,9 +116,9 @@ int repl_view_progress_delete(struct base_buf *out, struct base_uuid view_id, in
     base_buf_init(&pkey, 64);
     int rc = put_pkey(view_id, &pkey);
     if (rc == BASE_OK)
-        rc = base_mutation_put(out, repl_views_table_id, base_buf_view(&pkey),
-                               (struct base_deletion){ts_us, now_s}, (struct base_slice){0}, NULL,
-                               0, NULL, 0);
+        rc = model_mutation_put(out, repl_views_table_id, base_buf_view(&pkey),
+                                (struct model_deletion){ts_us, now_s}, (struct base_slice){0}, NULL,
+                                0, NULL, 0);
     base_buf_fini(&pkey);
     return rc;
 }
@@ -139,18 +139,18 @@ static bool decode_value(struct base_slice value, struct repl_view_progress *out
     return out->bounds != NULL;
 }
 
-int repl_view_progress_read(struct base_source *source, int64_t now_s,
+int repl_view_progress_read(struct model_source *source, int64_t now_s,
                             int (*each)(void *ctx, struct base_uuid view_id,
                                         struct repl_view_progress *progress),
                             void *ctx, struct base_err *err)
 {
-    struct base_partition partition;
+    struct model_partition partition;
     struct base_buf id;
     base_buf_init(&id, 256);
     int rc;
     while ((rc = source->ops->partition(source, &partition, err)) == BASE_OK &&
            partition.pkey.len) {
-        struct base_item item;
+        struct model_item item;
         struct base_slice value;
         struct base_uuid view_id;
         struct repl_view_progress progress = {0};
@@ -158,8 +158,8 @@ int repl_view_progress_read(struct base_source *source, int64_t now_s,
         if (rc != BASE_OK)
             break;
         base_buf_reset(&id);
-        if (item.kind != BASE_ITEM_ROW || !repli_internal_row_get(item.row, now_s, &value) ||
-            base_pkey_decode(partition.pkey, &id, NULL) != BASE_OK || id.len != sizeof view_id.b)
+        if (item.kind != MODEL_ITEM_ROW || !repli_internal_row_get(item.row, now_s, &value) ||
+            model_pkey_decode(partition.pkey, &id, NULL) != BASE_OK || id.len != sizeof view_id.b)
             continue;
         memcpy(view_id.b, id.data, sizeof view_id.b);
         if (decode_value(value, &progress))

@@ -33,8 +33,8 @@
 #include "replication/write/write.h"
 #include "ring/members.h"
 
-#define SLOTS BASE_VIEW_SLOTS
-#define UPDATES_MAX ((size_t)32 << 20) /* see base_view_writer.size_max */
+#define SLOTS MODEL_VIEW_SLOTS
+#define UPDATES_MAX ((size_t)32 << 20) /* see model_view_writer.size_max */
 #define SHORT_READ_ROWS 16u            /* maximum rows in a read that counts as short */
 
 /* A write's entry in the FIFO queue of one partition hash slot. Only the first may run. */
@@ -53,16 +53,16 @@ struct view_write {
     struct repl *repl;
     struct view_write *next_ready;
     struct base_arena arena;
-    struct base_schema *schema; /* keeps the table definitions alive */
+    struct model_schema *schema; /* keeps the table definitions alive */
     /* the base partitions that it changes, and the one being read */
-    struct base_view_partition *partitions, *at;
+    struct model_view_partition *partitions, *at;
     struct queue_entry *queue_entries; /* one entry for each queue that it is in */
     size_t queue_entry_count;
     size_t blocked_queue_count;       /* queues in which another write precedes it */
     bool writing;                     /* the reads are done and the write has started */
     size_t local_count, local_offset; /* count and offset of the local view mutations in `group` */
-    struct base_read cmd;
-    struct base_view_writer updates;
+    struct model_read cmd;
+    struct model_view_writer updates;
     /* the encoded view updates; the commit log group to write */
     struct base_buf updates_bytes, group;
     struct repli_batchlog_entry *batchlog_entry;
@@ -90,21 +90,21 @@ struct repli_view_writes {
 
 /* Sending view updates. */
 
-static const struct ring_range *find_range(struct repl *repl, const struct base_table *table,
+static const struct ring_range *find_range(struct repl *repl, const struct model_table *table,
                                            int64_t token)
 {
-    const struct base_keyspace *keyspace =
-        table ? base_schema_keyspace(repl->schema, table->keyspace) : NULL;
+    const struct model_keyspace *keyspace =
+        table ? model_schema_keyspace(repl->schema, table->keyspace) : NULL;
     const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
     return placement ? ring_placement_find(placement, token) : NULL;
 }
 
 /* Returns true if this node is the first live replica of the base partition. */
-static bool is_first_live_replica(struct repl *repl, const struct base_view_partition *partition)
+static bool is_first_live_replica(struct repl *repl, const struct model_view_partition *partition)
 {
     const struct ring_range *range =
-        find_range(repl, base_schema_table_by_id(repl->schema, partition->table->id),
-                   base_token_get(partition->pkey.data));
+        find_range(repl, model_schema_table_by_id(repl->schema, partition->table->id),
+                   model_token_get(partition->pkey.data));
     for (uint16_t i = 0; range && i < range->write.count; i++) {
         struct base_uuid host_id = repl->ring->members[range->write.members[i]].host_id;
         if (repli_is_self(repl, host_id) || repl_is_alive(repl, host_id))
@@ -117,7 +117,7 @@ static bool is_first_live_replica(struct repl *repl, const struct base_view_part
 static void notify_base_replicas(struct repl *repl, const struct delivery *d)
 {
     const struct ring_range *range =
-        find_range(repl, base_schema_table_by_id(repl->schema, d->table_id), d->token);
+        find_range(repl, model_schema_table_by_id(repl->schema, d->table_id), d->token);
     for (uint16_t i = 0; range && i < range->write.count; i++) {
         struct base_uuid host_id = repl->ring->members[range->write.members[i]].host_id;
         if (!repli_is_self(repl, host_id))
@@ -170,7 +170,7 @@ static void queue_delivery(struct repl *repl, struct view_write *w)
     d->repl = repl;
     memcpy(d->id, w->head, sizeof d->id);
     d->table_id = w->partitions->table->id;
-    d->token = base_token_get(w->partitions->pkey.data);
+    d->token = model_token_get(w->partitions->pkey.data);
     d->deferred_us = w->deferred_us;
     d->mutations = w->updates_bytes;
     base_buf_init(&w->updates_bytes, SIZE_MAX);
@@ -198,21 +198,21 @@ static void store_op_init(struct view_write *w, enum repl_store_kind kind)
 }
 
 /* Computes the view updates for one partition. May block; uses only the operation's own memory. */
-static int compute_updates(struct repl_store_op *op, struct base_source *source,
+static int compute_updates(struct repl_store_op *op, struct model_source *source,
                            struct base_err *err)
 {
     struct view_write *w = BASE_CONTAINER(op, struct view_write, store_op);
-    return base_view_update(&w->updates, base_buf_view(&w->at->mutations), source, err);
+    return model_view_update(&w->updates, base_buf_view(&w->at->mutations), source, err);
 }
 
 /* Starts reading the existing rows of the current base partition, from which compute_updates()
  * computes the view updates. */
 static enum repl_progress read_partition(struct repl *repl, struct view_write *w)
 {
-    struct base_view_partition *partition = w->at;
+    struct model_view_partition *partition = w->at;
     store_op_init(w, REPL_STORE_READ);
-    w->cmd = BASE_READ_INIT;
-    w->store_op.rc = base_view_prepare_read(&w->arena, partition, &w->cmd);
+    w->cmd = MODEL_READ_INIT;
+    w->store_op.rc = model_view_prepare_read(&w->arena, partition, &w->cmd);
     if (w->store_op.rc != BASE_OK)
         return REPL_DONE;
     w->updates.table = partition->table;
@@ -250,14 +250,14 @@ static int put_batchlog_entry(struct repl *repl, struct view_write *w)
 static int put_local_updates(struct repl *repl, struct view_write *w)
 {
     struct base_reader in = base_reader(base_buf_view(&w->updates_bytes));
-    struct base_mutation m;
+    struct model_mutation m;
     int rc = BASE_OK;
     w->local_offset = w->group.len;
     for (const uint8_t *at = in.p;
-         rc == BASE_OK && base_reader_left(&in) && base_mutation_decode(&in, &m); at = in.p) {
-        const struct base_table *view = base_schema_table_by_id(repl->schema, m.table_id);
-        if (!view || !repli_owns(repl, base_schema_keyspace(repl->schema, view->keyspace),
-                                 base_token_get(m.pkey.data)))
+         rc == BASE_OK && base_reader_left(&in) && model_mutation_decode(&in, &m); at = in.p) {
+        const struct model_table *view = model_schema_table_by_id(repl->schema, m.table_id);
+        if (!view || !repli_owns(repl, model_schema_keyspace(repl->schema, view->keyspace),
+                                 model_token_get(m.pkey.data)))
             continue;
         rc = base_buf_put(&w->group, at, (size_t)(in.p - at));
         w->local_count++;
@@ -337,7 +337,7 @@ static void view_write_free(struct view_write *w)
     base_buf_fini(&w->updates_bytes);
     base_buf_fini(&w->group);
     base_arena_fini(&w->arena);
-    base_schema_release(w->schema);
+    model_schema_release(w->schema);
     free(w);
 }
 
@@ -345,12 +345,12 @@ static void view_write_free(struct view_write *w)
 static int join_queues(struct repli_view_writes *views, struct view_write *w)
 {
     size_t count = 0;
-    for (const struct base_view_partition *p = w->partitions; p; p = p->next)
+    for (const struct model_view_partition *p = w->partitions; p; p = p->next)
         count++;
     w->queue_entries = base_arena_alloc(&w->arena, count * sizeof *w->queue_entries);
     if (!w->queue_entries)
         return BASE_E_NOMEM;
-    for (const struct base_view_partition *p = w->partitions; p; p = p->next) {
+    for (const struct model_view_partition *p = w->partitions; p; p = p->next) {
         struct write_queue *write_queue = &views->queues[p->slot];
         if (write_queue->first && write_queue->last->write == w)
             continue; /* two of its partitions share a slot */
@@ -442,7 +442,7 @@ static struct view_write *view_write_new(struct repl *repl, struct repl_store_op
         return NULL;
     w->repl = repl;
     w->original = original;
-    w->schema = base_schema_acquire(repl->schema);
+    w->schema = model_schema_acquire(repl->schema);
     base_arena_init(&w->arena);
     base_buf_init(&w->updates_bytes, REPLI_BODY_SIZE_MAX);
     base_buf_init(&w->group, SIZE_MAX);
@@ -460,7 +460,7 @@ static int enqueue_group(struct repl *repl, struct repl_store_op *op, struct vie
     *out = w;
     if (!w)
         return BASE_E_NOMEM;
-    int rc = base_view_find_partitions(repl->schema, op->group, &w->arena, &w->partitions);
+    int rc = model_view_find_partitions(repl->schema, op->group, &w->arena, &w->partitions);
     if (rc == BASE_OK && w->partitions)
         rc = join_queues(repl->view_writes, w);
     if (rc == BASE_OK && w->partitions)
@@ -475,11 +475,11 @@ static int enqueue_group(struct repl *repl, struct repl_store_op *op, struct vie
 static bool is_already_applied(const struct repl *repl, struct base_slice group)
 {
     struct base_reader in = base_reader(group);
-    struct base_mutation m;
+    struct model_mutation m;
     uint8_t id[REPLI_BATCH_ID_LEN];
-    if (!base_mutation_decode(&in, &m))
+    if (!model_mutation_decode(&in, &m))
         return false;
-    const struct base_table *table = base_schema_table_by_id(repl->schema, m.table_id);
+    const struct model_table *table = model_schema_table_by_id(repl->schema, m.table_id);
     if (!table || !table->view)
         return false;
     base_digest(group.data, group.len, id);

@@ -43,7 +43,7 @@
 #define ID_LEN REPLI_BATCH_ID_LEN
 #define OP_COST 512u
 
-const uint8_t repli_batchlog_ckey[1] = {BASE_KEY_AT};
+const uint8_t repli_batchlog_ckey[1] = {MODEL_KEY_AT};
 
 /* The in-memory index of entries. */
 
@@ -174,14 +174,14 @@ static void delete_done(struct repl_store_op *store_op)
  * deletion is retried after the batch's replay. */
 static bool delete_add(struct repl *repl, struct delete_op *f, struct repli_batchlog_entry *entry)
 {
-    struct base_deletion deletion = {repli_take_sequence(repl), repli_now_s(repl)};
+    struct model_deletion deletion = {repli_take_sequence(repl), repli_now_s(repl)};
     struct base_buf pkey;
     BASE_ASSERT(!entry->busy && entry->stored);
     base_buf_init(&pkey, REPLI_BATCHLOG_PKEY_MAX);
-    int rc = base_pkey_put(base_slice(entry->id, ID_LEN), &pkey);
+    int rc = model_pkey_put(base_slice(entry->id, ID_LEN), &pkey);
     if (rc == BASE_OK)
-        rc = base_mutation_put(&f->group, repl_batches_table_id, base_buf_view(&pkey), deletion,
-                               (struct base_slice){0}, NULL, 0, NULL, 0);
+        rc = model_mutation_put(&f->group, repl_batches_table_id, base_buf_view(&pkey), deletion,
+                                (struct base_slice){0}, NULL, 0, NULL, 0);
     base_buf_fini(&pkey);
     if (rc != BASE_OK) {
         repli_batchlog_schedule_replay(repl, entry);
@@ -243,7 +243,7 @@ int repli_batchlog_put(struct repl *repl, const uint8_t head[REPLI_BATCH_HEADER_
         rc = repli_deferred_value_put(&value, (int64_t)base_get_le64(head + ID_LEN), mutation_count,
                                       mutations);
     if (rc == BASE_OK)
-        rc = base_pkey_put(base_slice(head, ID_LEN), &pkey);
+        rc = model_pkey_put(base_slice(head, ID_LEN), &pkey);
     if (rc == BASE_OK) /* use local time, so that a later local deletion supersedes the row */
         rc = repli_internal_row_put(out, repl_batches_table_id, base_buf_view(&pkey),
                                     base_slice(repli_batchlog_ckey, 1), repli_take_sequence(repl),
@@ -465,12 +465,12 @@ int repli_batchlog_store_local(struct repl *repl, struct repli_batch_endpoint *e
 struct scan_op {
     struct repl_store_op store_op;
     struct repl *repl;
-    struct base_read cmd;
+    struct model_read cmd;
     struct base_buf ids;
 };
 
 /* Collects the ids of all live entries. May block; uses only the operation's own memory. */
-static int collect_ids(struct repl_store_op *store_op, struct base_source *source,
+static int collect_ids(struct repl_store_op *store_op, struct model_source *source,
                        struct base_err *err)
 {
     struct scan_op *scan = BASE_CONTAINER(store_op, struct scan_op, store_op);
@@ -478,17 +478,17 @@ static int collect_ids(struct repl_store_op *store_op, struct base_source *sourc
     int rc = BASE_OK;
     base_buf_init(&id, 256);
     while (rc == BASE_OK) {
-        struct base_partition partition;
-        struct base_item item;
+        struct model_partition partition;
+        struct model_item item;
         struct base_slice value;
         rc = source->ops->partition(source, &partition, err);
         if (rc != BASE_OK || partition.pkey.len == 0)
             break;
         rc = source->ops->next(source, &item, err);
         base_buf_reset(&id);
-        if (rc == BASE_OK && item.kind == BASE_ITEM_ROW &&
+        if (rc == BASE_OK && item.kind == MODEL_ITEM_ROW &&
             repli_internal_row_get(item.row, scan->cmd.now_s, &value) &&
-            base_pkey_decode(partition.pkey, &id, NULL) == BASE_OK && id.len == ID_LEN)
+            model_pkey_decode(partition.pkey, &id, NULL) == BASE_OK && id.len == ID_LEN)
             rc = base_buf_put(&scan->ids, id.data, ID_LEN);
     }
     base_buf_fini(&id);
@@ -537,9 +537,9 @@ static void scan(struct repl *repl, struct repli_timer *timer)
     }
     op->repl = repl;
     base_buf_init(&op->ids, SIZE_MAX);
-    op->cmd = BASE_READ_INIT;
+    op->cmd = MODEL_READ_INIT;
     op->cmd.table_id = repl_batches_table_id;
-    op->cmd.slices = base_slices_all;
+    op->cmd.slices = model_slices_all;
     op->cmd.epoch = repl_epoch(repl);
     op->cmd.now_s = repli_now_s(repl);
     op->store_op.kind = REPL_STORE_READ;

@@ -21,8 +21,8 @@ struct replay_op {
     struct repl *repl;
     struct repli_batchlog_entry *entry;
     uint8_t pkey[REPLI_BATCHLOG_PKEY_MAX];
-    struct base_read cmd;
-    struct base_range range;
+    struct model_read cmd;
+    struct model_range range;
     struct base_buf value, mutations; /* the entry's value; the mutations to replay */
     int64_t created_us;
     struct repl_write write;
@@ -39,19 +39,19 @@ static struct replay_op *replay_op_new(struct repl *repl, struct repli_batchlog_
     base_buf_init(&op->mutations, SIZE_MAX);
     op->repl = repl;
     op->entry = entry;
-    if (base_pkey_put(base_slice(entry->id, REPLI_BATCH_ID_LEN), &pkey) != BASE_OK) {
+    if (model_pkey_put(base_slice(entry->id, REPLI_BATCH_ID_LEN), &pkey) != BASE_OK) {
         base_buf_fini(&pkey);
         free(op);
         return NULL;
     }
     memcpy(op->pkey, pkey.data, pkey.len);
-    op->range = (struct base_range){{repli_batchlog_ckey, 1}, {repli_batchlog_ckey, 1}};
-    op->cmd = BASE_READ_INIT;
+    op->range = (struct model_range){{repli_batchlog_ckey, 1}, {repli_batchlog_ckey, 1}};
+    op->cmd = MODEL_READ_INIT;
     op->cmd.table_id = repl_batches_table_id;
     op->cmd.epoch = repl_epoch(repl);
     op->cmd.now_s = repli_now_s(repl);
     op->cmd.pkey = base_slice(op->pkey, pkey.len);
-    op->cmd.slices = (struct base_slices){&op->range, 1};
+    op->cmd.slices = (struct model_slices){&op->range, 1};
     base_buf_fini(&pkey);
     return op;
 }
@@ -64,19 +64,19 @@ static void replay_op_free(struct replay_op *op)
 }
 
 /* Copies the entry's value to op->value. May block; uses only the operation's own memory. */
-static int read_row(struct repl_store_op *store_op, struct base_source *source,
+static int read_row(struct repl_store_op *store_op, struct model_source *source,
                     struct base_err *err)
 {
     struct replay_op *op = BASE_CONTAINER(store_op, struct replay_op, store_op);
-    struct base_partition partition;
+    struct model_partition partition;
     int rc = source->ops->partition(source, &partition, err);
     while (rc == BASE_OK && partition.pkey.len > 0) {
-        struct base_item item;
+        struct model_item item;
         struct base_slice value;
         rc = source->ops->next(source, &item, err);
-        if (rc != BASE_OK || item.kind == BASE_ITEM_END)
+        if (rc != BASE_OK || item.kind == MODEL_ITEM_END)
             break;
-        if (item.kind == BASE_ITEM_ROW && op->value.len == 0 &&
+        if (item.kind == MODEL_ITEM_ROW && op->value.len == 0 &&
             repli_internal_row_get(item.row, op->cmd.now_s, &value))
             rc = base_buf_put_slice(&op->value, value);
     }
@@ -129,7 +129,7 @@ static int filter_mutations(struct repl *repl, struct replay_op *op, size_t *cou
     }
     struct base_reader in = base_reader(mutations);
     int rc = BASE_OK;
-    struct base_mutation m;
+    struct model_mutation m;
     struct base_slice bytes;
     while (rc == BASE_OK && repli_deferred_next(repl, &in, op->created_us, now_s, &m, &bytes)) {
         rc = base_buf_put_slice(&op->mutations, bytes);

@@ -13,20 +13,20 @@
 bool repli_mutations_check(struct base_slice bytes, size_t *count)
 {
     struct base_reader in = base_reader(bytes);
-    struct base_mutation m;
+    struct model_mutation m;
     *count = 0;
     while (base_reader_left(&in) > 0) {
-        if (!base_mutation_decode(&in, &m) || !base_mutation_check(&m))
+        if (!model_mutation_decode(&in, &m) || !model_mutation_check(&m))
             return false;
         ++*count;
     }
     return *count > 0;
 }
 
-bool repli_is_truncated(const struct base_table *table, const struct base_mutation *m)
+bool repli_is_truncated(const struct model_table *table, const struct model_mutation *m)
 {
     if (m->epoch)
-        return base_mutation_is_truncated(m, table->truncated_epoch);
+        return model_mutation_is_truncated(m, table->truncated_epoch);
     /* A TRUNCATE records its epoch only after all members have been upgraded to record epochs in
      * mutations. This mutation has none, so it is older than the upgrade and the TRUNCATE. */
     if (table->truncated_epoch)
@@ -35,37 +35,37 @@ bool repli_is_truncated(const struct base_table *table, const struct base_mutati
      * evidence. */
     int64_t oldest, newest;
     return table->truncated_us != INT64_MIN &&
-           base_mutation_get_timestamp_range(m, &oldest, &newest) &&
+           model_mutation_get_timestamp_range(m, &oldest, &newest) &&
            /* a corrupt mutation is left for its receiver to report */
            newest <= table->truncated_us;
 }
 
-bool repli_deferred_is_valid(const struct base_table *table, const struct base_mutation *m,
+bool repli_deferred_is_valid(const struct model_table *table, const struct model_mutation *m,
                              int64_t created_us, int64_t now_s, int64_t gc_before_s)
 {
     /* If tombstones are purged immediately, no deferred mutation would ever qualify, so
      * gc_grace_seconds is the limit instead. */
-    bool purges_immediately = base_tombstone_gc(&table->options) == BASE_TOMBSTONE_GC_IMMEDIATE;
+    bool purges_immediately = model_tombstone_gc(&table->options) == MODEL_TOMBSTONE_GC_IMMEDIATE;
     if (created_us / 1000000 <=
         (purges_immediately ? now_s - table->options.gc_grace_s : gc_before_s))
         return false;
     return !repli_is_truncated(table, m);
 }
 
-static bool may_be_written(struct repl *repl, const struct base_mutation *m, int64_t created_us,
+static bool may_be_written(struct repl *repl, const struct model_mutation *m, int64_t created_us,
                            int64_t now_s)
 {
-    const struct base_table *table = base_schema_table_by_id(repl->schema, m->table_id);
+    const struct model_table *table = model_schema_table_by_id(repl->schema, m->table_id);
     return table && repli_deferred_is_valid(table, m, created_us, now_s,
                                             repli_gc_before(repl, table, now_s));
 }
 
 bool repli_deferred_next(struct repl *repl, struct base_reader *in, int64_t created_us,
-                         int64_t now_s, struct base_mutation *m, struct base_slice *out)
+                         int64_t now_s, struct model_mutation *m, struct base_slice *out)
 {
     while (base_reader_left(in) > 0) {
         const uint8_t *start = in->p;
-        if (!base_mutation_decode(in, m))
+        if (!model_mutation_decode(in, m))
             return false;
         *out = base_slice(start, (size_t)(in->p - start));
         if (may_be_written(repl, m, created_us, now_s))
@@ -77,7 +77,7 @@ bool repli_deferred_next(struct repl *repl, struct base_reader *in, int64_t crea
 bool repli_may_replay(struct repl *repl, const struct repl_write *write, int64_t deferred_us)
 {
     struct base_reader in = base_reader(write->spec.mutations);
-    struct base_mutation m;
+    struct model_mutation m;
     struct base_slice bytes;
     size_t count = 0;
     while (repli_deferred_next(repl, &in, deferred_us, repli_now_s(repl), &m, &bytes))
@@ -108,15 +108,15 @@ static bool is_confirmed_current(struct repl *repl)
 int64_t repli_get_view_updates_time(struct repl *repl, struct base_slice updates)
 {
     struct base_reader in = base_reader(updates);
-    struct base_mutation m;
+    struct model_mutation m;
     if (is_confirmed_current(repl))
         return 0;
     /* This node may be running on an old backup without knowing it, so the updates are dated at
      * current_s, when its data was last known to be current (see write.h). The exception is a view
      * whose purging is not held back by repair to before that time, such as one that purges by
      * elapsed time alone. It would discard backdated updates needlessly. */
-    while (base_reader_left(&in) > 0 && base_mutation_decode(&in, &m)) {
-        const struct base_table *view = base_schema_table_by_id(repl->schema, m.table_id);
+    while (base_reader_left(&in) > 0 && model_mutation_decode(&in, &m)) {
+        const struct model_table *view = model_schema_table_by_id(repl->schema, m.table_id);
         if (view && repli_gc_before(repl, view, INT64_MAX) > repl->current_s)
             return 0;
     }
@@ -127,12 +127,12 @@ int32_t repli_min_gc_grace(const struct repl *repl, struct base_slice mutations,
                            size_t mutation_count)
 {
     struct base_reader in = base_reader(mutations);
-    struct base_mutation m;
+    struct model_mutation m;
     int32_t least = INT32_MAX;
     for (size_t i = 0; i < mutation_count; i++) {
-        if (!base_mutation_decode(&in, &m))
+        if (!model_mutation_decode(&in, &m))
             return -1;
-        const struct base_table *table = base_schema_table_by_id(repl->schema, m.table_id);
+        const struct model_table *table = model_schema_table_by_id(repl->schema, m.table_id);
         if (table && table->options.gc_grace_s < least)
             least = table->options.gc_grace_s;
     }

@@ -40,8 +40,8 @@ struct repli_hint_pass {
     struct repl *repl;
     struct repli_hint_host *host;
     struct repl_store_op store_op;
-    struct base_read cmd;
-    struct base_range range;
+    struct model_read cmd;
+    struct model_range range;
     uint8_t lo[REPLI_HINT_CKEY_LEN], hi[REPLI_HINT_CKEY_LEN];
     /* host->arrivals (the number of hints ever stored) at the start of the pass */
     uint64_t arrivals;
@@ -160,17 +160,17 @@ static void pass_end(struct repl *repl, struct repli_hint_pass *pass)
 static int put_deletion(struct repl *repl, struct repli_hint_host *host, int64_t upto_us,
                         struct base_buf *out)
 {
-    static const uint8_t first = BASE_KEY_BEFORE;
+    static const uint8_t first = MODEL_KEY_BEFORE;
     uint8_t hi[REPLI_HINT_CKEY_LEN];
-    repli_hint_ckey(hi, upto_us, BASE_KEY_AFTER);
-    struct base_range_deletion range = {
+    repli_hint_ckey(hi, upto_us, MODEL_KEY_AFTER);
+    struct model_range_deletion range = {
         .lo = base_slice(&first, 1),
         .hi = base_slice(hi, sizeof hi),
         .deletion = {repli_take_sequence(repl), repli_now_s(repl)},
     };
     base_buf_reset(out);
-    return base_mutation_put(out, repl_hints_table_id, base_slice(host->pkey, host->pkey_len),
-                             BASE_DELETION_NONE, (struct base_slice){0}, &range, 1, NULL, 0);
+    return model_mutation_put(out, repl_hints_table_id, base_slice(host->pkey, host->pkey_len),
+                              MODEL_DELETION_NONE, (struct base_slice){0}, &range, 1, NULL, 0);
 }
 
 static void finish_deletion(struct repl *repl, struct repli_hint_pass *pass)
@@ -238,14 +238,14 @@ static void pass_fail(struct repl *repl, struct repli_hint_pass *pass)
 /* Returns true if the mutation can be sent to `host` only, and false if it must be written to all
  * current replicas. */
 static bool can_send_to_host(struct repl *repl, const struct repli_hint_host *host, int member,
-                             const struct base_mutation *m)
+                             const struct model_mutation *m)
 {
-    const struct base_table *table = base_schema_table_by_id(repl->schema, m->table_id);
-    const struct base_keyspace *keyspace = base_schema_keyspace(repl->schema, table->keyspace);
+    const struct model_table *table = model_schema_table_by_id(repl->schema, m->table_id);
+    const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, table->keyspace);
     const struct ring_placement *placement = member < 0 ? NULL : repl_placement(repl, keyspace);
     if (!placement || base_uuid_equal(host->host_id, repl->config.host_id))
         return false;
-    const struct ring_range *range = ring_placement_find(placement, base_token_get(m->pkey.data));
+    const struct ring_range *range = ring_placement_find(placement, model_token_get(m->pkey.data));
     /* A pass for a dead host runs only while this node is leaving. Writing to all replicas makes
      * another member store the hint. */
     if (!repl_is_alive(repl, host->host_id))
@@ -272,7 +272,7 @@ static int route_hint(struct repl *repl, struct repli_hint_pass *pass, struct ba
     }
     struct base_reader in = base_reader(mutations);
     int rc = BASE_OK;
-    struct base_mutation m;
+    struct model_mutation m;
     struct base_slice bytes;
     while (rc == BASE_OK && repli_deferred_next(repl, &in, created_us, now_s, &m, &bytes)) {
         bool to_host = pass->step_upto_us >= repl->hints->fence_us &&
@@ -435,19 +435,19 @@ static void pass_resume(struct repl *repl, struct repli_timer *timer)
 /* Reading. */
 
 /* Copies one page of hints to pass->page. May block; uses only the operation's own memory. */
-static int read_hints(struct repl_store_op *op, struct base_source *source, struct base_err *err)
+static int read_hints(struct repl_store_op *op, struct model_source *source, struct base_err *err)
 {
     struct repli_hint_pass *pass = BASE_CONTAINER(op, struct repli_hint_pass, store_op);
-    struct base_partition partition;
+    struct model_partition partition;
     int rc = source->ops->partition(source, &partition, err);
     while (rc == BASE_OK && partition.pkey.len > 0) {
-        struct base_item item;
+        struct model_item item;
         struct base_slice value;
         int64_t created_us;
         rc = source->ops->next(source, &item, err);
-        if (rc != BASE_OK || item.kind == BASE_ITEM_END)
+        if (rc != BASE_OK || item.kind == MODEL_ITEM_END)
             break;
-        if (item.kind != BASE_ITEM_ROW ||
+        if (item.kind != MODEL_ITEM_ROW ||
             !repli_internal_row_get(item.row, pass->cmd.now_s, &value) ||
             !repli_hint_ckey_get(item.ckey, &created_us))
             continue;
@@ -486,7 +486,7 @@ static void pass_read(struct repl *repl, struct repli_hint_pass *pass)
     base_buf_reset(&pass->page);
     pass->more = pass->read_next = false;
     if (pass->done_upto_us != INT64_MIN) {
-        repli_hint_ckey(pass->lo, pass->done_upto_us, BASE_KEY_AFTER);
+        repli_hint_ckey(pass->lo, pass->done_upto_us, MODEL_KEY_AFTER);
         pass->range.lo = base_slice(pass->lo, sizeof pass->lo);
     }
     pass->cmd.now_s = repli_now_s(repl);
@@ -527,13 +527,13 @@ void repli_hint_dispatch(struct repl *repl, struct repli_hint_host *host)
     base_buf_init(&pass->send, SIZE_MAX);
     base_buf_init(&pass->rewrite, SIZE_MAX);
     base_buf_init(&pass->deletion, SIZE_MAX);
-    repli_hint_ckey(pass->hi, repli_hint_watermark(repl, host, &pass->all), BASE_KEY_BEFORE);
+    repli_hint_ckey(pass->hi, repli_hint_watermark(repl, host, &pass->all), MODEL_KEY_BEFORE);
     pass->range.hi = base_slice(pass->hi, sizeof pass->hi);
-    pass->cmd = BASE_READ_INIT;
+    pass->cmd = MODEL_READ_INIT;
     pass->cmd.table_id = repl_hints_table_id;
     pass->cmd.epoch = repl_epoch(repl);
     pass->cmd.pkey = base_slice(host->pkey, host->pkey_len);
-    pass->cmd.slices = (struct base_slices){&pass->range, 1};
+    pass->cmd.slices = (struct model_slices){&pass->range, 1};
     pass_read(repl, pass);
 }
 

@@ -89,7 +89,7 @@ static struct repli_hint_host *get_or_create_host(struct repl *repl, struct base
         return NULL;
     struct base_buf pkey;
     base_buf_init(&pkey, REPLI_HINT_PKEY_MAX);
-    if (base_pkey_put(base_slice(host_id.b, 16), &pkey) != BASE_OK) {
+    if (model_pkey_put(base_slice(host_id.b, 16), &pkey) != BASE_OK) {
         base_buf_fini(&pkey);
         free(host);
         return NULL;
@@ -136,9 +136,9 @@ static void add_to_host_totals(struct repl *repl, struct repli_hint_host *host, 
 /* Key format. */
 
 void repli_hint_ckey(uint8_t out[REPLI_HINT_CKEY_LEN], int64_t created_us,
-                     enum base_key_byte position)
+                     enum model_key_byte position)
 {
-    out[0] = BASE_KEY_NEXT;
+    out[0] = MODEL_KEY_NEXT;
     base_put_be64(out + 1, (uint64_t)created_us ^ UINT64_C(1) << 63);
     out[9] = (uint8_t)position;
 }
@@ -146,7 +146,7 @@ void repli_hint_ckey(uint8_t out[REPLI_HINT_CKEY_LEN], int64_t created_us,
 bool repli_hint_ckey_get(struct base_slice ckey, int64_t *created_us)
 {
     *created_us = 0;
-    if (ckey.len != REPLI_HINT_CKEY_LEN || ckey.data[0] != BASE_KEY_NEXT)
+    if (ckey.len != REPLI_HINT_CKEY_LEN || ckey.data[0] != MODEL_KEY_NEXT)
         return false;
     *created_us = (int64_t)(base_get_be64(ckey.data + 1) ^ UINT64_C(1) << 63);
     return true;
@@ -238,7 +238,7 @@ static int put_encode(struct repl *repl, struct repli_hint_put *put, struct base
 {
     struct base_buf value;
     uint8_t ckey[REPLI_HINT_CKEY_LEN];
-    repli_hint_ckey(ckey, put->created_us, BASE_KEY_AT);
+    repli_hint_ckey(ckey, put->created_us, MODEL_KEY_AT);
     base_buf_init(&value, SIZE_MAX);
     base_buf_init(&put->group, SIZE_MAX);
     int rc = repli_deferred_value_put(&value, deferred_us ? deferred_us : put->created_us,
@@ -579,8 +579,8 @@ struct count_op {
     struct repl *repl;
     struct repli_hint_host *host; /* NULL for all hosts */
     uint64_t count_before, bytes_before;
-    struct base_read cmd;
-    struct base_range range;
+    struct model_read cmd;
+    struct model_range range;
     uint8_t hi[REPLI_HINT_CKEY_LEN];
     struct host_total *hosts;
     size_t host_count, host_cap;
@@ -592,7 +592,7 @@ static int add_host_total(struct count_op *c, struct base_slice pkey, struct hos
 {
     struct base_buf id;
     base_buf_init(&id, 64);
-    int rc = base_pkey_decode(pkey, &id, NULL);
+    int rc = model_pkey_decode(pkey, &id, NULL);
     *out = NULL;
     if (rc == BASE_OK && id.len == 16)
         rc = base_array_reserve((void **)&c->hosts, &c->host_cap, c->host_count + 1,
@@ -607,11 +607,11 @@ static int add_host_total(struct count_op *c, struct base_slice pkey, struct hos
 }
 
 /* Counts the live hints of each host. May block; uses only the operation's own memory. */
-static int count_rows(struct repl_store_op *op, struct base_source *source, struct base_err *err)
+static int count_rows(struct repl_store_op *op, struct model_source *source, struct base_err *err)
 {
     struct count_op *c = BASE_CONTAINER(op, struct count_op, store_op);
     for (;;) {
-        struct base_partition partition;
+        struct model_partition partition;
         struct host_total *host_total;
         int rc = source->ops->partition(source, &partition, err);
         if (rc != BASE_OK || partition.pkey.len == 0)
@@ -619,17 +619,17 @@ static int count_rows(struct repl_store_op *op, struct base_source *source, stru
         rc = add_host_total(c, partition.pkey, &host_total);
         if (rc != BASE_OK)
             return base_err_set(err, rc, "hints: out of memory");
-        for (struct base_item item; host_total;) {
+        for (struct model_item item; host_total;) {
             struct base_slice value;
             rc = source->ops->next(source, &item, err);
             if (rc != BASE_OK)
                 return rc;
-            if (item.kind == BASE_ITEM_END)
+            if (item.kind == MODEL_ITEM_END)
                 break;
-            struct base_row_stats stats = BASE_ROW_STATS_INIT;
-            if (item.kind != BASE_ITEM_ROW ||
+            struct model_row_stats stats = MODEL_ROW_STATS_INIT;
+            if (item.kind != MODEL_ITEM_ROW ||
                 !repli_internal_row_get(item.row, c->cmd.now_s, &value) ||
-                !base_row_stats(item.row, &stats))
+                !model_row_stats(item.row, &stats))
                 continue;
             host_total->count++;
             host_total->bytes += repli_hint_cost(value.len);
@@ -700,13 +700,13 @@ static void count_start(struct repl *repl, struct repli_hint_host *host)
     }
     c->repl = repl;
     c->host = host;
-    repli_hint_ckey(c->hi, repli_take_sequence(repl), BASE_KEY_BEFORE);
+    repli_hint_ckey(c->hi, repli_take_sequence(repl), MODEL_KEY_BEFORE);
     c->range.hi = base_slice(c->hi, sizeof c->hi);
-    c->cmd = BASE_READ_INIT;
+    c->cmd = MODEL_READ_INIT;
     c->cmd.table_id = repl_hints_table_id;
     c->cmd.epoch = repl_epoch(repl);
     c->cmd.now_s = repli_now_s(repl);
-    c->cmd.slices = (struct base_slices){&c->range, 1};
+    c->cmd.slices = (struct model_slices){&c->range, 1};
     if (host) {
         BASE_ASSERT(!host->puts && !host->pass && !host->counting);
         host->counting = true;

@@ -16,7 +16,7 @@
 
 struct repli_forwarded_hint;
 
-#define REPLI_HINT_CKEY_LEN 10 /* BASE_KEY_NEXT, 8 bytes of time, position byte */
+#define REPLI_HINT_CKEY_LEN 10 /* MODEL_KEY_NEXT, 8 bytes of time, position byte */
 #define REPLI_HINT_PKEY_MAX (8 + 2 * 16 + 2)
 #define REPLI_HINT_PASSES_MAX 4u /* hosts that hints are delivered to concurrently */
 
@@ -64,10 +64,10 @@ struct repli_hints {
 
 /* Returns the hint state for a target host, or NULL if there is none. */
 struct repli_hint_host *repli_hint_host_find(const struct repl *repl, struct base_uuid host_id);
-/* Encodes the clustering key of the hint created at `created_us` (position BASE_KEY_AT), or the
- * slice bound just before or after it (BASE_KEY_BEFORE, BASE_KEY_AFTER). */
+/* Encodes the clustering key of the hint created at `created_us` (position MODEL_KEY_AT), or the
+ * slice bound just before or after it (MODEL_KEY_BEFORE, MODEL_KEY_AFTER). */
 void repli_hint_ckey(uint8_t out[REPLI_HINT_CKEY_LEN], int64_t created_us,
-                     enum base_key_byte position);
+                     enum model_key_byte position);
 /* Decodes the creation time from a hint's clustering key. Returns false if the key is malformed. */
 bool repli_hint_ckey_get(struct base_slice ckey, int64_t *created_us);
 /* Returns a creation time below which no hint write for `host` is in flight or will start. Hints

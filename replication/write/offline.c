@@ -13,24 +13,24 @@
  * even if its table has a smaller gc_grace_seconds. */
 enum { IN_FLIGHT_S = 10 };
 
-static bool is_valid(const struct repl_offline *cluster, const struct base_table *table,
-                     const struct base_mutation *m, int64_t created_us)
+static bool is_valid(const struct repl_offline *cluster, const struct model_table *table,
+                     const struct model_mutation *m, int64_t created_us)
 {
     const int64_t now_s = cluster->now_s - IN_FLIGHT_S;
     const int64_t repaired_s =
-        cluster->repaired_s[base_schema_keyspace(cluster->schema, table->keyspace) -
+        cluster->repaired_s[model_schema_keyspace(cluster->schema, table->keyspace) -
                             cluster->schema->keyspaces];
     return repli_deferred_is_valid(
         table, m, created_us, now_s,
-        ring_gc_before(base_gc_get_repair_limit_s(&table->options, repaired_s),
-                       base_gc_get_grace_s(&table->options), now_s));
+        ring_gc_before(model_gc_get_repair_limit_s(&table->options, repaired_s),
+                       model_gc_get_grace_s(&table->options), now_s));
 }
 
 static int replay_row(const struct repl_offline *cluster, struct base_slice row,
                       struct base_err *err)
 {
     struct base_slice value, mutations;
-    struct base_mutation m;
+    struct model_mutation m;
     int64_t created_us;
     if (!repli_internal_row_get(row, cluster->now_s, &value))
         return BASE_OK;
@@ -39,9 +39,9 @@ static int replay_row(const struct repl_offline *cluster, struct base_slice row,
     struct base_reader in = base_reader(mutations);
     int rc = BASE_OK;
     for (const uint8_t *start = in.p;
-         rc == BASE_OK && base_reader_left(&in) > 0 && base_mutation_decode(&in, &m);
+         rc == BASE_OK && base_reader_left(&in) > 0 && model_mutation_decode(&in, &m);
          start = in.p) {
-        const struct base_table *table = base_schema_table_by_id(cluster->schema, m.table_id);
+        const struct model_table *table = model_schema_table_by_id(cluster->schema, m.table_id);
         if (table && is_valid(cluster, table, &m, created_us))
             rc =
                 cluster->apply(cluster->ctx, table, base_slice(start, (size_t)(in.p - start)), err);
@@ -52,12 +52,12 @@ static int replay_row(const struct repl_offline *cluster, struct base_slice row,
 static int replay_table(const struct repl_offline *cluster, size_t node, struct base_uuid table_id,
                         struct base_err *err)
 {
-    struct base_source *source;
-    struct base_partition partition;
-    struct base_item item;
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_source *source;
+    struct model_partition partition;
+    struct model_item item;
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.table_id = table_id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.now_s = cluster->now_s;
     int rc = cluster->read(cluster->ctx, node, &cmd, &source, err);
     if (rc != BASE_OK)
@@ -65,8 +65,8 @@ static int replay_table(const struct repl_offline *cluster, size_t node, struct 
     while (rc == BASE_OK && (rc = source->ops->partition(source, &partition, err)) == BASE_OK &&
            partition.pkey.len > 0)
         while (rc == BASE_OK && (rc = source->ops->next(source, &item, err)) == BASE_OK &&
-               item.kind != BASE_ITEM_END)
-            rc = item.kind == BASE_ITEM_ROW ? replay_row(cluster, item.row, err) : BASE_OK;
+               item.kind != MODEL_ITEM_END)
+            rc = item.kind == MODEL_ITEM_ROW ? replay_row(cluster, item.row, err) : BASE_OK;
     source->ops->close(source);
     return rc;
 }

@@ -26,7 +26,7 @@ struct planner {
     bool logged;
     /* The previous mutation's table, cached because most requests write only one. */
     struct base_uuid table_id;
-    const struct base_table *table;
+    const struct model_table *table;
     const struct ring_placement *placement;
     bool durable;
     /* The request's first partition. */
@@ -46,17 +46,17 @@ static int find_table(struct planner *p, const struct base_uuid *id)
     if (p->table && base_uuid_equal(p->table_id, *id))
         return BASE_OK;
     p->table_id = *id;
-    p->table = base_schema_table_by_id(p->repl->schema, *id);
+    p->table = model_schema_table_by_id(p->repl->schema, *id);
     if (!p->table)
         return refuse(
             p, BASE_E_STALE,
             "a target table was dropped, or dropped and recreated; prepare the statement again");
-    if (base_table_has_counters(p->table) && !p->op->deliver_or_hint && !p->op->is_counter_leader &&
-        !p->op->write->spec.keeps_timestamps)
+    if (model_table_has_counters(p->table) && !p->op->deliver_or_hint &&
+        !p->op->is_counter_leader && !p->op->write->spec.keeps_timestamps)
         return refuse(p, BASE_E_INVALID, /* a client's counter delta must not be stored as is */
                       "Counter and non-counter mutations cannot exist in the same batch");
-    const struct base_keyspace *keyspace =
-        base_schema_keyspace(p->repl->schema, p->table->keyspace);
+    const struct model_keyspace *keyspace =
+        model_schema_keyspace(p->repl->schema, p->table->keyspace);
     BASE_ASSERT(keyspace);
     p->placement = repl_placement(p->repl, keyspace);
     p->durable = keyspace->durable_writes;
@@ -158,7 +158,7 @@ static int unit_append(struct planner *p, struct repli_write_unit *unit, struct 
 
 /* Counts distinct partitions, stopping at two because choose_batchlog_location() needs no more. The
  * same key in two tables counts as two partitions, as a reader would see it. */
-static void count_partition(struct planner *p, const struct base_mutation *m)
+static void count_partition(struct planner *p, const struct model_mutation *m)
 {
     if (p->op->partition_count == 0) {
         p->first_pkey = m->pkey;
@@ -177,14 +177,14 @@ static int group_mutations(struct planner *p, struct base_slice mutations, size_
     size_t n = 0;
     for (; base_reader_left(&in) > 0; n++) {
         const uint8_t *start = in.p;
-        struct base_mutation m;
-        if (!base_mutation_decode(&in, &m) || !base_mutation_check(&m))
+        struct model_mutation m;
+        if (!model_mutation_decode(&in, &m) || !model_mutation_check(&m))
             return refuse(p, BASE_E_INVALID, "write: malformed mutations");
         int rc = find_table(p, &m.table_id);
         if (rc != BASE_OK)
             return rc;
         const struct ring_range *range =
-            ring_placement_find(p->placement, base_token_get(m.pkey.data));
+            ring_placement_find(p->placement, model_token_get(m.pkey.data));
         struct base_slice bytes = {start, (size_t)(in.p - start)};
         struct repli_write_unit *unit = find_unit(p, range, bytes.len);
         if (!unit || unit_append(p, unit, bytes) != BASE_OK)

@@ -108,7 +108,7 @@ static void on_store_done(struct repl_store_op *store_op)
     finish_write(op->repl, op);
 }
 
-bool repli_owns(struct repl *repl, const struct base_keyspace *keyspace, int64_t token)
+bool repli_owns(struct repl *repl, const struct model_keyspace *keyspace, int64_t token)
 {
     const struct ring_placement *placement = repl_placement(repl, keyspace);
     if (!placement)
@@ -144,7 +144,7 @@ static bool refuse(struct validation *out, int rc, const char *text)
  * A TRUNCATE normally records its epoch, and the store then discards older mutations itself. One
  * that ran while some member had an older version records none, and the store does not know of it
  * after a restart. Only that kind is checked here. */
-static bool is_obsolete(const struct base_table *table, const struct base_mutation *m,
+static bool is_obsolete(const struct model_table *table, const struct model_mutation *m,
                         bool is_older_epoch)
 {
     return !table || (is_older_epoch && !table->truncated_epoch && repli_is_truncated(table, m));
@@ -161,18 +161,18 @@ static bool validate_mutations(struct repl *repl, const struct repl_inbound *in,
     *out = (struct validation){0};
     if (in->message.epoch < repl->ring->fence)
         return refuse(out, BASE_E_STALE, "range ownership changed after the request was planned");
-    const struct base_table *table = NULL;
-    const struct base_keyspace *keyspace = NULL;
+    const struct model_table *table = NULL;
+    const struct model_keyspace *keyspace = NULL;
     if (body.len == 0)
         return refuse(out, BASE_E_CORRUPT, "the message has no mutations");
     while (base_reader_left(&reader) > 0) {
-        struct base_mutation m;
-        if (!base_mutation_decode(&reader, &m) || !base_mutation_check(&m))
+        struct model_mutation m;
+        if (!model_mutation_decode(&reader, &m) || !model_mutation_check(&m))
             return refuse(out, BASE_E_CORRUPT, "the message contains malformed mutations");
         if (!table || !base_uuid_equal(table->id, m.table_id)) {
             out->spans_tables |= out->count > 0;
-            table = base_schema_table_by_id(repl->schema, m.table_id);
-            keyspace = table ? base_schema_keyspace(repl->schema, table->keyspace) : NULL;
+            table = model_schema_table_by_id(repl->schema, m.table_id);
+            keyspace = table ? model_schema_keyspace(repl->schema, table->keyspace) : NULL;
         }
         if (!table && !is_hint_or_repair_message)
             return refuse(out, BASE_E_NOTFOUND, "the table was dropped");
@@ -180,7 +180,7 @@ static bool validate_mutations(struct repl *repl, const struct repl_inbound *in,
             out->skipped = true;
             continue;
         }
-        if (is_older_epoch && !repli_owns(repl, keyspace, base_token_get(m.pkey.data)))
+        if (is_older_epoch && !repli_owns(repl, keyspace, model_token_get(m.pkey.data)))
             return refuse(out, BASE_E_STALE, "this node is no longer a replica of the partition");
         out->durable |= keyspace->durable_writes;
         out->count++;
@@ -196,10 +196,10 @@ static int copy_valid_mutations(struct repl *repl, struct base_slice body, bool 
     int rc = BASE_OK;
     while (rc == BASE_OK && base_reader_left(&reader) > 0) {
         const uint8_t *start = reader.p;
-        struct base_mutation m;
-        if (!base_mutation_decode(&reader, &m))
+        struct model_mutation m;
+        if (!model_mutation_decode(&reader, &m))
             return BASE_E_CORRUPT;
-        if (!is_obsolete(base_schema_table_by_id(repl->schema, m.table_id), &m, is_older_epoch))
+        if (!is_obsolete(model_schema_table_by_id(repl->schema, m.table_id), &m, is_older_epoch))
             rc = base_buf_put(out, start, (size_t)(reader.p - start));
     }
     return rc;

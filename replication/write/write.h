@@ -5,7 +5,7 @@
 #include "replication/core/subsystem.h"
 
 struct base_err;
-struct base_keyspace;
+struct model_keyspace;
 struct repl;
 struct repl_write;
 
@@ -49,7 +49,7 @@ BASE_MUST int repli_write_check_allowed(const struct repl *repl, bool client, st
 void repli_write_refuse(struct repl *repl, struct repl_write *write, int rc);
 /* Returns true if this node is in the token's write set in the current epoch. Also returns true if
  * the placement cannot be computed. */
-bool repli_owns(struct repl *repl, const struct base_keyspace *keyspace, int64_t token);
+bool repli_owns(struct repl *repl, const struct model_keyspace *keyspace, int64_t token);
 
 /* Notes any change of ownership and restarts hint delivery after an epoch change. */
 void repli_hints_on_epoch(struct repl *repl);

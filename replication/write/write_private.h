@@ -17,8 +17,8 @@
 #include "replication/write/batchlog.h"
 #include "replication/write/write.h"
 
-struct base_mutation;
-struct base_source;
+struct model_mutation;
+struct model_source;
 struct repli_logged_batch;
 struct repli_notification;
 struct repli_write_unit;
@@ -195,18 +195,18 @@ const struct repli_write_unit *repli_write_find_undelivered(const struct repli_w
  * not be written. A mutation normally records the epoch at which it was accepted, and the store
  * itself discards it if that precedes the TRUNCATE. A mutation that an older Ringlet version
  * deferred records no epoch, so the store would apply it. This function recognizes both kinds. */
-bool repli_is_truncated(const struct base_table *table, const struct base_mutation *m);
+bool repli_is_truncated(const struct model_table *table, const struct model_mutation *m);
 /* Returns whether a mutation that was deferred at `created_us` is still valid: its table was not
  * truncated since, and cannot have purged tombstones that shadow it. `gc_before_s` is the result of
  * repli_gc_before(). */
-bool repli_deferred_is_valid(const struct base_table *table, const struct base_mutation *m,
+bool repli_deferred_is_valid(const struct model_table *table, const struct model_mutation *m,
                              int64_t created_us, int64_t now_s, int64_t gc_before_s);
 /* Reads the next mutation from `in` that may still be written at `now_s`, given that it was
  * deferred at `created_us`. Sets *m to the decoded mutation and *out to its bytes. Skips mutations
  * whose table has since been dropped or truncated, and those older than gc_grace_seconds, because
  * tombstones that shadow them may have been purged. Returns false if there are no more. */
 bool repli_deferred_next(struct repl *repl, struct base_reader *in, int64_t created_us,
-                         int64_t now_s, struct base_mutation *m, struct base_slice *out);
+                         int64_t now_s, struct model_mutation *m, struct base_slice *out);
 /* Stores a hint as repli_hint_put does, but its age counts from `deferred_us` unless that is 0. A
  * hint that another member stores for this node retains its age only if all members have
  * REPL_FEATURE_DATED_HINTS. */

@@ -14,8 +14,8 @@
 #include <errno.h>
 #include <stdio.h>
 
-#include "base/json.h"
 #include "admin/admin.h"
+#include "base/json.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
@@ -36,7 +36,7 @@ struct command {
     struct net_task response_task; /* posted to the event loop to send the response */
     struct serveri_api *api;
     const struct serveri_route *route;
-    enum nodei_access access; /* what the request requires */
+    enum admin_access access; /* what the request requires */
     char args_text[4096];     /* storage for the strings in call.args */
     bool is_long;
     int rc; /* the outcome: call.response is sent if this is BASE_OK, otherwise call.err */
@@ -61,7 +61,7 @@ struct serveri_api {
 
 static void free_command(struct command *command)
 {
-    nodei_principal_release(command->call.sender.principal);
+    auth_principal_release(command->call.sender.principal);
     base_buf_fini(&command->call.response);
     free(command);
 }
@@ -232,14 +232,13 @@ static int resolve_command(struct command *command, struct base_err *err)
     int rc = route->run ? split_args(command, net_http_param(call->request, "args"), err) : BASE_OK;
     if (rc != BASE_OK)
         return rc;
-    if (route->is_command && !nodei_admin_has_command(call->name))
-        return node_admin_check_usage(call->name, 0, err); /* lists the commands */
-    command->access = route->is_command
-                          ? nodei_admin_get_access(call->name, call->args, call->arg_count)
-                          : route->access;
-    command->is_long = route->is_command ? nodei_admin_is_long_running(call->name) : route->is_long;
+    if (route->is_command && !admin_has_command(call->name))
+        return admin_check_usage(call->name, 0, err); /* lists the commands */
+    command->access = route->is_command ? admin_get_access(call->name, call->args, call->arg_count)
+                                        : route->access;
+    command->is_long = route->is_command ? admin_is_long_running(call->name) : route->is_long;
     const char *method = route->method                               ? route->method
-                         : command->access == NODEI_ACCESS_SUPERUSER ? "POST"
+                         : command->access == ADMIN_ACCESS_SUPERUSER ? "POST"
                                                                      : NULL;
     if (method && !base_slice_equal(net_http_method(call->request), base_slice_str(method)))
         return base_err_set(err, BASE_E_INVALID, "%s requires %s", call->name, method);
@@ -254,7 +253,7 @@ static int begin_audit(struct command *command, struct base_err *err)
     if (call->is_audited)
         return BASE_OK;
     const int rc =
-        command->route->is_command ? BASE_OK : nodei_audit_admit(nodei_audit_get(call->node), err);
+        command->route->is_command ? BASE_OK : auth_audit_admit(auth_audit_get(call->node), err);
     call->is_audited = rc != BASE_OK;
     if (rc == BASE_OK && command->route->language == SERVERI_NO_LANGUAGE)
         serveri_audit_command_start(call);
@@ -263,7 +262,7 @@ static int begin_audit(struct command *command, struct base_err *err)
 
 /* Continues handle() once the sender's rights are current. Authorizes the request, and then runs
  * its handler, forwards it to another member, or queues it for a worker. */
-static void dispatch_command(struct nodei_role_wait *wait)
+static void dispatch_command(struct auth_role_wait *wait)
 {
     struct command *command = BASE_CONTAINER(wait, struct command, call.sender.wait);
     const struct serveri_route *route = command->route;
@@ -274,7 +273,7 @@ static void dispatch_command(struct nodei_role_wait *wait)
         net_http_set_connection_kind(call->request, NET_HTTP_AUTHENTICATED);
     int rc = resolve_command(command, &err);
     call->is_audited =
-        route->access == NODEI_ACCESS_PUBLIC || command->access == NODEI_ACCESS_PUBLIC;
+        route->access == ADMIN_ACCESS_PUBLIC || command->access == ADMIN_ACCESS_PUBLIC;
     if (rc == BASE_OK)
         rc = check_access(command, &err);
     if (rc == BASE_OK)
@@ -337,7 +336,7 @@ static void handle(struct serveri_api *api, struct net_http_request *request)
     if (create_command(api, request, &command, &err) != BASE_OK)
         net_http_respond_error(request, &err);
     else if (command->route->access ==
-             NODEI_ACCESS_PUBLIC) /* health checks never wait for a role */
+             ADMIN_ACCESS_PUBLIC) /* health checks never wait for a role */
         dispatch_command(&command->call.sender.wait);
     else
         serveri_logins_authenticate(api->logins, request, &command->call.sender, dispatch_command);

@@ -9,17 +9,17 @@
 /* The statement of a refused request is looked up on the event loop, so only in a short body. */
 enum { BODY_LEN_MAX = 64 << 10, COMMAND_TEXT_SIZE = 4096 + 256 };
 
-static struct nodei_audit_client describe_client(const struct serveri_call *call)
+static struct auth_audit_client describe_client(const struct serveri_call *call)
 {
-    const struct nodei_principal *principal = call->sender.principal;
-    return (struct nodei_audit_client){.via = "http",
-                                       .address = call->address,
-                                       .role = principal ? principal->role : NULL,
-                                       .has_secret = call->sender.has_secret};
+    const struct auth_principal *principal = call->sender.principal;
+    return (struct auth_audit_client){.via = "http",
+                                      .address = call->address,
+                                      .role = principal ? principal->role : NULL,
+                                      .has_secret = call->sender.has_secret};
 }
 
-static struct nodei_audit_command describe_command(const struct serveri_call *call,
-                                                   char text[COMMAND_TEXT_SIZE])
+static struct auth_audit_command describe_command(const struct serveri_call *call,
+                                                  char text[COMMAND_TEXT_SIZE])
 {
     const struct base_slice member = net_http_param(call->request, "node");
     size_t len = (size_t)snprintf(text, COMMAND_TEXT_SIZE, "%s", call->name);
@@ -27,48 +27,48 @@ static struct nodei_audit_command describe_command(const struct serveri_call *ca
         len += (size_t)snprintf(text + len, COMMAND_TEXT_SIZE - len, " %s", call->args[i]);
     if (member.len && len < COMMAND_TEXT_SIZE)
         snprintf(text + len, COMMAND_TEXT_SIZE - len, " (on %.*s)", BASE_SLICE_ARG(member));
-    return (struct nodei_audit_command){describe_client(call), NODEI_AUDIT_NODETOOL,
-                                        base_slice_str(text)};
+    return (struct auth_audit_command){describe_client(call), AUTH_AUDIT_NODETOOL,
+                                       base_slice_str(text)};
 }
 
 void serveri_audit_command_start(const struct serveri_call *call)
 {
     char text[COMMAND_TEXT_SIZE];
-    const struct nodei_audit_command command = describe_command(call, text);
-    nodei_audit_record_command_start(nodei_audit_get(call->node), &command);
+    const struct auth_audit_command command = describe_command(call, text);
+    auth_audit_record_command_start(auth_audit_get(call->node), &command);
 }
 
 void serveri_audit_sql_start(const struct serveri_call *call, struct base_slice text)
 {
-    const struct nodei_audit_command command = {describe_client(call), NODEI_AUDIT_SQL, text};
-    nodei_audit_record_command_start(nodei_audit_get(call->node), &command);
+    const struct auth_audit_command command = {describe_client(call), AUTH_AUDIT_SQL, text};
+    auth_audit_record_command_start(auth_audit_get(call->node), &command);
 }
 
 void serveri_audit_sql_end(struct serveri_call *call, struct base_slice text, int rc)
 {
-    const struct nodei_audit_command command = {describe_client(call), NODEI_AUDIT_SQL, text};
-    nodei_audit_record_command_end(nodei_audit_get(call->node), &command, rc, &call->err);
+    const struct auth_audit_command command = {describe_client(call), AUTH_AUDIT_SQL, text};
+    auth_audit_record_command_end(auth_audit_get(call->node), &command, rc, &call->err);
     call->is_audited = true;
 }
 
-void serveri_audit_cql(struct serveri_call *call, const struct nodei_audit_statement *statement,
+void serveri_audit_cql(struct serveri_call *call, const struct auth_audit_statement *statement,
                        int rc, const struct base_err *err)
 {
-    const struct nodei_audit_request request = {.client = describe_client(call),
-                                                .statement = *statement};
-    nodei_audit_record_request(nodei_audit_get(call->node), &request, rc, err);
+    const struct auth_audit_request request = {.client = describe_client(call),
+                                               .statement = *statement};
+    auth_audit_record_request(auth_audit_get(call->node), &request, rc, err);
     call->is_audited = true;
 }
 
 void serveri_audit_end(struct serveri_call *call, enum serveri_language language, int rc)
 {
-    struct nodei_audit *audit = nodei_audit_get(call->node);
-    if (call->is_audited || !nodei_audit_is_enabled(audit))
+    struct auth_audit *audit = auth_audit_get(call->node);
+    if (call->is_audited || !auth_audit_is_enabled(audit))
         return;
     if (language == SERVERI_NO_LANGUAGE) {
         char text[COMMAND_TEXT_SIZE];
-        const struct nodei_audit_command command = describe_command(call, text);
-        nodei_audit_record_command_end(audit, &command, rc, &call->err);
+        const struct auth_audit_command command = describe_command(call, text);
+        auth_audit_record_command_end(audit, &command, rc, &call->err);
         return;
     }
     const struct base_slice body = call->body;
@@ -77,8 +77,8 @@ void serveri_audit_end(struct serveri_call *call, enum serveri_language language
     base_buf_init(&keyspace, BODY_LEN_MAX);
     if (body.len <= BODY_LEN_MAX && base_json_get_string(body, "query", &query) == BASE_OK)
         (void)!base_json_get_string(body, "keyspace", &keyspace);
-    const struct nodei_audit_statement statement = {base_buf_view(&query), base_buf_view(&keyspace),
-                                                    NULL};
+    const struct auth_audit_statement statement = {base_buf_view(&query), base_buf_view(&keyspace),
+                                                   NULL};
     if (language == SERVERI_CQL)
         serveri_audit_cql(call, &statement, rc, &call->err);
     else

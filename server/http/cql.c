@@ -13,8 +13,8 @@
  * system_traces.sessions. */
 #include "base/consistency.h"
 #include "base/json.h"
-#include "model/type/type.h"
 #include "cql/exec.h"
+#include "model/type/type.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/query/query.h"
@@ -72,7 +72,7 @@ static int parse_keyspace(struct request *r, const struct base_json_walk *walk,
     struct base_buf name;
     base_buf_init(&name, 4096);
     int rc = get_text(walk, "keyspace", &name, err);
-    if (rc == BASE_OK && (name.len == 0 || name.len > BASE_NAME_LEN_MAX))
+    if (rc == BASE_OK && (name.len == 0 || name.len > MODEL_NAME_LEN_MAX))
         rc = invalid_field_error(err, "keyspace");
     if (rc == BASE_OK) {
         memcpy(r->session->keyspace, name.data, name.len);
@@ -192,8 +192,8 @@ static int bind_values(struct request *r, struct base_err *err)
         starts[r->bound_count] = r->values.len;
         item->state = walk.first.kind == BASE_JSON_NULL ? CQL_VALUE_NULL : CQL_VALUE_SET;
         if (item->state == CQL_VALUE_SET)
-            rc = base_value_from_json(specs[r->bound_count].type, walk.value, BASE_JSON_OF_SQL,
-                                      &r->values, err);
+            rc = model_value_from_json(specs[r->bound_count].type, walk.value, MODEL_JSON_OF_SQL,
+                                       &r->values, err);
         if (rc != BASE_OK)
             return base_err_wrap(err, rc, "value %zu", r->bound_count + 1);
         r->bound_count++;
@@ -222,7 +222,7 @@ static int put_columns(const struct cql_result *result, struct base_json_writer 
     base_json_open_array(w);
     for (size_t i = 0; i < result->column_count && rc == BASE_OK; i++) {
         base_buf_reset(&type);
-        rc = base_type_print(result->columns[i].type, &type);
+        rc = model_type_print(result->columns[i].type, &type);
         base_json_open_object(w);
         base_json_key(w, "name");
         base_json_string(w, result->columns[i].name);
@@ -335,7 +335,7 @@ static int run_statement(struct request *r, const struct cql_result **result, st
 
 static void audit_statement(struct serveri_call *call, const struct request *r, int rc)
 {
-    const struct nodei_audit_statement statement = {
+    const struct auth_audit_statement statement = {
         .text = base_buf_view(&r->text),
         .keyspace = base_slice_str(r->session ? r->session->keyspace : ""),
         .tree = r->query ? cql_prepared_statement(node_query_prepared(r->query)) : NULL};

@@ -107,9 +107,9 @@ static int set_bearer_token(struct forward *f, const char *address, struct base_
 /* Sends the command to `member`. On success, relay_response() later relays the response. */
 static int start_forward(struct serveri_forwards *forwards, struct net_http_request *request,
                          const struct ring_member *member, const char *command,
-                         enum nodei_access access, struct base_err *err)
+                         enum admin_access access, struct base_err *err)
 {
-    const bool post = access == NODEI_ACCESS_SUPERUSER;
+    const bool post = access == ADMIN_ACCESS_SUPERUSER;
     char text[RING_ADDRESS_LEN_MAX + 1];
     if (forwards->count >= FORWARDS_MAX)
         return base_err_set(err, BASE_E_OVERLOADED,
@@ -188,7 +188,7 @@ static bool is_for_other_host(const struct nodei_cluster *cluster, struct net_ht
 }
 
 bool serveri_try_forward(struct serveri_forwards *forwards, struct net_http_request *request,
-                         const char *command, enum nodei_access access)
+                         const char *command, enum admin_access access)
 {
     struct base_slice name = net_http_param(request, "node");
     struct base_err err = {0};

@@ -6,11 +6,11 @@
 
 #include <stdatomic.h>
 
-#include "base/bytes.h"
-#include "base/err.h"
 #include "admin/admin.h"
 #include "auth/audit/audit.h"
 #include "auth/rights.h"
+#include "base/bytes.h"
+#include "base/err.h"
 
 struct net_http_request;
 struct node;
@@ -22,12 +22,12 @@ struct nodei_cluster;
 struct serveri_sender {
     bool has_secret; /* presented the node's token or the cluster secret */
     /* the session's principal; the caller releases this reference */
-    struct nodei_principal *principal;
-    struct nodei_role_wait wait; /* used while the principal's role is read again */
+    struct auth_principal *principal;
+    struct auth_role_wait wait; /* used while the principal's role is read again */
 };
 /* Returns BASE_E_UNAUTHORIZED unless the sender has the level `access`. Any thread may call it. */
 BASE_MUST int serveri_sender_check_access(const struct serveri_sender *sender,
-                                          enum nodei_access access, struct base_err *err);
+                                          enum admin_access access, struct base_err *err);
 
 struct serveri_logins;
 /* Returns an empty table of login sessions, or NULL if out of memory. */
@@ -41,7 +41,7 @@ void serveri_logins_free(struct serveri_logins *logins);
 void serveri_logins_authenticate(struct serveri_logins *logins,
                                  const struct net_http_request *request,
                                  struct serveri_sender *sender,
-                                 void (*done)(struct nodei_role_wait *wait));
+                                 void (*done)(struct auth_role_wait *wait));
 /* Handlers for POST login, POST logout and GET session, in this order. Each sends the response, now
  * or later. */
 void serveri_handle_login(struct serveri_logins *logins, struct net_http_request *request);
@@ -77,7 +77,7 @@ struct serveri_route {
     bool (*matches)(struct base_slice path); /* used if `path` is NULL */
     /* GET or POST. It is NULL for the nodetool commands, which need POST unless they are public. */
     const char *method;
-    enum nodei_access access;
+    enum admin_access access;
     /* The route runs the nodetool commands. Each of them declares its own access, which replaces
      * `access`, and may be forwarded to another member. */
     bool is_command;
@@ -105,7 +105,7 @@ void serveri_audit_command_start(const struct serveri_call *call);
 /* Records the outcome `rc`, with its message in call->err, unless call->is_audited is set. */
 void serveri_audit_end(struct serveri_call *call, enum serveri_language language, int rc);
 /* The handlers of statements record the text that they execute. An outcome sets is_audited. */
-void serveri_audit_cql(struct serveri_call *call, const struct nodei_audit_statement *statement,
+void serveri_audit_cql(struct serveri_call *call, const struct auth_audit_statement *statement,
                        int rc, const struct base_err *err);
 void serveri_audit_sql_start(const struct serveri_call *call, struct base_slice text);
 void serveri_audit_sql_end(struct serveri_call *call, struct base_slice text, int rc);
@@ -122,7 +122,7 @@ void serveri_forwards_free(struct serveri_forwards *forwards); /* no request may
  * the command is for this node; otherwise the request has been or will be responded to. The caller
  * must already have checked that the sender has `access`, which the command requires. */
 bool serveri_try_forward(struct serveri_forwards *forwards, struct net_http_request *request,
-                         const char *command, enum nodei_access access);
+                         const char *command, enum admin_access access);
 
 /* Handles GET /metrics and sends the response (metrics.c). */
 void serveri_http_metrics(struct node *node, struct net_http_request *request);

@@ -15,9 +15,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "auth/auth.h"
 #include "base/clock.h"
 #include "base/json.h"
-#include "auth/auth.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/query/query.h"
@@ -29,7 +29,7 @@ enum { SESSIONS_MAX = 1024, ROLE_SESSIONS_MAX = 32 };
 #define SESSION_LIFETIME_NS (UINT64_C(43200) * 1000000000u)
 
 struct session {
-    struct nodei_principal *principal; /* NULL if the slot is free */
+    struct auth_principal *principal; /* NULL if the slot is free */
     char token[NET_TOKEN_LEN + 1];
     uint64_t began_ns, used_ns;
 };
@@ -45,7 +45,7 @@ struct serveri_logins {
 
 /* A POST login request whose password is being checked. */
 struct login {
-    struct nodei_login login;
+    struct auth_login login;
     struct serveri_logins *logins;
     struct net_http_request *request;
 };
@@ -54,7 +54,7 @@ struct login {
 
 static void end_session(struct session *session)
 {
-    nodei_principal_release(session->principal);
+    auth_principal_release(session->principal);
     explicit_bzero(session, sizeof *session);
 }
 
@@ -66,7 +66,7 @@ static bool check_session_alive(const struct serveri_logins *logins, struct sess
         return false;
     const uint64_t now = net_loop_now(logins->cluster->loop).ns;
     if (now - session->used_ns > SESSION_IDLE_NS || now - session->began_ns > SESSION_LIFETIME_NS ||
-        nodei_principal_get_rights(session->principal) == NODEI_RIGHTS_NONE)
+        auth_principal_get_rights(session->principal) == AUTH_RIGHTS_NONE)
         end_session(session);
     return session->principal != NULL;
 }
@@ -114,13 +114,13 @@ static struct session *find_slot(struct serveri_logins *logins, const char *role
 /* Creates a session with a new token. Returns NULL if the table is full of other roles'
  * sessions. */
 static const struct session *add_session(struct serveri_logins *logins,
-                                         struct nodei_principal *principal)
+                                         struct auth_principal *principal)
 {
     struct session *slot = find_slot(logins, principal->role);
     if (!slot)
         return NULL;
     end_session(slot);
-    slot->principal = nodei_principal_acquire(principal);
+    slot->principal = auth_principal_acquire(principal);
     slot->began_ns = slot->used_ns = net_loop_now(logins->cluster->loop).ns;
     net_token_generate(nodei_random(logins->cluster->node), slot->token);
     if (!logins->sweep.armed && !logins->stopping)
@@ -131,11 +131,11 @@ static const struct session *add_session(struct serveri_logins *logins,
 /* Identification of the sender. */
 
 static void report_failure(struct serveri_logins *logins, const struct net_http_request *request,
-                           enum nodei_login_method method, const char *role, const char *cause)
+                           enum auth_login_method method, const char *role, const char *cause)
 {
     char address[64];
     net_http_get_client_address(request, address);
-    nodei_login_report_failure(logins->cluster->node, method, address, role, cause);
+    auth_login_report_failure(logins->cluster->node, method, address, role, cause);
 }
 
 /* Fills the zeroed `sender`. Returns its session, or NULL if it has none. */
@@ -149,47 +149,47 @@ static struct session *authenticate_token(struct serveri_logins *logins,
                          nodei_request_has_cluster_secret(logins->cluster->node, request);
     struct session *session = sender->has_secret ? NULL : find_session(logins, request);
     if (!sender->has_secret && !session)
-        report_failure(logins, request, NODEI_LOGIN_TOKEN, "", "the token is wrong or has expired");
+        report_failure(logins, request, AUTH_LOGIN_TOKEN, "", "the token is wrong or has expired");
     return session;
 }
 
 void serveri_logins_authenticate(struct serveri_logins *logins,
                                  const struct net_http_request *request,
                                  struct serveri_sender *sender,
-                                 void (*done)(struct nodei_role_wait *wait))
+                                 void (*done)(struct auth_role_wait *wait))
 {
     const uint64_t now = net_loop_now(logins->cluster->loop).ns;
     struct session *session = authenticate_token(logins, request, sender);
     if (session) {
         session->used_ns = now;
-        sender->principal = nodei_principal_acquire(session->principal);
+        sender->principal = auth_principal_acquire(session->principal);
     }
     sender->wait.done = done;
-    if (nodei_principal_is_current(sender->principal, now))
+    if (auth_principal_is_current(sender->principal, now))
         done(&sender->wait);
     else
-        nodei_principal_await(sender->principal, now, &sender->wait);
+        auth_principal_await(sender->principal, now, &sender->wait);
 }
 
-static enum nodei_rights get_rights(const struct serveri_sender *sender)
+static enum auth_rights get_rights(const struct serveri_sender *sender)
 {
-    return sender->has_secret || sender->principal ? nodei_principal_get_rights(sender->principal)
-                                                   : NODEI_RIGHTS_NONE;
+    return sender->has_secret || sender->principal ? auth_principal_get_rights(sender->principal)
+                                                   : AUTH_RIGHTS_NONE;
 }
 
-int serveri_sender_check_access(const struct serveri_sender *sender, enum nodei_access access,
+int serveri_sender_check_access(const struct serveri_sender *sender, enum admin_access access,
                                 struct base_err *err)
 {
-    if (access == NODEI_ACCESS_UNDECLARED)
+    if (access == ADMIN_ACCESS_UNDECLARED)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "nobody may use this, because it does not declare who may; please "
                             "report this defect");
-    if (access == NODEI_ACCESS_PUBLIC)
+    if (access == ADMIN_ACCESS_PUBLIC)
         return BASE_OK;
     if (sender->has_secret || sender->principal)
-        return nodei_principal_check(
+        return auth_principal_check(
             sender->principal,
-            access == NODEI_ACCESS_LOGIN ? NODEI_RIGHTS_ORDINARY : NODEI_RIGHTS_SUPERUSER, err);
+            access == ADMIN_ACCESS_LOGIN ? AUTH_RIGHTS_ORDINARY : AUTH_RIGHTS_SUPERUSER, err);
     return base_err_set(
         err, BASE_E_UNAUTHORIZED,
         "authentication required: send the cluster secret, the token from the data directory's "
@@ -204,7 +204,7 @@ int serveri_sender_check_access(const struct serveri_sender *sender, enum nodei_
 static void respond_with_session(struct serveri_logins *logins, struct net_http_request *request,
                                  const struct serveri_sender *sender, const char *token)
 {
-    const enum nodei_rights rights = get_rights(sender);
+    const enum auth_rights rights = get_rights(sender);
     struct base_buf json;
     struct base_json_writer w;
     base_buf_init(&json, 4096);
@@ -215,12 +215,12 @@ static void respond_with_session(struct serveri_logins *logins, struct net_http_
         base_json_str(&w, token);
     }
     base_json_key(&w, "known");
-    base_json_bool(&w, rights != NODEI_RIGHTS_NONE);
+    base_json_bool(&w, rights != AUTH_RIGHTS_NONE);
     base_json_key(&w, "superuser");
-    base_json_bool(&w, rights == NODEI_RIGHTS_SUPERUSER);
+    base_json_bool(&w, rights == AUTH_RIGHTS_SUPERUSER);
     base_json_key(&w, "role");
     base_json_str(&w,
-                  sender->principal && rights != NODEI_RIGHTS_NONE ? sender->principal->role : "");
+                  sender->principal && rights != AUTH_RIGHTS_NONE ? sender->principal->role : "");
     base_json_key(&w, "roles_log_in");
     base_json_bool(&w, nodei_auth_is_required(logins->cluster->node));
     base_json_close_object(&w);
@@ -243,11 +243,11 @@ struct session_query {
     struct net_http_request *request;
 };
 
-static void respond_to_session_query(struct nodei_role_wait *wait)
+static void respond_to_session_query(struct auth_role_wait *wait)
 {
     struct session_query *query = BASE_CONTAINER(wait, struct session_query, sender.wait);
     respond_with_session(query->logins, query->request, &query->sender, NULL);
-    nodei_principal_release(query->sender.principal);
+    auth_principal_release(query->sender.principal);
     free(query);
 }
 
@@ -276,7 +276,7 @@ void serveri_handle_logout(struct serveri_logins *logins, struct net_http_reques
 
 /* Logging in. */
 
-static void login_done(struct nodei_login *login_result)
+static void login_done(struct auth_login *login_result)
 {
     struct login *l = BASE_CONTAINER(login_result, struct login, login);
     const struct serveri_sender sender = {.principal = login_result->principal};
@@ -294,7 +294,7 @@ static void login_done(struct nodei_login *login_result)
                          SESSIONS_MAX);
         net_http_respond_error(l->request, &login_result->err);
     }
-    nodei_principal_release(login_result->principal);
+    auth_principal_release(login_result->principal);
     free(l);
 }
 
@@ -347,7 +347,7 @@ void serveri_handle_login(struct serveri_logins *logins, struct net_http_request
         explicit_bzero(body.data, body.len);
     base_buf_fini(&body);
     if (rc != BASE_OK) {
-        report_failure(logins, request, NODEI_LOGIN_DASHBOARD, l ? l->login.user : "",
+        report_failure(logins, request, AUTH_LOGIN_DASHBOARD, l ? l->login.user : "",
                        base_err_describe(rc));
         if (l)
             explicit_bzero(l, sizeof *l);
@@ -357,11 +357,11 @@ void serveri_handle_login(struct serveri_logins *logins, struct net_http_request
     }
     l->logins = logins;
     l->request = request;
-    l->login.method = NODEI_LOGIN_DASHBOARD;
+    l->login.method = AUTH_LOGIN_DASHBOARD;
     net_http_get_client_address(request, l->login.address);
     l->login.done = login_done;
     logins->in_flight++;
-    nodei_login_start(logins->cluster->node, &l->login);
+    auth_login_start(logins->cluster->node, &l->login);
 }
 
 /* Startup and shutdown. */

@@ -4,8 +4,9 @@
  * then keep working. */
 #include <stdio.h>
 
-#include "net/net.h"
+#include "admin/admin.h"
 #include "admin/metrics.h"
+#include "net/net.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "server/http/http_private.h"
@@ -39,7 +40,7 @@ static int put_metric(void *ctx, const char *name, const char *labels, double va
             family = len - strlen(histogram_suffixes[i]) + strlen("_seconds");
     if (strlen(e->family) != family || memcmp(e->family, name, family) != 0) {
         snprintf(e->family, sizeof e->family, "%.*s", (int)family, name);
-        const char *help = nodei_metric_help(e->family);
+        const char *help = admin_metric_help(e->family);
         rc = base_buf_printf(&e->text, "# HELP %s %s\n# TYPE %s %s\n", e->family, help ? help : "",
                              e->family,
                              family != len                    ? "histogram"
@@ -158,9 +159,9 @@ void serveri_http_metrics(struct node *node, struct net_http_request *request)
 {
     struct exposition e = {.family = ""};
     base_buf_init(&e.text, RESPONSE_SIZE_MAX);
-    int rc = node_metrics(node, put_metric, &e);
+    int rc = admin_metrics(node, put_metric, &e);
     if (rc == BASE_OK && node->settings.cassandra_metric_names)
-        rc = node_metrics(node, put_cassandra_metric, &e);
+        rc = admin_metrics(node, put_cassandra_metric, &e);
     if (rc == BASE_OK) {
         net_http_respond(request, 200, "text/plain; version=0.0.4", base_buf_view(&e.text));
     } else {

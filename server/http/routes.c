@@ -6,9 +6,10 @@
  * or cell values. */
 #include <stdlib.h>
 
+#include "admin/admin.h"
+#include "backup/local/checkpoint.h"
 #include "base/health/degraded.h"
 #include "base/json.h"
-#include "backup/local/checkpoint.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
@@ -104,7 +105,7 @@ static void respond_with_session(struct serveri_call *call)
 
 static void respond_with_commands(struct serveri_call *call)
 {
-    if (nodei_admin_list_commands(&call->response, &call->err) == BASE_OK)
+    if (admin_list_commands(&call->response, &call->err) == BASE_OK)
         net_http_respond(call->request, 200, "application/json", base_buf_view(&call->response));
     else
         net_http_respond_error(call->request, &call->err);
@@ -128,14 +129,14 @@ static int read_checkpoint_file(struct serveri_call *call)
         return base_err_set(&call->err, BASE_E_SYNTAX,
                             "expected args=ID,PATH,OFFSET,LENGTH with a length of at most %d",
                             PIECE_SIZE_MAX);
-    return nodei_checkpoint_read(call->node, call->args[0], call->args[1], offset, (size_t)len,
-                                 &call->response, &call->err);
+    return backup_checkpoint_read(call->node, call->args[0], call->args[1], offset, (size_t)len,
+                                  &call->response, &call->err);
 }
 
 static int run_command(struct serveri_call *call)
 {
-    return node_admin(call->node, call->name, call->args, call->arg_count, &call->response,
-                      &call->err);
+    return admin_run(call->node, NULL, call->name, call->args, call->arg_count, &call->response,
+                     &call->err);
 }
 
 /* The table. */
@@ -153,8 +154,8 @@ static bool has_api_prefix(struct base_slice path)
     return serveri_route_get_name(path).len < path.len;
 }
 
-#define GET(p, a) .path = p, .method = "GET", .access = NODEI_ACCESS_##a
-#define POST(p, a) .path = p, .method = "POST", .access = NODEI_ACCESS_##a
+#define GET(p, a) .path = p, .method = "GET", .access = ADMIN_ACCESS_##a
+#define POST(p, a) .path = p, .method = "POST", .access = ADMIN_ACCESS_##a
 
 const struct serveri_route serveri_routes[] = {
     {GET("/healthz", PUBLIC), .respond = respond_to_healthz},

@@ -40,7 +40,7 @@ struct sql_job {
     const char *query, *keyspace, *consistency; /* NULL if absent from the body */
     int input, output; /* our descriptors for the child's stdin and stdout, or -1 */
     pid_t pid;         /* the child, or 0 if it was not started or has been reaped */
-    const struct nodei_principal *principal;
+    const struct auth_principal *principal;
 };
 
 static int parse_body(struct sql_job *s, struct base_slice body, struct base_err *err)
@@ -188,7 +188,7 @@ static int read_output(struct sql_job *s, struct base_clock *clock, const atomic
         int count = poll(&ready, 1, POLL_MS);
         if (atomic_load(stopping))
             return base_err_set(err, BASE_E_CLOSED, "the node is stopping");
-        int rc = nodei_principal_check(s->principal, NODEI_RIGHTS_SUPERUSER, err);
+        int rc = auth_principal_check(s->principal, AUTH_RIGHTS_SUPERUSER, err);
         if (rc != BASE_OK)
             return base_err_wrap(err, rc,
                                  "the statements were stopped, and some may have taken effect");

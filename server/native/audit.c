@@ -1,35 +1,35 @@
 /* Describes the requests of the native protocol to the audit log (auth/audit/audit.h). */
 #include "auth/audit/audit.h"
 
-#include "cql/exec.h"
 #include "auth/auth.h"
+#include "cql/exec.h"
 #include "server/native/native_private.h"
 
-static struct nodei_audit_client describe_client(const struct serveri_native_conn *conn)
+static struct auth_audit_client describe_client(const struct serveri_native_conn *conn)
 {
-    const struct nodei_principal *principal = conn->client.principal;
-    return (struct nodei_audit_client){.via = "native",
-                                       .address = conn->client.address,
-                                       .port = conn->port,
-                                       .role = principal ? principal->role
-                                               : nodei_auth_is_required(conn->native->node)
-                                                   ? NULL
-                                                   : NODEI_AUDIT_ANONYMOUS};
+    const struct auth_principal *principal = conn->client.principal;
+    return (struct auth_audit_client){.via = "native",
+                                      .address = conn->client.address,
+                                      .port = conn->port,
+                                      .role = principal ? principal->role
+                                              : nodei_auth_is_required(conn->native->node)
+                                                  ? NULL
+                                                  : AUTH_AUDIT_ANONYMOUS};
 }
 
-static struct nodei_audit_statement describe_statement(const struct serveri_prepared *entry,
-                                                       const struct cql_prepared *prepared,
-                                                       struct base_slice text,
-                                                       struct base_slice keyspace)
+static struct auth_audit_statement describe_statement(const struct serveri_prepared *entry,
+                                                      const struct cql_prepared *prepared,
+                                                      struct base_slice text,
+                                                      struct base_slice keyspace)
 {
     prepared = entry ? entry->prepared : prepared;
-    return (struct nodei_audit_statement){.text = entry ? entry->text : text,
-                                          .keyspace = entry ? entry->keyspace : keyspace,
-                                          .tree =
-                                              prepared ? cql_prepared_statement(prepared) : NULL};
+    return (struct auth_audit_statement){.text = entry ? entry->text : text,
+                                         .keyspace = entry ? entry->keyspace : keyspace,
+                                         .tree =
+                                             prepared ? cql_prepared_statement(prepared) : NULL};
 }
 
-static struct nodei_audit_statement get_batch_statement(const void *ctx, size_t index)
+static struct auth_audit_statement get_batch_statement(const void *ctx, size_t index)
 {
     const struct serveri_native_request *r = ctx;
     return describe_statement(r->batch_entries ? r->batch_entries[index] : NULL,
@@ -42,39 +42,39 @@ void serveri_audit_request(struct serveri_native_request *r, int rc, const struc
     if (r->is_audited)
         return;
     r->is_audited = true;
-    if (!nodei_audit_is_enabled(r->conn->native->audit))
+    if (!auth_audit_is_enabled(r->conn->native->audit))
         return;
-    const struct nodei_audit_request request = {
+    const struct auth_audit_request request = {
         .client = describe_client(r->conn),
         .is_prepare = r->opcode == CQL_OPCODE_PREPARE,
         .statement = describe_statement(r->entry, r->prepared, r->text, r->keyspace),
         .get_statement = r->opcode == CQL_OPCODE_BATCH ? get_batch_statement : NULL,
         .statement_count = r->batch.statement_count,
         .ctx = r};
-    nodei_audit_record_request(r->conn->native->audit, &request, rc, err);
+    auth_audit_record_request(r->conn->native->audit, &request, rc, err);
 }
 
 void serveri_audit_prepare(struct serveri_native_conn *conn, struct base_slice text,
                            struct base_slice keyspace, const struct serveri_prepared *made, int rc,
                            const struct base_err *err)
 {
-    const struct nodei_audit_request request = {.client = describe_client(conn),
-                                                .is_prepare = true,
-                                                .statement =
-                                                    describe_statement(made, NULL, text, keyspace)};
-    nodei_audit_record_request(conn->native->audit, &request, rc, err);
+    const struct auth_audit_request request = {.client = describe_client(conn),
+                                               .is_prepare = true,
+                                               .statement =
+                                                   describe_statement(made, NULL, text, keyspace)};
+    auth_audit_record_request(conn->native->audit, &request, rc, err);
 }
 
-void serveri_audit_change_logs(struct serveri_native_request *r, const struct base_table *table,
+void serveri_audit_change_logs(struct serveri_native_request *r, const struct model_table *table,
                                bool trims, int rc, const struct base_err *err)
 {
-    const struct nodei_audit_client client = describe_client(r->conn);
-    nodei_audit_record_change_logs(r->conn->native->audit, &client, table, trims, rc, err);
+    const struct auth_audit_client client = describe_client(r->conn);
+    auth_audit_record_change_logs(r->conn->native->audit, &client, table, trims, rc, err);
     r->is_audited = true;
 }
 
 void serveri_audit_rejection(struct serveri_native_conn *conn, const char *cause)
 {
-    const struct nodei_audit_client client = describe_client(conn);
-    nodei_audit_record_rejection(conn->native->audit, &client, BASE_E_INVALID, cause);
+    const struct auth_audit_client client = describe_client(conn);
+    auth_audit_record_rejection(conn->native->audit, &client, BASE_E_INVALID, cause);
 }

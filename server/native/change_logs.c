@@ -6,8 +6,8 @@
  *     SELECT on the table, and trimming them needs ALTER, which can discard them too.
  *  2. The members look a log up by the table ID that was authorized, so a log ID of another table
  *     reaches nothing. The verbs with which members hand logs over are refused to every client. */
-#include "model/type/type.h"
 #include "auth/authorize.h"
+#include "model/type/type.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
@@ -32,7 +32,7 @@ static void finish_request(struct serveri_native_request *r, size_t row_count, i
 {
     const struct cql_column_spec column = {BASE_SLICE_LIT("system"), BASE_SLICE_LIT("change_logs"),
                                            BASE_SLICE_LIT("response"),
-                                           base_type_scalar(BASE_TYPE_BLOB)};
+                                           model_type_scalar(MODEL_TYPE_BLOB)};
     /* serveri_request_end() takes the two buffers back. */
     r->exec = (struct cql_exec){.rc = rc,
                                 .result = {.kind = CQL_RESULT_ROWS,
@@ -58,7 +58,7 @@ static int put_schema(struct serveri_native_request *r, struct base_err *err)
     static const uint8_t length[4];
     int rc = base_buf_put(&r->rows, length, sizeof length);
     if (rc == BASE_OK)
-        rc = base_schema_encode(r->schema, &r->rows);
+        rc = model_schema_encode(r->schema, &r->rows);
     if (rc == BASE_OK)
         base_put_be32(r->rows.data, (uint32_t)(r->rows.len - sizeof length));
     return report_encoding_error(rc, err);
@@ -99,8 +99,8 @@ static void on_call_done(struct repl_log_call *call)
 
 /* Requests. */
 
-static int authorize_verb(const struct nodei_principal *principal, enum repl_log_verb verb,
-                          const struct base_table *table, struct base_err *err)
+static int authorize_verb(const struct auth_principal *principal, enum repl_log_verb verb,
+                          const struct model_table *table, struct base_err *err)
 {
     const struct cql_resource resource = cql_resource_of_table(table);
     switch (verb) {
@@ -108,9 +108,9 @@ static int authorize_verb(const struct nodei_principal *principal, enum repl_log
     case REPL_LOG_LIST:
     case REPL_LOG_READ:
     case REPL_LOG_RECENT_IDS:
-        return nodei_authorize(principal, CQL_PERMISSION_SELECT, &resource, err);
+        return auth_authorize(principal, CQL_PERMISSION_SELECT, &resource, err);
     case REPL_LOG_TRIM:
-        return nodei_authorize(principal, CQL_PERMISSION_ALTER, &resource, err);
+        return auth_authorize(principal, CQL_PERMISSION_ALTER, &resource, err);
     case REPL_LOG_EXPORT:
     case REPL_LOG_ADOPT:
         break;
@@ -140,7 +140,7 @@ static int prepare_calls(struct relay *relay, struct base_err *err)
         call->request = base_slice(in.p, base_reader_left(&in));
         if (!has_host || !repl_log_request_get(call->request, &request))
             return base_err_set(err, BASE_E_INVALID, "the change log request is malformed");
-        const struct base_table *table = base_schema_table_by_id(r->schema, request.table_id);
+        const struct model_table *table = model_schema_table_by_id(r->schema, request.table_id);
         if (!table) { /* The epoch in the row lets the client find out which. */
             call->rc = base_err_set(&call->err, BASE_E_UNAVAILABLE,
                                     "the table was dropped, or this node does not know it yet");
@@ -192,7 +192,7 @@ bool serveri_change_logs_handle(struct serveri_native_request *r)
     }
     /* Every role can read the schema in system_schema. */
     struct base_err err = {0};
-    int rc = nodei_principal_check(r->client->principal, NODEI_RIGHTS_ORDINARY, &err);
+    int rc = auth_principal_check(r->client->principal, AUTH_RIGHTS_ORDINARY, &err);
     r->is_audited = true; /* it names no table, and the calls that follow are audited */
     if (rc == BASE_OK)
         rc = put_schema(r, &err);

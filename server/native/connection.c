@@ -97,7 +97,7 @@ void serveri_conn_release(struct serveri_native_conn *conn)
     BASE_ASSERT(conn->is_closed && !conn->requests && !conn->login);
     BASE_ASSERT(conn->use.admitted == 0);
     serveri_limits_release_address(&native->limits, conn->address);
-    nodei_principal_release(conn->client.principal);
+    auth_principal_release(conn->client.principal);
     free(conn->known_prepared.keys);
     free(conn->driver_name);
     free(conn->driver_version);

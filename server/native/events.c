@@ -77,7 +77,7 @@ static void broadcast_event(struct serveri_native *native, const struct cql_even
 
 /* The schema. */
 
-static int hash_table_definition(const struct base_table *table, struct base_buf *text,
+static int hash_table_definition(const struct model_table *table, struct base_buf *text,
                                  uint64_t *hash)
 {
     base_buf_reset(text);
@@ -85,7 +85,7 @@ static int hash_table_definition(const struct base_table *table, struct base_buf
     if (rc == BASE_OK)
         rc = serveri_put_table_fingerprint(text, table);
     for (size_t i = 0; i < table->index_count && rc == BASE_OK; i++) {
-        const struct base_index *index = &table->indexes[i];
+        const struct model_index *index = &table->indexes[i];
         rc = base_buf_put_bytes(text, index->name);
         if (rc == BASE_OK)
             rc = base_buf_printf(text, "%u %u %d", index->id, index->column, (int)index->target);
@@ -115,7 +115,7 @@ static int add_object(struct object_list *g, char target, struct base_slice keys
     return rc;
 }
 
-static int add_keyspace(struct object_list *g, const struct base_keyspace *ks)
+static int add_keyspace(struct object_list *g, const struct model_keyspace *ks)
 {
     uint64_t hash;
     base_buf_reset(&g->text);
@@ -148,7 +148,7 @@ static int compare_objects(const void *a_, const void *b_)
 }
 
 /* Collects all schema objects, sorted. On success the caller must free g->arena. */
-static int collect_objects(struct object_list *g, const struct base_schema *schema)
+static int collect_objects(struct object_list *g, const struct model_schema *schema)
 {
     size_t count = 0;
     for (size_t i = 0; i < schema->keyspace_count; i++)
@@ -210,7 +210,7 @@ static void publish_schema_changes(struct serveri_native *native)
 {
     struct serveri_native_events *e = &native->events;
     struct nodei_cluster *cluster = native->node->cluster;
-    const struct base_schema *schema = repl_schema(cluster->repl);
+    const struct model_schema *schema = repl_schema(cluster->repl);
     struct object_list now;
     if (e->has_baseline && schema->epoch == e->schema_epoch)
         return;

@@ -7,9 +7,9 @@
  *  2. A connection that holds resources and makes no progress is closed. This covers a client that
  *     does not log in, does not complete a message, or does not read its responses. An idle
  *     connection stays open indefinitely, or until native_transport_idle_timeout. */
-#include "base/log.h"
 #include "auth/audit/audit.h"
 #include "auth/auth.h"
+#include "base/log.h"
 #include "node/client.h"
 #include "node/cluster/certificates.h"
 #include "node/cluster/cluster.h"
@@ -184,7 +184,7 @@ int serveri_native_open(struct node *node, struct serveri_native **out, struct b
         return base_err_no_memory(err, "native protocol");
     native->node = node;
     native->loop = node->cluster->loop;
-    native->audit = nodei_audit_get(node);
+    native->audit = auth_audit_get(node);
     native->dirty_end = &native->dirty;
     native->flush.run = flush_dirty_conns;
     native->sweep.fired = close_timed_out_conns;

@@ -19,17 +19,17 @@
 
 #include <sys/queue.h>
 
+#include "auth/rights.h"
 #include "base/container/hash_table.h"
 #include "cql/wire/wire.h"
 #include "net/byte_stream.h"
-#include "auth/rights.h"
 #include "node/cluster/read_admission.h"
 #include "node/query/query.h"
 
 struct net_loop;
 struct net_stream_server;
 struct node;
-struct nodei_audit;
+struct auth_audit;
 struct serveri_prepared_cache;
 struct nodei_settings;
 
@@ -41,7 +41,7 @@ struct serveri_prepared {
     uint8_t metadata_id[BASE_DIGEST_LEN], binds_id[BASE_DIGEST_LEN];
     uint8_t definition_id[BASE_DIGEST_LEN]; /* digest of its tables' definitions */
     unsigned refs;                          /* the cache and requests in progress */
-    char owner[NODEI_ROLE_LEN_MAX + 1];     /* the only role that may use it, or empty */
+    char owner[AUTH_ROLE_LEN_MAX + 1];      /* the only role that may use it, or empty */
     int64_t owner_since_us;                 /* that role's `login_since_us` */
     struct base_hash_entry by_id;
     TAILQ_ENTRY(serveri_prepared) lru_link;
@@ -49,8 +49,8 @@ struct serveri_prepared {
     struct base_slice text, keyspace;     /* owned; the keyspace at PREPARE time */
     uint64_t epoch;                       /* the schema epoch that it was prepared at */
     /* The next three are released once the schema has changed and no request uses the entry. */
-    struct base_arena arena;    /* holds the syntax tree and `prepared` */
-    struct base_schema *schema; /* the snapshot that it was prepared against */
+    struct base_arena arena;     /* holds the syntax tree and `prepared` */
+    struct model_schema *schema; /* the snapshot that it was prepared against */
     struct cql_prepared *prepared;
     size_t size_bytes;   /* memory counted against the cache's limit */
     bool outdated;       /* the schema has changed since `epoch` */
@@ -70,7 +70,7 @@ void serveri_prepared_cache_fini(struct serveri_prepared_cache *cache);
 /* Appends to `buf` a fingerprint of those parts of a table's definition that prepared statements
  * depend on, including user types and their fields. When these change, Cassandra invalidates the
  * statements. */
-BASE_MUST int serveri_put_table_fingerprint(struct base_buf *buf, const struct base_table *table);
+BASE_MUST int serveri_put_table_fingerprint(struct base_buf *buf, const struct model_table *table);
 /* Parses and prepares `text` against the current schema, without caching it. The caller owns one
  * reference to *out. Any thread may call this. */
 BASE_MUST int serveri_prepared_make(struct node *node, struct base_slice text,
@@ -80,13 +80,13 @@ BASE_MUST int serveri_prepared_make(struct node *node, struct base_slice text,
  * same id and epoch, releases `made` and returns a reference to that entry instead. An entry of a
  * superuser or of a NULL principal is shared, and any other belongs to the principal's role. */
 struct serveri_prepared *serveri_prepared_intern(struct serveri_prepared_cache *cache,
-                                                 const struct nodei_principal *principal,
+                                                 const struct auth_principal *principal,
                                                  struct serveri_prepared *made);
 /* Returns a new reference to the statement `id`, preparing it again if the schema has changed.
  * Returns NULL if the id is unknown to `principal` or the statement has been invalidated. */
 struct serveri_prepared *serveri_prepared_find(struct serveri_prepared_cache *cache,
                                                struct node *node,
-                                               const struct nodei_principal *principal,
+                                               const struct auth_principal *principal,
                                                struct base_slice id);
 /* Drops a reference. NULL is ignored. */
 void serveri_prepared_release(struct serveri_prepared *prepared);
@@ -142,7 +142,7 @@ struct serveri_native_request {
     struct base_slice id, metadata_id; /* EXECUTE */
     struct cql_batch_request batch;
     /* The statements and the schema that the request is bound to. */
-    struct base_schema *schema;              /* QUERY, BATCH */
+    struct model_schema *schema;             /* QUERY, BATCH */
     const struct cql_prepared *prepared;     /* QUERY, EXECUTE */
     struct serveri_prepared *entry;          /* EXECUTE */
     struct serveri_prepared **batch_entries; /* BATCH: per statement, NULL for text */
@@ -287,8 +287,8 @@ struct serveri_native_conn {
     uint64_t requests_total;
     uint64_t offload_turn; /* fair queueing state for node/cluster/offload.h */
     struct serveri_prepared_known known_prepared;
-    struct nodei_role_wait role_wait;
-    struct nodei_login *login;          /* the login in progress, or NULL */
+    struct auth_role_wait role_wait;
+    struct auth_login *login;           /* the login in progress, or NULL */
     char *driver_name, *driver_version; /* or NULL */
 };
 
@@ -374,7 +374,7 @@ void serveri_audit_prepare(struct serveri_native_conn *conn, struct base_slice t
                            struct base_slice keyspace, const struct serveri_prepared *made, int rc,
                            const struct base_err *err);
 /* Records one call of a request for change logs, which has been authorized with the result `rc`. */
-void serveri_audit_change_logs(struct serveri_native_request *r, const struct base_table *table,
+void serveri_audit_change_logs(struct serveri_native_request *r, const struct model_table *table,
                                bool trims, int rc, const struct base_err *err);
 /* Records a message that is malformed, too large or out of sequence. */
 void serveri_audit_rejection(struct serveri_native_conn *conn, const char *cause);
@@ -416,7 +416,7 @@ struct serveri_native {
     struct node *node;
     struct net_loop *loop;
     struct net_stream_server *server;
-    struct nodei_audit *audit;
+    struct auth_audit *audit;
     struct serveri_native_conn *conns;
     size_t conn_count;
     size_t closed_conn_count; /* closed connections that are still referenced */

@@ -34,7 +34,7 @@ void serveri_prepared_cache_init(struct serveri_prepared_cache *cache, size_t si
 static void release_plan(struct serveri_prepared *p)
 {
     if (p->schema)
-        base_schema_release(p->schema);
+        model_schema_release(p->schema);
     p->schema = NULL;
     p->prepared = NULL;
     base_arena_fini(&p->arena);
@@ -127,7 +127,7 @@ void serveri_prepared_cache_fini(struct serveri_prepared_cache *cache)
 
 /* Returns the entry of the principal's role, or else the shared one, or NULL. */
 static struct serveri_prepared *find_prepared(struct serveri_prepared_cache *cache,
-                                              const struct nodei_principal *principal,
+                                              const struct auth_principal *principal,
                                               const uint8_t id[BASE_DIGEST_LEN])
 {
     struct serveri_prepared *shared = NULL;
@@ -166,7 +166,7 @@ static bool needs_keyspace(const struct cql_statement *statement)
 static int compute_id(struct serveri_prepared *p, const struct cql_statement *statement)
 {
     struct base_buf buf;
-    base_buf_init(&buf, CQL_TEXT_LEN_MAX + 2 * BASE_NAME_LEN_MAX);
+    base_buf_init(&buf, CQL_TEXT_LEN_MAX + 2 * MODEL_NAME_LEN_MAX);
     int rc = needs_keyspace(statement) ? base_buf_put_slice(&buf, p->keyspace) : BASE_OK;
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&buf, 0);
@@ -190,7 +190,7 @@ static bool copy_to_heap(struct base_slice from, struct base_slice *to)
     return true;
 }
 
-int serveri_put_table_fingerprint(struct base_buf *buf, const struct base_table *table)
+int serveri_put_table_fingerprint(struct base_buf *buf, const struct model_table *table)
 {
     uint8_t columns_id[BASE_DIGEST_LEN];
     struct cql_column_spec *columns = calloc(table->column_count, sizeof *columns);
@@ -224,7 +224,7 @@ static int compute_definition_id(struct serveri_prepared *p, const struct cql_st
     int rc = BASE_OK;
     base_buf_init(&buf, SIZE_MAX / 4);
     for (; s && rc == BASE_OK; s = s->next) {
-        const struct base_table *table = base_schema_table(
+        const struct model_table *table = model_schema_table(
             p->schema, s->target.keyspace.data ? s->target.keyspace : p->keyspace, s->target.name);
         if (table)
             rc = serveri_put_table_fingerprint(&buf, table);
@@ -300,12 +300,12 @@ static void replace_entry(struct serveri_prepared_cache *cache, struct serveri_p
 }
 
 struct serveri_prepared *serveri_prepared_intern(struct serveri_prepared_cache *cache,
-                                                 const struct nodei_principal *principal,
+                                                 const struct auth_principal *principal,
                                                  struct serveri_prepared *made)
 {
     struct serveri_prepared *old = find_prepared(cache, principal, made->id);
     /* A role that has become a superuser must still replace its own entry, which it finds first. */
-    if (nodei_principal_get_rights(principal) != NODEI_RIGHTS_SUPERUSER || (old && old->owner[0])) {
+    if (auth_principal_get_rights(principal) != AUTH_RIGHTS_SUPERUSER || (old && old->owner[0])) {
         memcpy(made->owner, principal->role, sizeof made->owner);
         made->owner_since_us = principal->login_since_us;
     }
@@ -343,7 +343,7 @@ static struct serveri_prepared *reprepare(struct serveri_prepared_cache *cache, 
 
 struct serveri_prepared *serveri_prepared_find(struct serveri_prepared_cache *cache,
                                                struct node *node,
-                                               const struct nodei_principal *principal,
+                                               const struct auth_principal *principal,
                                                struct base_slice id)
 {
     struct serveri_prepared *p =

@@ -236,7 +236,7 @@ static bool wait_for_schema(struct serveri_native_conn *conn)
     return true;
 }
 
-static void resume_after_role(struct nodei_role_wait *wait)
+static void resume_after_role(struct auth_role_wait *wait)
 {
     struct serveri_native_conn *conn = BASE_CONTAINER(wait, struct serveri_native_conn, role_wait);
     if (!conn->is_closed)
@@ -249,14 +249,14 @@ static void resume_after_role(struct nodei_role_wait *wait)
  * messages had arrived. */
 static bool wait_for_role(struct serveri_native_conn *conn)
 {
-    if (BASE_LIKELY(nodei_principal_is_current(conn->client.principal, conn->read_ns)))
+    if (BASE_LIKELY(auth_principal_is_current(conn->client.principal, conn->read_ns)))
         return false;
     conn->need = 0;
     conn->is_paused = true;
     if (!conn->role_wait.is_waiting) {
         conn->refs++;
         conn->role_wait.done = resume_after_role;
-        nodei_principal_await(conn->client.principal, conn->read_ns, &conn->role_wait);
+        auth_principal_await(conn->client.principal, conn->read_ns, &conn->role_wait);
     }
     return true;
 }

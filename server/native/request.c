@@ -20,10 +20,10 @@
 
 #include <unistd.h>
 
+#include "auth/audit/audit.h"
 #include "base/log.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
-#include "auth/audit/audit.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
@@ -98,7 +98,7 @@ static void unbind(struct serveri_native_request *r)
     for (size_t i = 0; r->batch_entries && i < r->batch.statement_count; i++)
         serveri_prepared_release(r->batch_entries[i]);
     if (r->schema)
-        base_schema_release(r->schema);
+        model_schema_release(r->schema);
     r->entry = NULL;
     r->batch_entries = NULL;
     r->batch_items = NULL;
@@ -143,7 +143,7 @@ void serveri_request_end(struct serveri_native_request *r)
 {
     struct serveri_native_conn *conn = r->conn;
     struct serveri_native *native = conn->native;
-    serveri_audit_request(r, NODEI_AUDIT_CANCELLED, NULL);
+    serveri_audit_request(r, AUTH_AUDIT_CANCELLED, NULL);
     nodei_trace_end(r->client);
     if (r->client != &conn->client &&
         r->exec.result.kind == CQL_RESULT_SET_KEYSPACE) /* a USE that ran on a copy of the client */
@@ -784,7 +784,7 @@ void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message
         serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", err.text);
         return;
     }
-    if (nodei_audit_admit(conn->native->audit, &err) != BASE_OK) {
+    if (auth_audit_admit(conn->native->audit, &err) != BASE_OK) {
         conn->native->stats.overloaded++;
         serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_OVERLOADED, "%s", err.text);
         return;

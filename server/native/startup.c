@@ -8,8 +8,8 @@
  *  3. In v5, segment framing begins in both directions after the response to STARTUP.
  *  4. If passwords are required, a connection is ready only with a principal, and it is closed when
  *     that login ends. */
-#include "base/log.h"
 #include "auth/auth.h"
+#include "base/log.h"
 #include "node/core/core.h"
 #include "server/native/native_private.h"
 
@@ -152,7 +152,7 @@ out:
 /* AUTH_RESPONSE. */
 
 struct login {
-    struct nodei_login login;
+    struct auth_login login;
     struct serveri_native_conn *conn;
     int16_t stream;
 };
@@ -169,7 +169,7 @@ static void end_connection(void *ctx)
     serveri_conn_close_after_flush(conn);
 }
 
-static void login_done(struct nodei_login *ended)
+static void login_done(struct auth_login *ended)
 {
     struct login *l = BASE_CONTAINER(ended, struct login, login);
     struct serveri_native_conn *conn = l->conn;
@@ -197,7 +197,7 @@ static void login_done(struct nodei_login *ended)
 
 /* Parses a SASL PLAIN token, which is [authorization id] NUL user NUL password. On failure, returns
  * false and sets *fault to the reason. */
-static bool parse_credentials(struct base_slice token, struct nodei_login *login,
+static bool parse_credentials(struct base_slice token, struct auth_login *login,
                               const char **reason)
 {
     const uint8_t *end = token.data + token.len;
@@ -245,8 +245,8 @@ static void handle_auth_response(struct serveri_native_conn *conn, const struct 
         explicit_bzero((void *)(uintptr_t)m->body.data,
                        m->body.len); /* our own buffer, which is not read again */
     if (!parsed) {
-        nodei_login_report_failure(conn->native->node, NODEI_LOGIN_NATIVE, conn->client.address,
-                                   l->login.user, reason);
+        auth_login_report_failure(conn->native->node, AUTH_LOGIN_NATIVE, conn->client.address,
+                                  l->login.user, reason);
         serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_CREDENTIALS, "%s", reason);
         serveri_conn_close_after_flush(conn);
         explicit_bzero(l, sizeof *l);
@@ -255,12 +255,12 @@ static void handle_auth_response(struct serveri_native_conn *conn, const struct 
     }
     l->conn = conn;
     l->stream = m->stream;
-    l->login.method = NODEI_LOGIN_NATIVE;
+    l->login.method = AUTH_LOGIN_NATIVE;
     memcpy(l->login.address, conn->client.address, sizeof l->login.address);
     l->login.done = login_done;
     conn->login = &l->login;
     conn->refs++;
-    nodei_login_start(conn->native->node, &l->login);
+    auth_login_start(conn->native->node, &l->login);
 }
 
 /* REGISTER. */

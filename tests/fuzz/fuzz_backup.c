@@ -3,8 +3,8 @@
  * seeds are real manifests whose checksum was replaced by that of checksum_off.c. */
 #include <stdlib.h>
 
-#include "model/schema/schema.h"
 #include "backup/repository/backup_private.h"
+#include "model/schema/schema.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -15,29 +15,29 @@ static void require(bool holds)
 }
 
 /* Returns NULL if the manifest is refused. */
-static struct tools_backup *decode(struct base_slice text)
+static struct backup_set *decode(struct base_slice text)
 {
-    struct tools_backup *backup = calloc(1, sizeof *backup);
+    struct backup_set *backup = calloc(1, sizeof *backup);
     require(backup != NULL);
     base_arena_init(&backup->arena);
-    if (toolsi_manifest_decode(text, backup, NULL) == BASE_OK)
+    if (backupi_manifest_decode(text, backup, NULL) == BASE_OK)
         return backup;
-    tools_backup_free(backup);
+    backup_free(backup);
     return NULL;
 }
 
-static void check_node(const struct tools_backup *backup, const struct tools_backup_node *node)
+static void check_node(const struct backup_set *backup, const struct backup_node *node)
 {
-    char key[TOOLSI_KEY_SIZE];
+    char key[BACKUPI_KEY_SIZE];
     for (size_t i = 0; i < node->file_count; i++) {
-        toolsi_backup_get_file_key(backup, node, &node->files[i], key);
-        require(tools_objects_is_valid_key(key) && !strstr(key, "/../"));
+        backupi_get_file_key(backup, node, &node->files[i], key);
+        require(backup_objects_is_valid_key(key) && !strstr(key, "/../"));
     }
     for (size_t i = 0; i < backup->schema->keyspace_count; i++) {
         int64_t *bounds;
         size_t count;
-        if (tools_backup_get_ranges(backup, node, &backup->schema->keyspaces[i], &bounds, &count,
-                                    NULL) != BASE_OK)
+        if (backup_get_ranges(backup, node, &backup->schema->keyspaces[i], &bounds, &count, NULL) !=
+            BASE_OK)
             continue;
         for (size_t k = 1; k < 2 * count; k++)
             require(bounds[k - 1] <= bounds[k]);
@@ -53,21 +53,21 @@ static void check_warning(void *ctx, const char *text)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct tools_backup *backup = decode(base_slice(data, size));
+    struct backup_set *backup = decode(base_slice(data, size));
     if (!backup)
         return 0;
     require(backup->node_count >= 1 && backup->node_count <= backup->member_count);
     for (size_t i = 0; i < backup->node_count; i++)
         check_node(backup, &backup->nodes[i]);
-    (void)!tools_backup_check_coverage(backup, check_warning, NULL, NULL);
+    (void)!backup_check_coverage(backup, check_warning, NULL, NULL);
 
     struct base_buf text;
-    base_buf_init(&text, TOOLSI_MANIFEST_SIZE_MAX);
-    require(toolsi_manifest_encode(backup, &text, NULL) == BASE_OK);
-    struct tools_backup *again = decode(base_buf_view(&text));
-    require(again && tools_backup_get_size(again) == tools_backup_get_size(backup));
-    tools_backup_free(again);
+    base_buf_init(&text, BACKUPI_MANIFEST_SIZE_MAX);
+    require(backupi_manifest_encode(backup, &text, NULL) == BASE_OK);
+    struct backup_set *again = decode(base_buf_view(&text));
+    require(again && backup_get_size(again) == backup_get_size(backup));
+    backup_free(again);
     base_buf_fini(&text);
-    tools_backup_free(backup);
+    backup_free(backup);
     return 0;
 }

@@ -18,12 +18,12 @@ static const char *const prelude[] = {
      "WITH CLUSTERING ORDER BY (c DESC)"),
 };
 
-static bool run(struct base_arena *arena, struct base_schema **schema, struct base_slice text)
+static bool run(struct base_arena *arena, struct model_schema **schema, struct base_slice text)
 {
     struct cql_statement *statement;
     struct cql_ddl ddl;
     struct base_err err;
-    struct base_schema *after;
+    struct model_schema *after;
     struct cql_context context = {.schema = *schema,
                                   .keyspace = BASE_SLICE_LIT("k"),
                                   .new_id = {{(uint8_t)(*schema)->epoch, 7}},
@@ -33,9 +33,9 @@ static bool run(struct base_arena *arena, struct base_schema **schema, struct ba
         return false;
     if (cql_analyze_ddl(arena, statement, &context, &ddl, &err) != BASE_OK || ddl.nothing)
         return false;
-    if (base_schema_apply(*schema, &ddl.change, &after, &err) != BASE_OK)
+    if (model_schema_apply(*schema, &ddl.change, &after, &err) != BASE_OK)
         return false;
-    base_schema_release(*schema);
+    model_schema_release(*schema);
     *schema = after;
     return true;
 }
@@ -51,7 +51,7 @@ static struct base_slice next_text(const uint8_t **cell)
     return text;
 }
 
-static void describe(struct base_arena *arena, const struct base_schema *schema,
+static void describe(struct base_arena *arena, const struct model_schema *schema,
                      struct cql_result *result)
 {
     static const struct cql_describe_cluster_info facts = {.cluster_name = "c", .snitch = "s"};
@@ -64,11 +64,11 @@ static void describe(struct base_arena *arena, const struct base_schema *schema,
 }
 
 /* Checks that executing the output of DESCRIBE on an empty schema reproduces the schema. */
-static void check_described(const struct base_schema *schema)
+static void check_described(const struct model_schema *schema)
 {
     struct base_arena arena;
     struct cql_result first, second;
-    struct base_schema *again = base_schema_new();
+    struct model_schema *again = model_schema_new();
     base_arena_init(&arena);
     describe(&arena, schema, &first);
     const uint8_t *cell = first.rows.data;
@@ -82,22 +82,22 @@ static void check_described(const struct base_schema *schema)
     BASE_ASSERT(base_slice_equal(base_buf_view(&first.rows), base_buf_view(&second.rows)));
     cql_result_fini(&first);
     cql_result_fini(&second);
-    base_schema_release(again);
+    model_schema_release(again);
     base_arena_fini(&arena);
 }
 
 /* Checks that the schema survives serialization and that each table's description parses. */
-static void check(const struct base_schema *schema)
+static void check(const struct model_schema *schema)
 {
     struct base_buf bytes, again;
-    struct base_schema *decoded;
+    struct model_schema *decoded;
     base_buf_init(&bytes, 1 << 24);
     base_buf_init(&again, 1 << 24);
-    BASE_ASSERT(base_schema_encode(schema, &bytes) == BASE_OK);
-    BASE_ASSERT(base_schema_decode(base_buf_view(&bytes), &decoded, NULL) == BASE_OK);
-    BASE_ASSERT(base_schema_encode(decoded, &again) == BASE_OK);
+    BASE_ASSERT(model_schema_encode(schema, &bytes) == BASE_OK);
+    BASE_ASSERT(model_schema_decode(base_buf_view(&bytes), &decoded, NULL) == BASE_OK);
+    BASE_ASSERT(model_schema_encode(decoded, &again) == BASE_OK);
     BASE_ASSERT(base_slice_equal(base_buf_view(&bytes), base_buf_view(&again)));
-    base_schema_release(decoded);
+    model_schema_release(decoded);
     for (size_t i = 0; i < schema->table_count; i++) {
         struct base_arena arena;
         struct cql_statement *statement;
@@ -132,7 +132,7 @@ static void check_redaction(struct base_arena *arena, struct base_slice text)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct base_arena arena;
-    struct base_schema *schema = base_schema_new();
+    struct model_schema *schema = model_schema_new();
     base_arena_init(&arena);
     for (size_t i = 0; i < BASE_COUNT(prelude); i++)
         (void)run(&arena, &schema, base_slice_str(prelude[i]));
@@ -150,8 +150,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct base_err err;
     if (cql_analyze_table(&arena, BASE_SLICE_LIT("k"), BASE_SLICE_LIT("x"), base_slice(data, size),
                           BASE_SLICE_LIT(""), &context, &ddl, &err) == BASE_OK)
-        BASE_ASSERT(ddl.nothing || ddl.change.kind == BASE_CHANGE_TABLE_CREATE);
+        BASE_ASSERT(ddl.nothing || ddl.change.kind == MODEL_CHANGE_TABLE_CREATE);
     base_arena_fini(&arena);
-    base_schema_release(schema);
+    model_schema_release(schema);
     return 0;
 }

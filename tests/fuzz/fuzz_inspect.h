@@ -3,8 +3,8 @@
 #ifndef TESTS_FUZZ_INSPECT_H
 #define TESTS_FUZZ_INSPECT_H
 
-#include "model/row/row.h"
 #include "lsm/inspect/inspect.h"
+#include "model/row/row.h"
 #include "tests/fuzz/fuzz_lib.h"
 
 /* Reads every byte, so that a sanitizer detects an invalid slice. */
@@ -47,14 +47,14 @@ static inline void inspect_records(struct base_fs *fs, const char *path)
     (void)!lsm_records_visit(fs, path, &visitor, NULL);
 }
 
-static inline int fuzz_partition(void *ctx, const struct base_partition *p, bool continued)
+static inline int fuzz_partition(void *ctx, const struct model_partition *p, bool continued)
 {
     (void)continued;
     fuzz_touch(ctx, p->pkey);
     return fuzz_touch(ctx, p->static_row);
 }
 
-static inline int fuzz_item(void *ctx, const struct base_item *item)
+static inline int fuzz_item(void *ctx, const struct model_item *item)
 {
     fuzz_touch(ctx, item->ckey);
     return fuzz_touch(ctx, item->row);

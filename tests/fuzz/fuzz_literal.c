@@ -2,11 +2,11 @@
  * value must be valid, and printing it as a literal and parsing that must give the same bytes.
  *
  * Input: L type \n term | B type \n bytes | S term */
-#include "model/type/type.h"
 #include "cql/core/execution.h"
 #include "cql/cql.h"
 #include "cql/expr/expr.h"
 #include "cql/function/function.h"
+#include "model/type/type.h"
 
 #include <math.h>
 
@@ -55,33 +55,33 @@ struct cqli_row {
     struct cql_value values[32], times[32], ttls[32];
 };
 static struct cqli_row row;
-static struct base_schema *schema;
+static struct model_schema *schema;
 
-int __wrap_cqli_row_value(struct cqli_row *r, const struct base_column *column,
+int __wrap_cqli_row_value(struct cqli_row *r, const struct model_column *column,
                           struct cql_value *out, struct base_err *err);
-int __wrap_cqli_row_writetime(struct cqli_row *r, const struct base_column *column, bool max,
+int __wrap_cqli_row_writetime(struct cqli_row *r, const struct model_column *column, bool max,
                               struct cql_value *out, struct base_err *err);
-int __wrap_cqli_row_ttl(struct cqli_row *r, const struct base_column *column, struct cql_value *out,
-                        struct base_err *err);
+int __wrap_cqli_row_ttl(struct cqli_row *r, const struct model_column *column,
+                        struct cql_value *out, struct base_err *err);
 
-int __wrap_cqli_row_value(struct cqli_row *r, const struct base_column *column,
+int __wrap_cqli_row_value(struct cqli_row *r, const struct model_column *column,
                           struct cql_value *out, struct base_err *err)
 {
     (void)err;
     *out = r->values[column->id];
     return BASE_OK;
 }
-int __wrap_cqli_row_writetime(struct cqli_row *r, const struct base_column *column, bool max,
+int __wrap_cqli_row_writetime(struct cqli_row *r, const struct model_column *column, bool max,
                               struct cql_value *out, struct base_err *err)
 {
     (void)err;
     *out = (struct cql_value){.bytes = BASE_SLICE_LIT("\0\0\0\0\0\0\0\1")};
-    if (!max && base_type_is_multicell(column->type))
+    if (!max && model_type_is_multicell(column->type))
         *out = r->times[column->id];
     return BASE_OK;
 }
-int __wrap_cqli_row_ttl(struct cqli_row *r, const struct base_column *column, struct cql_value *out,
-                        struct base_err *err)
+int __wrap_cqli_row_ttl(struct cqli_row *r, const struct model_column *column,
+                        struct cql_value *out, struct base_err *err)
 {
     (void)r, (void)column, (void)err;
     *out = (struct cql_value){.state = CQL_VALUE_NULL};
@@ -93,27 +93,27 @@ static void change(const char *text)
     struct base_arena arena;
     struct cql_statement *statement;
     struct cql_ddl ddl;
-    struct base_schema *after;
+    struct model_schema *after;
     struct cql_context context = {
         .schema = schema, .keyspace = BASE_SLICE_LIT("k"), .new_id = {{1, 2, 3}}, .now_us = 1};
     base_arena_init(&arena);
     require(cql_parse(&arena, base_slice_str(text), &statement, NULL) == BASE_OK);
     require(cql_analyze_ddl(&arena, statement, &context, &ddl, NULL) == BASE_OK);
-    require(base_schema_apply(schema, &ddl.change, &after, NULL) == BASE_OK);
-    base_schema_release(schema);
+    require(model_schema_apply(schema, &ddl.change, &after, NULL) == BASE_OK);
+    model_schema_release(schema);
     schema = after;
     base_arena_fini(&arena);
 }
 
-static const struct base_table *table(void)
+static const struct model_table *table(void)
 {
-    return base_schema_table(schema, BASE_SLICE_LIT("k"), BASE_SLICE_LIT("t"));
+    return model_schema_table(schema, BASE_SLICE_LIT("k"), BASE_SLICE_LIT("t"));
 }
 
 /* Builds the schema and the row. Runs once per process. */
 static void begin(void)
 {
-    schema = base_schema_new();
+    schema = model_schema_new();
     require(schema != NULL);
     change("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': "
            "1}");
@@ -123,12 +123,12 @@ static void begin(void)
     for (size_t i = 0; i < BASE_COUNT(row.values); i++)
         row.values[i].state = row.times[i].state = CQL_VALUE_NULL;
     for (size_t i = 0; i < BASE_COUNT(row_values); i++) {
-        const struct base_column *column =
-            base_table_column(table(), base_slice_str(row_values[i].column));
+        const struct model_column *column =
+            model_table_column(table(), base_slice_str(row_values[i].column));
         struct base_buf value;
         base_buf_init(&value, 1 << 16);
-        require(base_value_from_json(column->type, base_slice_str(row_values[i].json),
-                                     BASE_JSON_OF_CQL, &value, NULL) == BASE_OK);
+        require(model_value_from_json(column->type, base_slice_str(row_values[i].json),
+                                      MODEL_JSON_OF_CQL, &value, NULL) == BASE_OK);
         row.values[column->id].state = CQL_VALUE_SET;
         require(base_arena_copy(&row.arena, base_buf_view(&value), &row.values[column->id].bytes) ==
                 BASE_OK);
@@ -157,8 +157,8 @@ static const struct cql_port_ops ops = {
 /* Evaluates a term as a value of `type`, or as a selector if `type` is NULL. Returns false if the
  * term is rejected. */
 static bool value_of(struct base_arena *arena, const char *form, struct base_slice text,
-                     const struct base_type *type, const struct cql_value *bound,
-                     const struct base_type **result, struct cql_value *out)
+                     const struct model_type *type, const struct cql_value *bound,
+                     const struct model_type **result, struct cql_value *out)
 {
     struct base_err err;
     struct base_buf whole;
@@ -211,36 +211,36 @@ static bool value_of(struct base_arena *arena, const char *form, struct base_sli
         return rc == BASE_OK;
     /* The selector [a, b] contains a null if the row has no `a`. Such a list is returned to the
      * client but never stored. */
-    bool valid = base_value_validate(*result, out->bytes, &err) == BASE_OK;
+    bool valid = model_value_validate(*result, out->bytes, &err) == BASE_OK;
     require(valid || (!type && strstr(err.text, "null is not allowed inside a collection")));
     return valid;
 }
 
 /* Checks that a value survives printing and parsing. It is wrapped in a tuple so that strings are
  * quoted. */
-static void back_again(struct base_arena *arena, const struct base_type *type,
+static void back_again(struct base_arena *arena, const struct model_type *type,
                        struct base_slice value)
 {
-    const struct base_type tuple = {
-        .kind = BASE_TYPE_TUPLE, .frozen = true, .param_count = 1, .params = &type};
+    const struct model_type tuple = {
+        .kind = MODEL_TYPE_TUPLE, .frozen = true, .param_count = 1, .params = &type};
     struct base_buf bytes, text;
     struct base_slice before = value;
     base_buf_init(&bytes, 1 << 20);
     base_buf_init(&text, 1 << 20);
     for (int round = 0; round < 2; round++) {
-        const struct base_type *result;
+        const struct model_type *result;
         struct cql_value back = {0};
         bytes.len = text.len = 0;
-        if (base_element_put(&tuple, type, before, false, &bytes) != BASE_OK ||
+        if (model_element_put(&tuple, type, before, false, &bytes) != BASE_OK ||
             literal_is_impossible(&tuple, base_buf_view(&bytes)) ||
-            base_value_to_text(&tuple, base_buf_view(&bytes), &text, NULL) != BASE_OK ||
+            model_value_to_text(&tuple, base_buf_view(&bytes), &text, NULL) != BASE_OK ||
             text.len > CQL_TEXT_LEN_MAX / 2)
             break;
         if (!value_of(arena, "INSERT INTO t (v) VALUES (%.*s)", base_buf_view(&text), &tuple, NULL,
                       &result, &back))
             break; /* nested too deeply for the parser */
         require(back.state == CQL_VALUE_SET);
-        require(base_value_compare(&tuple, base_buf_view(&bytes), back.bytes) == 0);
+        require(model_value_compare(&tuple, base_buf_view(&bytes), back.bytes) == 0);
         if (round == 1) /* The value is canonical after the first round. */
             require(base_slice_equal(base_buf_view(&bytes), back.bytes));
         before = base_slice(back.bytes.data + 4, back.bytes.len - 4);
@@ -249,19 +249,19 @@ static void back_again(struct base_arena *arena, const struct base_type *type,
     base_buf_fini(&text);
 }
 
-static const struct base_type *find_type(void *ctx, struct base_slice keyspace,
-                                         struct base_slice name)
+static const struct model_type *find_type(void *ctx, struct base_slice keyspace,
+                                          struct base_slice name)
 {
     (void)ctx, (void)keyspace;
-    const struct base_user_type *type = base_schema_type(schema, BASE_SLICE_LIT("k"), name);
+    const struct model_user_type *type = model_schema_type(schema, BASE_SLICE_LIT("k"), name);
     return type ? type->type : NULL;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct base_arena arena;
-    const struct base_type_resolver resolver = {find_type, NULL};
-    const struct base_type *type = NULL, *result;
+    const struct model_type_resolver resolver = {find_type, NULL};
+    const struct model_type *type = NULL, *result;
     struct cql_value value = {0};
     if (!schema)
         begin();
@@ -275,14 +275,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     } else if (line) {
         const struct base_slice name = base_slice(data + 1, (size_t)(line - data) - 1);
         rest = base_slice(line + 1, (size_t)(data + size - line) - 1);
-        if (base_type_parse(&arena, name, &resolver, &type, NULL) == BASE_OK) {
+        if (model_type_parse(&arena, name, &resolver, &type, NULL) == BASE_OK) {
             const struct cql_value bound = {.bytes = rest};
             bool ok = data[0] == 'B' ? value_of(&arena, "INSERT INTO t (v) VALUES (%.*s)",
                                                 BASE_SLICE_LIT("?"), type, &bound, &result, &value)
                                      : value_of(&arena, "INSERT INTO t (v) VALUES (%.*s)", rest,
                                                 type, NULL, &result, &value);
             if (ok && value.state == CQL_VALUE_SET &&
-                base_value_validate(type, value.bytes, NULL) == BASE_OK)
+                model_value_validate(type, value.bytes, NULL) == BASE_OK)
                 back_again(&arena, type, value.bytes);
         }
     }

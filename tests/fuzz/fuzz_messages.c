@@ -24,7 +24,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static struct cluster_world w;
 static struct base_arena arena;
-static const struct base_table *table;
+static const struct model_table *table;
 static unsigned inputs;
 static uint64_t next_id = UINT64_C(1) << 40;
 
@@ -44,18 +44,18 @@ static void begin(void)
     cluster_world_init(&w, &o, NULL);
     cluster_world_form(&w);
     base_arena_init(&arena);
-    struct base_schema *schema = base_schema_new();
+    struct model_schema *schema = model_schema_new();
     require(schema != NULL);
-    struct base_change change = make_create_keyspace(&arena, schema, "wt");
-    base_schema_release(schema);
+    struct model_change change = make_create_keyspace(&arena, schema, "wt");
+    model_schema_release(schema);
     cluster_world_change(&w, &change);
-    struct base_table *made = make_table(&arena, "wt", "rows", "p k int; c c int; r v text");
+    struct model_table *made = make_table(&arena, "wt", "rows", "p k int; c c int; r v text");
     table = made;
-    change = (struct base_change){.kind = BASE_CHANGE_TABLE_CREATE,
-                                  .keyspace = made->keyspace,
-                                  .name = made->name,
-                                  .table_new = made,
-                                  .table_id = made->id};
+    change = (struct model_change){.kind = MODEL_CHANGE_TABLE_CREATE,
+                                   .keyspace = made->keyspace,
+                                   .name = made->name,
+                                   .table_new = made,
+                                   .table_id = made->id};
     cluster_world_change(&w, &change);
     for (size_t i = 0; i < 2; i++)
         require(cluster_node_start(&w.nodes[i], &err));
@@ -81,19 +81,20 @@ static bool is_set(struct cluster_world *world, void *ctx)
 
 static void write_something(struct cluster_node *node)
 {
-    static const uint8_t pk[4] = {0, 0, 0, 1}, ckey[] = {BASE_KEY_NEXT, 0x80, 0, 0, 1, BASE_KEY_AT};
+    static const uint8_t pk[4] = {0, 0, 0, 1},
+                         ckey[] = {MODEL_KEY_NEXT, 0x80, 0, 0, 1, MODEL_KEY_AT};
     struct base_buf pkey, row, mutation;
-    struct base_row_builder b;
+    struct model_row_builder b;
     bool done = false;
     base_buf_init(&pkey, 256);
     base_buf_init(&row, 256);
     base_buf_init(&mutation, 1024);
-    require(base_pkey_put(base_slice(pk, 4), &pkey) == BASE_OK &&
-            base_row_begin(&b, &row, 1) == BASE_OK);
-    require(base_row_put_liveness(&b, 0, 0) == BASE_OK);
-    base_row_end(&b);
-    require(base_mutation_put_row(&mutation, table->id, base_buf_view(&pkey),
-                                  base_slice(ckey, sizeof ckey), base_buf_view(&row)) == BASE_OK);
+    require(model_pkey_put(base_slice(pk, 4), &pkey) == BASE_OK &&
+            model_row_begin(&b, &row, 1) == BASE_OK);
+    require(model_row_put_liveness(&b, 0, 0) == BASE_OK);
+    model_row_end(&b);
+    require(model_mutation_put_row(&mutation, table->id, base_buf_view(&pkey),
+                                   base_slice(ckey, sizeof ckey), base_buf_view(&row)) == BASE_OK);
     struct repl_write write = {.spec = {.mutations = base_buf_view(&mutation),
                                         .mutation_count = 1,
                                         .consistency = BASE_CL_ONE},

@@ -22,30 +22,30 @@ static void require(bool holds)
 
 /* Iterates over a page, up to `upto` if given. If `positions` is not NULL, records up to
  * POSITIONS_MAX positions there and returns their number. */
-static size_t walk(struct base_slice page, bool reversed, const struct base_page_end *upto,
-                   struct base_page_end *positions)
+static size_t walk(struct base_slice page, bool reversed, const struct model_page_end *upto,
+                   struct model_page_end *positions)
 {
-    struct base_source *source;
-    struct base_partition part;
-    struct base_item item;
+    struct model_source *source;
+    struct model_partition part;
+    struct model_item item;
     size_t n = 0;
-    require(base_page_open_source(page, reversed, upto, &source, NULL) == BASE_OK);
+    require(model_page_open_source(page, reversed, upto, &source, NULL) == BASE_OK);
     for (;;) {
         require(source->ops->partition(source, &part, NULL) == BASE_OK);
         if (!part.pkey.len)
             break;
-        struct base_deletion open = BASE_DELETION_NONE;
+        struct model_deletion open = MODEL_DELETION_NONE;
         do {
             require(source->ops->next(source, &item, NULL) == BASE_OK);
-            if (item.kind == BASE_ITEM_MARKER) {
-                require(base_deletion_equal(open, reversed ? item.after : item.before));
+            if (item.kind == MODEL_ITEM_MARKER) {
+                require(model_deletion_equal(open, reversed ? item.after : item.before));
                 open = reversed ? item.before : item.after;
             }
             if (positions && n < POSITIONS_MAX)
                 positions[n++] =
-                    (struct base_page_end){.more = true, .pkey = part.pkey, .ckey = item.ckey};
-        } while (item.kind != BASE_ITEM_END);
-        require(base_deletion_is_none(open));
+                    (struct model_page_end){.more = true, .pkey = part.pkey, .ckey = item.ckey};
+        } while (item.kind != MODEL_ITEM_END);
+        require(model_deletion_is_none(open));
     }
     source->ops->close(source);
     return n;
@@ -53,73 +53,73 @@ static size_t walk(struct base_slice page, bool reversed, const struct base_page
 
 /* Copies a page that may have columnar blocks. Unless a row is malformed, the copy must be
  * valid. */
-static void copy_blocks(struct base_slice page, bool reversed, enum base_page_blocks blocks)
+static void copy_blocks(struct base_slice page, bool reversed, enum model_page_blocks blocks)
 {
     static const uint32_t columns[] = {4};
-    struct base_page_writer w;
-    struct base_page_end end;
-    struct base_source *source;
+    struct model_page_writer w;
+    struct model_page_end end;
+    struct model_source *source;
     struct base_buf out;
     base_buf_init(&out, 1 << 26);
-    require(base_page_open_source(page, reversed, NULL, &source, NULL) == BASE_OK);
-    base_page_begin(&w, reversed, 1000, INT64_MIN, &BASE_PAGE_LIMITS_NONE, &out);
-    base_page_project(&w, columns, BASE_COUNT(columns));
-    base_page_allow_blocks(&w, blocks);
-    const int rc = base_page_add(&w, source, (struct base_slice){0}, 0, NULL);
+    require(model_page_open_source(page, reversed, NULL, &source, NULL) == BASE_OK);
+    model_page_begin(&w, reversed, 1000, INT64_MIN, &MODEL_PAGE_LIMITS_NONE, &out);
+    model_page_project(&w, columns, BASE_COUNT(columns));
+    model_page_allow_blocks(&w, blocks);
+    const int rc = model_page_add(&w, source, (struct base_slice){0}, 0, NULL);
     require(rc == BASE_OK || rc == BASE_E_CORRUPT);
     if (rc == BASE_OK)
-        require(base_page_finish(&w, NULL, NULL) == BASE_OK &&
-                base_page_validate(base_buf_view(&out), reversed, blocks != BASE_PAGE_BLOCKS_NONE,
-                                   &end) == BASE_OK);
+        require(model_page_finish(&w, NULL, NULL) == BASE_OK &&
+                model_page_validate(base_buf_view(&out), reversed, blocks != MODEL_PAGE_BLOCKS_NONE,
+                                    &end) == BASE_OK);
     else
-        base_page_abandon(&w);
+        model_page_abandon(&w);
     source->ops->close(source);
     base_buf_fini(&out);
 }
 
 static void fuzz_page(struct base_slice page, bool reversed)
 {
-    struct base_page_end end, again, positions[POSITIONS_MAX];
-    struct base_source *source;
+    struct model_page_end end, again, positions[POSITIONS_MAX];
+    struct model_source *source;
     struct base_buf out;
-    if (base_page_validate(page, reversed, true, &end) != BASE_OK)
+    if (model_page_validate(page, reversed, true, &end) != BASE_OK)
         return;
-    require(base_page_check(page, reversed, &again) == (end.block_rows == 0));
+    require(model_page_check(page, reversed, &again) == (end.block_rows == 0));
     if (end.block_rows) {
-        copy_blocks(page, reversed, BASE_PAGE_BLOCKS_NONE);
-        copy_blocks(page, reversed, BASE_PAGE_BLOCKS_ANY);
+        copy_blocks(page, reversed, MODEL_PAGE_BLOCKS_NONE);
+        copy_blocks(page, reversed, MODEL_PAGE_BLOCKS_ANY);
         return;
     }
     size_t n = walk(page, reversed, NULL, positions);
     for (size_t i = 0; i < n; i++) /* The positions point into the page. */
         (void)walk(page, reversed, &positions[i], NULL);
     base_buf_init(&out, 1 << 26);
-    require(base_page_open_source(page, reversed, NULL, &source, NULL) == BASE_OK);
-    require(base_page_write(source, reversed, 1000, 500, &BASE_PAGE_LIMITS_NONE, &out, NULL) ==
+    require(model_page_open_source(page, reversed, NULL, &source, NULL) == BASE_OK);
+    require(model_page_write(source, reversed, 1000, 500, &MODEL_PAGE_LIMITS_NONE, &out, NULL) ==
             BASE_OK);
     source->ops->close(source);
-    require(base_page_check(base_buf_view(&out), reversed, &again));
+    require(model_page_check(base_buf_view(&out), reversed, &again));
     base_buf_reset(&out);
-    require(base_page_open_source(page, reversed, NULL, &source, NULL) == BASE_OK);
-    struct base_page_limits limits = {.rows_max = 1, .partition_rows_max = 1, .bytes_max = 1};
-    require(base_page_write(source, reversed, 1000, INT64_MIN, &limits, &out, NULL) == BASE_OK);
+    require(model_page_open_source(page, reversed, NULL, &source, NULL) == BASE_OK);
+    struct model_page_limits limits = {.rows_max = 1, .partition_rows_max = 1, .bytes_max = 1};
+    require(model_page_write(source, reversed, 1000, INT64_MIN, &limits, &out, NULL) == BASE_OK);
     source->ops->close(source);
-    require(base_page_check(base_buf_view(&out), reversed, &again));
+    require(model_page_check(base_buf_view(&out), reversed, &again));
     base_buf_fini(&out);
 }
 
 /* Checks that the command survives encoding and decoding. */
-static void require_command(const struct base_command *request, struct base_buf *out)
+static void require_command(const struct model_command *request, struct base_buf *out)
 {
-    struct base_command again;
+    struct model_command again;
     struct base_arena arena;
     struct base_buf twice;
     base_arena_init(&arena);
     base_buf_init(&twice, 1 << 24);
     base_buf_reset(out);
-    require(base_command_encode(request, out) == BASE_OK);
-    require(base_command_decode(base_buf_view(out), &arena, &again, NULL) == BASE_OK);
-    require(base_command_encode(&again, &twice) == BASE_OK);
+    require(model_command_encode(request, out) == BASE_OK);
+    require(model_command_decode(base_buf_view(out), &arena, &again, NULL) == BASE_OK);
+    require(model_command_encode(&again, &twice) == BASE_OK);
     require(base_slice_equal(base_buf_view(out), base_buf_view(&twice)));
     base_buf_fini(&twice);
     base_arena_fini(&arena);
@@ -127,19 +127,20 @@ static void require_command(const struct base_command *request, struct base_buf 
 
 static void fuzz_command(struct base_slice body)
 {
-    struct base_command request;
+    struct model_command request;
     struct base_arena arena;
     struct base_buf out;
     base_arena_init(&arena);
     base_buf_init(&out, 1 << 24);
-    if (base_command_decode(body, &arena, &request, NULL) == BASE_OK) {
+    if (model_command_decode(body, &arena, &request, NULL) == BASE_OK) {
         require_command(&request, &out);
         if (request.after_pkey.len) {
-            struct base_command rest = {.limits = request.limits},
-                                behind = {.limits = request.limits};
+            struct model_command rest = {.limits = request.limits},
+                                 behind = {.limits = request.limits};
             bool has_rest, has_behind;
-            require(base_page_continue(&request.cmd, request.after_pkey, request.after_ckey, &arena,
-                                       &rest.cmd, &has_rest, &behind.cmd, &has_behind) == BASE_OK);
+            require(model_page_continue(&request.cmd, request.after_pkey, request.after_ckey,
+                                        &arena, &rest.cmd, &has_rest, &behind.cmd,
+                                        &has_behind) == BASE_OK);
             if (has_rest)
                 require_command(&rest, &out);
             if (has_behind)

@@ -35,22 +35,22 @@ static const char *const statements[] = {
 };
 
 static struct base_arena arena;
-static struct base_schema *schema;
+static struct model_schema *schema;
 static struct cql_prepared *prepared[BASE_COUNT(statements)];
 
 static void start(void)
 {
     struct cql_statement *statement;
     base_arena_init(&arena);
-    schema = base_schema_new();
+    schema = model_schema_new();
     for (size_t i = 0; i < BASE_COUNT(tables); i++) {
-        struct base_schema *after;
+        struct model_schema *after;
         struct cql_ddl ddl;
         struct cql_context context = {.schema = schema, .new_id = {{(uint8_t)(i + 1)}}};
         require(cql_parse(&arena, base_slice_str(tables[i]), &statement, NULL) == BASE_OK);
         require(cql_analyze_ddl(&arena, statement, &context, &ddl, NULL) == BASE_OK);
-        require(base_schema_apply(schema, &ddl.change, &after, NULL) == BASE_OK);
-        base_schema_release(schema);
+        require(model_schema_apply(schema, &ddl.change, &after, NULL) == BASE_OK);
+        model_schema_release(schema);
         schema = after;
     }
     for (size_t i = 0; i < BASE_COUNT(statements); i++) {
@@ -70,19 +70,19 @@ static int64_t clock_us(struct cql_ports *ports)
 
 static enum cql_progress read_next(struct cql_ports *ports, struct cql_read *read)
 {
-    const struct base_read *cmd = read->cmd;
+    const struct model_read *cmd = read->cmd;
     (void)ports;
     require(cmd->row_limit > 0 && cmd->partition_row_limit > 0);
-    require(cmd->pkey.len ? base_pkey_len(cmd->pkey) == cmd->pkey.len
+    require(cmd->pkey.len ? model_pkey_len(cmd->pkey) == cmd->pkey.len
                           : cmd->token_after < cmd->token_upto);
     require(cmd->slices.count > 0);
     for (size_t i = 0; i < cmd->slices.count; i++) {
-        const struct base_range *r = &cmd->slices.ranges[i];
+        const struct model_range *r = &cmd->slices.ranges[i];
         require(r->hi.len == 0 || base_slice_compare(r->lo, r->hi) <= 0);
         require(i == 0 || base_slice_compare(r[-1].hi, r->lo) < 0);
     }
     read->rc = BASE_OK;
-    read->row = (struct base_live_row){0};
+    read->row = (struct model_live_row){0};
     return CQL_DONE;
 }
 

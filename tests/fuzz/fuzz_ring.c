@@ -25,11 +25,11 @@ static void same_again(const struct ring_state *state)
 
 static void place(struct ring_state *state)
 {
-    struct base_option options[] = {
+    struct model_option options[] = {
         {BASE_SLICE_LIT("class"), BASE_SLICE_LIT("NetworkTopologyStrategy")},
         {BASE_SLICE_LIT("replication_factor"), BASE_SLICE_LIT("2")}};
     struct ring_placement *p;
-    require(ring_placement_new(state, (struct base_slice){0}, &(struct base_options){options, 2},
+    require(ring_placement_new(state, (struct base_slice){0}, &(struct model_options){options, 2},
                                (struct base_uuid){{1}}, &p, NULL) == BASE_OK);
     for (size_t i = 0; i < p->range_count; i++) {
         require(i == 0 || p->ranges[i - 1].upto < p->ranges[i].upto);
@@ -88,14 +88,14 @@ static void apply(const struct ring_state *state, struct base_slice bytes)
 static void change_schema(struct base_slice snapshot, struct base_slice entry)
 {
     struct base_arena arena;
-    struct base_change change;
-    struct base_schema *schema, *next;
+    struct model_change change;
+    struct model_schema *schema, *next;
     base_arena_init(&arena);
-    if (base_change_decode(&arena, entry, &change, NULL) == BASE_OK &&
-        base_schema_decode(snapshot, &schema, NULL) == BASE_OK) {
-        if (base_schema_apply(schema, &change, &next, NULL) == BASE_OK)
-            base_schema_release(next);
-        base_schema_release(schema);
+    if (model_change_decode(&arena, entry, &change, NULL) == BASE_OK &&
+        model_schema_decode(snapshot, &schema, NULL) == BASE_OK) {
+        if (model_schema_apply(schema, &change, &next, NULL) == BASE_OK)
+            model_schema_release(next);
+        model_schema_release(schema);
     }
     base_arena_fini(&arena);
 }

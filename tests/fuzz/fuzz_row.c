@@ -16,20 +16,20 @@ static void fuzz_rows(struct base_slice a, struct base_slice b)
 {
     struct base_slice rows[2] = {a, b};
     struct base_buf out, purged;
-    struct base_row_stats stats = BASE_ROW_STATS_INIT;
-    bool ok = base_row_check(a) && base_row_check(b);
+    struct model_row_stats stats = MODEL_ROW_STATS_INIT;
+    bool ok = model_row_check(a) && model_row_check(b);
     base_buf_init(&out, 1 << 24);
     base_buf_init(&purged, 1 << 24);
-    int rc = base_row_merge(rows, 2, BASE_DELETION_NONE, &out);
+    int rc = model_row_merge(rows, 2, MODEL_DELETION_NONE, &out);
     require(!ok || rc == BASE_OK);
-    require(!base_row_check(a) || base_row_stats(a, &stats));
+    require(!model_row_check(a) || model_row_stats(a, &stats));
     if (rc == BASE_OK && out.len) {
-        struct base_purge purge = {.now_s = 1000, .gc_before_s = 500, .purgeable_ts = INT64_MAX};
+        struct model_purge purge = {.now_s = 1000, .gc_before_s = 500, .purgeable_ts = INT64_MAX};
         bool changed, live;
-        require(!ok || base_row_check(base_buf_view(&out)));
-        rc = base_row_purge(base_buf_view(&out), &purge, &purged, &changed, &live);
+        require(!ok || model_row_check(base_buf_view(&out)));
+        rc = model_row_purge(base_buf_view(&out), &purge, &purged, &changed, &live);
         require(rc == BASE_OK);
-        require(!ok || purged.len == 0 || base_row_check(base_buf_view(&purged)));
+        require(!ok || purged.len == 0 || model_row_check(base_buf_view(&purged)));
     }
     base_buf_fini(&out);
     base_buf_fini(&purged);
@@ -38,15 +38,15 @@ static void fuzz_rows(struct base_slice a, struct base_slice b)
 static void fuzz_mutation(struct base_slice bytes)
 {
     struct base_reader in = base_reader(bytes);
-    struct base_mutation m;
-    while (base_mutation_decode(&in, &m)) {
-        bool ok = base_mutation_check(&m);
+    struct model_mutation m;
+    while (model_mutation_decode(&in, &m)) {
+        bool ok = model_mutation_check(&m);
         struct base_slice ckey, row;
-        struct base_range_deletion range;
+        struct model_range_deletion range;
         for (uint64_t i = 0; i < m.range_count; i++)
-            require(base_mutation_next_range(&m.ranges, &range));
+            require(model_mutation_next_range(&m.ranges, &range));
         for (uint64_t i = 0; i < m.row_count; i++) {
-            require(base_mutation_next_row(&m.rows, &ckey, &row));
+            require(model_mutation_next_row(&m.rows, &ckey, &row));
             if (ok)
                 fuzz_rows(row, row);
         }

@@ -1,7 +1,7 @@
 /* Fuzz target: the schema file and the manifest of a snapshot, with checksums disabled. The input
  * serves as both. The seeds are real files with the checksum of checksum_off.c. */
-#include "base/json.h"
 #include "backup/local/snapshot_files.h"
+#include "base/json.h"
 #include "tests/fuzz/fuzz_lib.h"
 
 static void walk_files(struct base_slice files)
@@ -16,19 +16,19 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct sim_fs *disk = sim_fs_new(1);
     struct base_fs *fs = sim_fs_port(disk);
-    struct nodei_snapshot_schema schema;
-    struct nodei_snapshot_manifest manifest;
+    struct backupi_snapshot_schema schema;
+    struct backupi_snapshot_manifest manifest;
     require(base_fs_mkdir(fs, "dir", NULL) == BASE_OK);
     put_file(fs, "dir/schema.bin", data, size);
-    put_file(fs, "dir/" NODEI_SNAPSHOT_MANIFEST, data, size);
-    if (nodei_snapshot_read_schema(fs, "dir", &schema, NULL) == BASE_OK) {
+    put_file(fs, "dir/" BACKUPI_SNAPSHOT_MANIFEST, data, size);
+    if (backupi_snapshot_read_schema(fs, "dir", &schema, NULL) == BASE_OK) {
         require(schema.table != NULL);
         for (size_t i = 1; i < 2 * schema.range_count; i++)
             require(schema.bounds[i - 1] <= schema.bounds[i]);
         walk_files(schema.files);
     }
-    nodei_snapshot_schema_fini(&schema);
-    if (nodei_snapshot_read_manifest(fs, "dir", &manifest, NULL) == BASE_OK)
+    backupi_snapshot_schema_fini(&schema);
+    if (backupi_snapshot_read_manifest(fs, "dir", &manifest, NULL) == BASE_OK)
         walk_files(manifest.files);
     base_buf_fini(&manifest.text);
     sim_fs_free(disk);

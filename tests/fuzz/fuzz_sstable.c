@@ -2,32 +2,32 @@
  * contain well-formed rows and read without error in both directions, by full scan and by
  * partition, with and without large values. Any other file may return errors but must not cause a
  * crash. */
-#include "model/row/read.h"
-#include "model/row/row.h"
 #include "lsm/lsm.h"
 #include "lsm/sstable/sstable.h"
+#include "model/row/read.h"
+#include "model/row/row.h"
 #include "tests/fuzz/fuzz_inspect.h"
 
-static const struct base_range everything = {{NULL, 0}, {NULL, 0}};
+static const struct model_range everything = {{NULL, 0}, {NULL, 0}};
 
 /* Reads everything that `cmd` selects. `sound` is true if the file passed verification. */
-static void walk(struct lsm_sstable *sst, const struct base_read *cmd, bool sound)
+static void walk(struct lsm_sstable *sst, const struct model_read *cmd, bool sound)
 {
     struct lsmi_sst_source src = {0};
-    struct base_partition partition;
-    struct base_item item;
+    struct model_partition partition;
+    struct model_item item;
     struct base_err err = {0};
     int rc = lsmi_sst_source_init(&src, sst, cmd, NULL);
     require(!sound || rc == BASE_OK);
     if (rc != BASE_OK)
         return;
-    struct base_source *source = &src.source;
+    struct model_source *source = &src.source;
     while (rc == BASE_OK && (rc = source->ops->partition(source, &partition, &err)) == BASE_OK &&
            partition.pkey.len) {
-        require(!sound || !partition.static_row.len || base_row_check(partition.static_row));
+        require(!sound || !partition.static_row.len || model_row_check(partition.static_row));
         while ((rc = source->ops->next(source, &item, &err)) == BASE_OK &&
-               item.kind != BASE_ITEM_END)
-            require(!sound || item.kind != BASE_ITEM_ROW || base_row_check(item.row));
+               item.kind != MODEL_ITEM_END)
+            require(!sound || item.kind != MODEL_ITEM_ROW || model_row_check(item.row));
     }
     require(!sound || rc == BASE_OK);
     source->ops->close(source);
@@ -36,8 +36,8 @@ static void walk(struct lsm_sstable *sst, const struct base_read *cmd, bool soun
 
 static void read_in_every_way(struct lsm_sstable *sst, bool sound)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    cmd.slices = (struct base_slices){&everything, 1};
+    struct model_read cmd = MODEL_READ_INIT;
+    cmd.slices = (struct model_slices){&everything, 1};
     cmd.columns = &(const uint32_t){1};
     cmd.column_count = 1;
     for (int i = 0; i < 12; i++) {

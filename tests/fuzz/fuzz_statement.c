@@ -159,17 +159,17 @@ static const char *const prelude[] = {
      "PRIMARY KEY (a, b)) WITH transactional_mode = 'full'"),
 };
 
-static struct base_schema *make_schema(struct base_arena *arena)
+static struct model_schema *make_schema(struct base_arena *arena)
 {
-    struct base_schema *schema = base_schema_new(), *after;
+    struct model_schema *schema = model_schema_new(), *after;
     for (size_t i = 0; i < BASE_COUNT(prelude); i++) {
         struct cql_statement *statement;
         struct cql_ddl ddl;
         struct cql_context context = {.schema = schema, .new_id = {{(uint8_t)i, 7}}, .now_us = 1};
         BASE_ASSERT(cql_parse(arena, base_slice_str(prelude[i]), &statement, NULL) == BASE_OK);
         BASE_ASSERT(cql_analyze_ddl(arena, statement, &context, &ddl, NULL) == BASE_OK);
-        BASE_ASSERT(base_schema_apply(schema, &ddl.change, &after, NULL) == BASE_OK);
-        base_schema_release(schema);
+        BASE_ASSERT(model_schema_apply(schema, &ddl.change, &after, NULL) == BASE_OK);
+        model_schema_release(schema);
         schema = after;
     }
     return schema;
@@ -179,7 +179,7 @@ static struct base_schema *make_schema(struct base_arena *arena)
 static void prepare(struct base_arena *arena, const struct cql_statement *statement)
 {
     static struct base_arena kept;
-    static struct base_schema *schema; /* built once and never modified */
+    static struct model_schema *schema; /* built once and never modified */
     struct cql_prepared *prepared;
     struct base_err err;
     if (!schema) {
@@ -202,14 +202,14 @@ static void prepare(struct base_arena *arena, const struct cql_statement *statem
 static void check_described(struct base_arena *arena, const struct cql_statement *statement)
 {
     static const struct cql_describe_cluster_info facts = {.cluster_name = "c", .snitch = "s"};
-    struct base_schema *schema = make_schema(arena);
+    struct model_schema *schema = make_schema(arena);
     struct cql_context context = {.schema = schema, .keyspace = BASE_SLICE_LIT("k")};
     struct cql_result result;
     struct base_err err;
     cql_result_init(&result, 1 << 24);
     (void)!cql_execute_describe(arena, statement, &context, &facts, &result, &err);
     cql_result_fini(&result);
-    base_schema_release(schema);
+    model_schema_release(schema);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

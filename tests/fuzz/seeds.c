@@ -7,24 +7,24 @@
 #include <math.h>
 #include <stdio.h>
 
-#include "model/columnar/columnar.h"
 #include "base/compress.h"
 #include "base/fs.h"
-#include "model/page/command.h"
-#include "model/row/mutation.h"
-#include "model/type/key.h"
 #include "cql/select/select_private.h"
 #include "lsm/cdc/log.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/manifest/manifest.h"
 #include "lsm/sstable/sstable.h"
+#include "model/columnar/columnar.h"
+#include "model/page/command.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "net/internode/internode_private.h"
 #include "ring/members.h"
 #include "tests/fuzz/fuzz_internode.h"
 #include "tests/lib/sim_fs.h"
 #include "tests/lib/sim_random.h"
-#include "tests/unit/model/page/read_lib.h"
 #include "tests/unit/lsm/sstable/sst_lib.h"
+#include "tests/unit/model/page/read_lib.h"
 
 static void save(const char *folder, const char *name, struct base_slice head,
                  struct base_slice bytes)
@@ -43,7 +43,7 @@ static void sstables(const char *folder)
 {
     static const struct {
         const char *name;
-        struct model_shape shape;
+        struct sim_model_shape shape;
         int compressor;
         uint32_t block_size;
     } seeds[] = {
@@ -106,15 +106,15 @@ static void sstables(const char *folder)
         struct sim_fs *disk = sim_fs_new(1);
         struct model model;
         struct rng rng = rng_seeded(i + 1);
-        model_make(&model, &rng, &seeds[i].shape);
+        sim_model_make(&model, &rng, &seeds[i].shape);
         struct lsmi_sst_params params = test_params(sim_fs_port(disk), "t.sst");
         params.compressor = seeds[i].compressor;
         params.block_size = seeds[i].block_size;
         params.columnar =
-            seeds[i].shape.has_typed_values ? BASE_COLUMNAR_ALWAYS : BASE_COLUMNAR_NEVER;
-        model_write(&model, &params, NULL);
+            seeds[i].shape.has_typed_values ? MODEL_COLUMNAR_ALWAYS : MODEL_COLUMNAR_NEVER;
+        sim_model_write(&model, &params, NULL);
         save(folder, seeds[i].name, (struct base_slice){0}, sim_fs_bytes(disk, "t.sst"));
-        model_free(&model);
+        sim_model_free(&model);
         sim_fs_free(disk);
     }
 }
@@ -123,26 +123,26 @@ static void columnar_blocks(const char *folder)
 {
     static const struct {
         const char *name;
-        struct model_shape shape;
+        struct sim_model_shape shape;
     } seeds[] = {
         {"columnar/one_row", {.items_max = 1, .value_max = 8}},
         {"columnar/plain", {.items_max = 12, .value_max = 8, .components = 2}},
         {"columnar/typed", {.items_max = 24, .components = 1, .has_typed_values = true}},
     };
     for (size_t i = 0; i < BASE_COUNT(seeds); i++) {
-        struct model_shape shape = seeds[i].shape;
+        struct sim_model_shape shape = seeds[i].shape;
         struct rng rng = rng_seeded(i + 1);
         struct model model;
         struct base_buf block;
         shape.partitions = 1;
         shape.wide_first = true;
-        model_make(&model, &rng, &shape);
+        sim_model_make(&model, &rng, &shape);
         base_buf_init(&block, 1 << 20);
-        ck_assert(!base_columnar_build(model.partitions->items, model.partitions->item_count,
-                                       SIZE_MAX, &block));
+        ck_assert(!model_columnar_build(model.partitions->items, model.partitions->item_count,
+                                        SIZE_MAX, &block));
         save(folder, seeds[i].name, (struct base_slice){0}, base_buf_view(&block));
         base_buf_fini(&block);
-        model_free(&model);
+        sim_model_free(&model);
     }
 }
 
@@ -170,10 +170,10 @@ static void change_log(const char *folder)
     base_buf_init(&pkey, 100);
     base_buf_init(&mutation, 1000);
     base_buf_init(&bytes, 4096);
-    ck_assert_int_eq(base_pkey_put(BASE_SLICE_LIT("key"), &pkey), BASE_OK);
-    ck_assert_int_eq(base_mutation_put(&mutation, log->table_id, base_buf_view(&pkey),
-                                       (struct base_deletion){1, 1}, (struct base_slice){0}, NULL,
-                                       0, NULL, 0),
+    ck_assert_int_eq(model_pkey_put(BASE_SLICE_LIT("key"), &pkey), BASE_OK);
+    ck_assert_int_eq(model_mutation_put(&mutation, log->table_id, base_buf_view(&pkey),
+                                        (struct model_deletion){1, 1}, (struct base_slice){0}, NULL,
+                                        0, NULL, 0),
                      BASE_OK);
     const struct lsm_change changes[] = {
         {LSM_CHANGE_MUTATION, 100, 0, 0, base_buf_view(&mutation)},
@@ -337,21 +337,21 @@ static void block_pages(const char *folder)
 {
     static const char *const texts[] = {"live@3 4=a@3 5=b@3", "live@4~9/2000 4=c@4~9/2000",
                                         "4=a@5 5x@5/900", "live@6 4=dd@6 6[p]=e@6"};
-    struct base_item rows[BASE_COUNT(texts)];
+    struct model_item rows[BASE_COUNT(texts)];
     struct base_buf encoded[BASE_COUNT(texts)], page;
     base_buf_init(&page, 1 << 20);
     for (uint32_t i = 0; i < BASE_COUNT(texts); i++) {
         base_buf_init(&encoded[i], 1 << 10);
         row_parse(texts[i], &encoded[i]);
-        rows[i] = (struct base_item){.ckey = lib_ckey(i), .row = base_buf_view(&encoded[i])};
+        rows[i] = (struct model_item){.ckey = lib_ckey(i), .row = base_buf_view(&encoded[i])};
     }
     for (uint8_t reversed = 0; reversed < 2; reversed++) {
         base_buf_reset(&page);
-        ck_assert_int_eq(base_page_put_partition(&page, lib_pkey(0), (struct base_slice){0}),
+        ck_assert_int_eq(model_page_put_partition(&page, lib_pkey(0), (struct base_slice){0}),
                          BASE_OK);
         lib_put_block(rows, BASE_COUNT(rows), reversed, &page);
         ck_assert_int_eq(
-            base_page_put_end(&page, &(struct base_page_end){.rows = BASE_COUNT(rows)}), BASE_OK);
+            model_page_put_end(&page, &(struct model_page_end){.rows = BASE_COUNT(rows)}), BASE_OK);
         save(folder, reversed ? "page/block_reversed" : "page/block", base_slice(&reversed, 1),
              base_buf_view(&page));
     }
@@ -373,33 +373,33 @@ static void pages(const char *folder)
     struct base_buf buf;
     struct lib_store store;
     const struct lib_store *stores = &store;
-    struct base_range ranges[2] = {{lib_ckey(0), lib_ckey(1)},
-                                   {lib_bound(3, false), lib_bound(4, true)}};
+    struct model_range ranges[2] = {{lib_ckey(0), lib_ckey(1)},
+                                    {lib_bound(3, false), lib_bound(4, true)}};
     base_buf_init(&buf, 1 << 20);
     lib_store_init(&store);
     for (int i = 0; i < 12; i++)
         lib_mutation_random(&rng, &buf);
     lib_store_apply(&store, base_buf_view(&buf));
     for (unsigned i = 0; i < BASE_COUNT(names); i++) {
-        struct base_read cmd = BASE_READ_INIT;
-        struct base_page_limits limits = BASE_PAGE_LIMITS_NONE;
+        struct model_read cmd = MODEL_READ_INIT;
+        struct model_page_limits limits = MODEL_PAGE_LIMITS_NONE;
         uint8_t head[1] = {i % 2};
         cmd.table_id = lib_table_id;
-        cmd.slices = base_slices_all;
+        cmd.slices = model_slices_all;
         cmd.reversed = i % 2;
         limits.rows_max = i < 2 ? UINT64_MAX : 3;
-        struct base_source *source = lib_store_read(&stores, 1, &cmd, INT64_MIN);
+        struct model_source *source = lib_store_read(&stores, 1, &cmd, INT64_MIN);
         base_buf_reset(&buf);
-        ck_assert_int_eq(base_page_write(source, cmd.reversed, 25, INT64_MIN, &limits, &buf, NULL),
+        ck_assert_int_eq(model_page_write(source, cmd.reversed, 25, INT64_MIN, &limits, &buf, NULL),
                          BASE_OK);
         source->ops->close(source);
         save(folder, names[i], base_slice(head, 1), base_buf_view(&buf));
     }
     for (unsigned i = 0; i < BASE_COUNT(commands); i++) {
-        struct base_command request = {.cmd = BASE_READ_INIT,
-                                       .limits = {100, UINT64_MAX, 1 << 20, false}};
+        struct model_command request = {.cmd = MODEL_READ_INIT,
+                                        .limits = {100, UINT64_MAX, 1 << 20, false}};
         request.cmd.table_id = lib_table_id;
-        request.cmd.slices = (struct base_slices){ranges, 2};
+        request.cmd.slices = (struct model_slices){ranges, 2};
         request.cmd.now_s = 1767225600;
         request.cmd.reversed = i == 3;
         if (i % 2 == 0)
@@ -410,18 +410,18 @@ static void pages(const char *folder)
             request.rows_before = 2;
         }
         request.by_index = i == 1;
-        const struct base_filter filter = {.column = 4,
-                                           .op = BASE_FILTER_ENTRY,
-                                           .operand = BASE_SLICE_LIT("v"),
-                                           .element = BASE_SLICE_LIT("k")};
+        const struct model_filter filter = {.column = 4,
+                                            .op = MODEL_FILTER_ENTRY,
+                                            .operand = BASE_SLICE_LIT("v"),
+                                            .element = BASE_SLICE_LIT("k")};
         request.index = &filter;
         request.index_count = 1;
         request.is_projected = i == 4;
-        request.blocks = i == 4 ? BASE_PAGE_BLOCKS_ANY : BASE_PAGE_BLOCKS_NONE;
+        request.blocks = i == 4 ? MODEL_PAGE_BLOCKS_ANY : MODEL_PAGE_BLOCKS_NONE;
         request.cmd.columns = columns;
         request.cmd.column_count = BASE_COUNT(columns);
         base_buf_reset(&buf);
-        ck_assert_int_eq(base_command_encode(&request, &buf), BASE_OK);
+        ck_assert_int_eq(model_command_encode(&request, &buf), BASE_OK);
         save(folder, commands[i], BASE_SLICE_LIT("\2"), base_buf_view(&buf));
     }
     lib_store_fini(&store);
@@ -521,16 +521,16 @@ static void paging(void)
     struct base_buf *const all[] = {&pkey, &ckey, &pk, &pkey_of_two};
     for (size_t i = 0; i < BASE_COUNT(all); i++)
         base_buf_init(all[i], 1 << 16);
-    ck_assert_int_eq(base_pkey_put(base_slice(one, 4), &pkey), BASE_OK);
-    ck_assert_int_eq(base_ckey_put(base_type_scalar(BASE_TYPE_TEXT), true, BASE_SLICE_LIT("b"),
-                                   &ckey, &exact, NULL),
+    ck_assert_int_eq(model_pkey_put(base_slice(one, 4), &pkey), BASE_OK);
+    ck_assert_int_eq(model_ckey_put(model_type_scalar(MODEL_TYPE_TEXT), true, BASE_SLICE_LIT("b"),
+                                    &ckey, &exact, NULL),
                      BASE_OK);
-    ck_assert_int_eq(base_ckey_put(base_type_scalar(BASE_TYPE_DECIMAL), false,
-                                   base_slice(decimal, 5), &ckey, &exact, NULL),
+    ck_assert_int_eq(model_ckey_put(model_type_scalar(MODEL_TYPE_DECIMAL), false,
+                                    base_slice(decimal, 5), &ckey, &exact, NULL),
                      BASE_OK);
-    ck_assert_int_eq(base_ckey_end(BASE_KEY_AT, &ckey), BASE_OK);
-    ck_assert_int_eq(base_pk_compose(both, 2, &pk, NULL), BASE_OK);
-    ck_assert_int_eq(base_pkey_put(base_buf_view(&pk), &pkey_of_two), BASE_OK);
+    ck_assert_int_eq(model_ckey_end(MODEL_KEY_AT, &ckey), BASE_OK);
+    ck_assert_int_eq(model_pk_compose(both, 2, &pk, NULL), BASE_OK);
+    ck_assert_int_eq(model_pkey_put(base_buf_view(&pk), &pkey_of_two), BASE_OK);
     paging_state("paging/scan", 0, base_buf_view(&pkey), base_buf_view(&ckey), UINT64_MAX,
                  UINT64_MAX);
     paging_state("paging/partitions", 1, base_buf_view(&pkey), base_buf_view(&ckey), UINT64_MAX,

@@ -28,7 +28,7 @@ tests_lib_libsim_la_SOURCES = \
 	tests/lib/view_lib.c \
 	tests/lib/view_lib.h
 tests_lib_libsim_la_LIBADD = libmodel.la libbase.la
-WRAP_COLUMNAR = -Wl,--wrap=base_columnar_parse
+WRAP_COLUMNAR = -Wl,--wrap=model_columnar_parse
 # A program that fails its k-th allocation adds tests/lib/liballoc_fault.la and these flags.
 check_LTLIBRARIES += tests/lib/liballoc_fault.la
 tests_lib_liballoc_fault_la_SOURCES = \

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 
 enum census_trait {
-    /* Encodings of the values of a column, in the order of enum base_strings_encoding. */
+    /* Encodings of the values of a column, in the order of enum model_strings_encoding. */
     CENSUS_PLAIN = 0x01,
     CENSUS_DICTIONARY = 0x02,
     CENSUS_FIXED = 0x04,

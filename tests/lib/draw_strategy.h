@@ -7,7 +7,7 @@
 
 /* Switches to `strategy`, with sizes and windows so small that outputs are divided. The options of
  * size-tiered compaction keep their values. */
-static inline void draw_strategy(struct base_compaction *c, enum base_strategy strategy,
+static inline void draw_strategy(struct model_compaction *c, enum model_strategy strategy,
                                  struct rng *rng)
 {
     c->strategy = strategy;
@@ -15,7 +15,7 @@ static inline void draw_strategy(struct base_compaction *c, enum base_strategy s
     c->fanout_size = rng_between(rng, 1, 4);
     c->window_unit_s = 1;
     c->window_size = 1 << rng_below(rng, 7);
-    c->scaling = (struct base_scaling){.count = 2};
+    c->scaling = (struct model_scaling){.count = 2};
     for (size_t i = 0; i < c->scaling.count; i++)
         c->scaling.values[i] = (int32_t)rng_between(rng, -2, 2);
     c->target_sstable_size = 4096 << rng_below(rng, 5);
@@ -23,7 +23,7 @@ static inline void draw_strategy(struct base_compaction *c, enum base_strategy s
     c->flush_size_override = rng_chance(rng, 50) ? 2048 : 0;
     c->max_sstables_to_compact = rng_between(rng, 0, 6);
     c->overlap_inclusion_method = rng_between(rng, 0, 2);
-    if (strategy == BASE_STRATEGY_UNIFIED)
+    if (strategy == MODEL_STRATEGY_UNIFIED)
         c->min_sstable_size = rng_chance(rng, 50) ? 0 : 2048;
 }
 

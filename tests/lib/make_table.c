@@ -34,11 +34,11 @@ static struct base_slice cut(struct base_slice *rest, char mark)
     return trim(part);
 }
 
-static const struct base_type *parse_type(struct base_arena *arena, struct base_slice text)
+static const struct model_type *parse_type(struct base_arena *arena, struct base_slice text)
 {
-    const struct base_type *type;
+    const struct model_type *type;
     struct base_err err;
-    if (base_type_parse(arena, text, NULL, &type, &err) != BASE_OK)
+    if (model_type_parse(arena, text, NULL, &type, &err) != BASE_OK)
         DIE("type %.*s: %s", BASE_SLICE_ARG(text), err.text);
     return type;
 }
@@ -46,43 +46,43 @@ static const struct base_type *parse_type(struct base_arena *arena, struct base_
 /* Orders key columns first, by position, and then static and regular columns by name. */
 static int column_order(const void *a, const void *b)
 {
-    const struct base_column *x = a, *y = b;
+    const struct model_column *x = a, *y = b;
     if (x->kind != y->kind)
         return x->kind < y->kind ? -1 : 1;
-    if (x->kind == BASE_COLUMN_PARTITION_KEY || x->kind == BASE_COLUMN_CLUSTERING)
+    if (x->kind == MODEL_COLUMN_PARTITION_KEY || x->kind == MODEL_COLUMN_CLUSTERING)
         return x->position < y->position ? -1 : 1;
     return base_slice_compare(x->name, y->name);
 }
 
-static void add_column(struct base_arena *arena, struct base_table *table,
-                       struct base_column *columns, struct base_slice text)
+static void add_column(struct base_arena *arena, struct model_table *table,
+                       struct model_column *columns, struct base_slice text)
 {
     struct base_slice rest = text, kind = cut(&rest, ' '), name = cut(&rest, ' ');
     const char *k = kind.len == 1 ? strchr(kinds, kind.data[0]) : NULL;
     if (!k || !*k || !name.len)
         DIE("column '%.*s'", BASE_SLICE_ARG(text));
-    struct base_column *c = &columns[table->column_count++];
-    *c = (struct base_column){
+    struct model_column *c = &columns[table->column_count++];
+    *c = (struct model_column){
         .id = table->next_column_id++, .name = name, .type = parse_type(arena, trim(rest))};
     if (base_arena_copy(arena, name, &c->name) != BASE_OK)
         DIE("out of memory");
     switch (*k) {
     case 'p':
-        c->kind = BASE_COLUMN_PARTITION_KEY;
+        c->kind = MODEL_COLUMN_PARTITION_KEY;
         c->position = (uint32_t)table->partition_key_count++;
         break;
     case 'c':
     case 'd':
-        c->kind = BASE_COLUMN_CLUSTERING;
+        c->kind = MODEL_COLUMN_CLUSTERING;
         c->descending = *k == 'd';
         c->position = (uint32_t)table->clustering_count++;
         break;
     case 's':
-        c->kind = BASE_COLUMN_STATIC;
+        c->kind = MODEL_COLUMN_STATIC;
         table->static_count++;
         break;
     default:
-        c->kind = BASE_COLUMN_REGULAR;
+        c->kind = MODEL_COLUMN_REGULAR;
     }
 }
 
@@ -94,11 +94,11 @@ static size_t count_parts(const char *text)
     return n;
 }
 
-struct base_table *make_table(struct base_arena *arena, const char *keyspace, const char *name,
-                              const char *columns)
+struct model_table *make_table(struct base_arena *arena, const char *keyspace, const char *name,
+                               const char *columns)
 {
-    struct base_table *table = base_arena_zalloc(arena, sizeof *table);
-    struct base_column *list = base_arena_zalloc(arena, count_parts(columns) * sizeof *list);
+    struct model_table *table = base_arena_zalloc(arena, sizeof *table);
+    struct model_column *list = base_arena_zalloc(arena, count_parts(columns) * sizeof *list);
     if (!table || !list)
         DIE("out of memory");
     table->keyspace = base_slice_str(base_arena_strdup(arena, base_slice_str(keyspace)));
@@ -106,13 +106,13 @@ struct base_table *make_table(struct base_arena *arena, const char *keyspace, co
     snprintf((char *)table->id.b, sizeof table->id.b, "%.7s.%.7s", keyspace, name);
     table->next_column_id = 1;
     table->truncated_us = INT64_MIN;
-    table->options = (struct base_table_options){.gc_grace_s = 864000,
-                                                 .bloom_filter_fp_chance = 0.01,
-                                                 .crc_check_chance = 1.0,
-                                                 .min_index_interval = 128,
-                                                 .max_index_interval = 2048,
-                                                 .allow_auto_snapshot = true,
-                                                 .incremental_backups = true};
+    table->options = (struct model_table_options){.gc_grace_s = 864000,
+                                                  .bloom_filter_fp_chance = 0.01,
+                                                  .crc_check_chance = 1.0,
+                                                  .min_index_interval = 128,
+                                                  .max_index_interval = 2048,
+                                                  .allow_auto_snapshot = true,
+                                                  .incremental_backups = true};
     struct base_slice rest = base_slice_str(columns);
     while (trim(rest).len)
         add_column(arena, table, list, cut(&rest, ';'));
@@ -121,33 +121,33 @@ struct base_table *make_table(struct base_arena *arena, const char *keyspace, co
     return table;
 }
 
-const struct base_type *make_type_ref(struct base_arena *arena, const char *keyspace,
-                                      const char *name, bool frozen)
+const struct model_type *make_type_ref(struct base_arena *arena, const char *keyspace,
+                                       const char *name, bool frozen)
 {
-    struct base_type *type = base_arena_zalloc(arena, sizeof *type);
+    struct model_type *type = base_arena_zalloc(arena, sizeof *type);
     if (!type)
         DIE("out of memory");
-    *type = (struct base_type){.kind = BASE_TYPE_UDT,
-                               .frozen = frozen,
-                               .keyspace = base_slice_str(keyspace),
-                               .name = base_slice_str(name)};
+    *type = (struct model_type){.kind = MODEL_TYPE_UDT,
+                                .frozen = frozen,
+                                .keyspace = base_slice_str(keyspace),
+                                .name = base_slice_str(name)};
     return type;
 }
 
-const struct base_type *make_user_type(struct base_arena *arena, const char *keyspace,
-                                       const char *name, const char *fields)
+const struct model_type *make_user_type(struct base_arena *arena, const char *keyspace,
+                                        const char *name, const char *fields)
 {
     size_t max = count_parts(fields);
-    struct base_type *type = base_arena_zalloc(arena, sizeof *type);
+    struct model_type *type = base_arena_zalloc(arena, sizeof *type);
     struct base_slice *names = base_arena_zalloc(arena, max * sizeof *names);
-    const struct base_type **params = base_arena_zalloc(arena, max * sizeof *params);
+    const struct model_type **params = base_arena_zalloc(arena, max * sizeof *params);
     if (!type || !names || !params)
         DIE("out of memory");
-    *type = (struct base_type){.kind = BASE_TYPE_UDT,
-                               .params = params,
-                               .field_names = names,
-                               .keyspace = base_slice_str(keyspace),
-                               .name = base_slice_str(name)};
+    *type = (struct model_type){.kind = MODEL_TYPE_UDT,
+                                .params = params,
+                                .field_names = names,
+                                .keyspace = base_slice_str(keyspace),
+                                .name = base_slice_str(name)};
     for (struct base_slice rest = base_slice_str(fields); trim(rest).len;) {
         struct base_slice field = cut(&rest, ';'), field_name = cut(&field, ' ');
         names[type->param_count] = field_name;
@@ -156,53 +156,53 @@ const struct base_type *make_user_type(struct base_arena *arena, const char *key
     return type;
 }
 
-struct base_change make_create_keyspace(struct base_arena *arena, const struct base_schema *schema,
-                                        const char *name)
+struct model_change make_create_keyspace(struct base_arena *arena,
+                                         const struct model_schema *schema, const char *name)
 {
-    static const struct base_option replication[] = {
+    static const struct model_option replication[] = {
         {BASE_SLICE_LIT("class"), BASE_SLICE_LIT("SimpleStrategy")},
         {BASE_SLICE_LIT("replication_factor"), BASE_SLICE_LIT("1")},
     };
-    struct base_keyspace *ks = base_arena_zalloc(arena, sizeof *ks);
+    struct model_keyspace *ks = base_arena_zalloc(arena, sizeof *ks);
     if (!ks)
         DIE("out of memory");
-    *ks = (struct base_keyspace){
+    *ks = (struct model_keyspace){
         .name = base_slice_str(name), .replication = {replication, 2}, .durable_writes = true};
-    return (struct base_change){.kind = BASE_CHANGE_KEYSPACE_CREATE,
-                                .expected_epoch = schema->epoch,
-                                .keyspace = ks->name,
-                                .keyspace_new = ks};
+    return (struct model_change){.kind = MODEL_CHANGE_KEYSPACE_CREATE,
+                                 .expected_epoch = schema->epoch,
+                                 .keyspace = ks->name,
+                                 .keyspace_new = ks};
 }
 
-struct base_change make_create_table(const struct base_schema *schema,
-                                     const struct base_table *table)
+struct model_change make_create_table(const struct model_schema *schema,
+                                      const struct model_table *table)
 {
-    return (struct base_change){.kind = BASE_CHANGE_TABLE_CREATE,
-                                .expected_epoch = schema->epoch,
-                                .keyspace = table->keyspace,
-                                .name = table->name,
-                                .table_new = table,
-                                .table_id = table->id};
+    return (struct model_change){.kind = MODEL_CHANGE_TABLE_CREATE,
+                                 .expected_epoch = schema->epoch,
+                                 .keyspace = table->keyspace,
+                                 .name = table->name,
+                                 .table_new = table,
+                                 .table_id = table->id};
 }
 
-struct base_schema *make_applied(struct base_schema *schema, const struct base_change *change)
+struct model_schema *make_applied(struct model_schema *schema, const struct model_change *change)
 {
-    struct base_schema *after;
+    struct model_schema *after;
     struct base_err err;
-    if (base_schema_apply(schema, change, &after, &err) != BASE_OK)
+    if (model_schema_apply(schema, change, &after, &err) != BASE_OK)
         DIE("%s", err.text);
-    base_schema_release(schema);
+    model_schema_release(schema);
     return after;
 }
 
-struct base_schema *make_schema_of(struct base_arena *arena, const struct base_table *table)
+struct model_schema *make_schema_of(struct base_arena *arena, const struct model_table *table)
 {
-    struct base_schema *schema = base_schema_new();
-    char name[BASE_NAME_LEN_MAX + 1];
+    struct model_schema *schema = model_schema_new();
+    char name[MODEL_NAME_LEN_MAX + 1];
     if (!schema)
         DIE("out of memory");
     snprintf(name, sizeof name, "%.*s", BASE_SLICE_ARG(table->keyspace));
-    struct base_change change = make_create_keyspace(arena, schema, name);
+    struct model_change change = make_create_keyspace(arena, schema, name);
     schema = make_applied(schema, &change);
     change = make_create_table(schema, table);
     return make_applied(schema, &change);

@@ -130,25 +130,26 @@ bool registers_check(struct registers *r, unsigned which, const char *last, char
 int registers_put_condition(struct base_buf *out, struct base_slice ckey, uint32_t column,
                             const char *expected)
 {
-    const struct base_condition_operand operand = {.value = base_slice_str(expected)};
+    const struct model_condition_operand operand = {.value = base_slice_str(expected)};
     int rc = base_buf_put_varint(out, 1);
     if (rc == BASE_OK && *expected)
-        rc = base_condition_put_column(out, ckey, column, BASE_CONDITION_EQ, BASE_CONDITION_WHOLE,
+        rc =
+            model_condition_put_column(out, ckey, column, MODEL_CONDITION_EQ, MODEL_CONDITION_WHOLE,
                                        (struct base_slice){0}, 0, &operand, 1);
     else if (rc == BASE_OK)
-        rc = base_condition_put_row(out, BASE_CONDITION_NOT_EXISTS, ckey);
+        rc = model_condition_put_row(out, MODEL_CONDITION_NOT_EXISTS, ckey);
     return rc;
 }
 
 static bool value_of_row(struct base_slice encoded, uint32_t column, char out[REGISTER_VALUE_SIZE])
 {
-    struct base_row row;
-    struct base_cell cell;
-    if (!base_row_decode(encoded, &row))
+    struct model_row row;
+    struct model_cell cell;
+    if (!model_row_decode(encoded, &row))
         return false;
-    struct base_cells it = base_cells_begin(&row);
-    while (base_cells_next(&it, &cell) > 0)
-        if (cell.column == column && !(cell.flags & BASE_CELL_DEAD))
+    struct model_cells it = model_cells_begin(&row);
+    while (model_cells_next(&it, &cell) > 0)
+        if (cell.column == column && !(cell.flags & MODEL_CELL_DEAD))
             snprintf(out, REGISTER_VALUE_SIZE, "%.*s", BASE_SLICE_ARG(cell.value));
     return true;
 }
@@ -159,7 +160,7 @@ bool registers_found(struct base_slice current, uint32_t column, char out[REGIST
     struct base_slice ckey, encoded;
     uint64_t count = 0;
     out[0] = 0;
-    if (!base_conditions_check_current_rows(current) || !base_get_varint(&in, &count))
+    if (!model_conditions_check_current_rows(current) || !base_get_varint(&in, &count))
         return false;
     while (count-- > 0)
         if (!base_get_bytes(&in, &ckey) || !base_get_bytes(&in, &encoded) ||
@@ -168,16 +169,16 @@ bool registers_found(struct base_slice current, uint32_t column, char out[REGIST
     return true;
 }
 
-int registers_value(struct base_source *source, uint32_t column, char out[REGISTER_VALUE_SIZE],
+int registers_value(struct model_source *source, uint32_t column, char out[REGISTER_VALUE_SIZE],
                     struct base_err *err)
 {
-    struct base_partition partition;
-    struct base_item item = {0};
+    struct model_partition partition;
+    struct model_item item = {0};
     out[0] = 0;
     int rc = source->ops->partition(source, &partition, err);
     if (rc == BASE_OK && partition.pkey.len)
         rc = source->ops->next(source, &item, err);
-    if (rc == BASE_OK && item.kind == BASE_ITEM_ROW && !value_of_row(item.row, column, out))
+    if (rc == BASE_OK && item.kind == MODEL_ITEM_ROW && !value_of_row(item.row, column, out))
         rc = BASE_E_CORRUPT;
     return rc;
 }

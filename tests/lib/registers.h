@@ -56,7 +56,7 @@ BASE_MUST int registers_put_condition(struct base_buf *out, struct base_slice ck
  * repl_write). Returns false if they are malformed. */
 bool registers_found(struct base_slice current, uint32_t column, char out[REGISTER_VALUE_SIZE]);
 /* Reads the register's value from the first row of the source's next partition. */
-BASE_MUST int registers_value(struct base_source *source, uint32_t column,
+BASE_MUST int registers_value(struct model_source *source, uint32_t column,
                               char out[REGISTER_VALUE_SIZE], struct base_err *err);
 
 #endif

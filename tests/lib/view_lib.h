@@ -25,7 +25,7 @@
 
 struct view_lib {
     struct rng rng;
-    const struct base_table *table;
+    const struct model_table *table;
     int64_t now_s;
     unsigned partitions;
     int64_t ts_base, ts_max; /* timestamps are ts_base + 1 to ts_base + ts_max */
@@ -46,11 +46,11 @@ struct vl_lines {
 /* Formats the live rows of `live` as sorted lines with the view's columns, their timestamps and
  * their TTLs. `of` is the table being read, either the view or its base table. Skips rows that do
  * not belong in the view. Takes ownership of `live`. */
-void vl_read_lines(struct base_source *live, const struct base_read *cmd,
-                   const struct base_table *of, const struct base_table *view,
+void vl_read_lines(struct model_source *live, const struct model_read *cmd,
+                   const struct model_table *of, const struct model_table *view,
                    struct vl_lines *out);
 /* Returns true if the lines are equal. Otherwise prints the first difference and returns false. */
-bool vl_equal(const char *what, const struct base_table *view, const struct vl_lines *expected,
+bool vl_equal(const char *what, const struct model_table *view, const struct vl_lines *expected,
               const struct vl_lines *found);
 
 #endif

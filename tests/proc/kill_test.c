@@ -20,8 +20,8 @@
 #include <unistd.h>
 
 #include "base/arena.h"
-#include "model/row/read.h"
 #include "lsm/lsm.h"
+#include "model/row/read.h"
 #include "node/os/os.h"
 #include "tests/lib/scale.h"
 #include "tests/sim/gen.h"
@@ -159,29 +159,29 @@ static uint64_t read_partition(struct place *p, unsigned table, uint32_t partiti
 {
     struct base_err err = {0};
     struct gen g = {.rng = rng_seeded(1)};
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_source *source;
-    struct base_partition head;
-    struct base_item item;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_source *source;
+    struct model_partition head;
+    struct model_item item;
     uint64_t n = 0;
     base_arena_init(&g.arena);
     cmd.table_id = table_id(table);
     cmd.pkey = gen_pkey(&g, partition);
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     if (lsm_read(p->tables[table], &cmd, false, NULL, 0, NULL, &source, &err) ||
         source->ops->partition(source, &head, &err))
         fail("read", &err);
     while (head.pkey.len) {
-        struct base_row row;
-        struct base_cell cell;
+        struct model_row row;
+        struct model_cell cell;
         if (source->ops->next(source, &item, &err))
             fail("read", &err);
-        if (item.kind == BASE_ITEM_END)
+        if (item.kind == MODEL_ITEM_END)
             break;
         uint32_t at = base_get_be32(item.ckey.data + 1);
-        bool ok = base_row_decode(item.row, &row);
-        struct base_cells it = base_cells_begin(&row);
-        if (!ok || base_cells_next(&it, &cell) != 1 || cell.value.len != 8 || at >= max)
+        bool ok = model_row_decode(item.row, &row);
+        struct model_cells it = model_cells_begin(&row);
+        if (!ok || model_cells_next(&it, &cell) != 1 || cell.value.len != 8 || at >= max)
             fail("a row differs from what was written", NULL);
         values[at] = base_get_le64(cell.value.data);
         n++;

@@ -14,8 +14,8 @@
 #include <unistd.h>
 
 #include "base/arena.h"
-#include "model/row/read.h"
 #include "lsm/lsm.h"
+#include "model/row/read.h"
 #include "node/os/os.h"
 #include "tests/lib/alloc_fault.h"
 #include "tests/lib/scale.h"
@@ -97,14 +97,14 @@ static int open_all(struct scene *s, struct base_err *err)
 static int read_all(struct scene *s, struct base_slice pkey, bool reversed, bool keep, bool *seen,
                     struct base_err *err)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_source *source;
-    struct base_partition head;
-    struct base_item item = {0};
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_source *source;
+    struct model_partition head;
+    struct model_item item = {0};
     memset(seen, 0, GROUPS * sizeof *seen);
     cmd.table_id = table_id;
     cmd.pkey = pkey;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.reversed = reversed;
     int rc = lsm_read(s->table, &cmd, keep, NULL, 0, NULL, &source, err);
     if (rc != BASE_OK)
@@ -112,7 +112,7 @@ static int read_all(struct scene *s, struct base_slice pkey, bool reversed, bool
     rc = source->ops->partition(source, &head, err);
     while (rc == BASE_OK && head.pkey.len) {
         rc = source->ops->next(source, &item, err);
-        if (rc != BASE_OK || item.kind == BASE_ITEM_END)
+        if (rc != BASE_OK || item.kind == MODEL_ITEM_END)
             break;
         uint32_t at = base_get_be32(item.ckey.data + 1);
         if (at < GROUPS)

@@ -59,20 +59,20 @@ void view_reset(struct view *view)
 
 bool canonical_row(struct base_slice encoded, int64_t now_s, struct base_buf *out)
 {
-    struct base_row row;
-    if (!base_row_decode(encoded, &row))
+    struct model_row row;
+    if (!model_row_decode(encoded, &row))
         return false;
-    bool live = row.flags & BASE_ROW_LIVENESS, ttl = row.flags & BASE_ROW_LIVENESS_TTL;
-    if (!base_deletion_is_none(row.deletion) || (ttl && row.expires_s <= now_s))
+    bool live = row.flags & MODEL_ROW_LIVENESS, ttl = row.flags & MODEL_ROW_LIVENESS_TTL;
+    if (!model_deletion_is_none(row.deletion) || (ttl && row.expires_s <= now_s))
         return false;
-    canonical_put_live(out, live ? row.row_ts : BASE_TS_NONE, ttl ? row.ttl : 0,
+    canonical_put_live(out, live ? row.row_ts : MODEL_TS_NONE, ttl ? row.ttl : 0,
                        ttl ? row.expires_s : 0);
-    struct base_cells it = base_cells_begin(&row);
-    struct base_cell cell;
+    struct model_cells it = model_cells_begin(&row);
+    struct model_cell cell;
     int more;
-    while ((more = base_cells_next(&it, &cell)) == 1) {
-        bool expiring = cell.flags & BASE_CELL_EXPIRING;
-        if (cell.flags & (BASE_CELL_DEAD | BASE_CELL_COMPLEX_DELETION) ||
+    while ((more = model_cells_next(&it, &cell)) == 1) {
+        bool expiring = cell.flags & MODEL_CELL_EXPIRING;
+        if (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION) ||
             (expiring && cell.local_s <= now_s))
             return false;
         canonical_put_cell(out, &(struct w_cell){cell.column, expiring ? CELL_EXPIRING : CELL_LIVE,
@@ -137,7 +137,7 @@ void canonical_print(FILE *out, struct base_slice canonical)
 {
     struct base_reader in = base_reader(canonical);
     int64_t ts = get_number(&in), ttl = get_number(&in), expires = get_number(&in);
-    if (ts == BASE_TS_NONE)
+    if (ts == MODEL_TS_NONE)
         fprintf(out, "    no liveness\n");
     else
         fprintf(out, "    live ts %" PRId64 " ttl %" PRId64 " expires %" PRId64 "\n", ts, ttl,
@@ -159,29 +159,29 @@ void canonical_print(FILE *out, struct base_slice canonical)
 
 static void row_encode(const struct w_row *row, struct base_buf *out)
 {
-    struct base_row_builder b;
-    int64_t row_ts = row->live_ts != BASE_TS_NONE ? row->live_ts
-                     : row->cell_count            ? row->cells[0].ts
-                                                  : row->deletion.ts;
-    int rc = base_row_begin(&b, out, row_ts);
-    if (!rc && row->live_ts != BASE_TS_NONE)
-        rc = base_row_put_liveness(&b, row->live_ttl, row->live_expires_s);
-    if (!rc && !base_deletion_is_none(row->deletion))
-        rc = base_row_put_deletion(&b, row->deletion);
+    struct model_row_builder b;
+    int64_t row_ts = row->live_ts != MODEL_TS_NONE ? row->live_ts
+                     : row->cell_count             ? row->cells[0].ts
+                                                   : row->deletion.ts;
+    int rc = model_row_begin(&b, out, row_ts);
+    if (!rc && row->live_ts != MODEL_TS_NONE)
+        rc = model_row_put_liveness(&b, row->live_ttl, row->live_expires_s);
+    if (!rc && !model_deletion_is_none(row->deletion))
+        rc = model_row_put_deletion(&b, row->deletion);
     for (size_t i = 0; !rc && i < row->cell_count; i++) {
-        static const uint8_t flags[] = {0, BASE_CELL_EXPIRING, BASE_CELL_DEAD,
-                                        BASE_CELL_COMPLEX_DELETION};
+        static const uint8_t flags[] = {0, MODEL_CELL_EXPIRING, MODEL_CELL_DEAD,
+                                        MODEL_CELL_COMPLEX_DELETION};
         const struct w_cell *c = &row->cells[i];
-        rc = base_row_put_cell(&b, &(struct base_cell){.column = c->column,
-                                                       .flags = flags[c->kind],
-                                                       .ts = c->ts,
-                                                       .ttl = c->ttl,
-                                                       .local_s = c->local_s,
-                                                       .path = c->path,
-                                                       .value = c->value});
+        rc = model_row_put_cell(&b, &(struct model_cell){.column = c->column,
+                                                         .flags = flags[c->kind],
+                                                         .ts = c->ts,
+                                                         .ttl = c->ttl,
+                                                         .local_s = c->local_s,
+                                                         .path = c->path,
+                                                         .value = c->value});
     }
     BASE_ASSERT(rc == BASE_OK);
-    base_row_end(&b);
+    model_row_end(&b);
 }
 
 void w_mutation_encode(const struct w_mutation *m, struct base_buf *out)
@@ -189,7 +189,7 @@ void w_mutation_encode(const struct w_mutation *m, struct base_buf *out)
     struct base_buf rows;
     base_buf_init(&rows, SIZE_MAX);
     size_t n = m->row_count, *ends = calloc(n + 1, sizeof *ends);
-    struct base_mutation_row_part *parts = calloc(n + 1, sizeof *parts);
+    struct model_mutation_row_part *parts = calloc(n + 1, sizeof *parts);
     BASE_ASSERT(ends && parts);
     if (m->static_row)
         row_encode(m->static_row, &rows);
@@ -199,10 +199,11 @@ void w_mutation_encode(const struct w_mutation *m, struct base_buf *out)
         ends[i + 1] = rows.len;
     }
     for (size_t i = 0; i < n; i++)
-        parts[i] = (struct base_mutation_row_part){
+        parts[i] = (struct model_mutation_row_part){
             m->rows[i].ckey, base_slice(rows.data + ends[i], ends[i + 1] - ends[i])};
-    int rc = base_mutation_put(out, m->table_id, m->pkey, m->deletion,
-                               base_slice(rows.data, ends[0]), m->ranges, m->range_count, parts, n);
+    int rc =
+        model_mutation_put(out, m->table_id, m->pkey, m->deletion, base_slice(rows.data, ends[0]),
+                           m->ranges, m->range_count, parts, n);
     BASE_ASSERT(rc == BASE_OK);
     free(parts);
     free(ends);

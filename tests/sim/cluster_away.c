@@ -2,8 +2,8 @@
 #include "tests/sim/cluster_away.h"
 
 #include "base/clock.h"
-#include "model/schema/schema.h"
 #include "lsm/lsm.h"
+#include "model/schema/schema.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "tests/sim/cluster_members.h"
@@ -90,10 +90,11 @@ static void compact_all(struct cluster_world *w)
         if (!cluster_node_is_up(node) || !node->store)
             continue;
         cluster_node_sync_clock(node);
-        const struct base_schema *schema = repl_schema(node->repl);
+        const struct model_schema *schema = repl_schema(node->repl);
         for (size_t k = 0; k < schema->table_count; k++) {
             struct lsm_table *table = lsm_table_find(node->store, schema->tables_by_id[k]->id);
-            if (table && lsm_collect_garbage(table, BASE_OVERLAPPING_CELL, NULL, &err) == BASE_OK &&
+            if (table &&
+                lsm_collect_garbage(table, MODEL_OVERLAPPING_CELL, NULL, &err) == BASE_OK &&
                 lsm_upgrade_sstables(table, true, NULL, &err) == BASE_OK)
                 (void)!lsm_compact(node->store, table, NULL, &err);
         }

@@ -26,9 +26,9 @@ static struct rng *rng_of(struct cl_client *c)
 
 /* Placements. */
 
-static unsigned number_of(const struct base_options *options, const char *key)
+static unsigned number_of(const struct model_options *options, const char *key)
 {
-    struct base_slice value = base_options_get(options, key);
+    struct base_slice value = model_options_get(options, key);
     return value.len == 1 ? (unsigned)(value.data[0] - '0') : 0;
 }
 
@@ -42,12 +42,12 @@ static unsigned owners_in(const struct ring_state *ring, const char *dc)
     return n;
 }
 
-void cl_read_replication(const struct cl_load *load, const struct base_keyspace *keyspace,
+void cl_read_replication(const struct cl_load *load, const struct model_keyspace *keyspace,
                          struct cm_replication *out)
 {
     const struct cluster_options *o = &load->w->options;
     *out = (struct cm_replication){.dc_count = 1};
-    out->per_dc = base_slice_equal(base_options_get(&keyspace->replication, "class"),
+    out->per_dc = base_slice_equal(model_options_get(&keyspace->replication, "class"),
                                    BASE_SLICE_LIT("NetworkTopologyStrategy"));
     if (!out->per_dc) {
         unsigned members = owners_in(load->log.ring, NULL);
@@ -65,7 +65,7 @@ void cl_read_replication(const struct cl_load *load, const struct base_keyspace 
     }
 }
 
-void cl_init_replication(const struct cl_load *load, const struct base_keyspace *keyspace,
+void cl_init_replication(const struct cl_load *load, const struct model_keyspace *keyspace,
                          struct cm_replication *out)
 {
     cl_read_replication(load, keyspace, out);
@@ -89,11 +89,12 @@ static void check_set(struct cluster_world *w, const struct ring_state *ring,
     }
 }
 
-static unsigned expected_owners(const struct ring_state *ring, const struct base_keyspace *keyspace,
+static unsigned expected_owners(const struct ring_state *ring,
+                                const struct model_keyspace *keyspace,
                                 const struct cluster_options *o)
 {
     unsigned all = 0, expected = 0;
-    bool per_dc = base_slice_equal(base_options_get(&keyspace->replication, "class"),
+    bool per_dc = base_slice_equal(model_options_get(&keyspace->replication, "class"),
                                    BASE_SLICE_LIT("NetworkTopologyStrategy"));
     for (unsigned dc = 0; dc < o->dcs; dc++) {
         char name[16];
@@ -107,7 +108,7 @@ static unsigned expected_owners(const struct ring_state *ring, const struct base
 }
 
 static void check_placement(struct cl_load *load, struct ring_state *ring,
-                            const struct base_keyspace *keyspace)
+                            const struct model_keyspace *keyspace)
 {
     struct cluster_world *w = load->w;
     struct ring_placement *placement;
@@ -140,11 +141,11 @@ static struct base_slice copy_bytes(struct base_slice s)
     return base_slice(bytes, s.len);
 }
 
-static void table_made(struct cl_load *load, const struct base_schema *schema,
-                       const struct base_change *change)
+static void table_made(struct cl_load *load, const struct model_schema *schema,
+                       const struct model_change *change)
 {
-    const struct base_table *table = base_schema_table(schema, change->keyspace, change->name);
-    const struct base_keyspace *keyspace = base_schema_keyspace(schema, change->keyspace);
+    const struct model_table *table = model_schema_table(schema, change->keyspace, change->name);
+    const struct model_keyspace *keyspace = model_schema_keyspace(schema, change->keyspace);
     BASE_ASSERT(table && keyspace);
     struct cm_table *t = cm_table_add(&load->model, table->id);
     snprintf(t->keyspace, sizeof t->keyspace, "%.*s", BASE_SLICE_ARG(table->keyspace));
@@ -157,7 +158,7 @@ static void table_made(struct cl_load *load, const struct base_schema *schema,
     cl_init_replication(load, keyspace, &t->replication);
 }
 
-static void replication_altered(struct cl_load *load, const struct base_change *change)
+static void replication_altered(struct cl_load *load, const struct model_change *change)
 {
     for (struct cm_table *t = load->model.tables; t; t = t->next) {
         if (!base_slice_equal(change->keyspace, base_slice_str(t->keyspace)))
@@ -171,18 +172,18 @@ static void replication_altered(struct cl_load *load, const struct base_change *
 static void apply(struct cl_load *load, struct cl_log *log, uint64_t epoch, struct base_slice entry)
 {
     struct base_arena arena;
-    struct base_change change;
+    struct model_change change;
     struct base_err err = {0};
-    struct base_schema *schema = NULL;
+    struct model_schema *schema = NULL;
     struct ring_state *ring = NULL;
     base_arena_init(&arena);
-    int rc = base_change_decode(&arena, entry, &change, &err);
+    int rc = model_change_decode(&arena, entry, &change, &err);
     repl_change_set_features(&change, log->ring);
     if (epoch > load->model.epoch)
         load->model.epoch = epoch;
     if (rc == BASE_OK)
-        rc = base_schema_apply(log->schema, &change, &schema, &err);
-    if (rc == BASE_OK && change.kind == BASE_CHANGE_TOPOLOGY) {
+        rc = model_schema_apply(log->schema, &change, &schema, &err);
+    if (rc == BASE_OK && change.kind == MODEL_CHANGE_TOPOLOGY) {
         struct ring_change topology;
         rc = ring_change_decode(&arena, change.topology, &topology, &err);
         if (rc == BASE_OK)
@@ -197,7 +198,7 @@ static void apply(struct cl_load *load, struct cl_log *log, uint64_t epoch, stru
     if (rc != BASE_OK || ring->epoch != epoch)
         cluster_fail(load->w, "entry %" PRIu64 " does not follow from what is before it: %s", epoch,
                      err.text);
-    base_schema_release(log->schema);
+    model_schema_release(log->schema);
     ring_state_release(log->ring);
     log->schema = schema;
     log->ring = ring;
@@ -205,9 +206,9 @@ static void apply(struct cl_load *load, struct cl_log *log, uint64_t epoch, stru
         cluster_fail(load->w, "the ring is invalid after entry %" PRIu64, epoch);
     if (change.kind < BASE_COUNT(load->applied_changes))
         load->applied_changes[change.kind]++;
-    if (!wl_record_change(load->workloads, &change) && change.kind == BASE_CHANGE_TABLE_CREATE)
+    if (!wl_record_change(load->workloads, &change) && change.kind == MODEL_CHANGE_TABLE_CREATE)
         table_made(load, log->schema, &change);
-    if (change.kind == BASE_CHANGE_KEYSPACE_ALTER)
+    if (change.kind == MODEL_CHANGE_KEYSPACE_ALTER)
         replication_altered(load, &change);
     for (size_t i = 0; i < schema->keyspace_count; i++)
         check_placement(load, ring, &schema->keyspaces[i]);
@@ -223,7 +224,7 @@ static void put_entry(struct cl_log *log, const struct cl_entry *entry)
     struct cl_entry *own = &log->entries[log->count++];
     *own = *entry;
     own->bytes = copy_bytes(entry->bytes);
-    base_schema_acquire(own->schema);
+    model_schema_acquire(own->schema);
     ring_state_acquire(own->ring);
 }
 
@@ -245,7 +246,7 @@ static void part(struct cl_load *load, uint64_t upto)
     if (!load->log.count)
         cluster_fail(load->w, "quorum recovery formed an empty group");
     const struct cl_entry *last = &load->log.entries[load->log.count - 1];
-    load->log.schema = base_schema_acquire(last->schema);
+    load->log.schema = model_schema_acquire(last->schema);
     load->log.ring = ring_state_acquire(last->ring);
     if (load->given_up.count)
         cl_log_fini(&all);
@@ -268,10 +269,10 @@ static struct cl_log *log_of(struct cl_load *load, const struct cluster_node *no
 static void begin_group(struct cl_load *load, struct base_slice entry)
 {
     struct base_arena arena;
-    struct base_change change;
+    struct model_change change;
     struct base_err err = {0};
     base_arena_init(&arena);
-    CL_OK(base_change_decode(&arena, entry, &change, &err));
+    CL_OK(model_change_decode(&arena, entry, &change, &err));
     if (load->model.group_tick)
         cluster_fail(load->w, "quorum recovery formed a second group");
     part(load, change.expected_epoch);
@@ -328,12 +329,12 @@ void cl_log_fini(struct cl_log *log)
 {
     for (size_t i = 0; i < log->count; i++) {
         free((void *)log->entries[i].bytes.data);
-        base_schema_release(log->entries[i].schema);
+        model_schema_release(log->entries[i].schema);
         ring_state_release(log->entries[i].ring);
     }
     free(log->entries);
     if (log->schema)
-        base_schema_release(log->schema);
+        model_schema_release(log->schema);
     if (log->ring)
         ring_state_release(log->ring);
 }
@@ -352,15 +353,15 @@ void cl_asked_fini(struct cl_load *load)
 static bool is_change(struct base_slice entry, const struct cl_asked *asked)
 {
     struct base_arena arena;
-    struct base_change a, b;
+    struct model_change a, b;
     struct base_err err;
     base_arena_init(&arena);
-    CL_OK(base_change_decode(&arena, entry, &a, &err));
-    CL_OK(base_change_decode(&arena, asked->bytes, &b, &err));
+    CL_OK(model_change_decode(&arena, entry, &a, &err));
+    CL_OK(model_change_decode(&arena, asked->bytes, &b, &err));
     bool same = a.kind == b.kind && a.expected_epoch == b.expected_epoch &&
                 base_slice_equal(a.keyspace, b.keyspace) && base_slice_equal(a.name, b.name) &&
                 base_uuid_equal(a.table_id, b.table_id) && a.time_us == b.time_us &&
-                (a.kind != BASE_CHANGE_TABLE_ALTER ||
+                (a.kind != MODEL_CHANGE_TABLE_ALTER ||
                  base_slice_equal(a.table_new->options.comment, b.table_new->options.comment));
     base_arena_fini(&arena);
     return same;
@@ -399,20 +400,20 @@ void cl_check_log(struct cl_load *load)
 
 /* Changes. */
 
-static const struct base_keyspace *
+static const struct model_keyspace *
 make_keyspace(struct base_arena *arena, const struct cl_options *o, unsigned index, unsigned dcs)
 {
-    struct base_keyspace *ks = cluster_must(base_arena_zalloc(arena, sizeof *ks));
-    struct base_option *options =
+    struct model_keyspace *ks = cluster_must(base_arena_zalloc(arena, sizeof *ks));
+    struct model_option *options =
         cluster_must(base_arena_zalloc(arena, (CM_DCS_MAX + 2) * sizeof *options));
     char text[32];
     size_t n = 0;
     snprintf(text, sizeof text, "ks%u", index);
     ks->name = base_slice_str(cluster_must(base_arena_strdup(arena, base_slice_str(text))));
     ks->durable_writes = true;
-    options[n++] = (struct base_option){BASE_SLICE_LIT("class"),
-                                        o->per_dc[index] ? BASE_SLICE_LIT("NetworkTopologyStrategy")
-                                                         : BASE_SLICE_LIT("SimpleStrategy")};
+    options[n++] = (struct model_option){
+        BASE_SLICE_LIT("class"), o->per_dc[index] ? BASE_SLICE_LIT("NetworkTopologyStrategy")
+                                                  : BASE_SLICE_LIT("SimpleStrategy")};
     for (unsigned dc = 0; o->per_dc[index] && dc < dcs; dc++) {
         snprintf(text, sizeof text, "dc%u", dc + 1);
         options[n].key =
@@ -423,27 +424,27 @@ make_keyspace(struct base_arena *arena, const struct cl_options *o, unsigned ind
     }
     if (!o->per_dc[index]) {
         snprintf(text, sizeof text, "%u", o->rf[index]);
-        options[n++] = (struct base_option){
+        options[n++] = (struct model_option){
             BASE_SLICE_LIT("replication_factor"),
             base_slice_str(cluster_must(base_arena_strdup(arena, base_slice_str(text))))};
     }
-    ks->replication = (struct base_options){options, n};
+    ks->replication = (struct model_options){options, n};
     return ks;
 }
 
 /* Creates or drops the index on a random one of the columns a, b and c. */
-static void toggle_index(struct cl_load *load, struct base_arena *arena, struct base_table *table)
+static void toggle_index(struct cl_load *load, struct base_arena *arena, struct model_table *table)
 {
     static const uint32_t columns[] = {CM_COLUMN_A, CM_COLUMN_B, CM_COLUMN_ROW};
     static const char *const names[] = {"a", "b", "c"}; /* in order, as a table's indexes are */
     struct rng *rng = &load->w->rng;
     size_t toggled = rng_below(rng, BASE_COUNT(columns)), n = 0;
-    struct base_index *indexes =
+    struct model_index *indexes =
         cluster_must(base_arena_zalloc(arena, BASE_COUNT(columns) * sizeof *indexes));
     if (!table->next_index_id)
         table->next_index_id = 1;
     for (size_t i = 0; i < BASE_COUNT(columns); i++) {
-        const struct base_index *had = NULL;
+        const struct model_index *had = NULL;
         for (size_t k = 0; k < table->index_count; k++)
             if (table->indexes[k].column == columns[i])
                 had = &table->indexes[k];
@@ -453,22 +454,22 @@ static void toggle_index(struct cl_load *load, struct base_arena *arena, struct 
         snprintf(name, sizeof name, "%.*s_%s", BASE_SLICE_ARG(table->name), names[i]);
         indexes[n++] =
             had ? *had
-                : (struct base_index){.id = table->next_index_id++,
-                                      .name = base_slice_str(cluster_must(
-                                          base_arena_strdup(arena, base_slice_str(name)))),
-                                      .column = columns[i],
-                                      .target = BASE_INDEX_VALUE};
+                : (struct model_index){.id = table->next_index_id++,
+                                       .name = base_slice_str(cluster_must(
+                                           base_arena_strdup(arena, base_slice_str(name)))),
+                                       .column = columns[i],
+                                       .target = MODEL_INDEX_VALUE};
     }
     table->indexes = indexes;
     table->index_count = n;
     load->index_changes++;
 }
 
-static const struct base_table *make(struct cl_load *load, struct base_arena *arena,
-                                     const char *keyspace, const char *name)
+static const struct model_table *make(struct cl_load *load, struct base_arena *arena,
+                                      const char *keyspace, const char *name)
 {
     struct rng *rng = &load->w->rng;
-    struct base_table *table =
+    struct model_table *table =
         make_table(arena, keyspace, name, rng_chance(rng, 50) ? CM_COLUMNS : CM_COLUMNS_DESC);
     rng_fill(rng, table->id.b, sizeof table->id.b);
     table->options.speculative_retry = base_slice_str(load->options.speculative_retry);
@@ -477,11 +478,11 @@ static const struct base_table *make(struct cl_load *load, struct base_arena *ar
     if (load->options.gc_grace_s)
         table->options.gc_grace_s = load->options.gc_grace_s;
     if (load->options.odd_data) {
-        struct base_dropped_column *gone = cluster_must(base_arena_zalloc(arena, sizeof *gone));
-        *gone = (struct base_dropped_column){.id = table->next_column_id++,
-                                             .name = BASE_SLICE_LIT("gone"),
-                                             .type = base_type_scalar(BASE_TYPE_BLOB),
-                                             .dropped_us = INT64_MAX};
+        struct model_dropped_column *gone = cluster_must(base_arena_zalloc(arena, sizeof *gone));
+        *gone = (struct model_dropped_column){.id = table->next_column_id++,
+                                              .name = BASE_SLICE_LIT("gone"),
+                                              .type = model_type_scalar(MODEL_TYPE_BLOB),
+                                              .dropped_us = INT64_MAX};
         table->dropped = gone;
         table->dropped_count = 1;
     }
@@ -495,21 +496,21 @@ void cl_schema_before_start(struct cl_load *load)
     struct base_arena arena;
     base_arena_init(&arena);
     for (unsigned i = 0; i < load->options.keyspaces; i++) {
-        const struct base_keyspace *ks =
+        const struct model_keyspace *ks =
             make_keyspace(&arena, &load->options, i, load->w->options.dcs);
         char name[32];
         snprintf(name, sizeof name, "ks%u", i);
-        cluster_world_change(load->w, &(struct base_change){.kind = BASE_CHANGE_KEYSPACE_CREATE,
-                                                            .keyspace = ks->name,
-                                                            .keyspace_new = ks});
+        cluster_world_change(load->w, &(struct model_change){.kind = MODEL_CHANGE_KEYSPACE_CREATE,
+                                                             .keyspace = ks->name,
+                                                             .keyspace_new = ks});
         for (unsigned k = 0; k < load->options.tables; k++) {
             const char *const names[] = {"t0", "t1", "t2"};
-            const struct base_table *table = make(load, &arena, name, names[k]);
-            cluster_world_change(load->w, &(struct base_change){.kind = BASE_CHANGE_TABLE_CREATE,
-                                                                .keyspace = table->keyspace,
-                                                                .name = table->name,
-                                                                .table_new = table,
-                                                                .table_id = table->id});
+            const struct model_table *table = make(load, &arena, name, names[k]);
+            cluster_world_change(load->w, &(struct model_change){.kind = MODEL_CHANGE_TABLE_CREATE,
+                                                                 .keyspace = table->keyspace,
+                                                                 .name = table->name,
+                                                                 .table_new = table,
+                                                                 .table_id = table->id});
         }
     }
     base_arena_fini(&arena);
@@ -556,12 +557,12 @@ static void change_done(struct repl_change *change)
     cl_request_ends(c, o);
 }
 
-static bool draw_table_change(struct cl_client *c, const struct base_keyspace *ks,
+static bool draw_table_change(struct cl_client *c, const struct model_keyspace *ks,
                               const char *keyspace, const char *name)
 {
     struct cl_load *load = c->load;
-    const struct base_table *table = base_schema_table(c->schema, ks->name, base_slice_str(name));
-    c->body = (struct base_change){
+    const struct model_table *table = model_schema_table(c->schema, ks->name, base_slice_str(name));
+    c->body = (struct model_change){
         .keyspace = ks->name,
         .name = base_slice_str(cluster_must(base_arena_strdup(&c->arena, base_slice_str(name))))};
     if (!table) {
@@ -570,7 +571,7 @@ static bool draw_table_change(struct cl_client *c, const struct base_keyspace *k
             tables++;
         if (tables >= 2 * CL_KEYSPACES_MAX * CL_NAMES)
             return false;
-        c->body.kind = BASE_CHANGE_TABLE_CREATE;
+        c->body.kind = MODEL_CHANGE_TABLE_CREATE;
         c->body.table_new = make(load, &c->arena, keyspace, name);
         c->body.table_id = c->body.table_new->id;
         load->creates++;
@@ -579,7 +580,7 @@ static bool draw_table_change(struct cl_client *c, const struct base_keyspace *k
     const bool truncates = load->options.truncates && rng_chance(rng_of(c), 80);
     if (!truncates &&
         rng_chance(rng_of(c), 50)) { /* only the comment changes, and maybe an index */
-        struct base_table *altered = cluster_must(base_arena_zalloc(&c->arena, sizeof *altered));
+        struct model_table *altered = cluster_must(base_arena_zalloc(&c->arena, sizeof *altered));
         char comment[32];
         snprintf(comment, sizeof comment, "change %" PRIu64, ++load->next_value);
         *altered = *table;
@@ -588,20 +589,20 @@ static bool draw_table_change(struct cl_client *c, const struct base_keyspace *k
             base_slice_str(cluster_must(base_arena_strdup(&c->arena, base_slice_str(comment))));
         if (load->options.indexes && rng_chance(rng_of(c), 70))
             toggle_index(load, &c->arena, altered);
-        c->body.kind = BASE_CHANGE_TABLE_ALTER;
+        c->body.kind = MODEL_CHANGE_TABLE_ALTER;
         c->body.table_new = altered;
         return true;
     }
     c->body.table_id = table->id;
     struct cm_table *t = cm_table_find(&load->model, table->id);
     if (!truncates && rng_chance(rng_of(c), 25)) {
-        c->body.kind = BASE_CHANGE_TABLE_DROP;
+        c->body.kind = MODEL_CHANGE_TABLE_DROP;
         load->drops++;
         return true;
     }
     if (t->truncation_count == BASE_COUNT(t->truncations))
         return false;
-    c->body.kind = BASE_CHANGE_TABLE_TRUNCATE;
+    c->body.kind = MODEL_CHANGE_TABLE_TRUNCATE;
     c->body.time_us = cluster_node_timestamp(c->node);
     if (c->body.time_us <= table->truncated_us)
         c->body.time_us = table->truncated_us + 1;
@@ -619,19 +620,19 @@ void cl_start_change(struct cl_client *c)
     char keyspace[16], name[16];
     snprintf(keyspace, sizeof keyspace, "ks%u", index);
     snprintf(name, sizeof name, "t%u", (unsigned)rng_below(rng_of(c), CL_NAMES));
-    const struct base_keyspace *ks = base_schema_keyspace(c->schema, base_slice_str(keyspace));
+    const struct model_keyspace *ks = model_schema_keyspace(c->schema, base_slice_str(keyspace));
     bool drawn = true;
     if (!ks) {
         ks = make_keyspace(&c->arena, &load->options, index, load->w->options.dcs);
-        c->body = (struct base_change){
-            .kind = BASE_CHANGE_KEYSPACE_CREATE, .keyspace = ks->name, .keyspace_new = ks};
+        c->body = (struct model_change){
+            .kind = MODEL_CHANGE_KEYSPACE_CREATE, .keyspace = ks->name, .keyspace_new = ks};
     } else if (load->options.alters && rng_chance(rng_of(c), 40)) {
         struct cl_options other = load->options;
         other.rf[index] =
             other.alter_rf ? other.alter_rf : 1 + (unsigned)rng_below(rng_of(c), other.rf[index]);
         ks = make_keyspace(&c->arena, &other, index, load->w->options.dcs);
-        c->body = (struct base_change){
-            .kind = BASE_CHANGE_KEYSPACE_ALTER, .keyspace = ks->name, .keyspace_new = ks};
+        c->body = (struct model_change){
+            .kind = MODEL_CHANGE_KEYSPACE_ALTER, .keyspace = ks->name, .keyspace_new = ks};
         load->alters++;
     } else {
         drawn = draw_table_change(c, ks, keyspace, name);
@@ -647,7 +648,7 @@ void cl_start_change(struct cl_client *c)
 void cl_propose_change(struct cl_client *c)
 {
     c->body.expected_epoch = c->schema->epoch;
-    CL_OK(base_change_encode(&c->body, &c->bytes));
+    CL_OK(model_change_encode(&c->body, &c->bytes));
     c->change = (struct repl_change){.change = &c->body, .done = change_done};
     cl_request_begins(c, CL_CHANGE, c->load->w->options.config.metadata_timeout_ns);
     repl_change_start(c->node->repl, &c->change);
@@ -671,14 +672,14 @@ static void propose_drop(struct cl_load *load, unsigned index)
     struct base_arena arena;
     bool done = false;
     base_arena_init(&arena);
-    struct base_keyspace keyspace = *make_keyspace(&arena, &load->options, index, 2);
-    const struct base_option options[] = {keyspace.replication.items[0],
-                                          keyspace.replication.items[2]};
-    keyspace.replication = (struct base_options){options, BASE_COUNT(options)};
-    struct base_change body = {.kind = BASE_CHANGE_KEYSPACE_ALTER,
-                               .keyspace = keyspace.name,
-                               .keyspace_new = &keyspace,
-                               .expected_epoch = repl_epoch(node->repl)};
+    struct model_keyspace keyspace = *make_keyspace(&arena, &load->options, index, 2);
+    const struct model_option options[] = {keyspace.replication.items[0],
+                                           keyspace.replication.items[2]};
+    keyspace.replication = (struct model_options){options, BASE_COUNT(options)};
+    struct model_change body = {.kind = MODEL_CHANGE_KEYSPACE_ALTER,
+                                .keyspace = keyspace.name,
+                                .keyspace_new = &keyspace,
+                                .expected_epoch = repl_epoch(node->repl)};
     struct repl_change change = {.change = &body, .done = drop_done, .ctx = &done};
     cluster_node_sync_clock(node);
     repl_change_start(node->repl, &change);
@@ -694,8 +695,8 @@ void cl_drop_first_dc(struct cl_load *load)
         char name[16];
         snprintf(name, sizeof name, "ks%u", i);
         for (unsigned tries = 0;; tries++) {
-            const struct base_keyspace *keyspace =
-                base_schema_keyspace(load->log.schema, base_slice_str(name));
+            const struct model_keyspace *keyspace =
+                model_schema_keyspace(load->log.schema, base_slice_str(name));
             if (!keyspace || number_of(&keyspace->replication, "dc1") == 0)
                 break;
             if (tries == TRIES)

@@ -35,7 +35,7 @@ uint64_t cc_find_sstable(struct cluster_node *node, struct base_uuid table_id, u
 
 bool cc_verify(struct cluster_node *node)
 {
-    const struct base_schema *schema = repl_schema(node->repl);
+    const struct model_schema *schema = repl_schema(node->repl);
     struct lsm_verify_report report = {0};
     struct base_err err;
     bool complete = true;
@@ -74,12 +74,12 @@ static bool is_usable(const struct cluster_node *node)
 
 /* Returns whether `other` has everything that `node` has of what `cmd` selects. */
 static bool has_copy(struct cluster_node *node, struct cluster_node *other,
-                     const struct base_read *cmd)
+                     const struct model_read *cmd)
 {
-    static const struct base_merge_options keep = {.keep_tombstones = true,
-                                                   .purge = {.gc_before_s = INT64_MIN}};
+    static const struct model_merge_options keep = {.keep_tombstones = true,
+                                                    .purge = {.gc_before_s = INT64_MIN}};
     struct cluster_node *const nodes[] = {node, other, other};
-    struct base_source *sources[BASE_COUNT(nodes)], *merged;
+    struct model_source *sources[BASE_COUNT(nodes)], *merged;
     struct base_err err;
     struct base_buf lacking;
     size_t opened = 0, count = 0;
@@ -91,7 +91,7 @@ static bool has_copy(struct cluster_node *node, struct cluster_node *other,
             sources[opened]->ops->close(sources[opened]);
         return false;
     }
-    if (base_merge_open(sources, 2, &keep, &merged, &err) != BASE_OK) {
+    if (model_merge_open(sources, 2, &keep, &merged, &err) != BASE_OK) {
         sources[2]->ops->close(sources[2]);
         return false;
     }
@@ -105,7 +105,7 @@ static bool has_copy(struct cluster_node *node, struct cluster_node *other,
 /* Returns whether other replicas hold the node's data in the range. One intact copy is enough,
  * unless the membership changes, because range movements preserve only what a quorum has. */
 static bool is_range_replicated(const struct cc_corruption *c, struct cluster_node *node,
-                                const struct ring_range *range, const struct base_read *cmd)
+                                const struct ring_range *range, const struct model_read *cmd)
 {
     struct cluster_world *w = node->world;
     const struct ring_state *ring = c->faults->load->log.ring;
@@ -125,17 +125,17 @@ static bool is_range_replicated(const struct cc_corruption *c, struct cluster_no
 }
 
 static bool is_replicated(const struct cc_corruption *c, struct cluster_node *node,
-                          const struct base_table *table)
+                          const struct model_table *table)
 {
     const struct cl_log *log = &c->faults->load->log;
-    const struct base_keyspace *keyspace = base_schema_keyspace(log->schema, table->keyspace);
+    const struct model_keyspace *keyspace = model_schema_keyspace(log->schema, table->keyspace);
     struct ring_placement *placement;
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     bool replicated = true;
     CL_OK(ring_placement_new(log->ring, keyspace->name, &keyspace->replication, node->host_id,
                              &placement, NULL));
     cmd.table_id = table->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     for (size_t i = 0; replicated && i < placement->range_count; i++) {
         const struct ring_range *range = &placement->ranges[i];
         cmd.token_upto = range->upto;
@@ -194,14 +194,14 @@ static void next_corruption(struct cluster_world *w, struct cluster_event *event
 {
     struct cc_corruption *c = BASE_CONTAINER(event, struct cc_corruption, event);
     struct cluster_node *node = &w->nodes[rng_below(&w->rng, w->options.nodes)];
-    const struct base_schema *schema = c->faults->load->log.schema;
+    const struct model_schema *schema = c->faults->load->log.schema;
     cluster_post(w, event, NULL, cluster_draw_ns(w, c->every_max_ns), next_corruption);
     if (!is_usable(node))
         return;
     if (c->is_damaged[node->index] && rng_chance(&w->rng, 70)) {
         c->is_damaged[node->index] = !cc_verify(node);
     } else if (schema->table_count && rng_chance(&w->rng, 70)) {
-        const struct base_table *table =
+        const struct model_table *table =
             schema->tables_by_id[rng_below(&w->rng, schema->table_count)];
         if (is_replicated(c, node, table))
             corrupt(c, node, table->id);

@@ -452,7 +452,7 @@ static void draw_clocks(struct run *r, const struct settings *s, uint64_t seed)
  * the load is reduced to keep the run as short as the others. */
 static void draw_long_key(struct run *r)
 {
-    r->load.odd_key_len = BASE_KEY_LEN_MAX;
+    r->load.odd_key_len = MODEL_KEY_LEN_MAX;
     r->load.partitions = 2;
     r->load.tables = 1;
     r->load.clients = 2;
@@ -515,7 +515,7 @@ static void draw_storage(struct run *r, const struct settings *s, uint64_t seed)
     draw_cache_options(&rng, r->world.lsm.caches);
     r->world.caching = draw_table_caching(&rng);
     if (rng_chance(&rng, 50))
-        r->world.lsm.columnar = BASE_COLUMNAR_ALWAYS;
+        r->world.lsm.columnar = MODEL_COLUMNAR_ALWAYS;
 }
 
 void cd_draw_run(struct run *r, const struct settings *s, uint64_t seed)

@@ -28,25 +28,25 @@
 
 static bool is_empty(struct cluster_node *node, struct base_uuid table)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_source *stored, *live;
-    struct base_partition partition;
-    struct base_item item;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_source *stored, *live;
+    struct model_partition partition;
+    struct model_item item;
     struct base_err err = {0};
-    struct base_merge_options options = {
+    struct model_merge_options options = {
         .purge = {.now_s = base_clock_wall_s(&node->clock.base), .gc_before_s = INT64_MIN}};
     cmd.table_id = table;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     if (cluster_store_read(node, &cmd, &stored, &err) != BASE_OK)
         cluster_fail(node->world, "%s: its own table cannot be read: %s", node->address, err.text);
-    CL_OK(base_merge_open(&stored, 1, &options, &live, &err));
+    CL_OK(model_merge_open(&stored, 1, &options, &live, &err));
     bool empty = true;
     while (empty) {
         CL_OK(live->ops->partition(live, &partition, &err));
         if (!partition.pkey.len)
             break;
         CL_OK(live->ops->next(live, &item, &err));
-        empty = item.kind == BASE_ITEM_END && !partition.static_row.len;
+        empty = item.kind == MODEL_ITEM_END && !partition.static_row.len;
     }
     live->ops->close(live);
     return empty;
@@ -175,40 +175,40 @@ static void repair_all(struct cluster_world *w)
 
 static void put_row(struct base_buf *out, struct base_slice encoded)
 {
-    struct base_row row;
-    struct base_cell cell;
-    BASE_ASSERT(base_row_decode(encoded, &row));
-    if (row.flags & BASE_ROW_LIVENESS)
+    struct model_row row;
+    struct model_cell cell;
+    BASE_ASSERT(model_row_decode(encoded, &row));
+    if (row.flags & MODEL_ROW_LIVENESS)
         CL_OK(base_buf_printf(out, " live %" PRId64 " ttl %d until %" PRId64, row.row_ts, row.ttl,
                               row.expires_s));
-    if (row.flags & BASE_ROW_DELETION)
+    if (row.flags & MODEL_ROW_DELETION)
         CL_OK(base_buf_printf(out, " deleted %" PRId64 " %" PRId64, row.deletion.ts,
                               row.deletion.local_s));
-    struct base_cells it = base_cells_begin(&row);
-    while (base_cells_next(&it, &cell) > 0)
+    struct model_cells it = model_cells_begin(&row);
+    while (model_cells_next(&it, &cell) > 0)
         CL_OK(base_buf_printf(
             out, " %u: flags %x %" PRId64 " ttl %d %" PRId64 " %zu %016" PRIx64 " %08x",
-            cell.column, (unsigned)(cell.flags & ~BASE_CELL_OWN_TS), cell.ts, cell.ttl,
+            cell.column, (unsigned)(cell.flags & ~MODEL_CELL_OWN_TS), cell.ts, cell.ttl,
             cell.local_s, cell.value.len, cell.value.len >= 8 ? base_get_be64(cell.value.data) : 0,
             (unsigned)base_checksum(cell.value.data, cell.value.len)));
     CL_OK(base_buf_printf(out, "\n"));
 }
 
-static void put_items(struct base_source *source, struct base_buf *out)
+static void put_items(struct model_source *source, struct base_buf *out)
 {
-    struct base_item item;
+    struct model_item item;
     struct base_err err = {0};
     do {
         CL_OK(source->ops->next(source, &item, &err));
-        for (size_t i = 0; i < item.ckey.len && item.kind != BASE_ITEM_END; i++)
+        for (size_t i = 0; i < item.ckey.len && item.kind != MODEL_ITEM_END; i++)
             CL_OK(base_buf_printf(out, "%02x", item.ckey.data[i]));
-        if (item.kind == BASE_ITEM_ROW)
+        if (item.kind == MODEL_ITEM_ROW)
             put_row(out, item.row);
-        else if (item.kind == BASE_ITEM_MARKER)
+        else if (item.kind == MODEL_ITEM_MARKER)
             CL_OK(base_buf_printf(
                 out, " before %" PRId64 " %" PRId64 " after %" PRId64 " %" PRId64 "\n",
                 item.before.ts, item.before.local_s, item.after.ts, item.after.local_s));
-    } while (item.kind != BASE_ITEM_END);
+    } while (item.kind != MODEL_ITEM_END);
 }
 
 /* Formats a node's copy of one partition as text, including tombstones. `out` is empty if the node
@@ -220,28 +220,28 @@ static void contents(struct cluster_node *node, const struct cm_table *t, unsign
     /* Purgeable tombstones are ignored, because replicas purge them at different times. */
     const struct cl_load *load = node->world->ctx;
     bool forgets = load->options.gc_grace_s > 0;
-    struct base_merge_options options = {
+    struct model_merge_options options = {
         .keep_tombstones = true,
         .purge = {.now_s = now_s,
                   .gc_before_s = forgets ? INT64_MAX : INT64_MIN,
                   .purgeable_ts = forgets ? INT64_MAX : INT64_MIN}};
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_source *stored, *source;
-    struct base_partition head;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_source *stored, *source;
+    struct model_partition head;
     struct base_buf pkey;
     struct base_err err = {0};
-    base_buf_init(&pkey, BASE_PKEY_LEN_MAX);
+    base_buf_init(&pkey, MODEL_PKEY_LEN_MAX);
     cl_put_pkey(t, partition, &pkey);
     cmd.table_id = t->id;
     cmd.pkey = base_buf_view(&pkey);
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     base_buf_reset(out);
     if (cluster_store_read(node, &cmd, &stored, &err) != BASE_OK)
         cluster_fail(node->world, "%s: its own table cannot be read: %s", node->address, err.text);
-    CL_OK(base_merge_open(&stored, 1, &options, &source, &err));
+    CL_OK(model_merge_open(&stored, 1, &options, &source, &err));
     CL_OK(source->ops->partition(source, &head, &err));
     if (head.pkey.len) {
-        if (!base_deletion_is_none(head.deletion))
+        if (!model_deletion_is_none(head.deletion))
             CL_OK(base_buf_printf(out, "partition deleted %" PRId64 " %" PRId64 "\n",
                                   head.deletion.ts, head.deletion.local_s));
         if (head.static_row.len)
@@ -267,9 +267,9 @@ static void compare_partition(struct cluster_world *w, const struct ring_state *
     struct base_buf first, other, pkey;
     base_buf_init(&first, 1u << 24);
     base_buf_init(&other, 1u << 24);
-    base_buf_init(&pkey, BASE_PKEY_LEN_MAX);
+    base_buf_init(&pkey, MODEL_PKEY_LEN_MAX);
     cl_put_pkey(t, partition, &pkey);
-    const struct ring_range *range = ring_placement_find(placement, base_token_get(pkey.data));
+    const struct ring_range *range = ring_placement_find(placement, model_token_get(pkey.data));
     struct cluster_node *one = node_of(w, ring->members[range->write.members[0]].host_id);
     int64_t now_s = base_clock_wall_s(&one->clock.base) + 1000000;
     contents(one, t, partition, now_s, &first);
@@ -301,7 +301,7 @@ static void clean(struct cluster_world *w)
         struct cluster_node *node = &w->nodes[i];
         if (node->outside || !node->store)
             continue;
-        const struct base_schema *schema = repl_schema(node->repl);
+        const struct model_schema *schema = repl_schema(node->repl);
         for (size_t k = 0; k < schema->table_count; k++) {
             struct lsm_table *table = lsm_table_find(node->store, schema->tables_by_id[k]->id);
             if (table && lsm_cleanup(node->store, table, NULL, &err) != BASE_OK)
@@ -312,10 +312,10 @@ static void clean(struct cluster_world *w)
 
 void ce_compare_table(struct cluster_world *w, const struct cl_load *load, const struct cm_table *t)
 {
-    const struct base_keyspace *ks =
-        base_schema_keyspace(load->log.schema, base_slice_str(t->keyspace));
+    const struct model_keyspace *ks =
+        model_schema_keyspace(load->log.schema, base_slice_str(t->keyspace));
     struct ring_placement *placement;
-    if (!ks || !base_schema_table_by_id(load->log.schema, t->id))
+    if (!ks || !model_schema_table_by_id(load->log.schema, t->id))
         return;
     CL_OK(ring_placement_new(load->log.ring, ks->name, &ks->replication, w->nodes[0].host_id,
                              &placement, NULL));

@@ -88,16 +88,16 @@ void cl_options_print(const struct cl_options *o, FILE *out)
 
 void cl_put_pkey(const struct cm_table *t, unsigned partition, struct base_buf *out)
 {
-    static uint8_t key[BASE_KEY_LEN_MAX]; /* zeros, which double in size when encoded */
+    static uint8_t key[MODEL_KEY_LEN_MAX]; /* zeros, which double in size when encoded */
     if (t->int_keys) {
         base_put_be32(key, partition);
-        CL_OK(base_pkey_put(base_slice(key, 4), out));
+        CL_OK(model_pkey_put(base_slice(key, 4), out));
         return;
     }
     /* All tables of a keyspace use the same keys, as in a schema with one table per query. */
     base_put_be64(key, 1000003u * (uint64_t)(partition + 1) + (uint8_t)t->keyspace[2]);
     size_t len = t->odd_data && partition % 3 == 1 ? t->odd_key_len : 8;
-    CL_OK(base_pkey_put(base_slice(key, len), out));
+    CL_OK(model_pkey_put(base_slice(key, len), out));
 }
 
 struct base_slice cl_row_value(const struct cm_table *t, unsigned row, uint8_t out[4])
@@ -106,14 +106,14 @@ struct base_slice cl_row_value(const struct cm_table *t, unsigned row, uint8_t o
     return base_slice(out, t->odd_data && row == 0 ? 0 : 4);
 }
 
-void cl_put_ckey(const struct cm_table *t, unsigned row, enum base_key_byte position,
+void cl_put_ckey(const struct cm_table *t, unsigned row, enum model_key_byte position,
                  struct base_buf *out)
 {
-    static const struct base_type type = {.kind = BASE_TYPE_INT};
+    static const struct model_type type = {.kind = MODEL_TYPE_INT};
     uint8_t value[4];
     bool exact = true;
-    CL_OK(base_ckey_put(&type, t->descending, cl_row_value(t, row, value), out, &exact, NULL));
-    CL_OK(base_ckey_end(position, out));
+    CL_OK(model_ckey_put(&type, t->descending, cl_row_value(t, row, value), out, &exact, NULL));
+    CL_OK(model_ckey_end(position, out));
 }
 
 /* Choices. */
@@ -155,7 +155,7 @@ bool cl_pick_node(struct cl_client *c)
 
 bool cl_pick_table(struct cl_client *c)
 {
-    const struct base_schema *schema = repl_schema(c->node->repl);
+    const struct model_schema *schema = repl_schema(c->node->repl);
     size_t first = schema->table_count ? rng_below(rng_of(c), schema->table_count) : 0;
     for (size_t i = 0; i < schema->table_count; i++) {
         c->table = schema->tables_by_id[(first + i) % schema->table_count];
@@ -247,7 +247,7 @@ void cl_request_ends(struct cl_client *c, const struct repl_outcome *outcome)
 static void forget_request(struct cl_client *c)
 {
     if (c->schema)
-        base_schema_release(c->schema);
+        model_schema_release(c->schema);
     c->schema = NULL;
     base_arena_reset(&c->arena);
     base_buf_reset(&c->bytes);
@@ -273,42 +273,42 @@ struct base_slice cl_value_bytes(struct cl_client *c, uint64_t value)
     return base_slice(bytes, len);
 }
 
-static void put_cell(struct cl_client *c, struct base_row_builder *b, uint32_t column,
+static void put_cell(struct cl_client *c, struct model_row_builder *b, uint32_t column,
                      const struct cm_write *w, uint64_t value)
 {
-    struct base_cell cell = {.column = column, .ts = w->ts};
+    struct model_cell cell = {.column = column, .ts = w->ts};
     if (w->kind == CM_DELETE_CELL) {
-        cell.flags = BASE_CELL_DEAD;
+        cell.flags = MODEL_CELL_DEAD;
         cell.local_s = base_clock_wall_s(&c->node->clock.base);
     } else {
         cell.value = cl_value_bytes(c, value);
-        cell.flags = w->ttl ? BASE_CELL_EXPIRING : 0;
+        cell.flags = w->ttl ? MODEL_CELL_EXPIRING : 0;
         cell.ttl = w->ttl;
         cell.local_s = w->ttl ? w->expires_s : 0;
     }
-    CL_OK(base_row_put_cell(b, &cell));
+    CL_OK(model_row_put_cell(b, &cell));
 }
 
 static void put_row(struct cl_client *c, const struct cm_write *w, bool whole_row,
                     struct base_buf *out)
 {
-    struct base_row_builder b;
-    CL_OK(base_row_begin(&b, out, w->ts));
+    struct model_row_builder b;
+    CL_OK(model_row_begin(&b, out, w->ts));
     if (w->liveness)
-        CL_OK(base_row_put_liveness(&b, w->ttl, w->expires_s));
+        CL_OK(model_row_put_liveness(&b, w->ttl, w->expires_s));
     if (whole_row)
-        CL_OK(base_row_put_deletion(
-            &b, (struct base_deletion){w->ts, base_clock_wall_s(&c->node->clock.base)}));
+        CL_OK(model_row_put_deletion(
+            &b, (struct model_deletion){w->ts, base_clock_wall_s(&c->node->clock.base)}));
     if (w->kind == CM_STATIC_ROW)
         put_cell(c, &b, CM_COLUMN_STATIC, w, w->value[0]);
     for (unsigned i = 0; i < 2 && (w->kind == CM_ROW || w->kind == CM_DELETE_CELL); i++)
         if (w->value[i])
             put_cell(c, &b, i ? CM_COLUMN_B : CM_COLUMN_A, w, w->value[i]);
-    const struct base_cell gone = {
+    const struct model_cell gone = {
         .column = CM_COLUMN_GONE, .ts = w->ts, .value = BASE_SLICE_LIT("nobody sees it")};
     if (c->of->odd_data && (w->kind == CM_ROW || w->kind == CM_DELETE_CELL))
-        CL_OK(base_row_put_cell(&b, &gone));
-    base_row_end(&b);
+        CL_OK(model_row_put_cell(&b, &gone));
+    model_row_end(&b);
 }
 
 static void draw_values(struct cl_client *c, struct cm_write *w)
@@ -329,27 +329,27 @@ static void put_mutation(struct cl_client *c, struct cm_table *t, unsigned parti
     struct base_buf pkey, lo, hi, rows[CM_ROWS_MAX], ckeys[CM_ROWS_MAX], fixed;
     struct base_buf *const all[] = {&pkey, &lo, &hi, &fixed};
     for (size_t i = 0; i < BASE_COUNT(all); i++)
-        base_buf_init(all[i], 2 * BASE_PKEY_LEN_MAX);
+        base_buf_init(all[i], 2 * MODEL_PKEY_LEN_MAX);
     cl_put_pkey(t, partition, &pkey);
     int64_t now_s = base_clock_wall_s(&c->node->clock.base);
-    struct base_deletion deletion = BASE_DELETION_NONE;
-    struct base_range_deletion range;
+    struct model_deletion deletion = MODEL_DELETION_NONE;
+    struct model_range_deletion range;
     size_t range_count = 0, row_count = 0;
-    struct base_mutation_row_part parts[CM_ROWS_MAX];
+    struct model_mutation_row_part parts[CM_ROWS_MAX];
     bool deletes = !data_only && rng_chance(rng, o->delete_percent);
     unsigned lowest = (unsigned)rng_below(rng, t->row_count), dice = (unsigned)rng_below(rng, 10);
     if (deletes && dice < 2) {
         cm_add(t, partition, c->op, CM_DELETE_PARTITION, ts);
-        deletion = (struct base_deletion){ts, now_s};
+        deletion = (struct model_deletion){ts, now_s};
     } else if (deletes && dice < 4) {
         struct cm_write *w = cm_add(t, partition, c->op, CM_DELETE_ROWS, ts);
         w->row_lo = lowest;
         w->row_hi = lowest + (unsigned)rng_below(rng, t->row_count - lowest);
         unsigned first = t->descending ? w->row_hi : w->row_lo,
                  last = t->descending ? w->row_lo : w->row_hi;
-        cl_put_ckey(t, first, BASE_KEY_BEFORE, &lo);
-        cl_put_ckey(t, last, BASE_KEY_AFTER, &hi);
-        range = (struct base_range_deletion){base_buf_view(&lo), base_buf_view(&hi), {ts, now_s}};
+        cl_put_ckey(t, first, MODEL_KEY_BEFORE, &lo);
+        cl_put_ckey(t, last, MODEL_KEY_AFTER, &hi);
+        range = (struct model_range_deletion){base_buf_view(&lo), base_buf_view(&hi), {ts, now_s}};
         range_count = 1;
     } else if (!deletes && dice == 0) {
         struct cm_write *w = cm_add(t, partition, c->op, CM_STATIC_ROW, ts);
@@ -372,13 +372,13 @@ static void put_mutation(struct cl_client *c, struct cm_table *t, unsigned parti
             base_buf_init(&rows[row_count], 65536);
             base_buf_init(&ckeys[row_count], 1024);
             put_row(c, w, kind == CM_DELETE_ROWS, &rows[row_count]);
-            cl_put_ckey(t, row, BASE_KEY_AT, &ckeys[row_count]);
-            parts[row_count] = (struct base_mutation_row_part){base_buf_view(&ckeys[row_count]),
-                                                               base_buf_view(&rows[row_count])};
+            cl_put_ckey(t, row, MODEL_KEY_AT, &ckeys[row_count]);
+            parts[row_count] = (struct model_mutation_row_part){base_buf_view(&ckeys[row_count]),
+                                                                base_buf_view(&rows[row_count])};
         }
     }
-    CL_OK(base_mutation_put(&c->bytes, t->id, base_buf_view(&pkey), deletion, base_buf_view(&fixed),
-                            &range, range_count, parts, row_count));
+    CL_OK(model_mutation_put(&c->bytes, t->id, base_buf_view(&pkey), deletion,
+                             base_buf_view(&fixed), &range, range_count, parts, row_count));
     c->write.spec.mutation_count++;
     for (size_t i = 0; i < BASE_COUNT(all); i++)
         base_buf_fini(all[i]);
@@ -394,18 +394,18 @@ static void check_found(struct cl_client *c)
 {
     struct base_reader in = base_reader(c->write.current);
     struct base_slice ckey, encoded;
-    struct base_row row;
-    struct base_cell cell;
+    struct model_row row;
+    struct model_cell cell;
     uint64_t count = 0, found = 0;
-    if (!base_conditions_check_current_rows(c->write.current) || !base_get_varint(&in, &count))
+    if (!model_conditions_check_current_rows(c->write.current) || !base_get_varint(&in, &count))
         cluster_fail(c->load->w,
                      "condition: cannot decode the current values (operation %" PRIu64 ")",
                      c->op->number);
     while (count-- > 0 && base_get_bytes(&in, &ckey) && base_get_bytes(&in, &encoded)) {
-        if (ckey.len == 0 || !base_row_decode(encoded, &row))
+        if (ckey.len == 0 || !model_row_decode(encoded, &row))
             continue;
-        struct base_cells it = base_cells_begin(&row);
-        while (base_cells_next(&it, &cell) > 0)
+        struct model_cells it = model_cells_begin(&row);
+        while (model_cells_next(&it, &cell) > 0)
             if (cell.column == CM_COLUMN_A)
                 found = base_get_be64(cell.value.data);
     }
@@ -471,7 +471,7 @@ static enum cm_outcome outcome_of(struct cl_client *c, const struct repl_outcome
         return o->rc == BASE_OK
                    ? CM_ACKED
                    : CM_UNKNOWN; /* the client gets no response, but the effects remain */
-    bool table_gone = !base_schema_table_by_id(load->log.schema, c->table->id) ||
+    bool table_gone = !model_schema_table_by_id(load->log.schema, c->table->id) ||
                       load->log.schema->epoch > c->schema->epoch;
     switch ((enum base_error)o->rc) {
     case BASE_OK:
@@ -533,7 +533,7 @@ static void put_batch_of_tables(struct cl_client *c, int64_t ts)
     put_mutation(c, c->of, partition, ts, true);
     for (struct cm_table *t = c->load->model.tables; t; t = t->next)
         if (t != c->of && strcmp(t->keyspace, c->of->keyspace) == 0 &&
-            base_schema_table_by_id(c->schema, t->id))
+            model_schema_table_by_id(c->schema, t->id))
             put_mutation(c, t, partition, ts, true);
 }
 
@@ -551,7 +551,7 @@ static void put_batch(struct cl_client *c, int64_t ts)
         put_mutation(c, c->of, (first + i) % c->of->partition_count, ts, rng_chance(rng_of(c), 80));
     for (struct cm_table *t = c->load->model.tables; t; t = t->next)
         if (t != c->of && strcmp(t->keyspace, c->of->keyspace) == 0 &&
-            base_schema_table_by_id(c->schema, t->id) && rng_chance(rng_of(c), 50))
+            model_schema_table_by_id(c->schema, t->id) && rng_chance(rng_of(c), 50))
             put_mutation(c, t, (unsigned)rng_below(rng_of(c), t->partition_count), ts, true);
 }
 
@@ -571,7 +571,7 @@ static void put_if_absent(struct cl_client *c, int64_t ts)
     struct base_buf pkey, ckey, row;
     struct base_buf *const all[] = {&pkey, &ckey, &row};
     for (size_t i = 0; i < BASE_COUNT(all); i++)
-        base_buf_init(all[i], 2 * BASE_PKEY_LEN_MAX);
+        base_buf_init(all[i], 2 * MODEL_PKEY_LEN_MAX);
     unsigned partition = (unsigned)rng_below(rng_of(c), c->of->partition_count);
     struct cm_write *w = cm_add(c->of, partition, c->op, CM_ROW, ts);
     w->row_lo = w->row_hi = (unsigned)rng_below(rng_of(c), c->of->row_count);
@@ -579,20 +579,20 @@ static void put_if_absent(struct cl_client *c, int64_t ts)
     w->ts_open = true;
     draw_values(c, w);
     cl_put_pkey(c->of, partition, &pkey);
-    cl_put_ckey(c->of, w->row_lo, BASE_KEY_AT, &ckey);
+    cl_put_ckey(c->of, w->row_lo, MODEL_KEY_AT, &ckey);
     put_row(c, w, false, &row);
-    CL_OK(base_mutation_put_row(&c->bytes, c->of->id, base_buf_view(&pkey), base_buf_view(&ckey),
-                                base_buf_view(&row)));
+    CL_OK(model_mutation_put_row(&c->bytes, c->of->id, base_buf_view(&pkey), base_buf_view(&ckey),
+                                 base_buf_view(&row)));
     c->expected = w->value[0] && w->value[0] % 2 ? value_of_row(c, partition, w) : 0;
     CL_OK(base_buf_put_varint(&c->condition, 1));
     if (c->expected) {
-        const struct base_condition_operand operand = {.value = cl_value_bytes(c, c->expected)};
-        CL_OK(base_condition_put_column(&c->condition, base_buf_view(&ckey), CM_COLUMN_A,
-                                        BASE_CONDITION_EQ, BASE_CONDITION_WHOLE,
-                                        (struct base_slice){0}, 0, &operand, 1));
+        const struct model_condition_operand operand = {.value = cl_value_bytes(c, c->expected)};
+        CL_OK(model_condition_put_column(&c->condition, base_buf_view(&ckey), CM_COLUMN_A,
+                                         MODEL_CONDITION_EQ, MODEL_CONDITION_WHOLE,
+                                         (struct base_slice){0}, 0, &operand, 1));
     } else {
-        CL_OK(
-            base_condition_put_row(&c->condition, BASE_CONDITION_NOT_EXISTS, base_buf_view(&ckey)));
+        CL_OK(model_condition_put_row(&c->condition, MODEL_CONDITION_NOT_EXISTS,
+                                      base_buf_view(&ckey)));
     }
     c->write.spec.mutation_count = 1;
     c->write.spec.condition = base_buf_view(&c->condition);
@@ -669,7 +669,7 @@ static void client_next(struct cluster_world *w, struct cluster_event *event)
         cluster_post(w, event, NULL, 100 * CLUSTER_MS, client_next);
         return;
     }
-    c->schema = base_schema_acquire(repl_schema(c->node->repl));
+    c->schema = model_schema_acquire(repl_schema(c->node->repl));
     if (c->workload_client) {
         if (!wl_start_request(c->workload_client))
             cluster_post(w, event, NULL, 100 * CLUSTER_MS, client_next);
@@ -702,7 +702,7 @@ void cl_init(struct cl_load *load, struct cluster_world *w, const struct cl_opti
     *load = (struct cl_load){.w = w, .options = *options};
     cm_init(&load->model);
     load->model.gc_grace_s = load->options.gc_grace_s;
-    load->log.schema = cluster_must(base_schema_new());
+    load->log.schema = cluster_must(model_schema_new());
     load->log.ring = cluster_must(ring_state_new());
     load->clients = cluster_must(calloc(options->clients, sizeof *load->clients));
     for (size_t i = 0; i < options->clients; i++) {
@@ -715,7 +715,7 @@ void cl_init(struct cl_load *load, struct cluster_world *w, const struct cl_opti
         base_buf_init(&c->condition, 1u << 16);
         struct base_buf *const all[] = {&c->last_pkey, &c->last_ckey, &c->end_pkey, &c->end_ckey};
         for (size_t k = 0; k < BASE_COUNT(all); k++)
-            base_buf_init(all[k], BASE_PKEY_LEN_MAX);
+            base_buf_init(all[k], MODEL_PKEY_LEN_MAX);
     }
     w->ctx = load;
     w->on_append = cl_on_append;

@@ -89,9 +89,9 @@ struct cl_client {
     uint64_t began_ns, timeout_ns;
     enum cl_request request; /* in flight */
     bool between_pages;
-    struct cluster_node *node;  /* its coordinator */
-    struct base_schema *schema; /* the snapshot the request was made with */
-    const struct base_table *table;
+    struct cluster_node *node;   /* its coordinator */
+    struct model_schema *schema; /* the snapshot the request was made with */
+    const struct model_table *table;
     struct cm_table *of; /* the model of `table` */
     struct cm_op *op;
     struct base_arena arena;
@@ -101,16 +101,16 @@ struct cl_client {
     bool one_key;              /* a multi-table batch with one partition key */
     struct repl_write write;
     struct repl_change change;
-    struct base_change body;
+    struct model_change body;
     /* State of a read. */
     struct repl_read read;
-    struct base_read cmd;
-    struct base_range range;
+    struct model_read cmd;
+    struct model_range range;
     unsigned row_lo, row_hi; /* inclusive slice; 0 to rows-1 if `whole` */
     bool whole, final;       /* final: part of the last check, must succeed */
     int one_partition;       /* or -1 */
     struct cl_sought sought;
-    struct base_filter filters[2];
+    struct model_filter filters[2];
     struct cm_read checked_read;
     struct cm_view views[CM_PARTITIONS_MAX];
     unsigned partition_rows[CM_PARTITIONS_MAX];
@@ -128,14 +128,14 @@ struct cl_entry {
     uint64_t epoch; /* the resulting epoch */
     struct base_slice bytes;
     /* The resulting state, computed by the checker itself. */
-    struct base_schema *schema;
+    struct model_schema *schema;
     struct ring_state *ring;
     uint64_t digest;
 };
 struct cl_log {
     struct cl_entry *entries; /* ascending */
     size_t count, cap;
-    struct base_schema *schema; /* state after the last entry */
+    struct model_schema *schema; /* state after the last entry */
     struct ring_state *ring;
 };
 /* A requested metadata change and its outcome, checked at the end of the run. */
@@ -174,8 +174,8 @@ struct cl_load {
     /* Called when a coordinator starts a logged batch. May be NULL. */
     void (*on_batch)(void *ctx, struct cluster_node *node);
     void *hooks_ctx;
-    uint64_t next_value, outcomes[32];                  /* outcomes: counts by error code */
-    uint64_t applied_changes[BASE_CHANGE_TOPOLOGY + 1]; /* log entries by kind */
+    uint64_t next_value, outcomes[32];                   /* outcomes: counts by error code */
+    uint64_t applied_changes[MODEL_CHANGE_TOPOLOGY + 1]; /* log entries by kind */
     uint64_t truncations, drops, creates, alters, index_changes, index_reads, index_finds;
     uint64_t block_rows; /* rows that clients have received in columnar blocks */
 };
@@ -225,7 +225,7 @@ bool cl_pick_table(struct cl_client *c); /* from the node's snapshot */
 void cl_put_pkey(const struct cm_table *t, unsigned partition, struct base_buf *out);
 /* Returns the clustering value of `row`, which is either empty or stored in `out`. */
 struct base_slice cl_row_value(const struct cm_table *t, unsigned row, uint8_t out[4]);
-void cl_put_ckey(const struct cm_table *t, unsigned row, enum base_key_byte position,
+void cl_put_ckey(const struct cm_table *t, unsigned row, enum model_key_byte position,
                  struct base_buf *out);
 int cl_pick_consistency(struct cl_client *c, bool is_write);
 unsigned cl_node_dc(const struct cluster_node *node);
@@ -246,9 +246,9 @@ void cl_propose_change(struct cl_client *c);
  * and the clients have stopped: from then on, the model requires every acknowledged write. */
 void cl_drop_first_dc(struct cl_load *load);
 /* Like cl_read_replication, and also records whether replicas can change in this run. */
-void cl_init_replication(const struct cl_load *load, const struct base_keyspace *keyspace,
+void cl_init_replication(const struct cl_load *load, const struct model_keyspace *keyspace,
                          struct cm_replication *out);
-void cl_read_replication(const struct cl_load *load, const struct base_keyspace *keyspace,
+void cl_read_replication(const struct cl_load *load, const struct model_keyspace *keyspace,
                          struct cm_replication *out);
 void cl_on_append(struct cluster_node *node, uint64_t epoch, struct base_slice entry);
 void cl_on_state(struct cluster_node *node, uint64_t epoch, uint64_t digest);

@@ -22,9 +22,9 @@ void cmb_propose(struct cmb_proposal *p, struct cluster_node *by, const struct r
     CL_OK(ring_change_encode(change, &p->topology));
     cluster_node_sync_clock(by);
     p->pending = true;
-    p->body = (struct base_change){.kind = BASE_CHANGE_TOPOLOGY,
-                                   .expected_epoch = repl_epoch(by->repl),
-                                   .topology = base_buf_view(&p->topology)};
+    p->body = (struct model_change){.kind = MODEL_CHANGE_TOPOLOGY,
+                                    .expected_epoch = repl_epoch(by->repl),
+                                    .topology = base_buf_view(&p->topology)};
     p->change = (struct repl_change){.change = &p->body, .done = ended};
     repl_change_start(by->repl, &p->change);
 }

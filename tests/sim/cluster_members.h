@@ -11,7 +11,7 @@ struct ring_change;
  * cmb_proposal_fini(). */
 struct cmb_proposal {
     struct repl_change change;
-    struct base_change body;
+    struct model_change body;
     struct base_buf topology;
     bool pending;
 };

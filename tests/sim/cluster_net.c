@@ -132,14 +132,14 @@ static void pretend(struct cluster_node *node, struct repl_inbound *in, struct b
 static void pretend_to_copy(struct cluster_node *node, struct repl_inbound *in)
 {
     struct base_buf page;
-    uint8_t digest[BASE_PAGE_DIGEST_LEN];
+    uint8_t digest[MODEL_PAGE_DIGEST_LEN];
     base_buf_init(&page, 100);
-    int rc = base_page_put_end(&page, &(struct base_page_end){0});
+    int rc = model_page_put_end(&page, &(struct model_page_end){0});
     BASE_ASSERT(rc == BASE_OK);
-    base_page_digest(base_buf_view(&page), digest);
+    model_page_digest(base_buf_view(&page), digest);
     pretend(node, in,
-            in->message.body.data[0] & BASE_COMMAND_DIGEST ? base_slice(digest, sizeof digest)
-                                                           : base_buf_view(&page));
+            in->message.body.data[0] & MODEL_COMMAND_DIGEST ? base_slice(digest, sizeof digest)
+                                                            : base_buf_view(&page));
     base_buf_fini(&page);
 }
 

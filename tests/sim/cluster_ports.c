@@ -11,14 +11,14 @@
 #include "base/checksum.h"
 
 #include "base/compress.h"
-#include "model/row/index_terms.h"
-#include "model/row/mutation.h"
-#include "model/schema/tombstone_gc.h"
-#include "model/type/key.h"
 #include "catalog/catalog.h"
 #include "lsm/cdc/changes.h"
 #include "lsm/fence.h"
 #include "lsm/lsm.h"
+#include "model/row/index_terms.h"
+#include "model/row/mutation.h"
+#include "model/schema/tombstone_gc.h"
+#include "model/type/key.h"
 #include "node/cluster/blocks_port.h"
 #include "node/cluster/fence_port.h"
 #include "node/cluster/owned_ranges.h"
@@ -43,7 +43,7 @@ struct cluster_op {
 /* Tables. */
 
 static int table_open(struct cluster_node *node, struct base_uuid id, const char *name,
-                      int32_t gc_grace_s, const struct base_table *table, struct base_err *err)
+                      int32_t gc_grace_s, const struct model_table *table, struct base_err *err)
 {
     struct lsm_table *place;
     struct lsm_table_desc desc = lsm_table_desc(id, name);
@@ -54,7 +54,7 @@ static int table_open(struct cluster_node *node, struct base_uuid id, const char
         /* The strategy never affects a result, so each node may switch whenever it opens or alters
          * the table. A separate generator leaves the other choices of the seed unchanged. */
         struct rng rng = rng_seeded(node->world->options.seed + node->world->now_ns + node->index);
-        draw_strategy(&desc.compaction, (enum base_strategy)rng_below(&rng, BASE_STRATEGY_COUNT),
+        draw_strategy(&desc.compaction, (enum model_strategy)rng_below(&rng, MODEL_STRATEGY_COUNT),
                       &rng);
         /* Short enough for timed flushes and tombstone compactions to happen during a run. */
         desc.flush_period_ms = 20000;
@@ -66,7 +66,7 @@ static int table_open(struct cluster_node *node, struct base_uuid id, const char
         desc.keep_deletions = true;
         desc.captures_changes = table->options.cdc;
         desc.keep_expired_cells = table->view || table->view_count;
-        int rc = base_indexer_new(table, &desc.indexer, err);
+        int rc = model_indexer_new(table, &desc.indexer, err);
         if (rc != BASE_OK)
             return rc;
     }
@@ -75,17 +75,17 @@ static int table_open(struct cluster_node *node, struct base_uuid id, const char
                    : lsm_table_open(node->store, &desc, &place, err);
     if (rc == BASE_OK && table && node->world->options.canary != CLUSTER_CANARY_TRUNCATE)
         lsm_table_set_truncated_epoch(place, table->truncated_epoch);
-    base_indexer_release(desc.indexer);
+    model_indexer_release(desc.indexer);
     return rc;
 }
 
-static int user_table_open(struct cluster_node *node, const struct base_table *table,
+static int user_table_open(struct cluster_node *node, const struct model_table *table,
                            struct base_err *err)
 {
-    char name[2 * BASE_NAME_LEN_MAX + 2];
+    char name[2 * MODEL_NAME_LEN_MAX + 2];
     snprintf(name, sizeof name, "%.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
              BASE_SLICE_ARG(table->name));
-    return table_open(node, table->id, name, base_gc_get_grace_s(&table->options), table, err);
+    return table_open(node, table->id, name, model_gc_get_grace_s(&table->options), table, err);
 }
 
 static int table_drop(struct cluster_node *node, struct base_uuid id, struct base_err *err)
@@ -96,12 +96,12 @@ static int table_drop(struct cluster_node *node, struct base_uuid id, struct bas
 
 /* Removes the data of every table whose last TRUNCATE the catalog does not list as completed. A
  * crash between the log entry and this step is repaired at the next start. */
-static int complete_truncations(struct cluster_node *node, const struct base_schema *schema,
+static int complete_truncations(struct cluster_node *node, const struct model_schema *schema,
                                 struct base_err *err)
 {
     int rc = BASE_OK;
     for (size_t i = 0; node->fs && rc == BASE_OK && i < schema->table_count; i++) {
-        const struct base_table *table = schema->tables_by_id[i];
+        const struct model_table *table = schema->tables_by_id[i];
         int64_t completed_us = INT64_MIN;
         char key[37];
         if (table->truncated_us == INT64_MIN)
@@ -117,15 +117,15 @@ static int complete_truncations(struct cluster_node *node, const struct base_sch
     return rc;
 }
 
-static int truncate_tables(struct cluster_node *node, const struct base_schema *before,
-                           const struct base_schema *after, struct base_err *err)
+static int truncate_tables(struct cluster_node *node, const struct model_schema *before,
+                           const struct model_schema *after, struct base_err *err)
 {
     if (node->fs && node->world->options.canary != CLUSTER_CANARY_TRUNCATE)
         nodei_refuse_truncated_writes(node->store, before, after);
     return complete_truncations(node, after, err);
 }
 
-int cluster_store_open(struct cluster_node *node, const struct base_schema *schema,
+int cluster_store_open(struct cluster_node *node, const struct model_schema *schema,
                        struct base_err *err)
 {
     if (!node->fs)
@@ -162,7 +162,7 @@ int cluster_store_open(struct cluster_node *node, const struct base_schema *sche
     return rc;
 }
 
-static int discard_before_change(struct cluster_node *node, const struct base_schema *before,
+static int discard_before_change(struct cluster_node *node, const struct model_schema *before,
                                  struct repl_meta_op *op)
 {
     const struct nodei_ring_change change = {.store = node->store,
@@ -177,7 +177,7 @@ static int discard_before_change(struct cluster_node *node, const struct base_sc
     return nodei_discard_before_change(&change, &op->err);
 }
 
-int cluster_follow_ring(struct cluster_node *node, const struct base_schema *schema,
+int cluster_follow_ring(struct cluster_node *node, const struct model_schema *schema,
                         struct ring_state *before, struct ring_state *after, struct base_err *err)
 {
     const struct nodei_ring_change change = {.store = node->store,
@@ -235,12 +235,12 @@ void cluster_store_close(struct cluster_node *node, bool crash)
         sim_fs_kill(node->fs); /* invalidates handles; on power loss sim_fs_crash follows */
 }
 
-int cluster_store_read(struct cluster_node *node, const struct base_read *cmd,
-                       struct base_source **out, struct base_err *err)
+int cluster_store_read(struct cluster_node *node, const struct model_read *cmd,
+                       struct model_source **out, struct base_err *err)
 {
-    static const struct base_merge_options keep = {.keep_tombstones = true};
+    static const struct model_merge_options keep = {.keep_tombstones = true};
     if (!node->fs)
-        return base_merge_open(NULL, 0, &keep, out, err);
+        return model_merge_open(NULL, 0, &keep, out, err);
     struct lsm_table *table = lsm_table_find(node->store, cmd->table_id);
     if (!table)
         return base_err_set(err, BASE_E_NOTFOUND, "no such table in the store");
@@ -249,7 +249,7 @@ int cluster_store_read(struct cluster_node *node, const struct base_read *cmd,
         lsm_cache_invalidate(node->store,
                              (enum lsm_cache)(node->world->store_reads % LSM_CACHE_COUNT));
     return lsm_read(table, cmd,
-                    base_read_needs_tombstones(cmd) &&
+                    model_read_needs_tombstones(cmd) &&
                         node->world->options.canary != CLUSTER_CANARY_TOMBSTONE,
                     NULL, 0, NULL, out, err);
 }
@@ -260,8 +260,8 @@ int cluster_store_read(struct cluster_node *node, const struct base_read *cmd,
 static bool write_is_lost(struct cluster_node *node, const struct repl_store_op *op)
 {
     struct base_reader in = base_reader(op->group);
-    struct base_mutation m;
-    if (!base_mutation_decode(&in, &m))
+    struct model_mutation m;
+    if (!model_mutation_decode(&in, &m))
         return false;
     bool hint = base_uuid_equal(m.table_id, repl_hints_table_id),
          batch = base_uuid_equal(m.table_id, repl_batches_table_id);
@@ -269,8 +269,8 @@ static bool write_is_lost(struct cluster_node *node, const struct repl_store_op 
     case CLUSTER_CANARY_EARLY_ACK:
         return !hint && !batch && rng_one_in(&node->world->rng, 4);
     case CLUSTER_CANARY_VIEW_UPDATE: {
-        const struct base_table *table =
-            base_schema_table_by_id(repl_schema(node->repl), m.table_id);
+        const struct model_table *table =
+            model_schema_table_by_id(repl_schema(node->repl), m.table_id);
         return table && table->view;
     }
     case CLUSTER_CANARY_NO_REFETCH:
@@ -289,34 +289,34 @@ static bool write_is_lost(struct cluster_node *node, const struct repl_store_op 
 static size_t record_len(const struct repl_store_op *op)
 {
     struct base_reader in = base_reader(op->group);
-    struct base_mutation m;
-    bool record = base_mutation_decode(&in, &m) && op->mutation_count > 1 &&
+    struct model_mutation m;
+    bool record = model_mutation_decode(&in, &m) && op->mutation_count > 1 &&
                   base_uuid_equal(m.table_id, repl_batches_table_id) && m.row_count > 0;
     return record ? (size_t)(in.p - op->group.data) : 0;
 }
 
 /* Writes the table, token and timestamps of a stored mutation to the trace file. */
-static void trace_mutation(struct cluster_node *node, const struct base_mutation *m)
+static void trace_mutation(struct cluster_node *node, const struct model_mutation *m)
 {
     struct base_log *log = cluster_node_log(node);
-    const struct base_table *table =
-        log ? base_schema_table_by_id(repl_schema(node->repl), m->table_id) : NULL;
+    const struct model_table *table =
+        log ? model_schema_table_by_id(repl_schema(node->repl), m->table_id) : NULL;
     int64_t oldest, newest;
-    if (table && base_mutation_get_timestamp_range(m, &oldest, &newest))
+    if (table && model_mutation_get_timestamp_range(m, &oldest, &newest))
         fprintf(node->world->trace.out,
                 "    %s stores %.*s.%.*s token %" PRId64 ", timestamps %" PRId64 " to %" PRId64
                 "\n",
                 node->address, BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name),
-                base_token_get(m->pkey.data), oldest, newest);
+                model_token_get(m->pkey.data), oldest, newest);
 }
 
 static int store_write(struct cluster_node *node, struct repl_store_op *op)
 {
     struct base_reader in = base_reader(op->group);
-    struct base_mutation m;
+    struct model_mutation m;
     size_t count = 0;
     while (base_reader_left(&in)) {
-        if (!base_mutation_decode(&in, &m) || !base_mutation_check(&m))
+        if (!model_mutation_decode(&in, &m) || !model_mutation_check(&m))
             cluster_fail(node->world, "%s: a malformed mutation was passed to the store",
                          node->address);
         count++;
@@ -339,12 +339,12 @@ static int store_write(struct cluster_node *node, struct repl_store_op *op)
 
 /* A canary's source, which omits one row in four, the same ones on every node. */
 struct lacking {
-    struct base_source source;
-    struct base_source *inner;
+    struct model_source source;
+    struct model_source *inner;
     struct base_slice pkey;
 };
 
-static int lacking_partition(struct base_source *base, struct base_partition *out,
+static int lacking_partition(struct model_source *base, struct model_partition *out,
                              struct base_err *err)
 {
     struct lacking *l = BASE_CONTAINER(base, struct lacking, source);
@@ -353,29 +353,29 @@ static int lacking_partition(struct base_source *base, struct base_partition *ou
     return rc;
 }
 
-static int lacking_next(struct base_source *base, struct base_item *out, struct base_err *err)
+static int lacking_next(struct model_source *base, struct model_item *out, struct base_err *err)
 {
     struct lacking *l = BASE_CONTAINER(base, struct lacking, source);
     int rc;
     do
         rc = l->inner->ops->next(l->inner, out, err);
-    while (rc == BASE_OK && out->kind == BASE_ITEM_ROW && out->ckey.len &&
+    while (rc == BASE_OK && out->kind == MODEL_ITEM_ROW && out->ckey.len &&
            (l->pkey.data[0] + out->ckey.data[out->ckey.len - 2]) % 4 == 0);
     return rc;
 }
 
-static void lacking_close(struct base_source *base)
+static void lacking_close(struct model_source *base)
 {
     struct lacking *l = BASE_CONTAINER(base, struct lacking, source);
     l->inner->ops->close(l->inner);
 }
 
-static const struct base_source_ops lacking_ops = {
+static const struct model_source_ops lacking_ops = {
     .partition = lacking_partition, .next = lacking_next, .close = lacking_close};
 
 static int store_read(struct cluster_node *node, struct repl_store_op *op)
 {
-    struct base_source *source;
+    struct model_source *source;
     struct lsm_table *table = op->salvage ? lsm_table_find(node->store, op->cmd->table_id) : NULL;
     int rc = table ? lsm_read_salvaged(table, op->cmd, NULL, &source, &op->err)
                    : cluster_store_read(node, op->cmd, &source, &op->err);
@@ -415,7 +415,7 @@ static int store_repair(struct cluster_node *node, struct repl_store_op *op)
     lsm_repair_begin(node->store, r->tables, r->table_count, r->since_s, &r->mark, r->bytes);
     if (node->world->options.canary == CLUSTER_CANARY_REPAIRED_EARLY) {
         static const int64_t all[] = {INT64_MIN, INT64_MAX};
-        struct base_repaired early = {r->tables, r->table_count, all, 1};
+        struct model_repaired early = {r->tables, r->table_count, all, 1};
         for (size_t i = 0; i < r->table_count; i++)
             r->bytes[i].left = 0;
         return lsm_repair_end(node->store, r->mark, INT64_MAX / 2, r->since_s, &early, 1, &op->err);
@@ -465,10 +465,10 @@ static void store_carry_out(struct cluster_node *node, struct repl_store_op *op)
 static int before_append(struct cluster_node *node, const struct repl_meta_op *op,
                          struct base_err *err)
 {
-    if (op->change->kind != BASE_CHANGE_TABLE_CREATE || !node->fs)
+    if (op->change->kind != MODEL_CHANGE_TABLE_CREATE || !node->fs)
         return BASE_OK;
-    const struct base_table *table =
-        base_schema_table(op->schema_after, op->change->keyspace, op->change->name);
+    const struct model_table *table =
+        model_schema_table(op->schema_after, op->change->keyspace, op->change->name);
     BASE_ASSERT(table);
     return user_table_open(node, table, err);
 }
@@ -476,11 +476,11 @@ static int before_append(struct cluster_node *node, const struct repl_meta_op *o
 /* Applies the new schema of an altered or truncated table to the store. */
 static int follow(struct cluster_node *node, const struct repl_meta_op *op, struct base_err *err)
 {
-    enum base_change_kind kind = op->change->kind;
-    if (!node->fs || (kind != BASE_CHANGE_TABLE_ALTER && kind != BASE_CHANGE_TABLE_TRUNCATE))
+    enum model_change_kind kind = op->change->kind;
+    if (!node->fs || (kind != MODEL_CHANGE_TABLE_ALTER && kind != MODEL_CHANGE_TABLE_TRUNCATE))
         return BASE_OK;
-    const struct base_table *table =
-        base_schema_table(op->schema_after, op->change->keyspace, op->change->name);
+    const struct model_table *table =
+        model_schema_table(op->schema_after, op->change->keyspace, op->change->name);
     BASE_ASSERT(table);
     int rc = user_table_open(node, table, err);
     for (size_t i = 0; rc == BASE_OK && i < table->view_count; i++)
@@ -489,20 +489,21 @@ static int follow(struct cluster_node *node, const struct repl_meta_op *op, stru
 }
 
 static int drop_dropped(struct cluster_node *node, const struct repl_meta_op *op,
-                        const struct base_schema *before, struct base_err *err)
+                        const struct model_schema *before, struct base_err *err)
 {
     int rc = BASE_OK;
     for (size_t i = 0; node->fs && rc == BASE_OK && i < before->table_count; i++)
-        if (!base_schema_table_by_id(op->schema_after, before->tables_by_id[i]->id))
+        if (!model_schema_table_by_id(op->schema_after, before->tables_by_id[i]->id))
             rc = table_drop(node, before->tables_by_id[i]->id, err);
     return rc;
 }
 
-uint64_t cluster_state_digest(const struct base_schema *schema, const struct ring_state *ring)
+uint64_t cluster_state_digest(const struct model_schema *schema, const struct ring_state *ring)
 {
     struct base_buf bytes;
     base_buf_init(&bytes, 64u << 20);
-    if (base_schema_encode(schema, &bytes) != BASE_OK || ring_state_encode(ring, &bytes) != BASE_OK)
+    if (model_schema_encode(schema, &bytes) != BASE_OK ||
+        ring_state_encode(ring, &bytes) != BASE_OK)
         abort();
     uint64_t digest = base_checksum(bytes.data, bytes.len);
     base_buf_fini(&bytes);
@@ -527,24 +528,24 @@ static void report_state(struct cluster_node *node, const struct repl_meta_op *o
 /* Returns true if a failed attempt at this operation has reached the catalog all the same. */
 static bool is_recorded(struct cluster_node *node, const struct repl_meta_op *op)
 {
-    struct base_schema *schema;
+    struct model_schema *schema;
     if (cat_schema_load(node->catalog, &schema, NULL) != BASE_OK)
         return false;
     const bool recorded = schema->epoch == op->epoch;
-    base_schema_release(schema);
+    model_schema_release(schema);
     return recorded;
 }
 
 static int meta_append(struct cluster_node *node, struct repl_meta_op *op)
 {
-    struct base_schema *before;
+    struct model_schema *before;
     struct base_buf ring;
     if (op->schema_after->epoch != op->epoch || op->ring_after->epoch != op->epoch)
         cluster_fail(node->world, "%s: appends entry %llu with snapshots of %llu and %llu",
                      node->address, (unsigned long long)op->epoch,
                      (unsigned long long)op->schema_after->epoch,
                      (unsigned long long)op->ring_after->epoch);
-    before = base_schema_acquire(repl_schema(node->repl));
+    before = model_schema_acquire(repl_schema(node->repl));
     if (before->epoch + 1 != op->epoch)
         cluster_fail(node->world, "%s: appends entry %llu after %llu", node->address,
                      (unsigned long long)op->epoch, (unsigned long long)before->epoch);
@@ -577,7 +578,7 @@ static int meta_append(struct cluster_node *node, struct repl_meta_op *op)
         rc = drop_dropped(node, op, before, &op->err);
     if (rc == BASE_OK)
         rc = cluster_follow_ring(node, op->schema_after, op->ring_before, op->ring_after, &op->err);
-    base_schema_release(before);
+    model_schema_release(before);
     return rc;
 }
 
@@ -602,15 +603,15 @@ static int install_in_catalog(struct cluster_node *node, struct repl_meta_op *op
 
 static int meta_install(struct cluster_node *node, struct repl_meta_op *op)
 {
-    struct base_schema *before = base_schema_acquire(repl_schema(node->repl));
-    const struct base_schema *after = op->schema_after;
+    struct model_schema *before = model_schema_acquire(repl_schema(node->repl));
+    const struct model_schema *after = op->schema_after;
     int rc = BASE_OK;
     if (before->epoch >= op->epoch)
         cluster_fail(node->world, "%s: installs the state at %llu over %llu", node->address,
                      (unsigned long long)op->epoch, (unsigned long long)before->epoch);
     rc = discard_before_change(node, before, op);
     for (size_t i = 0; node->fs && rc == BASE_OK && i < after->table_count; i++)
-        if (!base_schema_table_by_id(before, after->tables_by_id[i]->id))
+        if (!model_schema_table_by_id(before, after->tables_by_id[i]->id))
             rc = user_table_open(node, after->tables_by_id[i], &op->err);
     if (rc == BASE_OK)
         rc = install_in_catalog(node, op);
@@ -622,7 +623,7 @@ static int meta_install(struct cluster_node *node, struct repl_meta_op *op)
         rc = drop_dropped(node, op, before, &op->err);
     if (rc == BASE_OK)
         rc = cluster_follow_ring(node, op->schema_after, op->ring_before, op->ring_after, &op->err);
-    base_schema_release(before);
+    model_schema_release(before);
     node->world->installs++;
     return rc;
 }

@@ -40,27 +40,29 @@ static void draw_slice(struct cl_client *c)
     c->row_lo = 0;
     c->row_hi = t->row_count - 1;
     c->whole = true;
-    c->cmd.slices = base_slices_all;
+    c->cmd.slices = model_slices_all;
     if (c->final || !rng_one_in(rng_of(c), 3))
         return;
     c->whole = false;
     c->row_lo = (unsigned)rng_below(rng_of(c), t->row_count);
     c->row_hi = c->row_lo + (unsigned)rng_below(rng_of(c), t->row_count - c->row_lo);
-    base_buf_init(&lo, BASE_PKEY_LEN_MAX);
-    base_buf_init(&hi, BASE_PKEY_LEN_MAX);
+    base_buf_init(&lo, MODEL_PKEY_LEN_MAX);
+    base_buf_init(&hi, MODEL_PKEY_LEN_MAX);
     bool one = c->row_lo == c->row_hi && rng_chance(rng_of(c), 50);
-    cl_put_ckey(t, t->descending ? c->row_hi : c->row_lo, one ? BASE_KEY_AT : BASE_KEY_BEFORE, &lo);
-    cl_put_ckey(t, t->descending ? c->row_lo : c->row_hi, one ? BASE_KEY_AT : BASE_KEY_AFTER, &hi);
-    c->range = (struct base_range){keep(c, &lo), keep(c, &hi)};
-    c->cmd.slices = (struct base_slices){&c->range, 1};
+    cl_put_ckey(t, t->descending ? c->row_hi : c->row_lo, one ? MODEL_KEY_AT : MODEL_KEY_BEFORE,
+                &lo);
+    cl_put_ckey(t, t->descending ? c->row_lo : c->row_hi, one ? MODEL_KEY_AT : MODEL_KEY_AFTER,
+                &hi);
+    c->range = (struct model_range){keep(c, &lo), keep(c, &hi)};
+    c->cmd.slices = (struct model_slices){&c->range, 1};
 }
 
 int64_t cl_token_of(const struct cm_table *t, unsigned partition)
 {
     struct base_buf pkey;
-    base_buf_init(&pkey, BASE_PKEY_LEN_MAX);
+    base_buf_init(&pkey, MODEL_PKEY_LEN_MAX);
     cl_put_pkey(t, partition, &pkey);
-    int64_t token = base_token_get(pkey.data);
+    int64_t token = model_token_get(pkey.data);
     base_buf_fini(&pkey);
     return token;
 }
@@ -104,24 +106,24 @@ static void draw_sought(struct cl_client *c)
     unsigned at = w->value[0] && (!w->value[1] || rng_chance(rng_of(c), 50)) ? 0 : 1;
     *sought = (struct cl_sought){.active = true, .which = 1 + at, .value = w->value[at], .row = -1};
     uint32_t columns[] = {CM_COLUMN_A, CM_COLUMN_B};
-    c->filters[0] = (struct base_filter){
-        .column = columns[at], .op = BASE_FILTER_EQ, .operand = cl_value_bytes(c, w->value[at])};
+    c->filters[0] = (struct model_filter){
+        .column = columns[at], .op = MODEL_FILTER_EQ, .operand = cl_value_bytes(c, w->value[at])};
     c->cmd.filters = c->filters;
     c->cmd.filter_count = 1;
     uint32_t second = (uint32_t)rng_below(rng_of(c), 4);
     if (second == 0 && w->value[1 - at]) {
         sought->other = w->value[1 - at];
         c->filters[c->cmd.filter_count++] =
-            (struct base_filter){.column = columns[1 - at],
-                                 .op = BASE_FILTER_EQ,
-                                 .operand = cl_value_bytes(c, sought->other)};
+            (struct model_filter){.column = columns[1 - at],
+                                  .op = MODEL_FILTER_EQ,
+                                  .operand = cl_value_bytes(c, sought->other)};
     } else if (second == 1) {
         uint8_t *row = cluster_must(base_arena_alloc(&c->arena, 4));
         sought->row = (int)w->row_lo;
         c->filters[c->cmd.filter_count++] =
-            (struct base_filter){.column = CM_COLUMN_ROW,
-                                 .op = BASE_FILTER_EQ,
-                                 .operand = cl_row_value(c->of, w->row_lo, row)};
+            (struct model_filter){.column = CM_COLUMN_ROW,
+                                  .op = MODEL_FILTER_EQ,
+                                  .operand = cl_row_value(c->of, w->row_lo, row)};
     }
     c->load->index_reads++;
 }
@@ -166,7 +168,7 @@ static void start(struct cl_client *c, bool ranges, int consistency)
     struct cl_load *load = c->load;
     struct base_buf pkey;
     const struct repl_config *config = &load->w->options.config;
-    c->cmd = BASE_READ_INIT;
+    c->cmd = MODEL_READ_INIT;
     c->cmd.table_id = c->table->id;
     c->cmd.epoch = c->schema->epoch;
     c->cmd.now_s = base_clock_wall_s(&c->node->clock.base);
@@ -174,7 +176,7 @@ static void start(struct cl_client *c, bool ranges, int consistency)
     if (ranges) {
         draw_range(c);
     } else {
-        base_buf_init(&pkey, BASE_PKEY_LEN_MAX);
+        base_buf_init(&pkey, MODEL_PKEY_LEN_MAX);
         c->one_partition = (int)rng_below(rng_of(c), c->of->partition_count);
         cl_put_pkey(c->of, (unsigned)c->one_partition, &pkey);
         c->cmd.pkey = keep(c, &pkey);
@@ -226,7 +228,7 @@ void cl_start_read(struct cl_client *c)
 static unsigned partition_of(struct cl_client *c, struct base_slice pkey)
 {
     struct base_buf own;
-    base_buf_init(&own, BASE_PKEY_LEN_MAX);
+    base_buf_init(&own, MODEL_PKEY_LEN_MAX);
     for (unsigned p = 0; p < c->of->partition_count; p++) {
         base_buf_reset(&own);
         cl_put_pkey(c->of, p, &own);
@@ -241,10 +243,10 @@ static unsigned partition_of(struct cl_client *c, struct base_slice pkey)
 static unsigned row_of(struct cl_client *c, struct base_slice ckey)
 {
     struct base_buf own;
-    base_buf_init(&own, BASE_PKEY_LEN_MAX);
+    base_buf_init(&own, MODEL_PKEY_LEN_MAX);
     for (unsigned r = c->row_lo; r <= c->row_hi; r++) {
         base_buf_reset(&own);
-        cl_put_ckey(c->of, r, BASE_KEY_AT, &own);
+        cl_put_ckey(c->of, r, MODEL_KEY_AT, &own);
         if (base_slice_equal(base_buf_view(&own), ckey)) {
             base_buf_fini(&own);
             return r;
@@ -253,7 +255,7 @@ static unsigned row_of(struct cl_client *c, struct base_slice ckey)
     cluster_fail(c->load->w, "a read returned a row that was not requested or never written");
 }
 
-static void see_cell(struct cl_client *c, struct cm_observed *o, const struct base_cell *cell)
+static void see_cell(struct cl_client *c, struct cm_observed *o, const struct model_cell *cell)
 {
     if (o->present)
         cluster_fail(c->load->w, "a read shows a cell twice");
@@ -261,7 +263,7 @@ static void see_cell(struct cl_client *c, struct cm_observed *o, const struct ba
         o->present = true; /* the value was not requested, but the cell makes its row live */
         return;
     }
-    if (cell->value.len < 8 || cell->flags & ~(BASE_CELL_EXPIRING | BASE_CELL_OWN_TS))
+    if (cell->value.len < 8 || cell->flags & ~(MODEL_CELL_EXPIRING | MODEL_CELL_OWN_TS))
         cluster_fail(c->load->w, "a read shows a cell that nobody wrote (flags %x, %zu bytes)",
                      cell->flags, cell->value.len);
     *o = (struct cm_observed){.present = true,
@@ -276,16 +278,16 @@ static void see_cell(struct cl_client *c, struct cm_observed *o, const struct ba
 static void see_row(struct cl_client *c, struct cm_view *view, unsigned row, bool is_static,
                     struct base_slice encoded)
 {
-    struct base_row r;
-    struct base_cell cell;
+    struct model_row r;
+    struct model_cell cell;
     int more;
-    if (!base_row_check(encoded) || !base_row_decode(encoded, &r))
+    if (!model_row_check(encoded) || !model_row_decode(encoded, &r))
         cluster_fail(c->load->w, "a read returned a corrupt row");
-    if (r.flags & BASE_ROW_LIVENESS)
+    if (r.flags & MODEL_ROW_LIVENESS)
         view->atoms[cm_atom(row, 0)] =
             (struct cm_observed){.present = true, .ts = r.row_ts, .ttl = r.ttl};
-    struct base_cells it = base_cells_begin(&r);
-    while ((more = base_cells_next(&it, &cell)) > 0) {
+    struct model_cells it = model_cells_begin(&r);
+    while ((more = model_cells_next(&it, &cell)) > 0) {
         bool fits = is_static ? cell.column == CM_COLUMN_STATIC
                               : cell.column == CM_COLUMN_A || cell.column == CM_COLUMN_B;
         if (!fits)
@@ -362,14 +364,14 @@ static bool see_end_of_partition(struct cl_client *c, unsigned p, struct base_sl
     return false;
 }
 
-static bool see_partition(struct cl_client *c, struct base_source *source,
-                          const struct base_partition *partition)
+static bool see_partition(struct cl_client *c, struct model_source *source,
+                          const struct model_partition *partition)
 {
     struct base_err err;
-    struct base_item item = {0};
+    struct model_item item = {0};
     unsigned p = partition_of(c, partition->pkey);
     struct base_buf pkey;
-    base_buf_init(&pkey, BASE_PKEY_LEN_MAX);
+    base_buf_init(&pkey, MODEL_PKEY_LEN_MAX);
     CL_OK(base_buf_put_slice(&pkey, partition->pkey));
     if (c->one_partition >= 0 && p != (unsigned)c->one_partition)
         cluster_fail(c->load->w, "a read of one partition shows another");
@@ -380,9 +382,9 @@ static bool see_partition(struct cl_client *c, struct base_source *source,
         int rc = source->ops->next(source, &item, &err);
         if (rc != BASE_OK)
             cluster_fail(c->load->w, "page: %s", err.text);
-        if (item.kind == BASE_ITEM_END)
+        if (item.kind == MODEL_ITEM_END)
             break;
-        if (item.kind == BASE_ITEM_ROW)
+        if (item.kind == MODEL_ITEM_ROW)
             on = see_live_row(c, p, base_buf_view(&pkey), item.ckey, item.row);
     }
     bool complete =
@@ -395,14 +397,14 @@ static bool see_partition(struct cl_client *c, struct base_source *source,
 
 /* Records the live rows of a source that includes tombstones, and closes it. Returns false when the
  * row limit is reached. */
-static bool see_stream(struct cl_client *c, struct base_source *stream)
+static bool see_stream(struct cl_client *c, struct model_source *stream)
 {
     struct base_err err = {0};
-    struct base_source *live;
-    struct base_partition partition;
-    struct base_merge_options options = {
+    struct model_source *live;
+    struct model_partition partition;
+    struct model_merge_options options = {
         .reversed = c->cmd.reversed, .purge = {.now_s = c->cmd.now_s, .gc_before_s = INT64_MIN}};
-    CL_OK(base_merge_open(&stream, 1, &options, &live, &err));
+    CL_OK(model_merge_open(&stream, 1, &options, &live, &err));
     bool on = true;
     while (on) {
         int rc = live->ops->partition(live, &partition, &err);
@@ -420,13 +422,13 @@ static bool see_stream(struct cl_client *c, struct base_source *stream)
 static bool see_page(struct cl_client *c)
 {
     struct base_err err = {0};
-    struct base_source *page;
-    struct base_page_end end;
-    if (base_page_validate(c->read.page, c->cmd.reversed, c->cmd.takes_batches, &end) != BASE_OK ||
+    struct model_source *page;
+    struct model_page_end end;
+    if (model_page_validate(c->read.page, c->cmd.reversed, c->cmd.takes_batches, &end) != BASE_OK ||
         end.block_rows != c->read.block_rows)
         cluster_fail(c->load->w, "a damaged page");
     c->load->block_rows += end.block_rows;
-    CL_OK(base_page_open_source(c->read.page, c->cmd.reversed, NULL, &page, &err));
+    CL_OK(model_page_open_source(c->read.page, c->cmd.reversed, NULL, &page, &err));
     c->pages++;
     if (!see_stream(c, page))
         return false;
@@ -452,8 +454,8 @@ static void cover(struct cl_client *c, unsigned p)
 {
     struct base_buf pkey, ckey;
     struct cm_view *view = &c->views[p];
-    base_buf_init(&pkey, BASE_PKEY_LEN_MAX);
-    base_buf_init(&ckey, BASE_PKEY_LEN_MAX);
+    base_buf_init(&pkey, MODEL_PKEY_LEN_MAX);
+    base_buf_init(&ckey, MODEL_PKEY_LEN_MAX);
     cl_put_pkey(c->of, p, &pkey);
     int way =
         c->end_known ? base_slice_compare(base_buf_view(&pkey), base_buf_view(&c->end_pkey)) : -1;
@@ -464,7 +466,7 @@ static void cover(struct cl_client *c, unsigned p)
     for (unsigned k = 0; k < c->of->row_count; k++) {
         unsigned row = (c->of->descending != c->cmd.reversed) ? c->of->row_count - 1 - k : k;
         base_buf_reset(&ckey);
-        cl_put_ckey(c->of, row, BASE_KEY_AT, &ckey);
+        cl_put_ckey(c->of, row, MODEL_KEY_AT, &ckey);
         int place = base_slice_compare(base_buf_view(&ckey), base_buf_view(&c->end_ckey));
         bool before_end =
             way < 0 || (way == 0 && (!cut || (c->cmd.reversed ? place >= 0 : place <= 0)));
@@ -639,8 +641,8 @@ static void read_all(struct cl_load *load, struct cl_client *c, struct cm_table 
     c->final = true;
     if (!cl_pick_node(c))
         cluster_fail(w, "after healing no node serves");
-    c->schema = base_schema_acquire(repl_schema(c->node->repl));
-    c->table = base_schema_table_by_id(c->schema, t->id);
+    c->schema = model_schema_acquire(repl_schema(c->node->repl));
+    c->table = model_schema_table_by_id(c->schema, t->id);
     c->of = t;
     if (c->table) {
         start(c, true, BASE_CL_ALL);
@@ -650,7 +652,7 @@ static void read_all(struct cl_load *load, struct cl_client *c, struct cm_table 
     *final = (struct cm_final){.table = t};
     memcpy(final->views, c->views, sizeof c->views);
     if (c->schema && !c->table)
-        base_schema_release(c->schema);
+        model_schema_release(c->schema);
     if (!c->table)
         c->schema = NULL;
 }
@@ -658,19 +660,19 @@ static void read_all(struct cl_load *load, struct cl_client *c, struct cm_table 
 void cl_look(struct cl_client *c, struct cluster_node *node, unsigned partition)
 {
     struct cl_load *load = c->load;
-    struct base_source *stored;
+    struct model_source *stored;
     struct base_err err = {0};
     struct base_buf pkey;
     char complaint[512];
     forget_answer(c);
     cm_see_clocks(&load->model, load->w);
-    base_buf_init(&pkey, BASE_PKEY_LEN_MAX);
+    base_buf_init(&pkey, MODEL_PKEY_LEN_MAX);
     cl_put_pkey(c->of, partition, &pkey);
     c->sought = (struct cl_sought){0};
-    c->cmd = BASE_READ_INIT;
+    c->cmd = MODEL_READ_INIT;
     c->cmd.table_id = c->of->id;
     c->cmd.pkey = base_buf_view(&pkey);
-    c->cmd.slices = base_slices_all;
+    c->cmd.slices = model_slices_all;
     c->cmd.now_s = base_clock_wall_s(&node->clock.base);
     c->row_lo = 0;
     c->row_hi = c->of->row_count - 1;
@@ -682,7 +684,7 @@ void cl_look(struct cl_client *c, struct cluster_node *node, unsigned partition)
         .strength = cm_strength_of(&c->of->replication, BASE_CL_ALL, 0),
         .now_s = c->cmd.now_s,
         .truncated_epoch =
-            base_schema_table_by_id(repl_schema(node->repl), c->of->id)->truncated_epoch,
+            model_schema_table_by_id(repl_schema(node->repl), c->of->id)->truncated_epoch,
         .look = true};
     if (cluster_store_read(node, &c->cmd, &stored, &err) != BASE_OK)
         cluster_fail(load->w, "%s: its own table cannot be read: %s", node->address, err.text);
@@ -701,7 +703,7 @@ void cl_check_everything(struct cl_load *load)
     size_t count = 0;
     char complaint[512];
     for (struct cm_table *t = load->model.tables; t; t = t->next) {
-        if (!base_schema_table_by_id(load->log.schema, t->id))
+        if (!model_schema_table_by_id(load->log.schema, t->id))
             continue;
         BASE_ASSERT(count < BASE_COUNT(finals));
         read_all(load, &load->clients[0], t, &finals[count++]);

@@ -43,10 +43,10 @@ void cl_check_replicas(struct cl_load *load)
         tables++;
     struct cm_final *finals = cluster_must(calloc(tables * w->options.nodes + 1, sizeof *finals));
     for (struct cm_table *t = load->model.tables; t; t = t->next) {
-        const struct base_keyspace *ks =
-            base_schema_keyspace(load->log.schema, base_slice_str(t->keyspace));
+        const struct model_keyspace *ks =
+            model_schema_keyspace(load->log.schema, base_slice_str(t->keyspace));
         struct ring_placement *placement;
-        if (!ks || !base_schema_table_by_id(load->log.schema, t->id))
+        if (!ks || !model_schema_table_by_id(load->log.schema, t->id))
             continue;
         CL_OK(ring_placement_new(load->log.ring, ks->name, &ks->replication, w->nodes[0].host_id,
                                  &placement, NULL));
@@ -90,8 +90,8 @@ void cl_count_losses(struct cl_load *load)
     for (size_t i = 0; i < load->w->options.nodes; i++)
         load->w->nodes[i].lost &= ring_member_find(load->log.ring, load->w->nodes[i].host_id) < 0;
     for (struct cm_table *t = load->model.tables; t; t = t->next) {
-        const struct base_keyspace *ks =
-            base_schema_keyspace(before->schema, base_slice_str(t->keyspace));
+        const struct model_keyspace *ks =
+            model_schema_keyspace(before->schema, base_slice_str(t->keyspace));
         struct ring_placement *placement;
         if (!ks)
             continue;

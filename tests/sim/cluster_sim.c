@@ -26,8 +26,8 @@
 #include "tests/sim/cluster_quorum_recovery.h"
 #include "tests/sim/workload/workload.h"
 
-#include "model/type/key.h"
 #include "lsm/lsm.h"
+#include "model/type/key.h"
 #include "ring/members.h"
 
 /* Maximum number of events in a safety phase, unless --steps is given. It keeps all runs at a
@@ -69,10 +69,12 @@ static void record_coverage(const struct cl_load *load, const struct cf_faults *
     cb_record_feature(mix, "coordinator-only node", w->options.coordinator_only_count > 0);
     cb_record_feature(mix, "reads by index", load->index_finds > 0);
     cb_record_feature(mix, "blocks in pages", load->block_rows > 0);
-    cb_record_feature(mix, "ALTER TABLE", load->applied_changes[BASE_CHANGE_TABLE_ALTER] > 0);
-    cb_record_feature(mix, "DROP TABLE or VIEW", load->applied_changes[BASE_CHANGE_TABLE_DROP] > 0);
-    cb_record_feature(mix, "TRUNCATE", load->applied_changes[BASE_CHANGE_TABLE_TRUNCATE] > 0);
-    cb_record_feature(mix, "ALTER KEYSPACE", load->applied_changes[BASE_CHANGE_KEYSPACE_ALTER] > 0);
+    cb_record_feature(mix, "ALTER TABLE", load->applied_changes[MODEL_CHANGE_TABLE_ALTER] > 0);
+    cb_record_feature(mix, "DROP TABLE or VIEW",
+                      load->applied_changes[MODEL_CHANGE_TABLE_DROP] > 0);
+    cb_record_feature(mix, "TRUNCATE", load->applied_changes[MODEL_CHANGE_TABLE_TRUNCATE] > 0);
+    cb_record_feature(mix, "ALTER KEYSPACE",
+                      load->applied_changes[MODEL_CHANGE_KEYSPACE_ALTER] > 0);
     cb_record_feature(mix, "bootstrap", joined);
     cb_record_feature(mix, "node removed", left);
     cb_record_feature(mix, "lost messages", w->net.lost > 0);

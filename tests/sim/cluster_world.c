@@ -14,10 +14,10 @@
 #include <stdio.h>
 
 #include "base/clock.h"
-#include "model/schema/schema.h"
 #include "catalog/catalog.h"
 #include "lsm/fence.h"
 #include "lsm/lsm.h"
+#include "model/schema/schema.h"
 #include "node/cluster/fence_port.h"
 #include "node/cluster/log_history.h"
 #include "node/core/core.h"
@@ -427,7 +427,7 @@ static int open_process(struct cluster_node *node, struct base_err *err)
     struct base_buf acceptor = {0};
     int rc = BASE_OK;
     if (node->coordinator_only) {
-        initial.schema = cluster_must(base_schema_new());
+        initial.schema = cluster_must(model_schema_new());
         initial.ring = cluster_must(ring_state_new());
     } else {
         node->catalog = mem_catalog_open(node->disk_catalog);
@@ -454,7 +454,7 @@ static int open_process(struct cluster_node *node, struct base_err *err)
         rc = open_repl(node, &initial, err);
     base_buf_fini(&acceptor);
     if (initial.schema)
-        base_schema_release(initial.schema);
+        model_schema_release(initial.schema);
     if (initial.ring)
         ring_state_release(initial.ring);
     return rc;
@@ -690,7 +690,7 @@ void cluster_world_fini(struct cluster_world *w)
 /* Preformed clusters. */
 
 static void append_everywhere(struct cluster_world *w, struct base_slice entry,
-                              const struct base_schema *schema, const struct ring_state *ring)
+                              const struct model_schema *schema, const struct ring_state *ring)
 {
     struct base_buf bytes;
     struct base_err err = {0};
@@ -715,10 +715,10 @@ static void append_everywhere(struct cluster_world *w, struct base_slice entry,
         cluster_fail(w, "an entry before the start: %s", err.text);
 }
 
-void cluster_world_change(struct cluster_world *w, const struct base_change *change)
+void cluster_world_change(struct cluster_world *w, const struct model_change *change)
 {
     struct base_err err = {0};
-    struct base_schema *schema = NULL, *schema_after = NULL;
+    struct model_schema *schema = NULL, *schema_after = NULL;
     struct ring_state *ring = NULL, *ring_after = NULL;
     struct base_buf entry;
     base_buf_init(&entry, 1u << 20);
@@ -727,18 +727,18 @@ void cluster_world_change(struct cluster_world *w, const struct base_change *cha
     int rc = cat_schema_load(node->catalog, &schema, &err);
     if (rc == BASE_OK)
         rc = read_ring(node, schema->epoch, &ring, &err);
-    struct base_change own = *change;
+    struct model_change own = *change;
     own.expected_epoch = schema ? schema->epoch : 0;
     if (rc == BASE_OK)
-        rc = base_change_encode(&own, &entry);
+        rc = model_change_encode(&own, &entry);
     if (rc == BASE_OK)
         repl_change_set_features(&own, ring);
     if (rc == BASE_OK)
-        rc = base_schema_apply(schema, &own, &schema_after, &err);
+        rc = model_schema_apply(schema, &own, &schema_after, &err);
     struct base_arena arena;
     base_arena_init(&arena);
     struct ring_change topology;
-    if (rc == BASE_OK && own.kind == BASE_CHANGE_TOPOLOGY) {
+    if (rc == BASE_OK && own.kind == MODEL_CHANGE_TOPOLOGY) {
         rc = ring_change_decode(&arena, own.topology, &topology, &err);
         if (rc == BASE_OK)
             rc = ring_state_apply(ring, &topology, schema_after->epoch, schema, &ring_after, &err);
@@ -754,8 +754,8 @@ void cluster_world_change(struct cluster_world *w, const struct base_change *cha
         cluster_fail(w, "a change before the start: %s %s", base_err_describe(rc), err.text);
     append_everywhere(w, base_buf_view(&entry), schema_after, ring_after);
     base_buf_fini(&entry);
-    base_schema_release(schema);
-    base_schema_release(schema_after);
+    model_schema_release(schema);
+    model_schema_release(schema_after);
     ring_state_release(ring);
     ring_state_release(ring_after);
 }
@@ -766,8 +766,8 @@ static void topology_change(struct cluster_world *w, const struct ring_change *c
     base_buf_init(&bytes, 1u << 20);
     int rc = ring_change_encode(change, &bytes);
     BASE_ASSERT(rc == BASE_OK);
-    cluster_world_change(
-        w, &(struct base_change){.kind = BASE_CHANGE_TOPOLOGY, .topology = base_buf_view(&bytes)});
+    cluster_world_change(w, &(struct model_change){.kind = MODEL_CHANGE_TOPOLOGY,
+                                                   .topology = base_buf_view(&bytes)});
     base_buf_fini(&bytes);
 }
 

@@ -26,9 +26,9 @@
 #include "tests/lib/sim_fs.h"
 #include "tests/lib/sim_random.h"
 
-struct base_change;
-struct base_read;
-struct base_schema;
+struct model_change;
+struct model_read;
+struct model_schema;
 struct lsm_store;
 struct mem_catalog;
 struct repl;
@@ -254,7 +254,7 @@ _Noreturn void cluster_fail(struct cluster_world *w, const char *what, ...) BASE
 
 /* Appends a change to every member's metadata log as if it had been agreed. Call it before any node
  * starts. */
-void cluster_world_change(struct cluster_world *w, const struct base_change *change);
+void cluster_world_change(struct cluster_world *w, const struct model_change *change);
 /* Forms the cluster with all members in state NORMAL. Call it before any node starts. */
 void cluster_world_form(struct cluster_world *w);
 
@@ -308,11 +308,11 @@ bool cluster_node_is_stopped(const struct cluster_node *node);
 extern const struct repl_transport_ops cluster_transport_ops;
 
 /* Opens the store and the tables of `schema`, and replays the commit log. */
-BASE_MUST int cluster_store_open(struct cluster_node *node, const struct base_schema *schema,
+BASE_MUST int cluster_store_open(struct cluster_node *node, const struct model_schema *schema,
                                  struct base_err *err);
 struct base_log *cluster_node_log(struct cluster_node *node); /* NULL without a trace file */
 /* Sets the store's owned ranges and discards stale rows. `before` is NULL at startup. */
-BASE_MUST int cluster_follow_ring(struct cluster_node *node, const struct base_schema *schema,
+BASE_MUST int cluster_follow_ring(struct cluster_node *node, const struct model_schema *schema,
                                   struct ring_state *before, struct ring_state *after,
                                   struct base_err *err);
 void cluster_store_close(struct cluster_node *node, bool crash);
@@ -326,10 +326,10 @@ void cluster_ops_tear(struct cluster_node *node);
 void cluster_messages_cut(struct cluster_node *node);
 void cluster_inbounds_free(struct cluster_node *node);
 /* Opens a source for `cmd` directly on the node's store, for the checkers. */
-BASE_MUST int cluster_store_read(struct cluster_node *node, const struct base_read *cmd,
-                                 struct base_source **out, struct base_err *err);
+BASE_MUST int cluster_store_read(struct cluster_node *node, const struct model_read *cmd,
+                                 struct model_source **out, struct base_err *err);
 /* Returns a hash of the encoded schema and ring. */
-uint64_t cluster_state_digest(const struct base_schema *schema, const struct ring_state *ring);
+uint64_t cluster_state_digest(const struct model_schema *schema, const struct ring_state *ring);
 /* Returns the retention limits of the metadata log, with the configured number of entries. */
 struct cat_log_retention cluster_log_keep(const struct cluster_world *w);
 /* Schedules the node's pending background jobs. */

@@ -13,8 +13,8 @@
 #include "tests/lib/scale.h"
 #include "tests/sim/world.h"
 
-#include "model/row/read.h"
 #include "lsm/fence.h"
+#include "model/row/read.h"
 
 #define FILES_MAX 64
 #define EDGE 96 /* every byte this close to either end of a file is flipped */
@@ -97,10 +97,10 @@ static void check_named(struct world *w, const char *path, int rc, const char *d
 /* Reads a whole table and returns whether that succeeded. An error must name the file. */
 static bool read_table(struct world *w, struct world_table *t, const char *path, bool tombstones)
 {
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     struct reader r;
     cmd.table_id = t->desc.id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.now_s = world_now_s(w);
     reader_open(w, &r, t, &cmd, NULL, tombstones ? READER_TOMBSTONES : 0, "read a damaged store");
     while (!r.failed && reader_step(w, &r, 1000))

@@ -94,7 +94,7 @@ static struct base_slice ckey(struct gen *g, unsigned parts, uint32_t a, uint32_
     uint8_t *p = take(g, 2 * 5 + 1), *q = p;
     uint32_t values[2] = {a, b};
     for (unsigned i = 0; i < parts; i++) {
-        *q++ = BASE_KEY_NEXT;
+        *q++ = MODEL_KEY_NEXT;
         base_put_be32(q, values[i]);
         q += 4;
     }
@@ -105,7 +105,7 @@ static struct base_slice ckey(struct gen *g, unsigned parts, uint32_t a, uint32_
 static struct base_slice random_row_key(struct gen *g)
 {
     return ckey(g, 2, (uint32_t)rng_below(&g->rng, g->options.a_count),
-                (uint32_t)rng_below(&g->rng, g->options.b_count), BASE_KEY_AT);
+                (uint32_t)rng_below(&g->rng, g->options.b_count), MODEL_KEY_AT);
 }
 
 /* Returns a bound before or after a random prefix. With `at`, it may also be the key of a row. */
@@ -113,9 +113,9 @@ static struct base_slice random_bound(struct gen *g, bool at)
 {
     unsigned parts = (unsigned)rng_below(&g->rng, 8);
     parts = parts == 0 ? 0 : parts < 5 ? 2 : 1;
-    uint8_t position = rng_chance(&g->rng, 50) ? BASE_KEY_BEFORE : BASE_KEY_AFTER;
+    uint8_t position = rng_chance(&g->rng, 50) ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER;
     if (at && parts == 2 && rng_chance(&g->rng, 30))
-        position = BASE_KEY_AT;
+        position = MODEL_KEY_AT;
     return ckey(g, parts, (uint32_t)rng_below(&g->rng, g->options.a_count + 1u),
                 (uint32_t)rng_below(&g->rng, g->options.b_count + 1u), position);
 }
@@ -149,9 +149,9 @@ static int64_t next_ts(struct gen *g, struct gen_times *t, bool expiring)
     return ts;
 }
 
-static struct base_deletion next_deletion(struct gen *g, struct gen_times *t)
+static struct model_deletion next_deletion(struct gen *g, struct gen_times *t)
 {
-    return (struct base_deletion){next_ts(g, t, false), g->now_us / 1000000};
+    return (struct model_deletion){next_ts(g, t, false), g->now_us / 1000000};
 }
 
 /* Writes. */
@@ -245,7 +245,7 @@ static void fill_cells(struct gen *g, struct gen_times *t, const struct row_time
 
 static void fill_row(struct gen *g, struct gen_times *t, struct base_slice key, struct w_row *row)
 {
-    *row = (struct w_row){.ckey = key, .live_ts = BASE_TS_NONE, .deletion = BASE_DELETION_NONE};
+    *row = (struct w_row){.ckey = key, .live_ts = MODEL_TS_NONE, .deletion = MODEL_DELETION_NONE};
     if (rng_chance(&g->rng, g->options.tombstone_percent / 3)) {
         row->deletion = next_deletion(g, t);
         if (rng_chance(&g->rng, 70))
@@ -259,8 +259,8 @@ static void fill_row(struct gen *g, struct gen_times *t, struct base_slice key, 
     }
     fill_cells(g, t, &r, plain_columns, BASE_COUNT(plain_columns), collections,
                BASE_COUNT(collections), row);
-    if (row->live_ts == BASE_TS_NONE && row->cell_count == 0 &&
-        base_deletion_is_none(row->deletion))
+    if (row->live_ts == MODEL_TS_NONE && row->cell_count == 0 &&
+        model_deletion_is_none(row->deletion))
         row->live_ts = r.ts, row->live_ttl = r.ttl, row->live_expires_s = r.expires_s;
 }
 
@@ -287,13 +287,13 @@ static void fill_rows(struct gen *g, struct gen_times *t, struct w_mutation *m)
 static void fill_ranges(struct gen *g, struct gen_times *t, struct w_mutation *m)
 {
     size_t want = 1 + (size_t)rng_below(&g->rng, 3), n = 0;
-    struct base_range_deletion *ranges = take(g, want * sizeof *ranges);
+    struct model_range_deletion *ranges = take(g, want * sizeof *ranges);
     for (size_t i = 0; i < want; i++) {
         struct base_slice lo = random_bound(g, false), hi = random_bound(g, false);
         int c = base_slice_compare(lo, hi);
         if (c != 0)
-            ranges[n++] =
-                (struct base_range_deletion){c < 0 ? lo : hi, c < 0 ? hi : lo, next_deletion(g, t)};
+            ranges[n++] = (struct model_range_deletion){c < 0 ? lo : hi, c < 0 ? hi : lo,
+                                                        next_deletion(g, t)};
     }
     m->ranges = ranges;
     m->range_count = n;
@@ -302,7 +302,7 @@ static void fill_ranges(struct gen *g, struct gen_times *t, struct w_mutation *m
 static void fill_static(struct gen *g, struct gen_times *t, struct w_mutation *m)
 {
     struct w_row *row = take(g, sizeof *row);
-    *row = (struct w_row){.live_ts = BASE_TS_NONE, .deletion = BASE_DELETION_NONE};
+    *row = (struct w_row){.live_ts = MODEL_TS_NONE, .deletion = MODEL_DELETION_NONE};
     struct row_times r = draw_times(g, t);
     fill_cells(g, t, &r, static_columns, BASE_COUNT(static_columns), static_collections,
                BASE_COUNT(static_collections), row);
@@ -313,7 +313,7 @@ void gen_mutation(struct gen *g, struct base_uuid table, struct gen_times *times
                   struct w_mutation *out)
 {
     *out = (struct w_mutation){
-        .table_id = table, .pkey = gen_random_pkey(g), .deletion = BASE_DELETION_NONE};
+        .table_id = table, .pkey = gen_random_pkey(g), .deletion = MODEL_DELETION_NONE};
     unsigned t = g->options.tombstone_percent;
     if (rng_chance(&g->rng, t / 4))
         fill_ranges(g, times, out);
@@ -321,7 +321,7 @@ void gen_mutation(struct gen *g, struct base_uuid table, struct gen_times *times
         out->deletion = next_deletion(g, times);
     if (rng_chance(&g->rng, 8))
         fill_static(g, times, out);
-    bool has_any = out->range_count || out->static_row || !base_deletion_is_none(out->deletion);
+    bool has_any = out->range_count || out->static_row || !model_deletion_is_none(out->deletion);
     if (!has_any || rng_chance(&g->rng, 30))
         fill_rows(g, times, out);
 }
@@ -335,9 +335,12 @@ void gen_simple(struct gen *g, struct base_uuid table, struct base_slice pkey, u
     base_put_le64(value, v);
     *cell =
         (struct w_cell){.column = 10, .kind = CELL_LIVE, .ts = ts, .value = base_slice(value, 8)};
-    *r = (struct w_row){ckey(g, 2, row, 0, BASE_KEY_AT), ts, 0, 0, BASE_DELETION_NONE, cell, 1};
-    *out = (struct w_mutation){
-        .table_id = table, .pkey = pkey, .deletion = BASE_DELETION_NONE, .rows = r, .row_count = 1};
+    *r = (struct w_row){ckey(g, 2, row, 0, MODEL_KEY_AT), ts, 0, 0, MODEL_DELETION_NONE, cell, 1};
+    *out = (struct w_mutation){.table_id = table,
+                               .pkey = pkey,
+                               .deletion = MODEL_DELETION_NONE,
+                               .rows = r,
+                               .row_count = 1};
 }
 
 /* Reads. */
@@ -348,26 +351,26 @@ static int by_bound(const void *a, const void *b)
 }
 
 /* Returns up to four sorted, disjoint slices, which may be single rows. */
-static struct base_slices random_slices(struct gen *g)
+static struct model_slices random_slices(struct gen *g)
 {
     size_t want = 1 + (size_t)rng_below(&g->rng, 4), n = 0;
     struct base_slice *bounds = take(g, 2 * want * sizeof *bounds);
-    struct base_range *ranges = take(g, want * sizeof *ranges);
+    struct model_range *ranges = take(g, want * sizeof *ranges);
     if (rng_chance(&g->rng, 40)) {
         for (size_t i = 0; i < want; i++)
             bounds[i] = random_row_key(g);
         qsort(bounds, want, sizeof *bounds, by_bound);
         for (size_t i = 0; i < want; i++)
             if (i == 0 || !base_slice_equal(bounds[i - 1], bounds[i]))
-                ranges[n++] = (struct base_range){bounds[i], bounds[i]};
-        return (struct base_slices){ranges, n};
+                ranges[n++] = (struct model_range){bounds[i], bounds[i]};
+        return (struct model_slices){ranges, n};
     }
     for (size_t i = 0; i < 2 * want; i++)
         bounds[i] = random_bound(g, true);
     qsort(bounds, 2 * want, sizeof *bounds, by_bound);
     for (size_t i = 0; i < want; i++) {
-        struct base_range r = {bounds[2 * i], bounds[2 * i + 1]};
-        bool empty = base_slice_equal(r.lo, r.hi) && r.lo.data[r.lo.len - 1] != BASE_KEY_AT;
+        struct model_range r = {bounds[2 * i], bounds[2 * i + 1]};
+        bool empty = base_slice_equal(r.lo, r.hi) && r.lo.data[r.lo.len - 1] != MODEL_KEY_AT;
         if (empty || (n && base_slice_compare(ranges[n - 1].hi, r.lo) >= 0))
             continue;
         ranges[n++] = r;
@@ -376,7 +379,7 @@ static struct base_slices random_slices(struct gen *g)
         ranges[0].lo = (struct base_slice){0};
     if (n && rng_chance(&g->rng, 20))
         ranges[n - 1].hi = (struct base_slice){0};
-    return (struct base_slices){ranges, n};
+    return (struct model_slices){ranges, n};
 }
 
 /* A key begins with its token, big-endian, the sign flipped. */
@@ -385,19 +388,19 @@ static int64_t token_of(struct base_slice pkey)
     return (int64_t)(base_get_be64(pkey.data) ^ (UINT64_C(1) << 63));
 }
 
-void gen_read(struct gen *g, struct base_uuid table, struct base_read *cmd)
+void gen_read(struct gen *g, struct base_uuid table, struct model_read *cmd)
 {
-    *cmd = BASE_READ_INIT;
+    *cmd = MODEL_READ_INIT;
     cmd->table_id = table;
     cmd->now_s =
         g->now_us / 1000000 + (rng_chance(&g->rng, 10) ? (int64_t)rng_below(&g->rng, 30) : 0);
     cmd->reversed = rng_chance(&g->rng, 30);
-    cmd->slices = base_slices_all;
+    cmd->slices = model_slices_all;
     unsigned shape = (unsigned)rng_below(&g->rng, 20);
     if (shape < 10)
         cmd->slices = random_slices(g);
     else if (shape == 10)
-        cmd->slices = (struct base_slices){NULL, 0};
+        cmd->slices = (struct model_slices){NULL, 0};
     /* Range scans cost in proportion to the table's size, so they are rare in large tables. */
     uint32_t n = g->options.partitions;
     if (!rng_one_in(&g->rng, n < 30 ? 4 : n)) {

@@ -11,7 +11,7 @@
 
 #include "base/arena.h"
 
-struct base_read;
+struct model_read;
 struct rng;
 struct w_mutation;
 
@@ -51,7 +51,7 @@ struct base_slice gen_random_pkey(struct gen *g);
 void gen_mutation(struct gen *g, struct base_uuid table, struct gen_times *times,
                   struct w_mutation *out);
 /* Generates a random read of a partition or a token range, whole or sliced, in either direction. */
-void gen_read(struct gen *g, struct base_uuid table, struct base_read *cmd);
+void gen_read(struct gen *g, struct base_uuid table, struct model_read *cmd);
 /* Generates a single-row write that sets column 10 to `v` at `ts`. */
 void gen_simple(struct gen *g, struct base_uuid table, struct base_slice pkey, uint32_t row,
                 uint64_t v, int64_t ts, struct w_mutation *out);

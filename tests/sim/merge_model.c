@@ -8,11 +8,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "model/row/mutation.h"
-#include "model/row/read.h"
 #include "lsm/compaction/compaction.h"
 #include "lsm/lsm.h"
 #include "lsm/sstable/sstable.h"
+#include "model/row/mutation.h"
+#include "model/row/read.h"
 #include "tests/lib/scale.h"
 #include "tests/sim/world.h"
 
@@ -141,11 +141,11 @@ static void compact(struct run *run, bool all)
 static void flush(struct run *run, size_t at)
 {
     struct world *w = &run->w;
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_merge_options o = {
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_merge_options o = {
         .keep_tombstones = true,
         .purge = {.now_s = world_now_s(w), .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN}};
-    struct base_source *raw, *merged;
+    struct model_source *raw, *merged;
     struct lsmi_sst_writer *writer;
     struct lsm_sstable_info info;
     char path[32];
@@ -155,21 +155,21 @@ static void flush(struct run *run, size_t at)
     if (slot == SSTABLES)
         return;
     cmd.table_id = w->tables[1].desc.id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     WORLD_OK(w, lsm_overlay_read(run->overlays[at], &cmd, &raw, &w->err));
-    WORLD_OK(w, base_merge_open(&raw, 1, &o, &merged, &w->err));
+    WORLD_OK(w, model_merge_open(&raw, 1, &o, &merged, &w->err));
     struct lsmi_sst_params params = sst_params(run, path);
     WORLD_OK(w, lsmi_sst_writer_open(&params, &writer, &w->err));
     for (;;) {
-        struct base_partition partition;
-        struct base_item item;
+        struct model_partition partition;
+        struct model_item item;
         WORLD_OK(w, merged->ops->partition(merged, &partition, &w->err));
         if (partition.pkey.len == 0)
             break;
         WORLD_OK(w, lsmi_sst_writer_partition(writer, &partition, &w->err));
         for (;;) {
             WORLD_OK(w, merged->ops->next(merged, &item, &w->err));
-            if (item.kind == BASE_ITEM_END)
+            if (item.kind == MODEL_ITEM_END)
                 break;
             WORLD_OK(w, lsmi_sst_writer_item(writer, &item, &w->err));
         }
@@ -184,10 +184,10 @@ static void flush(struct run *run, size_t at)
     BASE_ASSERT(run->overlays[at]);
 }
 
-static void check_read(struct run *run, const struct base_read *cmd)
+static void check_read(struct run *run, const struct model_read *cmd)
 {
     struct world *w = &run->w;
-    struct base_source *sources[OVERLAYS + SSTABLES];
+    struct model_source *sources[OVERLAYS + SSTABLES];
     size_t n = 0;
     struct reader r;
     reader_begin(w, &r, &w->tables[1], cmd, "read");
@@ -201,13 +201,13 @@ static void check_read(struct run *run, const struct base_read *cmd)
         sources[n++] = &run->sst_sources[i].source;
     }
     if (rng_chance(&w->rng, 50)) { /* nested merges must give the same result */
-        struct base_merge_options o = {
+        struct model_merge_options o = {
             .reversed = cmd->reversed,
             .keep_tombstones = true,
             .purge = {.now_s = cmd->now_s, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN}};
         size_t half = 1 + (size_t)rng_below(&w->rng, n - 1);
-        struct base_source *merged;
-        WORLD_OK(w, base_merge_open(sources, half, &o, &merged, &w->err));
+        struct model_source *merged;
+        WORLD_OK(w, model_merge_open(sources, half, &o, &merged, &w->err));
         sources[half - 1] = merged;
         reader_feed_raw(w, &r, sources + half - 1, n - half + 1);
     } else {
@@ -221,8 +221,8 @@ static void check_read(struct run *run, const struct base_read *cmd)
 
 static int64_t row_ts_min(const struct w_row *row)
 {
-    int64_t ts = row->live_ts != BASE_TS_NONE ? row->live_ts : INT64_MAX;
-    ts = !base_deletion_is_none(row->deletion) && row->deletion.ts < ts ? row->deletion.ts : ts;
+    int64_t ts = row->live_ts != MODEL_TS_NONE ? row->live_ts : INT64_MAX;
+    ts = !model_deletion_is_none(row->deletion) && row->deletion.ts < ts ? row->deletion.ts : ts;
     for (size_t i = 0; i < row->cell_count; i++)
         ts = row->cells[i].ts < ts ? row->cells[i].ts : ts;
     return ts;
@@ -230,7 +230,7 @@ static int64_t row_ts_min(const struct w_row *row)
 
 static int64_t mutation_ts_min(const struct w_mutation *m)
 {
-    int64_t ts = base_deletion_is_none(m->deletion) ? INT64_MAX : m->deletion.ts;
+    int64_t ts = model_deletion_is_none(m->deletion) ? INT64_MAX : m->deletion.ts;
     for (size_t i = 0; i < m->range_count; i++)
         ts = m->ranges[i].deletion.ts < ts ? m->ranges[i].deletion.ts : ts;
     for (size_t i = 0; i < m->row_count + (m->static_row ? 1 : 0); i++) {
@@ -248,12 +248,12 @@ static void apply(struct run *run, size_t at, uint64_t seq)
     base_buf_reset(&w->group);
     w_mutation_encode(&m, &w->group);
     struct base_reader in = base_reader(base_buf_view(&w->group));
-    struct base_mutation decoded;
-    if (!base_mutation_decode(&in, &decoded) || base_reader_left(&in) ||
-        !base_mutation_check(&decoded))
+    struct model_mutation decoded;
+    if (!model_mutation_decode(&in, &decoded) || base_reader_left(&in) ||
+        !model_mutation_check(&decoded))
         world_fail(w, "a good mutation is called damaged");
     WORLD_OK(w, lsm_overlay_apply(run->overlays[at], base_buf_view(&w->group), &w->err));
-    model_apply(w->model, seq, &m);
+    sim_model_apply(w->model, seq, &m);
     int64_t ts = mutation_ts_min(&m);
     run->ts_min[at] = ts < run->ts_min[at] ? ts : run->ts_min[at];
 }
@@ -261,7 +261,7 @@ static void apply(struct run *run, size_t at, uint64_t seq)
 static void one_op(struct run *run)
 {
     struct world *w = &run->w;
-    struct base_read cmd;
+    struct model_read cmd;
     size_t at = (size_t)rng_below(&w->rng, OVERLAYS);
     world_forget(w);
     world_advance(w, rng_one_in(&w->rng, 100) ? rng_below(&w->rng, 90) * 1000000000
@@ -272,7 +272,7 @@ static void one_op(struct run *run)
         compact(run, false);
     } else if (rng_chance(&w->rng, 55)) {
         apply(run, at, ++w->seq);
-        model_set_floor(w->model, w->seq);
+        sim_model_set_floor(w->model, w->seq);
     } else if (rng_chance(&w->rng, 95)) {
         gen_read(&w->gen, w->tables[1].desc.id, &cmd);
         check_read(run, &cmd);
@@ -283,7 +283,7 @@ static void one_op(struct run *run)
         gen_read(&w->gen, w->tables[1].desc.id, &cmd);
         check_read(run, &cmd);
         lsm_overlay_rollback(run->overlays[at], mark);
-        model_rollback(w->model, w->seq);
+        sim_model_rollback(w->model, w->seq);
     }
 }
 
@@ -291,7 +291,7 @@ static void one_op(struct run *run)
 static void check_nothing_dead_is_kept(struct run *run)
 {
     struct world *w = &run->w;
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     for (size_t i = 0; i < OVERLAYS; i++) {
         compact(run, true);
         flush(run, i);
@@ -302,7 +302,7 @@ static void check_nothing_dead_is_kept(struct run *run)
         world_fail(w, "%" PRIu64 " tombstones are left after the last compaction",
                    run->tombstones_left);
     world_forget(w);
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.now_s = world_now_s(w);
     check_read(run, &cmd);
 }
@@ -317,7 +317,7 @@ static uint64_t run_seed(uint64_t seed, uint64_t ops, enum canary canary)
     o.canary = canary;
     if (seed % 3 != 0) { /* few partitions have enough rows for columnar blocks otherwise */
         o.gen.has_typed_values = true;
-        o.lsm.columnar = BASE_COLUMNAR_ALWAYS;
+        o.lsm.columnar = MODEL_COLUMNAR_ALWAYS;
     }
     printf("seed %" PRIu64 "\n", seed);
     gen_options_print(&o.gen, stdout);

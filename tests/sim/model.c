@@ -25,7 +25,7 @@ struct m_live {
     uint64_t seq;
 };
 struct m_deletion {
-    struct base_deletion d;
+    struct model_deletion d;
     struct base_slice lo, hi; /* of a range; owned */
     uint64_t seq;
 };
@@ -52,7 +52,7 @@ struct m_partition {
 struct m_table {
     struct base_uuid id;
     LIST(struct m_partition *) partitions;
-    struct base_drop_filter drop_filters[16];
+    struct model_drop_filter drop_filters[16];
     size_t drop_filter_count;
 };
 struct m_touch {
@@ -131,7 +131,7 @@ static void partition_free(struct m_partition *p)
     free(p);
 }
 
-struct model *model_new(enum canary canary)
+struct model *sim_model_new(enum canary canary)
 {
     struct model *model = calloc(1, sizeof *model);
     BASE_ASSERT(model);
@@ -139,16 +139,16 @@ struct model *model_new(enum canary canary)
     return model;
 }
 
-void model_free(struct model *model)
+void sim_model_free(struct model *model)
 {
     while (model->tables.count)
-        model_table_remove(model, model->tables.items[0]);
+        sim_model_table_remove(model, model->tables.items[0]);
     free(model->tables.items);
     free(model->journal.items);
     free(model);
 }
 
-struct m_table *model_table_add(struct model *model, struct base_uuid id)
+struct m_table *sim_model_table_add(struct model *model, struct base_uuid id)
 {
     struct m_table *table = calloc(1, sizeof *table);
     BASE_ASSERT(table);
@@ -173,7 +173,7 @@ static void table_clear(struct m_table *table)
     table->partitions.count = 0;
 }
 
-void model_table_remove(struct model *model, struct m_table *table)
+void sim_model_table_remove(struct model *model, struct m_table *table)
 {
     size_t i = 0;
     while (model->tables.items[i] != table)
@@ -185,7 +185,7 @@ void model_table_remove(struct model *model, struct m_table *table)
     free(table);
 }
 
-struct m_table *model_table_find(struct model *model, struct base_uuid id)
+struct m_table *sim_model_table_find(struct model *model, struct base_uuid id)
 {
     for (size_t i = 0; i < model->tables.count; i++)
         if (base_uuid_equal(model->tables.items[i]->id, id))
@@ -193,14 +193,14 @@ struct m_table *model_table_find(struct model *model, struct base_uuid id)
     return NULL;
 }
 
-void model_table_truncate(struct model *model, struct m_table *table)
+void sim_model_table_truncate(struct model *model, struct m_table *table)
 {
     journal_forget(model, table);
     table_clear(table);
 }
 
-void model_table_set_gone(struct m_table *table, const struct base_drop_filter *drop_filters,
-                          size_t n)
+void sim_model_table_set_gone(struct m_table *table, const struct model_drop_filter *drop_filters,
+                              size_t n)
 {
     BASE_ASSERT(n <= BASE_COUNT(table->drop_filters));
     if (n)
@@ -238,7 +238,7 @@ static size_t row_at(const struct m_partition *p, struct base_slice ckey, bool *
     return lo;
 }
 
-size_t model_partition_count(const struct m_table *table)
+size_t sim_model_partition_count(const struct m_table *table)
 {
     return table->partitions.count;
 }
@@ -317,9 +317,9 @@ static void ranges_prune(struct model *model, struct m_partition *p)
 
 static void row_apply(struct model *model, uint64_t seq, struct m_row *row, const struct w_row *w)
 {
-    if (w->live_ts != BASE_TS_NONE)
+    if (w->live_ts != MODEL_TS_NONE)
         PUSH(row->lives, (struct m_live){w->live_ts, w->live_ttl, w->live_expires_s, seq});
-    if (!base_deletion_is_none(w->deletion))
+    if (!model_deletion_is_none(w->deletion))
         PUSH(row->deletions, (struct m_deletion){w->deletion, {0}, {0}, seq});
     for (size_t i = 0; i < w->cell_count; i++) {
         struct m_cell c = {w->cells[i], seq};
@@ -345,9 +345,9 @@ static struct m_row *row_get(struct m_partition *p, struct base_slice ckey)
     return p->rows.items[at];
 }
 
-void model_apply(struct model *model, uint64_t seq, const struct w_mutation *m)
+void sim_model_apply(struct model *model, uint64_t seq, const struct w_mutation *m)
 {
-    struct m_table *table = model_table_find(model, m->table_id);
+    struct m_table *table = sim_model_table_find(model, m->table_id);
     if (!table)
         return;
     bool found;
@@ -362,7 +362,7 @@ void model_apply(struct model *model, uint64_t seq, const struct w_mutation *m)
     }
     struct m_partition *p = table->partitions.items[at];
     PUSH(model->journal, (struct m_touch){seq, table, p});
-    if (!base_deletion_is_none(m->deletion))
+    if (!model_deletion_is_none(m->deletion))
         PUSH(p->deletions, (struct m_deletion){m->deletion, {0}, {0}, seq});
     for (size_t i = 0; i < m->range_count; i++)
         PUSH(p->ranges, (struct m_deletion){m->ranges[i].deletion, own(m->ranges[i].lo),
@@ -388,7 +388,7 @@ static void row_rollback(struct m_row *row, uint64_t n)
         row->deletions.count--;
 }
 
-void model_rollback(struct model *model, uint64_t n)
+void sim_model_rollback(struct model *model, uint64_t n)
 {
     while (model->journal.count && model->journal.items[model->journal.count - 1].seq > n) {
         struct m_partition *p = model->journal.items[--model->journal.count].partition;
@@ -405,7 +405,7 @@ void model_rollback(struct model *model, uint64_t n)
     }
 }
 
-void model_set_floor(struct model *model, uint64_t n)
+void sim_model_set_floor(struct model *model, uint64_t n)
 {
     if (n <= model->floor)
         return;
@@ -507,7 +507,7 @@ static bool row_eval(const struct model *model, const struct m_table *table,
             live = &row->lives.items[i];
     bool is_live =
         live && live->ts > covering && !(live->ttl && expired(model, live->expires_s, now_s));
-    canonical_put_live(out, is_live ? live->ts : BASE_TS_NONE, is_live ? live->ttl : 0,
+    canonical_put_live(out, is_live ? live->ts : MODEL_TS_NONE, is_live ? live->ttl : 0,
                        is_live && live->ttl ? live->expires_s : 0);
     const struct w_cell **best = calloc(row->cells.count + 1, sizeof *best);
     BASE_ASSERT(best);
@@ -534,7 +534,7 @@ static bool row_eval(const struct model *model, const struct m_table *table,
 
 static int64_t partition_deleted(const struct m_partition *p)
 {
-    int64_t ts = BASE_TS_NONE;
+    int64_t ts = MODEL_TS_NONE;
     for (size_t i = 0; i < p->deletions.count; i++)
         ts = p->deletions.items[i].d.ts > ts ? p->deletions.items[i].d.ts : ts;
     return ts;
@@ -543,7 +543,7 @@ static int64_t partition_deleted(const struct m_partition *p)
 static int64_t range_deleted(const struct model *model, const struct m_partition *p,
                              struct base_slice ckey)
 {
-    int64_t ts = BASE_TS_NONE;
+    int64_t ts = MODEL_TS_NONE;
     for (size_t i = 0; i < p->ranges.count; i++) {
         const struct m_deletion *r = &p->ranges.items[i];
         int64_t deletes = model->canary == CANARY_RANGE ? r->d.ts - 1 : r->d.ts;
@@ -567,10 +567,10 @@ static void view_add(struct view *view, struct base_slice pkey, struct base_slic
         (struct view_entry){pkey_at, pkey.len, ckey_at, ckey.len, row_from, row_len};
 }
 
-static bool in_slices(struct base_slices slices, struct base_slice ckey)
+static bool in_slices(struct model_slices slices, struct base_slice ckey)
 {
     for (size_t i = 0; i < slices.count; i++) {
-        const struct base_range *r = &slices.ranges[i];
+        const struct model_range *r = &slices.ranges[i];
         if ((r->lo.len == 0 || base_slice_compare(r->lo, ckey) <= 0) &&
             (r->hi.len == 0 || base_slice_compare(ckey, r->hi) <= 0))
             return true;
@@ -579,12 +579,12 @@ static bool in_slices(struct base_slices slices, struct base_slice ckey)
 }
 
 static void partition_read(const struct model *model, const struct m_table *table,
-                           const struct m_partition *p, const struct base_read *cmd,
+                           const struct m_partition *p, const struct model_read *cmd,
                            struct view *view)
 {
     int64_t deleted = partition_deleted(p);
     size_t from = view->bytes.len;
-    int64_t static_deleted = model->canary == CANARY_STATIC ? BASE_TS_NONE : deleted;
+    int64_t static_deleted = model->canary == CANARY_STATIC ? MODEL_TS_NONE : deleted;
     if (row_eval(model, table, &p->static_row, static_deleted, cmd->now_s, &view->bytes))
         view_add(view, p->pkey, (struct base_slice){0}, from);
     for (size_t i = 0; i < p->rows.count; i++) {
@@ -599,8 +599,8 @@ static void partition_read(const struct model *model, const struct m_table *tabl
     }
 }
 
-void model_read(const struct model *model, const struct m_table *table, const struct base_read *cmd,
-                struct view *view)
+void sim_model_read(const struct model *model, const struct m_table *table,
+                    const struct model_read *cmd, struct view *view)
 {
     if (cmd->pkey.len) {
         bool found;

@@ -1,6 +1,6 @@
 /* Reference model of the store. It keeps every version that was written and applies Cassandra's
- * reconciliation rules by scanning them all. It shares no code with base_row_merge and never purges
- * a tombstone, so it exposes any premature purge in the store.
+ * reconciliation rules by scanning them all. It shares no code with model_row_merge and never
+ * purges a tombstone, so it exposes any premature purge in the store.
  *
  * Each version carries the sequence number (seq) of its write. After a crash, the model rolls back
  * to the last write that survived. */
@@ -26,19 +26,19 @@ struct w_cell {
 };
 struct w_row {
     struct base_slice ckey; /* empty in the static row */
-    int64_t live_ts;        /* BASE_TS_NONE: no liveness */
+    int64_t live_ts;        /* MODEL_TS_NONE: no liveness */
     int32_t live_ttl;       /* 0: never expires */
     int64_t live_expires_s;
-    struct base_deletion deletion;
+    struct model_deletion deletion;
     const struct w_cell *cells; /* ascending by column, complex deletion first, path */
     size_t cell_count;
 };
 struct w_mutation {
     struct base_uuid table_id;
     struct base_slice pkey;
-    struct base_deletion deletion;
+    struct model_deletion deletion;
     const struct w_row *static_row; /* or NULL */
-    const struct base_range_deletion *ranges;
+    const struct model_range_deletion *ranges;
     size_t range_count;
     const struct w_row *rows; /* ascending by ckey */
     size_t row_count;
@@ -64,21 +64,21 @@ enum canary {
 struct model;
 struct m_table;
 
-struct model *model_new(enum canary canary);
-void model_free(struct model *model);
-struct m_table *model_table_add(struct model *model, struct base_uuid id);
-void model_table_remove(struct model *model, struct m_table *table);
-struct m_table *model_table_find(struct model *model, struct base_uuid id);
-void model_table_truncate(struct model *model, struct m_table *table);
-void model_table_set_gone(struct m_table *table, const struct base_drop_filter *drop_filters,
-                          size_t n);
+struct model *sim_model_new(enum canary canary);
+void sim_model_free(struct model *model);
+struct m_table *sim_model_table_add(struct model *model, struct base_uuid id);
+void sim_model_table_remove(struct model *model, struct m_table *table);
+struct m_table *sim_model_table_find(struct model *model, struct base_uuid id);
+void sim_model_table_truncate(struct model *model, struct m_table *table);
+void sim_model_table_set_gone(struct m_table *table, const struct model_drop_filter *drop_filters,
+                              size_t n);
 
 /* Applies a mutation. `seq` must not be smaller than that of any earlier call. */
-void model_apply(struct model *model, uint64_t seq, const struct w_mutation *m);
+void sim_model_apply(struct model *model, uint64_t seq, const struct w_mutation *m);
 /* Discards all writes with seq > n. */
-void model_rollback(struct model *model, uint64_t n);
+void sim_model_rollback(struct model *model, uint64_t n);
 /* Declares that writes up to `n` will never be rolled back. */
-void model_set_floor(struct model *model, uint64_t n);
+void sim_model_set_floor(struct model *model, uint64_t n);
 
 /* Expected read results. */
 
@@ -102,12 +102,12 @@ static inline struct base_slice view_slice(const struct view *view, size_t at, s
 
 /* Evaluates `cmd` (pkey, or tokens and start_pkey; slices, reversed and now_s) and appends the
  * result to `view`. */
-void model_read(const struct model *model, const struct m_table *table, const struct base_read *cmd,
-                struct view *view);
+void sim_model_read(const struct model *model, const struct m_table *table,
+                    const struct model_read *cmd, struct view *view);
 /* Returns the number of partition keys that the model has seen for the table. */
-size_t model_partition_count(const struct m_table *table);
+size_t sim_model_partition_count(const struct m_table *table);
 
-/* The canonical encoding of a row is its liveness (ts, ttl and expiry; BASE_TS_NONE, 0, 0 if there
+/* The canonical encoding of a row is its liveness (ts, ttl and expiry; MODEL_TS_NONE, 0, 0 if there
  * is none), followed by the column, ts, ttl, expiry, path and value of each live cell. Numbers take
  * 8 bytes. */
 void canonical_put_live(struct base_buf *out, int64_t ts, int32_t ttl, int64_t expires_s);

@@ -24,9 +24,9 @@
 #include "tests/sim/world.h"
 
 #include "base/fs.h"
-#include "model/row/read.h"
 #include "lsm/fence.h"
 #include "lsm/lsm.h"
+#include "model/row/read.h"
 
 #define WRITING (SIM_FS_CREATE | SIM_FS_WRITE | SIM_FS_PREALLOCATE | SIM_FS_TRUNCATE)
 
@@ -57,7 +57,7 @@ static void options_make(struct world_options *o, uint64_t seed)
         o->desc[i].compaction.tombstone_compaction_interval_s = 0;
         o->desc[i].compaction.enabled = true;
         o->desc[i].compaction.min_threshold = 2;
-        if (o->desc[i].compaction.strategy != BASE_STRATEGY_UNIFIED)
+        if (o->desc[i].compaction.strategy != MODEL_STRATEGY_UNIFIED)
             o->desc[i].compaction.min_sstable_size = 50 << 20;
     }
 }
@@ -72,7 +72,7 @@ static int step_truncate(struct world *w, struct base_err *err)
     struct world_table *t = &w->tables[1];
     int rc = lsm_table_truncate(t->handle, err);
     if (rc == BASE_OK)
-        model_table_truncate(w->model, t->model);
+        sim_model_table_truncate(w->model, t->model);
     else
         truncating = t;
     return rc;
@@ -107,7 +107,7 @@ static int workload_step(struct world *w, int i, struct base_err *err)
     if (i == 48)
         return step_expire(w);
     if (i == 79)
-        return lsm_collect_garbage(w->tables[1].handle, BASE_OVERLAPPING_CELL, NULL, err);
+        return lsm_collect_garbage(w->tables[1].handle, MODEL_OVERLAPPING_CELL, NULL, err);
     if (i == 88)
         return lsm_upgrade_sstables(w->tables[1].handle, true, NULL, err);
     if (i % 30 == 17)
@@ -128,13 +128,13 @@ static int workload_step(struct world *w, int i, struct base_err *err)
 
 static bool table_is_empty(struct world *w, struct world_table *t)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_source *source;
-    struct base_partition partition;
-    struct base_item item;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_source *source;
+    struct model_partition partition;
+    struct model_item item;
     bool empty = true;
     cmd.table_id = t->desc.id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.now_s = world_now_s(w);
     WORLD_OK(w, lsm_read(t->handle, &cmd, false, NULL, 0, NULL, &source, &w->err));
     for (;;) {
@@ -142,7 +142,7 @@ static bool table_is_empty(struct world *w, struct world_table *t)
         if (partition.pkey.len == 0)
             break;
         WORLD_OK(w, source->ops->next(source, &item, &w->err));
-        empty = empty && partition.static_row.len == 0 && item.kind == BASE_ITEM_END;
+        empty = empty && partition.static_row.len == 0 && item.kind == MODEL_ITEM_END;
     }
     source->ops->close(source);
     return empty;
@@ -157,7 +157,7 @@ static void check_recovered(struct world *w)
     if (!w->store)
         world_reopen(w);
     if (truncating && table_is_empty(w, truncating))
-        model_table_truncate(w->model, truncating->model);
+        sim_model_table_truncate(w->model, truncating->model);
     truncating = NULL;
     world_check_all(w);
     for (int i = 0; i < 8; i++)

@@ -15,9 +15,9 @@
 #include "tests/lib/scale.h"
 #include "tests/sim/world.h"
 
+#include "lsm/fence.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"
-#include "lsm/fence.h"
 #include "tests/lib/draw_caches.h"
 
 #define READERS_MAX 4
@@ -55,7 +55,7 @@ static void op_read(struct run *run)
 {
     struct world *w = &run->w;
     struct world_table *t = world_random_table(w);
-    struct base_read cmd;
+    struct model_read cmd;
     struct reader r;
     if (!t)
         return;
@@ -83,7 +83,7 @@ static void op_held_reader(struct run *run)
         return;
     }
     struct world_table *t = world_random_table(w);
-    struct base_read cmd;
+    struct model_read cmd;
     if (!t)
         return;
     world_forget(w);
@@ -111,17 +111,17 @@ static void op_overlay(struct run *run)
             base_buf_reset(&w->group);
             w_mutation_encode(&m, &w->group);
             WORLD_OK(w, lsm_overlay_apply(overlay, base_buf_view(&w->group), &w->err));
-            model_apply(w->model, OVERLAY_SEQ + ++n, &m);
+            sim_model_apply(w->model, OVERLAY_SEQ + ++n, &m);
         } else if (what == 5) {
             mark = lsm_overlay_get_savepoint(overlay);
             mark_n = n;
         } else if (what == 6) {
             lsm_overlay_rollback(overlay, mark);
-            model_rollback(w->model, OVERLAY_SEQ + mark_n);
+            sim_model_rollback(w->model, OVERLAY_SEQ + mark_n);
             n = mark_n;
         } else {
-            struct base_read cmd;
-            struct base_source *own;
+            struct model_read cmd;
+            struct model_source *own;
             struct reader r;
             gen_read(&w->gen, t->desc.id, &cmd);
             WORLD_OK(w, lsm_overlay_read(overlay, &cmd, &own, &w->err));
@@ -131,7 +131,7 @@ static void op_overlay(struct run *run)
             reader_close(w, &r, false);
         }
     }
-    model_rollback(w->model, w->seq);
+    sim_model_rollback(w->model, w->seq);
     lsm_overlay_release(overlay);
     run->overlays++;
 }
@@ -178,7 +178,7 @@ static void op_truncate(struct run *run)
     if (!t)
         return;
     WORLD_OK(w, lsm_table_truncate(t->handle, &w->err));
-    model_table_truncate(w->model, t->model);
+    sim_model_table_truncate(w->model, t->model);
     run->truncates++;
 }
 
@@ -190,18 +190,18 @@ static void op_alter(struct run *run)
         return;
     if (rng_chance(&w->rng, 50) && t->desc.drop_filter_count < 3) {
         static const uint32_t columns[] = {3, 11, 20};
-        t->drop_filters[t->desc.drop_filter_count] = (struct base_drop_filter){
+        t->drop_filters[t->desc.drop_filter_count] = (struct model_drop_filter){
             .id = columns[t->desc.drop_filter_count],
             .is_readded = true, /* the workload keeps writing to the column */
             .ts_max = w->gen.now_us - (int64_t)rng_below(&w->rng, 5000000),
         };
         t->desc.drop_filter_count++;
-        model_table_set_gone(t->model, t->drop_filters, t->desc.drop_filter_count);
+        sim_model_table_set_gone(t->model, t->drop_filters, t->desc.drop_filter_count);
     }
     t->desc.compaction.min_threshold = (int64_t)rng_between(&w->rng, 2, 4);
     if (run->draws_strategies)
         draw_strategy(&t->desc.compaction,
-                      (enum base_strategy)rng_below(&w->rng, BASE_STRATEGY_COUNT), &w->rng);
+                      (enum model_strategy)rng_below(&w->rng, MODEL_STRATEGY_COUNT), &w->rng);
     WORLD_OK(w, lsm_table_alter(t->handle, &t->desc, &w->err));
 }
 
@@ -287,7 +287,7 @@ static void op_expire(struct run *run)
     WORLD_OK(w, lsm_table_alter(t->handle, &t->desc, &w->err));
     if (rng_chance(&w->rng, 30)) {
         WORLD_OK(w, lsm_table_truncate(t->handle, &w->err));
-        model_table_truncate(w->model, t->model);
+        sim_model_table_truncate(w->model, t->model);
     }
     WORLD_OK(w, lsm_flush(w->store, t->handle, NULL, &w->err));
     lsm_table_set_auto_compaction(t->handle, false);
@@ -301,9 +301,9 @@ static void op_expire(struct run *run)
     if (command == 0)
         WORLD_OK(w, lsm_upgrade_sstables(t->handle, true, NULL, &w->err));
     else if (command < 3)
-        WORLD_OK(w, lsm_collect_garbage(t->handle,
-                                        command == 1 ? BASE_OVERLAPPING_ROW : BASE_OVERLAPPING_CELL,
-                                        NULL, &w->err));
+        WORLD_OK(w, lsm_collect_garbage(
+                        t->handle, command == 1 ? MODEL_OVERLAPPING_ROW : MODEL_OVERLAPPING_CELL,
+                        NULL, &w->err));
     w->gen.now_us = atomic_load(&w->clock.wall_us);
     world_check_all(w);
 }

@@ -14,8 +14,8 @@
 
 #include "base/arena.h"
 #include "base/clock.h"
-#include "model/row/read.h"
 #include "lsm/lsm.h"
+#include "model/row/read.h"
 #include "node/os/os.h"
 #include "tests/lib/sim_fs.h"
 #include "tests/sim/gen.h"
@@ -88,24 +88,24 @@ static void *write_on(void *arg)
 }
 
 /* Checks that all rows of the source have the same value and returns it, or 0 if there are none. */
-static uint64_t read_one(struct base_source *source)
+static uint64_t read_one(struct model_source *source)
 {
-    struct base_partition head;
-    struct base_item item;
+    struct model_partition head;
+    struct model_item item;
     struct base_err err = {0};
     uint64_t s = 0, n = 0;
     if (source->ops->partition(source, &head, &err))
         fail("read", &err);
     while (head.pkey.len) {
-        struct base_row row;
-        struct base_cell cell;
+        struct model_row row;
+        struct model_cell cell;
         if (source->ops->next(source, &item, &err))
             fail("read", &err);
-        if (item.kind == BASE_ITEM_END)
+        if (item.kind == MODEL_ITEM_END)
             break;
-        bool ok = base_row_decode(item.row, &row);
-        struct base_cells it = base_cells_begin(&row);
-        if (!ok || base_cells_next(&it, &cell) != 1 || cell.value.len != 8)
+        bool ok = model_row_decode(item.row, &row);
+        struct model_cells it = model_cells_begin(&row);
+        if (!ok || model_cells_next(&it, &cell) != 1 || cell.value.len != 8)
             fail("a row differs from what was written", NULL);
         uint64_t v = base_get_le64(cell.value.data);
         if (n++ > 0 && v != s)
@@ -121,17 +121,17 @@ static void *read_on(void *arg)
 {
     struct rng rng = rng_seeded((uint64_t)(uintptr_t)arg + 100);
     struct gen g = {.rng = rng};
-    struct base_source *reuse = NULL;
+    struct model_source *reuse = NULL;
     struct base_err err = {0};
     base_arena_init(&g.arena);
     while (!atomic_load(&stop)) {
-        struct base_read cmd = BASE_READ_INIT;
+        struct model_read cmd = MODEL_READ_INIT;
         uint64_t t = rng_below(&rng, WRITERS), before = atomic_load(&acked[t]);
-        struct base_source *source;
+        struct model_source *source;
         base_arena_reset(&g.arena);
         cmd.table_id = table_id(1);
         cmd.pkey = gen_pkey(&g, (uint32_t)t);
-        cmd.slices = base_slices_all;
+        cmd.slices = model_slices_all;
         cmd.reversed = rng_chance(&rng, 50);
         if (lsm_read(table, &cmd, false, NULL, 0, reuse, &source, &err))
             fail("read", &err);

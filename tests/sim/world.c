@@ -10,11 +10,11 @@
 #include <stdio.h>
 
 #include "base/arena.h"
-#include "model/columnar/columnar.h"
 #include "base/compress.h"
 #include "base/fs.h"
-#include "model/row/read.h"
 #include "lsm/lsm.h"
+#include "model/columnar/columnar.h"
+#include "model/row/read.h"
 #include "tests/lib/draw_caches.h"
 #include "tests/lib/draw_strategy.h"
 
@@ -63,10 +63,10 @@ void world_options_draw(struct world_options *o, uint64_t seed, bool draws_strat
     /* Consecutive seeds cover every strategy. */
     for (size_t i = 0; i < WORLD_TABLES_MAX && draws_strategies; i++)
         draw_strategy(&o->desc[i].compaction,
-                      (enum base_strategy)((seed + i) % BASE_STRATEGY_COUNT), &rng);
+                      (enum model_strategy)((seed + i) % MODEL_STRATEGY_COUNT), &rng);
     /* Few partitions have enough rows for columnar blocks, so two seeds in three force them. */
     o->gen.has_typed_values = draws_strategies && seed % 3 != 0;
-    o->lsm.columnar = o->gen.has_typed_values ? BASE_COLUMNAR_ALWAYS : BASE_COLUMNAR_IF_SMALLER;
+    o->lsm.columnar = o->gen.has_typed_values ? MODEL_COLUMNAR_ALWAYS : MODEL_COLUMNAR_IF_SMALLER;
     for (size_t i = 0; i < LSM_CACHE_COUNT; i++)
         o->lsm.caches[i].save_period_ns = 0;
 }
@@ -91,13 +91,13 @@ void world_options_print(const struct world_options *o, FILE *out)
             o->lsm.cache_size_max, o->lsm.block_size, o->lsm.compaction_rate_bytes_s,
             o->steps_percent);
     for (size_t i = 1; i <= o->table_count; i++) {
-        const struct base_compaction *c = &o->desc[i].compaction;
+        const struct model_compaction *c = &o->desc[i].compaction;
         fprintf(out,
                 "  table %zu: gc_grace %d s bloom %.2f compressor %d compaction %d %s "
                 "thresholds %" PRId64 "-%" PRId64 " min_sstable_size %" PRId64 "\n",
                 i, o->desc[i].gc_grace_s, o->desc[i].bloom_fp_chance, o->desc[i].compressor,
-                c->enabled, base_strategy_get_name(c->strategy), c->min_threshold, c->max_threshold,
-                c->min_sstable_size);
+                c->enabled, model_strategy_get_name(c->strategy), c->min_threshold,
+                c->max_threshold, c->min_sstable_size);
     }
     fprintf(out, "  caches: keys %" PRIu64 " rows %" PRIu64 " counters %" PRIu64 "; cached rows",
             o->lsm.caches[LSM_CACHE_KEY].size_max, o->lsm.caches[LSM_CACHE_ROW].size_max,
@@ -157,7 +157,7 @@ static void table_init(struct world *w, struct world_table *t, const struct lsm_
     t->desc.name = t->name;
     t->desc.drop_filters = t->drop_filters;
     gen_times_init(&t->times, t->desc.gc_grace_s);
-    t->model = model_table_add(model, t->desc.id);
+    t->model = sim_model_table_add(model, t->desc.id);
 }
 
 void world_init(struct world *w, const struct world_options *options, FILE *trace_out)
@@ -176,13 +176,13 @@ void world_init(struct world *w, const struct world_options *options, FILE *trac
     w->gen.options = options->gen;
     w->gen.now_us = atomic_load(&w->clock.wall_us);
     base_arena_init(&w->gen.arena);
-    w->model = model_new(options->canary);
+    w->model = sim_model_new(options->canary);
     base_buf_init(&w->group, SIZE_MAX);
     base_buf_init(&w->scratch, SIZE_MAX);
     view_init(&w->view);
     for (size_t i = 0; i <= options->table_count; i++)
         table_init(w, &w->tables[i], &options->desc[i], w->model);
-    w->memory_model = model_new(options->canary);
+    w->memory_model = sim_model_new(options->canary);
     table_init(w, &w->memory, &options->desc[1], w->memory_model);
     WORLD_OK(w, base_fs_mkdir(sim_fs_port(w->fs), "data", &w->err));
     WORLD_OK(w, base_fs_sync_dir(sim_fs_port(w->fs), ".", &w->err));
@@ -191,8 +191,8 @@ void world_init(struct world *w, const struct world_options *options, FILE *trac
 void world_fini(struct world *w)
 {
     BASE_ASSERT(!w->store);
-    model_free(w->model);
-    model_free(w->memory_model);
+    sim_model_free(w->model);
+    sim_model_free(w->memory_model);
     base_arena_fini(&w->gen.arena);
     base_buf_fini(&w->group);
     base_buf_fini(&w->scratch);
@@ -207,14 +207,14 @@ void world_fini(struct world *w)
 static int read_journal(struct world *w, const struct world_table *t, uint32_t number, uint64_t *n,
                         struct base_err *err)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_source *source;
-    struct base_partition partition;
-    struct base_item item = {0};
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_source *source;
+    struct model_partition partition;
+    struct model_item item = {0};
     *n = 0;
     cmd.table_id = t->desc.id;
     cmd.pkey = gen_pkey(&w->gen, number);
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.now_s = world_now_s(w);
     int rc = lsm_read(t->handle, &cmd, false, NULL, 0, NULL, &source, err);
     if (rc != BASE_OK)
@@ -222,12 +222,12 @@ static int read_journal(struct world *w, const struct world_table *t, uint32_t n
     rc = source->ops->partition(source, &partition, err);
     if (rc == BASE_OK && partition.pkey.len)
         rc = source->ops->next(source, &item, err);
-    if (rc == BASE_OK && partition.pkey.len && item.kind == BASE_ITEM_ROW) {
-        struct base_row row;
-        struct base_cell cell;
-        bool ok = base_row_decode(item.row, &row);
-        struct base_cells it = base_cells_begin(&row);
-        if (!ok || base_cells_next(&it, &cell) != 1 || cell.value.len != 8)
+    if (rc == BASE_OK && partition.pkey.len && item.kind == MODEL_ITEM_ROW) {
+        struct model_row row;
+        struct model_cell cell;
+        bool ok = model_row_decode(item.row, &row);
+        struct model_cells it = model_cells_begin(&row);
+        if (!ok || model_cells_next(&it, &cell) != 1 || cell.value.len != 8)
             world_fail(w, "the journal row is corrupt");
         *n = base_get_le64(cell.value.data);
     }
@@ -249,8 +249,8 @@ static void settle(struct world *w, uint64_t n)
                    n, least, most);
     if (n > w->seq && !w->maybe_visible)
         for (size_t i = 0; i < w->mutation_count; i++)
-            model_apply(w->model, n, &w->mutations[i]);
-    model_rollback(
+            sim_model_apply(w->model, n, &w->mutations[i]);
+    sim_model_rollback(
         w->model,
         w->options.canary == CANARY_LAST_LOST && n > 1 && w->ended != WORLD_CLOSED ? n - 1 : n);
     w->seq = n;
@@ -270,8 +270,8 @@ static void settle_memory(struct world *w, uint64_t n)
                    "the journal of the unlogged table contains %" PRIu64 ", not %" PRIu64
                    " to %" PRIu64,
                    n, least, w->memory_seq);
-    model_rollback(w->memory_model, n);
-    model_set_floor(w->memory_model, n);
+    sim_model_rollback(w->memory_model, n);
+    sim_model_set_floor(w->memory_model, n);
     w->memory_seq = w->memory_kept = n;
 }
 
@@ -308,7 +308,7 @@ int world_open(struct world *w, struct base_err *err)
     }
     settle(w, n);
     settle_memory(w, memory_n);
-    model_set_floor(w->model, w->synced_seq);
+    sim_model_set_floor(w->model, w->synced_seq);
     return BASE_OK;
 }
 
@@ -388,7 +388,7 @@ void world_table_drop(struct world *w, size_t slot)
     struct world_table *t = &w->tables[slot];
     BASE_ASSERT(slot > 0 && t->model);
     struct lsm_table *handle = t->handle;
-    model_table_remove(w->model, t->model);
+    sim_model_table_remove(w->model, t->model);
     t->model = NULL;
     t->handle = NULL;
     WORLD_OK(w, lsm_table_drop(w->store, handle, &w->err));
@@ -417,7 +417,7 @@ int world_write(struct world *w, size_t n, enum lsm_durability durability, struc
     w->mutations[swap] = first;
     for (size_t i = 0; i < w->mutation_count; i++) {
         w_mutation_encode(&w->mutations[i], &w->group);
-        model_apply(w->model, seq, &w->mutations[i]);
+        sim_model_apply(w->model, seq, &w->mutations[i]);
     }
     int rc = lsm_write(w->store, base_buf_view(&w->group), w->mutation_count, durability,
                        UINT64_C(60) * 1000000000, err);
@@ -431,7 +431,7 @@ int world_write(struct world *w, size_t n, enum lsm_durability durability, struc
         w->unsure = w->maybe && read_journal(w, &w->tables[0], 0, &seen, NULL) != BASE_OK;
         w->maybe_visible = w->maybe && !w->unsure && seen == seq;
         if (!w->maybe_visible)
-            model_rollback(w->model, w->seq);
+            sim_model_rollback(w->model, w->seq);
     }
     return rc;
 }
@@ -449,14 +449,14 @@ int world_write_memory(struct world *w, size_t n, struct base_err *err)
         else
             gen_mutation(&w->gen, w->memory.desc.id, &w->memory.times, &m);
         w_mutation_encode(&m, &w->group);
-        model_apply(w->memory_model, seq, &m);
+        sim_model_apply(w->memory_model, seq, &m);
     }
     int rc = lsm_write(w->store, base_buf_view(&w->group), n + 1, LSM_DURABLE_MEMORY,
                        UINT64_C(60) * 1000000000, err);
     if (rc == BASE_OK)
         w->memory_seq = seq;
     else
-        model_rollback(w->memory_model, w->memory_seq);
+        sim_model_rollback(w->memory_model, w->memory_seq);
     return rc;
 }
 
@@ -475,7 +475,7 @@ int world_sync(struct world *w, struct base_err *err)
     int rc = lsm_sync(w->store, err);
     if (rc == BASE_OK)
         w->synced_seq = w->seq;
-    model_set_floor(w->model, w->synced_seq);
+    sim_model_set_floor(w->model, w->synced_seq);
     return rc;
 }
 
@@ -489,29 +489,29 @@ static struct base_slice copy_slice(struct base_arena *arena, struct base_slice 
     return copy;
 }
 
-static void copy_cmd(struct reader *r, const struct base_read *cmd)
+static void copy_cmd(struct reader *r, const struct model_read *cmd)
 {
     base_arena_init(&r->arena);
     r->cmd = *cmd;
     r->cmd.pkey = copy_slice(&r->arena, cmd->pkey);
     r->cmd.start_pkey = copy_slice(&r->arena, cmd->start_pkey);
-    struct base_range *ranges =
+    struct model_range *ranges =
         base_arena_alloc(&r->arena, (cmd->slices.count + 1) * sizeof *ranges);
     BASE_ASSERT(ranges);
     for (size_t i = 0; i < cmd->slices.count; i++)
-        ranges[i] = (struct base_range){copy_slice(&r->arena, cmd->slices.ranges[i].lo),
-                                        copy_slice(&r->arena, cmd->slices.ranges[i].hi)};
+        ranges[i] = (struct model_range){copy_slice(&r->arena, cmd->slices.ranges[i].lo),
+                                         copy_slice(&r->arena, cmd->slices.ranges[i].hi)};
     r->cmd.slices.ranges = ranges;
 }
 
 void reader_begin(struct world *w, struct reader *r, struct world_table *t,
-                  const struct base_read *cmd, const char *what)
+                  const struct model_read *cmd, const char *what)
 {
     *r = (struct reader){.what = what};
     copy_cmd(r, cmd);
     view_init(&r->expected);
     base_buf_init(&r->pkey_buf, SIZE_MAX);
-    model_read(w->model, t->model, &r->cmd, &r->expected);
+    sim_model_read(w->model, t->model, &r->cmd, &r->expected);
 }
 
 static void reader_opened(struct world *w, struct reader *r, int rc)
@@ -524,25 +524,25 @@ static void reader_opened(struct world *w, struct reader *r, int rc)
         world_fail(w, "%s: %s: %s", r->what, base_err_describe(rc), w->err.text);
 }
 
-void reader_feed_raw(struct world *w, struct reader *r, struct base_source *const *sources,
+void reader_feed_raw(struct world *w, struct reader *r, struct model_source *const *sources,
                      size_t n)
 {
-    struct base_merge_options o = {
+    struct model_merge_options o = {
         .reversed = r->cmd.reversed,
         .purge = {.now_s = r->cmd.now_s,
                   .gc_before_s = INT64_MIN,
                   .purgeable_ts = INT64_MIN,
                   .live_only = true},
     };
-    struct base_source *checked[8];
+    struct model_source *checked[8];
     BASE_ASSERT(n <= BASE_COUNT(checked));
     for (size_t i = 0; i < n; i++)
         checked[i] = checked_source_new(sources[i], r->cmd.reversed, &r->complaint);
-    reader_opened(w, r, base_merge_open(checked, n, &o, &r->source, &w->err));
+    reader_opened(w, r, model_merge_open(checked, n, &o, &r->source, &w->err));
 }
 
 void reader_open(struct world *w, struct reader *r, struct world_table *t,
-                 const struct base_read *cmd, struct base_source *extra, int flags,
+                 const struct model_read *cmd, struct model_source *extra, int flags,
                  const char *what)
 {
     static const uint32_t columns[] = {1, 3, 10, 11, 20};
@@ -552,7 +552,7 @@ void reader_open(struct world *w, struct reader *r, struct world_table *t,
         r->cmd.column_count = 1;
         r->cmd.omits_values = true;
     }
-    struct base_source *reuse = flags & READER_REUSE ? w->reuse : NULL;
+    struct model_source *reuse = flags & READER_REUSE ? w->reuse : NULL;
     if (flags & READER_REUSE)
         w->reuse = NULL;
     bool keep = flags & READER_TOMBSTONES;
@@ -584,7 +584,7 @@ static void print_entry(const char *title, struct base_slice pkey, struct base_s
 _Noreturn static void differ(struct world *w, struct reader *r, const char *how,
                              struct base_slice ckey, const struct base_slice *got)
 {
-    const struct base_read *c = &r->cmd;
+    const struct model_read *c = &r->cmd;
     fprintf(stderr, "\n%s: %s at entry %zu of %zu\n", r->what, how, r->at, r->expected.count);
     fprintf(stderr, "  read: pkey ");
     print_hex(c->pkey);
@@ -645,15 +645,15 @@ static bool reader_error(struct world *w, struct reader *r, int rc)
  * difference. */
 static int read_batch(struct world *w, struct reader *r, size_t *n)
 {
-    const struct base_batch_limits limits = {.deleted_ts = BASE_TS_NONE, .rows_max = *n};
-    const struct base_purge purge = {.now_s = INT64_MIN, .live_only = true};
-    struct base_batch batch;
+    const struct model_batch_limits limits = {.deleted_ts = MODEL_TS_NONE, .rows_max = *n};
+    const struct model_purge purge = {.now_s = INT64_MIN, .live_only = true};
+    struct model_batch batch;
     const int rc = r->source->ops->batch(r->source, &limits, &batch, &w->err);
     if (rc != BASE_OK || batch.begin == batch.end)
         return rc;
-    const struct base_columnar *block = batch.block;
+    const struct model_columnar *block = batch.block;
     const uint32_t count = batch.end - batch.begin;
-    uint8_t *key = malloc(base_columnar_get_ckey_capacity(block)),
+    uint8_t *key = malloc(model_columnar_get_ckey_capacity(block)),
             *row = malloc(block->row_len_max);
     struct base_buf live;
     BASE_ASSERT(key && row && count <= *n);
@@ -663,8 +663,8 @@ static int read_batch(struct world *w, struct reader *r, size_t *n)
         const uint32_t i = r->cmd.reversed ? batch.end - 1 - k : batch.begin + k;
         base_buf_reset(&live);
         WORLD_OK(w,
-                 base_row_purge(base_columnar_get_row(block, i, row), &purge, &live, NULL, NULL));
-        compare(w, r, base_columnar_get_ckey(block, i, key), base_buf_view(&live));
+                 model_row_purge(model_columnar_get_row(block, i, row), &purge, &live, NULL, NULL));
+        compare(w, r, model_columnar_get_ckey(block, i, key), base_buf_view(&live));
     }
     base_buf_fini(&live);
     free(key);
@@ -676,8 +676,8 @@ static int read_batch(struct world *w, struct reader *r, size_t *n)
 
 bool reader_step(struct world *w, struct reader *r, size_t n)
 {
-    struct base_partition partition;
-    struct base_item item;
+    struct model_partition partition;
+    struct model_item item;
     while (n > 0 && !r->failed) {
         int rc;
         base_err_clear(&w->err);
@@ -704,9 +704,9 @@ bool reader_step(struct world *w, struct reader *r, size_t n)
             continue;
         if ((rc = r->source->ops->next(r->source, &item, &w->err)) != BASE_OK)
             return reader_error(w, r, rc);
-        if (item.kind == BASE_ITEM_MARKER)
+        if (item.kind == MODEL_ITEM_MARKER)
             differ(w, r, "a marker among live rows", item.ckey, NULL);
-        if (item.kind == BASE_ITEM_END)
+        if (item.kind == MODEL_ITEM_END)
             r->in_partition = false;
         else
             compare(w, r, item.ckey, item.row), n--;
@@ -736,12 +736,12 @@ void world_check_cached_rows(struct world *w)
         struct world_table *t = &w->tables[i];
         struct base_slice pkey = {0};
         for (int n = 0; n < 6 && t->model && t->desc.caching.rows_per_partition > 0; n++) {
-            struct base_read cmd;
+            struct model_read cmd;
             struct reader r;
             gen_read(&w->gen, t->desc.id, &cmd);
             if (n % 3 == 0) {
                 pkey = gen_random_pkey(&w->gen);
-                cmd.slices = base_slices_all;
+                cmd.slices = model_slices_all;
                 cmd.reversed = false;
             }
             cmd.pkey = pkey;
@@ -767,10 +767,10 @@ void world_check_all(struct world *w)
         if (!t->model)
             continue;
         for (int pass = 0; pass < 2; pass++) {
-            struct base_read cmd = BASE_READ_INIT;
+            struct model_read cmd = MODEL_READ_INIT;
             struct reader r;
             cmd.table_id = t->desc.id;
-            cmd.slices = base_slices_all;
+            cmd.slices = model_slices_all;
             cmd.now_s = world_now_s(w);
             cmd.reversed = rng_chance(&w->rng, 50);
             reader_open(w, &r, t, &cmd, NULL, pass ? READER_TOMBSTONES : 0,

@@ -10,9 +10,9 @@
 #include <stdio.h>
 
 #include "base/arena.h"
+#include "lsm/lsm.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"
-#include "lsm/lsm.h"
 #include "tests/lib/sim_executor.h"
 #include "tests/lib/sim_fs.h"
 #include "tests/lib/sim_random.h"
@@ -42,7 +42,7 @@ struct world_table {
     struct lsm_table *handle;
     struct lsm_table_desc desc;
     char name[32];
-    struct base_drop_filter drop_filters[16];
+    struct model_drop_filter drop_filters[16];
     struct gen_times times;
     struct m_table *model;
 };
@@ -99,7 +99,7 @@ struct world {
     struct view view;
     struct base_buf scratch;
     uint64_t batch_rows; /* rows that readers have received in batches */
-    struct base_source *reuse;
+    struct model_source *reuse;
     uint64_t cache_hits[LSM_CACHE_COUNT]; /* of the stores that are closed by now */
     uint64_t omitted_values;              /* that reads of a single column did not return */
     uint64_t op;                          /* operation number, for messages */
@@ -155,8 +155,8 @@ void world_table_drop(struct world *w, size_t slot);
 
 /* An open source and its expected result, which is fixed when the source is opened. */
 struct reader {
-    struct base_source *source;
-    struct base_read cmd;
+    struct model_source *source;
+    struct model_read cmd;
     struct base_arena arena; /* the command's bytes */
     struct view expected;
     size_t at;
@@ -170,13 +170,13 @@ enum reader_flag { READER_TOMBSTONES = 1, READER_REUSE = 2 };
 /* Opens a reader whose expected result is the model's current state. Takes ownership of `extra`,
  * which may be NULL. If the world has large values, some readers request only one column. */
 void reader_open(struct world *w, struct reader *r, struct world_table *t,
-                 const struct base_read *cmd, struct base_source *extra, int flags,
+                 const struct model_read *cmd, struct model_source *extra, int flags,
                  const char *what);
 /* Opens a reader on sources that do not come from a store. Call reader_begin(), then
  * reader_feed_raw() with the raw sources, which include tombstones. */
 void reader_begin(struct world *w, struct reader *r, struct world_table *t,
-                  const struct base_read *cmd, const char *what);
-void reader_feed_raw(struct world *w, struct reader *r, struct base_source *const *sources,
+                  const struct model_read *cmd, const char *what);
+void reader_feed_raw(struct world *w, struct reader *r, struct model_source *const *sources,
                      size_t n);
 /* Reads and compares up to `n` rows. Returns false at the end. */
 bool reader_step(struct world *w, struct reader *r, size_t n);
@@ -184,8 +184,8 @@ void reader_close(struct world *w, struct reader *r, bool park);
 
 /* Wraps `inner` in a source that checks the contract of model/row/merge.h and sets *complaint on a
  * violation. Takes ownership of `inner`. */
-struct base_source *checked_source_new(struct base_source *inner, bool reversed,
-                                       const char **complaint);
+struct model_source *checked_source_new(struct model_source *inner, bool reversed,
+                                        const char **complaint);
 
 /* Command-line options of store_model and merge_model: --seed, --ops, --runs, --canary and --trace.
  * The caller sets the defaults. world_args_get() returns false for invalid options. */

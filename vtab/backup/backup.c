@@ -6,10 +6,11 @@
  * the backup starts again. */
 #include "vtab/backup/backup.h"
 
+#include "admin/admin.h"
+#include "backup/local/copy.h"
 #include "base/json.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
-#include "node/copy.h"
 #include "vtab/owned/ownership.h"
 #include "vtab/sqlite/value.h"
 
@@ -21,7 +22,7 @@ enum { PAGES_PER_STEP = 1024 };
 struct backup {
     sqlite3 *db;
     struct node_session *session;
-    struct node_copy *copy;
+    struct backup_store_copy *copy;
     uint64_t file_bytes, store_bytes;
 };
 
@@ -42,7 +43,7 @@ static int copy_pages(struct backup *b, sqlite3 *target, struct base_err *err)
 
 static int copy_database(struct backup *b, struct base_err *err)
 {
-    const char *path = node_copy_get_file(b->copy);
+    const char *path = backup_store_copy_get_file(b->copy);
     sqlite3 *target;
     const int code =
         sqlite3_open_v2(path, &target, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, NULL);
@@ -56,7 +57,7 @@ static int copy_database(struct backup *b, struct base_err *err)
 }
 
 /* Copies the file and the store. Returns STALE unless the store still has the schema `store`. */
-static int copy_both(struct backup *b, const struct base_schema *store, struct base_err *err)
+static int copy_both(struct backup *b, const struct model_schema *store, struct base_err *err)
 {
     uint64_t epoch = 0;
     sqlite3_stmt *reader;
@@ -68,7 +69,7 @@ static int copy_both(struct backup *b, const struct base_schema *store, struct b
     if (sqlite3_step(reader) != SQLITE_ROW) /* the transaction lasts until it is finalized */
         return vtabi_finalize(b->db, reader, err);
     b->file_bytes = (uint64_t)sqlite3_column_int64(reader, 1);
-    rc = node_copy_begin(b->copy, &epoch, err);
+    rc = backup_store_copy_begin(b->copy, &epoch, err);
     if (rc == BASE_OK && epoch != store->epoch)
         rc = base_err_set(err, BASE_E_STALE, "the schema keeps changing; try again later");
     if (rc == BASE_OK)
@@ -77,15 +78,15 @@ static int copy_both(struct backup *b, const struct base_schema *store, struct b
     if (rc == BASE_OK)
         rc = copy_database(b, err);
     sqlite3_finalize(reader);
-    return rc == BASE_OK ? node_copy_finish(b->copy, &b->store_bytes, err) : rc;
+    return rc == BASE_OK ? backup_store_copy_finish(b->copy, &b->store_bytes, err) : rc;
 }
 
 /* Makes one attempt. Returns BUSY or STALE if another may succeed. */
 static int try_backup(struct backup *b, struct base_err *err)
 {
-    struct base_schema *store = node_schema(node_session_node(b->session));
+    struct model_schema *store = node_schema(node_session_node(b->session));
     const int rc = copy_both(b, store, err);
-    base_schema_release(store);
+    model_schema_release(store);
     return rc;
 }
 
@@ -94,27 +95,27 @@ int vtabi_backup_write(sqlite3 *db, struct node_session *session, const char *pa
 {
     struct backup b = {.db = db, .session = session};
     const int64_t deadline_us = node_wall_us() + RETRY_US;
-    int rc = node_copy_open(session, path, dir_suffix, &b.copy, err);
+    int rc = backup_store_copy_open(session, path, dir_suffix, &b.copy, err);
     if (rc != BASE_OK)
         return rc;
     while (((rc = try_backup(&b, err)) == BASE_E_BUSY || rc == BASE_E_STALE) &&
            node_wall_us() < deadline_us)
         sqlite3_sleep(1);
-    node_copy_close(b.copy);
+    backup_store_copy_close(b.copy);
     *size_bytes = b.file_bytes + b.store_bytes;
     return rc;
 }
 
-static int verify_files(struct node_session *session, const struct base_table *table,
+static int verify_files(struct node_session *session, const struct model_table *table,
                         struct base_err *err)
 {
-    char keyspace[BASE_NAME_LEN_MAX + 1], name[BASE_NAME_LEN_MAX + 1];
+    char keyspace[MODEL_NAME_LEN_MAX + 1], name[MODEL_NAME_LEN_MAX + 1];
     struct base_buf report;
     sqlite3_snprintf(sizeof keyspace, keyspace, "%.*s", BASE_SLICE_ARG(table->keyspace));
     sqlite3_snprintf(sizeof name, name, "%.*s", BASE_SLICE_ARG(table->name));
     base_buf_init(&report, SIZE_MAX);
-    int rc =
-        node_session_admin(session, "verify", (const char *[]){keyspace, name}, 2, &report, err);
+    int rc = admin_run(node_session_node(session), session, "verify",
+                       (const char *[]){keyspace, name}, 2, &report, err);
     if (rc == BASE_OK &&
         !base_slice_equal(base_json_member(base_buf_view(&report), "ok"), BASE_SLICE_LIT("true")))
         rc =
@@ -126,7 +127,7 @@ static int verify_files(struct node_session *session, const struct base_table *t
     return rc;
 }
 
-int vtabi_verify_table(struct node_session *session, const struct base_table *table,
+int vtabi_verify_table(struct node_session *session, const struct model_table *table,
                        struct base_err *err)
 {
     int rc = verify_files(session, table, err);

@@ -8,7 +8,7 @@
 #include "base/bytes.h"
 
 struct base_err;
-struct base_table;
+struct model_table;
 struct node_session;
 
 /* Writes the connection's main database to `path`, and the session's store to `path` followed by
@@ -20,7 +20,7 @@ BASE_MUST int vtabi_backup_write(sqlite3 *db, struct node_session *session, cons
 
 /* Reads all files of a table and its materialized views in the session's store. Returns CORRUPT,
  * with the remedy, if a file is corrupt or rows have been lost. */
-BASE_MUST int vtabi_verify_table(struct node_session *session, const struct base_table *table,
+BASE_MUST int vtabi_verify_table(struct node_session *session, const struct model_table *table,
                                  struct base_err *err);
 
 #endif

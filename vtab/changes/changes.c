@@ -33,8 +33,8 @@ struct changes_table {
 struct changes_cursor {
     sqlite3_vtab_cursor base; /* must be first */
     struct vtabi_link *link;  /* NULL unless it has been acquired */
-    struct node_events *feed;
-    const struct base_event *event;           /* the current row; NULL at the end */
+    struct cdc_events *feed;
+    const struct model_event *event;          /* the current row; NULL at the end */
     sqlite3_int64 number;                     /* its rowid */
     sqlite3_value *arguments[ARGUMENT_COUNT]; /* copies; NULL if not given */
     struct base_buf text;                     /* the value of one column */
@@ -130,7 +130,7 @@ static int open_cursor(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
 
 static void reset_cursor(struct changes_cursor *c)
 {
-    node_events_close(c->feed);
+    cdc_events_close(c->feed);
     if (c->link)
         get_port(c)->release_link(c->link);
     for (int i = 0; i < ARGUMENT_COUNT; i++)
@@ -153,7 +153,7 @@ static int advance_cursor(sqlite3_vtab_cursor *cursor)
     struct base_err err;
     base_err_clear(&err);
     c->number++;
-    return vtabi_report_status(cursor->pVtab, node_events_next(c->feed, &c->event, &err), &err);
+    return vtabi_report_status(cursor->pVtab, cdc_events_next(c->feed, &c->event, &err), &err);
 }
 
 static int start_scan(sqlite3_vtab_cursor *cursor, int idx_num, const char *idx_str, int argc,
@@ -176,7 +176,7 @@ static int start_scan(sqlite3_vtab_cursor *cursor, int idx_num, const char *idx_
                  : base_err_set(&err, BASE_E_INVALID,
                                 "ringlet_changes('KEYSPACE.TABLE' [, cursor]): no table specified");
     if (rc == BASE_OK)
-        rc = node_events_open(session, texts[0], texts[1], &c->feed, &err);
+        rc = cdc_events_open(session, texts[0], texts[1], &c->feed, &err);
     return rc == BASE_OK ? advance_cursor(cursor) : vtabi_report_status(cursor->pVtab, rc, &err);
 }
 
@@ -188,20 +188,20 @@ static int is_at_end(sqlite3_vtab_cursor *cursor)
 /* Appends the value of a column that is computed as text to c->text, or nothing if it is NULL. */
 static int format_column(struct changes_cursor *c, int column, struct base_err *err)
 {
-    static const enum base_event_form forms[] = {
-        [COLUMN_ID] = BASE_EVENT_ID,
-        [COLUMN_KEY] = BASE_EVENT_KEY,
-        [COLUMN_CELLS] = BASE_EVENT_CELLS,
-        [COLUMN_EVENT] = BASE_EVENT_ENVELOPE,
-        [COLUMN_POSITION] = BASE_EVENT_POSITION,
-        [COLUMN_END_POSITION] = BASE_EVENT_END_POSITION,
+    static const enum model_event_form forms[] = {
+        [COLUMN_ID] = MODEL_EVENT_ID,
+        [COLUMN_KEY] = MODEL_EVENT_KEY,
+        [COLUMN_CELLS] = MODEL_EVENT_CELLS,
+        [COLUMN_EVENT] = MODEL_EVENT_ENVELOPE,
+        [COLUMN_POSITION] = MODEL_EVENT_POSITION,
+        [COLUMN_END_POSITION] = MODEL_EVENT_END_POSITION,
     };
     if (column == COLUMN_CURSOR)
-        return node_events_put_cursor(c->feed, &c->text, err);
+        return cdc_events_put_cursor(c->feed, &c->text, err);
     const bool is_present =
         column == COLUMN_ID || column == COLUMN_EVENT ||
-        (column == COLUMN_CELLS ? base_event_has_cells(c->event) : base_event_has_key(c->event));
-    return is_present ? node_events_format(c->feed, forms[column], &c->text, err) : BASE_OK;
+        (column == COLUMN_CELLS ? model_event_has_cells(c->event) : model_event_has_key(c->event));
+    return is_present ? cdc_events_format(c->feed, forms[column], &c->text, err) : BASE_OK;
 }
 
 static int set_text_result(struct changes_cursor *c, sqlite3_context *context, int column)
@@ -212,8 +212,8 @@ static int set_text_result(struct changes_cursor *c, sqlite3_context *context, i
     base_buf_reset(&c->text);
     const int rc = format_column(c, column, &err);
     if (rc == BASE_OK && c->text.len)
-        vtabi_set_result(context, &(struct base_sql_value){
-                                      .kind = is_json ? BASE_SQL_JSON : BASE_SQL_TEXT,
+        vtabi_set_result(context, &(struct model_sql_value){
+                                      .kind = is_json ? MODEL_SQL_JSON : MODEL_SQL_TEXT,
                                       .bytes = base_buf_view(&c->text),
                                   });
     return vtabi_report_status(c->base.pVtab, rc, &err);
@@ -224,10 +224,10 @@ static int get_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, int
     struct changes_cursor *c = (struct changes_cursor *)cursor;
     switch (column) {
     case COLUMN_OP:
-        sqlite3_result_text(context, base_event_get_op_name(c->event->op), -1, SQLITE_STATIC);
+        sqlite3_result_text(context, model_event_get_op_name(c->event->op), -1, SQLITE_STATIC);
         return SQLITE_OK;
     case COLUMN_WRITETIME:
-        if (base_event_has_key(c->event))
+        if (model_event_has_key(c->event))
             sqlite3_result_int64(context, c->event->writetime_us);
         return SQLITE_OK;
     case COLUMN_TTL:

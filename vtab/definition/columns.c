@@ -118,7 +118,7 @@ static struct vtabi_declared_column *find_column(const struct vtabi_parser *p,
 static void put_key_part(struct vtabi_parser *p, size_t index, struct base_buf *out)
 {
     const struct vtabi_declared_column *column = find_column(p, p->key[index].name);
-    vtabi_parser_check(p, base_put_quoted(out, column ? column->name : p->key[index].name));
+    vtabi_parser_check(p, model_put_quoted(out, column ? column->name : p->key[index].name));
 }
 
 /* Adds CLUSTERING ORDER BY to the table's options if a clustering column is descending. */
@@ -201,7 +201,7 @@ static struct base_slice parse_mask(struct vtabi_parser *p)
 
 /* Parses what follows a column's type, and appends the parts that belong to CQL. */
 static void parse_column_constraints(struct vtabi_parser *p, struct vtabi_declared_column *column,
-                                     const struct base_type *type)
+                                     const struct model_type *type)
 {
     struct base_slice mask = BASE_SLICE_LIT("");
     bool is_static = false;
@@ -235,8 +235,9 @@ static void parse_column(struct vtabi_parser *p)
     struct vtabi_definition *out = p->out;
     if (!vtabi_is_name(p->token))
         vtabi_parser_fail_syntax(p, "a column, an option or PRIMARY KEY");
-    if (out->column_count == BASE_COLUMNS_MAX)
-        vtabi_parser_fail(p, BASE_E_LIMIT, "a table can have at most %d columns", BASE_COLUMNS_MAX);
+    if (out->column_count == MODEL_COLUMNS_MAX)
+        vtabi_parser_fail(p, BASE_E_LIMIT, "a table can have at most %d columns",
+                          MODEL_COLUMNS_MAX);
     const struct base_slice name = vtabi_parser_take(p);
     struct vtabi_declared_column column = {.name = vtabi_parser_unquote(p, name, true),
                                            .written_name = vtabi_parser_unquote(p, name, false)};
@@ -252,15 +253,15 @@ static void parse_column(struct vtabi_parser *p)
     if (vtabi_parser_is_at(p, "as ("))
         refuse_constraint(p, column.written_name);
     VTABI_PARSER_PRINT(p, &p->columns, "%s", p->columns.len ? ", " : "");
-    vtabi_parser_check(p, base_put_quoted(&p->columns, column.name));
+    vtabi_parser_check(p, model_put_quoted(&p->columns, column.name));
     VTABI_PARSER_PRINT(p, &p->columns, " ");
     const struct vtabi_parser start = *p;
-    const struct base_type *type = vtabi_parse_type(p, &column);
+    const struct model_type *type = vtabi_parse_type(p, &column);
     struct base_buf source;
     base_buf_init_in_arena(&source, p->arena, p->columns.len_max);
     vtabi_parser_put_tokens(p, start, &source);
     column.source_type = base_buf_view(&source);
-    p->has_counters |= type && type->kind == BASE_TYPE_COUNTER;
+    p->has_counters |= type && type->kind == MODEL_TYPE_COUNTER;
     column.is_sql_key = type && vtabi_can_identify_row(type); /* until the key is known */
     parse_column_constraints(p, &column, type);
     if (vtabi_parser_check(

@@ -9,15 +9,15 @@
 #define TIME_LEN 8  /* HH:MM:SS */
 
 /* Converts text to a serialized scalar in `out`. Returns false if it is not a value of the type. */
-static bool convert_text(enum base_type_kind kind, struct base_slice text, struct base_buf *out)
+static bool convert_text(enum model_type_kind kind, struct base_slice text, struct base_buf *out)
 {
-    const struct base_sql_value sql = {.kind = BASE_SQL_TEXT, .bytes = text};
-    return base_value_from_sql(base_type_scalar(kind), &sql, out, NULL) == BASE_OK;
+    const struct model_sql_value sql = {.kind = MODEL_SQL_TEXT, .bytes = text};
+    return model_value_from_sql(model_type_scalar(kind), &sql, out, NULL) == BASE_OK;
 }
 
 /* Parses a numeric literal. `scratch` must be empty. */
 static bool parse_number(struct vtabi_parser *p, struct base_buf *scratch,
-                         struct base_sql_value *out)
+                         struct model_sql_value *out)
 {
     const struct base_slice text = vtabi_parser_unquote(p, vtabi_parser_take_number(p), true);
     const char *digits = (const char *)text.data + strspn((const char *)text.data, "+-");
@@ -25,39 +25,40 @@ static bool parse_number(struct vtabi_parser *p, struct base_buf *scratch,
         return false;
     if (strncmp(digits, "0x", 2) == 0) {
         char *end;
-        *out = (struct base_sql_value){.kind = BASE_SQL_INTEGER,
-                                       .integer =
-                                           (int64_t)strtoull((const char *)text.data, &end, 16)};
+        *out = (struct model_sql_value){.kind = MODEL_SQL_INTEGER,
+                                        .integer =
+                                            (int64_t)strtoull((const char *)text.data, &end, 16)};
         return *end == 0 && strlen(digits) <= 18;
     }
-    const enum base_type_kind kind =
-        !strpbrk(digits, ".e") && convert_text(BASE_TYPE_BIGINT, text, scratch) ? BASE_TYPE_BIGINT
-                                                                                : BASE_TYPE_DOUBLE;
-    return (kind == BASE_TYPE_BIGINT || convert_text(kind, text, scratch)) &&
-           base_value_to_sql(base_type_scalar(kind), base_buf_view(scratch), out, scratch, NULL) ==
-               BASE_OK;
+    const enum model_type_kind kind =
+        !strpbrk(digits, ".e") && convert_text(MODEL_TYPE_BIGINT, text, scratch)
+            ? MODEL_TYPE_BIGINT
+            : MODEL_TYPE_DOUBLE;
+    return (kind == MODEL_TYPE_BIGINT || convert_text(kind, text, scratch)) &&
+           model_value_to_sql(model_type_scalar(kind), base_buf_view(scratch), out, scratch,
+                              NULL) == BASE_OK;
 }
 
 /* Parses a literal. Returns false if the text is anything else. */
-static bool parse_constant(struct vtabi_parser *p, struct base_sql_value *out)
+static bool parse_constant(struct vtabi_parser *p, struct model_sql_value *out)
 {
     struct base_buf bytes, hex;
     base_buf_init_in_arena(&bytes, p->arena, p->columns.len_max);
     base_buf_init_in_arena(&hex, p->arena, p->columns.len_max);
     if (vtabi_parser_accept(p, "null")) {
-        *out = (struct base_sql_value){.kind = BASE_SQL_NULL};
+        *out = (struct model_sql_value){.kind = MODEL_SQL_NULL};
     } else if (vtabi_parser_is_at(p, "true") || vtabi_parser_is_at(p, "false")) {
-        *out = (struct base_sql_value){.kind = BASE_SQL_INTEGER,
-                                       .integer = vtabi_token_is(vtabi_parser_take(p), "true")};
+        *out = (struct model_sql_value){.kind = MODEL_SQL_INTEGER,
+                                        .integer = vtabi_token_is(vtabi_parser_take(p), "true")};
     } else if (vtabi_is_quoted(p->token)) {
-        *out = (struct base_sql_value){
-            .kind = BASE_SQL_TEXT, .bytes = vtabi_parser_unquote(p, vtabi_parser_take(p), false)};
+        *out = (struct model_sql_value){
+            .kind = MODEL_SQL_TEXT, .bytes = vtabi_parser_unquote(p, vtabi_parser_take(p), false)};
     } else if (vtabi_is_quoted(vtabi_parser_peek(p, 1)) && vtabi_parser_accept(p, "x")) {
         const struct base_slice digits = vtabi_parser_unquote(p, vtabi_parser_take(p), false);
         VTABI_PARSER_PRINT(p, &hex, "0x%.*s", BASE_SLICE_ARG(digits));
-        if (!convert_text(BASE_TYPE_BLOB, base_buf_view(&hex), &bytes))
+        if (!convert_text(MODEL_TYPE_BLOB, base_buf_view(&hex), &bytes))
             return false;
-        *out = (struct base_sql_value){.kind = BASE_SQL_BLOB, .bytes = base_buf_view(&bytes)};
+        *out = (struct model_sql_value){.kind = MODEL_SQL_BLOB, .bytes = base_buf_view(&bytes)};
     } else {
         return parse_number(p, &bytes, out);
     }
@@ -66,23 +67,23 @@ static bool parse_constant(struct vtabi_parser *p, struct base_sql_value *out)
 
 /* Fails unless the column's default is a value of `type`. */
 static void check_default(struct vtabi_parser *p, const struct vtabi_declared_column *column,
-                          const struct base_type *type)
+                          const struct model_type *type)
 {
     struct vtabi_current_time now = {0};
-    struct base_sql_value value;
+    struct model_sql_value value;
     struct base_buf bytes;
     struct base_err err = {0};
     base_buf_init_in_arena(&bytes, p->arena, p->columns.len_max);
     /* The sample time is not midnight, which a date would accept as CURRENT_TIMESTAMP. */
     vtabi_default_evaluate(&column->default_value, 1, &now, &value);
-    const int rc = base_value_from_sql(type, &value, &bytes, &err);
+    const int rc = model_value_from_sql(type, &value, &bytes, &err);
     if (rc != BASE_OK)
         vtabi_parser_fail(p, rc, "column %.*s: invalid DEFAULT: %s",
                           BASE_SLICE_ARG(column->written_name), base_err_message(&err, rc));
 }
 
 void vtabi_parse_default(struct vtabi_parser *p, struct vtabi_declared_column *column,
-                         const struct base_type *type)
+                         const struct model_type *type)
 {
     struct vtabi_default *clause = &column->default_value;
     bool is_valid = true;
@@ -98,7 +99,7 @@ void vtabi_parse_default(struct vtabi_parser *p, struct vtabi_declared_column *c
     } else {
         is_valid = parse_constant(p, &clause->constant);
         clause->kind =
-            clause->constant.kind == BASE_SQL_NULL ? VTABI_DEFAULT_NONE : VTABI_DEFAULT_CONSTANT;
+            clause->constant.kind == MODEL_SQL_NULL ? VTABI_DEFAULT_NONE : VTABI_DEFAULT_CONSTANT;
     }
     while (is_valid && depth-- > 0)
         is_valid = vtabi_parser_accept(p, ")");
@@ -116,15 +117,15 @@ static void format_time(int64_t now_s, struct vtabi_current_time *now)
     uint8_t bytes[8], text[40] = {0};
     struct base_buf out = {.data = text, .cap = sizeof text, .len_max = sizeof text};
     base_put_be64(bytes, (uint64_t)now_s * 1000);
-    const int rc = base_value_to_text(base_type_scalar(BASE_TYPE_TIMESTAMP),
-                                      base_slice(bytes, sizeof bytes), &out, NULL);
+    const int rc = model_value_to_text(model_type_scalar(MODEL_TYPE_TIMESTAMP),
+                                       base_slice(bytes, sizeof bytes), &out, NULL);
     BASE_ASSERT(rc == BASE_OK);
     memcpy(now->text, text, DATE_LEN + 1 + TIME_LEN);
     now->text[DATE_LEN] = ' ';
 }
 
 void vtabi_default_evaluate(const struct vtabi_default *clause, int64_t now_s,
-                            struct vtabi_current_time *now, struct base_sql_value *out)
+                            struct vtabi_current_time *now, struct model_sql_value *out)
 {
     if (clause->kind == VTABI_DEFAULT_NONE || clause->kind == VTABI_DEFAULT_CONSTANT) {
         *out = clause->constant;
@@ -132,7 +133,7 @@ void vtabi_default_evaluate(const struct vtabi_default *clause, int64_t now_s,
     }
     if (!now->text[0])
         format_time(now_s, now);
-    *out = (struct base_sql_value){.kind = BASE_SQL_TEXT, .bytes = base_slice_str(now->text)};
+    *out = (struct model_sql_value){.kind = MODEL_SQL_TEXT, .bytes = base_slice_str(now->text)};
     if (clause->kind == VTABI_DEFAULT_CURRENT_DATE)
         out->bytes.len = DATE_LEN;
     else if (clause->kind == VTABI_DEFAULT_CURRENT_TIME)

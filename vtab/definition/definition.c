@@ -132,7 +132,7 @@ int vtabi_definition_parse_columns(struct base_arena *arena, struct base_slice t
 
 int vtabi_definition_resolve_types(struct base_arena *arena,
                                    const struct vtabi_definition *definition,
-                                   const struct base_schema *schema, struct base_slice *columns,
+                                   const struct model_schema *schema, struct base_slice *columns,
                                    struct base_err *err)
 {
     struct vtabi_definition resolved = {0};
@@ -151,26 +151,26 @@ int vtabi_definition_resolve_types(struct base_arena *arena,
  * definition's keyspace, as corrections for the misspelled word in `n`. */
 static void offer_spelling_candidates(struct base_nearest *n,
                                       const struct vtabi_definition *definition,
-                                      const struct base_schema *schema)
+                                      const struct model_schema *schema)
 {
     for (int i = 0; i < definition->column_count; i++)
         base_nearest_offer(n, definition->declared[i].written_name);
     for (size_t k = 0; schema && k < schema->keyspace_count; k++) {
-        const struct base_keyspace *keyspace = &schema->keyspaces[k];
+        const struct model_keyspace *keyspace = &schema->keyspaces[k];
         base_nearest_offer(n, keyspace->name);
         for (size_t t = 0; t < keyspace->table_count; t++)
             if (base_slice_equal(keyspace->name, definition->keyspace))
                 base_nearest_offer(n, keyspace->tables[t]->name);
     }
-    for (size_t i = 0; i < BASE_TYPE_KINDS; i++)
-        if (base_type_traits[i] && base_type_traits[i]->name)
-            base_nearest_offer(n, base_slice_str(base_type_traits[i]->name));
-    for (size_t i = 0; i < base_table_option_count; i++)
-        base_nearest_offer(n, base_slice_str(base_table_option_list[i].name));
+    for (size_t i = 0; i < MODEL_TYPE_KINDS; i++)
+        if (model_type_traits[i] && model_type_traits[i]->name)
+            base_nearest_offer(n, base_slice_str(model_type_traits[i]->name));
+    for (size_t i = 0; i < model_table_option_count; i++)
+        base_nearest_offer(n, base_slice_str(model_table_option_list[i].name));
 }
 
 void vtabi_definition_suggest_spelling(const struct vtabi_definition *definition,
-                                       const struct base_schema *schema, struct base_err *err)
+                                       const struct model_schema *schema, struct base_err *err)
 {
     const char *text = base_err_text(err);
     const uint8_t *p = (const uint8_t *)text, *end = p + strlen(text);

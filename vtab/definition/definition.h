@@ -9,9 +9,9 @@
 #include "base/arena.h"
 #include "model/type/type.h"
 
-struct base_column;
-struct base_schema;
-struct base_table;
+struct model_column;
+struct model_schema;
+struct model_table;
 
 enum vtabi_default_kind {
     VTABI_DEFAULT_NONE,
@@ -23,12 +23,12 @@ enum vtabi_default_kind {
 /* A column's DEFAULT clause. */
 struct vtabi_default {
     enum vtabi_default_kind kind;
-    struct base_sql_value constant; /* for VTABI_DEFAULT_CONSTANT; never NULL */
+    struct model_sql_value constant; /* for VTABI_DEFAULT_CONSTANT; never NULL */
 };
 
 /* How the values of a column appear in SQL. */
 enum vtabi_format {
-    VTABI_FORMAT_STANDARD, /* as base_value_to_sql() returns them */
+    VTABI_FORMAT_STANDARD, /* as model_value_to_sql() returns them */
     VTABI_FORMAT_DATETIME, /* a timestamp that has SQLite's format and precision */
     VTABI_FORMAT_NUMBER,   /* a decimal or double that is INTEGER or REAL, by NUMERIC affinity */
 };
@@ -87,16 +87,16 @@ BASE_MUST int vtabi_definition_parse_columns(struct base_arena *arena, struct ba
 /* Parses the definition that `table` stores. *out has no columns if there is none, or after an
  * error. Returns INVALID, with the remedy, if the text is not a valid definition. */
 BASE_MUST int vtabi_definition_parse_stored(struct base_arena *arena,
-                                            const struct base_table *table,
+                                            const struct model_table *table,
                                             struct vtabi_definition *out, struct base_err *err);
 /* Returns EXISTS unless `wanted` agrees with `stored`, the definition of `table`, in its column
  * names and constraints. It may describe the table before or after any ALTER TABLE. CQL
  * types and options are not compared, except that `wanted` must not omit a stored ttl. */
 BASE_MUST int vtabi_definition_compare(const struct vtabi_definition *wanted,
                                        const struct vtabi_definition *stored,
-                                       const struct base_table *table, struct base_err *err);
+                                       const struct model_table *table, struct base_err *err);
 /* Returns the column's place in the primary key, counted from 1, or 0 if it is outside the key. */
-size_t vtabi_get_key_position(const struct base_table *table, const struct base_column *column);
+size_t vtabi_get_key_position(const struct model_table *table, const struct model_column *column);
 /* Returns a column of the definition, or NULL. A key column is identified by its position, because
  * CQL can rename it, and any other by its name. */
 const struct vtabi_declared_column *
@@ -107,19 +107,19 @@ vtabi_definition_find_column(const struct vtabi_definition *definition, struct b
  * names. Use this text to create the CQL table. */
 BASE_MUST int vtabi_definition_resolve_types(struct base_arena *arena,
                                              const struct vtabi_definition *definition,
-                                             const struct base_schema *schema,
+                                             const struct model_schema *schema,
                                              struct base_slice *columns, struct base_err *err);
 /* Appends a "did you mean" suggestion to an error about a misspelled type, option, column, keyspace
  * or table. It considers the words of the message that follow a quote or a dot. `schema` may be
  * NULL. */
 void vtabi_definition_suggest_spelling(const struct vtabi_definition *definition,
-                                       const struct base_schema *schema, struct base_err *err);
+                                       const struct model_schema *schema, struct base_err *err);
 
 /* Returns the SQL type for a CQL type: "INTEGER", "REAL", "BLOB" or "TEXT". */
-const char *vtabi_sql_type(const struct base_type *type);
+const char *vtabi_sql_type(const struct model_type *type);
 /* Returns true if every value of the type can be restored byte for byte from its SQL value. Only
  * such a column can be the primary key that SQLite passes to xUpdate to identify a row. */
-bool vtabi_can_identify_row(const struct base_type *type);
+bool vtabi_can_identify_row(const struct model_type *type);
 
 /* The time in UTC as "YYYY-MM-DD HH:MM:SS", shared by the defaults of one row. Zero-initialize
  * it. */
@@ -130,6 +130,6 @@ struct vtabi_current_time {
  * the time and `now` is not set yet, sets it from `now_s`, in seconds since 1970. *out borrows from
  * `clause` or `now`. */
 void vtabi_default_evaluate(const struct vtabi_default *clause, int64_t now_s,
-                            struct vtabi_current_time *now, struct base_sql_value *out);
+                            struct vtabi_current_time *now, struct model_sql_value *out);
 
 #endif

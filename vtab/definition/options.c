@@ -53,10 +53,10 @@ static void set_ttl(struct vtabi_parser *p, struct base_slice value)
 static void set_table_option(struct vtabi_parser *p, struct base_slice name,
                              struct base_slice value)
 {
-    const struct base_table_option *option = NULL;
-    for (size_t i = 0; i < base_table_option_count; i++)
-        if (vtabi_token_is(name, base_table_option_list[i].name))
-            option = &base_table_option_list[i];
+    const struct model_table_option *option = NULL;
+    for (size_t i = 0; i < model_table_option_count; i++)
+        if (vtabi_token_is(name, model_table_option_list[i].name))
+            option = &model_table_option_list[i];
     if (!option) {
         vtabi_parser_fail(p, BASE_E_INVALID,
                           "unknown option %.*s; valid options: keyspace, table, with, node, ttl, "
@@ -64,7 +64,7 @@ static void set_table_option(struct vtabi_parser *p, struct base_slice name,
                           BASE_SLICE_ARG(name));
         return;
     }
-    if (option->kind == BASE_OPTION_MAP)
+    if (option->kind == MODEL_OPTION_MAP)
         vtabi_parser_fail(p, BASE_E_INVALID, "option %s is a map; write with='%s = {…}'",
                           option->name, option->name);
     VTABI_PARSER_PRINT(p, &p->options, "%s%s = '", p->options.len ? " AND " : "", option->name);

@@ -17,10 +17,10 @@ struct vtabi_key_part {
 struct vtabi_parser {
     struct base_arena *arena;
     struct base_err *err;
-    int rc;                           /* the first error */
-    struct base_slice token, rest;    /* the current token, empty at the end, and what follows */
-    const struct base_schema *schema; /* supplies user-defined types; may be NULL */
-    struct base_slice keyspace;       /* in which they are looked up */
+    int rc;                            /* the first error */
+    struct base_slice token, rest;     /* the current token, empty at the end, and what follows */
+    const struct model_schema *schema; /* supplies user-defined types; may be NULL */
+    struct base_slice keyspace;        /* in which they are looked up */
     struct vtabi_definition *out;
     size_t column_cap;
     struct base_buf columns, options; /* CQL text, in the arena */
@@ -81,12 +81,12 @@ void vtabi_finish_primary_key(struct vtabi_parser *p);
 
 /* types.c: parses a column's type, appends it to p->columns and sets the column's SQL type and
  * collation. Returns the CQL type, or NULL if it is invalid or involves a user-defined type. */
-const struct base_type *vtabi_parse_type(struct vtabi_parser *p,
-                                         struct vtabi_declared_column *column);
+const struct model_type *vtabi_parse_type(struct vtabi_parser *p,
+                                          struct vtabi_declared_column *column);
 
 /* defaults.c: parses what follows DEFAULT, and checks that it is a value of `type`, unless that is
  * NULL. */
 void vtabi_parse_default(struct vtabi_parser *p, struct vtabi_declared_column *column,
-                         const struct base_type *type);
+                         const struct model_type *type);
 
 #endif

@@ -8,21 +8,21 @@
 #define TTL_OPTION "default_time_to_live"
 
 /* Fails with a message that says how to remove the stored definition. */
-static int fail_stored(const struct base_table *table, int code, const char *problem,
+static int fail_stored(const struct model_table *table, int code, const char *problem,
                        const char *detail, struct base_err *err)
 {
     return base_err_set(err, code,
                         "table %.*s.%.*s %s: %s; to replace its stored definition, first run the "
                         "CQL statement ALTER TABLE \"%.*s\".\"%.*s\" WITH extensions = "
-                        "{'" BASE_SQL_DEFINITION_KEY "': ''}",
+                        "{'" MODEL_SQL_DEFINITION_KEY "': ''}",
                         BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name), problem,
                         detail, BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 }
 
-int vtabi_definition_parse_stored(struct base_arena *arena, const struct base_table *table,
+int vtabi_definition_parse_stored(struct base_arena *arena, const struct model_table *table,
                                   struct vtabi_definition *out, struct base_err *err)
 {
-    const struct base_slice text = base_table_get_sql_definition(table);
+    const struct base_slice text = model_table_get_sql_definition(table);
     struct base_err cause = {0};
     *out = (struct vtabi_definition){0};
     if (!text.len)
@@ -37,11 +37,11 @@ int vtabi_definition_parse_stored(struct base_arena *arena, const struct base_ta
                              base_err_message(&cause, rc), err);
 }
 
-size_t vtabi_get_key_position(const struct base_table *table, const struct base_column *column)
+size_t vtabi_get_key_position(const struct model_table *table, const struct model_column *column)
 {
-    if (column->kind == BASE_COLUMN_CLUSTERING)
+    if (column->kind == MODEL_COLUMN_CLUSTERING)
         return table->partition_key_count + (size_t)column->position + 1;
-    return column->kind == BASE_COLUMN_PARTITION_KEY ? (size_t)column->position + 1 : 0;
+    return column->kind == MODEL_COLUMN_PARTITION_KEY ? (size_t)column->position + 1 : 0;
 }
 
 const struct vtabi_declared_column *
@@ -59,24 +59,24 @@ vtabi_definition_find_column(const struct vtabi_definition *definition, struct b
 
 static bool is_same_default(const struct vtabi_default *a, const struct vtabi_default *b)
 {
-    const struct base_sql_value *x = &a->constant, *y = &b->constant;
+    const struct model_sql_value *x = &a->constant, *y = &b->constant;
     if (a->kind != b->kind || a->kind != VTABI_DEFAULT_CONSTANT)
         return a->kind == b->kind;
-    if (x->kind == BASE_SQL_INTEGER && y->kind == BASE_SQL_INTEGER)
+    if (x->kind == MODEL_SQL_INTEGER && y->kind == MODEL_SQL_INTEGER)
         return x->integer == y->integer;
-    if (x->kind == BASE_SQL_REAL && y->kind == BASE_SQL_REAL)
+    if (x->kind == MODEL_SQL_REAL && y->kind == MODEL_SQL_REAL)
         return x->real == y->real;
     return x->kind == y->kind && base_slice_equal(x->bytes, y->bytes);
 }
 
 /* Returns how the table's column differs from `wanted`, or NULL. `stored` is that column in the
  * stored definition, or NULL if it was added later. */
-static const char *compare_column(const struct base_table *table,
+static const char *compare_column(const struct model_table *table,
                                   const struct vtabi_declared_column *wanted,
                                   const struct vtabi_declared_column *stored)
 {
     static const struct vtabi_default no_default;
-    const struct base_column *column = base_table_column(table, wanted->name);
+    const struct model_column *column = model_table_column(table, wanted->name);
     if (!(column && vtabi_get_key_position(table, column) == wanted->key_position) &&
         !(stored && base_slice_equal(stored->name, wanted->name)))
         return column ? "has another place in the primary key" : "does not exist";
@@ -96,7 +96,7 @@ static bool sets_ttl(const struct vtabi_definition *definition)
 }
 
 int vtabi_definition_compare(const struct vtabi_definition *wanted,
-                             const struct vtabi_definition *stored, const struct base_table *table,
+                             const struct vtabi_definition *stored, const struct model_table *table,
                              struct base_err *err)
 {
     const char *problem = NULL;
@@ -108,7 +108,8 @@ int vtabi_definition_compare(const struct vtabi_definition *wanted,
                                  vtabi_definition_find_column(stored, name, column->key_position));
     }
     /* Migrations that rebuilt the table would do so again, without the columns added since. */
-    const bool was_rebuilt = base_options_get(&table->options.extensions, BASE_SQL_RENAMED_KEY).len;
+    const bool was_rebuilt =
+        model_options_get(&table->options.extensions, MODEL_SQL_RENAMED_KEY).len;
     for (size_t i = table->partition_key_count + table->clustering_count;
          !problem && i < table->column_count; i++) {
         name = table->columns[i].name;

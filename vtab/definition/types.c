@@ -45,30 +45,30 @@ static const struct alias {
     {"datetime", "timestamp"},
 };
 
-const char *vtabi_sql_type(const struct base_type *type)
+const char *vtabi_sql_type(const struct model_type *type)
 {
-    const enum base_sql_kind sql = base_type_traits[type->kind]->sql;
-    return sql == BASE_SQL_INTEGER ? "INTEGER"
-           : sql == BASE_SQL_REAL  ? "REAL"
-           : sql == BASE_SQL_BLOB  ? "BLOB"
-                                   : "TEXT";
+    const enum model_sql_kind sql = model_type_traits[type->kind]->sql;
+    return sql == MODEL_SQL_INTEGER ? "INTEGER"
+           : sql == MODEL_SQL_REAL  ? "REAL"
+           : sql == MODEL_SQL_BLOB  ? "BLOB"
+                                    : "TEXT";
 }
 
-bool vtabi_can_identify_row(const struct base_type *type)
+bool vtabi_can_identify_row(const struct model_type *type)
 {
     switch (type->kind) {
-    case BASE_TYPE_TINYINT:
-    case BASE_TYPE_SMALLINT:
-    case BASE_TYPE_INT:
-    case BASE_TYPE_BIGINT:
-    case BASE_TYPE_ASCII:
-    case BASE_TYPE_TEXT:
-    case BASE_TYPE_BLOB:
-    case BASE_TYPE_UUID:
-    case BASE_TYPE_TIMEUUID:
-    case BASE_TYPE_TIMESTAMP:
-    case BASE_TYPE_DATE:
-    case BASE_TYPE_TIME:
+    case MODEL_TYPE_TINYINT:
+    case MODEL_TYPE_SMALLINT:
+    case MODEL_TYPE_INT:
+    case MODEL_TYPE_BIGINT:
+    case MODEL_TYPE_ASCII:
+    case MODEL_TYPE_TEXT:
+    case MODEL_TYPE_BLOB:
+    case MODEL_TYPE_UUID:
+    case MODEL_TYPE_TIMEUUID:
+    case MODEL_TYPE_TIMESTAMP:
+    case MODEL_TYPE_DATE:
+    case MODEL_TYPE_TIME:
         return true;
     default:
         return false;
@@ -86,22 +86,22 @@ static bool contains_word(struct base_slice text, const char *word)
 
 /* Returns the affinity that SQLite derives from a declared type. NUMERIC compares like INTEGER, and
  * is reported as such. */
-static enum base_sql_kind derive_affinity(struct base_slice type)
+static enum model_sql_kind derive_affinity(struct base_slice type)
 {
     if (contains_word(type, "int"))
-        return BASE_SQL_INTEGER;
+        return MODEL_SQL_INTEGER;
     if (contains_word(type, "char") || contains_word(type, "clob") || contains_word(type, "text"))
-        return BASE_SQL_TEXT;
+        return MODEL_SQL_TEXT;
     if (contains_word(type, "blob"))
-        return BASE_SQL_BLOB;
+        return MODEL_SQL_BLOB;
     if (contains_word(type, "real") || contains_word(type, "floa") || contains_word(type, "doub"))
-        return BASE_SQL_REAL;
-    return BASE_SQL_INTEGER;
+        return MODEL_SQL_REAL;
+    return MODEL_SQL_INTEGER;
 }
 
-static bool has_affinity_of(struct base_slice declared, const struct base_type *type)
+static bool has_affinity_of(struct base_slice declared, const struct model_type *type)
 {
-    return derive_affinity(declared) == base_type_traits[type->kind]->sql;
+    return derive_affinity(declared) == model_type_traits[type->kind]->sql;
 }
 
 /* Returns the SQLite type name at the current token, or NULL if there is none or the token names a
@@ -112,8 +112,8 @@ static const struct alias *find_alias(const struct vtabi_parser *p)
         return NULL;
     for (size_t i = 0; i < BASE_COUNT(aliases); i++)
         if (vtabi_parser_is_at(p, aliases[i].phrase))
-            return p->schema && base_schema_type(p->schema, p->keyspace,
-                                                 base_slice_str(aliases[i].phrase))
+            return p->schema && model_schema_type(p->schema, p->keyspace,
+                                                  base_slice_str(aliases[i].phrase))
                        ? NULL
                        : &aliases[i];
     return NULL;
@@ -187,25 +187,25 @@ static void parse_size(struct vtabi_parser *p, struct base_buf *written)
 
 /* Returns the type to declare for a scalar whose name would give the wrong affinity, such as
  * TEXT(UUID). Returns an empty slice if even that would, as for VARINT, which contains "INT". */
-static struct base_slice qualify_type_name(struct vtabi_parser *p, const struct base_type *type,
+static struct base_slice qualify_type_name(struct vtabi_parser *p, const struct model_type *type,
                                            struct base_slice name)
 {
     struct base_buf out;
     /* ActiveRecord would take any type that contains "time" for a time. */
-    if (type->kind == BASE_TYPE_TIMEUUID)
+    if (type->kind == MODEL_TYPE_TIMEUUID)
         name = BASE_SLICE_LIT("UUID");
     base_buf_init_in_arena(&out, p->arena, p->columns.len_max);
     /* ActiveRecord cannot reflect a type that has "timestamp" in parentheses. */
-    const bool is_timestamp = type->kind == BASE_TYPE_TIMESTAMP;
+    const bool is_timestamp = type->kind == MODEL_TYPE_TIMESTAMP;
     VTABI_PARSER_PRINT(p, &out, "%s%s%.*s%s", vtabi_sql_type(type), is_timestamp ? " " : "(",
                        BASE_SLICE_ARG(name), is_timestamp ? "" : ")");
     return has_affinity_of(base_buf_view(&out), type) ? base_buf_view(&out) : BASE_SLICE_LIT("");
 }
 
-const struct base_type *vtabi_parse_type(struct vtabi_parser *p,
-                                         struct vtabi_declared_column *column)
+const struct model_type *vtabi_parse_type(struct vtabi_parser *p,
+                                          struct vtabi_declared_column *column)
 {
-    const struct base_type *type;
+    const struct model_type *type;
     struct base_buf written;
     const size_t from = p->columns.len;
     base_buf_init_in_arena(&written, p->arena, p->columns.len_max);
@@ -224,7 +224,7 @@ const struct base_type *vtabi_parse_type(struct vtabi_parser *p,
     if (p->rc != BASE_OK)
         return NULL;
     const struct base_slice cql = base_slice(p->columns.data + from, p->columns.len - from);
-    const int rc = base_type_parse(p->arena, cql, NULL, &type, NULL);
+    const int rc = model_type_parse(p->arena, cql, NULL, &type, NULL);
     if (rc != BASE_OK) {
         vtabi_parser_check(p, rc == BASE_E_NOMEM ? rc : BASE_OK);
         return NULL;
@@ -234,10 +234,10 @@ const struct base_type *vtabi_parse_type(struct vtabi_parser *p,
     if (is_datetime) {
         column->format = VTABI_FORMAT_DATETIME;
         column->written_type = BASE_SLICE_LIT("DATETIME");
-    } else if (is_numeric || (type->kind == BASE_TYPE_DECIMAL && fits_real)) {
+    } else if (is_numeric || (type->kind == MODEL_TYPE_DECIMAL && fits_real)) {
         column->format = VTABI_FORMAT_NUMBER;
         column->written_type = base_buf_view(&written);
-    } else if (type->kind < BASE_TYPE_LIST && !memchr(written.data, '"', written.len)) {
+    } else if (type->kind < MODEL_TYPE_LIST && !memchr(written.data, '"', written.len)) {
         column->written_type = has_affinity_of(base_buf_view(&written), type)
                                    ? base_buf_view(&written)
                                    : qualify_type_name(p, type, base_slice(written.data, name_len));

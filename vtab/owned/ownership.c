@@ -35,7 +35,7 @@ const char *vtabi_make_relative_path(const char *directory, const char *file,
 }
 
 const struct vtabi_record *vtabi_find_record(const struct vtabi_records *records,
-                                             const struct base_table *table)
+                                             const struct model_table *table)
 {
     const struct vtabi_record *record = vtabi_records_find_id(records, table->id);
     if (record)
@@ -44,27 +44,27 @@ const struct vtabi_record *vtabi_find_record(const struct vtabi_records *records
     return record && record->name ? record : NULL;
 }
 
-const struct base_table *vtabi_find_recorded_table(const struct base_schema *store,
-                                                   const struct vtabi_record *record)
+const struct model_table *vtabi_find_recorded_table(const struct model_schema *store,
+                                                    const struct vtabi_record *record)
 {
     return record->name ? node_find_by_original_id(store, record->id)
-                        : base_schema_table_by_id(store, record->id);
+                        : model_schema_table_by_id(store, record->id);
 }
 
-bool vtabi_lacks_record(const struct base_table *table, const struct vtabi_records *records,
+bool vtabi_lacks_record(const struct model_table *table, const struct vtabi_records *records,
                         const char *owner)
 {
     return node_is_table_owner(table, owner) && !vtabi_find_record(records, table);
 }
 
-bool vtabi_is_orphan(const struct base_table *table, const struct vtabi_records *records,
+bool vtabi_is_orphan(const struct model_table *table, const struct vtabi_records *records,
                      const char *owner)
 {
     return vtabi_lacks_record(table, records, owner) && node_is_uncommitted_table(table) &&
            !node_is_restored_table(table);
 }
 
-bool vtabi_is_abandoned(const struct base_table *table, const char *dir)
+bool vtabi_is_abandoned(const struct model_table *table, const char *dir)
 {
     const struct base_slice owner = node_get_table_owner(table);
     const char *suffix = strrchr(dir, '-');
@@ -80,7 +80,7 @@ bool vtabi_is_abandoned(const struct base_table *table, const char *dir)
 }
 
 /* Returns true if a record refers to `table`, or to the table of which it is a copy. */
-static bool is_in_use(const struct base_table *table, const struct vtabi_records *records)
+static bool is_in_use(const struct model_table *table, const struct vtabi_records *records)
 {
     for (const struct vtabi_record *r = records->items; r && r < records->items + records->count;
          r++) {
@@ -91,15 +91,15 @@ static bool is_in_use(const struct base_table *table, const struct vtabi_records
     return vtabi_find_record(records, table) != NULL;
 }
 
-int vtabi_find_namesake(const struct base_schema *store, const struct vtabi_records *records,
-                        const char *sql_name, const struct base_table **out, struct base_err *err)
+int vtabi_find_namesake(const struct model_schema *store, const struct vtabi_records *records,
+                        const char *sql_name, const struct model_table **out, struct base_err *err)
 {
-    const struct base_keyspace *keyspace =
-        base_schema_keyspace(store, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE));
-    const bool has_id = !base_name_valid(base_slice_str(sql_name));
+    const struct model_keyspace *keyspace =
+        model_schema_keyspace(store, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE));
+    const bool has_id = !model_name_valid(base_slice_str(sql_name));
     *out = NULL;
     for (size_t i = 0; keyspace && i < keyspace->table_count; i++) {
-        const struct base_table *table = keyspace->tables[i];
+        const struct model_table *table = keyspace->tables[i];
         if (!node_may_be_named_after(table->name, sql_name) ||
             (has_id && (is_in_use(table, records) || node_is_uncommitted_table(table))))
             continue;
@@ -142,7 +142,7 @@ static bool refers_to(struct base_slice definition, struct base_slice name)
     return false;
 }
 
-bool vtabi_may_be_attached(sqlite3 *db, const char *schema, const struct base_table *table)
+bool vtabi_may_be_attached(sqlite3 *db, const char *schema, const struct model_table *table)
 {
     sqlite3_stmt *definitions;
     int rc;
@@ -157,15 +157,15 @@ bool vtabi_may_be_attached(sqlite3 *db, const char *schema, const struct base_ta
     return rc != SQLITE_DONE;
 }
 
-static bool has_table(const struct base_schema *store, const struct vtabi_record *record)
+static bool has_table(const struct model_schema *store, const struct vtabi_record *record)
 {
     const struct node_cql_name name = node_make_preferred_name(record->name, record->id);
     return vtabi_find_recorded_table(store, record) ||
-           base_schema_table(store, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE),
-                             base_slice_str(name.text));
+           model_schema_table(store, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE),
+                              base_slice_str(name.text));
 }
 
-int vtabi_check_tables_present(sqlite3 *db, const char *schema, const struct base_schema *store,
+int vtabi_check_tables_present(sqlite3 *db, const char *schema, const struct model_schema *store,
                                const char *dir, struct base_err *err)
 {
     struct base_arena arena;
@@ -191,7 +191,7 @@ int vtabi_check_tables_present(sqlite3 *db, const char *schema, const struct bas
     return rc;
 }
 
-static bool is_named_after(const struct base_table *table, const char *sql_name)
+static bool is_named_after(const struct model_table *table, const char *sql_name)
 {
     const struct base_uuid id = node_get_original_id(table);
     const struct node_cql_name preferred = node_make_preferred_name(sql_name, id),
@@ -202,12 +202,12 @@ static bool is_named_after(const struct base_table *table, const char *sql_name)
 
 /* Appends a record for the definition `name` if a table without one is named after it. `records`
  * has room for all such tables. */
-static int add_lost_record(const char *name, const struct base_schema *store, const char *owner,
+static int add_lost_record(const char *name, const struct model_schema *store, const char *owner,
                            struct base_arena *arena, struct vtabi_records *records,
                            struct base_err *err)
 {
     for (size_t i = 0; i < store->table_count; i++) {
-        const struct base_table *table = store->tables_by_id[i];
+        const struct model_table *table = store->tables_by_id[i];
         if (!vtabi_lacks_record(table, records, owner) || !is_named_after(table, name))
             continue;
         const char *copy = base_arena_strdup(arena, base_slice_str(name));
@@ -220,7 +220,7 @@ static int add_lost_record(const char *name, const struct base_schema *store, co
     return BASE_OK;
 }
 
-int vtabi_read_ownership(sqlite3 *db, const char *schema, const struct base_schema *store,
+int vtabi_read_ownership(sqlite3 *db, const char *schema, const struct model_schema *store,
                          const char *owner, struct base_arena *arena, struct vtabi_records *out,
                          struct base_err *err)
 {

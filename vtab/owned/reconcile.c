@@ -11,10 +11,10 @@ SQLITE_EXTENSION_INIT3
 
 #define ORPHAN_PREFIX "orphan_"
 
-bool vtabi_needs_reconciling(const struct base_schema *schema, const struct vtabi_record *record,
+bool vtabi_needs_reconciling(const struct model_schema *schema, const struct vtabi_record *record,
                              const char *owner)
 {
-    const struct base_table *table = vtabi_find_recorded_table(schema, record);
+    const struct model_table *table = vtabi_find_recorded_table(schema, record);
     if (!table || !node_is_table_owner(table, owner))
         return false;
     if (!record->name || node_is_uncommitted_table(table))
@@ -23,10 +23,10 @@ bool vtabi_needs_reconciling(const struct base_schema *schema, const struct vtab
     return !base_slice_equal(table->name, base_slice_str(preferred.text));
 }
 
-int vtabi_set_orphan_aside(struct node *node, const struct base_table *orphan, const char *owner,
+int vtabi_set_orphan_aside(struct node *node, const struct model_table *orphan, const char *owner,
                            struct base_err *err)
 {
-    char stem[sizeof ORPHAN_PREFIX + BASE_NAME_LEN_MAX];
+    char stem[sizeof ORPHAN_PREFIX + MODEL_NAME_LEN_MAX];
     snprintf(stem, sizeof stem, ORPHAN_PREFIX "%.*s", BASE_SLICE_ARG(orphan->name));
     const struct node_cql_name name = node_make_provisional_name(stem, orphan->id);
     sqlite3_log(
@@ -43,16 +43,16 @@ static int free_preferred_name(struct node *node, const struct vtabi_records *re
                                const struct vtabi_record *record, const char *owner,
                                struct base_err *err)
 {
-    struct base_schema *schema = node_schema(node);
+    struct model_schema *schema = node_schema(node);
     const struct node_cql_name name = node_make_preferred_name(record->name, record->id);
-    const struct base_table *holder =
-        base_schema_table(schema, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE), base_slice_str(name.text));
+    const struct model_table *holder = model_schema_table(
+        schema, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE), base_slice_str(name.text));
     const int rc = holder && vtabi_needs_reconciling(schema, record, owner) &&
                            vtabi_lacks_record(holder, records, owner) &&
                            !node_is_restored_table(holder)
                        ? vtabi_set_orphan_aside(node, holder, owner, err)
                        : BASE_OK;
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 
@@ -60,19 +60,19 @@ static int free_preferred_name(struct node *node, const struct vtabi_records *re
 static int rename_table(struct node *node, const struct vtabi_record *record, const char *owner,
                         struct base_err *err)
 {
-    struct base_schema *schema = node_schema(node);
+    struct model_schema *schema = node_schema(node);
     struct node_cql_name name = node_make_preferred_name(record->name, record->id);
-    const struct base_table *table = vtabi_find_recorded_table(schema, record),
-                            *holder =
-                                base_schema_table(schema, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE),
-                                                  base_slice_str(name.text));
+    const struct model_table *table = vtabi_find_recorded_table(schema, record),
+                             *holder =
+                                 model_schema_table(schema, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE),
+                                                    base_slice_str(name.text));
     if (holder && holder != table)
         name = node_make_provisional_name(record->name, record->id);
     const int rc =
         vtabi_needs_reconciling(schema, record, owner)
             ? node_rename_owned_table(node, table->id, owner, base_slice_str(name.text), err)
             : BASE_OK;
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 

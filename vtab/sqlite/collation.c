@@ -24,23 +24,23 @@ SQLITE_EXTENSION_INIT3
 
 /* The state of one collation on one connection. SQLite calls it under the connection's mutex. */
 struct collation {
-    const struct base_type *type;
+    const struct model_type *type;
     struct base_buf a, b; /* scratch buffers for the two serialized operands */
 };
 
 /* Collation names by type, such as "ringlet_date". */
-#define X(name, row, id) [BASE_TYPE_##name] = "ringlet_" #row,
-static const char *const collation_names[BASE_TYPE_LIST] = {BASE_TYPE_SCALARS(X)};
+#define X(name, row, id) [MODEL_TYPE_##name] = "ringlet_" #row,
+static const char *const collation_names[MODEL_TYPE_LIST] = {MODEL_TYPE_SCALARS(X)};
 #undef X
 
 /* Durations are excluded because they have no meaningful order. */
-bool vtabi_has_collation(const struct base_type *type)
+bool vtabi_has_collation(const struct model_type *type)
 {
-    return type->kind < BASE_TYPE_LIST && base_type_traits[type->kind]->sql == BASE_SQL_TEXT &&
-           !base_type_is_textual(type) && type->kind != BASE_TYPE_DURATION;
+    return type->kind < MODEL_TYPE_LIST && model_type_traits[type->kind]->sql == MODEL_SQL_TEXT &&
+           !model_type_is_textual(type) && type->kind != MODEL_TYPE_DURATION;
 }
 
-const char *vtabi_collation_name(const struct base_type *type)
+const char *vtabi_collation_name(const struct model_type *type)
 {
     return vtabi_has_collation(type) ? collation_names[type->kind] : "BINARY";
 }
@@ -52,34 +52,34 @@ struct text_ordered_range {
 };
 
 /* Returns the range of a type for dates or times, or NULL for any other type. */
-static const struct text_ordered_range *get_text_ordered_range(const struct base_type *type)
+static const struct text_ordered_range *get_text_ordered_range(const struct model_type *type)
 {
-    static const struct text_ordered_range timestamps = {BASE_YEAR_0_DAY * BASE_DAY_MS,
-                                                         BASE_YEAR_10000_DAY * BASE_DAY_MS - 1};
-    static const struct text_ordered_range dates = {BASE_DATE_OF_1970 + BASE_YEAR_0_DAY,
-                                                    BASE_DATE_OF_1970 + BASE_YEAR_10000_DAY - 1};
-    static const struct text_ordered_range times = {0, BASE_DAY_MS * 1000000 - 1};
-    return type->kind == BASE_TYPE_TIMESTAMP ? &timestamps
-           : type->kind == BASE_TYPE_DATE    ? &dates
-           : type->kind == BASE_TYPE_TIME    ? &times
-                                             : NULL;
+    static const struct text_ordered_range timestamps = {MODEL_YEAR_0_DAY * MODEL_DAY_MS,
+                                                         MODEL_YEAR_10000_DAY * MODEL_DAY_MS - 1};
+    static const struct text_ordered_range dates = {MODEL_DATE_OF_1970 + MODEL_YEAR_0_DAY,
+                                                    MODEL_DATE_OF_1970 + MODEL_YEAR_10000_DAY - 1};
+    static const struct text_ordered_range times = {0, MODEL_DAY_MS * 1000000 - 1};
+    return type->kind == MODEL_TYPE_TIMESTAMP ? &timestamps
+           : type->kind == MODEL_TYPE_DATE    ? &dates
+           : type->kind == MODEL_TYPE_TIME    ? &times
+                                              : NULL;
 }
 
-static int put_integer_form(const struct base_type *type, int64_t integer, struct base_buf *out,
+static int put_integer_form(const struct model_type *type, int64_t integer, struct base_buf *out,
                             struct base_err *err)
 {
-    const struct base_sql_value sql = {.kind = BASE_SQL_INTEGER, .integer = integer};
-    return base_value_from_sql(type, &sql, out, err);
+    const struct model_sql_value sql = {.kind = MODEL_SQL_INTEGER, .integer = integer};
+    return model_value_from_sql(type, &sql, out, err);
 }
 
 /* Sets *found to the last value in `range` whose text sorts before `text`, by binary search, or to
  * range->first - 1 if there is none. Timestamps are written with the separator that `text` has. */
-static int find_last_value_before(const struct base_type *type,
+static int find_last_value_before(const struct model_type *type,
                                   const struct text_ordered_range *range, struct base_slice text,
                                   int64_t *found, struct base_err *err)
 {
     const bool is_datetime =
-        type->kind == BASE_TYPE_TIMESTAMP && text.len && memchr(text.data, ' ', text.len);
+        type->kind == MODEL_TYPE_TIMESTAMP && text.len && memchr(text.data, ' ', text.len);
     struct base_buf value, scratch;
     int64_t before = range->first - 1, after = range->last + 1;
     int rc = BASE_OK;
@@ -87,12 +87,12 @@ static int find_last_value_before(const struct base_type *type,
     base_buf_init(&scratch, SIZE_MAX / 2);
     while (after - before > 1) {
         const int64_t middle = before + (after - before) / 2;
-        struct base_sql_value shown;
+        struct model_sql_value shown;
         base_buf_reset(&value);
         base_buf_reset(&scratch);
         rc = put_integer_form(type, middle, &value, err);
         if (rc == BASE_OK)
-            rc = base_value_to_sql(type, base_buf_view(&value), &shown, &scratch, err);
+            rc = model_value_to_sql(type, base_buf_view(&value), &shown, &scratch, err);
         if (rc != BASE_OK)
             break;
         if (is_datetime)
@@ -111,10 +111,10 @@ static int find_last_value_before(const struct base_type *type,
 /* Returns true if the operand has the shape of the beginning of a date or time, such as '2026-02'.
  * Its fields must be complete and in range, but the day need not exist: '2026-02-31' is a common
  * bound. */
-static bool is_time_prefix(const struct base_type *type, const struct base_sql_value *in)
+static bool is_time_prefix(const struct model_type *type, const struct model_sql_value *in)
 {
-    const char *limit = type->kind == BASE_TYPE_TIME ? "24:60:60." : "9999-12-31T24:60:60.";
-    if (in->kind != BASE_SQL_TEXT || in->bytes.len == 0 || in->bytes.len > strlen(limit))
+    const char *limit = type->kind == MODEL_TYPE_TIME ? "24:60:60." : "9999-12-31T24:60:60.";
+    if (in->kind != MODEL_SQL_TEXT || in->bytes.len == 0 || in->bytes.len > strlen(limit))
         return false;
     for (size_t i = 0, field = 0; i < in->bytes.len; i++) {
         const uint8_t c = in->bytes.data[i];
@@ -128,16 +128,16 @@ static bool is_time_prefix(const struct base_type *type, const struct base_sql_v
 }
 
 /* Locates milliseconds since 1970 among timestamps or dates. */
-static int locate_ms(const struct base_type *type, double ms, enum base_operand *operand,
+static int locate_ms(const struct model_type *type, double ms, enum model_operand *operand,
                      struct base_buf *out, struct base_err *err)
 {
-    struct base_sql_value sql = {.kind = BASE_SQL_REAL, .real = floor(ms)};
-    if (type->kind == BASE_TYPE_TIMESTAMP)
-        return base_operand_from_sql(type, &sql, operand, out, err);
-    const double day = floor(sql.real / (double)BASE_DAY_MS);
-    const bool is_midnight = day * (double)BASE_DAY_MS == sql.real;
-    sql.real = day + (double)BASE_DATE_OF_1970 + (is_midnight ? 0 : 0.5);
-    return base_operand_from_sql(type, &sql, operand, out, err);
+    struct model_sql_value sql = {.kind = MODEL_SQL_REAL, .real = floor(ms)};
+    if (type->kind == MODEL_TYPE_TIMESTAMP)
+        return model_operand_from_sql(type, &sql, operand, out, err);
+    const double day = floor(sql.real / (double)MODEL_DAY_MS);
+    const bool is_midnight = day * (double)MODEL_DAY_MS == sql.real;
+    sql.real = day + (double)MODEL_DATE_OF_1970 + (is_midnight ? 0 : 0.5);
+    return model_operand_from_sql(type, &sql, operand, out, err);
 }
 
 /* Converts a number to milliseconds since 1970. Only a collation passes an ambiguous one, which is
@@ -145,101 +145,101 @@ static int locate_ms(const struct base_type *type, double ms, enum base_operand 
 static double convert_to_ms(double n)
 {
     if (n >= JULIAN_DAY_MIN && n < JULIAN_DAY_END)
-        return round((n - JULIAN_DAY_OF_1970) * (double)BASE_DAY_MS);
-    return fabs(n) < BASE_AMBIGUOUS_TIME_END ? n * 1000 : n;
+        return round((n - JULIAN_DAY_OF_1970) * (double)MODEL_DAY_MS);
+    return fabs(n) < MODEL_AMBIGUOUS_TIME_END ? n * 1000 : n;
 }
 
 /* Locates an operand among timestamps, dates or times. Text that is no time sorts as it would among
  * their texts. *is_valid is cleared unless the operand is a time or a prefix of one. */
-static int locate_time(const struct base_type *type, const struct base_sql_value *in,
-                       bool *is_valid, enum base_operand *operand, struct base_buf *out,
+static int locate_time(const struct model_type *type, const struct model_sql_value *in,
+                       bool *is_valid, enum model_operand *operand, struct base_buf *out,
                        struct base_err *err)
 {
     const struct text_ordered_range *range = get_text_ordered_range(type);
-    const bool is_prefix = is_time_prefix(type, in), has_date = type->kind != BASE_TYPE_TIME;
+    const bool is_prefix = is_time_prefix(type, in), has_date = type->kind != MODEL_TYPE_TIME;
     double n;
     int64_t found;
     int rc = BASE_OK;
-    if (has_date && in->kind == BASE_SQL_TEXT && vtabi_parse_timeuuid(in->bytes, &found))
+    if (has_date && in->kind == MODEL_SQL_TEXT && vtabi_parse_timeuuid(in->bytes, &found))
         return locate_ms(type, (double)found, operand, out, err);
-    const bool is_number = base_sql_get_number(in, &n);
+    const bool is_number = model_sql_get_number(in, &n);
     if (is_number && !is_prefix && has_date && !isnan(n) &&
-        (type->kind == BASE_TYPE_TIMESTAMP || base_sql_check_value(type, in, NULL) != BASE_OK))
+        (type->kind == MODEL_TYPE_TIMESTAMP || model_sql_check_value(type, in, NULL) != BASE_OK))
         return locate_ms(type, convert_to_ms(n), operand, out, err);
-    *operand = BASE_OPERAND_ABOVE_ALL;
+    *operand = MODEL_OPERAND_ABOVE_ALL;
     if (!is_number || !is_prefix)
-        rc = base_operand_from_sql(type, in, operand, out, err);
-    if (type->kind == BASE_TYPE_TIMESTAMP && *operand == BASE_OPERAND_ROUNDED_DOWN)
-        *operand = BASE_OPERAND_EXACT; /* a write truncates the fraction too */
-    if (rc != BASE_OK || *operand != BASE_OPERAND_ABOVE_ALL)
+        rc = model_operand_from_sql(type, in, operand, out, err);
+    if (type->kind == MODEL_TYPE_TIMESTAMP && *operand == MODEL_OPERAND_ROUNDED_DOWN)
+        *operand = MODEL_OPERAND_EXACT; /* a write truncates the fraction too */
+    if (rc != BASE_OK || *operand != MODEL_OPERAND_ABOVE_ALL)
         return rc;
     *is_valid = is_prefix;
-    if (in->kind != BASE_SQL_TEXT)
+    if (in->kind != MODEL_SQL_TEXT)
         return BASE_OK;
     rc = find_last_value_before(type, range, in->bytes, &found, err);
     if (rc != BASE_OK || found == range->last)
         return rc;
-    *operand = found < range->first ? BASE_OPERAND_BELOW_ALL : BASE_OPERAND_ROUNDED_DOWN;
+    *operand = found < range->first ? MODEL_OPERAND_BELOW_ALL : MODEL_OPERAND_ROUNDED_DOWN;
     return found < range->first ? BASE_OK : put_integer_form(type, found, out, err);
 }
 
 /* Locates a time before or after the time UUIDs of its millisecond. */
-static int locate_among_timeuuids(const struct base_sql_value *in, bool is_after, bool *is_valid,
-                                  enum base_operand *operand, struct base_buf *out,
+static int locate_among_timeuuids(const struct model_sql_value *in, bool is_after, bool *is_valid,
+                                  enum model_operand *operand, struct base_buf *out,
                                   struct base_err *err)
 {
     uint8_t bytes[8];
     struct base_buf time = {.data = bytes, .cap = sizeof bytes, .len_max = sizeof bytes};
     const int rc =
-        locate_time(base_type_scalar(BASE_TYPE_TIMESTAMP), in, is_valid, operand, &time, err);
+        locate_time(model_type_scalar(MODEL_TYPE_TIMESTAMP), in, is_valid, operand, &time, err);
     if (!*is_valid) /* for example a UUID of another version */
-        *operand = BASE_OPERAND_ABOVE_ALL;
+        *operand = MODEL_OPERAND_ABOVE_ALL;
     if (rc != BASE_OK || time.len == 0 || !*is_valid)
         return rc;
     const int64_t ms = (int64_t)base_get_be64(bytes);
-    const bool is_before = *operand == BASE_OPERAND_EXACT && !is_after;
-    *operand = ms < VTABI_TIMEUUID_MS_MIN + is_before ? BASE_OPERAND_BELOW_ALL
-               : ms > VTABI_TIMEUUID_MS_MAX           ? BASE_OPERAND_ABOVE_ALL
-                                                      : BASE_OPERAND_ROUNDED_DOWN;
-    if (*operand != BASE_OPERAND_ROUNDED_DOWN)
+    const bool is_before = *operand == MODEL_OPERAND_EXACT && !is_after;
+    *operand = ms < VTABI_TIMEUUID_MS_MIN + is_before ? MODEL_OPERAND_BELOW_ALL
+               : ms > VTABI_TIMEUUID_MS_MAX           ? MODEL_OPERAND_ABOVE_ALL
+                                                      : MODEL_OPERAND_ROUNDED_DOWN;
+    if (*operand != MODEL_OPERAND_ROUNDED_DOWN)
         return BASE_OK;
     const struct base_uuid last = vtabi_bound_timeuuid(ms - is_before, true);
     return base_buf_put(out, last.b, sizeof last.b);
 }
 
 /* Locates any operand, and sets *is_valid to whether it is comparable with the type's values. */
-static int locate(const struct base_type *type, const struct base_sql_value *in, bool is_after,
-                  bool *is_valid, enum base_operand *operand, struct base_buf *out,
+static int locate(const struct model_type *type, const struct model_sql_value *in, bool is_after,
+                  bool *is_valid, enum model_operand *operand, struct base_buf *out,
                   struct base_err *err)
 {
     *is_valid = true;
     if (get_text_ordered_range(type))
         return locate_time(type, in, is_valid, operand, out, err);
-    const int rc = base_operand_from_sql(type, in, operand, out, err);
-    if (rc != BASE_OK || *operand != BASE_OPERAND_ABOVE_ALL)
+    const int rc = model_operand_from_sql(type, in, operand, out, err);
+    if (rc != BASE_OK || *operand != MODEL_OPERAND_ABOVE_ALL)
         return rc;
-    if (type->kind == BASE_TYPE_TIMEUUID)
+    if (type->kind == MODEL_TYPE_TIMEUUID)
         return locate_among_timeuuids(in, is_after, is_valid, operand, out, err);
-    *is_valid = (in->kind == BASE_SQL_INTEGER || in->kind == BASE_SQL_REAL) &&
-                (base_type_traits[type->kind]->number || type->kind == BASE_TYPE_BOOLEAN);
+    *is_valid = (in->kind == MODEL_SQL_INTEGER || in->kind == MODEL_SQL_REAL) &&
+                (model_type_traits[type->kind]->number || type->kind == MODEL_TYPE_BOOLEAN);
     return BASE_OK;
 }
 
-int vtabi_locate_operand(const struct base_type *type, bool is_datetime,
-                         const struct base_sql_value *in, enum vtabi_comparison comparison,
-                         enum base_operand *operand, struct base_buf *out, struct base_err *err)
+int vtabi_locate_operand(const struct model_type *type, bool is_datetime,
+                         const struct model_sql_value *in, enum vtabi_comparison comparison,
+                         enum model_operand *operand, struct base_buf *out, struct base_err *err)
 {
-    struct base_sql_value sql = *in;
+    struct model_sql_value sql = *in;
     bool is_valid;
-    if (sql.kind == BASE_SQL_JSON) /* the collation sees no subtype */
-        sql.kind = BASE_SQL_TEXT;
+    if (sql.kind == MODEL_SQL_JSON) /* the collation sees no subtype */
+        sql.kind = MODEL_SQL_TEXT;
     int rc = locate(type, &sql, comparison == VTABI_CUT_AFTER, &is_valid, operand, out, err);
-    const bool is_time_for_uuid = type->kind == BASE_TYPE_TIMEUUID && is_valid &&
-                                  *operand != BASE_OPERAND_EXACT && *operand != BASE_OPERAND_NONE;
+    const bool is_time_for_uuid = type->kind == MODEL_TYPE_TIMEUUID && is_valid &&
+                                  *operand != MODEL_OPERAND_EXACT && *operand != MODEL_OPERAND_NONE;
     /* A year alone is a prefix, except for a DATETIME, whose affinity makes it a number. */
     if (rc == BASE_OK && (is_datetime || !is_time_prefix(type, &sql)))
-        rc = base_sql_check_value(is_time_for_uuid ? base_type_scalar(BASE_TYPE_TIMESTAMP) : type,
-                                  &sql, err);
+        rc = model_sql_check_value(
+            is_time_for_uuid ? model_type_scalar(MODEL_TYPE_TIMESTAMP) : type, &sql, err);
     if (rc != BASE_OK)
         return rc;
     if (comparison == VTABI_EQUALITY && is_time_for_uuid)
@@ -249,32 +249,32 @@ int vtabi_locate_operand(const struct base_type *type, bool is_datetime,
     if (comparison == VTABI_EQUALITY || is_valid)
         return BASE_OK;
     /* The conversion fails too, with a message that names the valid forms. */
-    rc = base_value_from_sql(type, &sql, out, err);
+    rc = model_value_from_sql(type, &sql, out, err);
     return rc == BASE_OK ? rc
                          : base_err_wrap(err, rc, "the bound of a range must be %s",
-                                         type->kind == BASE_TYPE_TIMEUUID
+                                         type->kind == MODEL_TYPE_TIMEUUID
                                              ? "a time UUID or a time such as '2026-01-01 10:00'"
                                              : "of the column's type");
 }
 
-/* Converts the text to a serialized value in `out`. Returns BASE_OPERAND_EXACT if the text is a
- * value of the type, BASE_OPERAND_ROUNDED_DOWN if `out` holds the greatest value below it, and
- * BASE_OPERAND_BELOW_ALL or BASE_OPERAND_ABOVE_ALL if it sorts before or after all values. */
-static enum base_operand convert_text_operand(const struct collation *collation,
-                                              struct base_slice text, struct base_buf *out)
+/* Converts the text to a serialized value in `out`. Returns MODEL_OPERAND_EXACT if the text is a
+ * value of the type, MODEL_OPERAND_ROUNDED_DOWN if `out` holds the greatest value below it, and
+ * MODEL_OPERAND_BELOW_ALL or MODEL_OPERAND_ABOVE_ALL if it sorts before or after all values. */
+static enum model_operand convert_text_operand(const struct collation *collation,
+                                               struct base_slice text, struct base_buf *out)
 {
-    const struct base_sql_value sql = {.kind = BASE_SQL_TEXT, .bytes = text};
-    enum base_operand operand;
+    const struct model_sql_value sql = {.kind = MODEL_SQL_TEXT, .bytes = text};
+    enum model_operand operand;
     bool is_valid;
     base_buf_reset(out);
     const int rc = locate(collation->type, &sql, false, &is_valid, &operand, out, NULL);
-    return rc == BASE_OK ? operand : BASE_OPERAND_ABOVE_ALL;
+    return rc == BASE_OK ? operand : MODEL_OPERAND_ABOVE_ALL;
 }
 
 /* Returns -1 below all values of the type, 1 above all of them, and 0 among them. */
-static int compare_with_type_range(enum base_operand operand)
+static int compare_with_type_range(enum model_operand operand)
 {
-    return operand == BASE_OPERAND_BELOW_ALL ? -1 : operand == BASE_OPERAND_ABOVE_ALL;
+    return operand == MODEL_OPERAND_BELOW_ALL ? -1 : operand == MODEL_OPERAND_ABOVE_ALL;
 }
 
 static int collate(void *arg, int a_len, const void *a_data, int b_len, const void *b_data)
@@ -283,15 +283,15 @@ static int collate(void *arg, int a_len, const void *a_data, int b_len, const vo
     struct base_slice a = base_slice(a_data, (size_t)a_len), b = base_slice(b_data, (size_t)b_len);
     if (base_slice_equal(a, b))
         return 0;
-    const enum base_operand x = convert_text_operand(collation, a, &collation->a);
-    const enum base_operand y = convert_text_operand(collation, b, &collation->b);
+    const enum model_operand x = convert_text_operand(collation, a, &collation->a);
+    const enum model_operand y = convert_text_operand(collation, b, &collation->b);
     int c = compare_with_type_range(x) - compare_with_type_range(y);
     if (c == 0 && compare_with_type_range(x) == 0)
-        c = base_value_compare(collation->type, base_buf_view(&collation->a),
-                               base_buf_view(&collation->b));
+        c = model_value_compare(collation->type, base_buf_view(&collation->a),
+                                base_buf_view(&collation->b));
     if (c == 0)
-        c = (x == BASE_OPERAND_ROUNDED_DOWN) - (y == BASE_OPERAND_ROUNDED_DOWN);
-    return c || x == BASE_OPERAND_EXACT ? c : base_slice_compare(a, b);
+        c = (x == MODEL_OPERAND_ROUNDED_DOWN) - (y == MODEL_OPERAND_ROUNDED_DOWN);
+    return c || x == MODEL_OPERAND_EXACT ? c : base_slice_compare(a, b);
 }
 
 static void collation_free(void *arg)
@@ -302,7 +302,7 @@ static void collation_free(void *arg)
     sqlite3_free(collation);
 }
 
-static int register_collation(sqlite3 *db, const char *name, const struct base_type *type)
+static int register_collation(sqlite3 *db, const char *name, const struct model_type *type)
 {
     struct collation *collation = sqlite3_malloc64(sizeof *collation);
     if (!collation)
@@ -321,9 +321,9 @@ static int register_collation(sqlite3 *db, const char *name, const struct base_t
 int vtabi_collations_register(sqlite3 *db)
 {
     int rc =
-        register_collation(db, VTABI_DATETIME_COLLATION, base_type_scalar(BASE_TYPE_TIMESTAMP));
-    for (enum base_type_kind kind = 0; rc == SQLITE_OK && kind < BASE_TYPE_LIST; kind++) {
-        const struct base_type *type = base_type_scalar(kind);
+        register_collation(db, VTABI_DATETIME_COLLATION, model_type_scalar(MODEL_TYPE_TIMESTAMP));
+    for (enum model_type_kind kind = 0; rc == SQLITE_OK && kind < MODEL_TYPE_LIST; kind++) {
+        const struct model_type *type = model_type_scalar(kind);
         if (type && vtabi_has_collation(type))
             rc = register_collation(db, collation_names[kind], type);
     }

@@ -18,22 +18,22 @@ enum vtabi_comparison {
     VTABI_CUT_AFTER,  /* <= or > */
 };
 /* Locates the operand of a comparison among the values of a column's type, as
- * base_operand_from_sql() does, and appends the serialized value, if there is one, to `out`. Times,
- * dates and time UUIDs compare with each other by the millisecond, and a prefix such as '2026-02'
- * sorts before the values that begin with it. Returns INVALID if base_sql_check_value() refuses the
- * operand, if a range has an operand of another type, or if an equality compares a time UUID with a
- * time, which many keys may equal. */
-BASE_MUST int vtabi_locate_operand(const struct base_type *type, bool is_datetime,
-                                   const struct base_sql_value *in,
-                                   enum vtabi_comparison comparison, enum base_operand *operand,
+ * model_operand_from_sql() does, and appends the serialized value, if there is one, to `out`.
+ * Times, dates and time UUIDs compare with each other by the millisecond, and a prefix such as
+ * '2026-02' sorts before the values that begin with it. Returns INVALID if model_sql_check_value()
+ * refuses the operand, if a range has an operand of another type, or if an equality compares a time
+ * UUID with a time, which many keys may equal. */
+BASE_MUST int vtabi_locate_operand(const struct model_type *type, bool is_datetime,
+                                   const struct model_sql_value *in,
+                                   enum vtabi_comparison comparison, enum model_operand *operand,
                                    struct base_buf *out, struct base_err *err);
 
 /* Registers all collations on the connection. Returns an SQLite result code. */
 int vtabi_collations_register(sqlite3 *db);
 /* Returns true if the type's values are TEXT in SQL and have a collation other than BINARY. */
-bool vtabi_has_collation(const struct base_type *type);
+bool vtabi_has_collation(const struct model_type *type);
 /* Returns the name of the collation for columns of this type, as a static string: "ringlet_date",
  * for example, or "BINARY" if the type has none. */
-const char *vtabi_collation_name(const struct base_type *type);
+const char *vtabi_collation_name(const struct model_type *type);
 
 #endif

@@ -14,7 +14,7 @@ SQLITE_EXTENSION_INIT3
 #define TICKS_PER_MS 10000 /* a time UUID counts in units of 100 ns */
 /* The default origins of time_bucket, as in TimescaleDB and DuckDB. */
 #define JANUARY_2000_MS INT64_C(946684800000)
-#define FIRST_MONDAY_OF_2000_MS (JANUARY_2000_MS + 2 * BASE_DAY_MS)
+#define FIRST_MONDAY_OF_2000_MS (JANUARY_2000_MS + 2 * MODEL_DAY_MS)
 
 static int64_t floor_divide(int64_t a, int64_t positive)
 {
@@ -28,43 +28,43 @@ size_t vtabi_rewrite_as_datetime(uint8_t *text, size_t len)
 }
 
 /* Serializes a value into `bytes`. Returns INVALID if a column of the kind would refuse it. */
-static int serialize(enum base_type_kind kind, const struct base_sql_value *in, void *bytes,
+static int serialize(enum model_type_kind kind, const struct model_sql_value *in, void *bytes,
                      size_t size, struct base_err *err)
 {
     struct base_buf out = {.data = bytes, .cap = size, .len_max = size};
-    const int rc = base_sql_to_column(base_type_scalar(kind), in, &out, err);
+    const int rc = model_sql_to_column(model_type_scalar(kind), in, &out, err);
     return rc != BASE_OK || out.len ? rc : base_err_set(err, BASE_E_INVALID, "the value is empty");
 }
 
-static int get_uuid_time(const struct base_sql_value *in, int64_t *ms, struct base_err *err)
+static int get_uuid_time(const struct model_sql_value *in, int64_t *ms, struct base_err *err)
 {
     struct base_uuid id = {0};
-    const int rc = serialize(BASE_TYPE_TIMEUUID, in, id.b, sizeof id.b, err);
-    *ms = floor_divide(base_list_position_ticks(id), TICKS_PER_MS);
+    const int rc = serialize(MODEL_TYPE_TIMEUUID, in, id.b, sizeof id.b, err);
+    *ms = floor_divide(model_list_position_ticks(id), TICKS_PER_MS);
     return rc;
 }
 
 bool vtabi_parse_timeuuid(struct base_slice text, int64_t *ms)
 {
-    const struct base_sql_value sql = {.kind = BASE_SQL_TEXT, .bytes = text};
+    const struct model_sql_value sql = {.kind = MODEL_SQL_TEXT, .bytes = text};
     return text.len >= 32 && get_uuid_time(&sql, ms, NULL) == BASE_OK;
 }
 
 struct base_uuid vtabi_bound_timeuuid(int64_t ms, bool is_greatest)
 {
-    struct base_uuid id = base_list_position(
+    struct base_uuid id = model_list_position(
         ms * TICKS_PER_MS + (is_greatest ? TICKS_PER_MS - 1 : 0), (const uint8_t[8]){0});
     memset(id.b + 8, is_greatest ? 0x7f : 0x80, 8); /* these bytes compare as signed */
     return id;
 }
 
 /* Converts a time or a time UUID to milliseconds since 1970. */
-static int get_time(const struct base_sql_value *in, int64_t *ms, struct base_err *err)
+static int get_time(const struct model_sql_value *in, int64_t *ms, struct base_err *err)
 {
     uint8_t bytes[8] = {0};
-    if (in->kind == BASE_SQL_TEXT && vtabi_parse_timeuuid(in->bytes, ms))
+    if (in->kind == MODEL_SQL_TEXT && vtabi_parse_timeuuid(in->bytes, ms))
         return BASE_OK;
-    const int rc = serialize(BASE_TYPE_TIMESTAMP, in, bytes, sizeof bytes, err);
+    const int rc = serialize(MODEL_TYPE_TIMESTAMP, in, bytes, sizeof bytes, err);
     *ms = (int64_t)base_get_be64(bytes);
     return rc;
 }
@@ -78,8 +78,8 @@ static void set_time_result(sqlite3_context *context, int64_t ms, struct base_sl
     uint8_t bytes[8], text[40];
     struct base_buf out = {.data = text, .cap = sizeof text, .len_max = sizeof text};
     base_put_be64(bytes, (uint64_t)ms);
-    const int rc = base_value_to_text(base_type_scalar(BASE_TYPE_TIMESTAMP),
-                                      base_slice(bytes, sizeof bytes), &out, NULL);
+    const int rc = model_value_to_text(model_type_scalar(MODEL_TYPE_TIMESTAMP),
+                                       base_slice(bytes, sizeof bytes), &out, NULL);
     BASE_ASSERT(rc == BASE_OK);
     const bool has_time = model.len > DATE_LEN;
     size_t fraction_digits = 0;
@@ -92,7 +92,7 @@ static void set_time_result(sqlite3_context *context, int64_t ms, struct base_sl
     }
     size_t len = has_time && model.data[DATE_LEN] == 'T' ? out.len - strlen("Z")
                                                          : vtabi_rewrite_as_datetime(text, out.len);
-    if (!has_time && ms % BASE_DAY_MS == 0)
+    if (!has_time && ms % MODEL_DAY_MS == 0)
         len -= strlen(" HH:MM:SS.SSS");
     else if (fraction_digits != 3 && ms % 1000 == 0)
         len -= strlen(".SSS");
@@ -113,7 +113,7 @@ static void fail(sqlite3_context *context, int rc, struct base_err *err)
 
 int vtabi_get_timeuuid_time(sqlite3_value *in, int64_t *ms, struct base_err *err)
 {
-    struct base_sql_value sql;
+    struct model_sql_value sql;
     vtabi_value_get(in, &sql);
     const int rc = get_time(&sql, ms, err);
     if (rc == BASE_OK && (*ms < VTABI_TIMEUUID_MS_MIN || *ms > VTABI_TIMEUUID_MS_MAX))
@@ -156,12 +156,12 @@ static void max_timeuuid_function(sqlite3_context *context, int argc, sqlite3_va
 
 static void timeuuid_time_function(sqlite3_context *context, int argc, sqlite3_value **argv)
 {
-    struct base_sql_value id;
+    struct model_sql_value id;
     struct base_err err;
     int64_t ms;
     (void)argc;
     vtabi_value_get(argv[0], &id);
-    if (id.kind == BASE_SQL_NULL)
+    if (id.kind == MODEL_SQL_NULL)
         return;
     base_err_clear(&err);
     const int rc = get_uuid_time(&id, &ms, &err);
@@ -221,19 +221,19 @@ static struct base_slice take_token(struct base_slice *text, bool is_number)
 }
 
 /* Parses seconds, or counts with units as in '1h30m' and '1 hour 30 minutes'. */
-static int parse_width(const struct base_sql_value *in, struct width *width, struct base_err *err)
+static int parse_width(const struct model_sql_value *in, struct width *width, struct base_err *err)
 {
-    struct base_slice text = in->kind == BASE_SQL_TEXT ? in->bytes : (struct base_slice){0};
+    struct base_slice text = in->kind == MODEL_SQL_TEXT ? in->bytes : (struct base_slice){0};
     bool is_valid = true;
     double count;
     *width = (struct width){0};
-    if (base_sql_get_number(in, &count))
+    if (model_sql_get_number(in, &count))
         width->ms = count * 1000;
     else
         while (is_valid && text.len) {
-            const struct base_sql_value number = {.kind = BASE_SQL_TEXT,
-                                                  .bytes = take_token(&text, true)};
-            is_valid = base_sql_get_number(&number, &count) &&
+            const struct model_sql_value number = {.kind = MODEL_SQL_TEXT,
+                                                   .bytes = take_token(&text, true)};
+            is_valid = model_sql_get_number(&number, &count) &&
                        add_units(width, count, take_token(&text, false));
         }
     /* The tolerance admits 1.1 seconds, which has no exact binary form. */
@@ -252,7 +252,7 @@ static int parse_width(const struct base_sql_value *in, struct width *width, str
  * Returns false on overflow. */
 static bool find_bucket(struct width width, int64_t ms, int64_t origin, int64_t *start)
 {
-    const int64_t average_month_ms = 146097 * BASE_DAY_MS / 4800;
+    const int64_t average_month_ms = 146097 * MODEL_DAY_MS / 4800;
     int64_t distance;
     if (__builtin_sub_overflow(ms, origin, &distance))
         return false;
@@ -263,7 +263,8 @@ static bool find_bucket(struct width width, int64_t ms, int64_t origin, int64_t 
     /* Months differ in length, so start above the estimate and step back. */
     const int64_t size = (int64_t)width.months;
     int64_t count = floor_divide(distance / average_month_ms + 1, size);
-    while (base_timestamp_add(origin, &(struct base_duration){.months = 1}, count-- * size, start))
+    while (
+        model_timestamp_add(origin, &(struct model_duration){.months = 1}, count-- * size, start))
         if (*start <= ms)
             return true;
     return false;
@@ -273,17 +274,18 @@ static bool find_bucket(struct width width, int64_t ms, int64_t origin, int64_t 
 static int bucket_number(sqlite3_context *context, int argc, sqlite3_value **argv,
                          struct base_err *err)
 {
-    struct base_sql_value width, origin = {.kind = BASE_SQL_INTEGER};
+    struct model_sql_value width, origin = {.kind = MODEL_SQL_INTEGER};
     double size, from;
     vtabi_value_get_numeric(argv[0], &width);
     if (argc > 2)
         vtabi_value_get_numeric(argv[2], &origin);
-    if (!base_sql_get_number(&width, &size) || !base_sql_get_number(&origin, &from) || !(size > 0))
+    if (!model_sql_get_number(&width, &size) || !model_sql_get_number(&origin, &from) ||
+        !(size > 0))
         return base_err_set(err, BASE_E_INVALID,
                             "the unit of a number is unknown: give the width as a positive number "
                             "in the same unit, or write datetime(n, 'unixepoch') for seconds");
-    if (sqlite3_value_type(argv[1]) != SQLITE_INTEGER || width.kind != BASE_SQL_INTEGER ||
-        origin.kind != BASE_SQL_INTEGER) {
+    if (sqlite3_value_type(argv[1]) != SQLITE_INTEGER || width.kind != MODEL_SQL_INTEGER ||
+        origin.kind != MODEL_SQL_INTEGER) {
         sqlite3_result_double(context,
                               from + floor((sqlite3_value_double(argv[1]) - from) / size) * size);
         return BASE_OK;
@@ -300,7 +302,7 @@ static int bucket_number(sqlite3_context *context, int argc, sqlite3_value **arg
 static int bucket_time(sqlite3_context *context, int argc, sqlite3_value **argv,
                        struct base_err *err)
 {
-    struct base_sql_value args[3] = {0};
+    struct model_sql_value args[3] = {0};
     struct width width;
     int64_t ms, start;
     for (int i = 0; i < argc; i++)

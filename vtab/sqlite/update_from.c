@@ -13,29 +13,30 @@ static void make_digest(uint8_t tag, const void *data, size_t len, uint8_t out[B
     out[0] = (uint8_t)(tag + 1);
 }
 
-void vtabi_image_put_entry(const struct base_sql_value *value, uint8_t entry[VTABI_IMAGE_ENTRY_LEN])
+void vtabi_image_put_entry(const struct model_sql_value *value,
+                           uint8_t entry[VTABI_IMAGE_ENTRY_LEN])
 {
     switch (value->kind) {
-    case BASE_SQL_NULL:
-        make_digest(BASE_SQL_NULL, "", 0, entry);
+    case MODEL_SQL_NULL:
+        make_digest(MODEL_SQL_NULL, "", 0, entry);
         break;
-    case BASE_SQL_INTEGER:
-        make_digest(BASE_SQL_INTEGER, &value->integer, sizeof value->integer, entry);
+    case MODEL_SQL_INTEGER:
+        make_digest(MODEL_SQL_INTEGER, &value->integer, sizeof value->integer, entry);
         break;
-    case BASE_SQL_REAL:
-        make_digest(BASE_SQL_REAL, &value->real, sizeof value->real, entry);
+    case MODEL_SQL_REAL:
+        make_digest(MODEL_SQL_REAL, &value->real, sizeof value->real, entry);
         break;
-    case BASE_SQL_TEXT:
-    case BASE_SQL_JSON: /* the subtype does not survive SQLite's temporary table */
-        make_digest(BASE_SQL_TEXT, value->bytes.data, value->bytes.len, entry);
+    case MODEL_SQL_TEXT:
+    case MODEL_SQL_JSON: /* the subtype does not survive SQLite's temporary table */
+        make_digest(MODEL_SQL_TEXT, value->bytes.data, value->bytes.len, entry);
         break;
-    case BASE_SQL_BLOB:
-        make_digest(BASE_SQL_BLOB, value->bytes.data, value->bytes.len, entry);
+    case MODEL_SQL_BLOB:
+        make_digest(MODEL_SQL_BLOB, value->bytes.data, value->bytes.len, entry);
         break;
     }
 }
 
-bool vtabi_image_matches(struct base_slice image, int column, const struct base_sql_value *value)
+bool vtabi_image_matches(struct base_slice image, int column, const struct model_sql_value *value)
 {
     uint8_t entry[VTABI_IMAGE_ENTRY_LEN];
     const size_t at = (size_t)column * sizeof entry;

@@ -8,18 +8,18 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 
-struct base_sql_value;
+struct model_sql_value;
 
 /* A row image records what a scan returned for one row. It has one entry of this size for each
  * declared column: the digest of the value, or zeros if SQLite did not fetch the column. It reaches
  * xUpdate through a hidden column. */
 enum { VTABI_IMAGE_ENTRY_LEN = BASE_DIGEST_LEN };
 /* Writes the row image's entry for a value. */
-void vtabi_image_put_entry(const struct base_sql_value *value,
+void vtabi_image_put_entry(const struct model_sql_value *value,
                            uint8_t entry[VTABI_IMAGE_ENTRY_LEN]);
 /* Returns true if the scan fetched the column and returned this value. An image that is too short
  * matches nothing. */
-bool vtabi_image_matches(struct base_slice image, int column, const struct base_sql_value *value);
+bool vtabi_image_matches(struct base_slice image, int column, const struct model_sql_value *value);
 
 struct vtabi_key_slot {
     uint8_t digest[BASE_DIGEST_LEN]; /* of the key and column */

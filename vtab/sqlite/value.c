@@ -8,26 +8,26 @@ SQLITE_EXTENSION_INIT3
 
 #define SUBTYPE_JSON 74 /* 'J', as SQLite's JSON functions mark their results */
 
-void vtabi_value_get(sqlite3_value *in, struct base_sql_value *out)
+void vtabi_value_get(sqlite3_value *in, struct model_sql_value *out)
 {
-    *out = (struct base_sql_value){.kind = BASE_SQL_NULL};
+    *out = (struct model_sql_value){.kind = MODEL_SQL_NULL};
     switch (sqlite3_value_type(in)) {
     case SQLITE_INTEGER:
-        out->kind = BASE_SQL_INTEGER;
+        out->kind = MODEL_SQL_INTEGER;
         out->integer = sqlite3_value_int64(in);
         break;
     case SQLITE_FLOAT:
-        out->kind = BASE_SQL_REAL;
+        out->kind = MODEL_SQL_REAL;
         out->real = sqlite3_value_double(in);
         break;
     case SQLITE_TEXT:
-        out->kind = sqlite3_value_subtype(in) == SUBTYPE_JSON ? BASE_SQL_JSON : BASE_SQL_TEXT;
+        out->kind = sqlite3_value_subtype(in) == SUBTYPE_JSON ? MODEL_SQL_JSON : MODEL_SQL_TEXT;
         /* Fetch the text before its length, which the conversion may change. */
         out->bytes.data = sqlite3_value_text(in);
         out->bytes.len = (size_t)sqlite3_value_bytes(in);
         break;
     case SQLITE_BLOB:
-        out->kind = BASE_SQL_BLOB;
+        out->kind = MODEL_SQL_BLOB;
         out->bytes.data = sqlite3_value_blob(in);
         out->bytes.len = (size_t)sqlite3_value_bytes(in);
         break;
@@ -36,16 +36,16 @@ void vtabi_value_get(sqlite3_value *in, struct base_sql_value *out)
     }
 }
 
-bool vtabi_value_serialize_quick(sqlite3_value *in, const struct base_type *type,
+bool vtabi_value_serialize_quick(sqlite3_value *in, const struct model_type *type,
                                  uint8_t scratch[sizeof(uint64_t)], struct base_slice *out)
 {
     const int sql_type = sqlite3_value_type(in);
     if (sql_type == SQLITE_TEXT) {
-        const struct base_sql_value text = {.kind = BASE_SQL_TEXT,
-                                            .bytes = vtabi_value_get_text(in)};
-        return text.bytes.data && base_value_borrow_from_sql(type, &text, out);
+        const struct model_sql_value text = {.kind = MODEL_SQL_TEXT,
+                                             .bytes = vtabi_value_get_text(in)};
+        return text.bytes.data && model_value_borrow_from_sql(type, &text, out);
     }
-    if (sql_type == SQLITE_FLOAT && type->kind == BASE_TYPE_DOUBLE) {
+    if (sql_type == SQLITE_FLOAT && type->kind == MODEL_TYPE_DOUBLE) {
         const union {
             double value;
             uint64_t bits;
@@ -55,10 +55,10 @@ bool vtabi_value_serialize_quick(sqlite3_value *in, const struct base_type *type
         return real.value == real.value; /* a NaN must be normalized */
     }
     if (sql_type != SQLITE_INTEGER ||
-        (type->kind != BASE_TYPE_BIGINT && type->kind != BASE_TYPE_INT))
+        (type->kind != MODEL_TYPE_BIGINT && type->kind != MODEL_TYPE_INT))
         return false;
     const int64_t integer = sqlite3_value_int64(in);
-    const size_t len = type->kind == BASE_TYPE_INT ? sizeof(int32_t) : sizeof integer;
+    const size_t len = type->kind == MODEL_TYPE_INT ? sizeof(int32_t) : sizeof integer;
     base_put_be64(scratch, (uint64_t)integer);
     *out = base_slice(scratch + sizeof integer - len, len);
     return len == sizeof integer || (integer >= INT32_MIN && integer <= INT32_MAX);
@@ -71,37 +71,37 @@ struct base_slice vtabi_value_get_text(sqlite3_value *in)
     return base_slice(text, text ? (size_t)sqlite3_value_bytes(in) : 0);
 }
 
-void vtabi_value_get_numeric(sqlite3_value *in, struct base_sql_value *out)
+void vtabi_value_get_numeric(sqlite3_value *in, struct model_sql_value *out)
 {
     (void)sqlite3_value_numeric_type(in);
     vtabi_value_get(in, out);
-    if (out->kind == BASE_SQL_REAL && out->real > -0x1p63 && out->real < 0x1p63 &&
+    if (out->kind == MODEL_SQL_REAL && out->real > -0x1p63 && out->real < 0x1p63 &&
         out->real == (double)(int64_t)out->real)
-        *out = (struct base_sql_value){.kind = BASE_SQL_INTEGER, .integer = (int64_t)out->real};
+        *out = (struct model_sql_value){.kind = MODEL_SQL_INTEGER, .integer = (int64_t)out->real};
 }
 
 /* Results are always SQLITE_TRANSIENT, because min(), max() and GROUP BY keep a SQLITE_STATIC
  * pointer past xNext. SQLite copies the value into memory that its register already owns. */
-void vtabi_set_result(sqlite3_context *context, const struct base_sql_value *value)
+void vtabi_set_result(sqlite3_context *context, const struct model_sql_value *value)
 {
     switch (value->kind) {
-    case BASE_SQL_NULL:
+    case MODEL_SQL_NULL:
         sqlite3_result_null(context);
         return;
-    case BASE_SQL_INTEGER:
+    case MODEL_SQL_INTEGER:
         sqlite3_result_int64(context, value->integer);
         return;
-    case BASE_SQL_REAL:
+    case MODEL_SQL_REAL:
         sqlite3_result_double(context, value->real);
         return;
-    case BASE_SQL_TEXT:
-    case BASE_SQL_JSON:
+    case MODEL_SQL_TEXT:
+    case MODEL_SQL_JSON:
         sqlite3_result_text64(context, value->bytes.data ? (const char *)value->bytes.data : "",
                               value->bytes.len, SQLITE_TRANSIENT, SQLITE_UTF8);
-        if (value->kind == BASE_SQL_JSON)
+        if (value->kind == MODEL_SQL_JSON)
             sqlite3_result_subtype(context, SUBTYPE_JSON);
         return;
-    case BASE_SQL_BLOB:
+    case MODEL_SQL_BLOB:
         if (value->bytes.len)
             sqlite3_result_blob64(context, value->bytes.data, value->bytes.len, SQLITE_TRANSIENT);
         else
@@ -255,7 +255,7 @@ char *vtabi_strdup(struct base_slice text)
     return copy;
 }
 
-int vtabi_compute_partition_token(const struct base_table *table, int argc, sqlite3_value **argv,
+int vtabi_compute_partition_token(const struct model_table *table, int argc, sqlite3_value **argv,
                                   int64_t *token, struct base_err *err)
 {
     struct base_buf values, pk;
@@ -267,13 +267,13 @@ int vtabi_compute_partition_token(const struct base_table *table, int argc, sqli
     size_t *ends = sqlite3_malloc64(n * sizeof *ends);
     int rc = parts && ends ? BASE_OK : base_err_no_memory(err, NULL);
     base_buf_init(&values, VTABI_BUF_MAX);
-    base_buf_init(&pk, BASE_PKEY_LEN_MAX);
+    base_buf_init(&pk, MODEL_PKEY_LEN_MAX);
     for (size_t i = 0; rc == BASE_OK && i < n; i++) {
-        struct base_sql_value sql;
+        struct model_sql_value sql;
         vtabi_value_get(argv[i], &sql);
-        rc = sql.kind == BASE_SQL_NULL
+        rc = sql.kind == MODEL_SQL_NULL
                  ? base_err_set(err, BASE_E_INVALID, "must not be NULL")
-                 : base_value_from_sql(table->columns[i].type, &sql, &values, err);
+                 : model_value_from_sql(table->columns[i].type, &sql, &values, err);
         if (rc != BASE_OK)
             rc = base_err_wrap(err, rc, "%.*s.%.*s", BASE_SLICE_ARG(table->name),
                                BASE_SLICE_ARG(table->columns[i].name));
@@ -282,9 +282,9 @@ int vtabi_compute_partition_token(const struct base_table *table, int argc, sqli
     for (size_t i = 0, from = 0; rc == BASE_OK && i < n; from = ends[i++])
         parts[i] = base_slice(values.data + from, ends[i] - from);
     if (rc == BASE_OK)
-        rc = base_pk_compose(parts, n, &pk, err);
+        rc = model_pk_compose(parts, n, &pk, err);
     if (rc == BASE_OK)
-        *token = base_token(base_buf_view(&pk));
+        *token = model_token(base_buf_view(&pk));
     base_buf_fini(&values);
     base_buf_fini(&pk);
     sqlite3_free(parts);

@@ -7,38 +7,38 @@
 
 #include "model/type/type.h"
 
-struct base_table;
+struct model_table;
 
 #define VTABI_BUF_MAX ((size_t)1 << 30) /* SQLite's own limit on a value is below this */
 
 /* Converts an SQLite value. Text and blobs in `out` are borrowed from `in`. */
-void vtabi_value_get(sqlite3_value *in, struct base_sql_value *out);
-/* Handles the most common cases of vtabi_value_get() followed by base_value_from_sql(): ASCII text
+void vtabi_value_get(sqlite3_value *in, struct model_sql_value *out);
+/* Handles the most common cases of vtabi_value_get() followed by model_value_from_sql(): ASCII text
  * for a textual type, and a number that already is a double, a bigint or an int. *out borrows from
  * `in` or `scratch`. Returns false in all other cases, including NULL and errors. */
-bool vtabi_value_serialize_quick(sqlite3_value *in, const struct base_type *type,
+bool vtabi_value_serialize_quick(sqlite3_value *in, const struct model_type *type,
                                  uint8_t scratch[sizeof(uint64_t)], struct base_slice *out);
 /* Returns true if a serialized value is NULL in SQL, because it is CQL's empty value or NaN. */
-static inline bool vtabi_reads_as_null(const struct base_type *type, struct base_slice value)
+static inline bool vtabi_reads_as_null(const struct model_type *type, struct base_slice value)
 {
-    if (type->kind == BASE_TYPE_DOUBLE && value.len == sizeof(double))
+    if (type->kind == MODEL_TYPE_DOUBLE && value.len == sizeof(double))
         return base_get_be64(value.data) << 1 > UINT64_C(0x7FF0000000000000) << 1;
-    if (type->kind == BASE_TYPE_FLOAT && value.len == sizeof(float))
+    if (type->kind == MODEL_TYPE_FLOAT && value.len == sizeof(float))
         return base_get_be32(value.data) << 1 > UINT32_C(0x7F800000) << 1;
-    return value.len == 0 && !base_type_is_string(type);
+    return value.len == 0 && !model_type_is_string(type);
 }
 /* Returns the text to which SQLite converts the value, borrowed from `in`. It is empty for NULL. */
 struct base_slice vtabi_value_get_text(sqlite3_value *in);
 /* Like vtabi_value_get(), but first applies NUMERIC affinity: text that is a number becomes that
  * number, also in `in`, and a REAL without a fraction becomes an INTEGER. */
-void vtabi_value_get_numeric(sqlite3_value *in, struct base_sql_value *out);
+void vtabi_value_get_numeric(sqlite3_value *in, struct model_sql_value *out);
 /* Sets the result to the text that SQLite's hex() returns for the bytes. */
 void vtabi_set_hex_result(sqlite3_context *context, struct base_slice bytes);
 /* Appends the bytes for which hex() returns `in`. Returns INVALID if there are none, or NOMEM or
  * LIMIT. After a failure the contents of `out` are unchanged. */
 BASE_MUST int vtabi_value_decode_hex(sqlite3_value *in, struct base_buf *out);
 /* Sets the result of a function or an xColumn call to a copy of the value. */
-void vtabi_set_result(sqlite3_context *context, const struct base_sql_value *value);
+void vtabi_set_result(sqlite3_context *context, const struct model_sql_value *value);
 /* Returns the SQLite result code for a BASE_E_* code. */
 int vtabi_sqlite_code(int code);
 /* Sets the virtual table's error message, unless `code` is BASE_OK, and returns SQLite's result
@@ -51,7 +51,7 @@ int vtabi_plan_without_arguments(sqlite3_index_info *info);
 /* Makes an SQL function call fail with the error's message and the matching SQLite result code. */
 void vtabi_fail_function(sqlite3_context *context, int code, const struct base_err *err);
 /* Computes the token of a partition key from one value for each of its columns. */
-BASE_MUST int vtabi_compute_partition_token(const struct base_table *table, int argc,
+BASE_MUST int vtabi_compute_partition_token(const struct model_table *table, int argc,
                                             sqlite3_value **argv, int64_t *token,
                                             struct base_err *err);
 /* Returns a NUL-terminated copy to be freed with sqlite3_free, or NULL if memory runs out. */

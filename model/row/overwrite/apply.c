@@ -12,9 +12,9 @@
 
 /* The state of raising the timestamps of one mutation. */
 struct raiser {
-    const struct base_overwrite *rule;
+    const struct model_overwrite *rule;
     struct base_arena *arena;
-    struct base_mutation stored; /* the merged summaries; its rows are consumed in order */
+    struct model_mutation stored; /* the merged summaries; its rows are consumed in order */
     struct base_slice stored_ckey, stored_row; /* the summary row that was read last */
     bool overflowed;                           /* a value would have to be above INT64_MAX */
 };
@@ -32,9 +32,9 @@ enum kind { KIND_VALUE, KIND_DEAD_CELL, KIND_DELETION };
  * the commit time, as the rule specifies, and is then raised above `floor_us` if necessary. */
 static int64_t raise_time(struct raiser *r, enum kind kind, int64_t ts, int64_t floor_us)
 {
-    if (r->rule->time != BASE_OVERWRITE_OWN_TIME) {
+    if (r->rule->time != MODEL_OVERWRITE_OWN_TIME) {
         const int64_t commit_us = r->rule->commit_us - (kind == KIND_DELETION);
-        ts = r->rule->time == BASE_OVERWRITE_COMMIT_TIME ? commit_us : max_time(ts, commit_us);
+        ts = r->rule->time == MODEL_OVERWRITE_COMMIT_TIME ? commit_us : max_time(ts, commit_us);
     }
     if (floor_us < INT64_MAX)
         return max_time(ts, floor_us + 1);
@@ -45,56 +45,56 @@ static int64_t raise_time(struct raiser *r, enum kind kind, int64_t ts, int64_t 
 }
 
 /* Returns `deletion` with its timestamp raised above `floor_us`, unless it is empty. */
-static struct base_deletion raise_deletion(struct raiser *r, struct base_deletion deletion,
-                                           int64_t floor_us)
+static struct model_deletion raise_deletion(struct raiser *r, struct model_deletion deletion,
+                                            int64_t floor_us)
 {
-    if (!base_deletion_is_none(deletion))
+    if (!model_deletion_is_none(deletion))
         deletion.ts = raise_time(r, KIND_DELETION, deletion.ts, floor_us);
     return deletion;
 }
 
 /* Returns the strongest partition or range deletion of `m` that overlaps the keys `lo` to `hi`. */
-static struct base_deletion find_deletion(const struct base_mutation *m, struct base_slice lo,
-                                          struct base_slice hi)
+static struct model_deletion find_deletion(const struct model_mutation *m, struct base_slice lo,
+                                           struct base_slice hi)
 {
-    struct base_deletion found = m->deletion;
+    struct model_deletion found = m->deletion;
     struct base_reader in = m->ranges;
-    struct base_range_deletion range;
-    for (uint64_t i = 0; i < m->range_count && base_mutation_next_range(&in, &range); i++)
+    struct model_range_deletion range;
+    for (uint64_t i = 0; i < m->range_count && model_mutation_next_range(&in, &range); i++)
         if (base_slice_compare(range.lo, hi) < 0 && base_slice_compare(lo, range.hi) < 0)
-            found = base_deletion_max(found, range.deletion);
+            found = model_deletion_max(found, range.deletion);
     return found;
 }
 
 /* A position among the cells of a stored row. */
 struct cursor {
-    struct base_cells it;
-    struct base_cell cell;
+    struct model_cells it;
+    struct model_cell cell;
     bool has_cell;
 };
 
 static void advance_cursor(struct cursor *c)
 {
-    c->has_cell = base_cells_next(&c->it, &c->cell) > 0;
+    c->has_cell = model_cells_next(&c->it, &c->cell) > 0;
 }
 
-/* Moves to the column, and returns the timestamp of its collection tombstone or BASE_TS_NONE. */
+/* Moves to the column, and returns the timestamp of its collection tombstone or MODEL_TS_NONE. */
 static int64_t seek_column(struct cursor *c, uint32_t column)
 {
     while (c->has_cell && c->cell.column < column)
         advance_cursor(c);
-    if (!c->has_cell || c->cell.column > column || !(c->cell.flags & BASE_CELL_COMPLEX_DELETION))
-        return BASE_TS_NONE;
+    if (!c->has_cell || c->cell.column > column || !(c->cell.flags & MODEL_CELL_COMPLEX_DELETION))
+        return MODEL_TS_NONE;
     const int64_t ts = c->cell.ts;
     advance_cursor(c);
     return ts;
 }
 
-/* Returns the newest timestamp of the stored cells that `cell` replaces, or BASE_TS_NONE. */
-static int64_t find_replaced_time(struct cursor *c, const struct base_cell *cell)
+/* Returns the newest timestamp of the stored cells that `cell` replaces, or MODEL_TS_NONE. */
+static int64_t find_replaced_time(struct cursor *c, const struct model_cell *cell)
 {
-    if (cell->flags & BASE_CELL_COMPLEX_DELETION) {
-        int64_t newest = BASE_TS_NONE;
+    if (cell->flags & MODEL_CELL_COMPLEX_DELETION) {
+        int64_t newest = MODEL_TS_NONE;
         for (struct cursor all = *c; all.has_cell && all.cell.column == cell->column;
              advance_cursor(&all))
             newest = max_time(newest, all.cell.ts);
@@ -103,49 +103,50 @@ static int64_t find_replaced_time(struct cursor *c, const struct base_cell *cell
     for (; c->has_cell && c->cell.column == cell->column; advance_cursor(c)) {
         const int order = base_slice_compare(c->cell.path, cell->path);
         if (order >= 0)
-            return order == 0 ? c->cell.ts : BASE_TS_NONE;
+            return order == 0 ? c->cell.ts : MODEL_TS_NONE;
     }
-    return BASE_TS_NONE;
+    return MODEL_TS_NONE;
 }
 
-int64_t base_overwrite_find_drop_time(const struct base_table *table, uint32_t column)
+int64_t model_overwrite_find_drop_time(const struct model_table *table, uint32_t column)
 {
-    int64_t newest = BASE_TS_NONE;
+    int64_t newest = MODEL_TS_NONE;
     for (size_t i = 0; table && i < table->dropped_count; i++) {
-        const struct base_dropped_column *dropped = &table->dropped[i];
-        if ((column == 0 || dropped->id == column) && base_table_column_by_id(table, dropped->id))
+        const struct model_dropped_column *dropped = &table->dropped[i];
+        if ((column == 0 || dropped->id == column) && model_table_column_by_id(table, dropped->id))
             newest = max_time(newest, dropped->dropped_us);
     }
     return newest;
 }
 
 /* Returns whether the column was dropped and has not been added again. */
-static bool is_dropped(const struct base_table *table, uint32_t column)
+static bool is_dropped(const struct model_table *table, uint32_t column)
 {
     for (size_t i = 0; table && i < table->dropped_count; i++)
         if (table->dropped[i].id == column)
-            return !base_table_column_by_id(table, column);
+            return !model_table_column_by_id(table, column);
     return false;
 }
 
 /* Appends the cells of `row` to `out`. Each is raised above `row_floor_us`, the tombstone and drop
  * time of its column, and the cells of `stored` that it replaces. */
-static int raise_cells(struct raiser *r, const struct base_row *row, const struct base_row *stored,
-                       int64_t row_floor_us, struct base_row_builder *out)
+static int raise_cells(struct raiser *r, const struct model_row *row,
+                       const struct model_row *stored, int64_t row_floor_us,
+                       struct model_row_builder *out)
 {
-    struct base_cells it = base_cells_begin(row);
+    struct model_cells it = model_cells_begin(row);
     struct cursor cursor = {0};
-    struct base_cell cell;
+    struct model_cell cell;
     int64_t column = -1, floor_us = row_floor_us;
     int rc = BASE_OK, more = 0;
     if (stored->cells.len) {
-        cursor.it = base_cells_begin(stored);
+        cursor.it = model_cells_begin(stored);
         advance_cursor(&cursor);
     }
-    while (rc == BASE_OK && (more = base_cells_next(&it, &cell)) > 0) {
-        const enum kind kind = cell.flags & BASE_CELL_COMPLEX_DELETION ? KIND_DELETION
-                               : cell.flags & BASE_CELL_DEAD           ? KIND_DEAD_CELL
-                                                                       : KIND_VALUE;
+    while (rc == BASE_OK && (more = model_cells_next(&it, &cell)) > 0) {
+        const enum kind kind = cell.flags & MODEL_CELL_COMPLEX_DELETION ? KIND_DELETION
+                               : cell.flags & MODEL_CELL_DEAD           ? KIND_DEAD_CELL
+                                                                        : KIND_VALUE;
         if (is_dropped(r->rule->table, cell.column))
             /* Omit the cell of a dropped column. If it were raised above the time of the DROP, it
              * would reappear when the column is added again. */
@@ -153,14 +154,14 @@ static int raise_cells(struct raiser *r, const struct base_row *row, const struc
         if (cell.column != column) {
             floor_us = max_time(row_floor_us, seek_column(&cursor, cell.column));
             floor_us =
-                max_time(floor_us, base_overwrite_find_drop_time(r->rule->table, cell.column));
+                max_time(floor_us, model_overwrite_find_drop_time(r->rule->table, cell.column));
         }
         column = cell.column;
         cell.ts =
             raise_time(r, kind, cell.ts, max_time(floor_us, find_replaced_time(&cursor, &cell)));
         if (kind == KIND_DELETION)
             floor_us = cell.ts;
-        rc = base_row_put_cell(out, &cell);
+        rc = model_row_put_cell(out, &cell);
     }
     return more < 0 ? BASE_E_CORRUPT : rc;
 }
@@ -173,45 +174,45 @@ static int raise_cells(struct raiser *r, const struct base_row *row, const struc
  * newest tombstone, stored or raised, that will cover the row. The remaining data is raised above
  * it. */
 static int raise_row(struct raiser *r, struct base_slice *encoded, struct base_slice stored_row,
-                     struct base_deletion own_deletion, int64_t floor_us)
+                     struct model_deletion own_deletion, int64_t floor_us)
 {
-    struct base_row row, stored = {.deletion = BASE_DELETION_NONE};
-    struct base_row_stats stats = BASE_ROW_STATS_INIT;
-    struct base_row_builder builder;
+    struct model_row row, stored = {.deletion = MODEL_DELETION_NONE};
+    struct model_row_stats stats = MODEL_ROW_STATS_INIT;
+    struct model_row_builder builder;
     struct base_buf visible, raised;
     base_buf_init_in_arena(&visible, r->arena, SIZE_MAX / 2);
-    int rc = r->rule->time == BASE_OVERWRITE_LATER_OF_BOTH
+    int rc = r->rule->time == MODEL_OVERWRITE_LATER_OF_BOTH
                  ? BASE_OK
-                 : basei_reposition_list_elements(r->rule->table, encoded, stored_row, r->arena);
+                 : modeli_reposition_list_elements(r->rule->table, encoded, stored_row, r->arena);
     if (rc == BASE_OK)
-        rc = base_row_merge(encoded, 1, own_deletion, &visible);
+        rc = model_row_merge(encoded, 1, own_deletion, &visible);
     *encoded = (struct base_slice){0};
     if (rc != BASE_OK || visible.len == 0)
         return rc;
-    if (!base_row_decode(base_buf_view(&visible), &row) ||
+    if (!model_row_decode(base_buf_view(&visible), &row) ||
         (stored_row.len &&
-         !(base_row_decode(stored_row, &stored) && base_row_stats(stored_row, &stats))))
+         !(model_row_decode(stored_row, &stored) && model_row_stats(stored_row, &stats))))
         return BASE_E_CORRUPT;
-    const struct base_deletion deletion =
+    const struct model_deletion deletion =
         raise_deletion(r, row.deletion, max_time(floor_us, stats.ts_max));
     floor_us = max_time(floor_us, max_time(deletion.ts, stored.deletion.ts));
-    const bool has_marker = row.flags & BASE_ROW_LIVENESS;
+    const bool has_marker = row.flags & MODEL_ROW_LIVENESS;
     const int64_t row_ts = has_marker
                                ? raise_time(r, KIND_VALUE, row.row_ts,
-                                            max_time(floor_us, base_row_liveness_ts(&stored)))
+                                            max_time(floor_us, model_row_liveness_ts(&stored)))
                                : raise_time(r, KIND_DEAD_CELL, row.row_ts, floor_us);
     base_buf_init_in_arena(&raised, r->arena, SIZE_MAX / 2);
-    rc = base_row_begin(&builder, &raised, row_ts);
+    rc = model_row_begin(&builder, &raised, row_ts);
     if (rc == BASE_OK && has_marker)
-        rc = base_row_put_liveness(&builder, row.ttl, row.expires_s);
-    if (rc == BASE_OK && !base_deletion_is_none(deletion))
-        rc = base_row_put_deletion(&builder, deletion);
+        rc = model_row_put_liveness(&builder, row.ttl, row.expires_s);
+    if (rc == BASE_OK && !model_deletion_is_none(deletion))
+        rc = model_row_put_deletion(&builder, deletion);
     if (rc == BASE_OK && row.originals.len)
-        rc = base_row_put_originals(&builder, row.originals);
+        rc = model_row_put_originals(&builder, row.originals);
     if (rc == BASE_OK)
         rc = raise_cells(r, &row, &stored, floor_us, &builder);
     if (rc == BASE_OK)
-        base_row_end(&builder);
+        model_row_end(&builder);
     *encoded = base_buf_view(&raised);
     return rc;
 }
@@ -220,20 +221,20 @@ static int raise_row(struct raiser *r, struct base_slice *encoded, struct base_s
 static struct base_slice find_stored_row(struct raiser *r, struct base_slice ckey)
 {
     while (base_slice_compare(r->stored_ckey, ckey) < 0 && r->stored.row_count > 0 &&
-           base_mutation_next_row(&r->stored.rows, &r->stored_ckey, &r->stored_row))
+           model_mutation_next_row(&r->stored.rows, &r->stored_ckey, &r->stored_row))
         r->stored.row_count--;
     return base_slice_equal(r->stored_ckey, ckey) ? r->stored_row : (struct base_slice){0};
 }
 
 /* Appends a copy of `m` with all timestamps raised to `out`. */
-static int raise_mutation(struct raiser *r, const struct base_mutation *m, struct base_buf *out)
+static int raise_mutation(struct raiser *r, const struct model_mutation *m, struct base_buf *out)
 {
     struct base_reader in_ranges = m->ranges, in_rows = m->rows;
-    struct base_range_deletion *ranges =
+    struct model_range_deletion *ranges =
         base_arena_alloc(r->arena, (m->range_count + 1) * sizeof *ranges);
-    struct base_mutation_row_part *rows =
+    struct model_mutation_row_part *rows =
         base_arena_alloc(r->arena, (m->row_count + 1) * sizeof *rows);
-    const struct base_deletion deletion = raise_deletion(r, m->deletion, r->stored.deletion.ts);
+    const struct model_deletion deletion = raise_deletion(r, m->deletion, r->stored.deletion.ts);
     const int64_t partition_us = max_time(deletion.ts, r->stored.deletion.ts);
     struct base_slice static_row = m->static_row;
     size_t row_count = 0;
@@ -241,15 +242,15 @@ static int raise_mutation(struct raiser *r, const struct base_mutation *m, struc
     if (rc == BASE_OK && static_row.len)
         rc = raise_row(r, &static_row, r->stored.static_row, m->deletion, partition_us);
     for (size_t i = 0; rc == BASE_OK && i < m->range_count; i++) {
-        struct base_range_deletion *range = &ranges[i];
-        if (!base_mutation_next_range(&in_ranges, range))
+        struct model_range_deletion *range = &ranges[i];
+        if (!model_mutation_next_range(&in_ranges, range))
             return BASE_E_CORRUPT;
         range->deletion =
             raise_deletion(r, range->deletion, find_deletion(&r->stored, range->lo, range->hi).ts);
     }
     for (size_t i = 0; rc == BASE_OK && i < m->row_count; i++) {
-        struct base_mutation_row_part *row = &rows[row_count];
-        if (!base_mutation_next_row(&in_rows, &row->ckey, &row->row))
+        struct model_mutation_row_part *row = &rows[row_count];
+        if (!model_mutation_next_row(&in_rows, &row->ckey, &row->row))
             return BASE_E_CORRUPT;
         int64_t floor_us =
             max_time(partition_us, find_deletion(&r->stored, row->ckey, row->ckey).ts);
@@ -261,21 +262,21 @@ static int raise_mutation(struct raiser *r, const struct base_mutation *m, struc
                        find_deletion(m, row->ckey, row->ckey), floor_us);
         row_count += row->row.len > 0;
     }
-    return rc == BASE_OK ? base_mutation_put(out, m->table_id, m->pkey, deletion, static_row,
-                                             ranges, m->range_count, rows, row_count)
+    return rc == BASE_OK ? model_mutation_put(out, m->table_id, m->pkey, deletion, static_row,
+                                              ranges, m->range_count, rows, row_count)
                          : rc;
 }
 
-static bool decode_mutation(struct base_slice encoded, struct base_mutation *out)
+static bool decode_mutation(struct base_slice encoded, struct model_mutation *out)
 {
     struct base_reader in = base_reader(encoded);
-    return base_mutation_decode(&in, out) && base_reader_left(&in) == 0;
+    return model_mutation_decode(&in, out) && base_reader_left(&in) == 0;
 }
 
 /* Merges the replicas' summaries into r->stored. */
 static int merge_summaries(struct raiser *r)
 {
-    struct base_mutation *all =
+    struct model_mutation *all =
         base_arena_alloc(r->arena, (r->rule->summary_count + 1) * sizeof *all);
     struct base_buf merged;
     size_t count = 0;
@@ -287,24 +288,24 @@ static int merge_summaries(struct raiser *r)
     if (count == 0)
         return BASE_OK;
     base_buf_init_in_arena(&merged, r->arena, SIZE_MAX / 2);
-    const int rc = base_mutation_put_merged(&merged, all, count, r->arena);
+    const int rc = model_mutation_put_merged(&merged, all, count, r->arena);
     return rc != BASE_OK || decode_mutation(base_buf_view(&merged), &r->stored) ? rc
                                                                                 : BASE_E_CORRUPT;
 }
 
-int base_overwrite_apply(struct base_slice mutation, const struct base_overwrite *rule,
-                         struct base_arena *arena, struct base_slice *out, struct base_err *err)
+int model_overwrite_apply(struct base_slice mutation, const struct model_overwrite *rule,
+                          struct base_arena *arena, struct base_slice *out, struct base_err *err)
 {
-    struct raiser r = {.rule = rule, .arena = arena, .stored.deletion = BASE_DELETION_NONE};
-    struct base_mutation m;
+    struct raiser r = {.rule = rule, .arena = arena, .stored.deletion = MODEL_DELETION_NONE};
+    struct model_mutation m;
     struct base_buf raised;
     *out = mutation;
     int rc = decode_mutation(mutation, &m) ? merge_summaries(&r) : BASE_E_CORRUPT;
     if (rule->has_floor && rule->floor_us < INT64_MAX)
         r.stored.deletion.ts = max_time(r.stored.deletion.ts, rule->floor_us);
-    if (rc == BASE_OK && rule->time == BASE_OVERWRITE_OWN_TIME &&
-        base_mutation_is_empty(&r.stored) &&
-        base_overwrite_find_drop_time(rule->table, 0) == BASE_TS_NONE)
+    if (rc == BASE_OK && rule->time == MODEL_OVERWRITE_OWN_TIME &&
+        model_mutation_is_empty(&r.stored) &&
+        model_overwrite_find_drop_time(rule->table, 0) == MODEL_TS_NONE)
         return BASE_OK;
     base_buf_init_in_arena(&raised, arena, SIZE_MAX / 2);
     if (rc == BASE_OK)

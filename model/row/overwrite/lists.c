@@ -1,7 +1,7 @@
 /* Moves the new elements of non-frozen lists past the stored ones (lists.h).
  *
  * An element's position is the timeuuid in its cell path, and its ticks are the time in that
- * timeuuid. Appended elements have ticks at or after BASE_LIST_MIDDLE_TICKS, and prepended ones
+ * timeuuid. Appended elements have ticks at or after MODEL_LIST_MIDDLE_TICKS, and prepended ones
  * before it. A write "extends" a list if it writes elements without replacing the whole list. */
 #include "model/row/overwrite/lists.h"
 
@@ -13,66 +13,67 @@
 #include "model/type/type.h"
 
 /* Returns the type of the column if it is a non-frozen list, or else NULL. */
-static const struct base_type *find_list_type(const struct base_table *table, uint32_t id)
+static const struct model_type *find_list_type(const struct model_table *table, uint32_t id)
 {
-    const struct base_column *column = table ? base_table_column_by_id(table, id) : NULL;
-    return column && column->type->kind == BASE_TYPE_LIST && base_type_is_multicell(column->type)
+    const struct model_column *column = table ? model_table_column_by_id(table, id) : NULL;
+    return column && column->type->kind == MODEL_TYPE_LIST && model_type_is_multicell(column->type)
                ? column->type
                : NULL;
 }
 
-bool basei_extends_list(const struct base_table *table, struct base_slice written, uint32_t column)
+bool modeli_extends_list(const struct model_table *table, struct base_slice written,
+                         uint32_t column)
 {
-    struct base_row row;
-    struct base_cell cell;
-    if (!written.len || !find_list_type(table, column) || !base_row_decode(written, &row))
+    struct model_row row;
+    struct model_cell cell;
+    if (!written.len || !find_list_type(table, column) || !model_row_decode(written, &row))
         return false;
-    struct base_cells it = base_cells_begin(&row);
-    while (base_cells_next(&it, &cell) > 0 && cell.column <= column)
-        if (cell.column == column && !(cell.flags & BASE_CELL_DEAD))
-            return !(cell.flags & BASE_CELL_COMPLEX_DELETION);
+    struct model_cells it = model_cells_begin(&row);
+    while (model_cells_next(&it, &cell) > 0 && cell.column <= column)
+        if (cell.column == column && !(cell.flags & MODEL_CELL_DEAD))
+            return !(cell.flags & MODEL_CELL_COMPLEX_DELETION);
     return false;
 }
 
-static bool extends_any_list(const struct base_table *table, struct base_slice written)
+static bool extends_any_list(const struct model_table *table, struct base_slice written)
 {
     for (size_t i = 0; table && i < table->column_count; i++)
-        if (basei_extends_list(table, written, table->columns[i].id))
+        if (modeli_extends_list(table, written, table->columns[i].id))
             return true;
     return false;
 }
 
-bool base_overwrite_extends_list(const struct base_table *table, const struct base_mutation *m)
+bool model_overwrite_extends_list(const struct model_table *table, const struct model_mutation *m)
 {
     struct base_reader rows = m->rows;
     struct base_slice ckey, row;
-    for (uint64_t i = 0; i < m->row_count && base_mutation_next_row(&rows, &ckey, &row); i++)
+    for (uint64_t i = 0; i < m->row_count && model_mutation_next_row(&rows, &ckey, &row); i++)
         if (extends_any_list(table, row))
             return true;
     return extends_any_list(table, m->static_row);
 }
 
-int basei_make_footprint_row(const struct base_table *table, struct base_slice written,
-                             bool extends_all, bool is_static, struct base_arena *arena,
-                             struct base_slice *out)
+int modeli_make_footprint_row(const struct model_table *table, struct base_slice written,
+                              bool extends_all, bool is_static, struct base_arena *arena,
+                              struct base_slice *out)
 {
-    struct base_row_builder builder;
+    struct model_row_builder builder;
     struct base_buf bytes;
     uint32_t last_id = 0;
     for (size_t i = 0; table && i < table->column_count; i++)
         if (table->columns[i].id > last_id && find_list_type(table, table->columns[i].id))
             last_id = table->columns[i].id;
     base_buf_init_in_arena(&bytes, arena, SIZE_MAX / 2);
-    int rc = base_row_begin(&builder, &bytes, 0);
+    int rc = model_row_begin(&builder, &bytes, 0);
     if (rc == BASE_OK && !is_static)
-        rc = base_row_put_liveness(&builder, 0, 0);
+        rc = model_row_put_liveness(&builder, 0, 0);
     for (uint32_t id = 1; rc == BASE_OK && id <= last_id; id++)
         if (extends_all ? find_list_type(table, id) != NULL
-                        : basei_extends_list(table, written, id))
-            rc = base_row_put_cell(&builder,
-                                   &(struct base_cell){.column = id, .path = base_slice_str("-")});
+                        : modeli_extends_list(table, written, id))
+            rc = model_row_put_cell(
+                &builder, &(struct model_cell){.column = id, .path = base_slice_str("-")});
     if (rc == BASE_OK)
-        base_row_end(&builder);
+        model_row_end(&builder);
     *out = base_buf_view(&bytes);
     return rc;
 }
@@ -81,22 +82,22 @@ int basei_make_footprint_row(const struct base_table *table, struct base_slice w
 
 /* The decoded cells of a row, or of one of its columns. */
 struct cells {
-    struct base_cell *at;
+    struct model_cell *at;
     size_t count;
 };
 
 /* Decodes the header of a row into *row, and its cells into an array in `arena`. */
-static int decode_cells(struct base_slice encoded, struct base_arena *arena, struct base_row *row,
+static int decode_cells(struct base_slice encoded, struct base_arena *arena, struct model_row *row,
                         struct cells *out)
 {
     struct base_buf array;
-    struct base_cell cell;
+    struct model_cell cell;
     int rc = BASE_OK, more = 0;
-    if (!base_row_decode(encoded, row))
+    if (!model_row_decode(encoded, row))
         return BASE_E_CORRUPT;
     base_buf_init(&array, SIZE_MAX / 2);
-    struct base_cells it = base_cells_begin(row);
-    while (rc == BASE_OK && (more = base_cells_next(&it, &cell)) > 0)
+    struct model_cells it = model_cells_begin(row);
+    while (rc == BASE_OK && (more = model_cells_next(&it, &cell)) > 0)
         rc = base_buf_put(&array, &cell, sizeof cell);
     *out = (struct cells){base_arena_alloc(arena, array.len + 1), array.len / sizeof cell};
     if (out->at && array.len)
@@ -118,19 +119,19 @@ static struct cells find_elements(struct cells all, uint32_t column)
 
 static int compare_paths(const void *a, const void *b)
 {
-    return base_slice_compare(((const struct base_cell *)a)->path,
-                              ((const struct base_cell *)b)->path);
+    return base_slice_compare(((const struct model_cell *)a)->path,
+                              ((const struct model_cell *)b)->path);
 }
 
 /* Decodes the timeuuid that orders a list element. */
-static int get_position(const struct base_type *list, const struct base_cell *cell,
+static int get_position(const struct model_type *list, const struct model_cell *cell,
                         struct base_arena *arena, struct base_uuid *out)
 {
     struct base_err unused = {0};
     struct base_slice bytes;
     struct base_buf scratch;
     base_buf_init_in_arena(&scratch, arena, 2 * sizeof out->b);
-    const int rc = base_path_get(list, cell, &scratch, &bytes, &unused);
+    const int rc = model_path_get(list, cell, &scratch, &bytes, &unused);
     if (rc != BASE_OK || bytes.len != sizeof out->b)
         return rc == BASE_E_NOMEM ? rc : BASE_E_CORRUPT;
     memcpy(out->b, bytes.data, bytes.len);
@@ -138,25 +139,25 @@ static int get_position(const struct base_type *list, const struct base_cell *ce
 }
 
 /* Replaces the cell's path with `position`, encoded in `arena`. */
-static int set_position(const struct base_type *list, struct base_cell *cell,
+static int set_position(const struct model_type *list, struct model_cell *cell,
                         struct base_uuid position, struct base_arena *arena)
 {
     struct base_err unused = {0};
     struct base_buf path;
     base_buf_init_in_arena(&path, arena, 4 * sizeof position.b);
     const int rc =
-        base_path_put(list, base_slice(position.b, sizeof position.b), &path, NULL, &unused);
+        model_path_put(list, base_slice(position.b, sizeof position.b), &path, NULL, &unused);
     cell->path = base_buf_view(&path);
     return rc;
 }
 
-int base_overwrite_renumber_lists(const struct base_table *table, struct base_cell *cells,
-                                  size_t count, int64_t now_us, struct base_arena *arena,
-                                  bool *is_changed)
+int model_overwrite_renumber_lists(const struct model_table *table, struct model_cell *cells,
+                                   size_t count, int64_t now_us, struct base_arena *arena,
+                                   bool *is_changed)
 {
     int rc = BASE_OK;
     for (size_t first = 0, end; rc == BASE_OK && first < count; first = end) {
-        const struct base_type *list = find_list_type(table, cells[first].column);
+        const struct model_type *list = find_list_type(table, cells[first].column);
         struct base_uuid least, greatest;
         end = first + 1;
         if (!list || !cells[first].path.len) /* the deletion of the list is no element */
@@ -166,13 +167,13 @@ int base_overwrite_renumber_lists(const struct base_table *table, struct base_ce
         if ((rc = get_position(list, &cells[first], arena, &least)) != BASE_OK ||
             (rc = get_position(list, &cells[end - 1], arena, &greatest)) != BASE_OK)
             break;
-        if (base_list_position_ticks(greatest) / 10 <= now_us &&
-            (2 * BASE_LIST_MIDDLE_TICKS - base_list_position_ticks(least)) / 10 <= now_us)
+        if (model_list_position_ticks(greatest) / 10 <= now_us &&
+            (2 * MODEL_LIST_MIDDLE_TICKS - model_list_position_ticks(least)) / 10 <= now_us)
             continue;
         *is_changed = true;
         for (size_t i = first; rc == BASE_OK && i < end; i++) {
-            const int64_t ticks = BASE_LIST_MIDDLE_TICKS + (int64_t)(i - first);
-            rc = set_position(list, &cells[i], base_list_position(ticks, least.b + 8), arena);
+            const int64_t ticks = MODEL_LIST_MIDDLE_TICKS + (int64_t)(i - first);
+            rc = set_position(list, &cells[i], model_list_position(ticks, least.b + 8), arena);
         }
     }
     return rc;
@@ -181,56 +182,56 @@ int base_overwrite_renumber_lists(const struct base_table *table, struct base_ce
 /* Moves the appended elements (step 1) after the stored ones, or the prepended ones (step -1)
  * before them. An element whose position is already stored is an assignment by index, and is not
  * moved. Neither set of cells is empty. */
-static int move_past_stored(const struct base_type *list, struct cells written, struct cells stored,
-                            int step, struct base_arena *arena)
+static int move_past_stored(const struct model_type *list, struct cells written,
+                            struct cells stored, int step, struct base_arena *arena)
 {
     struct base_uuid position;
     int rc = get_position(list, &stored.at[step > 0 ? stored.count - 1 : 0], arena, &position);
-    int64_t end_ticks = rc == BASE_OK ? base_list_position_ticks(position) : 0;
+    int64_t end_ticks = rc == BASE_OK ? model_list_position_ticks(position) : 0;
     for (size_t i = 0; rc == BASE_OK && i < written.count; i++) {
-        struct base_cell *cell = &written.at[step > 0 ? i : written.count - 1 - i];
+        struct model_cell *cell = &written.at[step > 0 ? i : written.count - 1 - i];
         if (bsearch(cell, stored.at, stored.count, sizeof *cell, compare_paths))
             continue;
         rc = get_position(list, cell, arena, &position);
         if (rc != BASE_OK)
             break;
-        const int64_t ticks = base_list_position_ticks(position);
-        if ((ticks >= BASE_LIST_MIDDLE_TICKS) != (step > 0))
+        const int64_t ticks = model_list_position_ticks(position);
+        if ((ticks >= MODEL_LIST_MIDDLE_TICKS) != (step > 0))
             continue;
         if (step > 0 ? ticks > end_ticks : ticks < end_ticks)
             break; /* this element and the remaining ones already lie beyond the stored ones */
         end_ticks += step;
-        rc = set_position(list, cell, base_list_position(end_ticks, position.b + 8), arena);
+        rc = set_position(list, cell, model_list_position(end_ticks, position.b + 8), arena);
     }
     return rc;
 }
 
 /* Encodes a row with the header of `row` and the given cells, in `arena`. */
-static int encode_row(const struct base_row *row, struct cells cells, struct base_arena *arena,
+static int encode_row(const struct model_row *row, struct cells cells, struct base_arena *arena,
                       struct base_slice *out)
 {
-    struct base_row_builder builder;
+    struct model_row_builder builder;
     struct base_buf bytes;
     base_buf_init_in_arena(&bytes, arena, SIZE_MAX / 2);
-    int rc = base_row_begin(&builder, &bytes, row->row_ts);
-    if (rc == BASE_OK && (row->flags & BASE_ROW_LIVENESS))
-        rc = base_row_put_liveness(&builder, row->ttl, row->expires_s);
-    if (rc == BASE_OK && !base_deletion_is_none(row->deletion))
-        rc = base_row_put_deletion(&builder, row->deletion);
+    int rc = model_row_begin(&builder, &bytes, row->row_ts);
+    if (rc == BASE_OK && (row->flags & MODEL_ROW_LIVENESS))
+        rc = model_row_put_liveness(&builder, row->ttl, row->expires_s);
+    if (rc == BASE_OK && !model_deletion_is_none(row->deletion))
+        rc = model_row_put_deletion(&builder, row->deletion);
     if (rc == BASE_OK && row->originals.len)
-        rc = base_row_put_originals(&builder, row->originals);
+        rc = model_row_put_originals(&builder, row->originals);
     for (size_t i = 0; rc == BASE_OK && i < cells.count; i++)
-        rc = base_row_put_cell(&builder, &cells.at[i]);
+        rc = model_row_put_cell(&builder, &cells.at[i]);
     if (rc == BASE_OK)
-        base_row_end(&builder);
+        model_row_end(&builder);
     *out = base_buf_view(&bytes);
     return rc;
 }
 
-int basei_reposition_list_elements(const struct base_table *table, struct base_slice *row,
-                                   struct base_slice stored, struct base_arena *arena)
+int modeli_reposition_list_elements(const struct model_table *table, struct base_slice *row,
+                                    struct base_slice stored, struct base_arena *arena)
 {
-    struct base_row head, stored_head;
+    struct model_row head, stored_head;
     struct cells cells, stored_cells;
     if (!stored.len || !extends_any_list(table, *row))
         return BASE_OK;
@@ -238,8 +239,8 @@ int basei_reposition_list_elements(const struct base_table *table, struct base_s
     if (rc == BASE_OK)
         rc = decode_cells(stored, arena, &stored_head, &stored_cells);
     for (size_t i = 0; rc == BASE_OK && i < table->column_count; i++) {
-        const struct base_column *column = &table->columns[i];
-        if (!basei_extends_list(table, *row, column->id))
+        const struct model_column *column = &table->columns[i];
+        if (!modeli_extends_list(table, *row, column->id))
             continue;
         const struct cells written = find_elements(cells, column->id),
                            old = find_elements(stored_cells, column->id);

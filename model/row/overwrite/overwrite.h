@@ -20,50 +20,51 @@
 #include "model/row/mutation.h"
 
 struct base_arena;
-struct base_table;
+struct model_table;
 
 /* Sets *out to the slices that cover the rows and deletions of `count` mutations of one partition.
  * Returns CORRUPT or NOMEM. */
-BASE_MUST int base_overwrite_find_slices(const struct base_mutation *all, size_t count,
-                                         struct base_arena *arena, struct base_slices *out);
+BASE_MUST int model_overwrite_find_slices(const struct model_mutation *all, size_t count,
+                                          struct base_arena *arena, struct model_slices *out);
 
 /* Returns true if `m` writes elements of a list without replacing it. Such a mutation always needs
  * a summary. */
-bool base_overwrite_extends_list(const struct base_table *table, const struct base_mutation *m);
+bool model_overwrite_extends_list(const struct model_table *table, const struct model_mutation *m);
 
 /* Returns the time up to which a DROP hides the cells of a column that was added again, or
- * BASE_TS_NONE. With `column` 0 it returns the latest such time of the table, which may be NULL. */
-int64_t base_overwrite_find_drop_time(const struct base_table *table, uint32_t column);
+ * MODEL_TS_NONE. With `column` 0 it returns the latest such time of the table, which may be
+ * NULL. */
+int64_t model_overwrite_find_drop_time(const struct model_table *table, uint32_t column);
 
 /* Sets *out to a footprint: a small mutation that names the same rows and ranges as `m`, and can
- * replace it in base_overwrite_summarize(). Set `lacks_cells` if `m` omits the cells of the write;
+ * replace it in model_overwrite_summarize(). Set `lacks_cells` if `m` omits the cells of the write;
  * the footprint then covers any cells. Returns CORRUPT or NOMEM. */
-BASE_MUST int base_overwrite_make_footprint(const struct base_table *table,
-                                            const struct base_mutation *m, bool lacks_cells,
-                                            struct base_arena *arena, struct base_slice *out);
+BASE_MUST int model_overwrite_make_footprint(const struct model_table *table,
+                                             const struct model_mutation *m, bool lacks_cells,
+                                             struct base_arena *arena, struct base_slice *out);
 
 /* Summarizes the data at or after `since_us` that `m` would overwrite. `stored` yields the slices
- * of base_overwrite_find_slices() in ascending order with their tombstones; the caller still owns
+ * of model_overwrite_find_slices() in ascending order with their tombstones; the caller still owns
  * it. Memory does not grow with the number of rows under a deletion. *out is empty if there is no
  * such data. Returns CORRUPT, NOMEM, LIMIT, or the error of the source. */
-BASE_MUST int base_overwrite_summarize(const struct base_table *table,
-                                       const struct base_mutation *m, struct base_source *stored,
-                                       int64_t since_us, struct base_arena *arena,
-                                       struct base_slice *out, struct base_err *err);
+BASE_MUST int model_overwrite_summarize(const struct model_table *table,
+                                        const struct model_mutation *m, struct model_source *stored,
+                                        int64_t since_us, struct base_arena *arena,
+                                        struct base_slice *out, struct base_err *err);
 
 /* The timestamps from which a mutation starts before it is raised. Where the commit time applies,
  * tombstones of partitions, ranges, rows and collections get commit_us - 1 and everything else gets
  * commit_us, so that a commit's deletions do not shadow the data that it writes after them. */
-enum base_overwrite_time {
-    BASE_OVERWRITE_OWN_TIME,      /* the mutation's own: a lightweight transaction */
-    BASE_OVERWRITE_COMMIT_TIME,   /* the commit's: a transactional table */
-    BASE_OVERWRITE_LATER_OF_BOTH, /* an ordinary table that is written in a transaction */
+enum model_overwrite_time {
+    MODEL_OVERWRITE_OWN_TIME,      /* the mutation's own: a lightweight transaction */
+    MODEL_OVERWRITE_COMMIT_TIME,   /* the commit's: a transactional table */
+    MODEL_OVERWRITE_LATER_OF_BOTH, /* an ordinary table that is written in a transaction */
 };
-/* The inputs of base_overwrite_apply(). */
-struct base_overwrite {
-    const struct base_table *table; /* NULL: lists and dropped columns are not considered */
-    enum base_overwrite_time time;
-    int64_t commit_us;                  /* ignored for BASE_OVERWRITE_OWN_TIME */
+/* The inputs of model_overwrite_apply(). */
+struct model_overwrite {
+    const struct model_table *table; /* NULL: lists and dropped columns are not considered */
+    enum model_overwrite_time time;
+    int64_t commit_us;                  /* ignored for MODEL_OVERWRITE_OWN_TIME */
     const struct base_slice *summaries; /* one for each replica; each may be empty */
     size_t summary_count;
     /* Used when replicas cannot supply summaries. If `has_floor` is set, every timestamp is raised
@@ -75,27 +76,27 @@ struct base_overwrite {
 /* Sets *out to the encoded `mutation` with the rule applied. Data that the mutation itself deletes
  * is omitted. Returns INVALID if a value would have to be raised above INT64_MAX, CORRUPT, NOMEM or
  * LIMIT. */
-BASE_MUST int base_overwrite_apply(struct base_slice mutation, const struct base_overwrite *rule,
-                                   struct base_arena *arena, struct base_slice *out,
-                                   struct base_err *err);
+BASE_MUST int model_overwrite_apply(struct base_slice mutation, const struct model_overwrite *rule,
+                                    struct base_arena *arena, struct base_slice *out,
+                                    struct base_err *err);
 
 /* Reads `source` to its end and sets the least and the greatest timestamp in it, or INT64_MAX and
- * BASE_TS_NONE if it is empty. Returns CORRUPT or the error of the source. */
-BASE_MUST int base_overwrite_find_timestamp_range(struct base_source *source, int64_t *oldest,
-                                                  int64_t *newest, struct base_err *err);
+ * MODEL_TS_NONE if it is empty. Returns CORRUPT or the error of the source. */
+BASE_MUST int model_overwrite_find_timestamp_range(struct model_source *source, int64_t *oldest,
+                                                   int64_t *newest, struct base_err *err);
 
 /* Replaces *source with a source that adds `shift_us` (> 0) to every timestamp, up to INT64_MAX. A
  * transaction uses this to read its own buffered writes. The commit will raise them above the
  * stored data, so they must already win against that data when the two are merged for a read. The
  * new source owns the old one. Returns NOMEM and leaves *source unchanged on failure. */
-BASE_MUST int base_overwrite_shift(struct base_source **source, uint64_t shift_us);
+BASE_MUST int model_overwrite_shift(struct model_source **source, uint64_t shift_us);
 
 /* Renumbers each list that has an element whose position was assigned after `now_us`, so that later
  * appends and prepends land at its ends. `cells` are the `count` cells of a whole row of `table`,
  * in order. The new paths are allocated in `arena`. Sets *is_changed if there are any, and never
  * clears it. Returns CORRUPT or NOMEM. */
-BASE_MUST int base_overwrite_renumber_lists(const struct base_table *table, struct base_cell *cells,
-                                            size_t count, int64_t now_us, struct base_arena *arena,
-                                            bool *is_changed);
+BASE_MUST int model_overwrite_renumber_lists(const struct model_table *table,
+                                             struct model_cell *cells, size_t count, int64_t now_us,
+                                             struct base_arena *arena, bool *is_changed);
 
 #endif

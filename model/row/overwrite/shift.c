@@ -1,19 +1,19 @@
 /* A source (partition iterator) that adds a constant to the timestamps of another source
- * (base_overwrite_shift). */
+ * (model_overwrite_shift). */
 #include "model/row/overwrite/overwrite.h"
 
 struct shifted_source {
-    struct base_source source;
-    struct base_source *inner;
+    struct model_source source;
+    struct model_source *inner;
     uint64_t shift_us;
     struct base_buf static_row, row; /* shifted copies of the current static row and row */
 };
 
-/* Returns `ts` plus the shift, saturating at INT64_MAX. BASE_TS_NONE is unchanged. */
+/* Returns `ts` plus the shift, saturating at INT64_MAX. MODEL_TS_NONE is unchanged. */
 static int64_t shift_time(const struct shifted_source *s, int64_t ts)
 {
     int64_t sum;
-    if (ts == BASE_TS_NONE)
+    if (ts == MODEL_TS_NONE)
         return ts;
     return __builtin_add_overflow(ts, s->shift_us, &sum) ? INT64_MAX : sum;
 }
@@ -22,36 +22,36 @@ static int64_t shift_time(const struct shifted_source *s, int64_t ts)
 static int shift_row(const struct shifted_source *s, struct base_slice *encoded,
                      struct base_buf *copy, struct base_err *err)
 {
-    struct base_row_builder builder;
-    struct base_row row;
-    struct base_cell cell;
+    struct model_row_builder builder;
+    struct model_row row;
+    struct model_cell cell;
     int more = 0;
-    if (!base_row_decode(*encoded, &row))
+    if (!model_row_decode(*encoded, &row))
         return base_err_set(err, BASE_E_CORRUPT, "read buffered writes: a row is corrupt");
     base_buf_reset(copy);
     row.deletion.ts = shift_time(s, row.deletion.ts);
-    int rc = base_row_begin(&builder, copy, shift_time(s, row.row_ts));
-    if (rc == BASE_OK && row.flags & BASE_ROW_LIVENESS)
-        rc = base_row_put_liveness(&builder, row.ttl, row.expires_s);
-    if (rc == BASE_OK && !base_deletion_is_none(row.deletion))
-        rc = base_row_put_deletion(&builder, row.deletion);
+    int rc = model_row_begin(&builder, copy, shift_time(s, row.row_ts));
+    if (rc == BASE_OK && row.flags & MODEL_ROW_LIVENESS)
+        rc = model_row_put_liveness(&builder, row.ttl, row.expires_s);
+    if (rc == BASE_OK && !model_deletion_is_none(row.deletion))
+        rc = model_row_put_deletion(&builder, row.deletion);
     if (rc == BASE_OK && row.originals.len)
-        rc = base_row_put_originals(&builder, row.originals);
-    struct base_cells it = base_cells_begin(&row);
-    while (rc == BASE_OK && (more = base_cells_next(&it, &cell)) > 0) {
+        rc = model_row_put_originals(&builder, row.originals);
+    struct model_cells it = model_cells_begin(&row);
+    while (rc == BASE_OK && (more = model_cells_next(&it, &cell)) > 0) {
         cell.ts = shift_time(s, cell.ts);
-        rc = base_row_put_cell(&builder, &cell);
+        rc = model_row_put_cell(&builder, &cell);
     }
     if (more < 0)
         rc = BASE_E_CORRUPT;
     if (rc != BASE_OK)
         return base_err_set(err, rc, "read buffered writes: %s", base_err_describe(rc));
-    base_row_end(&builder);
+    model_row_end(&builder);
     *encoded = base_buf_view(copy);
     return BASE_OK;
 }
 
-static int next_partition(struct base_source *source, struct base_partition *out,
+static int next_partition(struct model_source *source, struct model_partition *out,
                           struct base_err *err)
 {
     struct shifted_source *s = BASE_CONTAINER(source, struct shifted_source, source);
@@ -62,20 +62,20 @@ static int next_partition(struct base_source *source, struct base_partition *out
     return out->static_row.len ? shift_row(s, &out->static_row, &s->static_row, err) : BASE_OK;
 }
 
-static int next_item(struct base_source *source, struct base_item *out, struct base_err *err)
+static int next_item(struct model_source *source, struct model_item *out, struct base_err *err)
 {
     struct shifted_source *s = BASE_CONTAINER(source, struct shifted_source, source);
     const int rc = s->inner->ops->next(s->inner, out, err);
-    if (rc != BASE_OK || out->kind == BASE_ITEM_END)
+    if (rc != BASE_OK || out->kind == MODEL_ITEM_END)
         return rc;
-    if (out->kind == BASE_ITEM_ROW)
+    if (out->kind == MODEL_ITEM_ROW)
         return shift_row(s, &out->row, &s->row, err);
     out->before.ts = shift_time(s, out->before.ts);
     out->after.ts = shift_time(s, out->after.ts);
     return BASE_OK;
 }
 
-static void close_source(struct base_source *source)
+static void close_source(struct model_source *source)
 {
     struct shifted_source *s = BASE_CONTAINER(source, struct shifted_source, source);
     s->inner->ops->close(s->inner);
@@ -84,9 +84,9 @@ static void close_source(struct base_source *source)
     free(s);
 }
 
-int base_overwrite_shift(struct base_source **source, uint64_t shift_us)
+int model_overwrite_shift(struct model_source **source, uint64_t shift_us)
 {
-    static const struct base_source_ops ops = {
+    static const struct model_source_ops ops = {
         .partition = next_partition, .next = next_item, .close = close_source};
     struct shifted_source *s = malloc(sizeof *s);
     if (!s)

@@ -8,12 +8,12 @@
 
 static int compare_lower_bounds(const void *a, const void *b)
 {
-    return base_slice_compare(((const struct base_range *)a)->lo,
-                              ((const struct base_range *)b)->lo);
+    return base_slice_compare(((const struct model_range *)a)->lo,
+                              ((const struct model_range *)b)->lo);
 }
 
 /* Sorts the ranges and joins those that overlap. Returns how many are left. */
-static size_t join_ranges(struct base_range *ranges, size_t count)
+static size_t join_ranges(struct model_range *ranges, size_t count)
 {
     size_t n = 0;
     if (count > 1)
@@ -27,97 +27,97 @@ static size_t join_ranges(struct base_range *ranges, size_t count)
     return n;
 }
 
-int base_overwrite_find_slices(const struct base_mutation *all, size_t count,
-                               struct base_arena *arena, struct base_slices *out)
+int model_overwrite_find_slices(const struct model_mutation *all, size_t count,
+                                struct base_arena *arena, struct model_slices *out)
 {
     size_t n = 0;
-    *out = base_slices_all;
+    *out = model_slices_all;
     for (size_t i = 0; i < count; i++) {
-        if (!base_deletion_is_none(all[i].deletion))
+        if (!model_deletion_is_none(all[i].deletion))
             return BASE_OK;
         n += all[i].row_count + all[i].range_count;
     }
-    struct base_range *ranges = base_arena_alloc(arena, (n + 1) * sizeof *ranges), *next = ranges;
+    struct model_range *ranges = base_arena_alloc(arena, (n + 1) * sizeof *ranges), *next = ranges;
     if (!ranges)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < count; i++) {
-        struct base_mutation m = all[i];
-        struct base_range_deletion range;
+        struct model_mutation m = all[i];
+        struct model_range_deletion range;
         struct base_slice ckey, row;
         while (m.row_count-- > 0) {
-            if (!base_mutation_next_row(&m.rows, &ckey, &row))
+            if (!model_mutation_next_row(&m.rows, &ckey, &row))
                 return BASE_E_CORRUPT;
-            *next++ = (struct base_range){ckey, ckey};
+            *next++ = (struct model_range){ckey, ckey};
         }
         while (m.range_count-- > 0) {
-            if (!base_mutation_next_range(&m.ranges, &range))
+            if (!model_mutation_next_range(&m.ranges, &range))
                 return BASE_E_CORRUPT;
-            *next++ = (struct base_range){range.lo, range.hi};
+            *next++ = (struct model_range){range.lo, range.hi};
         }
     }
-    *out = (struct base_slices){ranges, join_ranges(ranges, n)};
+    *out = (struct model_slices){ranges, join_ranges(ranges, n)};
     return BASE_OK;
 }
 
-int base_overwrite_make_footprint(const struct base_table *table, const struct base_mutation *m,
-                                  bool lacks_cells, struct base_arena *arena,
-                                  struct base_slice *out)
+int model_overwrite_make_footprint(const struct model_table *table, const struct model_mutation *m,
+                                   bool lacks_cells, struct base_arena *arena,
+                                   struct base_slice *out)
 {
     struct base_slice static_row = {0};
-    struct base_mutation in = *m;
+    struct model_mutation in = *m;
     struct base_buf bytes;
-    struct base_range_deletion *ranges =
+    struct model_range_deletion *ranges =
         base_arena_alloc(arena, (m->range_count + 1) * sizeof *ranges);
-    struct base_mutation_row_part *rows =
+    struct model_mutation_row_part *rows =
         base_arena_alloc(arena, (m->row_count + 1) * sizeof *rows);
     if (!ranges || !rows)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < m->range_count; i++)
-        if (!base_mutation_next_range(&in.ranges, &ranges[i]))
+        if (!model_mutation_next_range(&in.ranges, &ranges[i]))
             return BASE_E_CORRUPT;
     for (size_t i = 0; i < m->row_count; i++) {
-        if (!base_mutation_next_row(&in.rows, &rows[i].ckey, &rows[i].row))
+        if (!model_mutation_next_row(&in.rows, &rows[i].ckey, &rows[i].row))
             return BASE_E_CORRUPT;
         const int rc =
-            basei_make_footprint_row(table, rows[i].row, lacks_cells, false, arena, &rows[i].row);
+            modeli_make_footprint_row(table, rows[i].row, lacks_cells, false, arena, &rows[i].row);
         if (rc != BASE_OK)
             return rc;
     }
     int rc = BASE_OK;
     if (lacks_cells || m->static_row.len)
-        rc = basei_make_footprint_row(table, m->static_row, lacks_cells, true, arena, &static_row);
+        rc = modeli_make_footprint_row(table, m->static_row, lacks_cells, true, arena, &static_row);
     base_buf_init_in_arena(&bytes, arena, SIZE_MAX / 2);
     if (rc == BASE_OK)
-        rc = base_mutation_put(&bytes, m->table_id, m->pkey, m->deletion, static_row, ranges,
-                               m->range_count, rows, m->row_count);
+        rc = model_mutation_put(&bytes, m->table_id, m->pkey, m->deletion, static_row, ranges,
+                                m->range_count, rows, m->row_count);
     *out = base_buf_view(&bytes);
     return rc;
 }
 
 /* Adds the timestamps of a row or a range tombstone to *stats. Returns false if it is corrupt. */
-static bool add_timestamps(const struct base_item *item, struct base_row_stats *stats)
+static bool add_timestamps(const struct model_item *item, struct model_row_stats *stats)
 {
-    if (item->kind == BASE_ITEM_ROW)
-        return base_row_stats(item->row, stats);
-    if (item->kind != BASE_ITEM_MARKER || base_deletion_is_none(item->before))
+    if (item->kind == MODEL_ITEM_ROW)
+        return model_row_stats(item->row, stats);
+    if (item->kind != MODEL_ITEM_MARKER || model_deletion_is_none(item->before))
         return true;
     stats->ts_min = item->before.ts < stats->ts_min ? item->before.ts : stats->ts_min;
     stats->ts_max = item->before.ts > stats->ts_max ? item->before.ts : stats->ts_max;
     return true;
 }
 
-int base_overwrite_find_timestamp_range(struct base_source *source, int64_t *oldest,
-                                        int64_t *newest, struct base_err *err)
+int model_overwrite_find_timestamp_range(struct model_source *source, int64_t *oldest,
+                                         int64_t *newest, struct base_err *err)
 {
-    struct base_row_stats stats = BASE_ROW_STATS_INIT;
-    struct base_partition partition;
+    struct model_row_stats stats = MODEL_ROW_STATS_INIT;
+    struct model_partition partition;
     bool is_valid = true;
     int rc;
     while ((rc = source->ops->partition(source, &partition, err)) == BASE_OK &&
            partition.pkey.len) {
-        struct base_item item = {.kind = BASE_ITEM_MARKER, .before = partition.deletion};
-        is_valid &= !partition.static_row.len || base_row_stats(partition.static_row, &stats);
-        while (rc == BASE_OK && item.kind != BASE_ITEM_END) {
+        struct model_item item = {.kind = MODEL_ITEM_MARKER, .before = partition.deletion};
+        is_valid &= !partition.static_row.len || model_row_stats(partition.static_row, &stats);
+        while (rc == BASE_OK && item.kind != MODEL_ITEM_END) {
             is_valid &= add_timestamps(&item, &stats);
             rc = source->ops->next(source, &item, err);
         }
@@ -134,31 +134,31 @@ int base_overwrite_find_timestamp_range(struct base_source *source, int64_t *old
 /* Building the summary. */
 
 struct summary {
-    const struct base_table *table;
+    const struct model_table *table;
     bool extends_list; /* the write appends or prepends to a list */
     int64_t since_us;  /* older stored data is omitted */
     struct base_arena *arena;
     bool deletes_partition;
     /* the write's range deletions, with the newest stored timestamp in each */
-    struct base_range_deletion *deleted_ranges;
+    struct model_range_deletion *deleted_ranges;
     size_t deleted_count;
     /* the write that is summarized; its rows are consumed as the source advances */
-    struct base_mutation written;
+    struct model_mutation written;
     struct base_slice written_ckey, written_row; /* the row of `written` that was read last */
     struct base_buf last_marker;                 /* where the current range tombstone began */
     size_t len;                                  /* bytes of keys and rows copied so far */
     /* The result: */
-    struct base_deletion deletion;
+    struct model_deletion deletion;
     struct base_slice static_row;
-    struct base_buf ranges; /* struct base_range_deletion */
-    struct base_buf rows;   /* struct base_mutation_row_part */
+    struct base_buf ranges; /* struct model_range_deletion */
+    struct base_buf rows;   /* struct model_mutation_row_part */
 };
 
 /* Raises `*newest` to `ts`, unless `ts` is too old for the summary. */
-static void record_newest(const struct summary *s, int64_t ts, struct base_deletion *newest)
+static void record_newest(const struct summary *s, int64_t ts, struct model_deletion *newest)
 {
     if (ts >= s->since_us && ts > newest->ts)
-        *newest = (struct base_deletion){ts, 0};
+        *newest = (struct model_deletion){ts, 0};
 }
 
 /* Copies the recent timestamps of a row without its values, and the positions of the lists that
@@ -166,36 +166,36 @@ static void record_newest(const struct summary *s, int64_t ts, struct base_delet
 static int strip_row_values(struct summary *s, struct base_slice encoded, struct base_slice written,
                             struct base_slice *out)
 {
-    struct base_row_builder builder;
-    struct base_row row;
-    struct base_cell cell;
+    struct model_row_builder builder;
+    struct model_row row;
+    struct model_cell cell;
     struct base_buf bytes;
-    uint32_t column = BASE_COLUMN_VIEW_LIVENESS;
+    uint32_t column = MODEL_COLUMN_VIEW_LIVENESS;
     bool is_extended = false;
     int more = 0;
-    if (!base_row_decode(encoded, &row))
+    if (!model_row_decode(encoded, &row))
         return BASE_E_CORRUPT;
     base_buf_init_in_arena(&bytes, s->arena, SUMMARY_LEN_MAX);
-    int rc = base_row_begin(&builder, &bytes, row.row_ts);
-    if (rc == BASE_OK && base_row_liveness_ts(&row) >= s->since_us)
-        rc = base_row_put_liveness(&builder, 0, 0);
+    int rc = model_row_begin(&builder, &bytes, row.row_ts);
+    if (rc == BASE_OK && model_row_liveness_ts(&row) >= s->since_us)
+        rc = model_row_put_liveness(&builder, 0, 0);
     if (rc == BASE_OK && row.deletion.ts >= s->since_us)
-        rc = base_row_put_deletion(&builder, row.deletion);
-    struct base_cells it = base_cells_begin(&row);
-    while (rc == BASE_OK && (more = base_cells_next(&it, &cell)) > 0) {
+        rc = model_row_put_deletion(&builder, row.deletion);
+    struct model_cells it = model_cells_begin(&row);
+    while (rc == BASE_OK && (more = model_cells_next(&it, &cell)) > 0) {
         const bool is_recent = cell.ts >= s->since_us;
-        const struct base_cell stripped = {.column = cell.column,
-                                           .flags = cell.flags & BASE_CELL_COMPLEX_DELETION,
-                                           .ts = is_recent ? cell.ts : BASE_TS_UNKNOWN,
-                                           .path = cell.path};
+        const struct model_cell stripped = {.column = cell.column,
+                                            .flags = cell.flags & MODEL_CELL_COMPLEX_DELETION,
+                                            .ts = is_recent ? cell.ts : MODEL_TS_UNKNOWN,
+                                            .path = cell.path};
         if (cell.column != column)
-            is_extended = s->extends_list && basei_extends_list(s->table, written, cell.column);
+            is_extended = s->extends_list && modeli_extends_list(s->table, written, cell.column);
         column = cell.column;
         if (is_recent || (is_extended && cell.path.len))
-            rc = base_row_put_cell(&builder, &stripped);
+            rc = model_row_put_cell(&builder, &stripped);
     }
     if (rc == BASE_OK)
-        base_row_end(&builder);
+        model_row_end(&builder);
     *out = base_buf_view(&bytes);
     s->len += out->len;
     return more < 0 ? BASE_E_CORRUPT : rc;
@@ -212,16 +212,16 @@ static int copy_key(struct summary *s, struct base_slice key, struct base_slice 
 static bool is_written(struct summary *s, struct base_slice ckey)
 {
     while (base_slice_compare(s->written_ckey, ckey) < 0 && s->written.row_count > 0 &&
-           base_mutation_next_row(&s->written.rows, &s->written_ckey, &s->written_row))
+           model_mutation_next_row(&s->written.rows, &s->written_ckey, &s->written_row))
         s->written.row_count--;
     return base_slice_equal(s->written_ckey, ckey);
 }
 
 /* Records a stored row, whose greatest timestamp is `newest_us`, in the write's range deletions
  * that cover it. If the mutation also writes the row, adds its timestamps to the summary. */
-static int add_row(struct summary *s, const struct base_item *item, int64_t newest_us)
+static int add_row(struct summary *s, const struct model_item *item, int64_t newest_us)
 {
-    struct base_mutation_row_part part;
+    struct model_mutation_row_part part;
     for (size_t i = 0; i < s->deleted_count; i++)
         if (base_slice_compare(s->deleted_ranges[i].lo, item->ckey) < 0 &&
             base_slice_compare(item->ckey, s->deleted_ranges[i].hi) < 0)
@@ -235,9 +235,9 @@ static int add_row(struct summary *s, const struct base_item *item, int64_t newe
 }
 
 /* Adds the range tombstone that ends at the marker. */
-static int add_range(struct summary *s, const struct base_item *marker)
+static int add_range(struct summary *s, const struct model_item *marker)
 {
-    struct base_range_deletion range = {.deletion = marker->before};
+    struct model_range_deletion range = {.deletion = marker->before};
     if (s->last_marker.len == 0)
         return BASE_E_CORRUPT;
     int rc = copy_key(s, base_buf_view(&s->last_marker), &range.lo);
@@ -250,22 +250,22 @@ static int add_range(struct summary *s, const struct base_item *marker)
 
 /* Adds a stored row or range tombstone marker to the summary. The static row is passed as a row
  * with an empty key. */
-static int add_item(struct summary *s, const struct base_item *item)
+static int add_item(struct summary *s, const struct model_item *item)
 {
-    struct base_row_stats stats = BASE_ROW_STATS_INIT;
+    struct model_row_stats stats = MODEL_ROW_STATS_INIT;
     int rc = add_timestamps(item, &stats) ? BASE_OK : BASE_E_CORRUPT;
-    const bool has_positions = s->extends_list && item->kind == BASE_ITEM_ROW;
+    const bool has_positions = s->extends_list && item->kind == MODEL_ITEM_ROW;
     if (rc == BASE_OK && (stats.ts_max >= s->since_us || has_positions)) {
         if (s->deletes_partition)
             record_newest(s, stats.ts_max, &s->deletion);
-        else if (item->kind == BASE_ITEM_MARKER)
+        else if (item->kind == MODEL_ITEM_MARKER)
             rc = add_range(s, item);
         else if (item->ckey.len)
             rc = add_row(s, item, stats.ts_max);
         else
             rc = strip_row_values(s, item->row, s->written.static_row, &s->static_row);
     }
-    if (rc != BASE_OK || item->kind != BASE_ITEM_MARKER)
+    if (rc != BASE_OK || item->kind != MODEL_ITEM_MARKER)
         return rc;
     base_buf_reset(&s->last_marker);
     return base_buf_put_slice(&s->last_marker, item->ckey);
@@ -280,18 +280,18 @@ static int describe_failure(int rc, struct base_err *err)
 }
 
 /* Adds the stored partition's tombstone, static row, rows and range tombstones to the summary. */
-static int scan_partition(struct summary *s, struct base_source *stored, struct base_err *err)
+static int scan_partition(struct summary *s, struct model_source *stored, struct base_err *err)
 {
-    struct base_partition partition;
+    struct model_partition partition;
     int rc = stored->ops->partition(stored, &partition, err);
     if (rc != BASE_OK || partition.pkey.len == 0)
         return rc;
     record_newest(s, partition.deletion.ts, &s->deletion);
-    struct base_item item = {.kind = BASE_ITEM_ROW, .row = partition.static_row};
+    struct model_item item = {.kind = MODEL_ITEM_ROW, .row = partition.static_row};
     if (item.row.len)
         rc = describe_failure(add_item(s, &item), err);
     while (rc == BASE_OK && (rc = stored->ops->next(stored, &item, err)) == BASE_OK &&
-           item.kind != BASE_ITEM_END)
+           item.kind != MODEL_ITEM_END)
         rc = describe_failure(add_item(s, &item), err);
     return rc;
 }
@@ -304,9 +304,9 @@ static int list_deleted_ranges(struct summary *s)
     if (!s->deleted_ranges)
         return BASE_E_NOMEM;
     for (size_t i = 0; i < s->deleted_count; i++) {
-        if (!base_mutation_next_range(&s->written.ranges, &s->deleted_ranges[i]))
+        if (!model_mutation_next_range(&s->written.ranges, &s->deleted_ranges[i]))
             return BASE_E_CORRUPT;
-        s->deleted_ranges[i].deletion = BASE_DELETION_NONE;
+        s->deleted_ranges[i].deletion = MODEL_DELETION_NONE;
     }
     return BASE_OK;
 }
@@ -317,33 +317,34 @@ static int encode_summary(struct summary *s, struct base_slice *out)
     struct base_buf bytes;
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < s->deleted_count; i++)
-        if (!base_deletion_is_none(s->deleted_ranges[i].deletion))
+        if (!model_deletion_is_none(s->deleted_ranges[i].deletion))
             rc = base_buf_put(&s->ranges, &s->deleted_ranges[i], sizeof s->deleted_ranges[i]);
-    if (rc != BASE_OK || (base_deletion_is_none(s->deletion) && !s->static_row.len &&
+    if (rc != BASE_OK || (model_deletion_is_none(s->deletion) && !s->static_row.len &&
                           !s->ranges.len && !s->rows.len))
         return rc;
-    const struct base_range_deletion *ranges = (const void *)s->ranges.data;
-    const struct base_mutation_row_part *rows = (const void *)s->rows.data;
+    const struct model_range_deletion *ranges = (const void *)s->ranges.data;
+    const struct model_mutation_row_part *rows = (const void *)s->rows.data;
     base_buf_init_in_arena(&bytes, s->arena, SIZE_MAX / 2);
-    rc =
-        base_mutation_put(&bytes, s->written.table_id, s->written.pkey, s->deletion, s->static_row,
-                          ranges, s->ranges.len / sizeof *ranges, rows, s->rows.len / sizeof *rows);
+    rc = model_mutation_put(&bytes, s->written.table_id, s->written.pkey, s->deletion,
+                            s->static_row, ranges, s->ranges.len / sizeof *ranges, rows,
+                            s->rows.len / sizeof *rows);
     *out = base_buf_view(&bytes);
     return rc;
 }
 
-int base_overwrite_summarize(const struct base_table *table, const struct base_mutation *m,
-                             struct base_source *stored, int64_t since_us, struct base_arena *arena,
-                             struct base_slice *out, struct base_err *err)
+int model_overwrite_summarize(const struct model_table *table, const struct model_mutation *m,
+                              struct model_source *stored, int64_t since_us,
+                              struct base_arena *arena, struct base_slice *out,
+                              struct base_err *err)
 {
     struct summary s = {.table = table,
-                        .extends_list = base_overwrite_extends_list(table, m),
-                        .since_us = since_us > BASE_TS_NONE ? since_us : BASE_TS_NONE + 1,
+                        .extends_list = model_overwrite_extends_list(table, m),
+                        .since_us = since_us > MODEL_TS_NONE ? since_us : MODEL_TS_NONE + 1,
                         .arena = arena,
-                        .deletes_partition = !base_deletion_is_none(m->deletion),
+                        .deletes_partition = !model_deletion_is_none(m->deletion),
                         .deleted_count = m->range_count,
                         .written = *m,
-                        .deletion = BASE_DELETION_NONE};
+                        .deletion = MODEL_DELETION_NONE};
     *out = (struct base_slice){0};
     base_buf_init(&s.last_marker, SUMMARY_LEN_MAX);
     base_buf_init(&s.ranges, SIZE_MAX / 2);

@@ -73,10 +73,10 @@ static void check_total(struct wl_client *client, struct base_slice row)
     const struct state *state = client->run->state;
     const struct client_state *own = get_client_state(client);
     struct cluster_world *w = client->run->w;
-    struct base_cell cell;
+    struct model_cell cell;
     int64_t total = 0;
     if (wl_find_cell(row, wl_column_id(client->run, 0, "n"), &cell) &&
-        !base_counter_total(cell.value, &total))
+        !model_counter_total(cell.value, &total))
         cluster_fail(w, "counter (%u, %u) is corrupt", own->k, own->row);
     const uint64_t digits = (uint64_t)total * (uint64_t)get_sign(own->k);
     if (digits >> 2 * DIGITS)
@@ -107,15 +107,15 @@ static void start_increment(struct wl_client *client, struct partition *partitio
 {
     struct state *state = client->run->state;
     struct client_state *own = get_client_state(client);
-    uint8_t shard[16] = {0}, value[BASE_COUNTER_SHARD_LEN_MAX];
+    uint8_t shard[16] = {0}, value[MODEL_COUNTER_SHARD_LEN_MAX];
     const unsigned number = partition->count++;
     const int64_t amount = get_sign(own->k) * (INT64_C(1) << 2 * (number % DIGITS));
     base_put_le64(shard, ++state->next_shard);
-    const struct base_cell cell = {
+    const struct model_cell cell = {
         .column = wl_column_id(client->run, 0, "n"),
-        .flags = BASE_CELL_COUNTER,
+        .flags = MODEL_CELL_COUNTER,
         .ts = cluster_node_timestamp(client->base->node),
-        .value = base_slice(value, base_counter_encode(shard, 1, amount, value))};
+        .value = base_slice(value, model_counter_encode(shard, 1, amount, value))};
     for (int i = 0; i <= (client->run->w->options.canary == CLUSTER_CANARY_COUNTED_TWICE); i++)
         wl_add_row(client, 0, (int)own->k, (int)(number / DIGITS), &cell, 1);
     own->increment = &partition->increments[number];

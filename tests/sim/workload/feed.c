@@ -6,8 +6,8 @@
  * happens between their passes, and in most passes some members seem to be down. */
 #include "base/clock.h"
 #include "base/consistency.h"
-#include "model/row/mutation.h"
 #include "cdc/merge.h"
+#include "model/row/mutation.h"
 #include "replication/replication.h"
 #include "tests/sim/cluster_members.h"
 #include "tests/sim/workload/workload.h"
@@ -31,7 +31,7 @@ struct state {
     bool is_acknowledged[WRITES_MAX];
     struct consumer consumers[CONSUMER_KINDS];
     /* The current pass: */
-    struct nodei_feed_port port;
+    struct cdci_feed_port port;
     struct cluster_node *node; /* relays the calls */
     uint64_t generation;       /* of that node's process */
     const struct cluster_node *hidden[2];
@@ -62,9 +62,9 @@ static void start_request(struct wl_client *client)
     }
     state->numbers[client->index] = state->write_count;
     base_put_be32(value, state->write_count++);
-    const struct base_cell cell = {.column = wl_column_id(client->run, 0, "v"),
-                                   .ts = cluster_node_timestamp(client->base->node),
-                                   .value = base_slice(value, sizeof value)};
+    const struct model_cell cell = {.column = wl_column_id(client->run, 0, "v"),
+                                    .ts = cluster_node_timestamp(client->base->node),
+                                    .value = base_slice(value, sizeof value)};
     wl_add_row(client, 0, k, 0, &cell, 1);
     wl_start_write(client, BASE_CL_QUORUM, finish_write);
 }
@@ -90,7 +90,7 @@ static bool is_hidden(const struct state *state, struct base_uuid host_id)
     return false;
 }
 
-static int call_members(struct nodei_feed_port *port, struct nodei_log_call *calls, size_t count,
+static int call_members(struct cdci_feed_port *port, struct nodei_log_call *calls, size_t count,
                         struct base_err *err)
 {
     struct state *state = BASE_CONTAINER(port, struct state, port);
@@ -120,7 +120,7 @@ static int call_members(struct nodei_feed_port *port, struct nodei_log_call *cal
     return BASE_OK;
 }
 
-static uint64_t get_wall_ns(struct nodei_feed_port *port)
+static uint64_t get_wall_ns(struct cdci_feed_port *port)
 {
     struct state *state = BASE_CONTAINER(port, struct state, port);
     return (uint64_t)base_clock_wall(&state->node->clock.base).us * 1000;
@@ -131,10 +131,10 @@ static uint64_t get_wall_ns(struct nodei_feed_port *port)
 static void receive(struct state *state, struct consumer *consumer, struct base_slice mutation)
 {
     struct base_reader in = base_reader(mutation);
-    struct base_mutation m;
+    struct model_mutation m;
     struct base_slice ckey, row;
-    struct base_cell cell;
-    if (!base_mutation_decode(&in, &m) || !base_mutation_next_row(&m.rows, &ckey, &row) ||
+    struct model_cell cell;
+    if (!model_mutation_decode(&in, &m) || !model_mutation_next_row(&m.rows, &ckey, &row) ||
         !wl_find_cell(row, wl_column_id(state->run, 0, "v"), &cell) ||
         base_get_be32(cell.value.data) >= state->write_count)
         cluster_fail(state->run->w, "the feed has a change that nobody wrote");
@@ -144,20 +144,20 @@ static void receive(struct state *state, struct consumer *consumer, struct base_
 /* Reads one pass from the consumer's cursor, which it then replaces. */
 static int read_pass(struct state *state, struct consumer *consumer, struct base_err *err)
 {
-    struct nodei_merge *merge;
-    struct node_change change;
+    struct cdci_merge *merge;
+    struct cdc_change change;
     int rc;
-    CL_OK(nodei_merge_open(&state->port, state->run->tables[0].id, base_buf_view(&consumer->cursor),
-                           &merge, err));
-    while ((rc = nodei_merge_next(merge, &change, err)) == BASE_OK) {
+    CL_OK(cdci_merge_open(&state->port, state->run->tables[0].id, base_buf_view(&consumer->cursor),
+                          &merge, err));
+    while ((rc = cdci_merge_next(merge, &change, err)) == BASE_OK) {
         base_buf_reset(&consumer->cursor);
-        CL_OK(nodei_merge_put_cursor(merge, UINT64_MAX, &consumer->cursor));
-        if (change.kind == NODE_CHANGE_END)
+        CL_OK(cdci_merge_put_cursor(merge, UINT64_MAX, &consumer->cursor));
+        if (change.kind == CDC_CHANGE_END)
             break;
-        if (change.kind == NODE_CHANGE_MUTATION)
+        if (change.kind == CDC_CHANGE_MUTATION)
             receive(state, consumer, change.bytes);
     }
-    nodei_merge_close(merge);
+    cdci_merge_close(merge);
     return rc;
 }
 
@@ -209,7 +209,7 @@ void wl_start_feed(struct wl_mix *mix)
     if (!run->workload)
         return;
     state->run = run;
-    state->port = (struct nodei_feed_port){call_members, get_wall_ns};
+    state->port = (struct cdci_feed_port){call_members, get_wall_ns};
     for (enum consumer_kind kind = 0; kind < CONSUMER_KINDS; kind++)
         base_buf_init(&state->consumers[kind].cursor, 1 << 20);
     check_all_consumers(run);

@@ -59,10 +59,10 @@ struct result {
 };
 
 struct query {
-    struct base_filter filters[FILTERS_MAX];
+    struct model_filter filters[FILTERS_MAX];
     struct condition conditions[FILTERS_MAX];
     int k; /* the partition, or -1 for all */
-    struct base_rows rows;
+    struct model_rows rows;
     struct result result;
 };
 
@@ -120,7 +120,7 @@ static const uint8_t lower_case_of[VALUES] = {2, 3, 2, 3, 5, 5};
 
 static struct base_slice encode_value(struct wl_client *client, bool is_text, unsigned value)
 {
-    const size_t len = !is_text ? 4 : value < 4 ? 1 : BASE_INDEX_TERM_LEN_MAX + 10;
+    const size_t len = !is_text ? 4 : value < 4 ? 1 : MODEL_INDEX_TERM_LEN_MAX + 10;
     uint8_t *bytes = cluster_must(base_arena_alloc(&client->base->arena, len));
     memset(bytes, 'x', len);
     if (is_text)
@@ -157,41 +157,41 @@ static uint32_t get_column(const struct wl_client *client, enum cell cell)
 
 /* Writes. */
 
-static void put_cell(struct wl_client *client, struct base_row_builder *builder,
+static void put_cell(struct wl_client *client, struct model_row_builder *builder,
                      const struct write *w, enum cell which, int64_t now_s)
 {
-    struct base_cell cell = {.column = get_column(client, which), .ts = w->ts};
+    struct model_cell cell = {.column = get_column(client, which), .ts = w->ts};
     if (is_in_map(which))
         cell.path = encode_path(client, which - CELL_M);
     if (w->values[which] == NULL_VALUE) {
-        cell.flags = BASE_CELL_DEAD;
+        cell.flags = MODEL_CELL_DEAD;
         cell.local_s = now_s;
     } else {
         cell.value = encode_value(client, which == CELL_T, w->values[which]);
-        cell.flags = w->ttl ? BASE_CELL_EXPIRING : 0;
+        cell.flags = w->ttl ? MODEL_CELL_EXPIRING : 0;
         cell.ttl = w->ttl;
         cell.local_s = w->expires_s;
     }
-    CL_OK(base_row_put_cell(builder, &cell));
+    CL_OK(model_row_put_cell(builder, &cell));
 }
 
 /* Draws the changes to the cells of a row, and adds them to the row and to `w`. */
-static void draw_cells(struct wl_client *client, struct base_row_builder *builder, struct write *w,
+static void draw_cells(struct wl_client *client, struct model_row_builder *builder, struct write *w,
                        int64_t now_s)
 {
     const unsigned first = draw_below(client, CELL_LIVENESS), second = draw_below(client, CELLS);
     const bool is_insert = draw_below(client, 5) == 0, replaces_map = draw_below(client, 10) == 0;
     if (is_insert) {
         w->values[CELL_LIVENESS] = 0;
-        CL_OK(base_row_put_liveness(builder, w->ttl, w->expires_s));
+        CL_OK(model_row_put_liveness(builder, w->ttl, w->expires_s));
     }
     for (enum cell cell = 0; cell < CELL_LIVENESS; cell++) {
         if (replaces_map && cell == CELL_M)
-            CL_OK(
-                base_row_put_cell(builder, &(struct base_cell){.column = get_column(client, cell),
-                                                               .flags = BASE_CELL_COMPLEX_DELETION,
-                                                               .ts = w->ts - 1,
-                                                               .local_s = now_s}));
+            CL_OK(model_row_put_cell(builder,
+                                     &(struct model_cell){.column = get_column(client, cell),
+                                                          .flags = MODEL_CELL_COMPLEX_DELETION,
+                                                          .ts = w->ts - 1,
+                                                          .local_s = now_s}));
         if (is_insert || cell == first || cell == second) {
             w->values[cell] = draw_below(client, VALUES + 1);
             put_cell(client, builder, w, cell, now_s);
@@ -204,29 +204,29 @@ static void draw_cells(struct wl_client *client, struct base_row_builder *builde
 /* Draws the effect of `w` and encodes its mutation. */
 static void draw_mutation(struct wl_client *client, int k, struct write *w, int64_t now_s)
 {
-    const struct base_deletion deletion = {w->ts, now_s};
+    const struct model_deletion deletion = {w->ts, now_s};
     const unsigned dice = draw_below(client, 100);
     const bool deletes_partition = dice < 2, is_static = !deletes_partition && dice < 12;
-    struct base_row_builder builder;
+    struct model_row_builder builder;
     struct base_buf row;
     base_buf_init_in_arena(&row, &client->base->arena, 4096);
     w->c = deletes_partition || is_static ? WHOLE_PARTITION : draw_below(client, ROWS);
     memset(w->values, deletes_partition ? NULL_VALUE : UNCHANGED, sizeof w->values);
-    CL_OK(base_row_begin(&builder, &row, w->ts));
+    CL_OK(model_row_begin(&builder, &row, w->ts));
     if (is_static) {
         w->values[CELL_S] = draw_below(client, VALUES + 1);
         put_cell(client, &builder, w, CELL_S, now_s);
     } else if (dice >= 95) {
         memset(w->values, NULL_VALUE, CELL_S);
-        CL_OK(base_row_put_deletion(&builder, deletion));
+        CL_OK(model_row_put_deletion(&builder, deletion));
     } else if (!deletes_partition) {
         draw_cells(client, &builder, w, now_s);
     }
-    base_row_end(&builder);
-    const struct base_mutation_row_part part = {wl_encode_ckey(client, w->c), base_buf_view(&row)};
-    CL_OK(base_mutation_put(
+    model_row_end(&builder);
+    const struct model_mutation_row_part part = {wl_encode_ckey(client, w->c), base_buf_view(&row)};
+    CL_OK(model_mutation_put(
         &client->base->bytes, client->run->tables[0].id, wl_encode_pkey(client, k),
-        deletes_partition ? deletion : BASE_DELETION_NONE,
+        deletes_partition ? deletion : MODEL_DELETION_NONE,
         is_static ? part.row : (struct base_slice){0}, NULL, 0, &part, w->c != WHOLE_PARTITION));
     client->base->write.spec.mutation_count = 1;
 }
@@ -260,7 +260,7 @@ static void start_write(struct wl_client *client)
 
 /* Filters. */
 
-static void add_filter(struct wl_client *client, struct base_filter filter,
+static void add_filter(struct wl_client *client, struct model_filter filter,
                        struct condition condition)
 {
     size_t *count = &client->base->cmd.filter_count;
@@ -273,15 +273,15 @@ static void draw_map_filter(struct wl_client *client)
 {
     const unsigned key = draw_below(client, MAP_KEYS), value = draw_below(client, VALUES);
     const unsigned dice = draw_below(client, 3);
-    struct base_filter filter = {.column = get_column(client, CELL_M),
-                                 .op = BASE_FILTER_ENTRY,
-                                 .operand = encode_value(client, false, dice == 0 ? key : value)};
+    struct model_filter filter = {.column = get_column(client, CELL_M),
+                                  .op = MODEL_FILTER_ENTRY,
+                                  .operand = encode_value(client, false, dice == 0 ? key : value)};
     struct condition condition = {false, CELL_M + key, CELL_M + key, 1u << value};
     if (dice == 0) {
-        filter.op = BASE_FILTER_CONTAINS_KEY;
+        filter.op = MODEL_FILTER_CONTAINS_KEY;
         condition.values = (1u << VALUES) - 1;
     } else if (dice == 1) {
-        filter.op = BASE_FILTER_CONTAINS;
+        filter.op = MODEL_FILTER_CONTAINS;
         condition.first = CELL_M;
         condition.last = CELL_M + MAP_KEYS - 1;
     } else {
@@ -291,34 +291,34 @@ static void draw_map_filter(struct wl_client *client)
 }
 
 /* Adds a comparison with a random operator on the column of `filter` and `condition`. */
-static void draw_comparison(struct wl_client *client, struct base_filter filter,
+static void draw_comparison(struct wl_client *client, struct model_filter filter,
                             struct condition condition)
 {
-    static const enum base_filter_op ops[] = {BASE_FILTER_EQ, BASE_FILTER_IN, BASE_FILTER_LT,
-                                              BASE_FILTER_LE, BASE_FILTER_GT, BASE_FILTER_GE};
+    static const enum model_filter_op ops[] = {MODEL_FILTER_EQ, MODEL_FILTER_IN, MODEL_FILTER_LT,
+                                               MODEL_FILTER_LE, MODEL_FILTER_GT, MODEL_FILTER_GE};
     const bool is_text = condition.first == CELL_T;
     const unsigned operand = draw_below(client, VALUES), list = draw_below(client, 1u << VALUES);
     struct base_buf encoded_list;
     base_buf_init_in_arena(&encoded_list, &client->base->arena, 4096);
     filter.op = ops[draw_below(client, BASE_COUNT(ops))];
     if (is_text && draw_below(client, 3) == 0) {
-        filter.op = BASE_FILTER_EQ;
-        filter.analysis = BASE_ANALYSIS_LOWER_CASE;
+        filter.op = MODEL_FILTER_EQ;
+        filter.analysis = MODEL_ANALYSIS_LOWER_CASE;
     }
     for (unsigned value = 0; value < VALUES; value++) {
         const bool matches = filter.analysis ? lower_case_of[value] == lower_case_of[operand]
-                             : filter.op == BASE_FILTER_IN ? list >> value & 1
-                             : filter.op == BASE_FILTER_EQ ? value == operand
-                             : filter.op == BASE_FILTER_LT ? value < operand
-                             : filter.op == BASE_FILTER_LE ? value <= operand
-                             : filter.op == BASE_FILTER_GT ? value > operand
-                                                           : value >= operand;
+                             : filter.op == MODEL_FILTER_IN ? list >> value & 1
+                             : filter.op == MODEL_FILTER_EQ ? value == operand
+                             : filter.op == MODEL_FILTER_LT ? value < operand
+                             : filter.op == MODEL_FILTER_LE ? value <= operand
+                             : filter.op == MODEL_FILTER_GT ? value > operand
+                                                            : value >= operand;
         condition.values |= (unsigned)matches << value;
-        if (matches && filter.op == BASE_FILTER_IN)
+        if (matches && filter.op == MODEL_FILTER_IN)
             CL_OK(base_buf_put_bytes(&encoded_list, encode_value(client, is_text, value)));
     }
-    filter.operand = filter.op == BASE_FILTER_IN ? base_buf_view(&encoded_list)
-                                                 : encode_value(client, is_text, operand);
+    filter.operand = filter.op == MODEL_FILTER_IN ? base_buf_view(&encoded_list)
+                                                  : encode_value(client, is_text, operand);
     add_filter(client, filter, condition);
 }
 
@@ -327,7 +327,7 @@ static void draw_filters(struct wl_client *client)
 {
     const enum cell cell = draw_below(client, CELLS);
     const bool is_on_row_number = cell == CELL_LIVENESS;
-    const struct base_filter filter = {
+    const struct model_filter filter = {
         .column = is_on_row_number ? wl_column_id(client->run, 0, "c") : get_column(client, cell)};
     for (int count = draw_below(client, 3) ? 1 : 2; count > 0; count--) {
         if (is_in_map(cell))
@@ -341,14 +341,14 @@ static void draw_filters(struct wl_client *client)
 
 static void decode_cells(struct wl_client *client, struct base_slice encoded, struct row *out)
 {
-    struct base_row row;
-    struct base_cell cell;
+    struct model_row row;
+    struct model_cell cell;
     if (!encoded.len)
         return;
-    BASE_ASSERT(base_row_decode(encoded, &row));
-    if (row.flags & BASE_ROW_LIVENESS)
+    BASE_ASSERT(model_row_decode(encoded, &row));
+    if (row.flags & MODEL_ROW_LIVENESS)
         out->values[CELL_LIVENESS] = 0;
-    for (struct base_cells cells = base_cells_begin(&row); base_cells_next(&cells, &cell) > 0;)
+    for (struct model_cells cells = model_cells_begin(&row); model_cells_next(&cells, &cell) > 0;)
         for (enum cell i = 0; i < CELLS; i++)
             if (i != CELL_LIVENESS && cell.column == get_column(client, i) &&
                 (!is_in_map(i) || base_slice_equal(cell.path, encode_path(client, i - CELL_M))))
@@ -363,12 +363,12 @@ static bool precedes(struct wl_client *client, int k, int c, const struct row *r
 }
 
 /* Appends the rows of the current source to `result`. */
-static int collect_rows(struct wl_client *client, struct base_rows *rows, struct result *result)
+static int collect_rows(struct wl_client *client, struct model_rows *rows, struct result *result)
 {
-    struct base_live_row live;
+    struct model_live_row live;
     struct base_err err;
     int rc;
-    while ((rc = base_rows_next(rows, &live, &err)) == BASE_OK && live.pkey.len) {
+    while ((rc = model_rows_next(rows, &live, &err)) == BASE_OK && live.pkey.len) {
         struct row row = {0};
         while (row.k < PARTITIONS && !base_slice_equal(wl_encode_pkey(client, row.k), live.pkey))
             row.k++;
@@ -494,17 +494,17 @@ static void check_result(struct wl_client *client, bool is_complete)
 
 static int read_store(struct wl_client *client, bool no_index, struct result *result)
 {
-    struct base_read cmd = client->base->cmd;
-    struct base_source *source;
-    struct base_rows rows = {0};
+    struct model_read cmd = client->base->cmd;
+    struct model_source *source;
+    struct model_rows rows = {0};
     struct base_err err;
     cmd.no_index = no_index;
     int rc = cluster_store_read(client->base->node, &cmd, &source, &err);
     if (rc != BASE_OK)
         return rc;
-    base_rows_open(&rows, &cmd, client->base->table, source);
+    model_rows_open(&rows, &cmd, client->base->table, source);
     rc = collect_rows(client, &rows, result);
-    base_rows_close(&rows);
+    model_rows_close(&rows);
     return rc;
 }
 
@@ -548,10 +548,10 @@ static void draw_query(struct wl_client *client)
     struct query *query = get_query(client);
     const int k = draw_below(client, PARTITIONS);
     query->k = draw_below(client, 5) ? -1 : k;
-    base->table = base_schema_table_by_id(base->schema, base->of->id);
-    base->cmd = BASE_READ_INIT;
+    base->table = model_schema_table_by_id(base->schema, base->of->id);
+    base->cmd = MODEL_READ_INIT;
     base->cmd.table_id = base->of->id;
-    base->cmd.slices = base_slices_all;
+    base->cmd.slices = model_slices_all;
     base->cmd.epoch = base->schema->epoch;
     base->cmd.now_s = base_clock_wall_s(&base->node->clock.base);
     base->cmd.filters = query->filters;
@@ -566,13 +566,13 @@ static void consume_page(struct wl_client *client)
 {
     const struct cl_client *base = client->base;
     struct query *query = get_query(client);
-    const struct base_merge_options options = {
+    const struct model_merge_options options = {
         .purge = {.now_s = base->cmd.now_s, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN}};
-    struct base_source *page, *live;
+    struct model_source *page, *live;
     struct base_err err;
-    CL_OK(base_page_open_source(base->read.page, false, NULL, &page, &err));
-    CL_OK(base_merge_open(&page, 1, &options, &live, &err));
-    base_rows_feed_page(&query->rows, live, base->read.more);
+    CL_OK(model_page_open_source(base->read.page, false, NULL, &page, &err));
+    CL_OK(model_merge_open(&page, 1, &options, &live, &err));
+    model_rows_feed_page(&query->rows, live, base->read.more);
     CL_OK(collect_rows(client, &query->rows, &query->result));
     live->ops->close(live);
     query->rows.source = NULL;
@@ -602,7 +602,7 @@ static void finish_page(struct repl_read *read)
         return;
     }
     check_result(client, has_page && !is_at_limit);
-    base_rows_close(&query->rows);
+    model_rows_close(&query->rows);
     repl_read_close(node->repl, read);
     wl_end_request(client, &outcome);
 }
@@ -626,7 +626,7 @@ static void start_read(struct wl_client *client, void *unused)
                                     .ctx = client};
     compare_with_scan(client);
     query->result.count = 0;
-    base_rows_open(&query->rows, &base->cmd, base->table, NULL);
+    model_rows_open(&query->rows, &base->cmd, base->table, NULL);
     begin_page(client);
     repl_read_start(base->node->repl, &base->read);
 }

@@ -16,8 +16,8 @@ struct writer {
     uint32_t attempted[WL_ERAS_MAX], acknowledged[WL_ERAS_MAX];
     uint8_t value[4]; /* of the current write */
     struct repl_transaction transaction;
-    struct base_transaction spec;
-    struct base_transaction_partition partition;
+    struct model_transaction spec;
+    struct model_transaction_partition partition;
 };
 
 struct state {
@@ -33,7 +33,7 @@ static struct writer *get_writer(const struct wl_client *client)
 
 static void check_row(struct wl_client *client, const struct writer *writer, struct base_slice row)
 {
-    struct base_cell cell;
+    struct model_cell cell;
     const uint32_t value = wl_find_cell(row, wl_column_id(client->run, 0, "v"), &cell)
                                ? base_get_be32(cell.value.data)
                                : 0;
@@ -64,7 +64,7 @@ static void finish_transaction(struct repl_transaction *transaction)
     wl_end_request(client, &transaction->outcome);
 }
 
-static int decide(struct base_transaction *spec, struct base_err *err)
+static int decide(struct model_transaction *spec, struct base_err *err)
 {
     (void)err;
     spec->mutations = spec->footprint;
@@ -77,12 +77,12 @@ static void start_transaction(struct wl_client *client)
     struct writer *writer = get_writer(client);
     struct cl_client *base = client->base;
     writer->client = client;
-    writer->partition = (struct base_transaction_partition){
+    writer->partition = (struct model_transaction_partition){
         client->run->tables[0].id, wl_encode_pkey(client, (int)client->index)};
-    writer->spec = (struct base_transaction){.partitions = &writer->partition,
-                                             .partition_count = 1,
-                                             .footprint = base_buf_view(&base->bytes),
-                                             .decide = decide};
+    writer->spec = (struct model_transaction){.partitions = &writer->partition,
+                                              .partition_count = 1,
+                                              .footprint = base_buf_view(&base->bytes),
+                                              .decide = decide};
     writer->transaction =
         (struct repl_transaction){.spec = &writer->spec, .done = finish_transaction};
     cl_request_begins(base, CL_WRITE, client->run->w->options.config.conditional_timeout_ns);
@@ -90,14 +90,14 @@ static void start_transaction(struct wl_client *client)
 }
 
 /* IF v < the new number, so that a request that is delayed beyond the next one has no effect. */
-static void add_condition(struct wl_client *client, const struct base_cell *cell)
+static void add_condition(struct wl_client *client, const struct model_cell *cell)
 {
-    const struct base_condition_operand operand = {.value = cell->value};
+    const struct model_condition_operand operand = {.value = cell->value};
     struct base_buf *out = &client->base->condition;
     CL_OK(base_buf_put_varint(out, 1));
-    CL_OK(base_condition_put_column(out, wl_encode_ckey(client, wl_era_row(client->era, 0)),
-                                    cell->column, BASE_CONDITION_LT, BASE_CONDITION_WHOLE,
-                                    (struct base_slice){0}, 0, &operand, 1));
+    CL_OK(model_condition_put_column(out, wl_encode_ckey(client, wl_era_row(client->era, 0)),
+                                     cell->column, MODEL_CONDITION_LT, MODEL_CONDITION_WHOLE,
+                                     (struct base_slice){0}, 0, &operand, 1));
 }
 
 static void start_request(struct wl_client *client)
@@ -110,9 +110,9 @@ static void start_request(struct wl_client *client)
         return;
     }
     base_put_be32(writer->value, ++writer->attempted[client->era]);
-    const struct base_cell cell = {.column = wl_column_id(client->run, 0, "v"),
-                                   .ts = cluster_node_timestamp(client->base->node),
-                                   .value = base_slice(writer->value, sizeof writer->value)};
+    const struct model_cell cell = {.column = wl_column_id(client->run, 0, "v"),
+                                    .ts = cluster_node_timestamp(client->base->node),
+                                    .value = base_slice(writer->value, sizeof writer->value)};
     wl_add_row(client, 0, k, row, &cell, 1);
     if (dice < 55)
         add_condition(client, &cell);

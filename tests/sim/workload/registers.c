@@ -49,7 +49,7 @@ static unsigned get_register(unsigned era, unsigned k)
 static void get_value(const struct wl_client *client, struct base_slice row,
                       char out[REGISTER_VALUE_SIZE])
 {
-    struct base_cell cell;
+    struct model_cell cell;
     out[0] = 0;
     if (wl_find_cell(row, wl_column_id(client->run, 0, "v"), &cell))
         snprintf(out, REGISTER_VALUE_SIZE, "%.*s", BASE_SLICE_ARG(cell.value));
@@ -95,7 +95,7 @@ static void finish_compare_and_set(struct wl_client *client, enum cm_outcome out
 
 static void add_row(struct wl_client *client, unsigned row, const char *value, int64_t ts)
 {
-    const struct base_cell cell = {
+    const struct model_cell cell = {
         .column = wl_column_id(client->run, 0, "v"), .ts = ts, .value = base_slice_str(value)};
     wl_add_row(client, 0, (int)get_client_state(client)->k, wl_era_row(client->era, row), &cell, 1);
 }

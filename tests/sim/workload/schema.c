@@ -9,14 +9,14 @@
 #define STATEMENT_SIZE 256
 #define NAME_SIZE 48
 
-static const struct base_table *find_table(const struct base_schema *schema,
-                                           const struct cm_table *t)
+static const struct model_table *find_table(const struct model_schema *schema,
+                                            const struct cm_table *t)
 {
-    return base_schema_table(schema, base_slice_str(t->keyspace), base_slice_str(t->name));
+    return model_schema_table(schema, base_slice_str(t->keyspace), base_slice_str(t->name));
 }
 
 /* Returns the index of the first base table that `schema` lacks, or run->table_count. */
-static size_t find_missing_table(const struct wl_run *run, const struct base_schema *schema)
+static size_t find_missing_table(const struct wl_run *run, const struct model_schema *schema)
 {
     size_t i = 0;
     while (i < run->table_count &&
@@ -25,15 +25,15 @@ static size_t find_missing_table(const struct wl_run *run, const struct base_sch
     return i;
 }
 
-bool wl_has_tables(const struct wl_run *run, const struct base_schema *schema)
+bool wl_has_tables(const struct wl_run *run, const struct model_schema *schema)
 {
     return find_missing_table(run, schema) == run->table_count;
 }
 
 /* Translates a statement about table `t` into a change, which points into `arena` and `schema`. */
-static struct base_change compile_ddl(struct wl_run *run, const struct cm_table *t,
-                                      const char *text, const struct base_schema *schema,
-                                      int64_t now_us, struct base_arena *arena)
+static struct model_change compile_ddl(struct wl_run *run, const struct cm_table *t,
+                                       const char *text, const struct model_schema *schema,
+                                       int64_t now_us, struct base_arena *arena)
 {
     struct cql_context context = {
         .schema = schema, .keyspace = base_slice_str(t->keyspace), .now_us = now_us};
@@ -62,7 +62,7 @@ static void format_index_name(const struct wl_table *spec, size_t i, char name[N
     snprintf(name, NAME_SIZE, "%s_index%.0zu", spec->name, i);
 }
 
-static bool has_index(const struct base_table *table, const char *name)
+static bool has_index(const struct model_table *table, const char *name)
 {
     for (size_t i = 0; i < table->index_count; i++)
         if (base_slice_equal(table->indexes[i].name, base_slice_str(name)))
@@ -80,7 +80,7 @@ static void format_create_index(const struct wl_table *spec, size_t i, char text
 /* Adds a statement about table number `i` to the log of a cluster that has not started. */
 static void apply_ddl(struct wl_run *run, size_t i, const char *text, struct base_arena *arena)
 {
-    const struct base_change change =
+    const struct model_change change =
         compile_ddl(run, &run->tables[i], text, run->load->log.schema, 0, arena);
     cluster_world_change(run->w, &change);
 }
@@ -107,11 +107,11 @@ void wl_create_tables(struct wl_mix *mix)
 }
 
 /* Draws a statement that changes table number `index`, or creates it if it is missing. */
-static void draw_statement(struct wl_run *run, size_t index, const struct base_schema *schema,
+static void draw_statement(struct wl_run *run, size_t index, const struct model_schema *schema,
                            char text[STATEMENT_SIZE])
 {
     const struct wl_table *spec = &run->workload->tables[index];
-    const struct base_table *table = find_table(schema, &run->tables[index]);
+    const struct model_table *table = find_table(schema, &run->tables[index]);
     struct rng *rng = &run->w->rng;
     const size_t index_count = count_indexes(spec);
     const size_t chosen = index_count > 1 ? rng_below(rng, index_count) : 0;
@@ -149,7 +149,7 @@ bool wl_start_schema_change(struct wl_client *client)
     }
     const struct cm_table *t = &run->tables[index];
     if (base->node->coordinator_only ||
-        !base_schema_keyspace(base->schema, base_slice_str(t->keyspace)))
+        !model_schema_keyspace(base->schema, base_slice_str(t->keyspace)))
         return false;
     draw_statement(run, index, base->schema, text);
     base->body =
@@ -158,22 +158,22 @@ bool wl_start_schema_change(struct wl_client *client)
     return true;
 }
 
-bool wl_record_change(struct wl_mix *mix, const struct base_change *change)
+bool wl_record_change(struct wl_mix *mix, const struct model_change *change)
 {
-    const struct base_schema *schema = mix->load->log.schema;
+    const struct model_schema *schema = mix->load->log.schema;
     bool concerns_workload = false;
     for (struct wl_run *run = mix->runs; run < mix->runs + WL_KINDS; run++)
         for (size_t i = 0; i < run->table_count; i++) {
             struct cm_table *t = &run->tables[i];
-            const struct base_table *table = find_table(schema, t);
+            const struct model_table *table = find_table(schema, t);
             t->id = table ? table->id : (struct base_uuid){{0}};
             if (table)
-                cl_init_replication(mix->load, base_schema_keyspace(schema, table->keyspace),
+                cl_init_replication(mix->load, model_schema_keyspace(schema, table->keyspace),
                                     &t->replication);
             if (!base_slice_equal(change->name, base_slice_str(t->name)))
                 continue;
             concerns_workload = true;
-            if (change->kind == BASE_CHANGE_TABLE_TRUNCATE) {
+            if (change->kind == MODEL_CHANGE_TABLE_TRUNCATE) {
                 run->table_eras[i] = ++run->era;
                 run->era_epochs[run->era] = schema->epoch;
             }

@@ -14,11 +14,11 @@ struct request {
     struct wl_client *client;
     struct bank_transaction model;
     struct repl_transaction transaction;
-    struct base_transaction spec;
-    struct base_transaction_read reads[BANK_ACCOUNTS];
-    struct base_transaction_partition partitions[BANK_ACCOUNTS];
-    struct base_read commands[BANK_ACCOUNTS];
-    struct base_range range;
+    struct model_transaction spec;
+    struct model_transaction_read reads[BANK_ACCOUNTS];
+    struct model_transaction_partition partitions[BANK_ACCOUNTS];
+    struct model_read commands[BANK_ACCOUNTS];
+    struct model_range range;
 };
 
 struct state {
@@ -34,7 +34,7 @@ static size_t get_table(int account)
 static int32_t get_int(const struct wl_run *run, size_t table, struct base_slice row,
                        const char *column)
 {
-    struct base_cell cell;
+    struct model_cell cell;
     return wl_find_cell(row, wl_column_id(run, table, column), &cell)
                ? (int32_t)base_get_be32(cell.value.data)
                : 0;
@@ -42,19 +42,19 @@ static int32_t get_int(const struct wl_run *run, size_t table, struct base_slice
 
 static void read_account(struct request *r, int index)
 {
-    struct base_transaction_read *read = &r->reads[index];
+    struct model_transaction_read *read = &r->reads[index];
     const size_t table = get_table(r->model.accounts[index]);
-    struct base_rows rows = {0};
-    struct base_live_row live;
+    struct model_rows rows = {0};
+    struct model_live_row live;
     struct base_err err;
-    base_rows_open(&rows, read->cmd, read->table, read->rows);
+    model_rows_open(&rows, read->cmd, read->table, read->rows);
     read->rows = NULL;
-    CL_OK(base_rows_next(&rows, &live, &err));
+    CL_OK(model_rows_next(&rows, &live, &err));
     const struct base_slice row = live.pkey.len ? live.row : (struct base_slice){0};
     r->model.values[index] =
         (struct bank_account){.gain = get_int(r->client->run, table, row, "gain"),
                               .version = (unsigned)get_int(r->client->run, table, row, "version")};
-    base_rows_close(&rows);
+    model_rows_close(&rows);
 }
 
 static void write_account(struct request *r, int index, int64_t ts)
@@ -64,11 +64,11 @@ static void write_account(struct request *r, int index, int64_t ts)
     const int number = r->model.accounts[index];
     const uint32_t values[] = {account->version % WL_PARTITIONS, (uint32_t)account->gain,
                                account->version};
-    struct base_cell cells[BASE_COUNT(columns)];
+    struct model_cell cells[BASE_COUNT(columns)];
     uint8_t bytes[BASE_COUNT(columns)][4];
     for (size_t i = 0; i < BASE_COUNT(columns); i++) {
         base_put_be32(bytes[i], values[i]);
-        cells[i] = (struct base_cell){
+        cells[i] = (struct model_cell){
             .column = wl_column_id(r->client->run, get_table(number), columns[i]),
             .ts = ts,
             .value = base_slice(bytes[i], 4)};
@@ -77,7 +77,7 @@ static void write_account(struct request *r, int index, int64_t ts)
                BASE_COUNT(cells));
 }
 
-static int decide(struct base_transaction *spec, struct base_err *err)
+static int decide(struct model_transaction *spec, struct base_err *err)
 {
     struct request *r = BASE_CONTAINER(spec, struct request, spec);
     struct cl_client *base = r->client->base;
@@ -123,28 +123,28 @@ static void start_transaction(struct wl_client *client, void *model)
     bank_begin(&state->banks[client->era], &r->model);
     for (int i = 0; i < r->model.count; i++) {
         const int account = r->model.accounts[i];
-        struct base_read *cmd = &r->commands[i];
-        *cmd = BASE_READ_INIT;
+        struct model_read *cmd = &r->commands[i];
+        *cmd = MODEL_READ_INIT;
         cmd->table_id = client->run->tables[get_table(account)].id;
         cmd->pkey = wl_encode_pkey(client, account);
-        cmd->slices = (struct base_slices){&r->range, 1};
+        cmd->slices = (struct model_slices){&r->range, 1};
         cmd->epoch = base->schema->epoch;
         cmd->now_s = base_clock_wall_s(&base->node->clock.base);
-        r->reads[i] = (struct base_transaction_read){
-            .table = base_schema_table_by_id(base->schema, cmd->table_id), .cmd = cmd};
-        r->partitions[i] = (struct base_transaction_partition){cmd->table_id, cmd->pkey};
+        r->reads[i] = (struct model_transaction_read){
+            .table = model_schema_table_by_id(base->schema, cmd->table_id), .cmd = cmd};
+        r->partitions[i] = (struct model_transaction_partition){cmd->table_id, cmd->pkey};
     }
     base->write.spec.mutation_count = 0;
     for (int i = 0; i < r->model.count; i++)
         write_account(r, i, 0);
     struct base_slice footprint;
     CL_OK(base_arena_copy(&base->arena, base_buf_view(&base->bytes), &footprint));
-    r->spec = (struct base_transaction){.footprint = footprint,
-                                        .reads = r->reads,
-                                        .read_count = (size_t)r->model.count,
-                                        .partitions = r->partitions,
-                                        .partition_count = (size_t)r->model.count,
-                                        .decide = decide};
+    r->spec = (struct model_transaction){.footprint = footprint,
+                                         .reads = r->reads,
+                                         .read_count = (size_t)r->model.count,
+                                         .partitions = r->partitions,
+                                         .partition_count = (size_t)r->model.count,
+                                         .decide = decide};
     r->transaction = (struct repl_transaction){.spec = &r->spec, .done = finish_transaction};
     cl_request_begins(base, CL_WRITE, base->load->w->options.config.conditional_timeout_ns);
     repl_transaction_start(base->node->repl, &r->transaction);

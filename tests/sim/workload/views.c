@@ -63,7 +63,7 @@ static void start_write(struct wl_client *client)
     /* With TTLs, the low digits make the timestamp unique. */
     vl.ts_base = vl.no_ttl ? ts : ts * 1000 + number % 1000;
     vl.ts_max = 1;
-    vl.table = base_schema_table_by_id(base->schema, client->run->tables[0].id);
+    vl.table = model_schema_table_by_id(base->schema, client->run->tables[0].id);
     vl.now_s = base_clock_wall_s(&base->node->clock.base);
     while (base->bytes.len == 0)
         vl_draw_write(&base->bytes);
@@ -138,23 +138,23 @@ void wl_await_view_builds(struct wl_mix *mix)
 
 /* Merges all members' rows of `table`, which is `view` or its base table, and formats them as rows
  * of the view. */
-static void read_lines(struct cluster_world *w, const struct base_table *table,
-                       const struct base_table *view, int64_t now_s, struct vl_lines *out)
+static void read_lines(struct cluster_world *w, const struct model_table *table,
+                       const struct model_table *view, int64_t now_s, struct vl_lines *out)
 {
-    struct base_source **sources = cluster_must(calloc(w->options.nodes, sizeof *sources));
-    const struct base_merge_options live_only = {
+    struct model_source **sources = cluster_must(calloc(w->options.nodes, sizeof *sources));
+    const struct model_merge_options live_only = {
         .purge = {.now_s = now_s, .purgeable_ts = INT64_MAX, .live_only = true}};
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_source *merged;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_source *merged;
     struct base_err err;
     size_t count = 0;
     cmd.table_id = table->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.now_s = now_s;
     for (size_t i = 0; i < w->options.nodes; i++)
         if (!w->nodes[i].outside)
             CL_OK(cluster_store_read(&w->nodes[i], &cmd, &sources[count++], &err));
-    CL_OK(base_merge_open(sources, count, &live_only, &merged, &err));
+    CL_OK(model_merge_open(sources, count, &live_only, &merged, &err));
     vl_read_lines(merged, &cmd, table, view, out);
     free(sources);
 }
@@ -164,10 +164,10 @@ void wl_compare_views(struct wl_run *run)
     static struct vl_lines expected, found;
     const int64_t now_s = base_clock_wall_s(&run->w->nodes[0].clock.base) + AFTER_ALL_TTLS_S;
     for (size_t i = 0; i < run->table_count; i++) {
-        const struct base_table *table =
-            base_schema_table_by_id(run->load->log.schema, run->tables[i].id);
+        const struct model_table *table =
+            model_schema_table_by_id(run->load->log.schema, run->tables[i].id);
         for (size_t v = 0; table && v < table->view_count; v++) {
-            const struct base_table *view = table->views[v];
+            const struct model_table *view = table->views[v];
             read_lines(run->w, table, view, now_s, &expected);
             read_lines(run->w, view, view, now_s, &found);
             if (!vl_equal(run->workload->name, view, &expected, &found))

@@ -100,9 +100,9 @@ void wl_print_outcomes(const struct wl_mix *mix, FILE *out)
 
 uint32_t wl_column_id(const struct wl_run *run, size_t table, const char *name)
 {
-    const struct base_table *found =
-        base_schema_table_by_id(run->load->log.schema, run->tables[table].id);
-    return base_table_column(found, base_slice_str(name))->id;
+    const struct model_table *found =
+        model_schema_table_by_id(run->load->log.schema, run->tables[table].id);
+    return model_table_column(found, base_slice_str(name))->id;
 }
 
 struct base_slice wl_encode_pkey(struct wl_client *client, int k)
@@ -120,41 +120,41 @@ struct base_slice wl_encode_ckey(struct wl_client *client, int c)
     bool exact = true;
     base_put_be32(value, (uint32_t)c);
     base_buf_init_in_arena(&key, &client->base->arena, 64);
-    CL_OK(base_ckey_put(base_type_scalar(BASE_TYPE_INT), false, base_slice(value, sizeof value),
-                        &key, &exact, NULL));
-    CL_OK(base_ckey_end(BASE_KEY_AT, &key));
+    CL_OK(model_ckey_put(model_type_scalar(MODEL_TYPE_INT), false, base_slice(value, sizeof value),
+                         &key, &exact, NULL));
+    CL_OK(model_ckey_end(MODEL_KEY_AT, &key));
     return base_buf_view(&key);
 }
 
-bool wl_find_cell(struct base_slice encoded, uint32_t column, struct base_cell *out)
+bool wl_find_cell(struct base_slice encoded, uint32_t column, struct model_cell *out)
 {
-    struct base_row row;
+    struct model_row row;
     if (!encoded.len)
         return false;
-    BASE_ASSERT(base_row_decode(encoded, &row));
-    struct base_cells cells = base_cells_begin(&row);
-    while (base_cells_next(&cells, out) > 0)
+    BASE_ASSERT(model_row_decode(encoded, &row));
+    struct model_cells cells = model_cells_begin(&row);
+    while (model_cells_next(&cells, out) > 0)
         if (out->column == column)
-            return !(out->flags & BASE_CELL_DEAD);
+            return !(out->flags & MODEL_CELL_DEAD);
     return false;
 }
 
-void wl_add_row(struct wl_client *client, size_t table, int k, int c, const struct base_cell *cells,
-                size_t cell_count)
+void wl_add_row(struct wl_client *client, size_t table, int k, int c,
+                const struct model_cell *cells, size_t cell_count)
 {
     struct cl_client *base = client->base;
-    struct base_row_builder builder;
+    struct model_row_builder builder;
     struct base_buf row;
     const struct base_slice pkey = wl_encode_pkey(client, k), ckey = wl_encode_ckey(client, c);
     base_buf_init_in_arena(&row, &base->arena, 4096);
-    CL_OK(base_row_begin(&builder, &row, cells[0].ts));
-    if (!(cells[0].flags & BASE_CELL_COUNTER))
-        CL_OK(base_row_put_liveness(&builder, 0, 0));
+    CL_OK(model_row_begin(&builder, &row, cells[0].ts));
+    if (!(cells[0].flags & MODEL_CELL_COUNTER))
+        CL_OK(model_row_put_liveness(&builder, 0, 0));
     for (size_t i = 0; i < cell_count; i++)
-        CL_OK(base_row_put_cell(&builder, &cells[i]));
-    base_row_end(&builder);
-    CL_OK(base_mutation_put_row(&base->bytes, client->run->tables[table].id, pkey, ckey,
-                                base_buf_view(&row)));
+        CL_OK(model_row_put_cell(&builder, &cells[i]));
+    model_row_end(&builder);
+    CL_OK(model_mutation_put_row(&base->bytes, client->run->tables[table].id, pkey, ckey,
+                                 base_buf_view(&row)));
     base->write.spec.mutation_count++;
 }
 
@@ -273,18 +273,18 @@ void wl_start_write(struct wl_client *client, int consistency,
 static void deliver_row(struct wl_client *client, struct base_slice page)
 {
     struct cl_client *base = client->base;
-    const struct base_merge_options live_only = {
+    const struct model_merge_options live_only = {
         .purge = {.now_s = base->cmd.now_s, .purgeable_ts = INT64_MAX, .live_only = true}};
-    struct base_source *stored, *live;
-    struct base_rows rows = {0};
-    struct base_live_row row;
+    struct model_source *stored, *live;
+    struct model_rows rows = {0};
+    struct model_live_row row;
     struct base_err err;
-    CL_OK(base_page_open_source(page, false, NULL, &stored, &err));
-    CL_OK(base_merge_open(&stored, 1, &live_only, &live, &err));
-    base_rows_open(&rows, &base->cmd, base->table, live);
-    CL_OK(base_rows_next(&rows, &row, &err));
+    CL_OK(model_page_open_source(page, false, NULL, &stored, &err));
+    CL_OK(model_merge_open(&stored, 1, &live_only, &live, &err));
+    model_rows_open(&rows, &base->cmd, base->table, live);
+    CL_OK(model_rows_next(&rows, &row, &err));
     client->on_row(client, row.pkey.len ? row.row : (struct base_slice){0});
-    base_rows_close(&rows);
+    model_rows_close(&rows);
 }
 
 static void finish_read(struct repl_read *read)
@@ -304,12 +304,12 @@ void wl_start_read(struct wl_client *client, size_t table, int k, int c, int con
     const struct base_slice ckey = wl_encode_ckey(client, c);
     client->on_row = on_row;
     base->of = &client->run->tables[table];
-    base->table = base_schema_table_by_id(base->schema, base->of->id);
-    base->range = (struct base_range){ckey, ckey};
-    base->cmd = BASE_READ_INIT;
+    base->table = model_schema_table_by_id(base->schema, base->of->id);
+    base->range = (struct model_range){ckey, ckey};
+    base->cmd = MODEL_READ_INIT;
     base->cmd.table_id = base->of->id;
     base->cmd.pkey = wl_encode_pkey(client, k);
-    base->cmd.slices = (struct base_slices){&base->range, 1};
+    base->cmd.slices = (struct model_slices){&base->range, 1};
     base->cmd.epoch = base->schema->epoch;
     base->cmd.now_s = base_clock_wall_s(&base->node->clock.base);
     base->checked_read = (struct cm_read){
@@ -346,7 +346,7 @@ void wl_run_request(struct wl_run *run, void (*start)(struct wl_client *client, 
     for (int attempt = 0; attempt < FINAL_ATTEMPTS_MAX; attempt++) {
         if (!cl_pick_node(base))
             cluster_fail(run->w, "after healing no node serves");
-        base->schema = base_schema_acquire(repl_schema(base->node->repl));
+        base->schema = model_schema_acquire(repl_schema(base->node->repl));
         prepare_request(client, run);
         start(client, ctx);
         if (!cluster_run_until(run->w, cl_is_idle, run->load, 60 * CLUSTER_S))
@@ -364,28 +364,28 @@ void wl_run_request(struct wl_run *run, void (*start)(struct wl_client *client, 
 static void check_truncated_rows(struct wl_run *run, size_t index, struct cluster_node *node)
 {
     const struct cm_table *t = &run->tables[index];
-    const struct base_merge_options live_only = {
+    const struct model_merge_options live_only = {
         .purge = {.purgeable_ts = INT64_MAX, .live_only = true}};
     for (unsigned era = 0; era < run->table_eras[index]; era++) {
         struct wl_client *client = &run->mix->clients[0];
-        const struct base_range range = {wl_encode_ckey(client, wl_era_row(era, 0)),
-                                         wl_encode_ckey(client, wl_era_row(era + 1, 0) - 1)};
-        struct base_read cmd = BASE_READ_INIT;
-        struct base_source *stored, *live;
-        struct base_rows rows = {0};
-        struct base_live_row row;
+        const struct model_range range = {wl_encode_ckey(client, wl_era_row(era, 0)),
+                                          wl_encode_ckey(client, wl_era_row(era + 1, 0) - 1)};
+        struct model_read cmd = MODEL_READ_INIT;
+        struct model_source *stored, *live;
+        struct model_rows rows = {0};
+        struct model_live_row row;
         struct base_err err;
         cmd.table_id = t->id;
-        cmd.slices = (struct base_slices){&range, 1};
+        cmd.slices = (struct model_slices){&range, 1};
         CL_OK(cluster_store_read(node, &cmd, &stored, &err));
-        CL_OK(base_merge_open(&stored, 1, &live_only, &live, &err));
-        base_rows_open(&rows, &cmd, base_schema_table_by_id(run->load->log.schema, t->id), live);
-        CL_OK(base_rows_next(&rows, &row, &err));
+        CL_OK(model_merge_open(&stored, 1, &live_only, &live, &err));
+        model_rows_open(&rows, &cmd, model_schema_table_by_id(run->load->log.schema, t->id), live);
+        CL_OK(model_rows_next(&rows, &row, &err));
         if (row.pkey.len && !run->has_late_writes[era])
             cluster_fail(run->w, "%s has a row of %s.%s from before the TRUNCATE at epoch %" PRIu64,
                          node->address, t->keyspace, t->name,
                          run->era_epochs[run->table_eras[index]]);
-        base_rows_close(&rows);
+        model_rows_close(&rows);
     }
 }
 

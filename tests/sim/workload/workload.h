@@ -137,7 +137,7 @@ void wl_poll_feed(struct wl_mix *mix);
 /* Starts a request of some workload, or a schema change. Returns false if it started nothing. */
 bool wl_start_request(struct wl_client *client);
 /* Records a new entry of the metadata log. Returns true if it concerns a workload's table. */
-bool wl_record_change(struct wl_mix *mix, const struct base_change *change);
+bool wl_record_change(struct wl_mix *mix, const struct model_change *change);
 /* Runs the final checks. The cluster must be healed and idle. */
 void wl_check(struct wl_mix *mix);
 
@@ -162,11 +162,11 @@ uint32_t wl_column_id(const struct wl_run *run, size_t table, const char *name);
 struct base_slice wl_encode_pkey(struct wl_client *client, int k);
 struct base_slice wl_encode_ckey(struct wl_client *client, int c);
 /* Finds a live cell in an encoded row, which may be empty. */
-bool wl_find_cell(struct base_slice row, uint32_t column, struct base_cell *out);
+bool wl_find_cell(struct base_slice row, uint32_t column, struct model_cell *out);
 /* Appends a mutation of one row to client->base->bytes and counts it in client->base->write. The
  * cells are ordered by column ID and have one timestamp. */
-void wl_add_row(struct wl_client *client, size_t table, int k, int c, const struct base_cell *cells,
-                size_t cell_count);
+void wl_add_row(struct wl_client *client, size_t table, int k, int c,
+                const struct model_cell *cells, size_t cell_count);
 /* Sends client->base->bytes, with client->base->condition if that is not empty. client->base->op
  * records the request and lives until the end of the run. */
 void wl_start_write(struct wl_client *client, int consistency,
@@ -189,7 +189,7 @@ void wl_run_request(struct wl_run *run, void (*start)(struct wl_client *client, 
  * started none. */
 bool wl_start_schema_change(struct wl_client *client);
 /* Returns true if `schema` has all of the workload's tables, not counting views. */
-bool wl_has_tables(const struct wl_run *run, const struct base_schema *schema);
+bool wl_has_tables(const struct wl_run *run, const struct model_schema *schema);
 /* Waits until every member has built all views. */
 void wl_await_view_builds(struct wl_mix *mix);
 /* Fails the run unless each view of the workload shows exactly the rows of its base table. */

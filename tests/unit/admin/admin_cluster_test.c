@@ -6,6 +6,7 @@
 
 #include <stdio.h>
 
+#include "admin/admin.h"
 #include "tests/unit/node/node_fixture.h"
 
 static struct base_buf json, text;
@@ -34,9 +35,9 @@ static int admin(const char *command, const char *const *args, size_t count)
 {
     base_buf_reset(&json);
     base_buf_reset(&text);
-    int rc = node_admin(fixture.node, command, args, count, &json, &fixture.err);
+    int rc = admin_run(fixture.node, NULL, command, args, count, &json, &fixture.err);
     if (rc == BASE_OK)
-        OK(node_admin_render(command, base_buf_view(&json), false, &text, &fixture.err));
+        OK(admin_render(command, base_buf_view(&json), false, &text, &fixture.err));
     else
         ck_assert_uint_eq(json.len, 0);
     terminate(&json);
@@ -56,7 +57,7 @@ static int admin0(const char *command)
 static void render(const char *command, const char *answer)
 {
     base_buf_reset(&text);
-    OK(node_admin_render(command, base_slice_str(answer), false, &text, &fixture.err));
+    OK(admin_render(command, base_slice_str(answer), false, &text, &fixture.err));
     terminate(&text);
 }
 
@@ -116,12 +117,12 @@ START_TEST(standalone_has_no_peers)
     static const char *const refused[] = {"pausehandoff", "resumehandoff", "truncatehints",
                                           "drain"};
     for (size_t i = 0; i < BASE_COUNT(refused); i++) {
-        ck_assert(node_admin_changes_state(refused[i], NULL, 0));
+        ck_assert(admin_changes_state(refused[i], NULL, 0));
         FAILS(BASE_E_CLOSED, admin0(refused[i]));
         SAYS("this node does not belong to a cluster");
     }
-    ck_assert(!node_admin_changes_state("status", NULL, 0));
-    ck_assert(!node_admin_changes_state("frobnicate", NULL, 0));
+    ck_assert(!admin_changes_state("status", NULL, 0));
+    ck_assert(!admin_changes_state("frobnicate", NULL, 0));
 }
 END_TEST
 
@@ -188,11 +189,9 @@ START_TEST(status_layout)
             "\n");
     render("status", "{\"ownership\": \"unknown\", \"nodes\": []}");
     TEXT_HAS("specify a keyspace");
-    ck_assert_int_ne(node_admin_render("status", BASE_SLICE_LIT("{}"), false, &text, &fixture.err),
-                     0);
-    ck_assert_int_ne(
-        node_admin_render("status", BASE_SLICE_LIT("{\"nodes\": [1]}"), false, &text, NULL),
-        BASE_E_NOMEM);
+    ck_assert_int_ne(admin_render("status", BASE_SLICE_LIT("{}"), false, &text, &fixture.err), 0);
+    ck_assert_int_ne(admin_render("status", BASE_SLICE_LIT("{\"nodes\": [1]}"), false, &text, NULL),
+                     BASE_E_NOMEM);
 }
 END_TEST
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "admin/admin.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "node/client.h"
@@ -30,7 +31,7 @@ static int admin(const char *command, const char *a, const char *b)
     const char *args[] = {a, b};
     base_buf_reset(&json);
     base_buf_reset(&text);
-    int rc = node_admin(fixture.node, command, args, b ? 2 : a ? 1 : 0, &json, &fixture.err);
+    int rc = admin_run(fixture.node, NULL, command, args, b ? 2 : a ? 1 : 0, &json, &fixture.err);
     if (rc == BASE_OK) {
         struct base_json_reader reader;
         struct base_json_token token;
@@ -39,7 +40,7 @@ static int admin(const char *command, const char *a, const char *b)
         OK(base_json_next(&reader, &token, &fixture.err));
         OK(base_json_value(&reader, &token, &value, &fixture.err));
         ck_assert_uint_eq(value.len, json.len);
-        OK(node_admin_render(command, base_buf_view(&json), false, &text, &fixture.err));
+        OK(admin_render(command, base_buf_view(&json), false, &text, &fixture.err));
         OK(base_buf_put_u8(&text, 0));
         text.len--;
     } else {
@@ -127,12 +128,11 @@ START_TEST(mistakes_are_explained)
     SAYS("table lab.reading does not exist");
     FAILS(BASE_E_NOTFOUND, admin("tablestats", "lab.x", NULL));
     FAILS(BASE_E_SYNTAX, admin("info", "x", NULL));
-    ck_assert_int_ne(
-        node_admin_render("info", BASE_SLICE_LIT("{\"id\":"), false, &text, &fixture.err), 0);
-    ck_assert_int_ne(
-        node_admin_render("tablestats", BASE_SLICE_LIT("[1]"), false, &text, &fixture.err), 0);
-    ck_assert_int_ne(node_admin_render("info", BASE_SLICE_LIT("{}"), false, &text, &fixture.err),
+    ck_assert_int_ne(admin_render("info", BASE_SLICE_LIT("{\"id\":"), false, &text, &fixture.err),
                      0);
+    ck_assert_int_ne(admin_render("tablestats", BASE_SLICE_LIT("[1]"), false, &text, &fixture.err),
+                     0);
+    ck_assert_int_ne(admin_render("info", BASE_SLICE_LIT("{}"), false, &text, &fixture.err), 0);
 }
 END_TEST
 
@@ -152,7 +152,7 @@ START_TEST(metrics)
 {
     int seen = 0;
     OK(fixture_write(fixture.session, "s1", 1, 1));
-    OK(node_metrics(fixture.node, count_metric, &seen));
+    OK(admin_metrics(fixture.node, count_metric, &seen));
     ck_assert_int_gt(seen, 1020);
 }
 END_TEST

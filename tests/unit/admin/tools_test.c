@@ -4,12 +4,13 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "model/row/mutation.h"
+#include "admin/admin.h"
+#include "admin/offline/offline.h"
 #include "lsm/lsm.h"
+#include "model/row/mutation.h"
 #include "node/client.h"
 #include "replication/replication.h"
 #include "tests/unit/node/node_fixture.h"
-#include "admin/offline/offline.h"
 
 static struct base_buf text;
 
@@ -29,7 +30,7 @@ static void flush(void)
 {
     struct base_buf json;
     base_buf_init(&json, 1 << 20);
-    OK(node_admin(fixture.node, "flush", NULL, 0, &json, &fixture.err));
+    OK(admin_run(fixture.node, NULL, "flush", NULL, 0, &json, &fixture.err));
     base_buf_fini(&json);
 }
 
@@ -45,7 +46,7 @@ static int print(void *ctx, struct base_slice line)
 static int tool(const char *command, const char *path, bool as_json)
 {
     base_buf_reset(&text);
-    int rc = tools_sstable_command(command, path, as_json, print, NULL, &fixture.err);
+    int rc = admin_sstable_command(command, path, as_json, print, NULL, &fixture.err);
     OK(base_buf_put_u8(&text, 0));
     text.len--;
     return rc;
@@ -156,7 +157,7 @@ static char *file_like(const char *pattern)
 static int inspect(const char *path, bool as_json)
 {
     base_buf_reset(&text);
-    int rc = tools_inspect(path, as_json, print, NULL, &fixture.err);
+    int rc = admin_inspect(path, as_json, print, NULL, &fixture.err);
     OK(base_buf_put_u8(&text, 0));
     text.len--;
     return rc;
@@ -206,28 +207,28 @@ START_TEST(a_hint_is_shown_with_its_mutations)
 {
     struct base_uuid host = {{7}};
     struct base_buf pkey, row, mutation, hint;
-    struct base_row_builder builder;
+    struct model_row_builder builder;
     struct base_buf *all[] = {&pkey, &row, &mutation, &hint};
     for (size_t i = 0; i < BASE_COUNT(all); i++)
         base_buf_init(all[i], 1 << 16);
-    OK(base_pkey_put(BASE_SLICE_LIT("s1"), &pkey));
-    OK(base_row_begin(&builder, &row, 1000));
-    OK(base_row_put_liveness(&builder, 0, 0));
-    base_row_end(&builder);
-    uint8_t ckey[] = {BASE_KEY_NEXT, 0x80, 0, 0, 3, BASE_KEY_AT};
+    OK(model_pkey_put(BASE_SLICE_LIT("s1"), &pkey));
+    OK(model_row_begin(&builder, &row, 1000));
+    OK(model_row_put_liveness(&builder, 0, 0));
+    model_row_end(&builder);
+    uint8_t ckey[] = {MODEL_KEY_NEXT, 0x80, 0, 0, 3, MODEL_KEY_AT};
     OK(base_buf_put_le64(&mutation, 5000000));
     OK(base_buf_put_varint(&mutation, 1));
-    OK(base_mutation_put_row(&mutation, fixture.table->id, base_buf_view(&pkey),
-                             base_slice(ckey, sizeof ckey), base_buf_view(&row)));
+    OK(model_mutation_put_row(&mutation, fixture.table->id, base_buf_view(&pkey),
+                              base_slice(ckey, sizeof ckey), base_buf_view(&row)));
     base_buf_reset(&pkey);
     base_buf_reset(&row);
-    OK(base_pkey_put(base_slice(host.b, sizeof host.b), &pkey));
-    OK(base_row_begin(&builder, &row, 5000000));
-    OK(base_row_put_value(&builder, 1, base_buf_view(&mutation)));
-    base_row_end(&builder);
-    uint8_t at[] = {BASE_KEY_NEXT, 0x80, 0, 0, 0, 0, 0x4c, 0x4b, 0x40, BASE_KEY_AT};
-    OK(base_mutation_put_row(&hint, repl_hints_table_id, base_buf_view(&pkey),
-                             base_slice(at, sizeof at), base_buf_view(&row)));
+    OK(model_pkey_put(base_slice(host.b, sizeof host.b), &pkey));
+    OK(model_row_begin(&builder, &row, 5000000));
+    OK(model_row_put_value(&builder, 1, base_buf_view(&mutation)));
+    model_row_end(&builder);
+    uint8_t at[] = {MODEL_KEY_NEXT, 0x80, 0, 0, 0, 0, 0x4c, 0x4b, 0x40, MODEL_KEY_AT};
+    OK(model_mutation_put_row(&hint, repl_hints_table_id, base_buf_view(&pkey),
+                              base_slice(at, sizeof at), base_buf_view(&row)));
     OK(lsm_write(fixture.node->store, base_buf_view(&hint), 1, LSM_DURABLE_LOG, 0, &fixture.err));
     OK(inspect(file_like("store/commitlog/*"), false));
     TEXT_HAS("hint for=07000000-0000-0000-0000-000000000000 created=1970-01-01T00:00:05.000000Z "

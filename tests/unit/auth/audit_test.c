@@ -4,8 +4,8 @@
 
 #include <unistd.h>
 
-#include "base/json.h"
 #include "auth/audit/files.h"
+#include "base/json.h"
 #include "node/config/settings.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/sim_clock.h"
@@ -17,10 +17,9 @@
 static struct sim_fs *fs;
 static struct sim_clock sim_clock;
 static struct nodei_settings settings;
-static struct nodei_audit *audit;
+static struct auth_audit *audit;
 static struct base_err err;
-static const struct nodei_audit_client ann = {
-    .via = "native", .address = "10.0.0.9", .role = "ann"};
+static const struct auth_audit_client ann = {.via = "native", .address = "10.0.0.9", .role = "ann"};
 
 /* The files as read_log() last saw them. */
 static struct base_buf contents;
@@ -50,13 +49,13 @@ static void set_option(const char *name, const char *value)
 
 static void start(void)
 {
-    audit = nodei_audit_new(&(struct nodei_audit_config){.fs = sim_fs_port(fs),
+    audit = authi_audit_new(&(struct authi_audit_config){.fs = sim_fs_port(fs),
                                                          .clock = &sim_clock.base,
                                                          .random = node_real_random(),
                                                          .dir = DIR,
                                                          .node = "10.0.0.1:7000",
                                                          .options = &settings.audit});
-    ck_ok(nodei_audit_enable(audit, &settings.audit, &err), err);
+    ck_ok(auth_audit_enable(audit, &settings.audit, &err), err);
 }
 
 static void note_path(void *ctx, const char *path, uint64_t size)
@@ -90,14 +89,14 @@ static void read_log(void)
     ck_assert_int_eq(base_buf_put_u8(&contents, 0), BASE_OK);
     for (const char *line = (char *)contents.data, *end; *line; line = end + 1) {
         ck_assert_ptr_nonnull(end = strchr(line, '\n'));
-        ck_assert_uint_lt((size_t)(end - line), NODEI_AUDIT_LINE_MAX);
+        ck_assert_uint_lt((size_t)(end - line), AUTHI_AUDIT_LINE_MAX);
         check_is_json(base_slice(line, (size_t)(end - line)));
     }
 }
 
 static void stop(void)
 {
-    nodei_audit_free(audit);
+    authi_audit_free(audit);
     read_log();
 }
 
@@ -109,10 +108,10 @@ static size_t count(const char *text)
     return n;
 }
 
-static struct nodei_audit_stats get_stats(void)
+static struct auth_audit_stats get_stats(void)
 {
-    struct nodei_audit_stats stats;
-    nodei_audit_get_stats(audit, &stats);
+    struct auth_audit_stats stats;
+    auth_audit_get_stats(audit, &stats);
     return stats;
 }
 
@@ -125,9 +124,9 @@ static void record_bytes(struct base_slice text, int rc, const char *message)
     struct base_err failure = {0};
     if (rc != BASE_OK)
         base_err_set(&failure, rc, "%s", message);
-    const struct nodei_audit_request request = {
+    const struct auth_audit_request request = {
         .client = ann, .statement = {.text = text, .keyspace = BASE_SLICE_LIT("current")}};
-    nodei_audit_record_request(audit, &request, rc, &failure);
+    auth_audit_record_request(audit, &request, rc, &failure);
 }
 
 static void record(const char *text)
@@ -158,7 +157,7 @@ START_TEST(a_record_has_its_fields)
     record("SELECT * FROM t");
     record_bytes(BASE_SLICE_LIT("DROP KEYSPACE shop"), BASE_E_UNAUTHORIZED, "no DROP permission");
     record_bytes(BASE_SLICE_LIT("DELETE FROM t WHERE k = 1"), BASE_E_TIMEOUT, "too slow");
-    nodei_audit_disable(audit);
+    auth_audit_disable(audit);
     record("TRUNCATE t");
     stop();
     ck_assert_uint_eq(
@@ -201,12 +200,12 @@ START_TEST(filters_select_records)
     record("BEGIN BATCH INSERT INTO a.t (k) VALUES (1) DELETE FROM b.t WHERE k = 1; APPLY BATCH");
     record("BEGIN TRANSACTION LET r = (SELECT * FROM b.t WHERE k = 1); SELECT r.k; "
            "DELETE FROM b.t WHERE k = 1; COMMIT TRANSACTION");
-    nodei_audit_record_login(audit, &ann, true, NULL);
-    struct nodei_audit_command command = {ann, NODEI_AUDIT_SQL, BASE_SLICE_LIT("VALUES (1)")};
-    nodei_audit_record_command_start(audit, &command);
+    authi_audit_record_login(audit, &ann, true, NULL);
+    struct auth_audit_command command = {ann, AUTH_AUDIT_SQL, BASE_SLICE_LIT("VALUES (1)")};
+    auth_audit_record_command_start(audit, &command);
     command =
-        (struct nodei_audit_command){ann, NODEI_AUDIT_NODETOOL, BASE_SLICE_LIT("disableauditlog")};
-    nodei_audit_record_command_start(audit, &command);
+        (struct auth_audit_command){ann, AUTH_AUDIT_NODETOOL, BASE_SLICE_LIT("disableauditlog")};
+    auth_audit_record_command_start(audit, &command);
     stop();
     ck_assert_uint_eq(count("\"SELECT\""), cases[_i].selects);
     ck_assert_uint_eq(count("\"UPDATE\""), cases[_i].updates);
@@ -275,7 +274,7 @@ START_TEST(no_password_is_recorded)
         record(texts[i]);
         record_bytes(base_slice_str(texts[i]), BASE_E_INVALID, "invalid value " SECRET);
     }
-    nodei_audit_record_login(audit, &(struct nodei_audit_client){"http", "::1", .role = SECRET},
+    authi_audit_record_login(audit, &(struct auth_audit_client){"http", "::1", .role = SECRET},
                              false, "the role does not exist");
     stop();
     ck_assert_uint_eq(count(SECRET), 0);
@@ -290,9 +289,9 @@ START_TEST(any_bytes_make_a_bounded_line)
     start();
     for (int byte = 0; byte < 256; byte += byte < 0x24 ? 1 : 0x1c) {
         memset(bytes, byte, sizeof bytes);
-        const struct nodei_audit_command command = {ann, NODEI_AUDIT_SQL,
-                                                    base_slice(bytes, sizeof bytes)};
-        nodei_audit_record_command_start(audit, &command);
+        const struct auth_audit_command command = {ann, AUTH_AUDIT_SQL,
+                                                   base_slice(bytes, sizeof bytes)};
+        auth_audit_record_command_start(audit, &command);
     }
     stop();
     ck_assert_uint_eq(count("\"truncated\": true"), count("\"SQL\""));
@@ -358,18 +357,18 @@ END_TEST
 START_TEST(a_failed_append_is_repeated_exactly)
 {
     const struct base_slice lines = BASE_SLICE_LIT("\"k = 0\"\n\"k = 1\"\n\"k = 2\"\n\"k = 3\"\n");
-    struct nodei_audit_files files;
+    struct authi_audit_files files;
     for (uint64_t k = 0, hits = 1; hits; k++) {
         teardown();
         setup();
-        nodei_audit_files_init(&files, sim_fs_port(fs), DIR, (struct base_uuid){0});
+        authi_audit_files_init(&files, sim_fs_port(fs), DIR, (struct base_uuid){0});
         sim_fs_fail(fs, SIM_FS_ANY, k, 1, k % 2 ? BASE_E_IO : BASE_E_NOSPACE);
-        struct nodei_audit_rotation rotation = {.cycle_s = 60, .size_max = 1 << 20};
+        struct authi_audit_rotation rotation = {.cycle_s = 60, .size_max = 1 << 20};
         for (size_t at = 0, len; at < lines.len; at += len, rotation.now_s += 60)
-            (void)!nodei_audit_files_append(&files, &rotation, base_slice(lines.data + at, 16),
+            (void)!authi_audit_files_append(&files, &rotation, base_slice(lines.data + at, 16),
                                             &len, NULL);
         hits = sim_fs_clear_faults(fs);
-        ck_ok(nodei_audit_files_sync(&files, &err), err);
+        ck_ok(authi_audit_files_sync(&files, &err), err);
         read_log();
         expect_numbered(0, 4);
     }
@@ -387,15 +386,15 @@ START_TEST(a_blocking_log_refuses_requests_and_loses_nothing)
     set_option("max_queue_weight", "4KiB");
     start();
     fill_disk();
-    ck_ok(nodei_audit_admit(audit, &err), err);
+    ck_ok(auth_audit_admit(audit, &err), err);
     record_numbered(0, 1);
     WAIT_UNTIL(get_stats().trouble[0]);
-    ck_fails(nodei_audit_admit(audit, &err), BASE_E_OVERLOADED, err);
+    ck_fails(auth_audit_admit(audit, &err), BASE_E_OVERLOADED, err);
     record_numbered(1, 100); /* these requests were already running */
-    nodei_audit_record_rejection(audit, &ann, BASE_E_INVALID, "malformed");
+    auth_audit_record_rejection(audit, &ann, BASE_E_INVALID, "malformed");
     sim_fs_clear_faults(fs);
     WAIT_UNTIL(!get_stats().trouble[0]);
-    ck_ok(nodei_audit_admit(audit, &err), err);
+    ck_ok(auth_audit_admit(audit, &err), err);
     stop();
     expect_numbered(0, 100);
     ck_assert_uint_eq(count("\"dropped\": 1, \"refused\": 1}"), 1);
@@ -410,8 +409,8 @@ START_TEST(a_nonblocking_log_counts_what_it_drops)
     start();
     fill_disk();
     record_numbered(0, 100);
-    ck_ok(nodei_audit_admit(audit, &err), err);
-    const struct nodei_audit_stats stats = get_stats();
+    ck_ok(auth_audit_admit(audit, &err), err);
+    const struct auth_audit_stats stats = get_stats();
     ck_assert_ptr_nonnull(strstr(stats.trouble, "dropped"));
     ck_assert_uint_lt(stats.queued_bytes, 5000);
     sim_fs_clear_faults(fs);

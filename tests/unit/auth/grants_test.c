@@ -5,10 +5,10 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "cql/auth/requirements.h"
-#include "cql/cql.h"
 #include "auth/auth_private.h"
 #include "auth/authorize.h"
+#include "cql/auth/requirements.h"
+#include "cql/cql.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "tests/lib/ck.h"
@@ -24,7 +24,7 @@
 
 static struct loop_client su; /* has all permissions without logging in */
 static struct loop_client ann;
-static struct nodei_principal *principals[16];
+static struct auth_principal *principals[16];
 static size_t principal_count;
 
 static struct loop_client log_in(const char *role, const char *password)
@@ -55,7 +55,7 @@ static void teardown(void)
 {
     daemons_teardown();
     while (principal_count)
-        nodei_principal_release(principals[--principal_count]);
+        auth_principal_release(principals[--principal_count]);
 }
 
 static void fails(struct loop_client *c, const char *text, int rc, const char *why)
@@ -78,7 +78,7 @@ static int count_check(void *ctx, const struct cql_requirement *requirement, str
 
 START_TEST(every_statement_declares_a_requirement)
 {
-    struct base_schema *schema = node_schema(daemons[0].node);
+    struct model_schema *schema = node_schema(daemons[0].node);
     const struct cql_statement statement = {0};
     struct cql_prepared p = {
         .statement = &statement, .schema = schema, .table = schema->tables_by_id[0]};
@@ -90,7 +90,7 @@ START_TEST(every_statement_declares_a_requirement)
                                                       : rc == BASE_E_UNAUTHORIZED,
                       "statement kind %d", kind);
     }
-    base_schema_release(schema);
+    model_schema_release(schema);
 }
 END_TEST
 
@@ -201,7 +201,7 @@ START_TEST(cycles_and_limits)
     store_membership("ann", "r0");
     loop_run(&su, "GRANT SELECT ON lab.t TO r0");
     loop_run(&ann, "SELECT * FROM lab.t");
-    for (int i = 1; i <= NODEI_INHERITANCE_DEPTH_MAX; i++) {
+    for (int i = 1; i <= AUTHI_INHERITANCE_DEPTH_MAX; i++) {
         snprintf(role, sizeof role, "r%d", i);
         snprintf(text, sizeof text, "CREATE ROLE %s", role);
         loop_run(&su, text);
@@ -258,10 +258,9 @@ END_TEST
 START_TEST(authorizer_needs_authenticator)
 {
     struct nodei_settings *settings = &daemons[0].node->settings;
-    OK(nodei_auth_service.check(daemons[0].node->cluster, &fixture.err));
+    OK(auth_service.check(daemons[0].node->cluster, &fixture.err));
     settings->authenticator = 0;
-    ck_assert_int_eq(nodei_auth_service.check(daemons[0].node->cluster, &fixture.err),
-                     BASE_E_CONFIG);
+    ck_assert_int_eq(auth_service.check(daemons[0].node->cluster, &fixture.err), BASE_E_CONFIG);
     SAYS("PasswordAuthenticator");
 }
 END_TEST
@@ -367,8 +366,8 @@ static atomic_bool stops;
 static void *decide_repeatedly(void *ctx)
 {
     while (!stops) {
-        if (nodei_authorize(ann.client.principal, CQL_PERMISSION_SELECT, ctx, NULL) != BASE_OK ||
-            nodei_authorize(ann.client.principal, CQL_PERMISSION_DROP, ctx, NULL) == BASE_OK)
+        if (auth_authorize(ann.client.principal, CQL_PERMISSION_SELECT, ctx, NULL) != BASE_OK ||
+            auth_authorize(ann.client.principal, CQL_PERMISSION_DROP, ctx, NULL) == BASE_OK)
             return ctx;
         usleep(10);
     }
@@ -379,9 +378,9 @@ START_TEST(other_threads_decide_while_grants_change)
 {
     loop_run(&su, "GRANT SELECT ON lab.t TO ann");
     loop_run(&ann, "SELECT * FROM lab.t");
-    struct base_schema *schema = node_schema(daemons[0].node);
+    struct model_schema *schema = node_schema(daemons[0].node);
     struct cql_resource table = cql_resource_of_table(
-        base_schema_table(schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("t")));
+        model_schema_table(schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("t")));
     pthread_t thread;
     void *failure;
     stops = false;
@@ -391,7 +390,7 @@ START_TEST(other_threads_decide_while_grants_change)
     stops = true;
     ck_assert_int_eq(pthread_join(thread, &failure), 0);
     ck_assert_ptr_null(failure);
-    base_schema_release(schema);
+    model_schema_release(schema);
 }
 END_TEST
 

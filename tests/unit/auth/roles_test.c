@@ -1,11 +1,11 @@
 /* Tests CREATE, ALTER, DROP and LIST of roles, and authentication. Without these tests, a password
  * could be ignored or stay valid after a change, and the default superuser could be usable from the
  * network or reappear after its removal. */
-#include "model/row/mutation.h"
-#include "model/type/key.h"
-#include "lsm/lsm.h"
 #include "auth/auth.h"
 #include "auth/auth_private.h"
+#include "lsm/lsm.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/os/os.h"
@@ -20,7 +20,7 @@
 #define HASH_OF_RINGLET "$2a$04$abcdefghijklmnopqrstuuHoTJxgCf8blGfiONdixcCqfX7KabJKq"
 
 static struct loop_client su; /* has all permissions without logging in */
-static struct nodei_principal *principals[32];
+static struct auth_principal *principals[32];
 static size_t principal_count;
 
 static void setup(void)
@@ -35,10 +35,10 @@ static void teardown(void)
 {
     daemons_teardown();
     while (principal_count)
-        nodei_principal_release(principals[--principal_count]);
+        auth_principal_release(principals[--principal_count]);
 }
 
-static struct nodei_principal *log_in(int daemon, const char *user, const char *password)
+static struct auth_principal *log_in(int daemon, const char *user, const char *password)
 {
     ck_assert_uint_lt(principal_count, BASE_COUNT(principals));
     int rc = loop_login(daemon, user, password, true, &principals[principal_count]);
@@ -57,13 +57,13 @@ static struct loop_client client_of(const char *role, const char *password)
 
 static void logs_in(const char *user, const char *password, bool superuser)
 {
-    ck_assert_int_eq(nodei_principal_get_rights(log_in(0, user, password)),
-                     superuser ? NODEI_RIGHTS_SUPERUSER : NODEI_RIGHTS_ORDINARY);
+    ck_assert_int_eq(auth_principal_get_rights(log_in(0, user, password)),
+                     superuser ? AUTH_RIGHTS_SUPERUSER : AUTH_RIGHTS_ORDINARY);
 }
 
 static void does_not(const char *user, const char *password, const char *why)
 {
-    struct nodei_principal *principal;
+    struct auth_principal *principal;
     ck_assert_int_eq(loop_login(0, user, password, true, &principal), BASE_E_UNAUTHORIZED);
     ck_assert_ptr_null(principal);
     SAYS(why);
@@ -150,7 +150,7 @@ START_TEST(hashed_passwords)
     loop_run(&su, "CREATE ROLE h WITH HASHED PASSWORD = '" HASH_OF_RINGLET "' AND LOGIN = true");
     logs_in("h", "ringlet", false);
     does_not("h", "Ringlet", WRONG);
-    ck_assert(nodei_hash_is_valid(BASE_SLICE_LIT(HASH_OF_RINGLET)));
+    ck_assert(authi_hash_is_valid(BASE_SLICE_LIT(HASH_OF_RINGLET)));
     static const char *const bad[] = {
         "",
         "x",
@@ -160,7 +160,7 @@ START_TEST(hashed_passwords)
         "$2x$10$abcdefghijklmnopqrstuuO1qZ2Yx3Wv4Ut5Sr6Qp7On8Ml9Kj0Iabc",
         "$2a$17$abcdefghijklmnopqrstuuHoTJxgCf8blGfiONdixcCqfX7KabJKq"};
     for (size_t i = 0; i < BASE_COUNT(bad); i++)
-        ck_assert(!nodei_hash_is_valid(base_slice_str(bad[i])));
+        ck_assert(!authi_hash_is_valid(base_slice_str(bad[i])));
     ck_assert_int_eq(loop_try(&su, "CREATE ROLE i WITH HASHED PASSWORD = 'plain'"), BASE_E_INVALID);
     SAYS("Invalid hashed password value");
     /* A hash with an excessive cost, written directly to the table, must neither authenticate a
@@ -287,13 +287,13 @@ END_TEST
 
 START_TEST(role_without_password)
 {
-    static const char *const passwords[] = {"cassandra", "", NODEI_DEFAULT_HASH};
+    static const char *const passwords[] = {"cassandra", "", AUTHI_DEFAULT_HASH};
     loop_run(&su, "DROP ROLE cassandra");
     loop_run(&su, "CREATE ROLE cassandra WITH LOGIN = true");
     loop_run(&su, "ALTER ROLE cassandra WITH SUPERUSER = true");
     loop_run(&su, "CREATE USER app");
     loop_run(&su, "INSERT INTO system_auth.roles (role, can_login, salted_hash) VALUES ('odd', "
-                  "true, '" NODEI_DEFAULT_HASH "')");
+                  "true, '" AUTHI_DEFAULT_HASH "')");
     for (size_t i = 0; i < BASE_COUNT(passwords); i++) {
         does_not("cassandra", passwords[i], WRONG);
         does_not("app", passwords[i], WRONG);
@@ -325,9 +325,9 @@ END_TEST
 START_TEST(cached_role_expires)
 {
     loop_run(&su, "CREATE ROLE v WITH PASSWORD = 'v' AND LOGIN = true");
-    const struct nodei_principal *v = log_in(0, "v", "v");
+    const struct auth_principal *v = log_in(0, "v", "v");
     loop_run(&su, "UPDATE system_auth.roles SET is_superuser = true WHERE role = 'v'");
-    UNTIL(nodei_principal_get_rights(v) == NODEI_RIGHTS_SUPERUSER, "no promotion");
+    UNTIL(auth_principal_get_rights(v) == AUTH_RIGHTS_SUPERUSER, "no promotion");
     logs_in("v", "v", true);
 }
 END_TEST
@@ -361,11 +361,11 @@ END_TEST
  * queries last. Leaves `ctx` unchanged while the range is still being streamed. */
 static void find_last_replica(void *ctx, struct repl *repl)
 {
-    const struct base_keyspace *keyspace =
-        base_schema_keyspace(repl_schema(repl), BASE_SLICE_LIT("system_auth"));
+    const struct model_keyspace *keyspace =
+        model_schema_keyspace(repl_schema(repl), BASE_SLICE_LIT("system_auth"));
     const struct ring_placement *placement = repl_placement(repl, keyspace);
     const struct ring_range *range =
-        ring_placement_find(placement, base_token(BASE_SLICE_LIT("cassandra")));
+        ring_placement_find(placement, model_token(BASE_SLICE_LIT("cassandra")));
     if (range->read.count == 3 && !range->move)
         *(struct base_uuid *)ctx = placement->state->members[range->read.members[2]].host_id;
 }
@@ -373,34 +373,34 @@ static void find_last_replica(void *ctx, struct repl *repl)
 /* Writes the default superuser's row, with a password hash, directly to the store of one node. */
 static void store_role(struct node *node, int64_t ts_us)
 {
-    struct base_schema *schema = node_schema(node);
-    const struct base_table *table =
-        base_schema_table(schema, BASE_SLICE_LIT("system_auth"), BASE_SLICE_LIT("roles"));
+    struct model_schema *schema = node_schema(node);
+    const struct model_table *table =
+        model_schema_table(schema, BASE_SLICE_LIT("system_auth"), BASE_SLICE_LIT("roles"));
     struct base_buf pkey, row, mutation;
-    struct base_row_builder builder;
-    const uint8_t ckey = BASE_KEY_AT;
+    struct model_row_builder builder;
+    const uint8_t ckey = MODEL_KEY_AT;
     base_buf_init(&pkey, 100);
     base_buf_init(&row, 1000);
     base_buf_init(&mutation, 2000);
-    OK(base_pkey_put(BASE_SLICE_LIT("cassandra"), &pkey));
-    OK(base_row_begin(&builder, &row, ts_us));
-    OK(base_row_put_liveness(&builder, 0, 0));
+    OK(model_pkey_put(BASE_SLICE_LIT("cassandra"), &pkey));
+    OK(model_row_begin(&builder, &row, ts_us));
+    OK(model_row_put_liveness(&builder, 0, 0));
     for (size_t i = 0; i < table->column_count; i++) {
-        const struct base_column *column = &table->columns[table->columns_by_id[i]];
+        const struct model_column *column = &table->columns[table->columns_by_id[i]];
         if (base_slice_equal(column->name, BASE_SLICE_LIT("salted_hash")))
-            OK(base_row_put_value(&builder, column->id, BASE_SLICE_LIT(HASH_OF_RINGLET)));
-        else if (column->type->kind == BASE_TYPE_BOOLEAN)
-            OK(base_row_put_value(&builder, column->id, BASE_SLICE_LIT("\1")));
+            OK(model_row_put_value(&builder, column->id, BASE_SLICE_LIT(HASH_OF_RINGLET)));
+        else if (column->type->kind == MODEL_TYPE_BOOLEAN)
+            OK(model_row_put_value(&builder, column->id, BASE_SLICE_LIT("\1")));
     }
-    base_row_end(&builder);
-    OK(base_mutation_put_row(&mutation, table->id, base_buf_view(&pkey), base_slice(&ckey, 1),
-                             base_buf_view(&row)));
+    model_row_end(&builder);
+    OK(model_mutation_put_row(&mutation, table->id, base_buf_view(&pkey), base_slice(&ckey, 1),
+                              base_buf_view(&row)));
     OK(lsm_write(node->store, base_buf_view(&mutation), 1, LSM_DURABLE_LOG, UINT64_C(60000000000),
                  &fixture.err));
     base_buf_fini(&pkey);
     base_buf_fini(&row);
     base_buf_fini(&mutation);
-    base_schema_release(schema);
+    model_schema_release(schema);
 }
 
 /* Earlier releases accepted any timestamp in system_auth. */
@@ -448,8 +448,8 @@ START_TEST(default_superuser_without_tables)
 {
     daemon_close(0);
     daemon_open(1, "seeds", with_port("127.0.0.2:@"), "start_native_transport", "false", NULL);
-    ck_assert_int_eq(nodei_principal_get_rights(log_in(1, "cassandra", "cassandra")),
-                     NODEI_RIGHTS_SUPERUSER);
+    ck_assert_int_eq(auth_principal_get_rights(log_in(1, "cassandra", "cassandra")),
+                     AUTH_RIGHTS_SUPERUSER);
     struct loop_client c;
     loop_client_init(&c, 1);
     ck_assert_str_eq(loop_run(&c, "LIST ROLES"), "cassandra|true|true|{}|ALL\n");
@@ -458,11 +458,11 @@ START_TEST(default_superuser_without_tables)
 END_TEST
 
 struct many {
-    struct nodei_login logins[64];
+    struct auth_login logins[64];
     _Atomic int done;
 };
 
-static void one_done(struct nodei_login *login)
+static void one_done(struct auth_login *login)
 {
     ((struct many *)login->ctx)->done++;
 }
@@ -472,7 +472,7 @@ static void start_many(void *ctx, struct repl *repl)
     struct many *many = ctx;
     (void)repl;
     for (size_t i = 0; i < BASE_COUNT(many->logins); i++)
-        nodei_login_start(daemons[0].node, &many->logins[i]);
+        auth_login_start(daemons[0].node, &many->logins[i]);
 }
 
 /* Every pending login completes when the node shuts down. */
@@ -481,7 +481,7 @@ START_TEST(shutdown_completes_pending_logins)
     static struct many many;
     many.done = 0;
     for (size_t i = 0; i < BASE_COUNT(many.logins); i++)
-        many.logins[i] = (struct nodei_login){
+        many.logins[i] = (struct auth_login){
             .user = "cassandra", .password = "x", .done = one_done, .ctx = &many};
     OK(nodei_run_on_loop(daemons[0].node, start_many, &many, &fixture.err));
     daemon_close(0);

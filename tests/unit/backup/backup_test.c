@@ -9,13 +9,13 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "backup/repository/backup_private.h"
+#include "backup/repository/write.h"
 #include "base/checksum.h"
 #include "model/schema/schema.h"
 #include "node/os/os.h"
 #include "ring/members.h"
 #include "tests/lib/ck.h"
-#include "backup/repository/backup_private.h"
-#include "backup/repository/write.h"
 
 #define EXPECT(code, expr)                                                                         \
     do {                                                                                           \
@@ -31,7 +31,7 @@ enum { FILE_SIZE = 1000, CATALOG_SIZE = 10 };
 
 static char dir[64];
 static struct base_err err;
-static struct tools_objects *real;
+static struct backup_objects *real;
 
 /* A store that injects a fault before or after an operation of `real`. */
 
@@ -50,28 +50,28 @@ static int take_step(bool needs_space, struct base_err *e)
 
 static int read_with_fault(void *ctx, void *buf, size_t len, struct base_err *e)
 {
-    const struct tools_object_input *input = ctx;
+    const struct backup_object_input *input = ctx;
     const int rc = take_step(true, e);
     return rc == BASE_OK ? input->read(input->ctx, buf, len, e) : rc;
 }
 
-static int put_with_fault(struct tools_objects *store, const char *key,
-                          const struct tools_object_input *input, struct base_err *e)
+static int put_with_fault(struct backup_objects *store, const char *key,
+                          const struct backup_object_input *input, struct base_err *e)
 {
-    struct tools_object_input inner = *input, outer = {input->size_bytes, read_with_fault, &inner};
+    struct backup_object_input inner = *input, outer = {input->size_bytes, read_with_fault, &inner};
     (void)store;
     const int rc = real->ops->put(real, key, &outer, e);
     return rc == BASE_OK ? take_step(false, e) : rc;
 }
 
-static int remove_with_fault(struct tools_objects *store, const char *key, struct base_err *e)
+static int remove_with_fault(struct backup_objects *store, const char *key, struct base_err *e)
 {
     (void)store;
     const int rc = real->ops->remove(real, key, e);
     return rc == BASE_OK ? take_step(false, e) : rc;
 }
 
-static int get_object(struct tools_objects *store, const char *key,
+static int get_object(struct backup_objects *store, const char *key,
                       int (*write)(void *ctx, struct base_slice bytes, struct base_err *err),
                       void *ctx, struct base_err *e)
 {
@@ -79,35 +79,35 @@ static int get_object(struct tools_objects *store, const char *key,
     return real->ops->get(real, key, write, ctx, e);
 }
 
-static int list_objects(struct tools_objects *store, const char *prefix,
-                        int (*visit)(void *ctx, const struct tools_object_info *info), void *ctx,
+static int list_objects(struct backup_objects *store, const char *prefix,
+                        int (*visit)(void *ctx, const struct backup_object_info *info), void *ctx,
                         struct base_err *e)
 {
     (void)store;
     return real->ops->list(real, prefix, visit, ctx, e);
 }
 
-static int remove_partial(struct tools_objects *store, const char *prefix, struct base_err *e)
+static int remove_partial(struct backup_objects *store, const char *prefix, struct base_err *e)
 {
     (void)store;
     return real->ops->remove_partial(real, prefix, e);
 }
 
-static struct tools_objects faulty = {
-    .ops = &(const struct tools_objects_ops){put_with_fault, get_object, list_objects,
-                                             remove_with_fault, remove_partial, NULL}};
+static struct backup_objects faulty = {
+    .ops = &(const struct backup_objects_ops){put_with_fault, get_object, list_objects,
+                                              remove_with_fault, remove_partial, NULL}};
 
 /* The fixture. */
 
 static uint8_t source_rot; /* added to every byte of the source */
-static struct tools_backup_copy copy;
-static char last_id[TOOLS_BACKUP_ID_SIZE];
+static struct backup_copy copy;
+static char last_id[BACKUP_ID_SIZE];
 
 static void setup(void)
 {
     strcpy(dir, "/tmp/ringlet-backup-test-XXXXXX");
     ck_assert(mkdtemp(dir));
-    OK(tools_objects_open(dir, false, NULL, &real, &err));
+    OK(backup_objects_open(dir, false, NULL, &real, &err));
     steps_left = -1;
     has_hit = false;
     source_rot = 0;
@@ -115,25 +115,25 @@ static void setup(void)
 
 static void teardown(void)
 {
-    tools_objects_close(real);
+    backup_objects_close(real);
     OK(nodei_remove_tree(dir, &err));
 }
 
-static int advance(struct tools_backup_meter *m, uint64_t bytes, struct base_err *e)
+static int advance(struct backup_meter *m, uint64_t bytes, struct base_err *e)
 {
     (void)m, (void)bytes, (void)e;
     return BASE_OK;
 }
 
-static void expect(struct tools_backup_meter *m, uint64_t bytes)
+static void expect(struct backup_meter *m, uint64_t bytes)
 {
     (void)m, (void)bytes;
 }
 
-static struct tools_backup_meter meter = {advance, expect};
+static struct backup_meter meter = {advance, expect};
 
-static int read_source(void *ctx, size_t worker, const struct tools_backup_node *node,
-                       const struct tools_backup_file *file, uint64_t offset, void *buf, size_t len,
+static int read_source(void *ctx, size_t worker, const struct backup_node *node,
+                       const struct backup_file *file, uint64_t offset, void *buf, size_t len,
                        struct base_err *e)
 {
     (void)ctx, (void)worker, (void)node, (void)offset, (void)e;
@@ -151,8 +151,8 @@ static void tick(void *ctx)
 static int create(const char *source, int first, bool is_full)
 {
     char text[1024];
-    struct tools_backup *backup;
-    struct tools_backup_lock *lock;
+    struct backup_set *backup;
+    struct backup_lock *lock;
     snprintf(text, sizeof text,
              "{\"cluster_name\":\"c\",\"host_id\":\"" HOST "\",\"taken_us\":1,\"epoch\":0,"
              "\"schema\":\"010000\",\"files\":["
@@ -160,18 +160,18 @@ static int create(const char *source, int first, bool is_full)
              "{\"path\":\"store/any/%d.sst\",\"size\":%d,\"tag\":\"a\"},"
              "{\"path\":\"catalog/data.mdb\",\"size\":%d}]}",
              first, FILE_SIZE, first + 1, FILE_SIZE, CATALOG_SIZE);
-    copy = (struct tools_backup_copy){
+    copy = (struct backup_copy){
         .read = read_source, .tick = tick, .meter = &meter, .is_full = is_full};
-    int rc = tools_backup_new(real, source, &backup, &err);
+    int rc = backup_new(real, source, &backup, &err);
     if (rc == BASE_OK)
-        rc = tools_backup_add_node(backup, "node", base_slice_str(text), &err);
-    if (rc == BASE_OK && (rc = tools_backup_lock_acquire(&faulty, TOOLS_BACKUP_LOCK_CREATE, &lock,
-                                                         &err)) == BASE_OK) {
-        rc = tools_backup_write(&faulty, lock, backup, &copy, &err);
+        rc = backup_add_node(backup, "node", base_slice_str(text), &err);
+    if (rc == BASE_OK &&
+        (rc = backup_lock_acquire(&faulty, BACKUP_LOCK_CREATE, &lock, &err)) == BASE_OK) {
+        rc = backup_write(&faulty, lock, backup, &copy, &err);
         memcpy(last_id, backup->id, sizeof last_id);
-        tools_backup_lock_release(lock);
+        backup_lock_release(lock);
     }
-    tools_backup_free(backup);
+    backup_free(backup);
     return rc;
 }
 
@@ -185,38 +185,38 @@ static void note_problem(void *ctx, const char *id, const char *text)
 static size_t verify(size_t bad_count)
 {
     char problem[BASE_ERR_TEXT_SIZE] = "";
-    struct tools_backup_verify v = {.report = note_problem, .ctx = problem, .meter = &meter};
-    OK(tools_backup_verify(real, NULL, &v, &err));
+    struct backup_verify v = {.report = note_problem, .ctx = problem, .meter = &meter};
+    OK(backup_verify(real, NULL, &v, &err));
     ck_assert_msg(v.bad_count == bad_count, "%zu are damaged: %s", v.bad_count, problem);
     strcpy(err.text, problem);
     return v.backup_count;
 }
 
-static void ignore_removal(void *ctx, const struct tools_backup_summary *backup)
+static void ignore_removal(void *ctx, const struct backup_summary *backup)
 {
     (void)ctx, (void)backup;
 }
 
-static int prune(struct tools_backup_prune p)
+static int prune(struct backup_prune p)
 {
     p.report = ignore_removal;
     p.meter = &meter;
-    return tools_backup_prune(&faulty, &p, &err);
+    return backup_prune(&faulty, &p, &err);
 }
-#define PRUNE(...) prune((struct tools_backup_prune){__VA_ARGS__})
+#define PRUNE(...) prune((struct backup_prune){__VA_ARGS__})
 
 static size_t count_objects(const char *prefix)
 {
-    struct toolsi_listing listing;
-    OK(toolsi_listing_read(&listing, real, prefix, &err));
+    struct backupi_listing listing;
+    OK(backupi_listing_read(&listing, real, prefix, &err));
     const size_t count = listing.count;
-    toolsi_listing_fini(&listing);
+    backupi_listing_fini(&listing);
     return count;
 }
 
 static void put(const char *key, const char *text)
 {
-    OK(tools_objects_put_bytes(real, key, base_slice_str(text), &err));
+    OK(backup_objects_put_bytes(real, key, base_slice_str(text), &err));
 }
 
 /* Runs `action` in a process that is killed at the given step. Returns whether it got that far. */
@@ -335,11 +335,11 @@ END_TEST
 
 START_TEST(prune_keeps_the_last_backup_of_each_source)
 {
-    struct tools_backup *backup;
+    struct backup_set *backup;
     OK(create("/b", 5, false));
     for (int i = 1; i <= 3; i++)
         OK(create("/a", i, false));
-    EXPECT(BASE_E_INVALID, tools_backup_load_newest(real, &backup, &err));
+    EXPECT(BASE_E_INVALID, backup_load_newest(real, &backup, &err));
     put("files/foreign", "x");
     OK(PRUNE(.keep = 1, .is_dry_run = true));
     OK(PRUNE(.keep = 1, .older_than_s = INT64_MAX));
@@ -375,11 +375,11 @@ START_TEST(prune_excludes_everything_else)
 {
     static const char remote[] = "locks/prune.0123456789abcdef.999999999.0";
     char path[128];
-    struct tools_backup_lock *lock;
-    OK(tools_backup_lock_acquire(real, TOOLS_BACKUP_LOCK_CREATE, &lock, &err));
+    struct backup_lock *lock;
+    OK(backup_lock_acquire(real, BACKUP_LOCK_CREATE, &lock, &err));
     OK(create("/a", 1, false));
     EXPECT(BASE_E_BUSY, keep_one());
-    tools_backup_lock_release(lock);
+    backup_lock_release(lock);
     put(remote, "");
     EXPECT(BASE_E_BUSY, keep_one());
     EXPECT(BASE_E_BUSY, create_second());
@@ -395,7 +395,7 @@ END_TEST
 static int load_manifest(int format, const char *id, const char *file, uint64_t checksum_error)
 {
     char body[512], text[640];
-    struct tools_backup *backup;
+    struct backup_set *backup;
     snprintf(
         body, sizeof body,
         "{\"id\":\"%s\",\"source\":\"/a\",\"source_id\":\"0000000000000000\","
@@ -407,12 +407,12 @@ static int load_manifest(int format, const char *id, const char *file, uint64_t 
     for (size_t len = 1; checksum_error && len < strlen(text); len++) {
         backup = calloc(1, sizeof *backup);
         base_arena_init(&backup->arena);
-        EXPECT(BASE_E_CORRUPT, toolsi_manifest_decode(base_slice(text, len), backup, &err));
-        tools_backup_free(backup);
+        EXPECT(BASE_E_CORRUPT, backupi_manifest_decode(base_slice(text, len), backup, &err));
+        backup_free(backup);
     }
     put("backups/1.json", text);
-    const int rc = tools_backup_load(real, "1", &backup, &err);
-    tools_backup_free(backup);
+    const int rc = backup_load(real, "1", &backup, &err);
+    backup_free(backup);
     return rc;
 }
 
@@ -483,20 +483,19 @@ START_TEST(the_nodes_must_intersect_every_quorum)
     };
     struct ring_state *ring = make_ring();
     for (size_t i = 0; i < BASE_COUNT(cases); i++) {
-        const struct base_option options[] = {
+        const struct model_option options[] = {
             {BASE_SLICE_LIT("class"), BASE_SLICE_LIT("NetworkTopologyStrategy")},
             {BASE_SLICE_LIT("dc1"), base_slice_str(cases[i].dc1)},
             {BASE_SLICE_LIT("dc2"), base_slice_str(cases[i].dc2)}};
-        const struct base_keyspace keyspace = {
+        const struct model_keyspace keyspace = {
             .name = BASE_SLICE_LIT("lab"), .replication = {options, 3}, .table_count = 1};
-        struct base_schema schema = {.keyspaces = &keyspace, .keyspace_count = 1};
-        struct tools_backup_node nodes[4] = {0};
-        struct tools_backup b = {
-            .schema = &schema, .ring = ring, .member_count = 4, .nodes = nodes};
+        struct model_schema schema = {.keyspaces = &keyspace, .keyspace_count = 1};
+        struct backup_node nodes[4] = {0};
+        struct backup_set b = {.schema = &schema, .ring = ring, .member_count = 4, .nodes = nodes};
         for (const char *n = cases[i].present; *n; n++)
             nodes[b.node_count++].host_id.b[0] = (uint8_t)(*n - '0');
         int warning_count = 0;
-        EXPECT(cases[i].rc, tools_backup_check_coverage(&b, count_warning, &warning_count, &err));
+        EXPECT(cases[i].rc, backup_check_coverage(&b, count_warning, &warning_count, &err));
         ck_assert_int_eq(warning_count, cases[i].warning_count);
         if (strcmp(cases[i].present, "124") != 0)
             continue;
@@ -504,7 +503,7 @@ START_TEST(the_nodes_must_intersect_every_quorum)
         SAYS("keyspace lab");
         int64_t *bounds;
         size_t count;
-        OK(tools_backup_get_ranges(&b, &nodes[1], &keyspace, &bounds, &count, &err));
+        OK(backup_get_ranges(&b, &nodes[1], &keyspace, &bounds, &count, &err));
         ck_assert(count == 1 && bounds[0] == 100 && bounds[1] == 200);
         free(bounds);
     }

@@ -1,13 +1,13 @@
-/* Tests node_load_source() against a model: a table that received the same statements directly.
+/* Tests backup_load_source() against a model: a table that received the same statements directly.
  * Without these tests, a restore or an import could lose tombstones, put values in the wrong
  * columns, or add counters twice. */
 #include <stdarg.h>
 #include <sys/wait.h>
 
-#include "base/consistency.h"
-#include "model/row/read.h"
-#include "lsm/lsm.h"
 #include "backup/local/load.h"
+#include "base/consistency.h"
+#include "lsm/lsm.h"
+#include "model/row/read.h"
 #include "node/client.h"
 #include "node/config/location.h"
 #include "tests/lib/rng.h"
@@ -50,7 +50,8 @@ static void open_node(enum mode mode)
     /* The small transactions make a standalone store spill, and cut partitions into pieces. */
     const struct node_option options[] = {
         FIXTURE_TIMEOUTS, {"transaction_size_max", "8KiB"}, {"listen", listen}, {"seeds", listen}};
-    const struct node_config config = {.dir = url,
+    const struct node_config config = {.features = fixture_features(),
+                                       .dir = url,
                                        .options = options,
                                        .option_count =
                                            BASE_COUNT(options) - (mode == STANDALONE ? 2 : 0)};
@@ -80,29 +81,29 @@ static void teardown(void)
     fixture_remove_dir();
 }
 
-static const struct base_table *find_table(const struct base_schema *schema, const char *name)
+static const struct model_table *find_table(const struct model_schema *schema, const char *name)
 {
-    return base_schema_table(schema, BASE_SLICE_LIT("lab"), base_slice_str(name));
+    return model_schema_table(schema, BASE_SLICE_LIT("lab"), base_slice_str(name));
 }
 
 /* Loads the stored rows of table `from` into table `to`. */
 static int load_with(const char *from, const char *to, bool (*progress)(void *, uint64_t, uint64_t))
 {
-    struct base_schema *schema = node_schema(fixture.node);
-    const struct node_load spec = {.from = find_table(schema, from),
-                                   .to = find_table(schema, to),
-                                   .notes = &(struct node_load_notes){0},
-                                   .progress = progress};
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_source *source;
+    struct model_schema *schema = node_schema(fixture.node);
+    const struct backup_load spec = {.from = find_table(schema, from),
+                                     .to = find_table(schema, to),
+                                     .notes = &(struct backup_load_notes){0},
+                                     .progress = progress};
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_source *source;
     cmd.table_id = spec.from->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     OK(node_refresh_schema(loading, true, &fixture.err));
     OK(lsm_read(lsm_table_find(fixture.node->store, cmd.table_id), &cmd, true, NULL, 0, NULL,
                 &source, &fixture.err));
-    const int rc = node_load_source(loading, &spec, source, &fixture.err);
+    const int rc = backup_load_source(loading, &spec, source, &fixture.err);
     source->ops->close(source);
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 
@@ -215,31 +216,33 @@ START_TEST(counters_and_transactional_tables_are_copied_exactly)
 END_TEST
 
 /* Returns a source of one row whose only cell, in `column`, is a counter shard with the count 7. */
-static struct base_source *open_shard(const struct base_table *table, uint32_t column,
-                                      const struct base_read *cmd, struct lsm_overlay *overlay)
+static struct model_source *open_shard(const struct model_table *table, uint32_t column,
+                                       const struct model_read *cmd, struct lsm_overlay *overlay)
 {
-    uint8_t shard[BASE_COUNTER_SHARD_LEN_MAX];
-    const struct base_cell cell = {.column = column,
-                                   .flags = BASE_CELL_COUNTER,
-                                   .ts = 1,
-                                   .value = {shard, base_counter_encode(table->id.b, 1, 7, shard)}};
-    struct base_read all = BASE_READ_INIT;
-    struct base_source *stored, *out;
-    struct base_partition partition;
-    struct base_item item;
-    struct base_row_builder b;
+    uint8_t shard[MODEL_COUNTER_SHARD_LEN_MAX];
+    const struct model_cell cell = {
+        .column = column,
+        .flags = MODEL_CELL_COUNTER,
+        .ts = 1,
+        .value = {shard, model_counter_encode(table->id.b, 1, 7, shard)}};
+    struct model_read all = MODEL_READ_INIT;
+    struct model_source *stored, *out;
+    struct model_partition partition;
+    struct model_item item;
+    struct model_row_builder b;
     struct base_buf row, mutation;
     base_buf_init(&row, 1024);
     base_buf_init(&mutation, 1024);
-    OK(base_row_begin(&b, &row, 1));
-    OK(base_row_put_cell(&b, &cell));
-    base_row_end(&b);
-    all.slices = base_slices_all;
+    OK(model_row_begin(&b, &row, 1));
+    OK(model_row_put_cell(&b, &cell));
+    model_row_end(&b);
+    all.slices = model_slices_all;
     OK(lsm_read(lsm_table_find(fixture.node->store, table->id), &all, true, NULL, 0, NULL, &stored,
                 &fixture.err));
     OK(stored->ops->partition(stored, &partition, &fixture.err));
     OK(stored->ops->next(stored, &item, &fixture.err));
-    OK(base_mutation_put_row(&mutation, table->id, partition.pkey, item.ckey, base_buf_view(&row)));
+    OK(model_mutation_put_row(&mutation, table->id, partition.pkey, item.ckey,
+                              base_buf_view(&row)));
     stored->ops->close(stored);
     OK(lsm_overlay_apply(overlay, base_buf_view(&mutation), &fixture.err));
     OK(lsm_overlay_read(overlay, cmd, &out, &fixture.err));
@@ -254,26 +257,26 @@ START_TEST(attached_process_loads_shards)
     run("CREATE TABLE hits (k int PRIMARY KEY, n counter)");
     run("UPDATE hits SET n = n + 1 WHERE k = 1");
     fixture.schema = node_schema(fixture.node);
-    const struct base_table *table = find_table(fixture.schema, "hits");
-    const struct node_load spec = {
-        .from = table, .to = table, .notes = &(struct node_load_notes){0}};
+    const struct model_table *table = find_table(fixture.schema, "hits");
+    const struct backup_load spec = {
+        .from = table, .to = table, .notes = &(struct backup_load_notes){0}};
     struct lsm_overlay *overlay = lsm_overlay_new();
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.table_id = table->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     for (int i = 0, status; i < 2; i++) {
-        struct base_source *source = open_shard(table, table->columns[1].id, &cmd, overlay);
+        struct model_source *source = open_shard(table, table->columns[1].id, &cmd, overlay);
         const pid_t child = fork();
         if (child == 0)
-            _exit(node_load_source(loading, &spec, source, NULL));
+            _exit(backup_load_source(loading, &spec, source, NULL));
         ck_assert_int_eq(waitpid(child, &status, 0), child);
         ck_assert_int_eq(status, 0);
         source->ops->close(source);
     }
     ck_assert_str_eq(fixture_cql("SELECT n FROM hits"), "[{\"n\": 8}]");
 
-    struct base_source *source = open_shard(table, 99, &cmd, overlay);
-    FAILS(BASE_E_CORRUPT, node_load_source(loading, &spec, source, &fixture.err));
+    struct model_source *source = open_shard(table, 99, &cmd, overlay);
+    FAILS(BASE_E_CORRUPT, backup_load_source(loading, &spec, source, &fixture.err));
     source->ops->close(source);
     lsm_overlay_release(overlay);
 }

@@ -4,9 +4,10 @@
 #include <glob.h>
 #include <sys/wait.h>
 
+#include "admin/admin.h"
+#include "backup/local/snapshots.h"
 #include "base/checksum.h"
 #include "base/fs.h"
-#include "backup/local/snapshots.h"
 #include "node/client.h"
 #include "tests/unit/node/node_fixture.h"
 
@@ -63,7 +64,7 @@ static int run_command(const char *command, const char *const *args, size_t coun
     struct base_buf json;
     base_buf_init(&json, SIZE_MAX);
     base_err_clear(&fixture.err);
-    const int rc = node_admin(fixture.node, command, args, count, &json, &fixture.err);
+    const int rc = admin_run(fixture.node, NULL, command, args, count, &json, &fixture.err);
     base_buf_fini(&json);
     return rc;
 }
@@ -76,10 +77,10 @@ static size_t count_complete_snapshots(void)
     char path[NODEI_PATH_LEN_MAX];
     struct nodei_snapshot_list list;
     uint64_t size;
-    OK(nodei_snapshots_list(fixture.node, &list, &size, &fixture.err));
+    OK(backup_snapshots_list(fixture.node, &list, &size, &fixture.err));
     for (size_t i = 0; i < list.count; i++)
         OK(RUN("import", "lab", list.items[i].table,
-               nodei_snapshot_get_path(fixture.node, &list.items[i], path)));
+               backup_snapshot_get_path(fixture.node, &list.items[i], path)));
     free(list.items);
     return list.count;
 }
@@ -170,7 +171,7 @@ START_TEST(corrupt_schema_is_refused)
 {
     char dir[NODEI_PATH_LEN_MAX];
     OK(RUN("snapshot", "-kt", "lab.readings"));
-    nodei_snapshot_get_path(fixture.node, &fixture.node->backups->snapshots.items[0], dir);
+    backup_snapshot_get_path(fixture.node, &fixture.node->backups->snapshots.items[0], dir);
     FILE *file = open_schema_file(dir);
     for (int byte; (byte = fgetc(file)) != EOF;) {
         for (int is_corrupt = 1; is_corrupt >= 0; is_corrupt--) {
@@ -192,16 +193,16 @@ START_TEST(sweep_removes_only_what_has_expired)
 {
     struct nodei_backups *b = fixture.node->backups;
     OK(RUN("snapshot", "-t", "kept", "-kt", "lab.other"));
-    ck_assert(!nodei_snapshots_sweep(fixture.node));
+    ck_assert(!backupi_snapshots_sweep(fixture.node));
     fixture.node->settings.auto_snapshot = true;
     fixture.node->settings.auto_snapshot_ttl_ns = 1000000;
     fixture_cql("TRUNCATE lab.readings");
     pthread_mutex_lock(&b->mutex);
     ck_assert(b->is_sweep_posted);
     pthread_mutex_unlock(&b->mutex);
-    UNTIL(!nodei_snapshots_sweep(fixture.node), "the snapshot does not expire");
+    UNTIL(!backupi_snapshots_sweep(fixture.node), "the snapshot does not expire");
     OK(RUN("snapshot", "--ttl", "1h", "-kt", "lab.other"));
-    ck_assert(nodei_snapshots_sweep(fixture.node));
+    ck_assert(backupi_snapshots_sweep(fixture.node));
     ck_assert_uint_eq(count_complete_snapshots(), 2);
     ck_assert_int_eq(fixture_count(fixture.session), 0);
 }
@@ -216,7 +217,7 @@ START_TEST(rows_outside_the_owned_ranges_are_left_out)
     for (char name[] = "b"; name[0] <= 'z'; name[0]++)
         OK(fixture_write(fixture.session, name, 1, 20));
     OK(RUN("snapshot", "-kt", "lab.readings"));
-    nodei_snapshot_get_path(fixture.node, &fixture.node->backups->snapshots.items[0], dir);
+    backup_snapshot_get_path(fixture.node, &fixture.node->backups->snapshots.items[0], dir);
     FILE *file = open_schema_file(dir);
     const size_t len = fread(bytes, 1, sizeof bytes, file);
     base_put_le64(bytes + UPTO_OFFSET, 0);

@@ -12,9 +12,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "model/schema/schema.h"
 #include "catalog/catalog.h"
 #include "catalog/lmdb_catalog.h"
+#include "model/schema/schema.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/make_table.h"
 #include "tests/lib/mem_catalog.h"
@@ -189,15 +189,16 @@ static struct cat_log_retention keep; /* by default, keeps all entries */
 
 /* Applies "create keyspace kN", appends the change to the log and returns the new schema. Takes
  * ownership of `schema`. */
-static struct base_schema *append_keyspace(struct base_schema *schema, unsigned n)
+static struct model_schema *append_keyspace(struct model_schema *schema, unsigned n)
 {
     char name[16];
     snprintf(name, sizeof name, "k%u", n);
-    struct base_change c = make_create_keyspace(&arena, schema, base_arena_strdup(&arena, S(name)));
+    struct model_change c =
+        make_create_keyspace(&arena, schema, base_arena_strdup(&arena, S(name)));
     schema = make_applied(schema, &c);
     struct base_buf bytes;
     base_buf_init(&bytes, 1 << 20);
-    ck_assert_int_eq(base_change_encode(&c, &bytes), BASE_OK);
+    ck_assert_int_eq(model_change_encode(&c, &bytes), BASE_OK);
     ck_ok(cat_log_append(cat, schema->epoch, base_buf_view(&bytes), schema, S(""), &keep, &err),
           err);
     base_buf_fini(&bytes);
@@ -207,28 +208,28 @@ static struct base_schema *append_keyspace(struct base_schema *schema, unsigned 
 /* Checks that replaying the log from epoch 1 yields the stored schema, and returns its epoch. */
 static uint64_t check_log(void)
 {
-    struct base_schema *stored, *replayed = base_schema_new();
+    struct model_schema *stored, *replayed = model_schema_new();
     struct base_buf bytes, other;
     base_buf_init(&bytes, 1 << 24);
     base_buf_init(&other, 1 << 24);
     ck_ok(cat_schema_load(cat, &stored, &err), err);
     for (uint64_t epoch = 1; epoch <= stored->epoch; epoch++) {
-        struct base_change c;
+        struct model_change c;
         base_buf_reset(&bytes);
         ck_ok(cat_log_get(cat, epoch, &bytes, &err), err);
-        ck_ok(base_change_decode(&arena, base_buf_view(&bytes), &c, &err), err);
+        ck_ok(model_change_decode(&arena, base_buf_view(&bytes), &c, &err), err);
         replayed = make_applied(replayed, &c);
     }
     ck_assert_int_eq(cat_log_get(cat, stored->epoch + 1, &bytes, &err), BASE_E_NOTFOUND);
     base_buf_reset(&bytes);
-    ck_assert_int_eq(base_schema_encode(stored, &bytes), BASE_OK);
-    ck_assert_int_eq(base_schema_encode(replayed, &other), BASE_OK);
+    ck_assert_int_eq(model_schema_encode(stored, &bytes), BASE_OK);
+    ck_assert_int_eq(model_schema_encode(replayed, &other), BASE_OK);
     ck_assert(base_slice_equal(base_buf_view(&bytes), base_buf_view(&other)));
     uint64_t epoch = stored->epoch;
     base_buf_fini(&bytes);
     base_buf_fini(&other);
-    base_schema_release(stored);
-    base_schema_release(replayed);
+    model_schema_release(stored);
+    model_schema_release(replayed);
     return epoch;
 }
 
@@ -236,7 +237,7 @@ START_TEST(log_replays_to_stored_schema)
 {
     in_memory = _i;
     reopen();
-    struct base_schema *schema;
+    struct model_schema *schema;
     ck_ok(cat_schema_load(cat, &schema, &err), err);
     ck_assert_uint_eq(schema->epoch, 0);
     for (unsigned n = 0; n < 5; n++)
@@ -247,7 +248,7 @@ START_TEST(log_replays_to_stored_schema)
     ck_fails(cat_log_append(cat, 5, S("again"), schema, S(""), &keep, &err), BASE_E_STALE, err);
     schema->epoch = 7;
     ck_fails(cat_log_append(cat, 7, S("a gap"), schema, S(""), &keep, &err), BASE_E_STALE, err);
-    base_schema_release(schema);
+    model_schema_release(schema);
     ck_assert_uint_eq(check_log(), 5);
 }
 END_TEST
@@ -257,27 +258,27 @@ START_TEST(a_failed_append_is_all_or_nothing)
 {
     in_memory = true;
     reopen();
-    struct base_schema *schema;
+    struct model_schema *schema;
     ck_ok(cat_schema_load(cat, &schema, &err), err);
     schema = append_keyspace(schema, 0);
     for (int fault = MEM_CATALOG_REFUSE; fault <= MEM_CATALOG_LOSE; fault++) {
-        struct base_change c = make_create_keyspace(&arena, schema, fault ? "lost" : "refused");
-        struct base_schema *after;
-        ck_ok(base_schema_apply(schema, &c, &after, &err), err);
+        struct model_change c = make_create_keyspace(&arena, schema, fault ? "lost" : "refused");
+        struct model_schema *after;
+        ck_ok(model_schema_apply(schema, &c, &after, &err), err);
         struct base_buf bytes;
         base_buf_init(&bytes, 1 << 20);
-        ck_assert_int_eq(base_change_encode(&c, &bytes), BASE_OK);
+        ck_assert_int_eq(model_change_encode(&c, &bytes), BASE_OK);
         mem_catalog_fail_at(store, 0, (enum mem_catalog_fault)fault, BASE_E_IO);
         ck_fails(
             cat_log_append(cat, after->epoch, base_buf_view(&bytes), after, S(""), &keep, &err),
             BASE_E_IO, err);
         ck_assert(mem_catalog_was_hit(store));
         base_buf_fini(&bytes);
-        base_schema_release(after);
+        model_schema_release(after);
         reopen();
         ck_assert_uint_eq(check_log(), fault == MEM_CATALOG_REFUSE ? 1 : 2);
     }
-    base_schema_release(schema);
+    model_schema_release(schema);
 }
 END_TEST
 
@@ -305,7 +306,7 @@ START_TEST(log_is_truncated)
 {
     in_memory = _i;
     reopen();
-    struct base_schema *schema;
+    struct model_schema *schema;
     ck_ok(cat_schema_load(cat, &schema, &err), err);
     ck_assert_uint_eq(first_kept(), 1);
     keep = (struct cat_log_retention){.entries = 3, .bytes = 1 << 20, .state_bytes_max = 1 << 20};
@@ -333,18 +334,18 @@ START_TEST(log_is_truncated)
     reopen();
     schema = append_keyspace(schema, 17);
     check_kept(16, 18);
-    base_schema_release(schema);
+    model_schema_release(schema);
 }
 END_TEST
 
 /* Returns a schema at this epoch with a different history, as another node would send it. */
-static struct base_schema *make_later(uint64_t epoch)
+static struct model_schema *make_later(uint64_t epoch)
 {
-    struct base_schema *schema = base_schema_new();
+    struct model_schema *schema = model_schema_new();
     while (schema->epoch < epoch) {
         char name[24];
         snprintf(name, sizeof name, "o%u", (unsigned)schema->epoch);
-        struct base_change c =
+        struct model_change c =
             make_create_keyspace(&arena, schema, base_arena_strdup(&arena, S(name)));
         schema = make_applied(schema, &c);
     }
@@ -355,12 +356,12 @@ START_TEST(installed_snapshot_replaces_log)
 {
     in_memory = _i;
     reopen();
-    struct base_schema *schema, *later = make_later(40), *loaded;
+    struct model_schema *schema, *later = make_later(40), *loaded;
     ck_ok(cat_schema_load(cat, &schema, &err), err);
     for (unsigned n = 0; n < 5; n++)
         schema = append_keyspace(schema, n);
     ck_ok(cat_log_install(cat, later, S("a ring"), "note", S("to do"), &err), err);
-    base_schema_release(schema);
+    model_schema_release(schema);
     reopen();
     check_kept(41, 40);
     check_get("local/note", "to do");
@@ -368,7 +369,7 @@ START_TEST(installed_snapshot_replaces_log)
     ck_ok(cat_schema_load(cat, &loaded, &err), err);
     ck_assert_uint_eq(loaded->epoch, 40);
     ck_assert_uint_eq(loaded->keyspace_count, later->keyspace_count);
-    base_schema_release(loaded);
+    model_schema_release(loaded);
     /* A snapshot must be newer than the stored epoch. */
     ck_fails(cat_log_install(cat, later, S("a ring"), "note", S(""), &err), BASE_E_STALE, err);
     keep = (struct cat_log_retention){.entries = 3, .bytes = 1 << 20, .state_bytes_max = 1 << 20};
@@ -383,7 +384,7 @@ START_TEST(installed_snapshot_replaces_log)
     struct base_buf none;
     base_buf_init(&none, 64);
     ck_fails(cat_local_get(cat, "note", &none, &err), BASE_E_NOTFOUND, err);
-    base_schema_release(later);
+    model_schema_release(later);
 }
 END_TEST
 
@@ -391,7 +392,7 @@ START_TEST(a_failed_install_is_all_or_nothing)
 {
     for (int fault = MEM_CATALOG_REFUSE; fault <= MEM_CATALOG_LOSE; fault++) {
         forget_all();
-        struct base_schema *schema, *later = make_later(9), *loaded;
+        struct model_schema *schema, *later = make_later(9), *loaded;
         ck_ok(cat_schema_load(cat, &schema, &err), err);
         schema = append_keyspace(schema, 0);
         mem_catalog_fail_at(store, 0, (enum mem_catalog_fault)fault, BASE_E_IO);
@@ -401,9 +402,9 @@ START_TEST(a_failed_install_is_all_or_nothing)
         check_kept(was ? 10 : 1, was ? 9 : 1);
         ck_ok(cat_schema_load(cat, &loaded, &err), err);
         ck_assert_uint_eq(loaded->epoch, was ? 9 : 1);
-        base_schema_release(loaded);
-        base_schema_release(later);
-        base_schema_release(schema);
+        model_schema_release(loaded);
+        model_schema_release(later);
+        model_schema_release(schema);
     }
 }
 END_TEST
@@ -679,7 +680,7 @@ START_TEST(sigkill_loses_nothing_acknowledged)
         ck_assert_int_ge(child, 0);
         if (child == 0) {
             close(fds[0]);
-            struct base_schema *schema;
+            struct model_schema *schema;
             if (cati_open_lmdb(dir, SMALL_MAP, 1 << 30, &cat, &err) != BASE_OK ||
                 cat_schema_load(cat, &schema, &err) != BASE_OK)
                 _exit(1);

@@ -5,9 +5,9 @@
 
 #include <stdio.h>
 
-#include "model/row/mutation.h"
-#include "lsm/cdc/changes.h"
 #include "cdc/cursor.h"
+#include "lsm/cdc/changes.h"
+#include "model/row/mutation.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/rng.h"
 
@@ -39,7 +39,7 @@ static struct {
 
 static const struct base_uuid table_id = {{7}};
 static struct base_err err;
-static struct nodei_merge *reader;
+static struct cdci_merge *reader;
 static struct base_buf cursor, scratch;
 
 /* The model of the cluster. */
@@ -123,9 +123,10 @@ static struct repl_log_change encode_change(const struct change *c)
     const size_t key_len = c->number % 97 == 0 ? sizeof key : 300;
     base_buf_reset(&scratch);
     if (c->kind == LSM_CHANGE_MUTATION)
-        ck_ok(base_mutation_put(&scratch, table_id, base_slice(key + sizeof key - key_len, key_len),
-                                (struct base_deletion){(int64_t)c->number, 1},
-                                (struct base_slice){0}, NULL, 0, NULL, 0),
+        ck_ok(model_mutation_put(&scratch, table_id,
+                                 base_slice(key + sizeof key - key_len, key_len),
+                                 (struct model_deletion){(int64_t)c->number, 1},
+                                 (struct base_slice){0}, NULL, 0, NULL, 0),
               err);
     else if (c->kind == LSM_CHANGE_SCHEMA)
         ck_ok(base_buf_put_le64(&scratch, c->number), err);
@@ -221,7 +222,7 @@ static int serve(int member, const struct repl_log_request *r, struct base_buf *
     return BASE_OK;
 }
 
-static int call_members(struct nodei_feed_port *port, struct nodei_log_call *calls, size_t count,
+static int call_members(struct cdci_feed_port *port, struct nodei_log_call *calls, size_t count,
                         struct base_err *call_err)
 {
     (void)port, (void)call_err;
@@ -234,39 +235,39 @@ static int call_members(struct nodei_feed_port *port, struct nodei_log_call *cal
     return BASE_OK;
 }
 
-static uint64_t get_wall_ns(struct nodei_feed_port *port)
+static uint64_t get_wall_ns(struct cdci_feed_port *port)
 {
     (void)port;
     return world.now_ns;
 }
 
-static struct nodei_feed_port port = {call_members, get_wall_ns};
+static struct cdci_feed_port port = {call_members, get_wall_ns};
 
 /* The consumer. */
 
 static void save_cursor(uint64_t events_delivered)
 {
     base_buf_reset(&cursor);
-    ck_ok(nodei_merge_put_cursor(reader, events_delivered, &cursor), err);
+    ck_ok(cdci_merge_put_cursor(reader, events_delivered, &cursor), err);
 }
 
 static void reopen(void)
 {
-    nodei_merge_close(reader);
-    ck_ok(nodei_merge_open(&port, table_id, base_buf_view(&cursor), &reader, &err), err);
+    cdci_merge_close(reader);
+    ck_ok(cdci_merge_open(&port, table_id, base_buf_view(&cursor), &reader, &err), err);
 }
 
 /* Returns the number of the next change, or 0 at the end of the pass. */
-static uint64_t read_change(struct node_change *change)
+static uint64_t read_change(struct cdc_change *change)
 {
-    struct base_mutation mutation;
-    ck_ok(nodei_merge_next(reader, change, &err), err);
-    if (change->kind == NODE_CHANGE_SCHEMA)
+    struct model_mutation mutation;
+    ck_ok(cdci_merge_next(reader, change, &err), err);
+    if (change->kind == CDC_CHANGE_SCHEMA)
         return base_get_le64(change->bytes.data);
-    if (change->kind != NODE_CHANGE_MUTATION)
+    if (change->kind != CDC_CHANGE_MUTATION)
         return change->epoch;
     struct base_reader in = base_reader(change->bytes);
-    ck_assert(base_mutation_decode(&in, &mutation));
+    ck_assert(model_mutation_decode(&in, &mutation));
     return (uint64_t)mutation.deletion.ts;
 }
 
@@ -275,7 +276,7 @@ static uint64_t read_change(struct node_change *change)
 static void expect_changes(const char *expected)
 {
     char found[256] = "";
-    struct node_change change;
+    struct cdc_change change;
     reopen();
     for (uint64_t number; (number = read_change(&change)) != 0; save_cursor(UINT64_MAX)) {
         const size_t len = strlen(found);
@@ -286,23 +287,23 @@ static void expect_changes(const char *expected)
 
 static void expect_error(int rc, const char *text)
 {
-    struct node_change change;
+    struct cdc_change change;
     reopen();
     for (int i = 0; i < 2; i++) { /* a repeated call must not step over the gap */
-        ck_fails(nodei_merge_next(reader, &change, &err), rc, err);
+        ck_fails(cdci_merge_next(reader, &change, &err), rc, err);
         ck_assert_msg(strstr(err.text, text), "%s", err.text);
     }
 }
 
 static void skip_to_end(void)
 {
-    ck_ok(nodei_merge_skip_to_end(reader, world.last_number, &err), err);
+    ck_ok(cdci_merge_skip_to_end(reader, world.last_number, &err), err);
     save_cursor(UINT64_MAX);
 }
 
 static int trim(void)
 {
-    return nodei_trim_logs(&port, table_id, base_buf_view(&cursor), &err);
+    return cdci_trim_logs(&port, table_id, base_buf_view(&cursor), &err);
 }
 
 static void set_up(void)
@@ -319,7 +320,7 @@ static void set_up(void)
 
 static void tear_down(void)
 {
-    nodei_merge_close(reader);
+    cdci_merge_close(reader);
     base_buf_fini(&cursor);
     base_buf_fini(&scratch);
 }
@@ -368,13 +369,13 @@ static void apply_random_change(struct history *h)
 /* Reads until the end of a pass, or `count` changes. Only a write may repeat, after a fault. */
 static void consume(struct history *h, uint64_t count)
 {
-    struct node_change change;
+    struct cdc_change change;
     for (uint64_t number; count-- && (number = read_change(&change)) != 0;) {
         if (number == h->next_number)
             h->next_number++;
         else
             ck_assert_msg(h->has_faults && number < h->next_number &&
-                              change.kind == NODE_CHANGE_MUTATION,
+                              change.kind == CDC_CHANGE_MUTATION,
                           "change %u instead of %u", (unsigned)number, (unsigned)h->next_number);
         if (rng_one_in(&h->rng, 20)) { /* resume within the change */
             const struct base_uuid id = change.id;
@@ -529,7 +530,7 @@ END_TEST
 
 START_TEST(full_disks_count_as_unreachable_once_they_are_read)
 {
-    struct node_change change;
+    struct cdc_change change;
     skip_to_end();
     write_to(A | B);
     world.full = A;
@@ -539,7 +540,7 @@ START_TEST(full_disks_count_as_unreachable_once_they_are_read)
     reopen();
     ck_assert_uint_eq(read_change(&change), 2);
     save_cursor(UINT64_MAX);
-    ck_fails(nodei_merge_next(reader, &change, &err), BASE_E_UNAVAILABLE, err);
+    ck_fails(cdci_merge_next(reader, &change, &err), BASE_E_UNAVAILABLE, err);
     expect_error(BASE_E_UNAVAILABLE, "cdc_raw_directory is full");
     ck_ok(trim(), err);
     world.full = 0;
@@ -729,19 +730,19 @@ END_TEST
 
 START_TEST(damaged_cursors_are_refused)
 {
-    struct nodei_cursor decoded;
+    struct cdci_cursor decoded;
     write_to(A | B);
     expect_changes("1");
     const struct base_slice text = base_buf_view(&cursor);
-    ck_fails(nodei_cursor_decode(text, (struct base_uuid){{8}}, &decoded, &err), BASE_E_INVALID,
+    ck_fails(cdci_cursor_decode(text, (struct base_uuid){{8}}, &decoded, &err), BASE_E_INVALID,
              err);
     ck_assert(strstr(err.text, "another table"));
     for (size_t i = 0; i < text.len; i++) {
-        ck_assert(i == 0 || nodei_cursor_decode(base_slice(text.data, i), table_id, &decoded,
-                                                NULL) == BASE_E_INVALID);
+        ck_assert(i == 0 || cdci_cursor_decode(base_slice(text.data, i), table_id, &decoded,
+                                               NULL) == BASE_E_INVALID);
         for (int bit = 0; bit < 8; bit++) {
             cursor.data[i] ^= (uint8_t)(1 << bit);
-            ck_fails(nodei_cursor_decode(text, table_id, &decoded, &err), BASE_E_INVALID, err);
+            ck_fails(cdci_cursor_decode(text, table_id, &decoded, &err), BASE_E_INVALID, err);
             cursor.data[i] ^= (uint8_t)(1 << bit);
         }
     }
@@ -751,13 +752,13 @@ END_TEST
 /* The cursor was written with a quorum of 2. */
 START_TEST(cursor_of_release_0_3_needs_all_logs)
 {
-    struct nodei_cursor decoded;
-    ck_ok(nodei_cursor_decode(
+    struct cdci_cursor decoded;
+    ck_ok(cdci_cursor_decode(
               BASE_SLICE_LIT("AQG-26hYoOK5gtPU1voYAAICAAAAAAAAAJGk-r3q31EpAAAAAAAAAACv0IGx"),
               table_id, &decoded, &err),
           err);
     ck_assert(decoded.quorum == 1 && decoded.log_count == 1 && decoded.has_delivered);
-    nodei_cursor_fini(&decoded);
+    cdci_cursor_fini(&decoded);
 }
 END_TEST
 
@@ -769,27 +770,27 @@ START_TEST(forged_cursors_end_in_an_error_or_a_pass)
         apply(i % 7 ? LSM_CHANGE_MUTATION : LSM_CHANGE_TRUNCATE, EVERYONE);
     for (int round = 0; round < 3000; round++) {
         const uint64_t values[] = {0, 1, 2, world.now_ns - 5000, INT64_MAX, UINT64_MAX};
-        struct nodei_cursor c = {.has_delivered = round % 2};
+        struct cdci_cursor c = {.has_delivered = round % 2};
         uint64_t *const fields[] = {&c.first_read_ns,     &c.truncated_epoch, &c.schema_epoch,
                                     &c.skipped_position,  &c.lost_log_count,  &c.quorum,
                                     &c.recovery_position, &c.unlisted_count,  &c.partial_events};
-        struct node_change change;
+        struct cdc_change change;
         for (size_t i = 0; i < BASE_COUNT(fields); i++)
             *fields[i] = rng_one_in(&rng, 2) ? values[rng_below(&rng, BASE_COUNT(values))] : 0;
         for (uint64_t key = 0; key < 6; key += 1 + rng_below(&rng, 2)) {
-            const struct nodei_cursor_log log = {key, values[rng_below(&rng, BASE_COUNT(values))],
-                                                 rng_one_in(&rng, 2)};
-            ck_ok(nodei_cursor_add(&c, log), err);
+            const struct cdci_cursor_log log = {key, values[rng_below(&rng, BASE_COUNT(values))],
+                                                rng_one_in(&rng, 2)};
+            ck_ok(cdci_cursor_add(&c, log), err);
         }
         base_buf_reset(&cursor);
-        ck_ok(nodei_cursor_encode(&c, table_id, &cursor), err);
-        nodei_cursor_fini(&c);
-        nodei_merge_close(reader);
-        int rc = nodei_merge_open(&port, table_id, base_buf_view(&cursor), &reader, NULL);
+        ck_ok(cdci_cursor_encode(&c, table_id, &cursor), err);
+        cdci_cursor_fini(&c);
+        cdci_merge_close(reader);
+        int rc = cdci_merge_open(&port, table_id, base_buf_view(&cursor), &reader, NULL);
         for (int count = 0; rc == BASE_OK; count++) {
-            rc = nodei_merge_next(reader, &change, NULL);
+            rc = cdci_merge_next(reader, &change, NULL);
             ck_assert_int_le(count, 20 * MEMBERS);
-            if (change.kind == NODE_CHANGE_END)
+            if (change.kind == CDC_CHANGE_END)
                 break;
         }
         ck_assert(rc == BASE_OK || rc == BASE_E_INVALID || rc == BASE_E_STALE);

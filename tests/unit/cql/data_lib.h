@@ -6,10 +6,10 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "model/row/multicell.h"
-#include "model/type/key.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
+#include "model/row/multicell.h"
+#include "model/type/key.h"
 #include "tests/lib/rng.h"
 #include "tests/unit/cql/parse/script.h"
 
@@ -19,7 +19,7 @@ struct rng;
 
 struct stored {
     struct base_uuid table;            /* an id, because a schema change reallocates every table */
-    struct base_slice pkey, ckey, row; /* the one-byte ckey BASE_KEY_STATIC marks the static row */
+    struct base_slice pkey, ckey, row; /* the one-byte ckey MODEL_KEY_STATIC marks the static row */
 };
 static struct stored stored[20000];
 static size_t stored_count;
@@ -52,79 +52,79 @@ static inline struct base_slice said(const char *text, struct base_slice name)
     return (struct base_slice){0};
 }
 
-static inline struct base_slice as_value(const struct base_type *type, struct base_slice text)
+static inline struct base_slice as_value(const struct model_type *type, struct base_slice text)
 {
     struct base_buf buf;
     base_buf_init_in_arena(&buf, &arena, 1 << 20);
-    struct base_sql_value v = {.kind = BASE_SQL_TEXT, .bytes = text};
-    if (type->kind == BASE_TYPE_TEXT)
+    struct model_sql_value v = {.kind = MODEL_SQL_TEXT, .bytes = text};
+    if (type->kind == MODEL_TYPE_TEXT)
         return text;
-    int rc = base_value_from_sql(type, &v, &buf, &err);
+    int rc = model_value_from_sql(type, &v, &buf, &err);
     ck_assert_msg(rc == BASE_OK, "%.*s: %s", BASE_SLICE_ARG(text), err.text);
     return base_buf_view(&buf);
 }
 
-static inline void put_cells(struct base_row_builder *b, const struct base_column *column,
+static inline void put_cells(struct model_row_builder *b, const struct model_column *column,
                              struct base_slice value, int32_t ttl)
 {
-    struct base_cell cell = {.column = column->id, .ts = write_us, .value = value};
+    struct model_cell cell = {.column = column->id, .ts = write_us, .value = value};
     if (ttl) {
-        cell.flags |= BASE_CELL_EXPIRING;
+        cell.flags |= MODEL_CELL_EXPIRING;
         cell.ttl = ttl;
         cell.local_s = 1000 + ttl;
     }
-    if (!base_type_is_multicell(column->type)) {
-        ck_assert_int_eq(base_row_put_cell(b, &cell), BASE_OK);
+    if (!model_type_is_multicell(column->type)) {
+        ck_assert_int_eq(model_row_put_cell(b, &cell), BASE_OK);
         return;
     }
-    struct base_cell_splitter it;
+    struct model_cell_splitter it;
     bool end;
-    ck_assert_int_eq(base_cell_splitter_begin(&it, column->type, value, &err), BASE_OK);
+    ck_assert_int_eq(model_cell_splitter_begin(&it, column->type, value, &err), BASE_OK);
     for (uint32_t i = 0;; i++) {
         uint8_t node[8] = {0};
-        struct base_uuid place = base_list_position(1000 + i, node);
-        int rc = base_cell_splitter_next(&it, column->type->kind == BASE_TYPE_LIST ? &place : NULL,
-                                         &cell, &end, &err);
+        struct base_uuid place = model_list_position(1000 + i, node);
+        int rc = model_cell_splitter_next(
+            &it, column->type->kind == MODEL_TYPE_LIST ? &place : NULL, &cell, &end, &err);
         ck_assert_msg(rc == BASE_OK, "%s", err.text);
         if (end)
             break;
-        ck_assert_int_eq(base_row_put_cell(b, &cell), BASE_OK);
+        ck_assert_int_eq(model_row_put_cell(b, &cell), BASE_OK);
     }
-    base_cell_splitter_fini(&it);
+    model_cell_splitter_fini(&it);
 }
 
 /* Encodes the static or the regular columns given in `text` as a row. The result is empty if there
  * are no cells and no liveness info. */
-static inline struct base_slice as_row(const struct base_table *t, const char *text, bool statics,
+static inline struct base_slice as_row(const struct model_table *t, const char *text, bool statics,
                                        int32_t ttl, bool liveness)
 {
     struct base_buf buf;
-    struct base_row_builder b;
+    struct model_row_builder b;
     base_buf_init_in_arena(&buf, &arena, 1 << 20);
-    ck_assert_int_eq(base_row_begin(&b, &buf, write_us), BASE_OK);
+    ck_assert_int_eq(model_row_begin(&b, &buf, write_us), BASE_OK);
     if (!statics && liveness)
-        ck_assert_int_eq(base_row_put_liveness(&b, ttl, 1000 + ttl), BASE_OK);
+        ck_assert_int_eq(model_row_put_liveness(&b, ttl, 1000 + ttl), BASE_OK);
     for (uint32_t id = 1; id < t->next_column_id; id++) {
-        const struct base_column *column = base_table_column_by_id(t, id);
-        if (!column || column->kind != (statics ? BASE_COLUMN_STATIC : BASE_COLUMN_REGULAR))
+        const struct model_column *column = model_table_column_by_id(t, id);
+        if (!column || column->kind != (statics ? MODEL_COLUMN_STATIC : MODEL_COLUMN_REGULAR))
             continue;
         struct base_slice value = said(text, column->name);
         if (value.data)
             put_cells(&b, column, as_value(column->type, value), ttl);
     }
-    base_row_end(&b);
+    model_row_end(&b);
     return base_buf_view(&buf);
 }
 
-static inline void store(const struct base_table *t, struct base_slice pkey, struct base_slice ckey,
-                         struct base_slice row)
+static inline void store(const struct model_table *t, struct base_slice pkey,
+                         struct base_slice ckey, struct base_slice row)
 {
     ck_assert_uint_lt(stored_count, BASE_COUNT(stored));
     stored[stored_count++] = (struct stored){t->id, pkey, ckey, row};
     qsort(stored, stored_count, sizeof *stored, stored_compare);
 }
 
-static inline struct base_slice pkey_said(const struct base_table *t, const char *text)
+static inline struct base_slice pkey_said(const struct model_table *t, const char *text)
 {
     struct base_slice values[16];
     struct base_buf pk, pkey;
@@ -132,8 +132,8 @@ static inline struct base_slice pkey_said(const struct base_table *t, const char
     base_buf_init_in_arena(&pkey, &arena, 1 << 18);
     for (size_t i = 0; i < t->partition_key_count; i++)
         values[i] = as_value(t->columns[i].type, said(text, t->columns[i].name));
-    ck_assert_int_eq(base_pk_compose(values, t->partition_key_count, &pk, &err), BASE_OK);
-    ck_assert_int_eq(base_pkey_put(base_buf_view(&pk), &pkey), BASE_OK);
+    ck_assert_int_eq(model_pk_compose(values, t->partition_key_count, &pk, &err), BASE_OK);
+    ck_assert_int_eq(model_pkey_put(base_buf_view(&pk), &pkey), BASE_OK);
     return base_buf_view(&pkey);
 }
 
@@ -141,25 +141,25 @@ static inline struct base_slice pkey_said(const struct base_table *t, const char
  * columns are given, and a static row if any static column is. */
 static inline void insert_ttl(const char *name, const char *text, int32_t ttl, bool liveness)
 {
-    const struct base_table *t = table(name);
+    const struct model_table *t = table(name);
     struct base_slice pkey = pkey_said(t, text);
     struct base_buf ckey;
     bool whole = true, exact = true;
     base_buf_init_in_arena(&ckey, &arena, 1 << 16);
     for (size_t i = 0; i < t->clustering_count; i++) {
-        const struct base_column *column = &t->columns[t->partition_key_count + i];
+        const struct model_column *column = &t->columns[t->partition_key_count + i];
         struct base_slice value = said(text, column->name);
         whole = whole && value.data;
         if (whole)
-            ck_assert_int_eq(base_ckey_put(column->type, column->descending,
-                                           as_value(column->type, value), &ckey, &exact, &err),
+            ck_assert_int_eq(model_ckey_put(column->type, column->descending,
+                                            as_value(column->type, value), &ckey, &exact, &err),
                              BASE_OK);
     }
-    ck_assert_int_eq(base_ckey_end(BASE_KEY_AT, &ckey), BASE_OK);
+    ck_assert_int_eq(model_ckey_end(MODEL_KEY_AT, &ckey), BASE_OK);
     if (whole)
         store(t, pkey, base_buf_view(&ckey), as_row(t, text, false, ttl, liveness));
     struct base_slice statics = as_row(t, text, true, ttl, false);
-    static const uint8_t static_key = BASE_KEY_STATIC;
+    static const uint8_t static_key = MODEL_KEY_STATIC;
     if (statics.len)
         store(t, pkey, base_slice(&static_key, 1), statics);
 }
@@ -171,27 +171,27 @@ static inline void insert(const char *name, const char *text)
 /* A source (partition iterator) over the stored rows. */
 
 struct data_source {
-    struct base_source source;
-    const struct base_read *cmd;
-    const struct base_table *table;
+    struct model_source source;
+    const struct model_read *cmd;
+    const struct model_table *table;
     size_t at;           /* index of the next partition's first row */
     size_t first, count; /* the current partition's rows */
     size_t given;
 };
 
-static bool in_range(const struct base_read *cmd, struct base_slice pkey)
+static bool in_range(const struct model_read *cmd, struct base_slice pkey)
 {
     if (cmd->pkey.len)
         return base_slice_equal(cmd->pkey, pkey);
-    int64_t token = base_token_get(pkey.data);
+    int64_t token = model_token_get(pkey.data);
     return token > cmd->token_after && token <= cmd->token_upto &&
            base_slice_compare(pkey, cmd->start_pkey) >= 0;
 }
 
-static bool in_slices(const struct base_slices *slices, struct base_slice ckey)
+static bool in_slices(const struct model_slices *slices, struct base_slice ckey)
 {
     for (size_t i = 0; i < slices->count; i++) {
-        const struct base_range *r = &slices->ranges[i];
+        const struct model_range *r = &slices->ranges[i];
         if (base_slice_compare(ckey, r->lo) >= 0 &&
             (r->hi.len == 0 || base_slice_compare(ckey, r->hi) <= 0))
             return true;
@@ -199,11 +199,11 @@ static bool in_slices(const struct base_slices *slices, struct base_slice ckey)
     return false;
 }
 
-static int data_partition(struct base_source *src, struct base_partition *out, struct base_err *e)
+static int data_partition(struct model_source *src, struct model_partition *out, struct base_err *e)
 {
     struct data_source *s = BASE_CONTAINER(src, struct data_source, source);
     (void)e;
-    *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+    *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     while (s->at < stored_count && (!base_uuid_equal(stored[s->at].table, s->table->id) ||
                                     !in_range(s->cmd, stored[s->at].pkey)))
         s->at++;
@@ -216,7 +216,7 @@ static int data_partition(struct base_source *src, struct base_partition *out, s
            base_slice_equal(stored[s->at].pkey, out->pkey))
         s->at++;
     s->count = s->at - s->first;
-    if (stored[s->first].ckey.data[0] == BASE_KEY_STATIC) {
+    if (stored[s->first].ckey.data[0] == MODEL_KEY_STATIC) {
         out->static_row = stored[s->first].row;
         s->first++;
         s->count--;
@@ -224,34 +224,34 @@ static int data_partition(struct base_source *src, struct base_partition *out, s
     return BASE_OK;
 }
 
-static int data_next(struct base_source *src, struct base_item *out, struct base_err *e)
+static int data_next(struct model_source *src, struct model_item *out, struct base_err *e)
 {
     struct data_source *s = BASE_CONTAINER(src, struct data_source, source);
     (void)e;
-    *out = (struct base_item){.kind = BASE_ITEM_END};
+    *out = (struct model_item){.kind = MODEL_ITEM_END};
     while (s->given < s->count) {
         size_t i = s->cmd->reversed ? s->first + s->count - 1 - s->given : s->first + s->given;
         s->given++;
         if (!in_slices(&s->cmd->slices, stored[i].ckey))
             continue;
-        *out =
-            (struct base_item){.kind = BASE_ITEM_ROW, .ckey = stored[i].ckey, .row = stored[i].row};
+        *out = (struct model_item){
+            .kind = MODEL_ITEM_ROW, .ckey = stored[i].ckey, .row = stored[i].row};
         break;
     }
     return BASE_OK;
 }
 
-static void data_close(struct base_source *src)
+static void data_close(struct model_source *src)
 {
     free(BASE_CONTAINER(src, struct data_source, source));
 }
-static const struct base_source_ops data_ops = {
+static const struct model_source_ops data_ops = {
     .partition = data_partition, .next = data_next, .close = data_close};
 
 /* Ports. */
 
 struct data_read {
-    struct base_rows rows;
+    struct model_rows rows;
     struct cql_read *read;
     bool pending, answered; /* answered: `ready` was called since the last read_next */
 };
@@ -286,7 +286,7 @@ static void data_fetch(struct data_read *r)
         r->read->outcome = (struct cql_outcome){.required = 1, .alive = 0};
         return;
     }
-    r->read->rc = base_rows_next(&r->rows, &r->read->row, &r->read->err);
+    r->read->rc = model_rows_next(&r->rows, &r->read->row, &r->read->err);
     world.rows_read += r->read->row.pkey.len > 0;
 }
 
@@ -297,15 +297,15 @@ static enum cql_progress data_read_next(struct cql_ports *ports, struct cql_read
     world.asked++;
     if (!r) {
         struct data_source *s = calloc(1, sizeof *s);
-        struct base_source *source = &s->source, *merged;
-        struct base_merge_options options = {
+        struct model_source *source = &s->source, *merged;
+        struct model_merge_options options = {
             .reversed = read->cmd->reversed,
             .purge = {.now_s = read->cmd->now_s, .live_only = true}};
         *s = (struct data_source){.source.ops = &data_ops, .cmd = read->cmd, .table = read->table};
-        ck_assert_int_eq(base_merge_open(&source, 1, &options, &merged, &err), BASE_OK);
+        ck_assert_int_eq(model_merge_open(&source, 1, &options, &merged, &err), BASE_OK);
         r = calloc(1, sizeof *r);
         r->read = read;
-        base_rows_open(&r->rows, read->cmd, read->table, merged);
+        model_rows_open(&r->rows, read->cmd, read->table, merged);
         read->state = r;
         world.open++;
         world.opened++;
@@ -333,7 +333,7 @@ static void data_read_close(struct cql_ports *ports, struct cql_read *read)
         if (world.pending[i] == r)
             world.pending[i--] = world.pending[--world.pending_count];
     }
-    base_rows_close(&r->rows);
+    model_rows_close(&r->rows);
     free(r);
     read->state = NULL;
     world.open--;
@@ -435,7 +435,7 @@ static inline void print_rows(const struct cql_result *result, struct base_buf *
                 continue;
             }
             ck_assert(base_get_raw(&in, (size_t)n, &value));
-            int rc = base_value_to_text(result->columns[i].type, value, out, &err);
+            int rc = model_value_to_text(result->columns[i].type, value, out, &err);
             ck_assert_msg(rc == BASE_OK, "%s", err.text);
         }
     }

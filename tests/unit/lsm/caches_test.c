@@ -2,10 +2,10 @@
  * outgrow its capacity or stay cold after a restart, and no read would fail. tests/sim checks the
  * results of reads through the caches against a model. */
 #include "base/fs.h"
-#include "model/row/read.h"
-#include "model/type/key.h"
 #include "lsm/cache/saved_keys.h"
 #include "lsm/fence.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/lsm/store_tables.h"
 
@@ -149,15 +149,15 @@ END_TEST
 
 START_TEST(test_cached_row_does_not_block)
 {
-    static const uint8_t ckey[] = {BASE_KEY_AT};
-    const struct base_range row = {base_slice(ckey, 1), base_slice(ckey, 1)};
+    static const uint8_t ckey[] = {MODEL_KEY_AT};
+    const struct model_range row = {base_slice(ckey, 1), base_slice(ckey, 1)};
     const uint64_t key = 7;
     struct base_buf pkey;
     base_buf_init(&pkey, 100);
-    ck_assert_int_eq(base_pkey_put(base_slice(&key, 8), &pkey), BASE_OK);
-    struct base_read cmd = BASE_READ_INIT;
+    ck_assert_int_eq(model_pkey_put(base_slice(&key, 8), &pkey), BASE_OK);
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.pkey = base_buf_view(&pkey);
-    cmd.slices = (struct base_slices){&row, 1};
+    cmd.slices = (struct model_slices){&row, 1};
     caching.skips_key_cache = true;
     use_cache(LSM_CACHE_ROW);
     store_get(&w, key + 1);

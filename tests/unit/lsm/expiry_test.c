@@ -6,12 +6,12 @@
 #include "base/clock.h"
 #include "base/compress.h"
 #include "base/fs.h"
-#include "model/row/mutation.h"
-#include "model/type/key.h"
 #include "lsm/fence.h"
 #include "lsm/lsm.h"
 #include "lsm/sstable/format.h"
 #include "lsm/store_private.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/lsm/store_tables.h"
 
@@ -57,27 +57,27 @@ static int64_t now_us(void)
 /* Writes the rows [from, from + count) with a TTL and the timestamp `ts`. */
 static void put_expiring_at(uint64_t from, uint64_t count, int32_t ttl, int64_t ts)
 {
-    static const uint8_t ckey[] = {BASE_KEY_AT};
+    static const uint8_t ckey[] = {MODEL_KEY_AT};
     const int64_t expires_s = now_us() / 1000000 + ttl;
-    const struct base_cell cell = {.column = 1,
-                                   .flags = BASE_CELL_EXPIRING,
-                                   .ts = ts,
-                                   .ttl = ttl,
-                                   .local_s = expires_s,
-                                   .value = BASE_SLICE_LIT("expiring")};
+    const struct model_cell cell = {.column = 1,
+                                    .flags = MODEL_CELL_EXPIRING,
+                                    .ts = ts,
+                                    .ttl = ttl,
+                                    .local_s = expires_s,
+                                    .value = BASE_SLICE_LIT("expiring")};
     for (uint64_t key = from; key < from + count; key++) {
         struct base_buf pkey, row, m;
-        struct base_row_builder b;
+        struct model_row_builder b;
         base_buf_init(&pkey, 100);
         base_buf_init(&row, 100);
         base_buf_init(&m, 1000);
-        OK(base_pkey_put(base_slice(&key, 8), &pkey));
-        OK(base_row_begin(&b, &row, ts));
-        OK(base_row_put_liveness(&b, ttl, expires_s));
-        OK(base_row_put_cell(&b, &cell));
-        base_row_end(&b);
-        OK(base_mutation_put_row(&m, STORE_T1, base_buf_view(&pkey), base_slice(ckey, 1),
-                                 base_buf_view(&row)));
+        OK(model_pkey_put(base_slice(&key, 8), &pkey));
+        OK(model_row_begin(&b, &row, ts));
+        OK(model_row_put_liveness(&b, ttl, expires_s));
+        OK(model_row_put_cell(&b, &cell));
+        model_row_end(&b);
+        OK(model_mutation_put_row(&m, STORE_T1, base_buf_view(&pkey), base_slice(ckey, 1),
+                                  base_buf_view(&row)));
         OK(lsm_write(w.s.store, base_buf_view(&m), 1, LSM_DURABLE_LOG, 10 * SECOND_NS, &w.s.err));
         base_buf_fini(&pkey);
         base_buf_fini(&row);
@@ -198,7 +198,7 @@ START_TEST(test_expired_cell_keeps_shadowing_an_older_one)
     ck_assert_uint_eq(store_merges(&w), 1);
     ck_assert_uint_eq(get_table_stats().row_count_estimate, 2); /* only key 7 is left */
     ck_assert_uint_eq(w.s.executor.job_count, 0);
-    OK(lsm_collect_garbage(w.table, BASE_OVERLAPPING_CELL, NULL, &w.s.err));
+    OK(lsm_collect_garbage(w.table, MODEL_OVERLAPPING_CELL, NULL, &w.s.err));
     ck_assert_uint_eq(store_sstables(&w), 0);
 }
 END_TEST
@@ -408,9 +408,9 @@ START_TEST(test_garbage_collection_by_row_and_by_cell)
     flush();
     put(0, 30, NULL);
     put(30, 20, "new");
-    OK(lsm_collect_garbage(w.table, BASE_OVERLAPPING_ROW, NULL, &w.s.err));
+    OK(lsm_collect_garbage(w.table, MODEL_OVERLAPPING_ROW, NULL, &w.s.err));
     ck_assert_uint_eq(get_table_stats().row_count_estimate, 70 + 50);
-    OK(lsm_collect_garbage(w.table, BASE_OVERLAPPING_CELL, NULL, &w.s.err));
+    OK(lsm_collect_garbage(w.table, MODEL_OVERLAPPING_CELL, NULL, &w.s.err));
     ck_assert_uint_eq(get_table_stats().row_count_estimate, 50 + 50);
     ck_assert_uint_eq(store_sstables(&w), 2);
     ck_assert_uint_eq(store_count(&w, w.table), 70);
@@ -492,7 +492,7 @@ START_TEST(test_stop_ends_only_the_named_kind)
                                    &(struct lsm_token_range){INT64_MIN, INT64_MAX / 10 * 9}, 1);
     int rc = _i == 0   ? lsm_compact(w.s.store, w.table, &wait, &w.s.err)
              : _i == 1 ? lsm_cleanup(w.s.store, w.table, &wait, &w.s.err)
-             : _i == 2 ? lsm_collect_garbage(w.table, BASE_OVERLAPPING_ROW, &wait, &w.s.err)
+             : _i == 2 ? lsm_collect_garbage(w.table, MODEL_OVERLAPPING_ROW, &wait, &w.s.err)
                        : lsm_upgrade_sstables(w.table, true, &wait, &w.s.err);
     ck_assert_int_eq(rc, BASE_E_INTERRUPTED);
     ck_assert_ptr_nonnull(strstr(w.s.err.text, "stopped on request"));
@@ -550,10 +550,10 @@ START_TEST(test_statistics_survive_encoding)
                             out;
     uint8_t scratch[LSMI_EXPIRY_STATS_LEN_MAX];
     for (int64_t i = 0; i < 100000; i++)
-        lsmi_expiry_sample_add(&sample, i % 4 ? BASE_EXPIRES_MAX : i);
+        lsmi_expiry_sample_add(&sample, i % 4 ? MODEL_EXPIRES_MAX : i);
     lsmi_expiry_sample_finish(&sample, &in);
     ck_assert_uint_lt(in.quantiles_s[2], 100000);
-    ck_assert_uint_eq(in.quantiles_s[5], BASE_EXPIRES_MAX);
+    ck_assert_uint_eq(in.quantiles_s[5], MODEL_EXPIRES_MAX);
     struct base_slice bytes = lsmi_expiry_stats_encode(&in, scratch);
     ck_assert(lsmi_expiry_stats_decode(bytes, &out));
     ck_assert_mem_eq(in.quantiles_s, out.quantiles_s, sizeof in.quantiles_s);

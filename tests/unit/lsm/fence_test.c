@@ -3,11 +3,11 @@
 #include <stdio.h>
 
 #include "base/compress.h"
+#include "lsm/fence.h"
+#include "lsm/inspect/inspect.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
-#include "lsm/fence.h"
-#include "lsm/inspect/inspect.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/lsm/store_tables.h"
 
@@ -96,10 +96,10 @@ static struct lsm_fence get_fence(void)
 /* Counts the partitions of the whole token range. Stops at the first error and returns it. */
 static int scan(bool salvaged, size_t *count)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_source *source;
-    struct base_partition partition;
-    cmd.slices = base_slices_all;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_source *source;
+    struct model_partition partition;
+    cmd.slices = model_slices_all;
     cmd.now_s = base_clock_wall_s(&w.s.clock.base);
     *count = 0;
     int rc = salvaged ? lsm_read_salvaged(w.table, &cmd, NULL, &source, &w.s.err)
@@ -214,26 +214,26 @@ END_TEST
 static struct lsm_fence lose_wide_blocks(bool is_deleted, bool is_columnar, uint64_t offset,
                                          uint64_t count)
 {
-    static const uint8_t before[] = {BASE_KEY_BEFORE}, after[] = {BASE_KEY_AFTER};
-    const struct base_range_deletion range = {{before, 1}, {after, 1}, {5, INT32_MAX}};
+    static const uint8_t before[] = {MODEL_KEY_BEFORE}, after[] = {MODEL_KEY_AFTER};
+    const struct model_range_deletion range = {{before, 1}, {after, 1}, {5, INT32_MAX}};
     struct base_buf pkey, row, mutations;
-    struct base_row_builder builder;
+    struct model_row_builder builder;
     store_tables_init(&w, 1);
     w.s.options.block_size = is_columnar ? 16 : 512;
-    w.s.options.columnar = is_columnar ? BASE_COLUMNAR_ALWAYS : BASE_COLUMNAR_NEVER;
+    w.s.options.columnar = is_columnar ? MODEL_COLUMNAR_ALWAYS : MODEL_COLUMNAR_NEVER;
     store_tables_open(&w);
     base_buf_init(&pkey, 100);
     base_buf_init(&row, 100);
     base_buf_init(&mutations, 1 << 20);
-    OK(base_pkey_put(base_slice_str("wide"), &pkey));
-    OK(base_row_begin(&builder, &row, 10));
-    OK(base_row_put_value(&builder, 1, base_slice_str("value")));
-    base_row_end(&builder);
+    OK(model_pkey_put(base_slice_str("wide"), &pkey));
+    OK(model_row_begin(&builder, &row, 10));
+    OK(model_row_put_value(&builder, 1, base_slice_str("value")));
+    model_row_end(&builder);
     for (uint8_t i = 0; i < 200; i++) {
-        const uint8_t ckey[] = {BASE_KEY_NEXT, i, 1, BASE_KEY_AT};
-        const struct base_mutation_row_part part = {{ckey, sizeof ckey}, base_buf_view(&row)};
-        OK(base_mutation_put(&mutations, STORE_T1, base_buf_view(&pkey), BASE_DELETION_NONE,
-                             (struct base_slice){0}, &range, is_deleted && i == 0, &part, 1));
+        const uint8_t ckey[] = {MODEL_KEY_NEXT, i, 1, MODEL_KEY_AT};
+        const struct model_mutation_row_part part = {{ckey, sizeof ckey}, base_buf_view(&row)};
+        OK(model_mutation_put(&mutations, STORE_T1, base_buf_view(&pkey), MODEL_DELETION_NONE,
+                              (struct base_slice){0}, &range, is_deleted && i == 0, &part, 1));
     }
     OK(lsm_write(w.s.store, base_buf_view(&mutations), 200, LSM_DURABLE_LOG, 0, &w.s.err));
     base_buf_fini(&pkey);
@@ -261,11 +261,11 @@ START_TEST(fence_records_the_lost_keys)
     const struct lsm_fence one = lose_wide_blocks(is_deleted, is_columnar, 400, 1);
     struct lsm_fence next = one;
     uint64_t offset = 400;
-    while (base_key_bound_compare(&next.keys.first, &one.keys.first) == 0)
+    while (model_key_bound_compare(&next.keys.first, &one.keys.first) == 0)
         next = lose_wide_blocks(is_deleted, is_columnar, offset += 40, 1);
     ck_assert_int_eq(one.first, next.last);
-    ck_assert(base_key_range_touches(&one.keys, &next.keys));
-    ck_assert_int_eq(base_key_bound_compare(&one.keys.last, &next.keys.first) >= 0, is_deleted);
+    ck_assert(model_key_range_touches(&one.keys, &next.keys));
+    ck_assert_int_eq(model_key_bound_compare(&one.keys.last, &next.keys.first) >= 0, is_deleted);
     const struct lsm_fence both = lose_wide_blocks(is_deleted, is_columnar, 400, offset - 400 + 1);
     ck_assert_mem_eq(&both.keys.first, &one.keys.first, sizeof both.keys.first);
     ck_assert_mem_eq(&both.keys.last, &next.keys.last, sizeof both.keys.last);
@@ -274,7 +274,7 @@ END_TEST
 
 START_TEST(part_of_a_fence_is_cleared)
 {
-    const struct base_key_range middle = base_key_range_from_tokens(20, 29);
+    const struct model_key_range middle = model_key_range_from_tokens(20, 29);
     store_tables_init(&w, 1);
     store_tables_open(&w);
     OK(lsm_fence_add(w.s.store, STORE_T1, 10, 39, &w.s.err));
@@ -356,7 +356,7 @@ START_TEST(missing_file_fences_its_bounds)
     w.s.options.read_only = false;
     reopen();
     struct lsm_fence fence = get_fence();
-    ck_assert_int_eq(fence.first, base_token(base_slice(&(uint64_t){ROWS}, 8)));
+    ck_assert_int_eq(fence.first, model_token(base_slice(&(uint64_t){ROWS}, 8)));
     ck_assert_int_eq(fence.last, fence.first);
     ck_assert_uint_eq(scrub(), 1);
     ck_assert_uint_eq(store_count(&w, w.table), ROWS);
@@ -497,9 +497,9 @@ END_TEST
 START_TEST(cleared_range_is_unrepaired)
 {
     static const struct base_uuid table = STORE_T1;
-    struct base_repaired all = {&table, 1, (const int64_t[]){INT64_MIN, INT64_MAX}, 1};
-    struct base_repair_watermark mark;
-    struct base_repair_bytes bytes;
+    struct model_repaired all = {&table, 1, (const int64_t[]){INT64_MIN, INT64_MAX}, 1};
+    struct model_repair_watermark mark;
+    struct model_repair_bytes bytes;
     build_store(BASE_COMPRESS_LZ4);
     lsm_repair_begin(w.s.store, &table, 1, 1, &mark, &bytes);
     OK(lsm_repair_end(w.s.store, mark, 1000, 1, &all, 1, &w.s.err));

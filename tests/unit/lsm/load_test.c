@@ -1,8 +1,8 @@
 /* Tests spills and their commit (lsm/spill/spill.h, lsm_load_*) under disk faults and interrupts. A
  * load of two tables must be present as a whole or not at all, must not outlive an earlier write,
  * and must leave no files if it fails. */
-#include "model/row/mutation.h"
 #include "lsm/spill/spill.h"
+#include "model/row/mutation.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/lsm/store_tables.h"
 
@@ -19,11 +19,11 @@ static int stage_row(struct store_tables *w, struct lsm_spill *spill, struct bas
                      uint64_t key)
 {
     struct base_buf bytes;
-    struct base_mutation m;
+    struct model_mutation m;
     base_buf_init(&bytes, 1 << 16);
     store_mutation(&bytes, table, key, 2, "loaded");
     struct base_reader in = base_reader(base_buf_view(&bytes));
-    ck_assert(base_mutation_decode(&in, &m));
+    ck_assert(model_mutation_decode(&in, &m));
     const int rc = lsm_spill_stage(spill, &m, key % 2 ? LSM_GUARD_ROWS : LSM_GUARD_NONE, &w->s.err);
     base_buf_fini(&bytes);
     return rc;

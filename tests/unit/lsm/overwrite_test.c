@@ -4,10 +4,10 @@
 #include <stdio.h>
 
 #include "base/arena.h"
+#include "lsm/lsm.h"
 #include "model/row/overwrite/overwrite.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
-#include "lsm/lsm.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/rng.h"
 
@@ -22,44 +22,44 @@ static const struct base_uuid table_id = {{1}};
 
 static struct base_slice make_ckey(uint64_t row, uint8_t position)
 {
-    const uint8_t bytes[] = {BASE_KEY_NEXT, (uint8_t)row, position};
+    const uint8_t bytes[] = {MODEL_KEY_NEXT, (uint8_t)row, position};
     struct base_slice ckey;
     OK(base_arena_copy(&arena, base_slice(bytes, sizeof bytes), &ckey));
     return ckey;
 }
 
-static struct base_deletion draw_deletion(struct rng *rng, int64_t offset)
+static struct model_deletion draw_deletion(struct rng *rng, int64_t offset)
 {
-    return (struct base_deletion){offset + (int64_t)rng_below(rng, TIMES), 1};
+    return (struct model_deletion){offset + (int64_t)rng_below(rng, TIMES), 1};
 }
 
 /* Columns 1 and 2 are simple, and column 3 is a collection of up to three elements. */
 static struct base_slice draw_row(struct rng *rng, int64_t offset, bool is_static)
 {
     static const uint8_t paths[] = {1, 2, 3};
-    struct base_row_builder builder;
+    struct model_row_builder builder;
     struct base_buf row;
     base_buf_init_in_arena(&row, &arena, 4096);
-    OK(base_row_begin(&builder, &row, offset + (int64_t)rng_below(rng, TIMES)));
+    OK(model_row_begin(&builder, &row, offset + (int64_t)rng_below(rng, TIMES)));
     if (!is_static && rng_one_in(rng, 2))
-        OK(base_row_put_liveness(&builder, 0, 0));
+        OK(model_row_put_liveness(&builder, 0, 0));
     if (!is_static && rng_one_in(rng, 5))
-        OK(base_row_put_deletion(&builder, draw_deletion(rng, offset)));
+        OK(model_row_put_deletion(&builder, draw_deletion(rng, offset)));
     for (uint32_t i = 1; i <= 6; i++) {
         const uint64_t value = rng_u64(rng);
-        struct base_cell cell = {.column = i < 3 ? i : 3, .ts = draw_deletion(rng, offset).ts};
+        struct model_cell cell = {.column = i < 3 ? i : 3, .ts = draw_deletion(rng, offset).ts};
         if (i == 3)
-            cell.flags = BASE_CELL_COMPLEX_DELETION;
+            cell.flags = MODEL_CELL_COMPLEX_DELETION;
         else if (rng_one_in(rng, 4))
-            cell.flags = BASE_CELL_DEAD;
+            cell.flags = MODEL_CELL_DEAD;
         else
             cell.value = base_slice((const uint8_t *)&value, sizeof value);
         if (i > 3)
             cell.path = base_slice(&paths[i - 4], 1);
         if (rng_one_in(rng, 2))
-            OK(base_row_put_cell(&builder, &cell));
+            OK(model_row_put_cell(&builder, &cell));
     }
-    base_row_end(&builder);
+    model_row_end(&builder);
     return base_buf_view(&row);
 }
 
@@ -67,39 +67,39 @@ static struct base_slice draw_row(struct rng *rng, int64_t offset, bool is_stati
 static struct base_slice draw_mutation(uint64_t seed, int64_t offset)
 {
     struct rng rng = rng_seeded(seed);
-    struct base_range_deletion ranges[2];
-    struct base_mutation_row_part rows[ROWS];
+    struct model_range_deletion ranges[2];
+    struct model_mutation_row_part rows[ROWS];
     struct base_buf out;
     size_t range_count = 0, row_count = 0;
-    const struct base_deletion deletion =
-        rng_one_in(&rng, 8) ? draw_deletion(&rng, offset) : BASE_DELETION_NONE;
+    const struct model_deletion deletion =
+        rng_one_in(&rng, 8) ? draw_deletion(&rng, offset) : MODEL_DELETION_NONE;
     while (range_count < BASE_COUNT(ranges) && rng_one_in(&rng, 3)) {
         const uint64_t lo = rng_below(&rng, ROWS), hi = lo + rng_below(&rng, 2);
-        ranges[range_count++] = (struct base_range_deletion){make_ckey(lo, BASE_KEY_BEFORE),
-                                                             make_ckey(hi, BASE_KEY_AFTER),
-                                                             draw_deletion(&rng, offset)};
+        ranges[range_count++] = (struct model_range_deletion){make_ckey(lo, MODEL_KEY_BEFORE),
+                                                              make_ckey(hi, MODEL_KEY_AFTER),
+                                                              draw_deletion(&rng, offset)};
     }
     for (uint64_t i = 0; i < ROWS; i++) {
-        rows[row_count] = (struct base_mutation_row_part){make_ckey(i, BASE_KEY_AT),
-                                                          draw_row(&rng, offset, false)};
+        rows[row_count] = (struct model_mutation_row_part){make_ckey(i, MODEL_KEY_AT),
+                                                           draw_row(&rng, offset, false)};
         row_count += rows[row_count].row.len && rng_one_in(&rng, 2);
     }
     base_buf_init_in_arena(&out, &arena, 65536);
-    OK(base_mutation_put(&out, table_id, base_slice(pkey_bytes, sizeof pkey_bytes), deletion,
-                         draw_row(&rng, offset, true), ranges, range_count, rows, row_count));
+    OK(model_mutation_put(&out, table_id, base_slice(pkey_bytes, sizeof pkey_bytes), deletion,
+                          draw_row(&rng, offset, true), ranges, range_count, rows, row_count));
     return base_buf_view(&out);
 }
 
-static struct base_source *open_merged(const struct base_slice *mutations, size_t count,
-                                       struct base_slices slices, bool keep_tombstones)
+static struct model_source *open_merged(const struct base_slice *mutations, size_t count,
+                                        struct model_slices slices, bool keep_tombstones)
 {
-    const struct base_merge_options options = {
+    const struct model_merge_options options = {
         .keep_tombstones = keep_tombstones,
         .purge = {.gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN}};
     struct lsm_overlay *overlay = lsm_overlay_new();
-    struct base_read *cmd = base_arena_alloc(&arena, sizeof *cmd);
-    struct base_source *source, *merged;
-    *cmd = BASE_READ_INIT;
+    struct model_read *cmd = base_arena_alloc(&arena, sizeof *cmd);
+    struct model_source *source, *merged;
+    *cmd = MODEL_READ_INIT;
     cmd->table_id = table_id;
     cmd->pkey = base_slice(pkey_bytes, sizeof pkey_bytes);
     cmd->slices = slices;
@@ -107,71 +107,71 @@ static struct base_source *open_merged(const struct base_slice *mutations, size_
         ck_ok(lsm_overlay_apply(overlay, mutations[i], &err), err);
     ck_ok(lsm_overlay_read(overlay, cmd, &source, &err), err);
     lsm_overlay_release(overlay);
-    ck_ok(base_merge_open(&source, source != NULL, &options, &merged, &err), err);
+    ck_ok(model_merge_open(&source, source != NULL, &options, &merged, &err), err);
     return merged;
 }
 
 static void describe_row(struct base_slice ckey, struct base_slice encoded, struct base_buf *out)
 {
-    struct base_row row;
-    struct base_cell cell;
-    ck_assert(base_row_decode(encoded, &row));
+    struct model_row row;
+    struct model_cell cell;
+    ck_assert(model_row_decode(encoded, &row));
     OK(base_buf_put_bytes(out, ckey));
-    OK(base_buf_put_u8(out, row.flags & BASE_ROW_LIVENESS));
-    for (struct base_cells it = base_cells_begin(&row); base_cells_next(&it, &cell) > 0;)
+    OK(base_buf_put_u8(out, row.flags & MODEL_ROW_LIVENESS));
+    for (struct model_cells it = model_cells_begin(&row); model_cells_next(&it, &cell) > 0;)
         OK(base_buf_put_bytes(out, cell.value));
 }
 
 /* Returns the live data without timestamps. */
 static struct base_slice describe(const struct base_slice *mutations, size_t count)
 {
-    struct base_source *source = open_merged(mutations, count, base_slices_all, false);
-    struct base_partition partition;
-    struct base_item item = {.kind = BASE_ITEM_ROW};
+    struct model_source *source = open_merged(mutations, count, model_slices_all, false);
+    struct model_partition partition;
+    struct model_item item = {.kind = MODEL_ITEM_ROW};
     struct base_buf out;
     base_buf_init_in_arena(&out, &arena, 65536);
     ck_ok(source->ops->partition(source, &partition, &err), err);
     if (partition.pkey.len && partition.static_row.len)
         describe_row((struct base_slice){0}, partition.static_row, &out);
-    while (partition.pkey.len && item.kind != BASE_ITEM_END) {
+    while (partition.pkey.len && item.kind != MODEL_ITEM_END) {
         ck_ok(source->ops->next(source, &item, &err), err);
-        if (item.kind == BASE_ITEM_ROW)
+        if (item.kind == MODEL_ITEM_ROW)
             describe_row(item.ckey, item.row, &out);
     }
     source->ops->close(source);
     return base_buf_view(&out);
 }
 
-static struct base_mutation decode(struct base_slice encoded)
+static struct model_mutation decode(struct base_slice encoded)
 {
     struct base_reader in = base_reader(encoded);
-    struct base_mutation m;
-    ck_assert(base_mutation_decode(&in, &m) && base_mutation_check(&m));
+    struct model_mutation m;
+    ck_assert(model_mutation_decode(&in, &m) && model_mutation_check(&m));
     return m;
 }
 
 /* Two replicas hold one mutation each and summarize it for the footprint of the write. */
-static void check_seed(uint64_t seed, enum base_overwrite_time time)
+static void check_seed(uint64_t seed, enum model_overwrite_time time)
 {
     struct base_slice all[] = {draw_mutation(3 * seed, 0), draw_mutation(3 * seed + 1, 0),
                                draw_mutation(3 * seed + 2, FAR_FUTURE)};
     const struct base_slice expected = describe(all, 3), write = draw_mutation(3 * seed + 2, 4);
     struct base_slice summaries[2], footprint;
-    const struct base_overwrite rule = {
+    const struct model_overwrite rule = {
         .time = time, .commit_us = 5, .summaries = summaries, .summary_count = 2};
-    struct base_mutation m = decode(write);
-    struct base_slices slices;
-    OK(base_overwrite_make_footprint(NULL, &m, false, &arena, &footprint));
+    struct model_mutation m = decode(write);
+    struct model_slices slices;
+    OK(model_overwrite_make_footprint(NULL, &m, false, &arena, &footprint));
     m = decode(footprint);
-    OK(base_overwrite_find_slices(&m, 1, &arena, &slices));
+    OK(model_overwrite_find_slices(&m, 1, &arena, &slices));
     for (size_t i = 0; i < 2; i++) {
-        struct base_source *stored = open_merged(&all[i], 1, slices, true);
-        ck_ok(base_overwrite_summarize(NULL, &m, stored, 4, &arena, &summaries[i], &err), err);
+        struct model_source *stored = open_merged(&all[i], 1, slices, true);
+        ck_ok(model_overwrite_summarize(NULL, &m, stored, 4, &arena, &summaries[i], &err), err);
         stored->ops->close(stored);
         if (summaries[i].len)
             (void)decode(summaries[i]);
     }
-    ck_ok(base_overwrite_apply(write, &rule, &arena, &all[2], &err), err);
+    ck_ok(model_overwrite_apply(write, &rule, &arena, &all[2], &err), err);
     (void)decode(all[2]);
     ck_assert_msg(base_slice_equal(describe(all, 3), expected), "seed %d", (int)seed);
 }
@@ -180,7 +180,7 @@ START_TEST(a_raised_write_is_wholly_visible)
 {
     for (uint64_t seed = 0; seed < 1000; seed++) {
         base_arena_init(&arena);
-        check_seed(seed, (enum base_overwrite_time)_i);
+        check_seed(seed, (enum model_overwrite_time)_i);
         base_arena_fini(&arena);
     }
 }
@@ -191,8 +191,8 @@ int main(void)
     Suite *suite = suite_create("base/overwrite");
     TCase *tc = tcase_create("all");
     tcase_set_timeout(tc, 120);
-    tcase_add_loop_test(tc, a_raised_write_is_wholly_visible, BASE_OVERWRITE_OWN_TIME,
-                        BASE_OVERWRITE_LATER_OF_BOTH + 1);
+    tcase_add_loop_test(tc, a_raised_write_is_wholly_visible, MODEL_OVERWRITE_OWN_TIME,
+                        MODEL_OVERWRITE_LATER_OF_BOTH + 1);
     suite_add_tcase(suite, tc);
     return ck_main(suite);
 }

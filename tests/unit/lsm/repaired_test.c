@@ -1,8 +1,8 @@
 /* Tests the repaired state of SSTables for incremental repair. If data that was never compared were
  * marked as repaired, later repairs would skip it, and a row on only one replica would never reach
  * the others. */
-#include "model/row/read.h"
 #include "lsm/lsm.h"
+#include "model/row/read.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/lsm/store_tables.h"
 
@@ -11,12 +11,12 @@
 /* Returns the number of partitions that an incremental repair would compare. */
 static size_t unrepaired(struct store_tables *w, int64_t since_s)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_source *source;
-    struct base_partition partition;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_source *source;
+    struct model_partition partition;
     size_t n = 0;
     cmd.table_id = STORE_T1;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.unrepaired_s = since_s;
     ck_ok(lsm_read(w->table, &cmd, true, NULL, 0, NULL, &source, &w->s.err), w->s.err);
     do
@@ -33,19 +33,19 @@ static void put_some(struct store_tables *w, uint64_t from, uint64_t count)
     ck_ok(lsm_flush(w->s.store, NULL, NULL, &w->s.err), w->s.err);
 }
 
-static struct base_repair_watermark begin(struct store_tables *w, struct base_repair_bytes *bytes)
+static struct model_repair_watermark begin(struct store_tables *w, struct model_repair_bytes *bytes)
 {
     static const struct base_uuid table = STORE_T1;
-    struct base_repair_watermark mark;
+    struct model_repair_watermark mark;
     lsm_repair_begin(w->s.store, &table, 1, 1, &mark, bytes);
     return mark;
 }
 
-static void end(struct store_tables *w, struct base_repair_watermark mark, int64_t at_s,
+static void end(struct store_tables *w, struct model_repair_watermark mark, int64_t at_s,
                 const int64_t *bounds, size_t count)
 {
     static const struct base_uuid table = STORE_T1;
-    struct base_repaired repaired = {&table, 1, bounds, count};
+    struct model_repaired repaired = {&table, 1, bounds, count};
     ck_ok(lsm_repair_end(w->s.store, mark, at_s, 1, &repaired, 1, &w->s.err), w->s.err);
 }
 
@@ -57,11 +57,11 @@ static void compact(struct store_tables *w)
 START_TEST(test_only_data_before_the_watermark_is_repaired)
 {
     struct store_tables w;
-    struct base_repair_bytes bytes;
+    struct model_repair_bytes bytes;
     store_tables_init(&w, 1);
     store_tables_open(&w);
     put_some(&w, 0, 100);
-    struct base_repair_watermark mark = begin(&w, &bytes);
+    struct model_repair_watermark mark = begin(&w, &bytes);
     ck_assert_uint_gt(bytes.total, 0);
     ck_assert_uint_eq(bytes.left, bytes.total);
     put_some(&w, 100, 10); /* written after the repair began */
@@ -97,11 +97,11 @@ END_TEST
 START_TEST(test_compaction_during_repair_stays_unrepaired)
 {
     struct store_tables w;
-    struct base_repair_bytes bytes;
+    struct model_repair_bytes bytes;
     store_tables_init(&w, 1);
     store_tables_open(&w);
     put_some(&w, 0, 50);
-    struct base_repair_watermark mark = begin(&w, &bytes);
+    struct model_repair_watermark mark = begin(&w, &bytes);
     put_some(&w, 50, 50);
     (void)begin(&w, &bytes); /* both SSTables precede this second watermark */
     compact(&w);
@@ -118,11 +118,11 @@ START_TEST(test_tokens)
     static const int64_t halves[] = {INT64_MIN, 0, 0, INT64_MAX}, low[] = {INT64_MIN, 0};
     struct lsm_token_range ours = {INT64_MIN, 0};
     struct store_tables w;
-    struct base_repair_bytes bytes;
+    struct model_repair_bytes bytes;
     store_tables_init(&w, 1);
     store_tables_open(&w);
     put_some(&w, 0, 100);
-    struct base_repair_watermark mark = begin(&w, &bytes);
+    struct model_repair_watermark mark = begin(&w, &bytes);
     end(&w, mark, 1000, low, 1);
     ck_assert_uint_eq(unrepaired(&w, 1), 100); /* a full scan cannot skip a partly repaired file */
     end(&w, mark, 1000, halves + 2, 1);

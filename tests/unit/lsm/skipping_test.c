@@ -1,11 +1,11 @@
 /* Tests that reads skip SSTables by their clustering bounds and skip ranges without live rows. A
  * model checks that this changes no result, and counts of block accesses check that it saves the
  * work. The table has one partition, whose rows are numbered. */
+#include "lsm/dead_ranges/cache.h"
+#include "lsm/spill/spill.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
-#include "lsm/dead_ranges/cache.h"
-#include "lsm/spill/spill.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/rng.h"
 #include "tests/lib/scale.h"
@@ -34,11 +34,11 @@ static void open_fixture(struct fixture *f, uint64_t seed)
     f->rng = rng_seeded(seed);
     store_tables_init(&f->w, seed);
     f->w.s.options.block_size = 512;
-    f->w.s.options.columnar = BASE_COLUMNAR_NEVER; /* the tests count blocks to measure work */
+    f->w.s.options.columnar = MODEL_COLUMNAR_NEVER; /* the tests count blocks to measure work */
     store_tables_open(&f->w);
     base_buf_init(&f->pkey, 100);
     base_buf_init(&f->group, 1 << 24);
-    ck_assert_int_eq(base_pkey_put(base_slice_str("queue"), &f->pkey), BASE_OK);
+    ck_assert_int_eq(model_pkey_put(base_slice_str("queue"), &f->pkey), BASE_OK);
 }
 
 static void close_fixture(struct fixture *f)
@@ -56,7 +56,7 @@ static int64_t get_now_s(struct fixture *f)
 
 static struct base_slice make_key(uint8_t key[KEY_LEN], int row, uint8_t position)
 {
-    key[0] = BASE_KEY_NEXT;
+    key[0] = MODEL_KEY_NEXT;
     base_put_be32(key + 1, (uint32_t)row);
     key[5] = position;
     return base_slice(key, row == NONE ? 0 : KEY_LEN);
@@ -68,16 +68,17 @@ static void add_row(struct fixture *f, int row, int64_t ts, int32_t ttl, bool is
 {
     uint8_t key[KEY_LEN];
     struct base_buf bytes;
-    struct base_row_builder b;
+    struct model_row_builder b;
     base_buf_init(&bytes, 100);
-    ck_assert_int_eq(base_row_begin(&b, &bytes, ts), BASE_OK);
+    ck_assert_int_eq(model_row_begin(&b, &bytes, ts), BASE_OK);
     ck_assert_int_eq(is_deletion
-                         ? base_row_put_deletion(&b, (struct base_deletion){ts, get_now_s(f)})
-                         : base_row_put_liveness(&b, ttl, get_now_s(f) + ttl),
+                         ? model_row_put_deletion(&b, (struct model_deletion){ts, get_now_s(f)})
+                         : model_row_put_liveness(&b, ttl, get_now_s(f) + ttl),
                      BASE_OK);
-    base_row_end(&b);
-    ck_assert_int_eq(base_mutation_put_row(&f->group, STORE_T1, base_buf_view(&f->pkey),
-                                           make_key(key, row, BASE_KEY_AT), base_buf_view(&bytes)),
+    model_row_end(&b);
+    ck_assert_int_eq(model_mutation_put_row(&f->group, STORE_T1, base_buf_view(&f->pkey),
+                                            make_key(key, row, MODEL_KEY_AT),
+                                            base_buf_view(&bytes)),
                      BASE_OK);
     base_buf_fini(&bytes);
     f->mutation_count++;
@@ -98,12 +99,12 @@ static void delete_rows(struct fixture *f, int first, int end)
 static void delete_range(struct fixture *f, int first, int end, int64_t ts)
 {
     uint8_t lo[KEY_LEN], hi[KEY_LEN];
-    const struct base_range_deletion range = {make_key(lo, first, BASE_KEY_BEFORE),
-                                              make_key(hi, end, BASE_KEY_BEFORE),
-                                              {ts, get_now_s(f)}};
-    ck_assert_int_eq(base_mutation_put(&f->group, STORE_T1, base_buf_view(&f->pkey),
-                                       BASE_DELETION_NONE, (struct base_slice){0}, &range, 1, NULL,
-                                       0),
+    const struct model_range_deletion range = {make_key(lo, first, MODEL_KEY_BEFORE),
+                                               make_key(hi, end, MODEL_KEY_BEFORE),
+                                               {ts, get_now_s(f)}};
+    ck_assert_int_eq(model_mutation_put(&f->group, STORE_T1, base_buf_view(&f->pkey),
+                                        MODEL_DELETION_NONE, (struct base_slice){0}, &range, 1,
+                                        NULL, 0),
                      BASE_OK);
     f->mutation_count++;
 }
@@ -138,7 +139,7 @@ static void load(struct fixture *f)
     struct base_reader in = base_reader(base_buf_view(&f->group));
     struct base_err err;
     struct lsm_load *bulk;
-    for (struct base_mutation m; base_reader_left(&in) && base_mutation_decode(&in, &m);)
+    for (struct model_mutation m; base_reader_left(&in) && model_mutation_decode(&in, &m);)
         ck_ok(lsm_spill_stage(spill, &m, LSM_GUARD_NONE, &err), err);
     ck_ok(lsm_spill_flush(spill, 0, &err), err);
     ck_ok(lsm_load_open(f->w.s.store, spill, &bulk, &err), err);
@@ -154,9 +155,9 @@ static struct lsm_overlay *make_overlay(struct fixture *f)
 {
     struct lsm_overlay *overlay = lsm_overlay_new();
     struct base_reader in = base_reader(base_buf_view(&f->group));
-    for (struct base_mutation m; base_reader_left(&in);) {
+    for (struct model_mutation m; base_reader_left(&in);) {
         const uint8_t *start = in.p;
-        ck_assert(base_mutation_decode(&in, &m));
+        ck_assert(model_mutation_decode(&in, &m));
         ck_ok(lsm_overlay_apply(overlay, base_slice(start, (size_t)(in.p - start)), &f->w.s.err),
               f->w.s.err);
     }
@@ -168,10 +169,10 @@ static struct lsm_overlay *make_overlay(struct fixture *f)
 
 struct reader {
     int first, last; /* the slice, or NONE for no bound */
-    struct base_read cmd;
-    struct base_range slice;
+    struct model_read cmd;
+    struct model_range slice;
     uint8_t lo[KEY_LEN], hi[KEY_LEN];
-    struct base_source *source;
+    struct model_source *source;
     bool is_open;
     struct model snapshot;
     int at; /* the next row that the model examines */
@@ -181,12 +182,12 @@ static void prepare_reader(struct fixture *f, struct reader *r, int first, int l
 {
     r->first = first;
     r->last = last;
-    r->slice = (struct base_range){make_key(r->lo, first, BASE_KEY_AT),
-                                   make_key(r->hi, last, BASE_KEY_AT)};
-    r->cmd = BASE_READ_INIT;
+    r->slice = (struct model_range){make_key(r->lo, first, MODEL_KEY_AT),
+                                    make_key(r->hi, last, MODEL_KEY_AT)};
+    r->cmd = MODEL_READ_INIT;
     r->cmd.table_id = STORE_T1;
     r->cmd.pkey = base_buf_view(&f->pkey);
-    r->cmd.slices = (struct base_slices){&r->slice, 1};
+    r->cmd.slices = (struct model_slices){&r->slice, 1};
     r->cmd.reversed = reversed;
     r->cmd.now_s = get_now_s(f);
 }
@@ -194,8 +195,8 @@ static void prepare_reader(struct fixture *f, struct reader *r, int first, int l
 static void open_reader(struct fixture *f, struct reader *r, struct lsm_overlay *overlay)
 {
     struct base_err err;
-    struct base_source *own = NULL;
-    struct base_partition partition;
+    struct model_source *own = NULL;
+    struct model_partition partition;
     if (overlay)
         ck_ok(lsm_overlay_read(overlay, &r->cmd, &own, &err), err);
     ck_ok(lsm_read(f->w.table, &r->cmd, false, &own, own != NULL, r->source, &r->source, &err),
@@ -206,10 +207,10 @@ static void open_reader(struct fixture *f, struct reader *r, struct lsm_overlay 
 
 static int next_row(struct fixture *f, struct reader *r)
 {
-    struct base_item item;
+    struct model_item item;
     if (r->source->ops->next(r->source, &item, &f->w.s.err) != BASE_OK)
         ck_abort_msg("%s", f->w.s.err.text);
-    return item.kind == BASE_ITEM_END ? NONE : (int)base_get_be32(item.ckey.data + 1);
+    return item.kind == MODEL_ITEM_END ? NONE : (int)base_get_be32(item.ckey.data + 1);
 }
 
 static void close_reader(struct reader *r)
@@ -276,9 +277,9 @@ START_TEST(test_partition_tombstone_is_not_skipped)
     open_fixture(&f, 1);
     insert_rows(&f, 0, 10);
     flush(&f);
-    ck_assert_int_eq(base_mutation_put(&f.group, STORE_T1, base_buf_view(&f.pkey),
-                                       (struct base_deletion){++f.last_ts, get_now_s(&f)},
-                                       (struct base_slice){0}, NULL, 0, NULL, 0),
+    ck_assert_int_eq(model_mutation_put(&f.group, STORE_T1, base_buf_view(&f.pkey),
+                                        (struct model_deletion){++f.last_ts, get_now_s(&f)},
+                                        (struct base_slice){0}, NULL, 0, NULL, 0),
                      BASE_OK);
     f.mutation_count++;
     insert_rows(&f, 100, 110);
@@ -320,7 +321,7 @@ END_TEST
 static int count_pages(struct fixture *f, bool reversed, int expected)
 {
     struct reader r = {0};
-    struct base_item item;
+    struct model_item item;
     uint8_t position[KEY_LEN];
     int pages = 0;
     prepare_reader(f, &r, NONE, NONE, reversed);
@@ -328,12 +329,12 @@ static int count_pages(struct fixture *f, bool reversed, int expected)
     for (;; pages++) {
         open_reader(f, &r, NULL);
         ck_ok(r.source->ops->next(r.source, &item, &f->w.s.err), f->w.s.err);
-        ck_assert_int_ne(item.kind, BASE_ITEM_END);
+        ck_assert_int_ne(item.kind, MODEL_ITEM_END);
         if (item.row.len)
             break;
         memcpy(position, item.ckey.data, KEY_LEN);
-        if (item.kind == BASE_ITEM_ROW)
-            position[KEY_LEN - 1] = reversed ? BASE_KEY_BEFORE : BASE_KEY_AFTER;
+        if (item.kind == MODEL_ITEM_ROW)
+            position[KEY_LEN - 1] = reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER;
         close_reader(&r);
         *(reversed ? &r.slice.hi : &r.slice.lo) = base_slice(position, KEY_LEN);
     }
@@ -458,7 +459,7 @@ START_TEST(test_tombstone_counts_do_not_depend_on_the_cache)
     delete_rows(&f, 0, 200);
     commit(&f);
     for (int i = 0; i < 4; i++) {
-        struct base_tombstone_counter counter = {.max = UINT64_MAX};
+        struct model_tombstone_counter counter = {.max = UINT64_MAX};
         check_first_row(&f, NONE, NONE, false, NONE);
         prepare_reader(&f, &r, NONE, NONE, false);
         r.cmd.tombstones = &counter;
@@ -489,7 +490,7 @@ START_TEST(test_cache_is_bounded)
     }
     ck_assert_uint_le(lsmi_dead_cache_get_size(cache), SIZE_MAX_BYTES);
     lsmi_dead_watch_report_dead(
-        &watch, (struct base_range){lsmi_position_first, lsmi_position_last}, INT64_MIN);
+        &watch, (struct model_range){lsmi_position_first, lsmi_position_last}, INT64_MIN);
     lsmi_dead_watch_close(&watch);
     base_put_le32(pkey, 0);
     ck_assert(lsmi_dead_watch_open(&watch, cache, &query, &ranges));
@@ -515,7 +516,7 @@ static int64_t draw_ts(struct fixture *f)
     return f->last_ts - (draw(f, 5) ? 0 : draw(f, 200000));
 }
 
-static void model_delete(struct model *model, int row, int64_t ts)
+static void sim_model_delete(struct model *model, int row, int64_t ts)
 {
     if (ts > model->rows[row].deleted_ts)
         model->rows[row].deleted_ts = ts;
@@ -533,7 +534,7 @@ static void draw_write(struct fixture *f, struct model *model)
         delete_range(f, first, end, ts);
     for (int row = first; row < end; row++) {
         if (kind >= 6) {
-            model_delete(model, row, ts);
+            sim_model_delete(model, row, ts);
             if (kind != 9)
                 add_row(f, row, ts, 0, true);
         } else if (ts != model->rows[row].written_ts) { /* the model does not break ties */
@@ -607,7 +608,7 @@ static void scan_and_delete(struct fixture *f)
         if (draw(f, 300) == 0)
             continue;
         add_row(f, rows[i], ts, 0, true);
-        model_delete(&f->model, rows[i], ts);
+        sim_model_delete(&f->model, rows[i], ts);
     }
     commit(f);
 }

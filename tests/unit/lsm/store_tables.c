@@ -3,10 +3,10 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "lsm/lsm.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
-#include "lsm/lsm.h"
 #include "tests/lib/ck.h"
 
 void store_tables_init(struct store_tables *w, uint64_t seed)
@@ -61,20 +61,20 @@ void store_mutation(struct base_buf *out, struct base_uuid table, uint64_t key, 
     struct base_buf pkey, row;
     base_buf_init(&pkey, 100);
     base_buf_init(&row, 1 << 20);
-    static const uint8_t ckey[] = {BASE_KEY_AT};
-    struct base_row_builder b;
-    ck_assert_int_eq(base_pkey_put(base_slice(&key, 8), &pkey), BASE_OK);
-    ck_assert_int_eq(base_row_begin(&b, &row, ts), BASE_OK);
+    static const uint8_t ckey[] = {MODEL_KEY_AT};
+    struct model_row_builder b;
+    ck_assert_int_eq(model_pkey_put(base_slice(&key, 8), &pkey), BASE_OK);
+    ck_assert_int_eq(model_row_begin(&b, &row, ts), BASE_OK);
     if (value) {
-        ck_assert_int_eq(base_row_put_liveness(&b, 0, 0), BASE_OK);
-        ck_assert_int_eq(base_row_put_value(&b, 1, base_slice_str(value)), BASE_OK);
+        ck_assert_int_eq(model_row_put_liveness(&b, 0, 0), BASE_OK);
+        ck_assert_int_eq(model_row_put_value(&b, 1, base_slice_str(value)), BASE_OK);
     } else {
-        ck_assert_int_eq(base_row_put_deletion(&b, (struct base_deletion){ts, ts / 1000000}),
+        ck_assert_int_eq(model_row_put_deletion(&b, (struct model_deletion){ts, ts / 1000000}),
                          BASE_OK);
     }
-    base_row_end(&b);
-    ck_assert_int_eq(base_mutation_put_row(out, table, base_buf_view(&pkey), base_slice(ckey, 1),
-                                           base_buf_view(&row)),
+    model_row_end(&b);
+    ck_assert_int_eq(model_mutation_put_row(out, table, base_buf_view(&pkey), base_slice(ckey, 1),
+                                            base_buf_view(&row)),
                      BASE_OK);
     base_buf_fini(&pkey);
     base_buf_fini(&row);
@@ -103,25 +103,25 @@ const char *store_get_from(struct store_tables *w, struct lsm_table *table, uint
     static char text[256];
     struct base_buf pkey;
     base_buf_init(&pkey, 100);
-    ck_assert_int_eq(base_pkey_put(base_slice(&key, 8), &pkey), BASE_OK);
-    struct base_read cmd = BASE_READ_INIT;
+    ck_assert_int_eq(model_pkey_put(base_slice(&key, 8), &pkey), BASE_OK);
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.pkey = base_buf_view(&pkey);
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.now_s = base_clock_wall_s(&w->s.clock.base);
-    struct base_source *src;
-    struct base_partition p;
-    struct base_item item;
+    struct model_source *src;
+    struct model_partition p;
+    struct model_item item;
     text[0] = 0;
     ck_ok(lsm_read(table, &cmd, false, NULL, 0, NULL, &src, &w->s.err), w->s.err);
     ck_ok(src->ops->partition(src, &p, &w->s.err), w->s.err);
     if (p.pkey.len) {
         ck_ok(src->ops->next(src, &item, &w->s.err), w->s.err);
-        if (item.kind == BASE_ITEM_ROW) {
-            struct base_row row;
-            struct base_cell cell;
-            ck_assert(base_row_decode(item.row, &row));
-            struct base_cells cells = base_cells_begin(&row);
-            ck_assert_int_eq(base_cells_next(&cells, &cell), 1);
+        if (item.kind == MODEL_ITEM_ROW) {
+            struct model_row row;
+            struct model_cell cell;
+            ck_assert(model_row_decode(item.row, &row));
+            struct model_cells cells = model_cells_begin(&row);
+            ck_assert_int_eq(model_cells_next(&cells, &cell), 1);
             snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(cell.value));
         }
     }
@@ -137,14 +137,14 @@ const char *store_get(struct store_tables *w, uint64_t key)
 
 size_t store_count_of(struct store_tables *w, struct lsm_table *table, int64_t after, int64_t upto)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    cmd.slices = base_slices_all;
+    struct model_read cmd = MODEL_READ_INIT;
+    cmd.slices = model_slices_all;
     cmd.token_after = after;
     cmd.token_upto = upto;
     cmd.now_s = base_clock_wall_s(&w->s.clock.base);
-    struct base_source *src;
-    struct base_partition p;
-    struct base_item item;
+    struct model_source *src;
+    struct model_partition p;
+    struct model_item item;
     size_t n = 0;
     ck_ok(lsm_read(table, &cmd, false, NULL, 0, NULL, &src, &w->s.err), w->s.err);
     for (;;) {
@@ -153,7 +153,7 @@ size_t store_count_of(struct store_tables *w, struct lsm_table *table, int64_t a
             break;
         for (;; n++) {
             ck_ok(src->ops->next(src, &item, &w->s.err), w->s.err);
-            if (item.kind == BASE_ITEM_END)
+            if (item.kind == MODEL_ITEM_END)
                 break;
         }
     }

@@ -9,10 +9,10 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "lsm/lsm.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
-#include "lsm/lsm.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/lsm/store_tables.h"
 
@@ -65,14 +65,14 @@ START_TEST(test_reuse)
     struct store_tables w;
     store_tables_init(&w, 2);
     store_tables_open(&w);
-    struct base_source *src = NULL;
-    struct base_read cmd = BASE_READ_INIT;
-    cmd.slices = base_slices_all;
+    struct model_source *src = NULL;
+    struct model_read cmd = MODEL_READ_INIT;
+    cmd.slices = model_slices_all;
     for (uint64_t k = 0; k < 200; k++) {
         store_put(&w, k, 1, "v");
         if (k % 50 == 25)
             ck_ok(lsm_flush(w.s.store, w.table, NULL, &w.s.err), w.s.err);
-        struct base_source *next;
+        struct model_source *next;
         ck_ok(lsm_read(w.table, &cmd, k % 2, NULL, 0, src, &next, &w.s.err), w.s.err);
         ck_assert(!src || next == src);
         src = next;
@@ -80,7 +80,7 @@ START_TEST(test_reuse)
             lsm_read_release_pins(src);
         size_t n = 0;
         for (;; n++) {
-            struct base_partition p;
+            struct model_partition p;
             ck_ok(src->ops->partition(src, &p, &w.s.err), w.s.err);
             if (!p.pkey.len)
                 break;
@@ -181,14 +181,14 @@ START_TEST(test_drop)
         store_put(&w, k, 1, "old");
     ck_ok(lsm_flush(w.s.store, w.table, NULL, &w.s.err), w.s.err);
     store_put(&w, 100, 1, "in the log");
-    struct base_source *src;
-    struct base_read cmd = BASE_READ_INIT;
-    cmd.slices = base_slices_all;
+    struct model_source *src;
+    struct model_read cmd = MODEL_READ_INIT;
+    cmd.slices = model_slices_all;
     ck_ok(lsm_read(w.table, &cmd, false, NULL, 0, NULL, &src, &w.s.err), w.s.err);
     ck_ok(lsm_table_drop(w.s.store, w.table, &w.s.err), w.s.err);
     ck_assert_ptr_null(lsm_table_find(w.s.store, STORE_T1));
     ck_assert_uint_eq(sst_files(&w), 1); /* the open source still reads the file */
-    struct base_partition p;
+    struct model_partition p;
     ck_ok(src->ops->partition(src, &p, &w.s.err), w.s.err);
     ck_assert_uint_gt(p.pkey.len, 0);
     src->ops->close(src);
@@ -362,9 +362,9 @@ START_TEST(test_close_busy)
     store_tables_init(&w, 15);
     store_tables_open(&w);
     store_put(&w, 1, 1, "v");
-    struct base_source *src;
-    struct base_read cmd = BASE_READ_INIT;
-    cmd.slices = base_slices_all;
+    struct model_source *src;
+    struct model_read cmd = MODEL_READ_INIT;
+    cmd.slices = model_slices_all;
     ck_ok(lsm_read(w.table, &cmd, false, NULL, 0, NULL, &src, &w.s.err), w.s.err);
     ck_fails(lsm_close(w.s.store, 0, &w.s.err), BASE_E_BUSY, w.s.err);
     store_put(&w, 2, 1, "v"); /* the store is still open */
@@ -379,8 +379,8 @@ END_TEST
  * is, from the memtable or from cached blocks. */
 START_TEST(test_may_wait)
 {
-    static const uint8_t at[] = {BASE_KEY_AT};
-    const struct base_range row = {{at, 1}, {at, 1}};
+    static const uint8_t at[] = {MODEL_KEY_AT};
+    const struct model_range row = {{at, 1}, {at, 1}};
     struct store_tables w;
     uint64_t key = 7, nobody = 123456;
     struct base_buf pkey, other;
@@ -390,11 +390,11 @@ START_TEST(test_may_wait)
         store_put(&w, k, 1, "some value that fills blocks");
     base_buf_init(&pkey, 100);
     base_buf_init(&other, 100);
-    ck_assert_int_eq(base_pkey_put(base_slice(&key, 8), &pkey), BASE_OK);
-    ck_assert_int_eq(base_pkey_put(base_slice(&nobody, 8), &other), BASE_OK);
-    struct base_read cmd = BASE_READ_INIT;
+    ck_assert_int_eq(model_pkey_put(base_slice(&key, 8), &pkey), BASE_OK);
+    ck_assert_int_eq(model_pkey_put(base_slice(&nobody, 8), &other), BASE_OK);
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.pkey = base_buf_view(&pkey);
-    cmd.slices = (struct base_slices){&row, 1};
+    cmd.slices = (struct model_slices){&row, 1};
     ck_assert(!lsm_read_may_wait(w.table, &cmd)); /* the row is in the memtable */
     store_tables_close(&w, 0);
     store_tables_open(&w); /* the row is on disk and the cache is cold */
@@ -406,7 +406,7 @@ START_TEST(test_may_wait)
     cmd.pkey = base_buf_view(&other);
     ck_assert(!lsm_read_may_wait(w.table, &cmd)); /* the loaded Bloom filter excludes the key */
     cmd.pkey = base_buf_view(&pkey);
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     ck_assert(lsm_read_may_wait(w.table, &cmd));
     cmd.pkey = (struct base_slice){0};
     ck_assert(lsm_read_may_wait(w.table, &cmd));

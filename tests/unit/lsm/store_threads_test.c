@@ -7,11 +7,11 @@
 #include <unistd.h>
 
 #include "base/compress.h"
+#include "lsm/cdc/changes.h"
+#include "lsm/lsm.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
-#include "lsm/cdc/changes.h"
-#include "lsm/lsm.h"
 #include "node/os/os.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/scale.h"
@@ -50,28 +50,28 @@ static struct base_buf pkey_of(uint64_t writer, uint64_t key)
     struct base_buf pkey;
     uint64_t pk[2] = {writer, key};
     base_buf_init(&pkey, 100);
-    ck_assert_int_eq(base_pkey_put(base_slice(pk, 16), &pkey), BASE_OK);
+    ck_assert_int_eq(model_pkey_put(base_slice(pk, 16), &pkey), BASE_OK);
     return pkey;
 }
 
 /* Appends a mutation of two rows with the same timestamp. A reader must see both or neither. */
 static void put_pair(struct base_buf *out, uint64_t writer, uint64_t key, int64_t ts)
 {
-    static const uint8_t first[] = {BASE_KEY_NEXT, 1, BASE_KEY_AT},
-                         last[] = {BASE_KEY_NEXT, 2, BASE_KEY_AT};
+    static const uint8_t first[] = {MODEL_KEY_NEXT, 1, MODEL_KEY_AT},
+                         last[] = {MODEL_KEY_NEXT, 2, MODEL_KEY_AT};
     struct base_buf pkey = pkey_of(writer, key), row;
     static const char payload[100] = "payload";
     base_buf_init(&row, 1000);
-    struct base_row_builder b;
-    ck_assert_int_eq(base_row_begin(&b, &row, ts), BASE_OK);
-    ck_assert_int_eq(base_row_put_liveness(&b, 0, 0), BASE_OK);
-    ck_assert_int_eq(base_row_put_value(&b, 1, base_slice(payload, sizeof payload)), BASE_OK);
-    base_row_end(&b);
-    struct base_mutation_row_part rows[2] = {{{first, 3}, base_buf_view(&row)},
-                                             {{last, 3}, base_buf_view(&row)}};
-    ck_assert_int_eq(base_mutation_put(out, (struct base_uuid){{1}}, base_buf_view(&pkey),
-                                       BASE_DELETION_NONE, (struct base_slice){0}, NULL, 0, rows,
-                                       2),
+    struct model_row_builder b;
+    ck_assert_int_eq(model_row_begin(&b, &row, ts), BASE_OK);
+    ck_assert_int_eq(model_row_put_liveness(&b, 0, 0), BASE_OK);
+    ck_assert_int_eq(model_row_put_value(&b, 1, base_slice(payload, sizeof payload)), BASE_OK);
+    model_row_end(&b);
+    struct model_mutation_row_part rows[2] = {{{first, 3}, base_buf_view(&row)},
+                                              {{last, 3}, base_buf_view(&row)}};
+    ck_assert_int_eq(model_mutation_put(out, (struct base_uuid){{1}}, base_buf_view(&pkey),
+                                        MODEL_DELETION_NONE, (struct base_slice){0}, NULL, 0, rows,
+                                        2),
                      BASE_OK);
     base_buf_fini(&pkey);
     base_buf_fini(&row);
@@ -109,25 +109,25 @@ static void *writer_main(void *arg)
 
 /* Checks that both rows of `key` have the same timestamp, and that it is not older than the last
  * write acknowledged before the read. */
-static void check_key(struct world *w, uint64_t writer, uint64_t key, struct base_source **src)
+static void check_key(struct world *w, uint64_t writer, uint64_t key, struct model_source **src)
 {
     struct base_err err;
     int64_t least = w->acknowledged[writer][key], ts[2] = {0, 0};
     struct base_buf pkey = pkey_of(writer, key);
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.pkey = base_buf_view(&pkey);
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.now_s = 1;
     ck_ok(lsm_read(w->table, &cmd, false, NULL, 0, *src, src, &err), err);
-    struct base_partition p;
+    struct model_partition p;
     ck_ok((*src)->ops->partition(*src, &p, &err), err);
     for (int i = 0; p.pkey.len; i++) {
-        struct base_item item;
+        struct model_item item;
         ck_ok((*src)->ops->next(*src, &item, &err), err);
-        if (item.kind == BASE_ITEM_END)
+        if (item.kind == MODEL_ITEM_END)
             break;
-        struct base_row row;
-        ck_assert(i < 2 && base_row_decode(item.row, &row));
+        struct model_row row;
+        ck_assert(i < 2 && model_row_decode(item.row, &row));
         ts[i] = row.row_ts;
     }
     ck_assert_int_eq(ts[0], ts[1]);
@@ -139,7 +139,7 @@ static void check_key(struct world *w, uint64_t writer, uint64_t key, struct bas
 static void *reader_main(void *arg)
 {
     struct world *w = arg;
-    struct base_source *src = NULL;
+    struct model_source *src = NULL;
     for (uint64_t i = 0; !w->done; i++) {
         check_key(w, i % WRITERS, i * 7 % KEYS, &src);
         if (i % 100 == 0) {
@@ -209,7 +209,7 @@ START_TEST(test_threads)
         pthread_join(threads[WRITERS + i], NULL);
     ck_ok(lsm_quiesce(w->store, &err), err);
     for (int round = 0; round < 3; round++) {
-        struct base_source *src = NULL;
+        struct model_source *src = NULL;
         for (uint64_t i = 0; i < WRITERS; i++)
             for (uint64_t k = 0; k < KEYS; k++)
                 check_key(w, i, k, &src);
@@ -299,7 +299,7 @@ START_TEST(test_truncations)
     struct world *w = &world;
     struct base_err err;
     struct base_buf mutation;
-    struct base_source *src = NULL;
+    struct model_source *src = NULL;
     pthread_t truncater;
     world_begin(w, LSM_SYNC_PERIODIC);
     base_buf_init(&mutation, 1 << 16);
@@ -336,17 +336,17 @@ enum { SLOTS = 200, MOVES = 4000 };
 
 static void put_slot(struct base_buf *group, unsigned slot, int64_t ts, bool is_live)
 {
-    const uint8_t ckey[] = {BASE_KEY_NEXT, (uint8_t)slot, BASE_KEY_AT};
+    const uint8_t ckey[] = {MODEL_KEY_NEXT, (uint8_t)slot, MODEL_KEY_AT};
     struct base_buf pkey = pkey_of(0, 0), row;
-    struct base_row_builder b;
+    struct model_row_builder b;
     base_buf_init(&row, 100);
-    ck_assert_int_eq(base_row_begin(&b, &row, ts), BASE_OK);
-    const int rc = is_live ? base_row_put_liveness(&b, 0, 0)
-                           : base_row_put_deletion(&b, (struct base_deletion){ts, INT32_MAX});
-    base_row_end(&b);
+    ck_assert_int_eq(model_row_begin(&b, &row, ts), BASE_OK);
+    const int rc = is_live ? model_row_put_liveness(&b, 0, 0)
+                           : model_row_put_deletion(&b, (struct model_deletion){ts, INT32_MAX});
+    model_row_end(&b);
     if (rc != BASE_OK ||
-        base_mutation_put_row(group, (struct base_uuid){{1}}, base_buf_view(&pkey),
-                              base_slice(ckey, sizeof ckey), base_buf_view(&row)) != BASE_OK)
+        model_mutation_put_row(group, (struct base_uuid){{1}}, base_buf_view(&pkey),
+                               base_slice(ckey, sizeof ckey), base_buf_view(&row)) != BASE_OK)
         ck_abort();
     base_buf_fini(&pkey);
     base_buf_fini(&row);
@@ -356,18 +356,18 @@ static void *count_live_slots(void *arg)
 {
     struct world *w = arg;
     struct base_buf pkey = pkey_of(0, 0);
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_source *src = NULL;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_source *src = NULL;
     cmd.table_id = (struct base_uuid){{1}};
     cmd.pkey = base_buf_view(&pkey);
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     do {
-        struct base_partition p;
-        struct base_item item = {.kind = BASE_ITEM_ROW};
+        struct model_partition p;
+        struct model_item item = {.kind = MODEL_ITEM_ROW};
         int rows = -1, rc = lsm_read(w->table, &cmd, false, NULL, 0, src, &src, NULL);
         if (rc == BASE_OK)
             rc = src->ops->partition(src, &p, NULL);
-        for (; rc == BASE_OK && item.kind != BASE_ITEM_END; rows++)
+        for (; rc == BASE_OK && item.kind != MODEL_ITEM_END; rows++)
             rc = src->ops->next(src, &item, NULL);
         if (rc != BASE_OK || rows != 1)
             ck_abort_msg("found %d rows, with result %d", rows, rc);

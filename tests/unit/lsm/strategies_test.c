@@ -4,10 +4,10 @@
 #include <stdio.h>
 
 #include "base/compress.h"
-#include "model/row/mutation.h"
-#include "model/type/key.h"
 #include "lsm/compaction/window_split.h"
 #include "lsm/store_private.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/lsm/store_tables.h"
 
@@ -32,9 +32,9 @@ static void alter(void)
     ck_ok(lsm_table_alter(w.table, &desc, &w.s.err), w.s.err);
 }
 
-static void use_strategy(enum base_strategy strategy, bool enabled)
+static void use_strategy(enum model_strategy strategy, bool enabled)
 {
-    desc.compaction = base_compaction_get_defaults(strategy);
+    desc.compaction = model_compaction_get_defaults(strategy);
     desc.compaction.enabled = enabled;
     desc.compaction.sstable_size = 16 << 10;
     alter();
@@ -49,7 +49,7 @@ static void set_up(void)
     desc = store_table(STORE_T1);
     desc.compressor = BASE_COMPRESS_NONE;
     desc.gc_grace_s = 0;
-    use_strategy(BASE_STRATEGY_SIZE_TIERED, false);
+    use_strategy(MODEL_STRATEGY_SIZE_TIERED, false);
 }
 
 static void tear_down(void)
@@ -89,29 +89,29 @@ static void check_windows(uint64_t count)
 
 /* Builds a row with liveness and one cell at `ts`, followed by `other`. */
 static struct base_slice build_row(struct base_buf *row, uint32_t column, int64_t ts,
-                                   struct base_cell other)
+                                   struct model_cell other)
 {
-    struct base_row_builder b;
+    struct model_row_builder b;
     base_buf_init(row, 1000);
-    ck_assert(!base_row_begin(&b, row, ts) && !base_row_put_liveness(&b, 0, 0) &&
-              !base_row_put_value(&b, column, BASE_SLICE_LIT("v")) &&
-              !base_row_put_cell(&b, &other));
-    base_row_end(&b);
+    ck_assert(!model_row_begin(&b, row, ts) && !model_row_put_liveness(&b, 0, 0) &&
+              !model_row_put_value(&b, column, BASE_SLICE_LIT("v")) &&
+              !model_row_put_cell(&b, &other));
+    model_row_end(&b);
     return base_buf_view(row);
 }
 
-static void write_partition(struct base_deletion deletion, struct base_slice static_row,
-                            const struct base_range_deletion *ranges, size_t range_count,
+static void write_partition(struct model_deletion deletion, struct base_slice static_row,
+                            const struct model_range_deletion *ranges, size_t range_count,
                             struct base_slice row)
 {
-    static const uint8_t ckey[] = {BASE_KEY_AT};
-    const struct base_mutation_row_part part = {base_slice(ckey, 1), row};
+    static const uint8_t ckey[] = {MODEL_KEY_AT};
+    const struct model_mutation_row_part part = {base_slice(ckey, 1), row};
     struct base_buf pkey, m;
     base_buf_init(&pkey, 100);
     base_buf_init(&m, 1000);
-    ck_assert(!base_pkey_put(BASE_SLICE_LIT("key"), &pkey) &&
-              !base_mutation_put(&m, STORE_T1, base_buf_view(&pkey), deletion, static_row, ranges,
-                                 range_count, &part, 1));
+    ck_assert(!model_pkey_put(BASE_SLICE_LIT("key"), &pkey) &&
+              !model_mutation_put(&m, STORE_T1, base_buf_view(&pkey), deletion, static_row, ranges,
+                                  range_count, &part, 1));
     ck_ok(lsm_write(w.s.store, base_buf_view(&m), 1, LSM_DURABLE_LOG, 0, &w.s.err), w.s.err);
     base_buf_fini(&pkey);
     base_buf_fini(&m);
@@ -119,14 +119,14 @@ static void write_partition(struct base_deletion deletion, struct base_slice sta
 
 START_TEST(a_flush_separates_cells_and_tombstones_by_window)
 {
-    static const uint8_t before[] = {BASE_KEY_BEFORE}, after[] = {BASE_KEY_AFTER};
-    const struct base_range_deletion range = {{before, 1}, {after, 1}, {0, 1}};
+    static const uint8_t before[] = {MODEL_KEY_BEFORE}, after[] = {MODEL_KEY_AFTER};
+    const struct model_range_deletion range = {{before, 1}, {after, 1}, {0, 1}};
     struct base_buf row, static_row;
-    use_strategy(BASE_STRATEGY_TIME_WINDOW, false);
-    write_partition((struct base_deletion){-2, 1},
-                    build_row(&static_row, 1, DAY, (struct base_cell){.column = 2, .ts = 2 * DAY}),
+    use_strategy(MODEL_STRATEGY_TIME_WINDOW, false);
+    write_partition((struct model_deletion){-2, 1},
+                    build_row(&static_row, 1, DAY, (struct model_cell){.column = 2, .ts = 2 * DAY}),
                     &range, 1,
-                    build_row(&row, 3, 3 * DAY, (struct base_cell){.column = 4, .ts = 4 * DAY}));
+                    build_row(&row, 3, 3 * DAY, (struct model_cell){.column = 4, .ts = 4 * DAY}));
     flush();
     check_windows(6);
     base_buf_fini(&row);
@@ -138,14 +138,14 @@ END_TEST
  * liveness cell. */
 START_TEST(an_indivisible_row_is_written_once)
 {
-    const struct base_cell collection = {
-        .column = 2, .flags = BASE_CELL_COMPLEX_DELETION, .ts = 5 * DAY - 1, .local_s = 1};
+    const struct model_cell collection = {
+        .column = 2, .flags = MODEL_CELL_COMPLEX_DELETION, .ts = 5 * DAY - 1, .local_s = 1};
     struct base_buf row;
-    use_strategy(BASE_STRATEGY_TIME_WINDOW, true);
-    write_partition(BASE_DELETION_NONE, (struct base_slice){0}, NULL, 0,
+    use_strategy(MODEL_STRATEGY_TIME_WINDOW, true);
+    write_partition(MODEL_DELETION_NONE, (struct base_slice){0}, NULL, 0,
                     _i == 0 ? build_row(&row, 1, 5 * DAY, collection)
-                            : build_row(&row, BASE_COLUMN_VIEW_LIVENESS, 5 * DAY,
-                                        (struct base_cell){.column = 2, .ts = DAY}));
+                            : build_row(&row, MODEL_COLUMN_VIEW_LIVENESS, 5 * DAY,
+                                        (struct model_cell){.column = 2, .ts = DAY}));
     flush();
     store_tables_close(&w, 0);
     store_tables_open(&w);
@@ -161,7 +161,7 @@ START_TEST(a_switch_to_time_windows_splits_the_files)
 {
     write_file(0, 700, 70);
     write_file(700, 700, 70);
-    use_strategy(BASE_STRATEGY_TIME_WINDOW, true);
+    use_strategy(MODEL_STRATEGY_TIME_WINDOW, true);
     quiesce();
     check_windows(70);
     ck_assert_uint_eq(store_count(&w, w.table), 1400);
@@ -170,7 +170,7 @@ END_TEST
 
 START_TEST(a_major_compaction_purges_and_keeps_windows_apart)
 {
-    use_strategy(BASE_STRATEGY_TIME_WINDOW, false);
+    use_strategy(MODEL_STRATEGY_TIME_WINDOW, false);
     write_file(0, 700, 70);
     for (uint64_t key = 0; key < 700; key += 70) /* all rows of day 0 */
         store_put(&w, key, 100 * DAY, NULL);
@@ -184,7 +184,7 @@ END_TEST
 
 START_TEST(scattered_timestamps_do_not_multiply_the_files)
 {
-    use_strategy(BASE_STRATEGY_TIME_WINDOW, true);
+    use_strategy(MODEL_STRATEGY_TIME_WINDOW, true);
     write_file(0, 600, 1000000);
     write_file(600, 600, 1000000);
     quiesce();
@@ -199,20 +199,20 @@ START_TEST(leveled_outputs_are_disjoint_and_stay_repaired)
 {
     const int64_t bounds[] = {INT64_MIN, INT64_MAX};
     const struct base_uuid id = STORE_T1;
-    const struct base_repaired all = {
+    const struct model_repaired all = {
         .tables = &id, .table_count = 1, .bounds = bounds, .count = 1};
-    struct base_repair_watermark mark;
-    struct base_repair_bytes bytes;
+    struct model_repair_watermark mark;
+    struct model_repair_bytes bytes;
     write_file(0, 1000, 1);
     write_file(500, 1000, 1);
     lsm_repair_begin(w.s.store, &id, 1, 1, &mark, &bytes);
     ck_ok(lsm_repair_end(w.s.store, mark, 2, 1, &all, 1, &w.s.err), w.s.err);
-    use_strategy(BASE_STRATEGY_LEVELED, true);
+    use_strategy(MODEL_STRATEGY_LEVELED, true);
     ck_assert_uint_eq(get_stats().compactions_pending, 1);
     quiesce();
     store_tables_die(&w, true);
     store_tables_open(&w);
-    use_strategy(BASE_STRATEGY_LEVELED, true);
+    use_strategy(MODEL_STRATEGY_LEVELED, true);
     quiesce();
     const struct lsm_table_stats stats = get_stats();
     ck_assert(stats.is_leveled && stats.sstable_count > 4 && stats.compactions_pending == 0);
@@ -230,7 +230,7 @@ END_TEST
 
 START_TEST(unified_writes_one_file_per_shard)
 {
-    use_strategy(BASE_STRATEGY_UNIFIED, true);
+    use_strategy(MODEL_STRATEGY_UNIFIED, true);
     write_file(0, 100, 1);
     ck_assert_uint_eq(store_sstables(&w), 1);
     desc.compaction.min_sstable_size = 0;
@@ -268,7 +268,7 @@ static void run_for_seconds(uint64_t seconds)
 START_TEST(compaction_takes_the_inputs_that_fit)
 {
     leave_free(write_eight_files() * 7 / 2);
-    use_strategy((enum base_strategy)_i, true);
+    use_strategy((enum model_strategy)_i, true);
     run_for_seconds(5);
     ck_assert_uint_le(store_sstables(&w), 4);
     ck_assert_uint_eq(store_count(&w, w.table), 1600);
@@ -280,7 +280,7 @@ START_TEST(a_failed_compaction_is_followed_by_a_smaller_one)
 {
     const uint64_t size = write_eight_files();
     sim_fs_fail(w.s.fs, SIM_FS_WRITE, 0, 1, BASE_E_NOSPACE);
-    use_strategy(BASE_STRATEGY_SIZE_TIERED, true);
+    use_strategy(MODEL_STRATEGY_SIZE_TIERED, true);
     while (store_merges(&w) == 0)
         sim_executor_run_for(&w.s.executor, 1, 1000000000);
     ck_assert_uint_le(get_stats().compacted_bytes, 4 * size + 8);
@@ -318,7 +318,7 @@ START_TEST(a_compaction_that_cannot_fit_waits_for_space)
 {
     struct lsm_stats stats;
     leave_free(write_eight_files());
-    use_strategy(BASE_STRATEGY_SIZE_TIERED, true);
+    use_strategy(MODEL_STRATEGY_SIZE_TIERED, true);
     run_for_seconds(5);
     const uint64_t next_id = w.s.store->next_id;
     run_for_seconds(60);
@@ -345,7 +345,7 @@ int main(void)
     tcase_add_test(tc, scattered_timestamps_do_not_multiply_the_files);
     tcase_add_test(tc, leveled_outputs_are_disjoint_and_stay_repaired);
     tcase_add_test(tc, unified_writes_one_file_per_shard);
-    tcase_add_loop_test(tc, compaction_takes_the_inputs_that_fit, 0, BASE_STRATEGY_COUNT);
+    tcase_add_loop_test(tc, compaction_takes_the_inputs_that_fit, 0, MODEL_STRATEGY_COUNT);
     tcase_add_test(tc, a_failed_compaction_is_followed_by_a_smaller_one);
     tcase_add_test(tc, a_major_compaction_continues_in_batches);
     tcase_add_test(tc, deleted_data_is_freed_although_the_inputs_do_not_fit);

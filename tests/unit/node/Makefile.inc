@@ -103,7 +103,7 @@ TESTS += tests/unit/node/system/system_cluster_test
 tests_unit_node_system_system_cluster_test_SOURCES = tests/unit/node/system/system_cluster_test.c tests/unit/node/system/system_cluster.c tests/unit/node/system/system_cluster.h \
 	tests/unit/node/system/system_rows.c tests/unit/node/system/system_rows.h tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
 tests_unit_node_system_system_cluster_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_system_system_cluster_test_LDADD = $(SERVER_LIBS) $(CHECK_LIBS)
+tests_unit_node_system_system_cluster_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/auth/audit_test
 TESTS += tests/unit/auth/audit_test
@@ -117,14 +117,14 @@ tests_unit_auth_grants_test_SOURCES = tests/unit/auth/grants_test.c tests/unit/n
 	tests/unit/node/system/system_cluster.c tests/unit/node/system/system_cluster.h tests/unit/node/system/system_rows.c tests/unit/node/system/system_rows.h \
 	tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
 tests_unit_auth_grants_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_auth_grants_test_LDADD = $(SERVER_LIBS) $(CHECK_LIBS)
+tests_unit_auth_grants_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/auth/roles_test
 TESTS += tests/unit/auth/roles_test
 tests_unit_auth_roles_test_SOURCES = tests/unit/auth/roles_test.c tests/unit/node/cluster/loop_client.c tests/unit/node/cluster/loop_client.h \
 	tests/unit/node/system/system_cluster.c tests/unit/node/system/system_cluster.h tests/unit/node/system/system_rows.c tests/unit/node/system/system_rows.h \
 	tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
 tests_unit_auth_roles_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_auth_roles_test_LDADD = $(SERVER_LIBS) $(CHECK_LIBS)
+tests_unit_auth_roles_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/node/query/paging_test
 TESTS += tests/unit/node/query/paging_test
@@ -137,14 +137,14 @@ tests_unit_node_query_tracing_test_SOURCES = tests/unit/node/query/tracing_test.
 	tests/unit/node/system/system_cluster.c tests/unit/node/system/system_cluster.h tests/unit/node/system/system_rows.c tests/unit/node/system/system_rows.h \
 	tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
 tests_unit_node_query_tracing_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_query_tracing_test_LDADD = $(SERVER_LIBS) $(CHECK_LIBS)
+tests_unit_node_query_tracing_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/node/cluster/pools_test
 TESTS += tests/unit/node/cluster/pools_test
 tests_unit_node_cluster_pools_test_SOURCES = tests/unit/node/cluster/pools_test.c \
 	tests/unit/node/system/system_cluster.c tests/unit/node/system/system_cluster.h tests/unit/node/system/system_rows.c tests/unit/node/system/system_rows.h \
 	tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
 tests_unit_node_cluster_pools_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_cluster_pools_test_LDADD = $(SERVER_LIBS) $(CHECK_LIBS)
+tests_unit_node_cluster_pools_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
 check_PROGRAMS += tests/unit/node/session/counters_test
 TESTS += tests/unit/node/session/counters_test
 tests_unit_node_session_counters_test_SOURCES = tests/unit/node/session/counters_test.c tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
@@ -157,7 +157,7 @@ tests_unit_node_session_conditional_test_SOURCES = tests/unit/node/session/condi
 	tests/unit/node/system/system_cluster.c tests/unit/node/system/system_cluster.h tests/unit/node/system/system_rows.c tests/unit/node/system/system_rows.h \
 	tests/unit/node/node_fixture.c tests/unit/node/node_fixture.h
 tests_unit_node_session_conditional_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_node_session_conditional_test_LDADD = $(SERVER_LIBS) $(CHECK_LIBS)
+tests_unit_node_session_conditional_test_LDADD = $(NODE_LIBS) $(CHECK_LIBS)
 
 check_PROGRAMS += tests/unit/node/system/system_alloc_test
 TESTS += tests/unit/node/system/system_alloc_test

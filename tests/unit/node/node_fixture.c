@@ -12,6 +12,8 @@
 #include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "node/client.h"
+#include "node/core/features.h"
+#include "server/server.h"
 
 struct fixture fixture;
 
@@ -57,8 +59,10 @@ void fixture_remove_dir(void)
 void fixture_open(void)
 {
     struct node_option options[] = {FIXTURE_TIMEOUTS};
-    struct node_config config = {
-        .dir = fixture.dir, .options = options, .option_count = BASE_COUNT(options)};
+    struct node_config config = {.features = fixture_features(),
+                                 .dir = fixture.dir,
+                                 .options = options,
+                                 .option_count = BASE_COUNT(options)};
     OK(node_open(&config, &fixture.node, &fixture.err));
     OK(node_session_new(fixture.node, &fixture.session, &fixture.err));
 }
@@ -68,7 +72,7 @@ void fixture_close(void)
     node_read_free(fixture.read);
     fixture.read = NULL;
     if (fixture.schema)
-        base_schema_release(fixture.schema);
+        model_schema_release(fixture.schema);
     fixture.schema = NULL;
     fixture.table = NULL;
     node_session_free(fixture.session);
@@ -101,10 +105,10 @@ const char *fixture_cql(const char *text)
 void fixture_find_table(void)
 {
     if (fixture.schema)
-        base_schema_release(fixture.schema);
+        model_schema_release(fixture.schema);
     fixture.schema = node_schema(fixture.node);
     fixture.table =
-        base_schema_table(fixture.schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("readings"));
+        model_schema_table(fixture.schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("readings"));
 }
 
 void fixture_setup(void)
@@ -137,21 +141,21 @@ static void put_keys(const char *sensor, int ts, struct base_buf *pkey, struct b
     struct base_slice value = base_slice_str(sensor);
     uint8_t bytes[4];
     bool exact = true;
-    base_buf_init(&pk, BASE_KEY_LEN_MAX);
-    base_buf_init(pkey, BASE_PKEY_LEN_MAX);
-    base_buf_init(ckey, BASE_CKEY_LEN_MAX);
-    OK(base_pk_compose(&value, 1, &pk, &fixture.err));
-    OK(base_pkey_put(base_buf_view(&pk), pkey));
-    OK(base_ckey_put(base_type_scalar(BASE_TYPE_INT), false, be32(bytes, ts), ckey, &exact,
-                     &fixture.err));
-    OK(base_ckey_end(BASE_KEY_AT, ckey));
+    base_buf_init(&pk, MODEL_KEY_LEN_MAX);
+    base_buf_init(pkey, MODEL_PKEY_LEN_MAX);
+    base_buf_init(ckey, MODEL_CKEY_LEN_MAX);
+    OK(model_pk_compose(&value, 1, &pk, &fixture.err));
+    OK(model_pkey_put(base_buf_view(&pk), pkey));
+    OK(model_ckey_put(model_type_scalar(MODEL_TYPE_INT), false, be32(bytes, ts), ckey, &exact,
+                      &fixture.err));
+    OK(model_ckey_end(MODEL_KEY_AT, ckey));
     base_buf_fini(&pk);
 }
 
-int fixture_apply(struct node_session *session, const struct base_table *table,
+int fixture_apply(struct node_session *session, const struct model_table *table,
                   struct base_slice mutation, int consistency, struct base_err *err)
 {
-    const struct base_write what = {
+    const struct model_write what = {
         .mutations = mutation, .mutation_count = 1, .consistency = consistency};
     return node_write(session, table, &what, NULL, err);
 }
@@ -159,7 +163,7 @@ int fixture_apply(struct node_session *session, const struct base_table *table,
 int fixture_write(struct node_session *session, const char *sensor, int ts, int celsius)
 {
     struct base_buf pkey, ckey, row, mutation;
-    struct base_row_builder builder;
+    struct model_row_builder builder;
     struct base_err err = {0};
     struct node *node = node_session_node(session);
     uint8_t bytes[4];
@@ -167,17 +171,18 @@ int fixture_write(struct node_session *session, const char *sensor, int ts, int 
     put_keys(sensor, ts, &pkey, &ckey);
     base_buf_init(&row, 1 << 20);
     base_buf_init(&mutation, 1 << 20);
-    const struct base_column *column = base_table_column(fixture.table, BASE_SLICE_LIT("celsius"));
-    OK(base_row_begin(&builder, &row, now));
+    const struct model_column *column =
+        model_table_column(fixture.table, BASE_SLICE_LIT("celsius"));
+    OK(model_row_begin(&builder, &row, now));
     if (celsius >= 0) {
-        OK(base_row_put_liveness(&builder, 0, 0));
-        OK(base_row_put_value(&builder, column->id, be32(bytes, celsius)));
+        OK(model_row_put_liveness(&builder, 0, 0));
+        OK(model_row_put_value(&builder, column->id, be32(bytes, celsius)));
     } else {
-        OK(base_row_put_deletion(&builder, (struct base_deletion){now, node_now_s(node)}));
+        OK(model_row_put_deletion(&builder, (struct model_deletion){now, node_now_s(node)}));
     }
-    base_row_end(&builder);
-    OK(base_mutation_put_row(&mutation, fixture.table->id, base_buf_view(&pkey),
-                             base_buf_view(&ckey), base_buf_view(&row)));
+    model_row_end(&builder);
+    OK(model_mutation_put_row(&mutation, fixture.table->id, base_buf_view(&pkey),
+                              base_buf_view(&ckey), base_buf_view(&row)));
     int rc =
         fixture_apply(session, fixture.table, base_buf_view(&mutation), BASE_CL_LOCAL_QUORUM, &err);
     if (rc != BASE_OK)
@@ -195,13 +200,13 @@ void fixture_delete_range(struct node_session *session, const char *sensor, int 
     struct node *node = node_session_node(session);
     put_keys(sensor, from, &pkey, &lo);
     put_keys(sensor, upto, &unused, &hi);
-    lo.data[lo.len - 1] = BASE_KEY_BEFORE;
-    hi.data[hi.len - 1] = BASE_KEY_AFTER;
+    lo.data[lo.len - 1] = MODEL_KEY_BEFORE;
+    hi.data[hi.len - 1] = MODEL_KEY_AFTER;
     base_buf_init(&mutation, 1 << 20);
-    struct base_range_deletion range = {
+    struct model_range_deletion range = {
         base_buf_view(&lo), base_buf_view(&hi), {node_timestamp(node), node_now_s(node)}};
-    OK(base_mutation_put(&mutation, fixture.table->id, base_buf_view(&pkey), BASE_DELETION_NONE,
-                         (struct base_slice){0}, &range, 1, NULL, 0));
+    OK(model_mutation_put(&mutation, fixture.table->id, base_buf_view(&pkey), MODEL_DELETION_NONE,
+                          (struct base_slice){0}, &range, 1, NULL, 0));
     OK(fixture_apply(session, fixture.table, base_buf_view(&mutation), BASE_CL_ONE, &fixture.err));
     base_buf_fini(&pkey);
     base_buf_fini(&unused);
@@ -216,9 +221,9 @@ void fixture_delete_partition(struct node_session *session, const char *sensor)
     struct node *node = node_session_node(session);
     put_keys(sensor, 0, &pkey, &ckey);
     base_buf_init(&mutation, 1 << 20);
-    struct base_deletion deletion = {node_timestamp(node), node_now_s(node)};
-    OK(base_mutation_put(&mutation, fixture.table->id, base_buf_view(&pkey), deletion,
-                         (struct base_slice){0}, NULL, 0, NULL, 0));
+    struct model_deletion deletion = {node_timestamp(node), node_now_s(node)};
+    OK(model_mutation_put(&mutation, fixture.table->id, base_buf_view(&pkey), deletion,
+                          (struct base_slice){0}, NULL, 0, NULL, 0));
     OK(fixture_apply(session, fixture.table, base_buf_view(&mutation), BASE_CL_ONE, &fixture.err));
     base_buf_fini(&pkey);
     base_buf_fini(&ckey);
@@ -227,11 +232,11 @@ void fixture_delete_partition(struct node_session *session, const char *sensor)
 
 static int celsius_of(struct base_slice encoded)
 {
-    struct base_row row;
-    struct base_cell cell;
-    ck_assert(base_row_decode(encoded, &row));
-    struct base_cells cells = base_cells_begin(&row);
-    while (base_cells_next(&cells, &cell) > 0)
+    struct model_row row;
+    struct model_cell cell;
+    ck_assert(model_row_decode(encoded, &row));
+    struct model_cells cells = model_cells_begin(&row);
+    while (model_cells_next(&cells, &cell) > 0)
         if (cell.value.len == 4)
             return (int)base_get_be32(cell.value.data);
     return -1;
@@ -240,14 +245,14 @@ static int celsius_of(struct base_slice encoded)
 int fixture_get(struct node_session *session, const char *sensor, int ts)
 {
     struct base_buf pkey, ckey;
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_live_row row;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_live_row row;
     struct node_read *read = NULL;
     put_keys(sensor, ts, &pkey, &ckey);
-    struct base_range range = {base_buf_view(&ckey), base_buf_view(&ckey)};
+    struct model_range range = {base_buf_view(&ckey), base_buf_view(&ckey)};
     cmd.table_id = fixture.table->id;
     cmd.pkey = base_buf_view(&pkey);
-    cmd.slices = (struct base_slices){&range, 1};
+    cmd.slices = (struct model_slices){&range, 1};
     OK(node_read_open(session, fixture.table, &cmd, BASE_CL_LOCAL_QUORUM, &read, &fixture.err));
     OK(node_read_next(read, &row, &fixture.err));
     int celsius = row.pkey.len ? celsius_of(row.row) : -1;
@@ -259,12 +264,12 @@ int fixture_get(struct node_session *session, const char *sensor, int ts)
 
 int fixture_count(struct node_session *session)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_live_row row;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_live_row row;
     struct node_read *read = NULL;
     int n = 0;
     cmd.table_id = fixture.table->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     OK(node_read_open(session, fixture.table, &cmd, BASE_CL_LOCAL_QUORUM, &read, &fixture.err));
     for (;;) {
         OK(node_read_next(read, &row, &fixture.err));
@@ -274,4 +279,17 @@ int fixture_count(struct node_session *session)
     }
     node_read_free(read);
     return n;
+}
+
+static struct node_features features;
+
+__attribute__((constructor)) static void init_features(void)
+{
+    features = server_features;
+    features.member_services = NULL;
+}
+
+const struct node_features *fixture_features(void)
+{
+    return &features;
 }

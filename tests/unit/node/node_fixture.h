@@ -11,6 +11,9 @@
 #include "node/core/core.h"
 #include "tests/lib/ck.h"
 
+/* Returns all features except the servers for clients. */
+const struct node_features *fixture_features(void);
+
 #define OK(expr)                                                                                   \
     do {                                                                                           \
         int rc_ = (expr);                                                                          \
@@ -44,8 +47,8 @@ struct fixture {
     char dir[64];
     struct node *node;
     struct node_session *session;
-    struct base_schema *schema;
-    const struct base_table *table; /* lab.readings */
+    struct model_schema *schema;
+    const struct model_table *table; /* lab.readings */
     struct node_read *read;
     struct base_err err;
 };
@@ -76,7 +79,7 @@ int fixture_get(struct node_session *session, const char *sensor, int ts);
 int fixture_count(struct node_session *session); /* Counts the rows of the whole table. */
 
 /* Applies one unconditional mutation. */
-int fixture_apply(struct node_session *session, const struct base_table *table,
+int fixture_apply(struct node_session *session, const struct model_table *table,
                   struct base_slice mutation, int consistency, struct base_err *err);
 
 #endif

@@ -12,8 +12,8 @@
 
 #include "base/consistency.h"
 #include "base/message.h"
-#include "model/row/read.h"
 #include "catalog/catalog.h"
+#include "model/row/read.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/os/os.h"
@@ -21,7 +21,10 @@
 static int open_with(const char *dir, const char *name, const char *value, struct node **out)
 {
     struct node_option option = {name, value};
-    struct node_config config = {.dir = dir, .options = &option, .option_count = name ? 1 : 0};
+    struct node_config config = {.features = fixture_features(),
+                                 .dir = dir,
+                                 .options = &option,
+                                 .option_count = name ? 1 : 0};
     return node_open(&config, out, &fixture.err);
 }
 
@@ -235,7 +238,7 @@ END_TEST
 static int child_opens_after_parent(void)
 {
     struct node *node;
-    struct node_config config = {.dir = fixture.dir};
+    struct node_config config = {.features = fixture_features(), .dir = fixture.dir};
     for (int i = 0; i < 12000; i++) {
         int rc = node_open(&config, &node, &fixture.err);
         if (rc == BASE_OK) {
@@ -279,7 +282,7 @@ START_TEST(temporary_directory_is_removed)
     char inner[96];
     struct node *node;
     snprintf(inner, sizeof inner, "%s/t", fixture.dir);
-    struct node_config config = {.dir = inner, .temporary = true};
+    struct node_config config = {.features = fixture_features(), .dir = inner, .temporary = true};
     OK(node_open(&config, &node, &fixture.err));
     ck_assert_int_eq(access(inner, F_OK), 0);
     ck_assert(node_timestamp(node) > 0);

@@ -2,10 +2,10 @@
  * it could lose a committed write, or apply an aborted one or half of a transaction. */
 #include "replication/core/offline.h"
 
+#include "lsm/lsm.h"
 #include "model/row/mutation.h"
 #include "model/row/transaction.h"
 #include "model/type/key.h"
-#include "lsm/lsm.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
 #include "replication/write/write_private.h"
@@ -19,7 +19,7 @@ enum { NODE_COUNT = 3, NOW_S = 2000000000, GRACE_S = 1000, EPOCH = 5 };
  * table. */
 static struct {
     struct base_arena arena;
-    struct base_table *table;
+    struct model_table *table;
     struct lsm_overlay *stores[NODE_COUNT];
     struct base_slice dcs[NODE_COUNT];
     bool is_former_replica[NODE_COUNT];
@@ -57,24 +57,25 @@ static struct base_buf new_buf(void)
     return buf;
 }
 
-static struct base_transaction_partition get_partition(char name)
+static struct model_transaction_partition get_partition(char name)
 {
     struct base_buf pkey = new_buf();
-    ck_assert_int_eq(base_pkey_put(base_slice(&name, 1), &pkey), BASE_OK);
-    return (struct base_transaction_partition){name == 'x' ? (struct base_uuid){{1}} : t.table->id,
-                                               base_buf_view(&pkey)};
+    ck_assert_int_eq(model_pkey_put(base_slice(&name, 1), &pkey), BASE_OK);
+    return (struct model_transaction_partition){name == 'x' ? (struct base_uuid){{1}} : t.table->id,
+                                                base_buf_view(&pkey)};
 }
 
 /* Returns a mutation whose timestamp is its name, or an empty one if that is 0. */
 static struct base_buf make_mutation(char partition, char name)
 {
-    const struct base_transaction_partition p = get_partition(partition);
+    const struct model_transaction_partition p = get_partition(partition);
     struct base_buf plain = new_buf(), stamped = new_buf();
-    ck_assert_int_eq(base_mutation_put(&plain, p.table_id, p.pkey,
-                                       name ? (struct base_deletion){name, 1} : BASE_DELETION_NONE,
-                                       (struct base_slice){0}, NULL, 0, NULL, 0),
-                     BASE_OK);
-    ck_assert_int_eq(base_mutations_put_with_epoch(&stamped, base_buf_view(&plain), EPOCH),
+    ck_assert_int_eq(
+        model_mutation_put(&plain, p.table_id, p.pkey,
+                           name ? (struct model_deletion){name, 1} : MODEL_DELETION_NONE,
+                           (struct base_slice){0}, NULL, 0, NULL, 0),
+        BASE_OK);
+    ck_assert_int_eq(model_mutations_put_with_epoch(&stamped, base_buf_view(&plain), EPOCH),
                      BASE_OK);
     return stamped;
 }
@@ -86,7 +87,7 @@ static void store(size_t node, const struct base_buf *mutation)
 
 static void accept_value(size_t node, char partition, uint64_t ballot, const struct base_buf *value)
 {
-    const struct base_transaction_partition p = get_partition(partition);
+    const struct model_transaction_partition p = get_partition(partition);
     struct base_buf row = new_buf();
     ck_assert_int_eq(
         repli_paxos_put_accepted(&row, &p.table_id, p.pkey, ballot, base_buf_view(value)), BASE_OK);
@@ -104,7 +105,7 @@ static void accept_lwt(size_t node, char partition, uint64_t ballot, char name, 
 static void accept_part(size_t node, char partition, uint64_t ballot, char name,
                         const char *partitions)
 {
-    struct base_transaction_partition all[4];
+    struct model_transaction_partition all[4];
     struct base_uuid id = {0};
     struct base_buf value = make_mutation(partition, name == '!' ? (char)0 : name);
     for (size_t i = 0; partitions[i]; i++) {
@@ -118,7 +119,7 @@ static void accept_part(size_t node, char partition, uint64_t ballot, char name,
 
 static void record_done(size_t node, char partition, uint64_t ballot)
 {
-    const struct base_transaction_partition p = get_partition(partition);
+    const struct model_transaction_partition p = get_partition(partition);
     struct base_buf row = new_buf();
     ck_assert_int_eq(repli_paxos_put_done_record(&row, &p.table_id, p.pkey, ballot), BASE_OK);
     store(node, &row);
@@ -128,7 +129,7 @@ static void store_row(size_t node, struct base_uuid table_id, char key, struct b
 {
     struct base_buf row = new_buf();
     ck_assert_int_eq(repli_internal_row_put(&row, table_id, get_partition(key).pkey,
-                                            base_slice((const uint8_t[]){BASE_KEY_AT}, 1), NOW_US,
+                                            base_slice((const uint8_t[]){MODEL_KEY_AT}, 1), NOW_US,
                                             0, value),
                      BASE_OK);
     store(node, &row);
@@ -150,27 +151,27 @@ static void defer(size_t node, struct base_uuid table_id, int64_t age_s, const c
 
 /* Running the recovery. */
 
-static int read_store(void *ctx, size_t node, const struct base_read *cmd, struct base_source **out,
-                      struct base_err *err)
+static int read_store(void *ctx, size_t node, const struct model_read *cmd,
+                      struct model_source **out, struct base_err *err)
 {
     (void)ctx;
     return lsm_overlay_read(t.stores[node], cmd, out, err);
 }
 
-static bool is_replica(void *ctx, size_t node, const struct base_table *table, int64_t token)
+static bool is_replica(void *ctx, size_t node, const struct model_table *table, int64_t token)
 {
     (void)ctx, (void)table, (void)token;
     return !t.is_former_replica[node];
 }
 
-static int note_mutation(void *ctx, const struct base_table *table, struct base_slice mutation,
+static int note_mutation(void *ctx, const struct model_table *table, struct base_slice mutation,
                          struct base_err *err)
 {
     struct base_reader in = base_reader(mutation);
-    struct base_mutation m;
+    struct model_mutation m;
     (void)ctx, (void)table, (void)err;
-    ck_assert(base_mutation_decode(&in, &m) && !base_reader_left(&in) &&
-              !base_mutation_is_empty(&m));
+    ck_assert(model_mutation_decode(&in, &m) && !base_reader_left(&in) &&
+              !model_mutation_is_empty(&m));
     t.applied[strlen(t.applied)] = (char)m.deletion.ts;
     return BASE_OK;
 }
@@ -183,14 +184,14 @@ static int compare_names(const void *a, const void *b)
 /* Returns the sorted names of the applied mutations, or the error. */
 static const char *recover(void)
 {
-    struct base_schema *schema = make_schema_of(&t.arena, t.table);
+    struct model_schema *schema = make_schema_of(&t.arena, t.table);
     const struct repl_offline cluster = {schema,     NOW_S,      &t.repaired_s, t.dcs, NODE_COUNT,
                                          read_store, is_replica, note_mutation, NULL};
     memset(t.applied, 0, sizeof t.applied);
     int rc = repl_offline_replay_deferred(&cluster, &t.err);
     if (rc == BASE_OK)
         rc = repl_offline_complete_paxos(&cluster, &t.err);
-    base_schema_release(schema);
+    model_schema_release(schema);
     qsort(t.applied, strlen(t.applied), 1, compare_names);
     return rc == BASE_OK ? t.applied : t.err.text;
 }

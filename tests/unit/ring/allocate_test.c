@@ -25,12 +25,12 @@ static void teardown(void)
  * the change is applied with a keyspace that is replicated to it. */
 static void add_joining(size_t n, const char *dc, const int64_t *tokens, size_t count)
 {
-    const struct base_option options[] = {
+    const struct model_option options[] = {
         {BASE_SLICE_LIT("class"), BASE_SLICE_LIT("SimpleStrategy")},
         {BASE_SLICE_LIT("replication_factor"), BASE_SLICE_LIT("3")}};
-    const struct base_keyspace keyspace = {.name = BASE_SLICE_LIT("k"),
-                                           .replication = {options, BASE_COUNT(options)}};
-    const struct base_schema schema = {.keyspaces = &keyspace, .keyspace_count = 1};
+    const struct model_keyspace keyspace = {.name = BASE_SLICE_LIT("k"),
+                                            .replication = {options, BASE_COUNT(options)}};
+    const struct model_schema schema = {.keyspaces = &keyspace, .keyspace_count = 1};
     char text[24];
     const struct ring_change change = joins(state, n, dc, "r1", tokens, count, text);
     struct ring_state *next;

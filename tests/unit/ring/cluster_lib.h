@@ -73,12 +73,12 @@ static inline void add_allocated(struct ring_state **state, size_t n, const char
 static inline int place(struct ring_state *state, const char *const *words, struct base_uuid local,
                         struct ring_placement **out, struct base_err *err)
 {
-    struct base_option items[16];
+    struct model_option items[16];
     size_t count = 0;
     for (; words[2 * count]; count++)
-        items[count] = (struct base_option){base_slice_str(words[2 * count]),
-                                            base_slice_str(words[2 * count + 1])};
-    return ring_placement_new(state, (struct base_slice){0}, &(struct base_options){items, count},
+        items[count] = (struct model_option){base_slice_str(words[2 * count]),
+                                             base_slice_str(words[2 * count + 1])};
+    return ring_placement_new(state, (struct base_slice){0}, &(struct model_options){items, count},
                               local, out, err);
 }
 #define WORDS(...) ((const char *const[]){__VA_ARGS__, NULL})

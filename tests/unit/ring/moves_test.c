@@ -11,9 +11,9 @@ enum { HOSTS = 24, TOKENS = 24, KEYSPACES = 3 };
 struct world {
     struct rng rng;
     struct ring_state *state;
-    struct base_schema schema;
-    struct base_keyspace keyspaces[KEYSPACES];
-    struct base_option options[KEYSPACES][3];
+    struct model_schema schema;
+    struct model_keyspace keyspaces[KEYSPACES];
+    struct model_option options[KEYSPACES][3];
     int64_t tokens[TOKENS];
     unsigned has[KEYSPACES][TOKENS][HOSTS], written[KEYSPACES][TOKENS];
     /* Bit mask of the data centres in which a quorum has the latest version; 0 if unknown. */
@@ -31,18 +31,18 @@ static size_t host_of(const struct world *w, uint16_t member)
 
 static void draw_replication(struct world *w, size_t k)
 {
-    struct base_option *o = w->options[k];
+    struct model_option *o = w->options[k];
     bool simple = rng_one_in(&w->rng, 2);
     size_t rf = 1 + rng_below(&w->rng, 3);
-    o[0] = (struct base_option){BASE_SLICE_LIT("class"),
-                                simple ? BASE_SLICE_LIT("SimpleStrategy")
-                                       : BASE_SLICE_LIT("NetworkTopologyStrategy")};
+    o[0] = (struct model_option){BASE_SLICE_LIT("class"),
+                                 simple ? BASE_SLICE_LIT("SimpleStrategy")
+                                        : BASE_SLICE_LIT("NetworkTopologyStrategy")};
     o[1] =
-        (struct base_option){simple ? BASE_SLICE_LIT("replication_factor") : BASE_SLICE_LIT("dc1"),
-                             base_slice_str(factors[rf])};
-    o[2] =
-        (struct base_option){BASE_SLICE_LIT("dc2"), base_slice_str(factors[rng_below(&w->rng, 3)])};
-    w->keyspaces[k].replication = (struct base_options){o, simple ? 2 : 3};
+        (struct model_option){simple ? BASE_SLICE_LIT("replication_factor") : BASE_SLICE_LIT("dc1"),
+                              base_slice_str(factors[rf])};
+    o[2] = (struct model_option){BASE_SLICE_LIT("dc2"),
+                                 base_slice_str(factors[rng_below(&w->rng, 3)])};
+    w->keyspaces[k].replication = (struct model_options){o, simple ? 2 : 3};
 }
 
 static struct ring_placement *place_keyspace(struct world *w, size_t k)
@@ -79,7 +79,7 @@ static void forget_lost(struct world *w)
 
 /* Checks that quorum recovery after losing some members at this point yields a valid snapshot,
  * which also survives encoding and decoding. */
-static void lose_some(struct ring_state *state, const struct base_schema *schema)
+static void lose_some(struct ring_state *state, const struct model_schema *schema)
 {
     struct base_uuid lost[RING_LOST_MAX];
     struct ring_change c = {.kind = RING_CHANGE_RECOVER, .hosts = lost};
@@ -320,9 +320,9 @@ static void alter(struct world *w)
 {
     struct ring_state *next;
     size_t k = rng_below(&w->rng, KEYSPACES);
-    struct base_option options[3];
-    struct base_keyspace keyspaces[KEYSPACES];
-    struct base_schema before = w->schema;
+    struct model_option options[3];
+    struct model_keyspace keyspaces[KEYSPACES];
+    struct model_schema before = w->schema;
     memcpy(options, w->options[k], sizeof options);
     memcpy(keyspaces, w->keyspaces, sizeof keyspaces);
     keyspaces[k].replication.items = options;
@@ -352,7 +352,7 @@ static unsigned run(uint64_t seed)
     struct world *w = calloc(1, sizeof *w);
     w->rng = rng_seeded(seed);
     w->state = ring_state_new();
-    w->schema = (struct base_schema){.keyspaces = w->keyspaces, .keyspace_count = KEYSPACES};
+    w->schema = (struct model_schema){.keyspaces = w->keyspaces, .keyspace_count = KEYSPACES};
     w->next_host = 1;
     for (size_t k = 0; k < KEYSPACES; k++) {
         w->keyspaces[k].name = base_slice_str(names[k]);

@@ -21,7 +21,7 @@ int main(void)
 {
     struct base_arena arena;
     base_arena_init(&arena);
-    const struct base_table *table = make_table(
+    const struct model_table *table = make_table(
         &arena, "lab", "readings",
         "p sensor text; p day int; c at bigint; d note text; d id uuid; r celsius double; "
         "r tags set<text>; r spot frozen<map<text, int>>");
@@ -36,38 +36,38 @@ int main(void)
     need(base_buf_put(&buf, "some", 4));
 
     const struct base_slice parts[] = {text, BASE_SLICE_LIT("\x00\x00\x00\x07")};
-    need(base_pk_compose(parts, 2, &pk, NULL));
-    need(base_pkey_put(base_buf_view(&pk), &pkey));
+    need(model_pk_compose(parts, 2, &pk, NULL));
+    need(model_pkey_put(base_buf_view(&pk), &pkey));
     const struct base_slice clustering[] = {
         BASE_SLICE_LIT("\xff\xff\xff\xff\xff\xff\xff\xfe"), BASE_SLICE_LIT("hi"),
         BASE_SLICE_LIT("\x12\x3e\x45\x67\xe8\x9b\x42\xd3\xa4\x56\x42\x66\x14\x17\x40\x00")};
     for (size_t i = 0; i < BASE_COUNT(clustering); i++)
-        need(base_ckey_put(table->columns[2 + i].type, table->columns[2 + i].descending,
-                           clustering[i], &ckey, NULL, NULL));
-    need(base_ckey_end(BASE_KEY_AT, &ckey));
+        need(model_ckey_put(table->columns[2 + i].type, table->columns[2 + i].descending,
+                            clustering[i], &ckey, NULL, NULL));
+    need(model_ckey_end(MODEL_KEY_AT, &ckey));
 
-    struct base_row_builder builder;
-    struct base_cell cell = {.column = 6, .ts = 1000}, next;
-    need(base_row_begin(&builder, &encoded, 1000));
-    need(base_row_put_liveness(&builder, 0, 0));
+    struct model_row_builder builder;
+    struct model_cell cell = {.column = 6, .ts = 1000}, next;
+    need(model_row_begin(&builder, &encoded, 1000));
+    need(model_row_put_liveness(&builder, 0, 0));
     cell.value = BASE_SLICE_LIT("\x40\x35\x80\x00\x00\x00\x00\x00");
-    need(base_row_put_cell(&builder, &cell));
-    cell = (struct base_cell){.column = 7, .ts = 900, .flags = BASE_CELL_DEAD, .local_s = 86400};
-    need(base_row_put_cell(&builder, &cell));
-    base_row_end(&builder);
-    struct base_row row;
-    BASE_ASSERT(base_row_decode(base_buf_view(&encoded), &row));
-    struct base_cells cells = base_cells_begin(&row);
-    BASE_ASSERT(base_cells_next(&cells, &next) == 1);
+    need(model_row_put_cell(&builder, &cell));
+    cell = (struct model_cell){.column = 7, .ts = 900, .flags = MODEL_CELL_DEAD, .local_s = 86400};
+    need(model_row_put_cell(&builder, &cell));
+    model_row_end(&builder);
+    struct model_row row;
+    BASE_ASSERT(model_row_decode(base_buf_view(&encoded), &row));
+    struct model_cells cells = model_cells_begin(&row);
+    BASE_ASSERT(model_cells_next(&cells, &next) == 1);
 
-    struct base_item item = {
-        .kind = BASE_ITEM_ROW, .ckey = base_buf_view(&ckey), .row = base_buf_view(&encoded)};
-    need(base_mutation_put_row(&mutation, table->id, base_buf_view(&pkey), item.ckey, item.row));
+    struct model_item item = {
+        .kind = MODEL_ITEM_ROW, .ckey = base_buf_view(&ckey), .row = base_buf_view(&encoded)};
+    need(model_mutation_put_row(&mutation, table->id, base_buf_view(&pkey), item.ckey, item.row));
     struct base_reader reader = base_reader(base_buf_view(&mutation));
-    struct base_mutation m;
-    BASE_ASSERT(base_mutation_decode(&reader, &m));
+    struct model_mutation m;
+    BASE_ASSERT(model_mutation_decode(&reader, &m));
     struct base_slice map = BASE_SLICE_LIT("\0\0\0\1\0\0\0\1k\0\0\0\4\0\0\0\7");
-    const struct base_type *spot = base_table_column(table, BASE_SLICE_LIT("spot"))->type;
+    const struct model_type *spot = model_table_column(table, BASE_SLICE_LIT("spot"))->type;
 
     const void *seen[] = {&text, &bytes, &broken, &err, &fine, &item, &m, &next, &map, &spot};
     look_here(seen);

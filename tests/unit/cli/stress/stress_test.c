@@ -1,9 +1,9 @@
 /* Tests the parts of `ringlet stress` that need no node. Without these tests, a percentile could be
  * reported too low, the value expected by a read could differ from the one written, or a generated
  * value could be invalid for its type. */
-#include "model/type/type.h"
 #include "cli/stress/histogram.h"
 #include "cli/stress/stress_private.h"
+#include "model/type/type.h"
 #include "tests/lib/ck.h"
 
 uint64_t cli_stress_wall_us(void)
@@ -101,14 +101,14 @@ START_TEST(generated_values_are_valid_and_repeatable)
     base_buf_init(&one, 1 << 20);
     base_buf_init(&two, 1 << 20);
     for (size_t i = 0; i < BASE_COUNT(types); i++) {
-        const struct base_type *type;
-        ck_ok(base_type_parse(&arena, base_slice_str(types[i]), NULL, &type, &err), err);
+        const struct model_type *type;
+        ck_ok(model_type_parse(&arena, base_slice_str(types[i]), NULL, &type, &err), err);
         for (uint64_t seed = 0; seed < 1000; seed++) {
             base_buf_reset(&one);
             base_buf_reset(&two);
             ck_ok(cli_stress_generate_value(type, cli_stress_mix(seed), 34, &one), err);
             ck_ok(cli_stress_generate_value(type, cli_stress_mix(seed), 34, &two), err);
-            ck_ok(base_value_validate(type, base_buf_view(&one), &err), err);
+            ck_ok(model_value_validate(type, base_buf_view(&one), &err), err);
             ck_assert_msg(base_slice_equal(base_buf_view(&one), base_buf_view(&two)), "%s",
                           types[i]);
         }
@@ -123,7 +123,7 @@ START_TEST(keys_of_partitions_differ)
 {
     struct cli_stress_options o = {.key_size = 10, .value_size = 34};
     struct cli_stress_column key = {
-        .type = base_type_scalar(BASE_TYPE_BLOB), .role = CLI_STRESS_PARTITION_KEY, .salt = 77};
+        .type = model_type_scalar(MODEL_TYPE_BLOB), .role = CLI_STRESS_PARTITION_KEY, .salt = 77};
     struct cli_stress_column c0 = {.type = key.type, .role = CLI_STRESS_REGULAR, .salt = 78};
     struct base_buf out;
     uint64_t seen[2000];
@@ -154,18 +154,18 @@ static int compare_keys(const void *a, const void *b)
 START_TEST(short_keys_do_not_collide)
 {
     static const struct {
-        enum base_type_kind kind;
+        enum model_type_kind kind;
         enum cli_stress_role role;
         size_t count;
-    } cases[] = {{BASE_TYPE_TEXT, CLI_STRESS_PARTITION_KEY, 1 << 19},
-                 {BASE_TYPE_ASCII, CLI_STRESS_CLUSTERING, 1 << 19},
-                 {BASE_TYPE_INT, CLI_STRESS_PARTITION_KEY, 1 << 19},
-                 {BASE_TYPE_SMALLINT, CLI_STRESS_CLUSTERING, 1 << 16},
-                 {BASE_TYPE_TINYINT, CLI_STRESS_CLUSTERING, 1 << 8}};
+    } cases[] = {{MODEL_TYPE_TEXT, CLI_STRESS_PARTITION_KEY, 1 << 19},
+                 {MODEL_TYPE_ASCII, CLI_STRESS_CLUSTERING, 1 << 19},
+                 {MODEL_TYPE_INT, CLI_STRESS_PARTITION_KEY, 1 << 19},
+                 {MODEL_TYPE_SMALLINT, CLI_STRESS_CLUSTERING, 1 << 16},
+                 {MODEL_TYPE_TINYINT, CLI_STRESS_CLUSTERING, 1 << 8}};
     static uint64_t keys[1 << 19];
     const struct cli_stress_options o = {.key_size = 8, .value_size = 8};
     const struct cli_stress_column column = {
-        .type = base_type_scalar(cases[_i].kind), .role = cases[_i].role, .salt = 77};
+        .type = model_type_scalar(cases[_i].kind), .role = cases[_i].role, .salt = 77};
     const size_t count = cases[_i].count;
     struct base_buf out;
     size_t failures = 0, collisions = 0;

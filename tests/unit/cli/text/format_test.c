@@ -2,10 +2,10 @@
  * misaligned, a control character could reach the terminal, or the output of COPY TO could fail to
  * load again. */
 #include "base/arena.h"
-#include "model/type/type.h"
 #include "cli/text/csv.h"
 #include "cli/text/format.h"
 #include "cql/core/execution.h"
+#include "model/type/type.h"
 #include "tests/lib/ck.h"
 
 static struct base_arena arena;
@@ -25,29 +25,29 @@ static void teardown(void)
     base_buf_fini(&shown);
 }
 
-static const struct base_type *type_of(const char *text)
+static const struct model_type *type_of(const char *text)
 {
     static const struct base_slice names[] = {{(const uint8_t *)"street", 6},
                                               {(const uint8_t *)"num", 3}};
-    static const struct base_type *params[2];
-    static struct base_type address = {.kind = BASE_TYPE_UDT,
-                                       .frozen = true,
-                                       .param_count = 2,
-                                       .params = params,
-                                       .field_names = names};
-    const struct base_type *type;
+    static const struct model_type *params[2];
+    static struct model_type address = {.kind = MODEL_TYPE_UDT,
+                                        .frozen = true,
+                                        .param_count = 2,
+                                        .params = params,
+                                        .field_names = names};
+    const struct model_type *type;
     struct base_err err = {0};
-    params[0] = base_type_scalar(BASE_TYPE_TEXT);
-    params[1] = base_type_scalar(BASE_TYPE_INT);
+    params[0] = model_type_scalar(MODEL_TYPE_TEXT);
+    params[1] = model_type_scalar(MODEL_TYPE_INT);
     address.name = BASE_SLICE_LIT("addr");
     address.keyspace = BASE_SLICE_LIT("ks");
     if (strcmp(text, "addr") == 0)
         return &address;
-    ck_ok(base_type_parse(&arena, base_slice_str(text), NULL, &type, &err), err);
+    ck_ok(model_type_parse(&arena, base_slice_str(text), NULL, &type, &err), err);
     return type;
 }
 
-static const char *show(const struct cli_format *format, const struct base_type *type,
+static const char *show(const struct cli_format *format, const struct model_type *type,
                         struct base_slice value, size_t *width)
 {
     struct cql_value v = {.state = CQL_VALUE_SET, .bytes = value};
@@ -120,13 +120,13 @@ START_TEST(values_look_as_in_cqlsh_and_come_back_from_csv)
         .decimal_separator = '.', .true_text = "True", .false_text = "False", .null = ""};
     struct base_err err = {0};
     for (size_t i = 0; i < BASE_COUNT(cases); i++) {
-        const struct base_type *type = type_of(cases[i].type);
+        const struct model_type *type = type_of(cases[i].type);
         const char *in_shell = cases[i].in_shell ? cases[i].in_shell : cases[i].field;
         const char *in_csv = cases[i].in_csv ? cases[i].in_csv : cases[i].field;
         struct base_buf again;
         base_buf_reset(&bytes);
         ck_ok(cli_csv_parse_value(&forms, type, base_slice_str(cases[i].field), &bytes, &err), err);
-        ck_ok(base_value_validate(type, base_buf_view(&bytes), &err), err);
+        ck_ok(model_value_validate(type, base_buf_view(&bytes), &err), err);
         ck_assert_str_eq(show(&cli_format_shell, type, base_buf_view(&bytes), NULL), in_shell);
         const char *csv = show(&cli_format_copy, type, base_buf_view(&bytes), NULL);
         ck_assert_str_eq(csv, in_csv);
@@ -206,7 +206,7 @@ START_TEST(separators_and_styles_are_read_and_written)
                  {"duration", "1000d"},     {"boolean", "ja"},
                  {"boolean", "nein"},       {"timestamp", "29.02.2024 12:34"}};
     for (size_t i = 0; i < BASE_COUNT(cases); i++) {
-        const struct base_type *type = type_of(cases[i].type);
+        const struct model_type *type = type_of(cases[i].type);
         base_buf_reset(&bytes);
         ck_ok(cli_csv_parse_value(&forms, type, base_slice_str(cases[i].field), &bytes, &err), err);
         ck_assert_str_eq(show(&format, type, base_buf_view(&bytes), NULL), cases[i].field);

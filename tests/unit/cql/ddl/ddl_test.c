@@ -5,11 +5,11 @@
 
 #include <stdio.h>
 
+#include "cql/cql.h"
 #include "model/row/row.h"
 #include "model/schema/compaction.h"
 #include "model/type/key.h"
 #include "model/type/type.h"
-#include "cql/cql.h"
 
 /* Keyspaces. */
 
@@ -17,11 +17,11 @@ START_TEST(keyspaces)
 {
     must("CREATE KEYSPACE Lab WITH replication = {'class': 'SimpleStrategy', 'replication_factor': "
          "'3'} AND durable_writes = false");
-    const struct base_keyspace *ks = base_schema_keyspace(schema, S("lab"));
+    const struct model_keyspace *ks = model_schema_keyspace(schema, S("lab"));
     ck_assert_ptr_nonnull(ks);
     ck_assert(!ks->durable_writes);
-    ck_assert(base_slice_equal(base_options_get(&ks->replication, "class"), S("SimpleStrategy")));
-    ck_assert(base_slice_equal(base_options_get(&ks->replication, "replication_factor"), S("3")));
+    ck_assert(base_slice_equal(model_options_get(&ks->replication, "class"), S("SimpleStrategy")));
+    ck_assert(base_slice_equal(model_options_get(&ks->replication, "replication_factor"), S("3")));
     refuses("CREATE KEYSPACE lab WITH replication = {'class': 'SimpleStrategy', "
             "'replication_factor': 1}",
             BASE_E_EXISTS, "Cannot add existing keyspace \"lab\"");
@@ -31,9 +31,9 @@ START_TEST(keyspaces)
     must("ALTER KEYSPACE lab WITH replication = {'class': "
          "'org.apache.cassandra.locator.NetworkTopologyStrategy', 'dc1': 2, "
          "'dc2': '0'}");
-    ks = base_schema_keyspace(schema, S("lab"));
+    ks = model_schema_keyspace(schema, S("lab"));
     ck_assert(!ks->durable_writes); /* ALTER preserves the options that it omits */
-    ck_assert(base_slice_equal(base_options_get(&ks->replication, "class"),
+    ck_assert(base_slice_equal(model_options_get(&ks->replication, "class"),
                                S("NetworkTopologyStrategy")));
     must("DROP KEYSPACE lab");
     refuses("DROP KEYSPACE lab", BASE_E_NOTFOUND, "Keyspace 'lab' doesn't exist");
@@ -102,15 +102,15 @@ END_TEST
 static void check_columns(const char *name, const char *want)
 {
     static const char *const kinds[] = {"p", "c", "s", "r"};
-    const struct base_table *t = table(name);
+    const struct model_table *t = table(name);
     struct base_buf got;
     base_buf_init(&got, 4096);
     for (size_t i = 0; i < t->column_count; i++) {
-        const struct base_column *c = &t->columns[i];
+        const struct model_column *c = &t->columns[i];
         ck_assert_int_eq(base_buf_printf(&got, "%s%s %.*s ", i ? ", " : "", kinds[c->kind],
                                          BASE_SLICE_ARG(c->name)),
                          BASE_OK);
-        ck_assert_int_eq(base_type_print(c->type, &got), BASE_OK);
+        ck_assert_int_eq(model_type_print(c->type, &got), BASE_OK);
         if (c->descending)
             ck_assert_int_eq(base_buf_printf(&got, " DESC"), BASE_OK);
     }
@@ -127,7 +127,7 @@ START_TEST(tables_get_their_columns_in_order)
          "PRIMARY KEY ((k1, k2), x, z)) WITH CLUSTERING ORDER BY (x DESC, z ASC)");
     check_columns("t", "p k1 text, p k2 date, c x uuid DESC, c z int, s y text, r a "
                        "frozen<set<int>>, r b map<text, text>");
-    ck_assert_uint_eq(base_table_column(table("t"), S("z"))->id, 1); /* in declaration order */
+    ck_assert_uint_eq(model_table_column(table("t"), S("z"))->id, 1); /* in declaration order */
     ck_assert_uint_eq(table("t")->next_column_id, 8);
     must("CREATE TABLE u (a int PRIMARY KEY, b double)");
     check_columns("u", "p a int, r b double");
@@ -238,17 +238,17 @@ START_TEST(options_have_cassandras_defaults)
 {
     lab();
     must("CREATE TABLE t (a int PRIMARY KEY)");
-    const struct base_table_options *o = &table("t")->options;
+    const struct model_table_options *o = &table("t")->options;
     ck_assert_int_eq(o->gc_grace_s, 864000);
     ck_assert_double_eq(o->bloom_filter_fp_chance, 0.01);
     ck_assert_int_eq(o->default_time_to_live_s, 0);
-    ck_assert(base_slice_equal(base_options_get(&o->compression, "class"), S("LZ4Compressor")));
-    ck_assert(base_slice_equal(base_options_get(&o->compaction, "class"),
+    ck_assert(base_slice_equal(model_options_get(&o->compression, "class"), S("LZ4Compressor")));
+    ck_assert(base_slice_equal(model_options_get(&o->compaction, "class"),
                                S("SizeTieredCompactionStrategy")));
     struct cql_storage storage;
     cql_table_storage(o, &storage);
     ck_assert_int_eq(storage.compressor, 1);
-    ck_assert(base_compaction_parse_stored(&o->compaction).enabled);
+    ck_assert(model_compaction_parse_stored(&o->compaction).enabled);
 }
 END_TEST
 
@@ -268,7 +268,7 @@ START_TEST(options_are_set_and_altered)
         "additional_write_policy = NEVER AND read_repair = none AND memtable = 'default' AND cdc = "
         "false AND "
         "id = 123e4567-e89b-12d3-a456-426614174000");
-    const struct base_table_options *o = &table("t")->options;
+    const struct model_table_options *o = &table("t")->options;
     ck_assert_uint_eq(table("t")->id.b[0], 0x12);
     ck_assert(base_slice_equal(o->comment, S("it's")));
     ck_assert_int_eq(o->gc_grace_s, 60);
@@ -286,7 +286,7 @@ START_TEST(options_are_set_and_altered)
     cql_table_storage(o, &storage);
     ck_assert_int_eq(storage.compressor, 2);
     ck_assert_int_eq(storage.compression_level, 5);
-    ck_assert(!base_compaction_parse_stored(&o->compaction).enabled);
+    ck_assert(!model_compaction_parse_stored(&o->compaction).enabled);
     must("ALTER TABLE t WITH compression = {'enabled': false} AND comment = ''");
     o = &table("t")->options;
     cql_table_storage(o, &storage);
@@ -369,13 +369,13 @@ START_TEST(options_are_kept_as_cassandra_shows_them)
     /* default_keyspace_rf is 1 */
     must("CREATE KEYSPACE one WITH replication = {'class': 'SimpleStrategy'}");
     ck_assert(
-        base_slice_equal(base_options_get(&base_schema_keyspace(schema, S("one"))->replication,
-                                          "replication_factor"),
+        base_slice_equal(model_options_get(&model_schema_keyspace(schema, S("one"))->replication,
+                                           "replication_factor"),
                          S("1")));
     must("CREATE KEYSPACE each WITH replication = {'class': 'NetworkTopologyStrategy'}");
     ck_assert(
-        base_slice_equal(base_options_get(&base_schema_keyspace(schema, S("each"))->replication,
-                                          "replication_factor"),
+        base_slice_equal(model_options_get(&model_schema_keyspace(schema, S("each"))->replication,
+                                           "replication_factor"),
                          S("1")));
 }
 END_TEST
@@ -490,7 +490,7 @@ START_TEST(columns_are_added_dropped_and_renamed)
     must("CREATE TABLE t (k int, c int, v text, PRIMARY KEY (k, c))");
     must("ALTER TABLE t ADD x int, s text static");
     check_columns("t", "p k int, c c int, s s text, r v text, r x int");
-    uint32_t x = base_table_column(table("t"), S("x"))->id;
+    uint32_t x = model_table_column(table("t"), S("x"))->id;
     refuses("ALTER TABLE t ADD x int", BASE_E_INVALID, "Column with name 'x' already exists");
     must("ALTER TABLE t ADD IF NOT EXISTS x text, y int");
     check_columns("t", "p k int, c c int, s s text, r v text, r x int, r y int");
@@ -504,7 +504,7 @@ START_TEST(columns_are_added_dropped_and_renamed)
     ck_assert_int_eq(table("t")->dropped[2].dropped_us, 99);
     must("ALTER TABLE t ADD x int");
     /* The re-added column has its original id. */
-    ck_assert_uint_eq(base_table_column(table("t"), S("x"))->id, x);
+    ck_assert_uint_eq(model_table_column(table("t"), S("x"))->id, x);
     ck_assert_uint_eq(table("t")->dropped_count, 3);
     ck_assert(table("t")->drop_filters[0].id == x && table("t")->drop_filters[0].is_readded);
     ck_assert(table("t")->drop_filters[0].ts_max == 123 && !table("t")->drop_filters[1].is_readded);
@@ -558,11 +558,11 @@ START_TEST(a_table_has_no_more_columns_than_allowed)
     base_buf_init(&text, 1 << 20);
     lab();
     ck_assert_int_eq(base_buf_printf(&text, "CREATE TABLE wide (k int PRIMARY KEY"), BASE_OK);
-    for (int i = 1; i < BASE_COLUMNS_MAX; i++)
+    for (int i = 1; i < MODEL_COLUMNS_MAX; i++)
         ck_assert_int_eq(base_buf_printf(&text, ", c%d int", i), BASE_OK);
     ck_assert_int_eq(base_buf_put(&text, ")", 2), BASE_OK);
     must((const char *)text.data);
-    ck_assert_uint_eq(table("wide")->column_count, BASE_COLUMNS_MAX);
+    ck_assert_uint_eq(table("wide")->column_count, MODEL_COLUMNS_MAX);
     refuses("ALTER TABLE wide ADD one_more int", BASE_E_LIMIT, "at most 2000 columns");
     text.len = 0;
     ck_assert_int_eq(base_buf_printf(&text, "CREATE TABLE wider (k int PRIMARY KEY"), BASE_OK);
@@ -587,7 +587,7 @@ START_TEST(types)
                   "p k int, r friends list<frozen<person>>, r last person, r who frozen<person>");
     must("ALTER TYPE address ADD zip int");
     must("ALTER TYPE address RENAME street TO road AND zip TO postcode");
-    const struct base_type *who = base_table_column(table("t"), S("who"))->type;
+    const struct model_type *who = model_table_column(table("t"), S("who"))->type;
     ck_assert_uint_eq(who->params[1]->param_count, 3);
     ck_assert(base_slice_equal(who->params[1]->field_names[0], S("road")));
     ck_assert(base_slice_equal(who->params[1]->field_names[2], S("postcode")));

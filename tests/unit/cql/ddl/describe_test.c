@@ -3,10 +3,10 @@
  * DescribeStatementTest. */
 #include <stdio.h>
 
-#include "model/type/type.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
 #include "cql/exec.h"
+#include "model/type/type.h"
 #include "tests/lib/rng.h"
 #include "tests/lib/scale.h"
 #include "tests/unit/cql/parse/script.h"
@@ -16,7 +16,7 @@ static struct {
     const char *cells[ROWS_MAX][CELLS_MAX];
     size_t count, columns;
 } got;
-static struct base_schema *system_schema; /* may be NULL */
+static struct model_schema *system_schema; /* may be NULL */
 static const char *session = "";
 
 static int describe_rc(const char *text)
@@ -300,31 +300,31 @@ static void make_system(void)
         "'virtual column definitions'",
         "CREATE TABLE k.local (key text PRIMARY KEY, rack text)"};
     static const char *const keyspaces[] = {"system_virtual_schema", "system"};
-    system_schema = base_schema_new();
+    system_schema = model_schema_new();
     for (size_t i = 0; i < BASE_COUNT(keyspaces); i++) {
-        struct base_option class = {S("class"), S("LocalStrategy")};
-        struct base_keyspace ks = {
+        struct model_option class = {S("class"), S("LocalStrategy")};
+        struct model_keyspace ks = {
             .name = S(keyspaces[i]), .replication = {&class, 1}, .durable_writes = true};
-        struct base_change change = {.kind = BASE_CHANGE_KEYSPACE_CREATE,
-                                     .expected_epoch = system_schema->epoch,
-                                     .keyspace = ks.name,
-                                     .keyspace_new = &ks};
-        struct base_schema *after;
-        ck_ok(base_schema_apply(system_schema, &change, &after, &err), err);
-        base_schema_release(system_schema);
+        struct model_change change = {.kind = MODEL_CHANGE_KEYSPACE_CREATE,
+                                      .expected_epoch = system_schema->epoch,
+                                      .keyspace = ks.name,
+                                      .keyspace_new = &ks};
+        struct model_schema *after;
+        ck_ok(model_schema_apply(system_schema, &change, &after, &err), err);
+        model_schema_release(system_schema);
         system_schema = after;
         must("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', "
              "'replication_factor': 1}");
         must(texts[i]);
-        struct base_table table = *schema->keyspaces[0].tables[0];
+        struct model_table table = *schema->keyspaces[0].tables[0];
         table.keyspace = ks.name;
-        change = (struct base_change){.kind = BASE_CHANGE_TABLE_CREATE,
-                                      .expected_epoch = system_schema->epoch,
-                                      .keyspace = ks.name,
-                                      .name = table.name,
-                                      .table_new = &table};
-        ck_ok(base_schema_apply(system_schema, &change, &after, &err), err);
-        base_schema_release(system_schema);
+        change = (struct model_change){.kind = MODEL_CHANGE_TABLE_CREATE,
+                                       .expected_epoch = system_schema->epoch,
+                                       .keyspace = ks.name,
+                                       .name = table.name,
+                                       .table_new = &table};
+        ck_ok(model_schema_apply(system_schema, &change, &after, &err), err);
+        model_schema_release(system_schema);
         system_schema = after;
         must("DROP KEYSPACE k");
     }
@@ -361,7 +361,7 @@ START_TEST(system_keyspaces_are_described)
     describe("DESCRIBE system.local");
     ck_assert_ptr_nonnull(
         strstr(got.cells[0][3], "CREATE TABLE system.local (\n    key text PRIMARY KEY,"));
-    base_schema_release(system_schema);
+    model_schema_release(system_schema);
     system_schema = NULL;
 }
 END_TEST
@@ -514,59 +514,59 @@ static void execute_rows(void)
     }
 }
 
-static void expect_same_columns(const struct base_table *a, const struct base_table *b)
+static void expect_same_columns(const struct model_table *a, const struct model_table *b)
 {
     ck_assert_uint_eq(a->column_count, b->column_count);
     for (size_t i = 0; i < a->column_count; i++) {
-        const struct base_column *x = &a->columns[i], *y = &b->columns[i];
-        ck_assert(base_slice_equal(x->name, y->name) && base_type_equal(x->type, y->type));
+        const struct model_column *x = &a->columns[i], *y = &b->columns[i];
+        ck_assert(base_slice_equal(x->name, y->name) && model_type_equal(x->type, y->type));
         ck_assert(x->kind == y->kind && x->position == y->position);
         ck_assert(x->descending == y->descending);
     }
 }
 
-static void expect_same_indexes(const struct base_table *a, const struct base_table *b)
+static void expect_same_indexes(const struct model_table *a, const struct model_table *b)
 {
     ck_assert_uint_eq(a->index_count, b->index_count);
     for (size_t i = 0; i < a->index_count; i++) {
-        const struct base_index *x = &a->indexes[i], *y = &b->indexes[i];
+        const struct model_index *x = &a->indexes[i], *y = &b->indexes[i];
         ck_assert(base_slice_equal(x->name, y->name) && x->target == y->target);
-        ck_assert(base_slice_equal(base_table_column_by_id(a, x->column)->name,
-                                   base_table_column_by_id(b, y->column)->name));
+        ck_assert(base_slice_equal(model_table_column_by_id(a, x->column)->name,
+                                   model_table_column_by_id(b, y->column)->name));
     }
 }
 
 /* Compares what only WITH INTERNALS describes: the table id and the dropped columns. */
-static void expect_same_internals(const struct base_table *a, const struct base_table *b)
+static void expect_same_internals(const struct model_table *a, const struct model_table *b)
 {
     ck_assert(base_uuid_equal(a->id, b->id));
     ck_assert_uint_eq(a->dropped_count, b->dropped_count);
     for (size_t i = 0; i < a->dropped_count; i++) {
-        const struct base_dropped_column *x = &a->dropped[i], *y = &b->dropped[i];
-        ck_assert(base_slice_equal(x->name, y->name) && base_type_equal(x->type, y->type));
+        const struct model_dropped_column *x = &a->dropped[i], *y = &b->dropped[i];
+        ck_assert(base_slice_equal(x->name, y->name) && model_type_equal(x->type, y->type));
         ck_assert_int_eq(x->dropped_us, y->dropped_us);
     }
 }
 
 /* Compares two keyspaces field by field. Comparing their descriptions would miss anything that
  * DESCRIBE omits from both. */
-static void expect_same_keyspace(const struct base_keyspace *a, const struct base_keyspace *b,
+static void expect_same_keyspace(const struct model_keyspace *a, const struct model_keyspace *b,
                                  bool with_internals)
 {
-    ck_assert(base_options_equal(&a->replication, &b->replication));
+    ck_assert(model_options_equal(&a->replication, &b->replication));
     ck_assert(a->durable_writes == b->durable_writes);
     ck_assert_uint_eq(a->type_count, b->type_count);
     for (size_t i = 0; i < a->type_count; i++)
-        ck_assert(base_type_equal(a->types[i].type, b->types[i].type));
+        ck_assert(model_type_equal(a->types[i].type, b->types[i].type));
     ck_assert_uint_eq(a->table_count, b->table_count);
     for (size_t i = 0; i < a->table_count; i++) {
-        const struct base_table *x = a->tables[i], *y = b->tables[i];
+        const struct model_table *x = a->tables[i], *y = b->tables[i];
         ck_assert(base_slice_equal(x->name, y->name));
         expect_same_columns(x, y);
         expect_same_indexes(x, y);
-        for (size_t k = 0; k < base_table_option_count; k++) {
-            const struct base_table_option *option = &base_table_option_list[k];
-            ck_assert_msg(base_table_option_equal(option, &x->options, &y->options),
+        for (size_t k = 0; k < model_table_option_count; k++) {
+            const struct model_table_option *option = &model_table_option_list[k];
+            ck_assert_msg(model_table_option_equal(option, &x->options, &y->options),
                           "option %s differs", option->name);
         }
         if (with_internals)
@@ -600,20 +600,20 @@ START_TEST(random_schemas_round_trip)
             size_t count = got.count;
             for (size_t i = 0; i < count; i++)
                 before[i] = got.cells[i][3];
-            struct base_schema *old = base_schema_acquire(schema);
+            struct model_schema *old = model_schema_acquire(schema);
             must("DROP KEYSPACE lab");
             execute_rows();
-            expect_same_keyspace(base_schema_keyspace(old, S("lab")),
-                                 base_schema_keyspace(schema, S("lab")), with);
+            expect_same_keyspace(model_schema_keyspace(old, S("lab")),
+                                 model_schema_keyspace(schema, S("lab")), with);
             describe(what);
             ck_assert_uint_eq(got.count, count);
             for (size_t i = 0; i < count; i++)
                 ck_assert_str_eq(got.cells[i][3], before[i]);
             if (!with) { /* restore the schema that still records its dropped columns */
-                base_schema_release(schema);
+                model_schema_release(schema);
                 schema = old;
             } else {
-                base_schema_release(old);
+                model_schema_release(old);
             }
         }
         must("DROP KEYSPACE lab");
@@ -662,21 +662,21 @@ START_TEST(quoted_names_round_trip)
          "AND compression = {'enabled': 'false'}");
     must("CREATE TABLE one (k int PRIMARY KEY, v text)");
     must("CREATE TABLE two (k int, v text, PRIMARY KEY (k, v))");
-    struct base_schema *first = base_schema_acquire(schema);
-    const struct base_keyspace *ks = base_schema_keyspace(schema, S("Lab"));
+    struct model_schema *first = model_schema_acquire(schema);
+    const struct model_keyspace *ks = model_schema_keyspace(schema, S("Lab"));
     char *text[5] = {described(describe_keyspace, ks), described(describe_type, &ks->types[0])};
     for (size_t i = 0; i < 3; i++)
         text[2 + i] = described(describe_table, ks->tables[i]);
     must("DROP KEYSPACE \"Lab\"");
     for (size_t i = 0; i < 5; i++)
         must(text[i]);
-    const struct base_keyspace *again = base_schema_keyspace(schema, S("Lab"));
+    const struct model_keyspace *again = model_schema_keyspace(schema, S("Lab"));
     expect_same_keyspace(ks, again, false);
     ck_assert_str_eq(described(describe_keyspace, again), text[0]);
     ck_assert_str_eq(described(describe_type, &again->types[0]), text[1]);
     for (size_t i = 0; i < 3; i++)
         ck_assert_str_eq(described(describe_table, again->tables[i]), text[2 + i]);
-    base_schema_release(first);
+    model_schema_release(first);
     keyspace = "lab";
 }
 END_TEST

@@ -1,9 +1,9 @@
 /* Tests the analysis of CREATE INDEX and DROP INDEX. Without these tests an index could be created
  * on an unsupported column, two indexes could share a name, an indexed column could be dropped, or
  * DESCRIBE could print the wrong definition. */
-#include "model/text/analyzer.h"
 #include "cql/core/ast.h"
 #include "cql/cql.h"
+#include "model/text/analyzer.h"
 
 #include <stdio.h>
 
@@ -53,9 +53,9 @@ static void tables(void)
     must("CREATE TABLE one (k int PRIMARY KEY, v int)");
 }
 
-static const struct base_index *find(const char *name)
+static const struct model_index *find(const char *name)
 {
-    return base_keyspace_find_index(base_schema_keyspace(schema, S("lab")), S(name), NULL);
+    return model_keyspace_find_index(model_schema_keyspace(schema, S("lab")), S(name), NULL);
 }
 
 START_TEST(every_kind_of_column)
@@ -63,27 +63,27 @@ START_TEST(every_kind_of_column)
     static const struct {
         const char *column;
         enum cql_index_target target;
-        enum base_index_target want;
+        enum model_index_target want;
         const char *name, *text;
     } cases[] = {
-        {"k", CQL_INDEX_PLAIN, BASE_INDEX_VALUE, "t_k_idx", "(k)"},
-        {"c", CQL_INDEX_PLAIN, BASE_INDEX_VALUE, "t_c_idx", "(c)"},
-        {"s", CQL_INDEX_PLAIN, BASE_INDEX_VALUE, "t_s_idx", "(s)"},
-        {"v", CQL_INDEX_PLAIN, BASE_INDEX_VALUE, "t_v_idx", "(v)"},
-        {"l", CQL_INDEX_PLAIN, BASE_INDEX_VALUES, "t_l_idx", "(values(l))"},
-        {"st", CQL_INDEX_VALUES, BASE_INDEX_VALUES, "t_st_idx", "(values(st))"},
-        {"m", CQL_INDEX_PLAIN, BASE_INDEX_VALUES, "t_m_idx", "(values(m))"},
-        {"m", CQL_INDEX_KEYS, BASE_INDEX_KEYS, "t_m_idx_1", "(keys(m))"},
-        {"m", CQL_INDEX_ENTRIES, BASE_INDEX_ENTRIES, "t_m_idx_2", "(entries(m))"},
-        {"f", CQL_INDEX_FULL, BASE_INDEX_FULL, "t_f_idx", "(full(f))"},
-        {"fu", CQL_INDEX_PLAIN, BASE_INDEX_VALUE, "t_fu_idx", "(fu)"},
-        {"V x", CQL_INDEX_PLAIN, BASE_INDEX_VALUE, "t_Vx_idx", "(\"V x\")"},
+        {"k", CQL_INDEX_PLAIN, MODEL_INDEX_VALUE, "t_k_idx", "(k)"},
+        {"c", CQL_INDEX_PLAIN, MODEL_INDEX_VALUE, "t_c_idx", "(c)"},
+        {"s", CQL_INDEX_PLAIN, MODEL_INDEX_VALUE, "t_s_idx", "(s)"},
+        {"v", CQL_INDEX_PLAIN, MODEL_INDEX_VALUE, "t_v_idx", "(v)"},
+        {"l", CQL_INDEX_PLAIN, MODEL_INDEX_VALUES, "t_l_idx", "(values(l))"},
+        {"st", CQL_INDEX_VALUES, MODEL_INDEX_VALUES, "t_st_idx", "(values(st))"},
+        {"m", CQL_INDEX_PLAIN, MODEL_INDEX_VALUES, "t_m_idx", "(values(m))"},
+        {"m", CQL_INDEX_KEYS, MODEL_INDEX_KEYS, "t_m_idx_1", "(keys(m))"},
+        {"m", CQL_INDEX_ENTRIES, MODEL_INDEX_ENTRIES, "t_m_idx_2", "(entries(m))"},
+        {"f", CQL_INDEX_FULL, MODEL_INDEX_FULL, "t_f_idx", "(full(f))"},
+        {"fu", CQL_INDEX_PLAIN, MODEL_INDEX_VALUE, "t_fu_idx", "(fu)"},
+        {"V x", CQL_INDEX_PLAIN, MODEL_INDEX_VALUE, "t_Vx_idx", "(\"V x\")"},
     };
     tables();
     for (size_t i = 0; i < BASE_COUNT(cases); i++) {
         ck_assert_msg(create("", "t", cases[i].column, cases[i].target) == BASE_OK, "%s: %s",
                       cases[i].column, err.text);
-        const struct base_index *index = find(cases[i].name);
+        const struct model_index *index = find(cases[i].name);
         ck_assert_msg(index != NULL, "%s", cases[i].name);
         ck_assert_uint_eq(index->id, i + 1);
         ck_assert_int_eq(index->target, cases[i].want);
@@ -207,7 +207,7 @@ START_TEST(classes_and_options)
     FAILS(execute(), BASE_E_INVALID, "CQL type int cannot be analyzed");
     statement.index.column = S("st");
     ck_assert_msg(execute() == BASE_OK, "%s", err.text);
-    ck_assert_int_eq(find("t_st_idx")->analysis, BASE_ANALYSIS_LOWER_CASE);
+    ck_assert_int_eq(find("t_st_idx")->analysis, MODEL_ANALYSIS_LOWER_CASE);
     key.text = S("colour");
     statement.index.column = S("c");
     FAILS(execute(), BASE_E_CONFIG, "[colour] are not understood");

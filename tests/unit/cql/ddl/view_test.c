@@ -2,8 +2,8 @@
  * affect its views. Without these tests a view could omit a key column of the base table, so that
  * rows overwrite each other, or have a different schema after a restart. Cassandra's behavior is
  * covered by tests/drivers/cql/views.cql. */
-#include "model/schema/schema.h"
 #include "cql/cql.h"
+#include "model/schema/schema.h"
 #include "tests/unit/cql/parse/script.h"
 
 #define BY_A                                                                                       \
@@ -27,17 +27,17 @@ static void tables(void)
  * trailing "-" means descending order. */
 static void columns(const char *name, const char *expected)
 {
-    const struct base_table *t = table(name);
+    const struct model_table *t = table(name);
     char text[256] = "";
     size_t n = 0;
     for (size_t i = 0; i < t->column_count; i++) {
-        const struct base_column *column = &t->columns[i], *own;
+        const struct model_column *column = &t->columns[i], *own;
         n += (size_t)snprintf(text + n, sizeof text - n, "%s%.*s%s",
                               i == t->partition_key_count + t->clustering_count ? " | "
                               : i                                               ? " "
                                                                                 : "",
                               BASE_SLICE_ARG(column->name), column->descending ? "-" : "");
-        own = base_table_column_by_id(table("t"), column->id);
+        own = model_table_column_by_id(table("t"), column->id);
         ck_assert(own && base_slice_equal(own->name, column->name));
     }
     ck_assert_str_eq(text, expected);
@@ -50,9 +50,9 @@ START_TEST(definitions)
     columns("by_c", "c k- | b");
     ck_assert_uint_eq(table("t")->view_count, 2);
     ck_assert_uint_eq(schema->view_count, 2);
-    const struct base_column *moving = base_view_extra_key_column(table("by_a"), table("t"));
+    const struct model_column *moving = model_view_extra_key_column(table("by_a"), table("t"));
     ck_assert(moving && base_slice_equal(moving->name, S("a")));
-    ck_assert(!base_view_extra_key_column(table("by_c"), table("t")));
+    ck_assert(!model_view_extra_key_column(table("by_c"), table("t")));
     refuses(BY_A, BASE_E_EXISTS, "by_a");
     refuses("CREATE MATERIALIZED VIEW v AS SELECT * FROM t WHERE k IS NOT NULL PRIMARY KEY (k)",
             BASE_E_INVALID, "without primary key columns c");
@@ -105,14 +105,14 @@ END_TEST
 
 static void is_encoded(struct base_slice bytes)
 {
-    struct base_schema *again;
+    struct model_schema *again;
     struct base_buf twice;
     base_buf_init(&twice, 1 << 20);
-    ck_ok(base_schema_decode(bytes, &again, &err), err);
-    ck_assert_int_eq(base_schema_encode(again, &twice), BASE_OK);
+    ck_ok(model_schema_decode(bytes, &again, &err), err);
+    ck_assert_int_eq(model_schema_encode(again, &twice), BASE_OK);
     ck_assert(base_slice_equal(bytes, base_buf_view(&twice)));
     ck_assert_uint_eq(again->view_count, schema->view_count);
-    base_schema_release(again);
+    model_schema_release(again);
     base_buf_fini(&twice);
 }
 
@@ -121,19 +121,19 @@ static void is_encoded(struct base_slice bytes)
 START_TEST(views_round_trip)
 {
     struct base_buf bytes, text;
-    struct base_change change;
+    struct model_change change;
     base_buf_init(&bytes, 1 << 20), base_buf_init(&text, 1 << 20);
     tables();
-    ck_assert_int_eq(base_schema_encode(schema, &bytes), BASE_OK);
+    ck_assert_int_eq(model_schema_encode(schema, &bytes), BASE_OK);
     is_encoded(base_buf_view(&bytes));
     for (size_t len = 0; len < bytes.len; len++) {
-        struct base_schema *cut;
-        ck_assert_int_ne(base_schema_decode(base_slice(bytes.data, len), &cut, &err), BASE_OK);
+        struct model_schema *cut;
+        ck_assert_int_ne(model_schema_decode(base_slice(bytes.data, len), &cut, &err), BASE_OK);
     }
     ck_assert_int_eq(cql_describe_view(table("by_c"), table("t"), &text), BASE_OK);
     ck_assert_int_eq(base_buf_put_u8(&text, 0), BASE_OK);
     ck_assert_ptr_nonnull(strstr((const char *)text.data, "WHERE k IN (1, 2) AND c >= 'it''s'\n"));
-    const struct base_view *was = table("by_c")->view;
+    const struct model_view *was = table("by_c")->view;
     char conditions[64];
     ck_assert_uint_eq(was->condition_count, 2);
     snprintf(conditions, sizeof conditions, "%.*s", BASE_SLICE_ARG(was->conditions[1].value));
@@ -142,12 +142,12 @@ START_TEST(views_round_trip)
     columns("by_c", "c k- | b");
     ck_assert(base_slice_equal(table("by_c")->view->conditions[1].value, S(conditions)));
     base_buf_reset(&bytes);
-    struct base_change made = {.kind = BASE_CHANGE_TABLE_CREATE,
-                               .keyspace = S("lab"),
-                               .name = S("by_c"),
-                               .table_new = table("by_c")};
-    ck_assert_int_eq(base_change_encode(&made, &bytes), BASE_OK);
-    ck_ok(base_change_decode(&arena, base_buf_view(&bytes), &change, &err), err);
+    struct model_change made = {.kind = MODEL_CHANGE_TABLE_CREATE,
+                                .keyspace = S("lab"),
+                                .name = S("by_c"),
+                                .table_new = table("by_c")};
+    ck_assert_int_eq(model_change_encode(&made, &bytes), BASE_OK);
+    ck_ok(model_change_decode(&arena, base_buf_view(&bytes), &change, &err), err);
     ck_assert(change.table_new->view && change.table_new->view->condition_count == 2);
     base_buf_fini(&bytes), base_buf_fini(&text);
 }
@@ -215,9 +215,9 @@ START_TEST(where_clause_round_trips)
              clauses[_i].where);
     must(statement);
     recreate_from_description("v", clauses[_i].described);
-    ck_assert(base_view_has_extended_conditions(table("v")->view) == clauses[_i].extended);
+    ck_assert(model_view_has_extended_conditions(table("v")->view) == clauses[_i].extended);
     base_buf_init(&bytes, 1 << 20);
-    ck_assert_int_eq(base_schema_encode(schema, &bytes), BASE_OK);
+    ck_assert_int_eq(model_schema_encode(schema, &bytes), BASE_OK);
     ck_assert_uint_eq(bytes.data[0], clauses[_i].extended ? 4 : 3);
     is_encoded(base_buf_view(&bytes));
     base_buf_fini(&bytes);
@@ -225,38 +225,44 @@ START_TEST(where_clause_round_trips)
 END_TEST
 
 /* Conditions as a corrupt schema or a faulty peer could hold them. Column ids: k 1, c 2, d 3. */
-static const struct base_view_condition malformed[] = {
-    {.column = 1, .extra_column_count = 1, .test = BASE_VIEW_IN},
-    {.column = 3, .extra_column_count = 1, .test = BASE_VIEW_IN},
-    {.column = 2, .extra_column_count = UINT32_MAX, .test = BASE_VIEW_IN},
-    {.column = 2, .extra_column_count = 1, .test = BASE_VIEW_NOT_NULL},
-    {.column = 2, .extra_column_count = 1, .test = BASE_VIEW_LT, .value = BASE_SLICE_LIT("\4wxyz")},
-    {.column = 2, .extra_column_count = 1, .test = BASE_VIEW_IN, .value = BASE_SLICE_LIT("\1x\1x")},
-    {.column = 2, .test = BASE_VIEW_CONTAINS, .value = BASE_SLICE_LIT("wxyz")},
-    {.column = 1, .test = BASE_VIEW_CONTAINS_KEY, .value = BASE_SLICE_LIT("wxyz")},
-    {.column = 1, .test = BASE_VIEW_CONTAINS, .value = BASE_SLICE_LIT("x")},
+static const struct model_view_condition malformed[] = {
+    {.column = 1, .extra_column_count = 1, .test = MODEL_VIEW_IN},
+    {.column = 3, .extra_column_count = 1, .test = MODEL_VIEW_IN},
+    {.column = 2, .extra_column_count = UINT32_MAX, .test = MODEL_VIEW_IN},
+    {.column = 2, .extra_column_count = 1, .test = MODEL_VIEW_NOT_NULL},
+    {.column = 2,
+     .extra_column_count = 1,
+     .test = MODEL_VIEW_LT,
+     .value = BASE_SLICE_LIT("\4wxyz")},
+    {.column = 2,
+     .extra_column_count = 1,
+     .test = MODEL_VIEW_IN,
+     .value = BASE_SLICE_LIT("\1x\1x")},
+    {.column = 2, .test = MODEL_VIEW_CONTAINS, .value = BASE_SLICE_LIT("wxyz")},
+    {.column = 1, .test = MODEL_VIEW_CONTAINS_KEY, .value = BASE_SLICE_LIT("wxyz")},
+    {.column = 1, .test = MODEL_VIEW_CONTAINS, .value = BASE_SLICE_LIT("x")},
 };
 
 START_TEST(malformed_conditions_are_refused)
 {
-    struct base_schema *after;
+    struct model_schema *after;
     lab();
     must("CREATE TABLE t (k frozen<set<int>>, c int, d int, PRIMARY KEY (k, c, d))");
     must("CREATE MATERIALIZED VIEW v AS SELECT * FROM t WHERE k IS NOT NULL AND "
          "c IS NOT NULL AND d IS NOT NULL PRIMARY KEY (d, c, k)");
-    const struct base_view view = {
+    const struct model_view view = {
         .table_id = table("t")->id, .conditions = &malformed[_i], .condition_count = 1};
-    struct base_table copy = *table("v");
+    struct model_table copy = *table("v");
     copy.name = S("w");
     copy.id.b[0] ^= 0x80;
     copy.view = &view;
-    const struct base_change change = {.kind = BASE_CHANGE_TABLE_CREATE,
-                                       .expected_epoch = schema->epoch,
-                                       .keyspace = S("lab"),
-                                       .name = copy.name,
-                                       .table_id = copy.id,
-                                       .table_new = &copy};
-    ck_assert_int_eq(base_schema_apply(schema, &change, &after, &err), BASE_E_INVALID);
+    const struct model_change change = {.kind = MODEL_CHANGE_TABLE_CREATE,
+                                        .expected_epoch = schema->epoch,
+                                        .keyspace = S("lab"),
+                                        .name = copy.name,
+                                        .table_id = copy.id,
+                                        .table_new = &copy};
+    ck_assert_int_eq(model_schema_apply(schema, &change, &after, &err), BASE_E_INVALID);
     ck_assert_msg(strstr(err.text, "does not match the columns"), "%s", err.text);
 }
 END_TEST

@@ -5,9 +5,9 @@
 #include "tests/unit/cql/expr/expr_lib.h"
 
 #include "base/arena.h"
-#include "model/type/type.h"
 #include "cql/core/execution.h"
 #include "cql/expr/expr.h"
+#include "model/type/type.h"
 
 static void begin(void)
 {
@@ -29,7 +29,7 @@ static void begin(void)
 /* Prepares and evaluates the term in a private arena. Returns the result as malloc'ed text, or NULL
  * with the error in *rc. Uses no Check assertions, because they allocate memory. */
 static char *attempt(struct cqli_prepare p, const struct cql_statement *statement,
-                     const struct base_type *type, int *rc)
+                     const struct model_type *type, int *rc)
 {
     struct base_arena own;
     struct cqli_eval eval = evaluation();
@@ -52,10 +52,10 @@ static char *attempt(struct cqli_prepare p, const struct cql_statement *statemen
     if (*rc == BASE_OK)
         *rc = cqli_expr_eval(expr, &eval, &value);
     if (*rc == BASE_OK)
-        *rc = base_type_print(cqli_expr_type(expr), &text);
+        *rc = model_type_print(cqli_expr_type(expr), &text);
     if (*rc == BASE_OK)
         *rc = value.state == CQL_VALUE_SET
-                  ? base_value_to_text(cqli_expr_type(expr), value.bytes, &text, &err)
+                  ? model_value_to_text(cqli_expr_type(expr), value.bytes, &text, &err)
                   : base_buf_put(&text, "null", 4);
     if (*rc == BASE_OK) {
         *rc = base_buf_put_u8(&text, 0);
@@ -67,7 +67,7 @@ static char *attempt(struct cqli_prepare p, const struct cql_statement *statemen
     return copy;
 }
 
-static void sweep(const struct cql_statement *statement, const struct base_type *type,
+static void sweep(const struct cql_statement *statement, const struct model_type *type,
                   const char *term)
 {
     int rc;

@@ -3,11 +3,11 @@
 #ifndef TESTS_UNIT_CQL_EXPR_EXPR_LIB_H
 #define TESTS_UNIT_CQL_EXPR_EXPR_LIB_H
 
-#include "model/type/type.h"
 #include "cql/core/execution.h"
 #include "cql/cql.h"
 #include "cql/expr/expr.h"
 #include "cql/function/function.h"
+#include "model/type/type.h"
 #include "tests/unit/cql/parse/script.h"
 
 struct cqli_expr;
@@ -16,7 +16,7 @@ enum { BINDS_MAX = 16, CELLS_MAX = 64 };
 static struct cql_column_spec specs[BINDS_MAX];
 static struct cql_value bound[BINDS_MAX];
 static size_t bound_count;
-static const struct base_table *of_table;
+static const struct model_table *of_table;
 
 /* The row that selectors read. */
 
@@ -26,28 +26,28 @@ struct cqli_row {
 static struct cqli_row the_row;
 
 /* These replace the functions of cql/expr/row.c at link time (-Wl,--wrap). */
-int __wrap_cqli_row_value(struct cqli_row *row, const struct base_column *column,
+int __wrap_cqli_row_value(struct cqli_row *row, const struct model_column *column,
                           struct cql_value *out, struct base_err *e);
-int __wrap_cqli_row_writetime(struct cqli_row *row, const struct base_column *column, bool max,
+int __wrap_cqli_row_writetime(struct cqli_row *row, const struct model_column *column, bool max,
                               struct cql_value *out, struct base_err *e);
-int __wrap_cqli_row_ttl(struct cqli_row *row, const struct base_column *column,
+int __wrap_cqli_row_ttl(struct cqli_row *row, const struct model_column *column,
                         struct cql_value *out, struct base_err *e);
 
-int __wrap_cqli_row_value(struct cqli_row *row, const struct base_column *column,
+int __wrap_cqli_row_value(struct cqli_row *row, const struct model_column *column,
                           struct cql_value *out, struct base_err *e)
 {
     (void)e;
     *out = row->cells[column->id];
     return BASE_OK;
 }
-int __wrap_cqli_row_writetime(struct cqli_row *row, const struct base_column *column, bool max,
+int __wrap_cqli_row_writetime(struct cqli_row *row, const struct model_column *column, bool max,
                               struct cql_value *out, struct base_err *e)
 {
     (void)e, (void)max;
     *out = row->writetimes[column->id];
     return BASE_OK;
 }
-int __wrap_cqli_row_ttl(struct cqli_row *row, const struct base_column *column,
+int __wrap_cqli_row_ttl(struct cqli_row *row, const struct model_column *column,
                         struct cql_value *out, struct base_err *e)
 {
     (void)e;
@@ -94,18 +94,18 @@ static inline struct cqli_eval evaluation(void)
 
 /* Terms. */
 
-static const struct base_type *find_udt(void *ctx, struct base_slice ks, struct base_slice name)
+static const struct model_type *find_udt(void *ctx, struct base_slice ks, struct base_slice name)
 {
     (void)ctx;
-    const struct base_user_type *type = base_schema_type(schema, ks.len ? ks : S(keyspace), name);
+    const struct model_user_type *type = model_schema_type(schema, ks.len ? ks : S(keyspace), name);
     return type ? type->type : NULL;
 }
 
-static inline const struct base_type *type_of(const char *text)
+static inline const struct model_type *type_of(const char *text)
 {
-    const struct base_type_resolver resolver = {find_udt, NULL};
-    const struct base_type *type;
-    ck_ok(base_type_parse(&arena, S(text), &resolver, &type, &err), err);
+    const struct model_type_resolver resolver = {find_udt, NULL};
+    const struct model_type *type;
+    ck_ok(model_type_parse(&arena, S(text), &resolver, &type, &err), err);
     return type;
 }
 
@@ -141,7 +141,7 @@ static inline const struct cql_statement *parsed(const char *form, struct base_s
 }
 
 /* Prepares the term `text` for a receiver named "v" of the given type. */
-static inline int prepare_value(const struct base_type *type, struct base_slice text,
+static inline int prepare_value(const struct model_type *type, struct base_slice text,
                                 struct cqli_expr **out)
 {
     const struct cql_statement *statement = parsed("INSERT INTO t (v) VALUES (%.*s)", text);
@@ -152,7 +152,7 @@ static inline int prepare_value(const struct base_type *type, struct base_slice 
     return rc;
 }
 
-static inline int value_of(const struct base_type *type, struct base_slice text,
+static inline int value_of(const struct model_type *type, struct base_slice text,
                            struct cql_value *out)
 {
     struct cqli_expr *expr;
@@ -163,14 +163,14 @@ static inline int value_of(const struct base_type *type, struct base_slice text,
     return rc == BASE_OK ? cqli_expr_eval(expr, &eval, out) : rc;
 }
 
-static inline const char *printed(const struct base_type *type, const struct cql_value *value)
+static inline const char *printed(const struct model_type *type, const struct cql_value *value)
 {
     struct base_buf text;
     if (value->state != CQL_VALUE_SET)
         return value->state == CQL_VALUE_NULL ? "null" : "unset";
     base_buf_init(&text, 1 << 20);
-    ck_ok(base_value_validate(type, value->bytes, &err), err);
-    ck_ok(base_value_to_text(type, value->bytes, &text, &err), err);
+    ck_ok(model_value_validate(type, value->bytes, &err), err);
+    ck_ok(model_value_to_text(type, value->bytes, &text, &err), err);
     const char *copy = base_arena_strdup(&arena, base_buf_view(&text));
     base_buf_fini(&text);
     return copy;
@@ -238,7 +238,7 @@ static inline void selects(const char *text, const char *wanted)
         rc = cqli_expr_eval(expr, &eval, &value);
     ck_assert_msg(rc == BASE_OK, "%s: %s", text, err.text);
     base_buf_init(&type, 1 << 16);
-    ck_assert_int_eq(base_type_print(cqli_expr_type(expr), &type), BASE_OK);
+    ck_assert_int_eq(model_type_print(cqli_expr_type(expr), &type), BASE_OK);
     ck_assert_int_eq(base_buf_printf(&type, " %s", printed(cqli_expr_type(expr), &value)), BASE_OK);
     ck_assert_msg(base_slice_equal(base_buf_view(&type), S(wanted)), "%s\ngave   %.*s\nwanted %s",
                   text, (int)type.len, (char *)type.data, wanted);
@@ -271,7 +271,7 @@ static inline void no_selector(const char *text, const char *part)
 /* Sets a column of `the_row` to the value of `term`. */
 static inline void row_set(const char *column, const char *term)
 {
-    const struct base_column *c = base_table_column(of_table, S(column));
+    const struct model_column *c = model_table_column(of_table, S(column));
     ck_assert_msg(c != NULL, "no column %s", column);
     int rc = value_of(c->type, S(term), &the_row.cells[c->id]);
     ck_assert_msg(rc == BASE_OK, "%s = %s: %s", column, term, err.text);

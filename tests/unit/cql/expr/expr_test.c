@@ -5,13 +5,13 @@
 
 #include <unistd.h>
 
-#include "tests/unit/model/type/value_random.h"
 #include "tests/unit/cql/function/literal_lib.h"
+#include "tests/unit/model/type/value_random.h"
 
 #include "base/arena.h"
-#include "model/type/type.h"
 #include "cql/core/execution.h"
 #include "cql/expr/expr.h"
+#include "model/type/type.h"
 
 static void begin(void)
 {
@@ -198,12 +198,12 @@ END_TEST
 
 /* Prints `value` and returns the result of parsing that text. The value is a tuple so that strings
  * are printed with quotes. */
-static struct base_slice through_text(const struct base_type *tuple, struct base_slice value)
+static struct base_slice through_text(const struct model_type *tuple, struct base_slice value)
 {
     struct base_buf text;
     struct cql_value back;
     base_buf_init(&text, 1 << 24);
-    ck_ok(base_value_to_text(tuple, value, &text, &err), err);
+    ck_ok(model_value_to_text(tuple, value, &text, &err), err);
     int rc = value_of(tuple, base_buf_view(&text), &back);
     ck_assert_msg(rc == BASE_OK, "%.*s: %s", (int)text.len, (char *)text.data, err.text);
     ck_assert_str_eq(printed(tuple, &back), base_arena_strdup(&arena, base_buf_view(&text)));
@@ -221,17 +221,17 @@ START_TEST(printed_literals)
     base_buf_init(&random, 1 << 24);
     base_buf_init(&value, 1 << 24);
     for (int i = 0; i < 400; i++) {
-        const struct base_type *inner = random_type(&r, &arena, 3, false);
-        struct base_type tuple = {
-            .kind = BASE_TYPE_TUPLE, .frozen = true, .param_count = 1, .params = &inner};
+        const struct model_type *inner = random_type(&r, &arena, 3, false);
+        struct model_type tuple = {
+            .kind = MODEL_TYPE_TUPLE, .frozen = true, .param_count = 1, .params = &inner};
         random.len = value.len = 0;
         random_value(&r, &tuple, false, &random);
-        ck_ok(base_value_normalize(&tuple, base_buf_view(&random), &value, &err), err);
+        ck_ok(model_value_normalize(&tuple, base_buf_view(&random), &value, &err), err);
         if (literal_is_impossible(&tuple, base_buf_view(&value)) || value.len > 100000)
             continue;
         struct base_slice once = through_text(&tuple, base_buf_view(&value)),
                           twice = through_text(&tuple, once);
-        ck_assert_int_eq(base_value_compare(&tuple, base_buf_view(&value), once), 0);
+        ck_assert_int_eq(model_value_compare(&tuple, base_buf_view(&value), once), 0);
         ck_assert(base_slice_equal(once, twice));
         taken++;
     }
@@ -254,7 +254,7 @@ static void spec_is(size_t i, const char *name, const char *type)
 {
     ck_assert_msg(base_slice_equal(specs[i].name, S(name)), "marker %zu is called %.*s, not %s", i,
                   BASE_SLICE_ARG(specs[i].name), name);
-    ck_assert_msg(base_type_equal(specs[i].type, type_of(type)), "marker %zu", i);
+    ck_assert_msg(model_type_equal(specs[i].type, type_of(type)), "marker %zu", i);
     ck_assert(base_slice_equal(specs[i].keyspace, S("lab")) &&
               base_slice_equal(specs[i].table, S("t")));
 }
@@ -440,7 +440,7 @@ START_TEST(names)
 }
 END_TEST
 
-static void note_column(void *ctx, const struct base_column *column)
+static void note_column(void *ctx, const struct model_column *column)
 {
     strncat(ctx, (const char *)column->name.data, column->name.len);
     strcat(ctx, " ");

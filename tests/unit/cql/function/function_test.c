@@ -5,10 +5,10 @@
 
 #include <stdio.h>
 
-#include "model/schema/schema.h"
-#include "model/type/key.h"
 #include "cql/core/execution.h"
 #include "cql/expr/expr.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 
 /* Operators. */
 
@@ -420,7 +420,7 @@ START_TEST(bytes)
     struct cql_value value;
     ck_ok(cqli_expr_eval(expr, &eval, &value), err);
     ck_assert_int_eq((int64_t)base_get_be64(value.bytes.data),
-                     base_token(base_slice("\0\4\0\0\0\1\0\0\1x\0", 11)));
+                     model_token(base_slice("\0\4\0\0\0\1\0\0\1x\0", 11)));
     is_value("int", "from_json('5')", "5");
     is_value("map<text, int>", "fromJson('{\"b\": 1, \"a\": 2}')", "{'a': 2, 'b': 1}");
     is_value("int", "from_json(' null ')", "null");
@@ -568,7 +568,7 @@ END_TEST
 static void times_set(const char *column, const char *writetime_type, const char *writetimes,
                       const char *ttl_type, const char *ttls)
 {
-    uint32_t id = base_table_column(of_table, S(column))->id;
+    uint32_t id = model_table_column(of_table, S(column))->id;
     ck_ok(value_of(type_of(writetime_type), S(writetimes), &the_row.writetimes[id]), err);
     ck_ok(value_of(type_of(ttl_type), S(ttls), &the_row.ttls[id]), err);
 }
@@ -656,7 +656,7 @@ END_TEST
 static void marker_is(const char *name, const char *type)
 {
     ck_assert_msg(base_slice_equal(specs[0].name, S(name)), "%.*s", BASE_SLICE_ARG(specs[0].name));
-    ck_assert(base_type_equal(specs[0].type, type_of(type)));
+    ck_assert(model_type_equal(specs[0].type, type_of(type)));
 }
 
 START_TEST(markers_of_operators)

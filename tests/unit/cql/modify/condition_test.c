@@ -9,9 +9,9 @@
 #include "tests/unit/cql/modify/modify_run.h"
 
 #include "base/consistency.h"
-#include "model/type/type.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
+#include "model/type/type.h"
 
 static struct base_buf shown;
 
@@ -38,7 +38,7 @@ static const char *show_result(void)
                 continue;
             }
             ck_assert(base_get_raw(&in, (size_t)n, &value));
-            ck_ok(base_value_to_text(spec->type, value, &shown, &err), err);
+            ck_ok(model_value_to_text(spec->type, value, &shown, &err), err);
         }
     }
     ck_assert_uint_eq(base_reader_left(&in), 0);

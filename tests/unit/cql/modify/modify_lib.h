@@ -2,14 +2,14 @@
  * immediately or later as configured, and a printer for mutations.
  *
  * The store is much simpler than a replica. It holds merged rows, applies partition, range and row
- * deletions to the existing rows, and evaluates conditions with base_conditions_evaluate(). Tests
+ * deletions to the existing rows, and evaluates conditions with model_conditions_evaluate(). Tests
  * can inspect the last write as bytes and as text. */
 #ifndef TESTS_UNIT_CQL_MODIFY_MODIFY_LIB_H
 #define TESTS_UNIT_CQL_MODIFY_MODIFY_LIB_H
 
+#include "cql/exec.h"
 #include "model/row/condition.h"
 #include "model/row/mutation.h"
-#include "cql/exec.h"
 
 #define WORLD_TS 1000 /* the client's timestamp, omitted when printing */
 #define WORLD_NOW_US INT64_C(1800000000000000)
@@ -21,7 +21,7 @@ struct world_row {
 };
 struct world {
     struct cql_ports ports;
-    const struct base_schema *schema;
+    const struct model_schema *schema;
     bool pending; /* reads and writes return CQL_PENDING */
     /* Set while allocation faults are injected. Writes are discarded and all conditions fail. */
     bool injecting;
@@ -43,12 +43,12 @@ struct world {
     int read_consistency; /* level of the last read */
 };
 
-void world_init(struct world *world, const struct base_schema *schema);
+void world_init(struct world *world, const struct model_schema *schema);
 void world_fini(struct world *world);
 /* Completes the pending read or write. Returns false if none is pending. */
 bool world_step(struct world *world);
 /* Appends the encoded `mutations` to `out` as NUL-terminated text, one per line. */
-void world_print(const struct base_schema *schema, struct base_slice mutations,
+void world_print(const struct model_schema *schema, struct base_slice mutations,
                  struct base_buf *out);
 
 #endif

@@ -11,7 +11,7 @@
 
 static struct base_arena arena;
 static struct base_err err;
-static struct base_schema *schema;
+static struct model_schema *schema;
 static const char *keyspace = "lab";
 static int64_t now_us = 1000;
 static unsigned next_id;
@@ -20,13 +20,13 @@ static struct cql_ddl ddl; /* of the last statement */
 static inline void setup(void)
 {
     base_arena_init(&arena);
-    schema = base_schema_new();
+    schema = model_schema_new();
     ck_assert_ptr_nonnull(schema);
 }
 
 static inline void teardown(void)
 {
-    base_schema_release(schema);
+    model_schema_release(schema);
     base_arena_fini(&arena);
 }
 
@@ -43,12 +43,12 @@ static inline struct cql_context context(void)
  * change. */
 static inline int finish(int rc)
 {
-    struct base_schema *after;
+    struct model_schema *after;
     if (rc != BASE_OK || ddl.nothing)
         return rc;
-    rc = base_schema_apply(schema, &ddl.change, &after, &err);
+    rc = model_schema_apply(schema, &ddl.change, &after, &err);
     if (rc == BASE_OK) {
-        base_schema_release(schema);
+        model_schema_release(schema);
         schema = after;
     }
     return rc;
@@ -77,9 +77,9 @@ static inline void refuses(const char *text, int code, const char *part)
     ck_assert_msg(strstr(err.text, part), "%s\ngave: %s\nwithout: %s", text, err.text, part);
 }
 
-static inline const struct base_table *table(const char *name)
+static inline const struct model_table *table(const char *name)
 {
-    const struct base_table *t = base_schema_table(schema, S(keyspace), S(name));
+    const struct model_table *t = model_schema_table(schema, S(keyspace), S(name));
     ck_assert_msg(t != NULL, "table %s does not exist", name);
     return t;
 }

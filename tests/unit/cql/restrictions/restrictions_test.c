@@ -3,12 +3,12 @@
  *
  * Without these tests a statement that Cassandra rejects could be accepted or vice versa, or a
  * write could go to the wrong rows. */
-#include "model/type/key.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
 #include "cql/expr/expr.h"
 #include "cql/function/function.h"
 #include "cql/restrictions/restrictions.h"
+#include "model/type/key.h"
 
 #include <stdio.h>
 
@@ -234,9 +234,9 @@ START_TEST(test_virtual_tables)
     static const char *const keyspaces[] = {"system_views", "system_virtual_schema",
                                             "system_schema"};
     for (size_t i = 0; i < BASE_COUNT(keyspaces); i++) {
-        const struct base_table *t =
+        const struct model_table *t =
             make_table(&arena, keyspaces[i], "x", "p name text; r value text");
-        struct base_schema *system = make_schema_of(&arena, t);
+        struct model_schema *system = make_schema_of(&arena, t);
         struct cql_context at = context();
         struct cql_statement *statement;
         char text[100];
@@ -248,7 +248,7 @@ START_TEST(test_virtual_tables)
         int rc = cql_prepare(&prepare_arena, statement, &at, &prepared, &err);
         ck_assert_msg(rc == (i == 2 ? BASE_E_INVALID : BASE_OK), "%s: %d %s", text, rc, err.text);
         ck_assert_str_eq(err.text, i == 2 ? FILTERING : "");
-        base_schema_release(system);
+        model_schema_release(system);
     }
 }
 END_TEST
@@ -336,9 +336,9 @@ static const char *places_of(const char *text, enum cqli_restrict_for use)
     int n = snprintf(out, sizeof out, "%zu partitions%s%s:", target.pkey_count,
                      target.static_only ? ", static" : "", target.nothing ? ", nothing" : "");
     for (size_t i = 0; i < target.slices.count; i++) {
-        struct base_range range = target.slices.ranges[i];
+        struct model_range range = target.slices.ranges[i];
         bool row = base_slice_equal(range.lo, range.hi) && range.lo.len &&
-                   range.lo.data[range.lo.len - 1] == BASE_KEY_AT;
+                   range.lo.data[range.lo.len - 1] == MODEL_KEY_AT;
         n += snprintf(out + n, sizeof out - (size_t)n, " %s",
                       row                            ? "row"
                       : range.lo.len || range.hi.len ? "range"
@@ -430,7 +430,7 @@ END_TEST
 
 #define VALUES 4 /* each column takes the values 0 to 3 */
 
-static struct base_slice key_of(const struct base_table *table, const int *row)
+static struct base_slice key_of(const struct model_table *table, const int *row)
 {
     struct base_buf key;
     bool exact = true;
@@ -438,11 +438,11 @@ static struct base_slice key_of(const struct base_table *table, const int *row)
     for (size_t i = 0; i < 3; i++) {
         uint8_t value[4];
         base_put_be32(value, (uint32_t)row[i]);
-        if (base_ckey_put(table->columns[1 + i].type, table->columns[1 + i].descending,
-                          base_slice(value, 4), &key, &exact, &err) != BASE_OK)
+        if (model_ckey_put(table->columns[1 + i].type, table->columns[1 + i].descending,
+                           base_slice(value, 4), &key, &exact, &err) != BASE_OK)
             ck_abort_msg("%s", err.text);
     }
-    if (base_ckey_end(BASE_KEY_AT, &key) != BASE_OK)
+    if (model_ckey_end(MODEL_KEY_AT, &key) != BASE_OK)
         ck_abort_msg("cannot allocate memory for a key");
     return base_buf_view(&key);
 }
@@ -456,11 +456,11 @@ static bool is_true(const int *row, const int *limit, size_t count, unsigned op)
     return op == 0 ? order > 0 : op == 1 ? order >= 0 : op == 2 ? order < 0 : order <= 0;
 }
 
-static bool is_in(const struct base_slices *slices, struct base_slice key)
+static bool is_in(const struct model_slices *slices, struct base_slice key)
 {
     size_t found = 0;
     for (size_t i = 0; i < slices->count; i++) {
-        const struct base_range *r = &slices->ranges[i];
+        const struct model_range *r = &slices->ranges[i];
         found += (!r->lo.len || base_slice_compare(r->lo, key) <= 0) &&
                  (!r->hi.len || base_slice_compare(key, r->hi) <= 0);
     }

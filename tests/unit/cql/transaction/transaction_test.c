@@ -20,20 +20,20 @@ static struct {
     struct base_buf written; /* the mutations as text */
 } port;
 
-static struct base_source *source_of(const struct base_transaction_read *read)
+static struct model_source *source_of(const struct model_transaction_read *read)
 {
     struct data_source *s = calloc(1, sizeof *s);
-    struct base_source *source = &s->source, *merged;
-    struct base_merge_options options = {.reversed = read->cmd->reversed,
-                                         .purge = {.now_s = read->cmd->now_s, .live_only = true}};
+    struct model_source *source = &s->source, *merged;
+    struct model_merge_options options = {.reversed = read->cmd->reversed,
+                                          .purge = {.now_s = read->cmd->now_s, .live_only = true}};
     ck_assert_int_gt(read->cmd->now_s, 0);
     ck_assert_uint_gt(read->cmd->pkey.len, 0);
     *s = (struct data_source){.source.ops = &data_ops, .cmd = read->cmd, .table = read->table};
-    OK(base_merge_open(&source, 1, &options, &merged, &err));
+    OK(model_merge_open(&source, 1, &options, &merged, &err));
     return merged;
 }
 
-static bool is_named(const struct base_transaction *t, struct base_uuid table,
+static bool is_named(const struct model_transaction *t, struct base_uuid table,
                      struct base_slice pkey)
 {
     size_t found = 0;
@@ -44,13 +44,13 @@ static bool is_named(const struct base_transaction *t, struct base_uuid table,
     return found;
 }
 
-static void check_mutations(const struct base_transaction *t)
+static void check_mutations(const struct model_transaction *t)
 {
     struct base_reader in = base_reader(t->mutations);
-    struct base_mutation m;
+    struct model_mutation m;
     for (size_t i = 0; i < t->mutation_count; i++) {
-        ck_assert(base_mutation_decode(&in, &m));
-        ck_assert(base_mutation_check(&m));
+        ck_assert(model_mutation_decode(&in, &m));
+        ck_assert(model_mutation_check(&m));
         ck_assert_msg(is_named(t, m.table_id, m.pkey),
                       "the transaction wrote to an undeclared partition");
     }
@@ -58,7 +58,7 @@ static void check_mutations(const struct base_transaction *t)
 
 static void execute_transaction(struct cql_transaction *t)
 {
-    struct base_transaction *spec = &t->spec;
+    struct model_transaction *spec = &t->spec;
     port.partitions = spec->partition_count;
     port.reads = spec->read_count;
     for (unsigned n = 0; n < port.tries; n++) {
@@ -412,7 +412,7 @@ END_TEST
 START_TEST(limits)
 {
     char text[40000] = "SELECT id FROM acc WHERE id IN (0";
-    for (int i = 1; i <= BASE_TRANSACTION_PARTITIONS_MAX; i++)
+    for (int i = 1; i <= MODEL_TRANSACTION_PARTITIONS_MAX; i++)
         snprintf(text + strlen(text), sizeof text - strlen(text), ",%d", i);
     strcat(text, ");");
     struct cql_statement *statement;

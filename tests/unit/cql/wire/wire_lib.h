@@ -3,8 +3,8 @@
 #define TESTS_UNIT_CQL_WIRE_WIRE_LIB_H
 
 #include "base/arena.h"
-#include "model/type/type.h"
 #include "cql/wire/wire.h"
+#include "model/type/type.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/rng.h"
 
@@ -94,31 +94,31 @@ static inline void random_options(struct cql_query_options *o, uint8_t version, 
     }
 }
 
-static inline const struct base_type *random_type(unsigned depth)
+static inline const struct model_type *random_type(unsigned depth)
 {
-    static const enum base_type_kind compound[] = {BASE_TYPE_LIST,  BASE_TYPE_MAP,
-                                                   BASE_TYPE_SET,   BASE_TYPE_UDT,
-                                                   BASE_TYPE_TUPLE, BASE_TYPE_VECTOR};
+    static const enum model_type_kind compound[] = {MODEL_TYPE_LIST,  MODEL_TYPE_MAP,
+                                                    MODEL_TYPE_SET,   MODEL_TYPE_UDT,
+                                                    MODEL_TYPE_TUPLE, MODEL_TYPE_VECTOR};
     if (depth > 3 || rng_chance(&rng, 60)) {
-        const struct base_type *scalar = NULL;
+        const struct model_type *scalar = NULL;
         while (!scalar)
             scalar =
-                base_type_scalar((enum base_type_kind)(1 + rng_below(&rng, BASE_TYPE_DURATION)));
+                model_type_scalar((enum model_type_kind)(1 + rng_below(&rng, MODEL_TYPE_DURATION)));
         return scalar;
     }
-    struct base_type *type = take(sizeof *type);
+    struct model_type *type = take(sizeof *type);
     type->kind = compound[rng_below(&rng, BASE_COUNT(compound))];
-    type->frozen = depth > 0 || type->kind == BASE_TYPE_TUPLE || type->kind == BASE_TYPE_VECTOR;
-    bool many = type->kind == BASE_TYPE_UDT || type->kind == BASE_TYPE_TUPLE;
-    type->param_count = type->kind == BASE_TYPE_MAP ? 2
-                        : many                      ? 1 + (uint32_t)rng_below(&rng, 9)
-                                                    : 1;
-    type->dimension = type->kind == BASE_TYPE_VECTOR ? 1 + (uint32_t)rng_below(&rng, 8192) : 0;
-    const struct base_type **params = take(type->param_count * sizeof *params);
+    type->frozen = depth > 0 || type->kind == MODEL_TYPE_TUPLE || type->kind == MODEL_TYPE_VECTOR;
+    bool many = type->kind == MODEL_TYPE_UDT || type->kind == MODEL_TYPE_TUPLE;
+    type->param_count = type->kind == MODEL_TYPE_MAP ? 2
+                        : many                       ? 1 + (uint32_t)rng_below(&rng, 9)
+                                                     : 1;
+    type->dimension = type->kind == MODEL_TYPE_VECTOR ? 1 + (uint32_t)rng_below(&rng, 8192) : 0;
+    const struct model_type **params = take(type->param_count * sizeof *params);
     for (uint32_t i = 0; i < type->param_count; i++)
         params[i] = random_type(depth + 1);
     type->params = params;
-    if (type->kind == BASE_TYPE_UDT) {
+    if (type->kind == MODEL_TYPE_UDT) {
         type->keyspace = S("ks");
         type->name = random_text();
         type->field_names = random_texts(type->param_count);
@@ -206,14 +206,14 @@ static inline int recode(enum cql_opcode opcode, uint8_t version, struct base_sl
 }
 
 /* Returns true if the types are equal apart from `frozen`, which the protocol does not transmit. */
-static inline bool same_type(const struct base_type *a, const struct base_type *b)
+static inline bool same_type(const struct model_type *a, const struct model_type *b)
 {
     if (a->kind != b->kind || a->param_count != b->param_count || a->dimension != b->dimension ||
         !base_slice_equal(a->name, b->name) || !base_slice_equal(a->keyspace, b->keyspace))
         return false;
     for (uint32_t i = 0; i < a->param_count; i++)
         if (!same_type(a->params[i], b->params[i]) ||
-            (a->kind == BASE_TYPE_UDT && !base_slice_equal(a->field_names[i], b->field_names[i])))
+            (a->kind == MODEL_TYPE_UDT && !base_slice_equal(a->field_names[i], b->field_names[i])))
             return false;
     return true;
 }

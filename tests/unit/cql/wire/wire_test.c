@@ -8,10 +8,10 @@
 #include <unistd.h>
 
 #include "base/arena.h"
-#include "model/type/type.h"
 #include "cql/core/message.h"
 #include "cql/exec.h"
 #include "cql/wire/wire.h"
+#include "model/type/type.h"
 
 /* Requests. */
 
@@ -135,7 +135,7 @@ START_TEST(types_round_trip)
     struct base_buf buf;
     base_buf_init(&buf, 1 << 20);
     for (int round = 0; round < 3000; round++) {
-        const struct base_type *type = random_type(0), *back;
+        const struct model_type *type = random_type(0), *back;
         uint8_t version = (uint8_t)(3 + round % 3);
         base_buf_reset(&buf);
         ck_assert_int_eq(cql_wire_put_type(&buf, version, type), BASE_OK);
@@ -160,12 +160,12 @@ END_TEST
 static void expect_class(const char *cql, uint8_t version, const char *class)
 {
     struct base_buf buf;
-    const struct base_type *type, *back;
+    const struct model_type *type, *back;
     base_buf_init(&buf, 1 << 16);
-    ck_ok(base_type_parse(&arena, S(cql), NULL, &type, &err), err);
+    ck_ok(model_type_parse(&arena, S(cql), NULL, &type, &err), err);
     ck_assert_int_eq(cql_wire_put_type(&buf, version, type), BASE_OK);
     ck_assert_uint_gt(buf.len, 4);
-    ck_assert_uint_eq(base_get_be16(buf.data), BASE_TYPE_CUSTOM);
+    ck_assert_uint_eq(base_get_be16(buf.data), MODEL_TYPE_CUSTOM);
     ck_assert_msg(base_slice_equal(base_slice(buf.data + 4, buf.len - 4), S(class)), "%.*s",
                   (int)buf.len - 4, buf.data + 4);
     ck_ok(cql_wire_parse_class(&arena, S(class), &back, &err), err);
@@ -184,13 +184,13 @@ START_TEST(types_by_class)
     expect_class("duration", 4, M "DurationType");
     expect_class("date", 3, M "SimpleDateType");
     expect_class("tinyint", 3, M "ByteType");
-    const struct base_type *type;
+    const struct model_type *type;
     ck_ok(cql_wire_parse_class(&arena, S(M "ReversedType(" M "TimestampType)"), &type, &err), err);
-    ck_assert_int_eq(type->kind, BASE_TYPE_TIMESTAMP);
+    ck_assert_int_eq(type->kind, MODEL_TYPE_TIMESTAMP);
     ck_ok(
         cql_wire_parse_class(&arena, S(M "TupleType(a.b.Odd(x(y),z)," M "Int32Type)"), &type, &err),
         err);
-    ck_assert_int_eq(type->params[0]->kind, BASE_TYPE_CUSTOM);
+    ck_assert_int_eq(type->params[0]->kind, MODEL_TYPE_CUSTOM);
     ck_assert(base_slice_equal(type->params[0]->name, S("a.b.Odd(x(y),z)")));
     static const char *const bad[] = {"",
                                       M "ListType",
@@ -213,11 +213,11 @@ END_TEST
 /* Types nested beyond the depth limit are rejected, both in binary form and as class names. */
 START_TEST(types_too_deep)
 {
-    const struct base_type *type;
+    const struct model_type *type;
     struct base_buf buf;
     base_buf_init(&buf, 1 << 20);
     for (int i = 0; i < 20000; i++)
-        ck_assert_int_eq(cql_wire_put_short(&buf, BASE_TYPE_LIST), BASE_OK);
+        ck_assert_int_eq(cql_wire_put_short(&buf, MODEL_TYPE_LIST), BASE_OK);
     struct base_reader r = base_reader(base_buf_view(&buf));
     ck_fails(cql_wire_get_type(&r, &arena, &type, &err), BASE_E_INVALID, err);
     base_buf_reset(&buf);
@@ -594,10 +594,10 @@ END_TEST
 /* A metadata id depends on the columns' definitions, not on their addresses in memory. */
 START_TEST(metadata_ids)
 {
-    struct cql_column_spec a[2] = {{S("k"), S("t"), S("x"), base_type_scalar(BASE_TYPE_INT)},
-                                   {S("k"), S("t"), S("y"), base_type_scalar(BASE_TYPE_INT)}};
-    struct cql_column_spec b[2] = {{S("k"), S("t"), S("x"), base_type_scalar(BASE_TYPE_INT)},
-                                   {S("k"), S("t"), S("y"), base_type_scalar(BASE_TYPE_TEXT)}};
+    struct cql_column_spec a[2] = {{S("k"), S("t"), S("x"), model_type_scalar(MODEL_TYPE_INT)},
+                                   {S("k"), S("t"), S("y"), model_type_scalar(MODEL_TYPE_INT)}};
+    struct cql_column_spec b[2] = {{S("k"), S("t"), S("x"), model_type_scalar(MODEL_TYPE_INT)},
+                                   {S("k"), S("t"), S("y"), model_type_scalar(MODEL_TYPE_TEXT)}};
     uint8_t ids[4][BASE_DIGEST_LEN];
     ck_assert_int_eq(cql_metadata_id(a, 2, ids[0]), BASE_OK);
     ck_assert_int_eq(cql_metadata_id(b, 2, ids[1]), BASE_OK);

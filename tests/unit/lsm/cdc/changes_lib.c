@@ -1,9 +1,9 @@
 #include "tests/unit/lsm/cdc/changes_lib.h"
 
-#include "model/row/mutation.h"
-#include "model/type/key.h"
 #include "lsm/fence.h"
 #include "lsm/spill/spill.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 #include "tests/lib/ck.h"
 
 void changes_init(struct changes_world *w, uint64_t seed)
@@ -109,11 +109,11 @@ int changes_load(struct changes_world *w, uint64_t first, uint64_t count)
     base_buf_init(&bytes, 1 << 16);
     base_err_clear(&s->err);
     for (uint64_t key = first; rc == BASE_OK && key < first + count; key++) {
-        struct base_mutation m;
+        struct model_mutation m;
         base_buf_reset(&bytes);
         store_mutation(&bytes, STORE_T1, key, 1, "loaded");
         struct base_reader in = base_reader(base_buf_view(&bytes));
-        ck_assert(base_mutation_decode(&in, &m));
+        ck_assert(model_mutation_decode(&in, &m));
         rc = lsm_spill_stage(spill, &m, LSM_GUARD_NONE, &s->err);
     }
     base_buf_fini(&bytes);
@@ -144,13 +144,13 @@ int changes_get_log(struct changes_world *w, struct lsm_change_log *log)
 uint64_t changes_get_key(const struct lsm_change *change)
 {
     struct base_reader in = base_reader(change->bytes);
-    struct base_mutation m;
+    struct model_mutation m;
     struct base_buf pk;
     uint64_t key;
-    ck_assert(base_mutation_decode(&in, &m) && base_mutation_check(&m) && !base_reader_left(&in));
+    ck_assert(model_mutation_decode(&in, &m) && model_mutation_check(&m) && !base_reader_left(&in));
     ck_assert(base_uuid_equal(m.table_id, STORE_T1));
     base_buf_init(&pk, 100);
-    ck_assert(base_pkey_decode(m.pkey, &pk, NULL) == BASE_OK && pk.len == sizeof key);
+    ck_assert(model_pkey_decode(m.pkey, &pk, NULL) == BASE_OK && pk.len == sizeof key);
     memcpy(&key, pk.data, sizeof key);
     base_buf_fini(&pk);
     return key;

@@ -4,12 +4,12 @@
 
 #include "base/compress.h"
 #include "base/fs.h"
-#include "model/row/read.h"
-#include "model/schema/schema.h"
-#include "model/type/key.h"
 #include "lsm/compaction/compaction.h"
 #include "lsm/lsm.h"
 #include "lsm/sstable/format.h"
+#include "model/row/read.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "tests/lib/scale.h"
 #include "tests/lib/sim_fs.h"
 #include "tests/unit/lsm/sstable/sst_lib.h"
@@ -22,15 +22,15 @@ struct world {
     struct lsm_sstable *inputs[INPUTS];
 };
 
-static const struct model_shape shape = {.partitions = 60,
-                                         .items_max = 60,
-                                         .value_max = 80,
-                                         .components = 2,
-                                         .marker_percent = 25,
-                                         .static_percent = 40,
-                                         .deletion_percent = 20,
-                                         .key_space = 90,
-                                         .wide_first = true};
+static const struct sim_model_shape shape = {.partitions = 60,
+                                             .items_max = 60,
+                                             .value_max = 80,
+                                             .components = 2,
+                                             .marker_percent = 25,
+                                             .static_percent = 40,
+                                             .deletion_percent = 20,
+                                             .key_space = 90,
+                                             .wide_first = true};
 
 static void world_init(struct world *w, uint64_t seed)
 {
@@ -43,9 +43,9 @@ static void world_init(struct world *w, uint64_t seed)
         snprintf(path, sizeof path, "in-%d.sst", i);
         struct lsmi_sst_params params = test_params(sim_fs_port(w->fs), path);
         params.block_size = 500;
-        model_make(&m, &w->rng, &shape);
-        model_write(&m, &params, NULL);
-        model_free(&m);
+        sim_model_make(&m, &w->rng, &shape);
+        sim_model_write(&m, &params, NULL);
+        sim_model_free(&m);
         ck_ok(lsmi_sst_open(sim_fs_port(w->fs), path, NULL, &w->inputs[i], &err), err);
     }
 }
@@ -110,19 +110,19 @@ static void dump(struct lsm_sstable *const *tables, size_t n, int64_t now_s, boo
 {
     struct base_err err;
     struct lsmi_sst_source streams[INPUTS] = {{.sst = NULL}};
-    struct base_source *sources[INPUTS], *merge;
-    struct base_read all = BASE_READ_INIT;
-    all.slices = base_slices_all;
+    struct model_source *sources[INPUTS], *merge;
+    struct model_read all = MODEL_READ_INIT;
+    all.slices = model_slices_all;
     for (size_t i = 0; i < n; i++) {
         ck_ok(lsmi_sst_source_init_scan(&streams[i], tables[i], &all, &err), err);
         sources[i] = &streams[i].source;
     }
-    struct base_merge_options options = {.purge = {.now_s = now_s,
-                                                   .gc_before_s = INT64_MIN,
-                                                   .purgeable_ts = INT64_MIN,
-                                                   .live_only = !tombstones},
-                                         .keep_tombstones = tombstones};
-    ck_ok(base_merge_open(sources, n, &options, &merge, &err), err);
+    struct model_merge_options options = {.purge = {.now_s = now_s,
+                                                    .gc_before_s = INT64_MIN,
+                                                    .purgeable_ts = INT64_MIN,
+                                                    .live_only = !tombstones},
+                                          .keep_tombstones = tombstones};
+    ck_ok(model_merge_open(sources, n, &options, &merge, &err), err);
     base_buf_init(out, SIZE_MAX / 2);
     ck_ok(source_dump(merge, out, &err), err);
     merge->ops->close(merge);
@@ -244,12 +244,12 @@ static void put(struct base_buf *out, const char *kind, int64_t ts, struct base_
 static void dump_cells(struct lsm_sstable *sst, int64_t dropped_us, struct base_buf *out)
 {
     struct base_err err;
-    struct base_read all = BASE_READ_INIT;
+    struct model_read all = MODEL_READ_INIT;
     struct lsmi_sst_source stream = {.sst = NULL};
-    struct base_source *src = &stream.source;
-    struct base_partition p;
-    struct base_item item;
-    all.slices = base_slices_all;
+    struct model_source *src = &stream.source;
+    struct model_partition p;
+    struct model_item item;
+    all.slices = model_slices_all;
     base_buf_init(out, SIZE_MAX / 2);
     ck_ok(lsmi_sst_source_init_scan(&stream, sst, &all, &err), err);
     for (;;) {
@@ -260,25 +260,25 @@ static void dump_cells(struct lsm_sstable *sst, int64_t dropped_us, struct base_
             put(out, "partition", p.deletion.ts, p.pkey);
         struct base_slice row = p.static_row, key = p.pkey;
         for (;;) {
-            struct base_row decoded;
-            struct base_cell cell;
+            struct model_row decoded;
+            struct model_cell cell;
             if (row.len) {
-                ck_assert(base_row_decode(row, &decoded));
-                if (base_row_liveness_ts(&decoded) > INT64_MIN)
+                ck_assert(model_row_decode(row, &decoded));
+                if (model_row_liveness_ts(&decoded) > INT64_MIN)
                     put(out, "liveness", decoded.row_ts, key);
                 if (decoded.deletion.ts > INT64_MIN)
                     put(out, "deletion", decoded.deletion.ts, key);
-                struct base_cells it = base_cells_begin(&decoded);
-                while (base_cells_next(&it, &cell) > 0)
+                struct model_cells it = model_cells_begin(&decoded);
+                while (model_cells_next(&it, &cell) > 0)
                     if (!(cell.column == DROPPED_COLUMN && cell.ts <= dropped_us))
                         put(out, "cell", cell.ts, cell.value);
             }
             ck_ok(src->ops->next(src, &item, &err), err);
-            if (item.kind == BASE_ITEM_END)
+            if (item.kind == MODEL_ITEM_END)
                 break;
             row = item.row;
             key = item.ckey;
-            if (item.kind == BASE_ITEM_MARKER && item.before.ts != item.after.ts) {
+            if (item.kind == MODEL_ITEM_MARKER && item.before.ts != item.after.ts) {
                 put(out, "before", item.before.ts, key);
                 put(out, "after", item.after.ts, key);
             }
@@ -295,8 +295,8 @@ START_TEST(dropped_columns_are_purged)
     struct lsmi_compaction_config config = config_of(&w);
     struct lsm_sstable *plain = compact(&w, &config, 1 << 20);
     int64_t dropped_us = 500000;
-    struct base_drop_filter drop_filters[] = {{.id = DROPPED_COLUMN, .ts_max = dropped_us},
-                                              {.id = 77, .ts_max = 9999999}};
+    struct model_drop_filter drop_filters[] = {{.id = DROPPED_COLUMN, .ts_max = dropped_us},
+                                               {.id = 77, .ts_max = 9999999}};
     config.out.path = "pruned.sst";
     config.drop_filters = drop_filters;
     config.drop_filter_count = 2;

@@ -12,16 +12,16 @@
 #define DAY (INT64_C(86400) * 1000000)
 enum { FILES_MAX = 4096, FLUSH = 8 << 20, LAST_LEVEL = LSM_LEVEL_COUNT - 1 };
 
-static struct base_compaction options;
+static struct model_compaction options;
 static struct lsm_sstable_info infos[FILES_MAX];
 static struct lsmi_candidate files[FILES_MAX];
 static int64_t scratch[FILES_MAX];
 static size_t count;
 static uint64_t next_id, written, space, largest_input;
 
-static void begin(enum base_strategy strategy)
+static void begin(enum model_strategy strategy)
 {
-    options = base_compaction_get_defaults(strategy);
+    options = model_compaction_get_defaults(strategy);
     count = next_id = written = largest_input = 0;
     space = UINT64_MAX;
 }
@@ -157,7 +157,7 @@ static void check_levels(void)
 START_TEST(leveled_keeps_nine_tenths_in_the_last_level)
 {
     enum { FLUSHES = 1500 };
-    begin(BASE_STRATEGY_LEVELED);
+    begin(MODEL_STRATEGY_LEVELED);
     for (int i = 0; i < FLUSHES; i++) {
         add(FLUSH, 0, 0);
         settle();
@@ -171,7 +171,7 @@ END_TEST
 
 START_TEST(leveled_works_off_a_backlog)
 {
-    begin(BASE_STRATEGY_LEVELED);
+    begin(MODEL_STRATEGY_LEVELED);
     for (int i = 0; i < 500; i++)
         add(FLUSH, 0, 0);
     struct lsmi_plan plan = new_plan();
@@ -187,7 +187,7 @@ END_TEST
 /* A repair moves the last level of the unrepaired SSTables next to that of the repaired ones. */
 START_TEST(leveled_resolves_overlap_in_favour_of_the_larger_run)
 {
-    begin(BASE_STRATEGY_LEVELED);
+    begin(MODEL_STRATEGY_LEVELED);
     add(4000 * MIB, 0, 0);
     settle();
     written = 0;
@@ -201,7 +201,7 @@ END_TEST
 
 START_TEST(leveled_rewrites_keep_the_level_unless_they_would_overlap)
 {
-    begin(BASE_STRATEGY_LEVELED);
+    begin(MODEL_STRATEGY_LEVELED);
     add(1000 * MIB, 0, 0);
     settle();
     for (size_t other = 1; other <= 2; other++) {
@@ -223,7 +223,7 @@ static void check_one_file_per_day(size_t days)
 
 START_TEST(time_window_ends_with_one_file_per_window)
 {
-    begin(BASE_STRATEGY_TIME_WINDOW);
+    begin(MODEL_STRATEGY_TIME_WINDOW);
     for (int day = 0; day < 20; day++) {
         for (int i = 0; i < 21; i++) {
             add(FLUSH, day, day);
@@ -239,7 +239,7 @@ END_TEST
 
 START_TEST(time_window_does_not_rewrite_a_large_window_for_late_writes)
 {
-    begin(BASE_STRATEGY_TIME_WINDOW);
+    begin(MODEL_STRATEGY_TIME_WINDOW);
     add(10000 * MIB, 0, 0);
     add(FLUSH, 1, 1);
     for (int i = 0; i < 50; i++) {
@@ -253,7 +253,7 @@ END_TEST
 
 START_TEST(time_window_splits_in_several_passes)
 {
-    begin(BASE_STRATEGY_TIME_WINDOW);
+    begin(MODEL_STRATEGY_TIME_WINDOW);
     add(1000 * MIB, 0, 99);
     ck_assert_uint_eq(settle(), 4);
     check_one_file_per_day(100);
@@ -265,7 +265,7 @@ END_TEST
 
 START_TEST(time_window_limits_the_number_of_files)
 {
-    begin(BASE_STRATEGY_TIME_WINDOW);
+    begin(MODEL_STRATEGY_TIME_WINDOW);
     add(1000000 * MIB, 0, 999999);
     settle();
     ck_assert_uint_le(count, 400);
@@ -284,7 +284,7 @@ START_TEST(unified_limits_overlap_and_shards_large_outputs)
 {
     enum { FLUSHES = 2000 };
     const bool is_tiered = _i == 0;
-    begin(BASE_STRATEGY_UNIFIED);
+    begin(MODEL_STRATEGY_UNIFIED);
     options.scaling.values[0] = is_tiered ? 2 : -8;
     options.target_sstable_size = 200 * MIB;
     options.sstable_growth = 0;
@@ -302,7 +302,7 @@ END_TEST
 
 START_TEST(unified_shard_counts)
 {
-    begin(BASE_STRATEGY_UNIFIED);
+    begin(MODEL_STRATEGY_UNIFIED);
     ck_assert_uint_eq(lsmi_plan_flush(&options, MIB).shard_count, 1);
     ck_assert_uint_eq(lsmi_plan_flush(&options, 250 * MIB).shard_count, 2);
     ck_assert_uint_eq(lsmi_plan_flush(&options, 4096 * MIB).shard_count, 4);
@@ -316,7 +316,7 @@ END_TEST
 
 START_TEST(a_plan_fits_into_the_free_space)
 {
-    begin((enum base_strategy)_i);
+    begin((enum model_strategy)_i);
     for (int i = 0; i < 16; i++)
         add(FLUSH, 0, 0);
     space = 3 * FLUSH;
@@ -329,9 +329,9 @@ END_TEST
 START_TEST(any_files_and_options_come_to_rest)
 {
     struct rng rng = rng_seeded((uint64_t)_i);
-    begin(BASE_STRATEGY_SIZE_TIERED);
+    begin(MODEL_STRATEGY_SIZE_TIERED);
     for (int round = 0; round < 24; round++) {
-        options.strategy = (enum base_strategy)rng_below(&rng, BASE_STRATEGY_COUNT);
+        options.strategy = (enum model_strategy)rng_below(&rng, MODEL_STRATEGY_COUNT);
         options.min_threshold = rng_between(&rng, 2, 4);
         options.max_threshold = rng_between(&rng, 4, 8);
         options.fanout_size = rng_between(&rng, 1, 10);
@@ -366,7 +366,7 @@ int main(void)
     tcase_add_test(tc, time_window_limits_the_number_of_files);
     tcase_add_loop_test(tc, unified_limits_overlap_and_shards_large_outputs, 0, 2);
     tcase_add_test(tc, unified_shard_counts);
-    tcase_add_loop_test(tc, a_plan_fits_into_the_free_space, 0, BASE_STRATEGY_COUNT);
+    tcase_add_loop_test(tc, a_plan_fits_into_the_free_space, 0, MODEL_STRATEGY_COUNT);
     tcase_add_loop_test(tc, any_files_and_options_come_to_rest, 0, 20);
     suite_add_tcase(suite, tc);
     return ck_main(suite);

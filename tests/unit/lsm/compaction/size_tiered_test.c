@@ -6,9 +6,9 @@
 
 #define MiB ((uint64_t)1 << 20)
 
-static struct base_compaction options_of(int64_t min, int64_t max, uint64_t min_size)
+static struct model_compaction options_of(int64_t min, int64_t max, uint64_t min_size)
 {
-    struct base_compaction options = base_compaction_get_defaults(BASE_STRATEGY_SIZE_TIERED);
+    struct model_compaction options = model_compaction_get_defaults(MODEL_STRATEGY_SIZE_TIERED);
     options.min_threshold = min;
     options.max_threshold = max;
     options.min_sstable_size = (int64_t)min_size;
@@ -16,7 +16,7 @@ static struct base_compaction options_of(int64_t min, int64_t max, uint64_t min_
 }
 
 /* Returns the number of SSTables picked, and stores their total size in `sum`. */
-static size_t pick(const uint64_t *sizes, size_t n, struct base_compaction options, uint64_t *sum)
+static size_t pick(const uint64_t *sizes, size_t n, struct model_compaction options, uint64_t *sum)
 {
     struct lsm_sstable_info infos[64];
     struct lsmi_candidate files[64];
@@ -60,7 +60,7 @@ END_TEST
 
 START_TEST(a_small_file_of_many_rows_is_not_rewritten_with_every_flush)
 {
-    const struct base_compaction options = options_of(4, 32, 8 * MiB);
+    const struct model_compaction options = options_of(4, 32, 8 * MiB);
     struct lsm_sstable_info infos[4];
     struct lsmi_candidate files[4];
     for (size_t i = 0; i < 4; i++) {

@@ -7,8 +7,8 @@
 #include "lsm/index/admin.h"
 #include "tests/unit/lsm/index/index_lib.h"
 
-#include "model/row/read.h"
 #include "lsm/lsm.h"
+#include "model/row/read.h"
 
 static void count_index_file(void *ctx, const char *path, uint64_t size)
 {
@@ -162,11 +162,11 @@ START_TEST(test_corrupt_component_is_reported_and_rebuilt)
         ix_store_open(&w);
         noticed += ix_stats_of(&w, 0).sstables_built == 0;
         for (int32_t v = 0; v < 6; v++) {
-            struct base_read cmd = BASE_READ_INIT;
-            struct base_filter filter = {.column = A,
-                                         .op = at % 2 ? BASE_FILTER_EQ : BASE_FILTER_GE,
-                                         .operand = ix_int_slice(&w, v)};
-            cmd.slices = base_slices_all;
+            struct model_read cmd = MODEL_READ_INIT;
+            struct model_filter filter = {.column = A,
+                                          .op = at % 2 ? MODEL_FILTER_EQ : MODEL_FILTER_GE,
+                                          .operand = ix_int_slice(&w, v)};
+            cmd.slices = model_slices_all;
             cmd.now_s = ix_now_s(&w);
             cmd.filters = &filter;
             cmd.filter_count = 1;
@@ -347,7 +347,7 @@ static void write_tables(struct ix_world *w, int tables)
 START_TEST(test_partly_built_index_is_used)
 {
     struct ix_world w;
-    struct base_filter filter;
+    struct model_filter filter;
     ix_world_init(&w, 21);
     ix_store_open(&w);
     write_tables(&w, 3);
@@ -358,7 +358,7 @@ START_TEST(test_partly_built_index_is_used)
     do {
         uint64_t scanned = w.raw_scanned, indexed = w.raw_indexed;
         struct lsm_index_stats stats = ix_stats_of(&w, 0);
-        struct base_read cmd = ix_read_a(&w, &filter, 1);
+        struct model_read cmd = ix_read_a(&w, &filter, 1);
         /* The memtable's rows form a fourth, tiny SSTable at some point. */
         bool half = stats.sstables_built + 1 >= stats.sstable_count;
         uint64_t done_before = stats.sstables_built;
@@ -387,7 +387,7 @@ END_TEST
 START_TEST(test_counts)
 {
     struct ix_world w;
-    struct base_filter filters[3];
+    struct model_filter filters[3];
     uint64_t counts[3];
     ix_world_init(&w, 22);
     w.index_mask = IX_A | IX_C;
@@ -396,11 +396,11 @@ START_TEST(test_counts)
         ix_write_a(&w, k, 5, k % 1000 == 3);
     ck_ok(lsm_flush(w.s.store, w.place, NULL, &w.s.err), w.s.err);
     ck_ok(lsm_quiesce(w.s.store, &w.s.err), w.s.err);
-    struct base_read cmd = ix_read_a(&w, &filters[0], 1);
+    struct model_read cmd = ix_read_a(&w, &filters[0], 1);
     filters[1] = filters[0];
     filters[1].operand = ix_int_slice(&w, 0);
     filters[2] =
-        (struct base_filter){.column = B, .op = BASE_FILTER_EQ, .operand = BASE_SLICE_LIT("a")};
+        (struct model_filter){.column = B, .op = MODEL_FILTER_EQ, .operand = BASE_SLICE_LIT("a")};
     cmd.filters = filters;
     cmd.filter_count = 3;
     ck_ok(lsm_index_estimate_rows(w.place, &cmd, counts, &w.s.err), w.s.err);
@@ -409,11 +409,11 @@ START_TEST(test_counts)
     ck_assert_uint_eq(counts[2], UINT64_MAX);
     /* The store picks the most selective index, regardless of the order of the filters. */
     filters[1] =
-        (struct base_filter){.column = C, .op = BASE_FILTER_EQ, .operand = ix_int_slice(&w, 5)};
+        (struct model_filter){.column = C, .op = MODEL_FILTER_EQ, .operand = ix_int_slice(&w, 5)};
     cmd.filter_count = 2;
     ix_check_query(&w, &cmd);
     ck_assert_uint_eq(w.raw_indexed, 3);
-    struct base_filter swap = filters[0];
+    struct model_filter swap = filters[0];
     filters[0] = filters[1];
     filters[1] = swap;
     ix_check_query(&w, &cmd);

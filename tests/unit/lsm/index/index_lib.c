@@ -2,28 +2,28 @@
 
 #include "base/clock.h"
 #include "base/compress.h"
+#include "lsm/lsm.h"
 #include "model/row/cell_path.h"
 #include "model/row/index_terms.h"
 #include "model/row/mutation.h"
 #include "model/text/analyzer.h"
 #include "model/type/key.h"
-#include "lsm/lsm.h"
 
 static const char columns[] =
     "p k int; p k2 int; c c int; s st int; r a int; r b text; r m map<int, int>; r set set<int>; "
     "r l list<int>; r f frozen<set<int>>";
-static const struct base_index all_indexes[] = {
-    {1, {(const uint8_t *)"k2", 2}, K2, BASE_INDEX_VALUE, {0}, 0, 0},
-    {2, {(const uint8_t *)"c", 1}, C, BASE_INDEX_VALUE, {0}, 0, 0},
-    {3, {(const uint8_t *)"st", 2}, ST, BASE_INDEX_VALUE, {0}, 0, 0},
-    {4, {(const uint8_t *)"a", 1}, A, BASE_INDEX_VALUE, {0}, 0, 0},
-    {5, {(const uint8_t *)"b", 1}, B, BASE_INDEX_VALUE, {0}, 0, 0},
-    {6, {(const uint8_t *)"mv", 2}, M, BASE_INDEX_VALUES, {0}, 0, 0},
-    {7, {(const uint8_t *)"mk", 2}, M, BASE_INDEX_KEYS, {0}, 0, 0},
-    {8, {(const uint8_t *)"set", 3}, SET, BASE_INDEX_VALUES, {0}, 0, 0},
-    {9, {(const uint8_t *)"l", 1}, L, BASE_INDEX_VALUES, {0}, 0, 0},
-    {10, {(const uint8_t *)"f", 1}, F, BASE_INDEX_FULL, {0}, 0, 0},
-    {11, {(const uint8_t *)"me", 2}, M, BASE_INDEX_ENTRIES, {0}, 0, 0},
+static const struct model_index all_indexes[] = {
+    {1, {(const uint8_t *)"k2", 2}, K2, MODEL_INDEX_VALUE, {0}, 0, 0},
+    {2, {(const uint8_t *)"c", 1}, C, MODEL_INDEX_VALUE, {0}, 0, 0},
+    {3, {(const uint8_t *)"st", 2}, ST, MODEL_INDEX_VALUE, {0}, 0, 0},
+    {4, {(const uint8_t *)"a", 1}, A, MODEL_INDEX_VALUE, {0}, 0, 0},
+    {5, {(const uint8_t *)"b", 1}, B, MODEL_INDEX_VALUE, {0}, 0, 0},
+    {6, {(const uint8_t *)"mv", 2}, M, MODEL_INDEX_VALUES, {0}, 0, 0},
+    {7, {(const uint8_t *)"mk", 2}, M, MODEL_INDEX_KEYS, {0}, 0, 0},
+    {8, {(const uint8_t *)"set", 3}, SET, MODEL_INDEX_VALUES, {0}, 0, 0},
+    {9, {(const uint8_t *)"l", 1}, L, MODEL_INDEX_VALUES, {0}, 0, 0},
+    {10, {(const uint8_t *)"f", 1}, F, MODEL_INDEX_FULL, {0}, 0, 0},
+    {11, {(const uint8_t *)"me", 2}, M, MODEL_INDEX_ENTRIES, {0}, 0, 0},
 };
 
 uint32_t ix_below(struct ix_world *w, uint32_t n)
@@ -41,18 +41,18 @@ static void set_indexes(struct ix_world *w)
             continue;
         w->indexes[n] = all_indexes[i];
         if (all_indexes[i].column == B && w->generation[i] % 2)
-            w->indexes[n].analysis = BASE_ANALYSIS_LOWER_CASE;
+            w->indexes[n].analysis = MODEL_ANALYSIS_LOWER_CASE;
         w->indexes[n++].id += w->generation[i] * IX_INDEXES;
     }
     w->table->indexes = w->indexes;
     w->table->index_count = n;
 }
 
-struct lsm_table_desc ix_desc_of(struct ix_world *w, struct base_indexer **indexer)
+struct lsm_table_desc ix_desc_of(struct ix_world *w, struct model_indexer **indexer)
 {
     struct lsm_table_desc desc = store_table(w->table->id);
     set_indexes(w);
-    ck_ok(base_indexer_new(w->table, indexer, &w->s.err), w->s.err);
+    ck_ok(model_indexer_new(w->table, indexer, &w->s.err), w->s.err);
     desc.gc_grace_s = 50;
     desc.compressor = BASE_COMPRESS_NONE;
     desc.indexer = *indexer;
@@ -61,24 +61,24 @@ struct lsm_table_desc ix_desc_of(struct ix_world *w, struct base_indexer **index
 
 void ix_store_open(struct ix_world *w)
 {
-    struct base_indexer *indexer;
+    struct model_indexer *indexer;
     struct lsm_table_desc desc = ix_desc_of(w, &indexer);
     base_err_clear(&w->s.err);
     ck_ok(lsm_open(&w->s.options, &w->s.store, &w->s.err), w->s.err);
     ck_ok(lsm_table_open(w->s.store, &desc, &w->place, &w->s.err), w->s.err);
     ck_ok(lsm_replay(w->s.store, &w->s.err), w->s.err);
-    base_indexer_release(indexer);
+    model_indexer_release(indexer);
 }
 
 void ix_alter(struct ix_world *w, uint32_t mask)
 {
-    struct base_indexer *indexer;
+    struct model_indexer *indexer;
     for (size_t i = 0; i < IX_INDEXES; i++)
         w->generation[i] += (mask & ~w->index_mask) >> i & 1;
     w->index_mask = mask;
     struct lsm_table_desc desc = ix_desc_of(w, &indexer);
     ck_ok(lsm_table_alter(w->place, &desc, &w->s.err), w->s.err);
-    base_indexer_release(indexer);
+    model_indexer_release(indexer);
 }
 
 void ix_store_close(struct ix_world *w)
@@ -135,17 +135,17 @@ void ix_pkey_of(struct ix_world *w, int32_t k, int32_t k2, struct base_buf *out)
     struct base_slice values[2] = {ix_int_slice(w, k), ix_int_slice(w, k2)};
     struct base_buf pk;
     base_buf_init(&pk, 1 << 16);
-    ck_ok(base_pk_compose(values, 2, &pk, &w->s.err), w->s.err);
-    ck_assert_int_eq(base_pkey_put(base_buf_view(&pk), out), BASE_OK);
+    ck_ok(model_pk_compose(values, 2, &pk, &w->s.err), w->s.err);
+    ck_assert_int_eq(model_pkey_put(base_buf_view(&pk), out), BASE_OK);
     base_buf_fini(&pk);
 }
 
-void ix_ckey_of(struct ix_world *w, int32_t c, enum base_key_byte position, struct base_buf *out)
+void ix_ckey_of(struct ix_world *w, int32_t c, enum model_key_byte position, struct base_buf *out)
 {
-    ck_ok(base_ckey_put(base_type_scalar(BASE_TYPE_INT), false, ix_int_slice(w, c), out, NULL,
-                        &w->s.err),
+    ck_ok(model_ckey_put(model_type_scalar(MODEL_TYPE_INT), false, ix_int_slice(w, c), out, NULL,
+                         &w->s.err),
           w->s.err);
-    ck_assert_int_eq(base_ckey_end(position, out), BASE_OK);
+    ck_assert_int_eq(model_ckey_end(position, out), BASE_OK);
 }
 
 static void put_random_text(struct ix_world *w, struct base_buf *out)
@@ -155,22 +155,22 @@ static void put_random_text(struct ix_world *w, struct base_buf *out)
 }
 
 /* Adds a random cell to the row: a small value, which expires if `ttl` is set, or a tombstone. */
-static void put_cell(struct ix_world *w, struct base_row_builder *b, enum ix_column column,
+static void put_cell(struct ix_world *w, struct model_row_builder *b, enum ix_column column,
                      int32_t ttl)
 {
-    struct base_cell cell = {.column = column, .ts = w->ts};
+    struct model_cell cell = {.column = column, .ts = w->ts};
     struct base_buf path, value;
     base_buf_init(&path, 1 << 16);
     base_buf_init(&value, 1 << 16);
     bool dead = ix_below(w, 5) == 0;
     if (column == M || column == SET)
-        ck_ok(base_path_put(base_table_column_by_id(w->table, column)->type,
-                            ix_int_slice(w, (int32_t)ix_below(w, 5)), &path, NULL, &w->s.err),
+        ck_ok(model_path_put(model_table_column_by_id(w->table, column)->type,
+                             ix_int_slice(w, (int32_t)ix_below(w, 5)), &path, NULL, &w->s.err),
               w->s.err);
     if (column == L) {
         uint8_t id[16] = {0, 0, 0, (uint8_t)ix_below(w, 4), 0, 0, 0x10, 0, 0x80};
-        ck_ok(base_path_put(base_table_column_by_id(w->table, L)->type, base_slice(id, 16), &path,
-                            NULL, &w->s.err),
+        ck_ok(model_path_put(model_table_column_by_id(w->table, L)->type, base_slice(id, 16), &path,
+                             NULL, &w->s.err),
               w->s.err);
     }
     if (column == B)
@@ -185,50 +185,50 @@ static void put_cell(struct ix_world *w, struct base_row_builder *b, enum ix_col
         put_int(&value, (int32_t)ix_below(w, 6));
     cell.path = base_buf_view(&path);
     if (dead) {
-        cell.flags = BASE_CELL_DEAD;
+        cell.flags = MODEL_CELL_DEAD;
         cell.local_s = ix_now_s(w);
     } else {
         cell.value = base_buf_view(&value);
         if (ttl) {
-            cell.flags = BASE_CELL_EXPIRING;
+            cell.flags = MODEL_CELL_EXPIRING;
             cell.ttl = ttl;
             cell.local_s = ix_now_s(w) + ttl;
         }
     }
-    ck_assert_int_eq(base_row_put_cell(b, &cell), BASE_OK);
+    ck_assert_int_eq(model_row_put_cell(b, &cell), BASE_OK);
     base_buf_fini(&path);
     base_buf_fini(&value);
 }
 
 static void random_row(struct ix_world *w, struct base_buf *out)
 {
-    struct base_row_builder b;
+    struct model_row_builder b;
     int32_t ttl = ix_below(w, 4) == 0 ? (int32_t)ix_below(w, 40) + 1 : 0;
-    ck_assert_int_eq(base_row_begin(&b, out, w->ts), BASE_OK);
+    ck_assert_int_eq(model_row_begin(&b, out, w->ts), BASE_OK);
     uint32_t kind = ix_below(w, 10);
     if (kind == 0) {
-        ck_assert_int_eq(base_row_put_deletion(&b, (struct base_deletion){w->ts, ix_now_s(w)}),
+        ck_assert_int_eq(model_row_put_deletion(&b, (struct model_deletion){w->ts, ix_now_s(w)}),
                          BASE_OK);
     } else {
         if (kind < 5)
-            ck_assert_int_eq(base_row_put_liveness(&b, ttl, ttl ? ix_now_s(w) + ttl : 0), BASE_OK);
+            ck_assert_int_eq(model_row_put_liveness(&b, ttl, ttl ? ix_now_s(w) + ttl : 0), BASE_OK);
         uint32_t mask = ix_below(w, 1u << 6) | (kind >= 5 ? 1u << ix_below(w, 6) : 0);
         for (uint32_t i = 0; i < 6; i++)
             if (mask >> i & 1)
                 put_cell(w, &b, (enum ix_column)(A + i), ttl);
     }
-    base_row_end(&b);
+    model_row_end(&b);
 }
 
-void ix_apply(struct ix_world *w, struct base_slice pkey, struct base_deletion deletion,
-              struct base_slice static_row, const struct base_range_deletion *range,
+void ix_apply(struct ix_world *w, struct base_slice pkey, struct model_deletion deletion,
+              struct base_slice static_row, const struct model_range_deletion *range,
               struct base_slice ckey, struct base_slice row)
 {
     struct base_buf m;
-    struct base_mutation_row_part part = {ckey, row};
+    struct model_mutation_row_part part = {ckey, row};
     base_buf_init(&m, 1 << 20);
-    ck_assert_int_eq(base_mutation_put(&m, w->table->id, pkey, deletion, static_row, range,
-                                       range ? 1 : 0, &part, row.len ? 1 : 0),
+    ck_assert_int_eq(model_mutation_put(&m, w->table->id, pkey, deletion, static_row, range,
+                                        range ? 1 : 0, &part, row.len ? 1 : 0),
                      BASE_OK);
     ck_ok(lsm_write(w->s.store, base_buf_view(&m), 1, LSM_DURABLE_LOG, UINT64_C(10000000000),
                     &w->s.err),
@@ -248,26 +248,26 @@ void ix_write_random(struct ix_world *w)
     ix_pkey_of(w, (int32_t)ix_below(w, 12), (int32_t)ix_below(w, 3), &pkey);
     uint32_t kind = ix_below(w, 40);
     if (kind == 0) {
-        ix_apply(w, base_buf_view(&pkey), (struct base_deletion){w->ts, ix_now_s(w)}, none, NULL,
+        ix_apply(w, base_buf_view(&pkey), (struct model_deletion){w->ts, ix_now_s(w)}, none, NULL,
                  none, none);
     } else if (kind == 1) {
         int32_t from = (int32_t)ix_below(w, 20);
-        ix_ckey_of(w, from, BASE_KEY_BEFORE, &ckey);
-        ix_ckey_of(w, from + (int32_t)ix_below(w, 6), BASE_KEY_AFTER, &hi);
-        struct base_range_deletion range = {
+        ix_ckey_of(w, from, MODEL_KEY_BEFORE, &ckey);
+        ix_ckey_of(w, from + (int32_t)ix_below(w, 6), MODEL_KEY_AFTER, &hi);
+        struct model_range_deletion range = {
             base_buf_view(&ckey), base_buf_view(&hi), {w->ts, ix_now_s(w)}};
-        ix_apply(w, base_buf_view(&pkey), BASE_DELETION_NONE, none, &range, none, none);
+        ix_apply(w, base_buf_view(&pkey), MODEL_DELETION_NONE, none, &range, none, none);
     } else if (kind < 6) {
-        struct base_row_builder b;
-        ck_assert_int_eq(base_row_begin(&b, &row, w->ts), BASE_OK);
+        struct model_row_builder b;
+        ck_assert_int_eq(model_row_begin(&b, &row, w->ts), BASE_OK);
         put_cell(w, &b, ST, 0);
-        base_row_end(&b);
-        ix_apply(w, base_buf_view(&pkey), BASE_DELETION_NONE, base_buf_view(&row), NULL, none,
+        model_row_end(&b);
+        ix_apply(w, base_buf_view(&pkey), MODEL_DELETION_NONE, base_buf_view(&row), NULL, none,
                  none);
     } else {
-        ix_ckey_of(w, (int32_t)ix_below(w, 20), BASE_KEY_AT, &ckey);
+        ix_ckey_of(w, (int32_t)ix_below(w, 20), MODEL_KEY_AT, &ckey);
         random_row(w, &row);
-        ix_apply(w, base_buf_view(&pkey), BASE_DELETION_NONE, none, NULL, base_buf_view(&ckey),
+        ix_apply(w, base_buf_view(&pkey), MODEL_DELETION_NONE, none, NULL, base_buf_view(&ckey),
                  base_buf_view(&row));
     }
     base_buf_fini(&pkey);
@@ -280,16 +280,16 @@ void ix_write_value(struct ix_world *w, int32_t k, int32_t c, enum ix_column col
                     struct base_slice value)
 {
     struct base_buf pkey, ckey, row;
-    struct base_row_builder b;
+    struct model_row_builder b;
     base_buf_init(&pkey, 1 << 16);
     base_buf_init(&ckey, 1 << 16);
     base_buf_init(&row, 1 << 16);
     ix_pkey_of(w, k, 1, &pkey);
-    ix_ckey_of(w, c, BASE_KEY_AT, &ckey);
-    ck_assert_int_eq(base_row_begin(&b, &row, ++w->ts), BASE_OK);
-    ck_assert_int_eq(base_row_put_value(&b, column, value), BASE_OK);
-    base_row_end(&b);
-    ix_apply(w, base_buf_view(&pkey), BASE_DELETION_NONE, (struct base_slice){0}, NULL,
+    ix_ckey_of(w, c, MODEL_KEY_AT, &ckey);
+    ck_assert_int_eq(model_row_begin(&b, &row, ++w->ts), BASE_OK);
+    ck_assert_int_eq(model_row_put_value(&b, column, value), BASE_OK);
+    model_row_end(&b);
+    ix_apply(w, base_buf_view(&pkey), MODEL_DELETION_NONE, (struct base_slice){0}, NULL,
              base_buf_view(&ckey), base_buf_view(&row));
     base_buf_fini(&pkey);
     base_buf_fini(&ckey);
@@ -311,7 +311,7 @@ void ix_fill(struct ix_world *w, int rows)
 /* Queries. */
 
 /* Appends a value that the filter may look for. */
-static void put_operand(struct ix_world *w, const struct base_filter *f, struct base_buf *value)
+static void put_operand(struct ix_world *w, const struct model_filter *f, struct base_buf *value)
 {
     if (f->column == B) {
         put_random_text(w, value);
@@ -327,31 +327,31 @@ static void put_operand(struct ix_world *w, const struct base_filter *f, struct 
     }
 }
 
-struct base_filter ix_random_filter(struct ix_world *w)
+struct model_filter ix_random_filter(struct ix_world *w)
 {
     static const struct {
         enum ix_column column;
-        enum base_filter_op op;
+        enum model_filter_op op;
     } kinds[] = {
-        {K2, BASE_FILTER_EQ},          {C, BASE_FILTER_EQ},         {ST, BASE_FILTER_EQ},
-        {A, BASE_FILTER_EQ},           {B, BASE_FILTER_EQ},         {M, BASE_FILTER_CONTAINS},
-        {M, BASE_FILTER_CONTAINS_KEY}, {SET, BASE_FILTER_CONTAINS}, {L, BASE_FILTER_CONTAINS},
-        {F, BASE_FILTER_EQ},           {M, BASE_FILTER_ENTRY}};
-    static const enum base_filter_op scalar_ops[] = {BASE_FILTER_LT, BASE_FILTER_LE, BASE_FILTER_GT,
-                                                     BASE_FILTER_GE, BASE_FILTER_IN};
+        {K2, MODEL_FILTER_EQ},          {C, MODEL_FILTER_EQ},         {ST, MODEL_FILTER_EQ},
+        {A, MODEL_FILTER_EQ},           {B, MODEL_FILTER_EQ},         {M, MODEL_FILTER_CONTAINS},
+        {M, MODEL_FILTER_CONTAINS_KEY}, {SET, MODEL_FILTER_CONTAINS}, {L, MODEL_FILTER_CONTAINS},
+        {F, MODEL_FILTER_EQ},           {M, MODEL_FILTER_ENTRY}};
+    static const enum model_filter_op scalar_ops[] = {
+        MODEL_FILTER_LT, MODEL_FILTER_LE, MODEL_FILTER_GT, MODEL_FILTER_GE, MODEL_FILTER_IN};
     uint32_t i = ix_below(w, BASE_COUNT(kinds));
-    struct base_filter f = {.column = kinds[i].column, .op = kinds[i].op};
+    struct model_filter f = {.column = kinds[i].column, .op = kinds[i].op};
     if (f.column <= B && ix_below(w, 2))
         f.op = scalar_ops[ix_below(w, BASE_COUNT(scalar_ops))];
     else if (f.column == B && ix_below(w, 2))
-        f.analysis = BASE_ANALYSIS_LOWER_CASE;
+        f.analysis = MODEL_ANALYSIS_LOWER_CASE;
     struct base_buf value;
     base_buf_init(&value, 1 << 16);
-    if (f.op == BASE_FILTER_ENTRY)
+    if (f.op == MODEL_FILTER_ENTRY)
         f.element = ix_int_slice(w, (int32_t)ix_below(w, 5));
-    if (f.op != BASE_FILTER_IN)
+    if (f.op != MODEL_FILTER_IN)
         put_operand(w, &f, &value);
-    for (uint32_t n = f.op == BASE_FILTER_IN ? ix_below(w, 4) : 0; n > 0; n--) {
+    for (uint32_t n = f.op == MODEL_FILTER_IN ? ix_below(w, 4) : 0; n > 0; n--) {
         struct base_buf one;
         base_buf_init_in_arena(&one, &w->arena, 1 << 16);
         put_operand(w, &f, &one);
@@ -364,54 +364,54 @@ struct base_filter ix_random_filter(struct ix_world *w)
 
 /* A source wrapper that counts the rows returned. */
 struct counting {
-    struct base_source source;
-    struct base_source *inner;
+    struct model_source source;
+    struct model_source *inner;
     uint64_t *count;
 };
-static int counting_partition(struct base_source *src, struct base_partition *out,
+static int counting_partition(struct model_source *src, struct model_partition *out,
                               struct base_err *err)
 {
     struct counting *c = BASE_CONTAINER(src, struct counting, source);
     return c->inner->ops->partition(c->inner, out, err);
 }
-static int counting_next(struct base_source *src, struct base_item *out, struct base_err *err)
+static int counting_next(struct model_source *src, struct model_item *out, struct base_err *err)
 {
     struct counting *c = BASE_CONTAINER(src, struct counting, source);
     int rc = c->inner->ops->next(c->inner, out, err);
-    *c->count += rc == BASE_OK && out->kind == BASE_ITEM_ROW;
+    *c->count += rc == BASE_OK && out->kind == MODEL_ITEM_ROW;
     return rc;
 }
-static void counting_close(struct base_source *src)
+static void counting_close(struct model_source *src)
 {
     struct counting *c = BASE_CONTAINER(src, struct counting, source);
     c->inner->ops->close(c->inner);
 }
-static const struct base_source_ops counting_ops = {
+static const struct model_source_ops counting_ops = {
     .partition = counting_partition, .next = counting_next, .close = counting_close};
 
-int ix_collect(struct ix_world *w, const struct base_read *cmd, const struct base_read *store_cmd,
+int ix_collect(struct ix_world *w, const struct model_read *cmd, const struct model_read *store_cmd,
                uint64_t *raw, struct base_buf *out)
 {
-    struct base_rows rows;
-    struct base_live_row row;
+    struct model_rows rows;
+    struct model_live_row row;
     struct counting counting = {{&counting_ops}, NULL, raw};
     int rc = lsm_read(w->place, store_cmd, false, NULL, 0, NULL, &counting.inner, &w->s.err);
     if (rc != BASE_OK)
         return rc;
-    base_rows_open(&rows, cmd, w->table, &counting.source);
-    while ((rc = base_rows_next(&rows, &row, &w->s.err)) == BASE_OK && row.pkey.len)
+    model_rows_open(&rows, cmd, w->table, &counting.source);
+    while ((rc = model_rows_next(&rows, &row, &w->s.err)) == BASE_OK && row.pkey.len)
         ck_assert(base_buf_put_bytes(out, row.pkey) == BASE_OK &&
                   base_buf_put_bytes(out, row.static_row) == BASE_OK &&
                   base_buf_put_bytes(out, row.ckey) == BASE_OK &&
                   base_buf_put_bytes(out, row.row) == BASE_OK);
-    base_rows_close(&rows);
+    model_rows_close(&rows);
     return rc;
 }
 
-void ix_check_query(struct ix_world *w, const struct base_read *cmd)
+void ix_check_query(struct ix_world *w, const struct model_read *cmd)
 {
     struct base_buf by_index, by_scan;
-    struct base_read plain = *cmd;
+    struct model_read plain = *cmd;
     uint64_t indexed = 0, scanned = 0;
     base_buf_init(&by_index, 1 << 24);
     base_buf_init(&by_scan, 1 << 24);
@@ -431,16 +431,16 @@ void ix_check_query(struct ix_world *w, const struct base_read *cmd)
 
 void ix_query_random(struct ix_world *w)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_filter filters[4];
-    struct base_range ranges[2];
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_filter filters[4];
+    struct model_range ranges[2];
     struct base_buf pkey, bounds[4];
     base_buf_init(&pkey, 1 << 16);
     for (size_t i = 0; i < 4; i++)
         base_buf_init(&bounds[i], 1 << 16);
     cmd.table_id = w->table->id;
     cmd.now_s = ix_now_s(w);
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.filter_count = ix_below(w, 2) ? 1 : 2 + ix_below(w, 3);
     for (size_t i = 0; i < cmd.filter_count; i++)
         filters[i] = ix_random_filter(w);
@@ -461,10 +461,10 @@ void ix_query_random(struct ix_world *w)
     if (ix_below(w, 3) == 0) {
         int32_t at = (int32_t)ix_below(w, 8);
         for (size_t i = 0; i < 4; i++, at += 1 + (int32_t)ix_below(w, 5))
-            ix_ckey_of(w, at, i % 2 ? BASE_KEY_AFTER : BASE_KEY_BEFORE, &bounds[i]);
-        ranges[0] = (struct base_range){base_buf_view(&bounds[0]), base_buf_view(&bounds[1])};
-        ranges[1] = (struct base_range){base_buf_view(&bounds[2]), base_buf_view(&bounds[3])};
-        cmd.slices = (struct base_slices){ranges, ix_below(w, 3)};
+            ix_ckey_of(w, at, i % 2 ? MODEL_KEY_AFTER : MODEL_KEY_BEFORE, &bounds[i]);
+        ranges[0] = (struct model_range){base_buf_view(&bounds[0]), base_buf_view(&bounds[1])};
+        ranges[1] = (struct model_range){base_buf_view(&bounds[2]), base_buf_view(&bounds[3])};
+        cmd.slices = (struct model_slices){ranges, ix_below(w, 3)};
     }
     if (ix_below(w, 3) == 0)
         cmd.row_limit = 1 + ix_below(w, 5);
@@ -476,12 +476,12 @@ void ix_query_random(struct ix_world *w)
         base_buf_fini(&bounds[i]);
 }
 
-struct base_read ix_read_a(struct ix_world *w, struct base_filter *filter, int32_t v)
+struct model_read ix_read_a(struct ix_world *w, struct model_filter *filter, int32_t v)
 {
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     *filter =
-        (struct base_filter){.column = A, .op = BASE_FILTER_EQ, .operand = ix_int_slice(w, v)};
-    cmd.slices = base_slices_all;
+        (struct model_filter){.column = A, .op = MODEL_FILTER_EQ, .operand = ix_int_slice(w, v)};
+    cmd.slices = model_slices_all;
     cmd.now_s = ix_now_s(w);
     cmd.filters = filter;
     cmd.filter_count = 1;

@@ -1,19 +1,19 @@
 /* Test fixture for secondary indexes: a table with every kind of index on a simulated disk, and
- * generators of random rows and queries. A scan is the oracle: `base_rows` must return the same
+ * generators of random rows and queries. A scan is the oracle: `model_rows` must return the same
  * rows for a read command with and without the index. */
 #ifndef TESTS_UNIT_LSM_INDEX_INDEX_LIB_H
 #define TESTS_UNIT_LSM_INDEX_INDEX_LIB_H
 
+#include "lsm/lsm.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
-#include "lsm/lsm.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/make_table.h"
 #include "tests/lib/rng.h"
 #include "tests/unit/lsm/store_lib.h"
 
-struct base_indexer;
+struct model_indexer;
 struct lsm_table;
 struct rng;
 struct store_world;
@@ -28,8 +28,8 @@ struct ix_world {
     struct base_arena arena;
     struct rng rng;
     struct lsm_table *place;
-    struct base_table *table;
-    struct base_index indexes[IX_INDEXES];
+    struct model_table *table;
+    struct model_index indexes[IX_INDEXES];
     uint32_t index_mask;             /* the indexes that the table currently has */
     uint32_t generation[IX_INDEXES]; /* gives a recreated index a new id */
     int64_t ts;
@@ -43,7 +43,7 @@ int64_t ix_now_s(struct ix_world *w);
 
 /* The store. */
 
-struct lsm_table_desc ix_desc_of(struct ix_world *w, struct base_indexer **indexer);
+struct lsm_table_desc ix_desc_of(struct ix_world *w, struct model_indexer **indexer);
 void ix_store_open(struct ix_world *w);
 void ix_alter(struct ix_world *w, uint32_t mask);
 void ix_store_close(struct ix_world *w);
@@ -53,9 +53,9 @@ void ix_store_die(struct ix_world *w, bool power);
 
 struct base_slice ix_int_slice(struct ix_world *w, int32_t v); /* allocated in `w->arena` */
 void ix_pkey_of(struct ix_world *w, int32_t k, int32_t k2, struct base_buf *out);
-void ix_ckey_of(struct ix_world *w, int32_t c, enum base_key_byte position, struct base_buf *out);
-void ix_apply(struct ix_world *w, struct base_slice pkey, struct base_deletion deletion,
-              struct base_slice static_row, const struct base_range_deletion *range,
+void ix_ckey_of(struct ix_world *w, int32_t c, enum model_key_byte position, struct base_buf *out);
+void ix_apply(struct ix_world *w, struct base_slice pkey, struct model_deletion deletion,
+              struct base_slice static_row, const struct model_range_deletion *range,
               struct base_slice ckey, struct base_slice row);
 /* These write one column of row `c` of partition (k, 1). */
 void ix_write_value(struct ix_world *w, int32_t k, int32_t c, enum ix_column column,
@@ -67,15 +67,15 @@ void ix_fill(struct ix_world *w, int rows);
 
 /* Queries. */
 
-struct base_filter ix_random_filter(struct ix_world *w);
+struct model_filter ix_random_filter(struct ix_world *w);
 /* Returns a read of the whole table restricted to A = `v`, and initializes `filter` for it. */
-struct base_read ix_read_a(struct ix_world *w, struct base_filter *filter, int32_t v);
+struct model_read ix_read_a(struct ix_world *w, struct model_filter *filter, int32_t v);
 /* Appends the encoded result rows of `cmd` to `out`. The store itself executes `store_cmd`, and the
  * number of rows that it returns is added to `raw`. */
-int ix_collect(struct ix_world *w, const struct base_read *cmd, const struct base_read *store_cmd,
+int ix_collect(struct ix_world *w, const struct model_read *cmd, const struct model_read *store_cmd,
                uint64_t *raw, struct base_buf *out);
 /* Asserts that `cmd` returns the same rows with indexes as with a scan. */
-void ix_check_query(struct ix_world *w, const struct base_read *cmd);
+void ix_check_query(struct ix_world *w, const struct model_read *cmd);
 void ix_query_random(struct ix_world *w);
 
 struct lsm_index_stats ix_stats_of(struct ix_world *w, size_t at);

@@ -7,9 +7,9 @@
 
 #include <math.h>
 
+#include "lsm/lsm.h"
 #include "model/row/index_terms.h"
 #include "model/type/key.h"
-#include "lsm/lsm.h"
 #include "tests/lib/scale.h"
 
 /* Reads by a list of row keys. */
@@ -21,7 +21,7 @@ static int compare_keys(const void *a, const void *b)
 
 /* Builds a random list of row keys in `list`, in the format of model/row/read.h. Reads each listed
  * partition separately and appends the rows to `rows` with ix_collect(). */
-static void random_places(struct ix_world *w, const struct base_read *cmd, struct base_buf *list,
+static void random_places(struct ix_world *w, const struct model_read *cmd, struct base_buf *list,
                           struct base_buf *rows)
 {
     struct base_buf keys[36], ckey;
@@ -33,7 +33,7 @@ static void random_places(struct ix_world *w, const struct base_read *cmd, struc
     qsort(keys, 36, sizeof keys[0], compare_keys);
     for (int i = 0; i < 36; i++) {
         bool whole = ix_below(w, 3) == 0;
-        struct base_range ranges[20];
+        struct model_range ranges[20];
         struct base_buf ckeys[20];
         size_t n = 0;
         if (ix_below(w, 2))
@@ -43,19 +43,19 @@ static void random_places(struct ix_world *w, const struct base_read *cmd, struc
                 continue;
             base_buf_init(&ckeys[n], 1 << 16);
             if (!whole)
-                ix_ckey_of(w, c, BASE_KEY_AT, &ckeys[n]);
-            ranges[n] = (struct base_range){base_buf_view(&ckeys[n]), base_buf_view(&ckeys[n])};
+                ix_ckey_of(w, c, MODEL_KEY_AT, &ckeys[n]);
+            ranges[n] = (struct model_range){base_buf_view(&ckeys[n]), base_buf_view(&ckeys[n])};
             ck_assert(base_buf_put_bytes(list, base_buf_view(&keys[i])) == BASE_OK &&
                       base_buf_put_bytes(list, base_buf_view(&ckeys[n])) == BASE_OK);
             n++;
         }
-        int64_t token = base_token_get(keys[i].data);
+        int64_t token = model_token_get(keys[i].data);
         if (n && token > cmd->token_after && token <= cmd->token_upto) {
-            struct base_read one = *cmd;
+            struct model_read one = *cmd;
             uint64_t raw = 0;
             one.pkey = base_buf_view(&keys[i]);
             if (!whole)
-                one.slices = (struct base_slices){ranges, n};
+                one.slices = (struct model_slices){ranges, n};
             ck_ok(ix_collect(w, &one, &one, &raw, rows), w->s.err);
         }
         for (size_t k = 0; k < n; k++)
@@ -69,18 +69,19 @@ static void random_places(struct ix_world *w, const struct base_read *cmd, struc
 static void check_places(struct ix_world *w)
 {
     struct base_buf list, by_places, one_by_one;
-    struct base_read cmd = BASE_READ_INIT, without_keys;
+    struct model_read cmd = MODEL_READ_INIT, without_keys;
     uint64_t raw = 0;
     base_buf_init(&list, 1 << 20);
     base_buf_init(&by_places, 1 << 24);
     base_buf_init(&one_by_one, 1 << 24);
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.now_s = ix_now_s(w);
     cmd.reversed = ix_below(w, 2);
     if (ix_below(w, 2))
         cmd.token_after = (int64_t)rng_u64(&w->rng) / 2;
     /* The filter excludes results with only a static row, which some slices never return. */
-    struct base_filter filter = {.column = C, .op = BASE_FILTER_GE, .operand = ix_int_slice(w, 0)};
+    struct model_filter filter = {
+        .column = C, .op = MODEL_FILTER_GE, .operand = ix_int_slice(w, 0)};
     cmd.filters = &filter;
     cmd.filter_count = 1;
     cmd.no_index = true;
@@ -185,18 +186,18 @@ START_TEST(test_a_wide_partition)
     base_buf_init(&row, 1 << 16);
     ix_pkey_of(&w, 1, 1, &pkey);
     for (int32_t c = 0; c < 20000; c++) {
-        struct base_row_builder b;
+        struct model_row_builder b;
         base_buf_reset(&ckey);
         base_buf_reset(&row);
-        ix_ckey_of(&w, c, BASE_KEY_AT, &ckey);
-        ck_assert_int_eq(base_row_begin(&b, &row, 10), BASE_OK);
-        ck_assert_int_eq(base_row_put_value(&b, A,
-                                            ix_int_slice(&w, c % 1000 == 7 ? 1
-                                                             : c % 2       ? 2
-                                                                           : 3)),
+        ix_ckey_of(&w, c, MODEL_KEY_AT, &ckey);
+        ck_assert_int_eq(model_row_begin(&b, &row, 10), BASE_OK);
+        ck_assert_int_eq(model_row_put_value(&b, A,
+                                             ix_int_slice(&w, c % 1000 == 7 ? 1
+                                                              : c % 2       ? 2
+                                                                            : 3)),
                          BASE_OK);
-        base_row_end(&b);
-        ix_apply(&w, base_buf_view(&pkey), BASE_DELETION_NONE, (struct base_slice){0}, NULL,
+        model_row_end(&b);
+        ix_apply(&w, base_buf_view(&pkey), MODEL_DELETION_NONE, (struct base_slice){0}, NULL,
                  base_buf_view(&ckey), base_buf_view(&row));
         if (c == 11000)
             ck_ok(lsm_flush(w.s.store, w.place, NULL, &w.s.err), w.s.err);
@@ -204,10 +205,10 @@ START_TEST(test_a_wide_partition)
     for (int32_t v = 1; v < 4; v++)
         for (int reversed = 0; reversed < 2; reversed++)
             for (int point = 0; point < 2; point++) {
-                struct base_filter filter = {
-                    .column = A, .op = BASE_FILTER_EQ, .operand = ix_int_slice(&w, v)};
-                struct base_read cmd = BASE_READ_INIT;
-                cmd.slices = base_slices_all;
+                struct model_filter filter = {
+                    .column = A, .op = MODEL_FILTER_EQ, .operand = ix_int_slice(&w, v)};
+                struct model_read cmd = MODEL_READ_INIT;
+                cmd.slices = model_slices_all;
                 cmd.filters = &filter;
                 cmd.filter_count = 1;
                 cmd.reversed = reversed;
@@ -233,18 +234,18 @@ START_TEST(test_the_longest_keys)
     base_arena_init(&a);
     ix_world_init(&w, 11);
     w.table = make_table(&a, "lab", "t", "p k blob; c c blob; r v int; r a int");
-    struct base_index index = {4, BASE_SLICE_LIT("a"), 4, BASE_INDEX_VALUE, {0}, 0, 0};
-    struct base_indexer *indexer;
+    struct model_index index = {4, BASE_SLICE_LIT("a"), 4, MODEL_INDEX_VALUE, {0}, 0, 0};
+    struct model_indexer *indexer;
     struct lsm_table_desc desc = ix_desc_of(&w, &indexer);
-    base_indexer_release(indexer);
+    model_indexer_release(indexer);
     w.table->indexes = &index;
     w.table->index_count = 1;
-    ck_ok(base_indexer_new(w.table, &indexer, &w.s.err), w.s.err);
+    ck_ok(model_indexer_new(w.table, &indexer, &w.s.err), w.s.err);
     desc.indexer = indexer;
     ck_ok(lsm_open(&w.s.options, &w.s.store, &w.s.err), w.s.err);
     ck_ok(lsm_table_open(w.s.store, &desc, &w.place, &w.s.err), w.s.err);
     ck_ok(lsm_replay(w.s.store, &w.s.err), w.s.err);
-    base_indexer_release(indexer);
+    model_indexer_release(indexer);
     struct base_buf pkey, ckey, row;
     base_buf_init(&pkey, 1 << 20);
     base_buf_init(&ckey, 1 << 20);
@@ -252,7 +253,7 @@ START_TEST(test_the_longest_keys)
     for (int round = 0; round < 2; round++) {
         for (size_t i = 0; i < BASE_COUNT(lens); i++)
             for (size_t k = 0; k < BASE_COUNT(lens); k++) {
-                struct base_row_builder b;
+                struct model_row_builder b;
                 uint8_t *bytes = base_arena_zalloc(&a, 65536);
                 memset(bytes, (int)i + 1, 65536);
                 if (i == 3)
@@ -260,25 +261,25 @@ START_TEST(test_the_longest_keys)
                 base_buf_reset(&pkey);
                 base_buf_reset(&ckey);
                 base_buf_reset(&row);
-                ck_assert_int_eq(base_pkey_put(base_slice(bytes, lens[i]), &pkey), BASE_OK);
+                ck_assert_int_eq(model_pkey_put(base_slice(bytes, lens[i]), &pkey), BASE_OK);
                 memset(bytes, (int)k + 10, 65536);
-                ck_ok(base_ckey_put(base_type_scalar(BASE_TYPE_BLOB), false,
-                                    base_slice(bytes, lens[k]), &ckey, NULL, &w.s.err),
+                ck_ok(model_ckey_put(model_type_scalar(MODEL_TYPE_BLOB), false,
+                                     base_slice(bytes, lens[k]), &ckey, NULL, &w.s.err),
                       w.s.err);
-                ck_assert_int_eq(base_ckey_end(BASE_KEY_AT, &ckey), BASE_OK);
-                ck_assert_int_eq(base_row_begin(&b, &row, 10), BASE_OK);
-                ck_assert_int_eq(base_row_put_value(&b, 4, ix_int_slice(&w, (int32_t)(k % 2))),
+                ck_assert_int_eq(model_ckey_end(MODEL_KEY_AT, &ckey), BASE_OK);
+                ck_assert_int_eq(model_row_begin(&b, &row, 10), BASE_OK);
+                ck_assert_int_eq(model_row_put_value(&b, 4, ix_int_slice(&w, (int32_t)(k % 2))),
                                  BASE_OK);
-                base_row_end(&b);
-                ix_apply(&w, base_buf_view(&pkey), BASE_DELETION_NONE, (struct base_slice){0}, NULL,
-                         base_buf_view(&ckey), base_buf_view(&row));
+                model_row_end(&b);
+                ix_apply(&w, base_buf_view(&pkey), MODEL_DELETION_NONE, (struct base_slice){0},
+                         NULL, base_buf_view(&ckey), base_buf_view(&row));
             }
         for (int32_t v = 0; v < 3; v++)
             for (int reversed = 0; reversed < 2; reversed++) {
-                struct base_filter filter = {
-                    .column = 4, .op = BASE_FILTER_EQ, .operand = ix_int_slice(&w, v)};
-                struct base_read cmd = BASE_READ_INIT;
-                cmd.slices = base_slices_all;
+                struct model_filter filter = {
+                    .column = 4, .op = MODEL_FILTER_EQ, .operand = ix_int_slice(&w, v)};
+                struct model_read cmd = MODEL_READ_INIT;
+                cmd.slices = model_slices_all;
                 cmd.filters = &filter;
                 cmd.filter_count = 1;
                 cmd.reversed = reversed;

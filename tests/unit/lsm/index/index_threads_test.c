@@ -10,10 +10,10 @@
 #include <unistd.h>
 
 #include "base/compress.h"
+#include "lsm/lsm.h"
 #include "model/row/index_terms.h"
 #include "model/row/mutation.h"
 #include "model/type/key.h"
-#include "lsm/lsm.h"
 #include "node/os/os.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/make_table.h"
@@ -24,7 +24,7 @@ enum { WRITERS = 2, READERS = 2, WRITES = 2000, KEYS = 100, VALUES = 7, STILL = 
 struct world {
     char dir[64];
     struct base_arena arena;
-    struct base_table *schema;
+    struct model_table *schema;
     struct base_executor *executor;
     struct lsm_options options;
     struct lsm_store *store;
@@ -37,13 +37,14 @@ struct world {
 static void describe(struct world *w, bool indexed, struct lsm_table_desc *desc)
 {
     struct base_err err;
-    static struct base_index index;
-    index = (struct base_index){++w->index_id, BASE_SLICE_LIT("i"), 3, BASE_INDEX_VALUE, {0}, 0, 0};
+    static struct model_index index;
+    index =
+        (struct model_index){++w->index_id, BASE_SLICE_LIT("i"), 3, MODEL_INDEX_VALUE, {0}, 0, 0};
     w->schema->indexes = &index;
     w->schema->index_count = indexed;
     *desc = lsm_table_desc((struct base_uuid){{1}}, "ks.t");
     desc->gc_grace_s = 0;
-    ck_ok(base_indexer_new(w->schema, &desc->indexer, &err), err);
+    ck_ok(model_indexer_new(w->schema, &desc->indexer, &err), err);
 }
 
 static struct base_slice value_of(uint64_t v, uint8_t bytes[4])
@@ -55,27 +56,27 @@ static struct base_slice value_of(uint64_t v, uint8_t bytes[4])
 static void put_pair(struct base_buf *out, uint64_t key, uint64_t value, int64_t ts)
 {
     struct base_buf pkey, ckey[2], row;
-    struct base_row_builder b;
+    struct model_row_builder b;
     uint8_t bytes[4];
     struct base_err err;
     base_buf_init(&pkey, 100);
     base_buf_init(&row, 1000);
-    ck_assert_int_eq(base_pkey_put(base_slice(&key, 8), &pkey), BASE_OK);
-    ck_assert_int_eq(base_row_begin(&b, &row, ts), BASE_OK);
-    ck_assert_int_eq(base_row_put_value(&b, 3, value_of(value, bytes)), BASE_OK);
-    base_row_end(&b);
-    struct base_mutation_row_part rows[2];
+    ck_assert_int_eq(model_pkey_put(base_slice(&key, 8), &pkey), BASE_OK);
+    ck_assert_int_eq(model_row_begin(&b, &row, ts), BASE_OK);
+    ck_assert_int_eq(model_row_put_value(&b, 3, value_of(value, bytes)), BASE_OK);
+    model_row_end(&b);
+    struct model_mutation_row_part rows[2];
     for (uint64_t i = 0; i < 2; i++) {
         base_buf_init(&ckey[i], 100);
-        ck_ok(base_ckey_put(base_type_scalar(BASE_TYPE_INT), false, value_of(i, bytes), &ckey[i],
-                            NULL, &err),
+        ck_ok(model_ckey_put(model_type_scalar(MODEL_TYPE_INT), false, value_of(i, bytes), &ckey[i],
+                             NULL, &err),
               err);
-        ck_assert_int_eq(base_ckey_end(BASE_KEY_AT, &ckey[i]), BASE_OK);
-        rows[i] = (struct base_mutation_row_part){base_buf_view(&ckey[i]), base_buf_view(&row)};
+        ck_assert_int_eq(model_ckey_end(MODEL_KEY_AT, &ckey[i]), BASE_OK);
+        rows[i] = (struct model_mutation_row_part){base_buf_view(&ckey[i]), base_buf_view(&row)};
     }
-    ck_assert_int_eq(base_mutation_put(out, (struct base_uuid){{1}}, base_buf_view(&pkey),
-                                       BASE_DELETION_NONE, (struct base_slice){0}, NULL, 0, rows,
-                                       2),
+    ck_assert_int_eq(model_mutation_put(out, (struct base_uuid){{1}}, base_buf_view(&pkey),
+                                        MODEL_DELETION_NONE, (struct base_slice){0}, NULL, 0, rows,
+                                        2),
                      BASE_OK);
     base_buf_fini(&pkey);
     base_buf_fini(&ckey[0]);
@@ -112,27 +113,28 @@ static void *writer_main(void *arg)
 }
 
 /* Reads all rows with `value`. They must come in pairs and include the unmodified partition. */
-static void check_value(struct world *w, uint64_t value, struct base_source **src)
+static void check_value(struct world *w, uint64_t value, struct model_source **src)
 {
     struct base_err err;
     uint8_t bytes[4];
-    struct base_filter filter = {.column = 3, .operand = value_of(value, bytes)};
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_rows rows;
-    struct base_live_row row;
+    struct model_filter filter = {.column = 3, .operand = value_of(value, bytes)};
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_rows rows;
+    struct model_live_row row;
     uint64_t in_partition = 0, still = 0, total = 0;
     uint8_t last[32];
     struct base_buf still_key;
     base_buf_init(&still_key, 100);
-    ck_assert_int_eq(base_pkey_put(base_slice(&(uint64_t){STILL + value}, 8), &still_key), BASE_OK);
-    cmd.slices = base_slices_all;
+    ck_assert_int_eq(model_pkey_put(base_slice(&(uint64_t){STILL + value}, 8), &still_key),
+                     BASE_OK);
+    cmd.slices = model_slices_all;
     cmd.now_s = 1;
     cmd.filters = &filter;
     cmd.filter_count = 1;
     ck_ok(lsm_read(w->table, &cmd, false, NULL, 0, *src, src, &err), err);
-    base_rows_open(&rows, &cmd, w->schema, *src);
+    model_rows_open(&rows, &cmd, w->schema, *src);
     for (;;) {
-        ck_ok(base_rows_next(&rows, &row, &err), err);
+        ck_ok(model_rows_next(&rows, &row, &err), err);
         bool other = !row.pkey.len || (total && memcmp(last, row.pkey.data, 16) != 0);
         ck_assert_msg(!other || in_partition % 2 == 0, "half a mutation");
         if (!row.pkey.len)
@@ -145,7 +147,7 @@ static void check_value(struct world *w, uint64_t value, struct base_source **sr
     ck_assert_uint_eq(still, 2);
     atomic_fetch_add(&w->found, total);
     rows.source = NULL; /* keep the source open for reuse */
-    base_rows_close(&rows);
+    model_rows_close(&rows);
     lsm_read_release_pins(*src);
     base_buf_fini(&still_key);
 }
@@ -153,7 +155,7 @@ static void check_value(struct world *w, uint64_t value, struct base_source **sr
 static void *reader_main(void *arg)
 {
     struct world *w = arg;
-    struct base_source *src = NULL;
+    struct model_source *src = NULL;
     for (uint64_t i = 0; !w->done; i++) {
         struct lsm_index_stats stats[2];
         struct lsm_task tasks[LSM_TASKS_MAX];
@@ -174,7 +176,7 @@ static void *alter_main(void *arg)
         struct lsm_table_desc desc;
         describe(w, i % 3 != 2, &desc);
         ck_ok(lsm_table_alter(w->table, &desc, &err), err);
-        base_indexer_release(desc.indexer);
+        model_indexer_release(desc.indexer);
         if (i % 4 == 0)
             ck_ok(lsm_compact(w->store, w->table, NULL, &err), err);
         usleep(20000);
@@ -207,7 +209,7 @@ START_TEST(test_threads)
     ck_ok(lsm_open(&w->options, &w->store, &err), err);
     describe(w, true, &desc);
     ck_ok(lsm_table_open(w->store, &desc, &w->table, &err), err);
-    base_indexer_release(desc.indexer);
+    model_indexer_release(desc.indexer);
     ck_ok(lsm_replay(w->store, &err), err);
     for (uint64_t v = 0; v < VALUES; v++)
         write_pair(w, STILL + v, v, 1);
@@ -226,7 +228,7 @@ START_TEST(test_threads)
     for (int i = 0; i < READERS + 1; i++)
         pthread_join(threads[WRITERS + i], NULL);
     ck_ok(lsm_quiesce(w->store, &err), err);
-    struct base_source *src = NULL;
+    struct model_source *src = NULL;
     for (uint64_t v = 0; v < VALUES; v++)
         check_value(w, v, &src);
     src->ops->close(src);

@@ -3,8 +3,8 @@
  * the number of rows that the store returns shows which plan was used. */
 #include "tests/unit/lsm/index/index_lib.h"
 
-#include "model/row/index_terms.h"
 #include "lsm/store_private.h"
+#include "model/row/index_terms.h"
 
 enum { ROWS = 24000, PARTITION_ROWS = 200, PRIME = 7919 };
 
@@ -37,24 +37,24 @@ static void close_table(struct ix_world *w)
 }
 
 struct query {
-    struct base_read cmd;
-    struct base_filter filters[4];
+    struct model_read cmd;
+    struct model_filter filters[4];
 };
 
 static void add_range(struct ix_world *w, struct query *q, enum ix_column column, int32_t first,
                       int32_t end)
 {
-    q->filters[q->cmd.filter_count++] = (struct base_filter){
-        .column = column, .op = BASE_FILTER_GT, .operand = ix_int_slice(w, first - 1)};
-    q->filters[q->cmd.filter_count++] = (struct base_filter){
-        .column = column, .op = BASE_FILTER_LT, .operand = ix_int_slice(w, end)};
+    q->filters[q->cmd.filter_count++] = (struct model_filter){
+        .column = column, .op = MODEL_FILTER_GT, .operand = ix_int_slice(w, first - 1)};
+    q->filters[q->cmd.filter_count++] = (struct model_filter){
+        .column = column, .op = MODEL_FILTER_LT, .operand = ix_int_slice(w, end)};
 }
 
 /* Selects the rows with first <= A < end. */
 static void begin_query(struct ix_world *w, struct query *q, int32_t first, int32_t end)
 {
-    q->cmd = BASE_READ_INIT;
-    q->cmd.slices = base_slices_all;
+    q->cmd = MODEL_READ_INIT;
+    q->cmd.slices = model_slices_all;
     q->cmd.filters = q->filters;
     add_range(w, q, A, first, end);
 }
@@ -126,7 +126,7 @@ START_TEST(test_empty_intersection_reports_progress)
         ix_write_a(&w, k, k % 2, k % 2);
     q.cmd = ix_read_a(&w, &q.filters[0], 0);
     q.filters[q.cmd.filter_count++] =
-        (struct base_filter){.column = C, .op = BASE_FILTER_EQ, .operand = ix_int_slice(&w, 1)};
+        (struct model_filter){.column = C, .op = MODEL_FILTER_EQ, .operand = ix_int_slice(&w, 1)};
     const uint64_t rows = count_rows_read(&w, &q);
     ck_assert(rows >= 10 && rows <= 30);
     close_table(&w);
@@ -136,9 +136,9 @@ END_TEST
 /* Texts that differ only after the term limit have the same term. */
 START_TEST(test_truncated_bounds_are_inclusive)
 {
-    static const enum base_filter_op ops[] = {BASE_FILTER_LT, BASE_FILTER_LE, BASE_FILTER_GT,
-                                              BASE_FILTER_GE, BASE_FILTER_EQ};
-    enum { SHORTEST = BASE_INDEX_TERM_LEN_MAX - 5, LONGEST = BASE_INDEX_TERM_LEN_MAX + 3 };
+    static const enum model_filter_op ops[] = {MODEL_FILTER_LT, MODEL_FILTER_LE, MODEL_FILTER_GT,
+                                               MODEL_FILTER_GE, MODEL_FILTER_EQ};
+    enum { SHORTEST = MODEL_INDEX_TERM_LEN_MAX - 5, LONGEST = MODEL_INDEX_TERM_LEN_MAX + 3 };
     static uint8_t text[LONGEST];
     struct ix_world w;
     struct query q;
@@ -154,7 +154,7 @@ START_TEST(test_truncated_bounds_are_inclusive)
     for (size_t i = 0; i < BASE_COUNT(ops); i++)
         for (size_t len = SHORTEST; len <= LONGEST; len++) {
             q.filters[0] =
-                (struct base_filter){.column = B, .op = ops[i], .operand = base_slice(text, len)};
+                (struct model_filter){.column = B, .op = ops[i], .operand = base_slice(text, len)};
             ix_check_query(&w, &q.cmd);
         }
     ck_assert_uint_lt(w.raw_indexed, w.raw_scanned);

@@ -4,11 +4,11 @@
 #include <math.h>
 #include <stdio.h>
 
+#include "lsm/lsm.h"
+#include "lsm/memtable/memtable.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
-#include "lsm/lsm.h"
-#include "lsm/memtable/memtable.h"
 #include "tests/lib/scale.h"
 #include "tests/unit/lsm/sstable/sst_lib.h"
 
@@ -109,8 +109,8 @@ static void apply_bytes(struct lsmi_memtable *mt, const struct base_buf *bytes)
     struct base_err err;
     struct base_reader in = base_reader(base_buf_view(bytes));
     while (base_reader_left(&in)) {
-        struct base_mutation m;
-        ck_assert(base_mutation_decode(&in, &m));
+        struct model_mutation m;
+        ck_assert(model_mutation_decode(&in, &m));
         ck_ok(lsmi_memtable_apply(mt, &m, &err), err);
     }
 }
@@ -118,23 +118,23 @@ static void apply_bytes(struct lsmi_memtable *mt, const struct base_buf *bytes)
 /* Applies a model partition as separate mutations: the partition header, the range deletions, and
  * then the rows in random order. */
 static void apply_partition(struct rng *rng, struct lsmi_memtable *mt,
-                            const struct model_partition *p)
+                            const struct sim_model_partition *p)
 {
     struct base_buf bytes;
     base_buf_init(&bytes, SIZE_MAX / 2);
     const struct base_uuid id = {{1}};
     size_t n = p->item_count;
-    struct base_range_deletion *ranges = malloc((n + 1) * sizeof *ranges);
+    struct model_range_deletion *ranges = malloc((n + 1) * sizeof *ranges);
     size_t range_count = 0, *order = malloc((n + 1) * sizeof *order);
     for (size_t i = 0; i < n; i++) {
         order[i] = i;
-        if (p->items[i].kind != BASE_ITEM_MARKER || base_deletion_is_none(p->items[i].after))
+        if (p->items[i].kind != MODEL_ITEM_MARKER || model_deletion_is_none(p->items[i].after))
             continue;
         size_t end = i + 1;
-        while (p->items[end].kind != BASE_ITEM_MARKER)
+        while (p->items[end].kind != MODEL_ITEM_MARKER)
             end++;
         ranges[range_count++] =
-            (struct base_range_deletion){p->items[i].ckey, p->items[end].ckey, p->items[i].after};
+            (struct model_range_deletion){p->items[i].ckey, p->items[end].ckey, p->items[i].after};
     }
     for (size_t i = n; i > 1; i--) {
         size_t k = rng_below(rng, i), swap = order[k];
@@ -142,16 +142,16 @@ static void apply_partition(struct rng *rng, struct lsmi_memtable *mt,
         order[i - 1] = swap;
     }
     ck_assert_int_eq(
-        base_mutation_put(&bytes, id, p->pkey, p->deletion, p->static_row, NULL, 0, NULL, 0),
+        model_mutation_put(&bytes, id, p->pkey, p->deletion, p->static_row, NULL, 0, NULL, 0),
         BASE_OK);
     for (size_t i = 0; i < range_count; i++)
-        ck_assert_int_eq(base_mutation_put(&bytes, id, p->pkey, BASE_DELETION_NONE,
-                                           (struct base_slice){0}, &ranges[i], 1, NULL, 0),
+        ck_assert_int_eq(model_mutation_put(&bytes, id, p->pkey, MODEL_DELETION_NONE,
+                                            (struct base_slice){0}, &ranges[i], 1, NULL, 0),
                          BASE_OK);
     for (size_t i = 0; i < n; i++) {
-        const struct base_item *item = &p->items[order[i]];
-        if (item->kind == BASE_ITEM_ROW)
-            ck_assert_int_eq(base_mutation_put_row(&bytes, id, p->pkey, item->ckey, item->row),
+        const struct model_item *item = &p->items[order[i]];
+        if (item->kind == MODEL_ITEM_ROW)
+            ck_assert_int_eq(model_mutation_put_row(&bytes, id, p->pkey, item->ckey, item->row),
                              BASE_OK);
     }
     apply_bytes(mt, &bytes);
@@ -164,12 +164,12 @@ static void apply_partition(struct rng *rng, struct lsmi_memtable *mt,
 static void drop_bare(struct base_buf *text)
 {
     static const uint8_t key[] = "0123456789";
-    struct model_partition bare = {.pkey = {key, 10}, .deletion = BASE_DELETION_NONE};
+    struct sim_model_partition bare = {.pkey = {key, 10}, .deletion = MODEL_DELETION_NONE};
     struct model one = {.partitions = &bare, .count = 1};
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     struct base_buf line;
     base_buf_init(&line, 1024);
-    model_read(&one, &cmd, &line);
+    sim_model_read(&one, &cmd, &line);
     size_t suffix = 2 + 2 * bare.pkey.len, suffix_len = line.len - suffix, out = 0;
     for (size_t at = 0; at < text->len;) {
         size_t end = at;
@@ -188,13 +188,13 @@ static void drop_bare(struct base_buf *text)
 }
 
 static void compare(struct lsmi_memtable *mt, struct lsmi_mt_source *src, const struct model *m,
-                    const struct base_read *cmd)
+                    const struct model_read *cmd)
 {
     struct base_err err;
     struct base_buf expected, got;
     base_buf_init(&expected, SIZE_MAX / 2);
     base_buf_init(&got, SIZE_MAX / 2);
-    model_read(m, cmd, &expected);
+    sim_model_read(m, cmd, &expected);
     drop_bare(&expected); /* empty partitions are optional */
     if (lsmi_mt_source_init(src, mt, cmd)) {
         ck_ok(source_dump(&src->source, &got, &err), err);
@@ -216,10 +216,10 @@ static void compare(struct lsmi_memtable *mt, struct lsmi_mt_source *src, const 
     base_buf_fini(&got);
 }
 
-static void model_round(struct rng *rng, unsigned shards)
+static void sim_model_round(struct rng *rng, unsigned shards)
 {
     struct model m;
-    struct model_shape shape = {
+    struct sim_model_shape shape = {
         .partitions = 1 + rng_below(rng, 30),
         .items_max = rng_chance(rng, 30) ? 400 : 12,
         .value_max = 40,
@@ -228,7 +228,7 @@ static void model_round(struct rng *rng, unsigned shards)
         .deletion_percent = 20,
         .components = (uint8_t)rng_below(rng, 3),
     };
-    model_make(&m, rng, &shape);
+    sim_model_make(&m, rng, &shape);
     struct lsmi_memtable *mt = lsmi_memtable_new(shards, NULL);
     for (size_t i = 0; i < m.count; i++)
         apply_partition(rng, mt, &m.partitions[i]);
@@ -237,18 +237,19 @@ static void model_round(struct rng *rng, unsigned shards)
     struct base_arena arena;
     base_arena_init(&arena);
     for (int i = 0; i < 60; i++) {
-        struct base_read cmd = BASE_READ_INIT;
-        const struct model_partition *p = m.count ? &m.partitions[rng_below(rng, m.count)] : NULL;
+        struct model_read cmd = MODEL_READ_INIT;
+        const struct sim_model_partition *p =
+            m.count ? &m.partitions[rng_below(rng, m.count)] : NULL;
         cmd.reversed = rng_chance(rng, 50);
         cmd.slices = rng_chance(rng, 25) ? slices_whole : random_slices(rng, &arena, p);
         if (p && rng_chance(rng, 60)) {
             cmd.pkey = p->pkey;
         } else if (p) {
             if (rng_chance(rng, 70))
-                cmd.token_after = base_token_get(m.partitions[rng_below(rng, m.count)].pkey.data) -
+                cmd.token_after = model_token_get(m.partitions[rng_below(rng, m.count)].pkey.data) -
                                   (int64_t)rng_below(rng, 2);
             if (rng_chance(rng, 70))
-                cmd.token_upto = base_token_get(m.partitions[rng_below(rng, m.count)].pkey.data) -
+                cmd.token_upto = model_token_get(m.partitions[rng_below(rng, m.count)].pkey.data) -
                                  (int64_t)rng_below(rng, 2);
             if (rng_chance(rng, 30))
                 cmd.start_pkey = p->pkey;
@@ -259,14 +260,14 @@ static void model_round(struct rng *rng, unsigned shards)
     base_arena_fini(&arena);
     lsmi_mt_source_fini(&src);
     lsmi_memtable_release(mt);
-    model_free(&m);
+    sim_model_free(&m);
 }
 
 START_TEST(test_model)
 {
     struct rng rng = rng_seeded(test_seed(2));
     for (uint64_t i = 0; i < test_rounds(150); i++)
-        model_round(&rng, i % 2 ? 1 : LSMI_SHARDS_MAX);
+        sim_model_round(&rng, i % 2 ? 1 : LSMI_SHARDS_MAX);
 }
 END_TEST
 
@@ -276,7 +277,7 @@ static struct base_buf pkey_of(uint64_t k)
 {
     struct base_buf pkey;
     base_buf_init(&pkey, 100);
-    ck_assert_int_eq(base_pkey_put(base_slice(&k, 8), &pkey), BASE_OK);
+    ck_assert_int_eq(model_pkey_put(base_slice(&k, 8), &pkey), BASE_OK);
     return pkey;
 }
 
@@ -284,17 +285,17 @@ static struct base_buf pkey_of(uint64_t k)
 static void put_row(struct base_buf *out, uint64_t key, uint64_t ckey, int64_t ts, uint64_t value)
 {
     struct base_buf pkey = pkey_of(key), row;
-    uint8_t c[10] = {BASE_KEY_NEXT};
+    uint8_t c[10] = {MODEL_KEY_NEXT};
     base_put_be64(c + 1, ckey);
-    c[9] = BASE_KEY_AT;
+    c[9] = MODEL_KEY_AT;
     base_buf_init(&row, 1000);
-    struct base_row_builder b;
-    ck_assert_int_eq(base_row_begin(&b, &row, ts), BASE_OK);
-    ck_assert_int_eq(base_row_put_liveness(&b, 0, 0), BASE_OK);
-    ck_assert_int_eq(base_row_put_value(&b, 1, base_slice(&value, 8)), BASE_OK);
-    base_row_end(&b);
-    ck_assert_int_eq(base_mutation_put_row(out, (struct base_uuid){{1}}, base_buf_view(&pkey),
-                                           base_slice(c, 10), base_buf_view(&row)),
+    struct model_row_builder b;
+    ck_assert_int_eq(model_row_begin(&b, &row, ts), BASE_OK);
+    ck_assert_int_eq(model_row_put_liveness(&b, 0, 0), BASE_OK);
+    ck_assert_int_eq(model_row_put_value(&b, 1, base_slice(&value, 8)), BASE_OK);
+    model_row_end(&b);
+    ck_assert_int_eq(model_mutation_put_row(out, (struct base_uuid){{1}}, base_buf_view(&pkey),
+                                            base_slice(c, 10), base_buf_view(&row)),
                      BASE_OK);
     base_buf_fini(&pkey);
     base_buf_fini(&row);
@@ -304,8 +305,8 @@ static struct base_buf dump_all(struct lsm_overlay *overlay, bool reversed)
 {
     struct base_err err;
     struct base_buf text;
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_source *src;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_source *src;
     cmd.table_id = (struct base_uuid){{1}};
     cmd.slices = slices_whole;
     cmd.reversed = reversed;
@@ -351,14 +352,14 @@ START_TEST(test_rollback)
             if (rng_chance(&rng, 80)) {
                 put_row(&m, key, rng_below(&rng, 30), ts++, rng_u64(&rng));
             } else {
-                static const uint8_t from[] = {BASE_KEY_BEFORE}, upto[] = {BASE_KEY_AFTER};
-                struct base_range_deletion range = {{from, 1}, {upto, 1}, {ts++, 1}};
+                static const uint8_t from[] = {MODEL_KEY_BEFORE}, upto[] = {MODEL_KEY_AFTER};
+                struct model_range_deletion range = {{from, 1}, {upto, 1}, {ts++, 1}};
                 struct base_buf pkey = pkey_of(key);
-                struct base_deletion deletion =
-                    rng_chance(&rng, 50) ? range.deletion : BASE_DELETION_NONE;
-                ck_assert_int_eq(base_mutation_put(&m, (struct base_uuid){{1}},
-                                                   base_buf_view(&pkey), deletion,
-                                                   (struct base_slice){0}, &range, 1, NULL, 0),
+                struct model_deletion deletion =
+                    rng_chance(&rng, 50) ? range.deletion : MODEL_DELETION_NONE;
+                ck_assert_int_eq(model_mutation_put(&m, (struct base_uuid){{1}},
+                                                    base_buf_view(&pkey), deletion,
+                                                    (struct base_slice){0}, &range, 1, NULL, 0),
                                  BASE_OK);
                 base_buf_fini(&pkey);
             }
@@ -384,24 +385,24 @@ START_TEST(test_snapshot)
             for (uint64_t c = 0; c < 300; c += 2)
                 put_row(&m, k, c, 1, 1);
         apply_bytes(mt, &m);
-        struct base_read cmd = BASE_READ_INIT;
+        struct model_read cmd = MODEL_READ_INIT;
         cmd.slices = slices_whole;
         cmd.reversed = reversed;
         struct lsmi_mt_source src = {0};
         ck_assert(lsmi_mt_source_init(&src, mt, &cmd));
         size_t partitions = 0, rows = 0;
         for (;; partitions++) {
-            struct base_partition p;
+            struct model_partition p;
             ck_ok(src.source.ops->partition(&src.source, &p, &err), err);
             if (!p.pkey.len)
                 break;
             for (;; rows++) {
-                struct base_item item;
+                struct model_item item;
                 ck_ok(src.source.ops->next(&src.source, &item, &err), err);
-                if (item.kind == BASE_ITEM_END)
+                if (item.kind == MODEL_ITEM_END)
                     break;
-                struct base_row row;
-                ck_assert(base_row_decode(item.row, &row));
+                struct model_row row;
+                ck_assert(model_row_decode(item.row, &row));
                 ck_assert_int_eq(row.row_ts, 1);
                 ck_assert_uint_eq(base_get_be64(item.ckey.data + 1) % 2, 0);
                 base_buf_reset(&m);
@@ -426,23 +427,23 @@ enum { PAIRS = 50, WRITES = 4000 };
 
 static void put_pair(struct base_buf *out, uint64_t key, int64_t ts)
 {
-    uint8_t c[2][10] = {{BASE_KEY_NEXT}, {BASE_KEY_NEXT}};
-    struct base_mutation_row_part rows[2];
+    uint8_t c[2][10] = {{MODEL_KEY_NEXT}, {MODEL_KEY_NEXT}};
+    struct model_mutation_row_part rows[2];
     struct base_buf pkey = pkey_of(key), row;
     base_buf_init(&row, 1000);
-    struct base_row_builder b;
-    ck_assert_int_eq(base_row_begin(&b, &row, ts), BASE_OK);
-    ck_assert_int_eq(base_row_put_liveness(&b, 0, 0), BASE_OK);
-    base_row_end(&b);
+    struct model_row_builder b;
+    ck_assert_int_eq(model_row_begin(&b, &row, ts), BASE_OK);
+    ck_assert_int_eq(model_row_put_liveness(&b, 0, 0), BASE_OK);
+    model_row_end(&b);
     for (int i = 0; i < 2;
          i++) { /* distant keys, so that a page boundary falls between the two rows */
         base_put_be64(c[i] + 1, i ? 1000000 : 0);
-        c[i][9] = BASE_KEY_AT;
-        rows[i] = (struct base_mutation_row_part){{c[i], 10}, base_buf_view(&row)};
+        c[i][9] = MODEL_KEY_AT;
+        rows[i] = (struct model_mutation_row_part){{c[i], 10}, base_buf_view(&row)};
     }
-    ck_assert_int_eq(base_mutation_put(out, (struct base_uuid){{1}}, base_buf_view(&pkey),
-                                       BASE_DELETION_NONE, (struct base_slice){0}, NULL, 0, rows,
-                                       2),
+    ck_assert_int_eq(model_mutation_put(out, (struct base_uuid){{1}}, base_buf_view(&pkey),
+                                        MODEL_DELETION_NONE, (struct base_slice){0}, NULL, 0, rows,
+                                        2),
                      BASE_OK);
     base_buf_fini(&pkey);
     base_buf_fini(&row);
@@ -472,26 +473,26 @@ START_TEST(test_threads)
         ck_assert_int_eq(pthread_create(&writers[i], NULL, writer_main, mt), 0);
     struct lsmi_mt_source src = {0};
     for (int round = 0; round < 1000; round++) {
-        struct base_read cmd = BASE_READ_INIT;
+        struct model_read cmd = MODEL_READ_INIT;
         struct base_buf pkey = pkey_of((uint64_t)round % PAIRS);
         cmd.slices = slices_whole;
         cmd.reversed = round % 3 == 0;
         if (round % 10)
             cmd.pkey = base_buf_view(&pkey);
-        struct base_partition p = {.pkey = {0}};
+        struct model_partition p = {.pkey = {0}};
         bool any = lsmi_mt_source_init(&src, mt, &cmd);
         while (any) {
             ck_ok(src.source.ops->partition(&src.source, &p, &err), err);
             if (!p.pkey.len)
                 break;
             int64_t first = 0, last = 0;
-            struct base_item item;
+            struct model_item item;
             for (;;) {
                 ck_ok(src.source.ops->next(&src.source, &item, &err), err);
-                if (item.kind == BASE_ITEM_END)
+                if (item.kind == MODEL_ITEM_END)
                     break;
-                struct base_row row;
-                ck_assert(base_row_decode(item.row, &row));
+                struct model_row row;
+                ck_assert(model_row_decode(item.row, &row));
                 uint64_t c = base_get_be64(item.ckey.data + 1);
                 if (c == 0)
                     first = row.row_ts;

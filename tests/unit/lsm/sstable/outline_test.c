@@ -1,18 +1,18 @@
 /* Tests outlines: a read that omits large values must return the same rows with the same times and
  * all requested values, must not read the blocks, and must not affect a read of all values. */
 #include "base/compress.h"
-#include "model/row/read.h"
-#include "model/type/key.h"
 #include "lsm/lsm.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/outline.h"
 #include "lsm/sstable/runs.h"
 #include "lsm/sstable/salvage.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "tests/lib/scale.h"
 #include "tests/lib/sim_fs.h"
 #include "tests/unit/lsm/sstable/sst_lib.h"
 
-static const struct model_shape shapes[] = {
+static const struct sim_model_shape shapes[] = {
     {.partitions = 60, .items_max = 1, .value_max = 20, .large_percent = 40},
     {.partitions = 6,
      .items_max = 40,
@@ -35,15 +35,16 @@ struct fixture {
     struct base_err err;
 };
 
-static void setup(struct fixture *f, uint64_t seed, const struct model_shape *shape, bool outlines)
+static void setup(struct fixture *f, uint64_t seed, const struct sim_model_shape *shape,
+                  bool outlines)
 {
     *f = (struct fixture){
         .rng = rng_seeded(seed), .fs = sim_fs_new(seed), .cache = lsmi_cache_new(16 << 20)};
-    model_make(&f->model, &f->rng, shape);
+    sim_model_make(&f->model, &f->rng, shape);
     struct lsmi_sst_params params = test_params(sim_fs_port(f->fs), "t.sst");
     params.compressor = seed % 2 ? BASE_COMPRESS_LZ4 : BASE_COMPRESS_NONE;
     params.outlines = outlines;
-    model_write(&f->model, &params, NULL);
+    sim_model_write(&f->model, &params, NULL);
     ck_ok(lsmi_sst_open(params.fs, "t.sst", f->cache, &f->sst, &f->err), f->err);
 }
 
@@ -51,14 +52,14 @@ static void teardown(struct fixture *f)
 {
     lsmi_sst_release(f->sst);
     lsmi_cache_free(f->cache);
-    model_free(&f->model);
+    sim_model_free(&f->model);
     sim_fs_free(f->fs);
 }
 
 /* Returns a command for the whole table that needs only `column`. */
-static struct base_read make_projection(const uint32_t *column)
+static struct model_read make_projection(const uint32_t *column)
 {
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.slices = slices_whole;
     cmd.columns = column;
     cmd.column_count = 1;
@@ -67,23 +68,23 @@ static struct base_read make_projection(const uint32_t *column)
 }
 
 /* Compares a row of a projected read with the whole row. Returns the number of omitted values. */
-static size_t compare_rows(const struct base_read *cmd, struct base_slice whole,
+static size_t compare_rows(const struct model_read *cmd, struct base_slice whole,
                            struct base_slice got)
 {
-    struct base_row a, b;
-    struct base_cell x, y;
+    struct model_row a, b;
+    struct model_cell x, y;
     size_t omitted = 0;
     if (base_slice_equal(whole, got))
         return 0;
-    ck_assert(base_row_check(got) && base_row_decode(whole, &a) && base_row_decode(got, &b));
+    ck_assert(model_row_check(got) && model_row_decode(whole, &a) && model_row_decode(got, &b));
     ck_assert(a.flags == b.flags && a.row_ts == b.row_ts && a.ttl == b.ttl &&
-              a.expires_s == b.expires_s && base_deletion_equal(a.deletion, b.deletion) &&
+              a.expires_s == b.expires_s && model_deletion_equal(a.deletion, b.deletion) &&
               base_slice_equal(a.originals, b.originals));
-    struct base_cells as = base_cells_begin(&a), bs = base_cells_begin(&b);
-    while (base_cells_next(&as, &x) > 0) {
-        ck_assert_int_eq(base_cells_next(&bs, &y), 1);
-        if (x.value.len > 0 && y.value.len == 0) { /* as base_row_project() empties a cell */
-            x.flags = (uint8_t)((x.flags | BASE_CELL_EMPTY) & ~BASE_CELL_PATH_ORIGINAL);
+    struct model_cells as = model_cells_begin(&a), bs = model_cells_begin(&b);
+    while (model_cells_next(&as, &x) > 0) {
+        ck_assert_int_eq(model_cells_next(&bs, &y), 1);
+        if (x.value.len > 0 && y.value.len == 0) { /* as model_row_project() empties a cell */
+            x.flags = (uint8_t)((x.flags | MODEL_CELL_EMPTY) & ~MODEL_CELL_PATH_ORIGINAL);
             x.path_original = (struct base_slice){0};
         }
         ck_assert(x.column == y.column && x.ts == y.ts && x.ttl == y.ttl &&
@@ -96,19 +97,19 @@ static size_t compare_rows(const struct base_read *cmd, struct base_slice whole,
         ck_assert(!cmd->filter_count || x.column != cmd->filters[0].column);
         omitted++;
     }
-    ck_assert_int_eq(base_cells_next(&bs, &y), 0);
+    ck_assert_int_eq(model_cells_next(&bs, &y), 0);
     return omitted;
 }
 
 /* Compares a projected read with a read of all values that bypasses the cache. Returns the number
  * of omitted values. */
-static size_t compare_reads(struct lsm_sstable *sst, const struct base_read *cmd)
+static size_t compare_reads(struct lsm_sstable *sst, const struct model_read *cmd)
 {
-    struct base_read all = *cmd;
+    struct model_read all = *cmd;
     struct lsmi_sst_source one = {0}, two = {0};
-    struct base_source *whole = &one.source, *got = &two.source;
-    struct base_partition p, q;
-    struct base_item a, b;
+    struct model_source *whole = &one.source, *got = &two.source;
+    struct model_partition p, q;
+    struct model_item a, b;
     struct base_err err;
     size_t omitted = 0;
     all.omits_values = false;
@@ -117,18 +118,18 @@ static size_t compare_reads(struct lsm_sstable *sst, const struct base_read *cmd
     do {
         ck_ok(whole->ops->partition(whole, &p, &err), err);
         ck_ok(got->ops->partition(got, &q, &err), err);
-        ck_assert(base_slice_equal(p.pkey, q.pkey) && base_deletion_equal(p.deletion, q.deletion));
+        ck_assert(base_slice_equal(p.pkey, q.pkey) && model_deletion_equal(p.deletion, q.deletion));
         omitted += compare_rows(cmd, p.static_row, q.static_row);
         for (bool more = p.pkey.len > 0; more;) {
             ck_ok(whole->ops->next(whole, &a, &err), err);
             ck_ok(got->ops->next(got, &b, &err), err);
-            more = a.kind != BASE_ITEM_END;
+            more = a.kind != MODEL_ITEM_END;
             ck_assert(a.kind == b.kind && base_slice_equal(a.ckey, b.ckey));
-            if (a.kind == BASE_ITEM_ROW)
+            if (a.kind == MODEL_ITEM_ROW)
                 omitted += compare_rows(cmd, a.row, b.row);
             else if (more)
-                ck_assert(base_deletion_equal(a.before, b.before) &&
-                          base_deletion_equal(a.after, b.after));
+                ck_assert(model_deletion_equal(a.before, b.before) &&
+                          model_deletion_equal(a.after, b.after));
         }
     } while (p.pkey.len);
     whole->ops->close(whole);
@@ -139,7 +140,7 @@ static size_t compare_reads(struct lsm_sstable *sst, const struct base_read *cmd
 }
 
 /* Appends the result of `cmd` to `out` as text. */
-static int dump(struct lsm_sstable *sst, const struct base_read *cmd, struct base_buf *out,
+static int dump(struct lsm_sstable *sst, const struct model_read *cmd, struct base_buf *out,
                 struct base_err *err)
 {
     struct lsmi_sst_source src = {0};
@@ -154,11 +155,11 @@ static int dump(struct lsm_sstable *sst, const struct base_read *cmd, struct bas
 /* Checks that `got`, which it frees, is the whole model. */
 static void check_whole(const struct fixture *f, struct base_buf *got)
 {
-    struct base_read all = BASE_READ_INIT;
+    struct model_read all = MODEL_READ_INIT;
     struct base_buf expected;
     all.slices = slices_whole;
     base_buf_init(&expected, SIZE_MAX / 2);
-    model_read(&f->model, &all, &expected);
+    sim_model_read(&f->model, &all, &expected);
     ck_assert(base_slice_equal(base_buf_view(&expected), base_buf_view(got)));
     base_buf_fini(&expected);
     base_buf_fini(got);
@@ -173,9 +174,10 @@ START_TEST(projected_reads_keep_rows_times_and_needed_values)
         setup(&f, seed, &shapes[_i], true);
         ck_ok(lsm_sstable_verify(f.sst, NULL, &f.err), f.err);
         for (size_t i = 0; i < 40; i++) {
-            const struct model_partition *p = &f.model.partitions[rng_below(&f.rng, f.model.count)];
-            const struct base_filter filter = {.column = 1 + (uint32_t)rng_below(&f.rng, 3)};
-            struct base_read cmd = make_projection(&columns[i % BASE_COUNT(columns)]);
+            const struct sim_model_partition *p =
+                &f.model.partitions[rng_below(&f.rng, f.model.count)];
+            const struct model_filter filter = {.column = 1 + (uint32_t)rng_below(&f.rng, 3)};
+            struct model_read cmd = make_projection(&columns[i % BASE_COUNT(columns)]);
             cmd.reversed = rng_chance(&f.rng, 50);
             cmd.filters = &filter;
             cmd.filter_count = rng_chance(&f.rng, 30);
@@ -187,7 +189,7 @@ START_TEST(projected_reads_keep_rows_times_and_needed_values)
         }
         ck_assert_uint_gt(omitted, 0);
         /* No outline has entered the cache, and `columns` alone omits nothing. */
-        struct base_read all = make_projection(columns);
+        struct model_read all = make_projection(columns);
         all.omits_values = false;
         ck_ok(dump(f.sst, &all, &text, &f.err), f.err);
         check_whole(&f, &text);
@@ -199,7 +201,7 @@ END_TEST
 START_TEST(files_for_older_releases_have_no_outlines)
 {
     struct fixture f;
-    const struct base_read cmd = make_projection(&columns[4]);
+    const struct model_read cmd = make_projection(&columns[4]);
     setup(&f, 1, &shapes[0], false);
     ck_assert_uint_eq(f.sst->info.features & LSM_SSTABLE_OUTLINES, 0);
     ck_ok(lsm_sstable_verify(f.sst, NULL, &f.err), f.err);
@@ -213,7 +215,7 @@ START_TEST(projected_reads_do_not_read_large_values)
 {
     struct fixture f;
     struct base_buf before, after;
-    struct base_read cmd = make_projection(&columns[4]);
+    struct model_read cmd = make_projection(&columns[4]);
     struct lsmi_sst_cursor *c;
     bool moved = true;
     setup(&f, 2, &shapes[_i], true);
@@ -240,7 +242,7 @@ START_TEST(projected_reads_do_not_read_large_values)
 }
 END_TEST
 
-static int fail_on_loss(void *ctx, const struct base_key_range *keys, const struct base_err *cause,
+static int fail_on_loss(void *ctx, const struct model_key_range *keys, const struct base_err *cause,
                         struct base_err *err)
 {
     (void)ctx, (void)keys, (void)err;
@@ -252,9 +254,9 @@ START_TEST(a_corrupt_outline_is_an_error_and_loses_no_data)
     struct fixture f;
     struct base_buf text;
     struct lsmi_walk walk;
-    struct base_source *salvaged;
-    const struct base_read cmd = make_projection(&columns[4]);
-    struct model_shape shape = shapes[0];
+    struct model_source *salvaged;
+    const struct model_read cmd = make_projection(&columns[4]);
+    struct sim_model_shape shape = shapes[0];
     shape.partitions = 600;
     setup(&f, 3, &shape, true);
     ck_assert_uint_eq(f.sst->footer.levels, 2);
@@ -316,7 +318,7 @@ START_TEST(the_receiver_of_streamed_blocks_makes_their_outlines)
 {
     struct fixture f;
     const struct lsm_token_range all = {INT64_MIN, INT64_MAX};
-    const struct base_read cmd = make_projection(&columns[4]);
+    const struct model_read cmd = make_projection(&columns[4]);
     struct base_buf key, piece;
     struct lsmi_run_position position = {.key = &key};
     struct lsmi_run_importer importer;

@@ -8,11 +8,11 @@
 #include <stdlib.h>
 
 #include "base/compress.h"
-#include "model/row/read.h"
-#include "model/type/key.h"
 #include "lsm/lsm.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/runs.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "tests/lib/scale.h"
 #include "tests/lib/sim_fs.h"
 #include "tests/unit/lsm/sstable/sst_lib.h"
@@ -35,7 +35,7 @@ static size_t random_spans(struct rng *rng, const struct model *m, struct lsm_to
         return 1;
     }
     for (size_t i = 0; i < 2 * wanted; i++)
-        bounds[i] = base_token_get(m->partitions[rng_below(rng, m->count)].pkey.data) -
+        bounds[i] = model_token_get(m->partitions[rng_below(rng, m->count)].pkey.data) -
                     (int64_t)rng_below(rng, 2);
     qsort(bounds, 2 * wanted, sizeof *bounds, by_token);
     for (size_t i = 0; i < wanted; i++)
@@ -104,14 +104,14 @@ static void check(struct sim_fs *fs, const struct model *m, const struct lsm_tok
     struct base_buf expected, got;
     struct lsm_sstable *sst;
     struct lsmi_sst_source src = {0};
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     base_buf_init(&expected, SIZE_MAX / 2);
     base_buf_init(&got, SIZE_MAX / 2);
     cmd.slices = slices_whole;
     for (size_t i = 0; i < count; i++) {
         cmd.token_after = spans[i].after;
         cmd.token_upto = spans[i].upto;
-        model_read(m, &cmd, &expected);
+        sim_model_read(m, &cmd, &expected);
     }
     ck_ok(lsmi_sst_open(sim_fs_port(fs), "to.sst", NULL, &sst, &err), err);
     ck_ok(lsm_sstable_verify(sst, NULL, &err), err);
@@ -128,7 +128,7 @@ static void check(struct sim_fs *fs, const struct model *m, const struct lsm_tok
     base_buf_fini(&got);
 }
 
-static void round_trip(uint64_t seed, const struct model_shape *shape, bool damage)
+static void round_trip(uint64_t seed, const struct sim_model_shape *shape, bool damage)
 {
     struct rng rng = rng_seeded(seed);
     struct sim_fs *fs = sim_fs_new(seed);
@@ -139,27 +139,27 @@ static void round_trip(uint64_t seed, const struct model_shape *shape, bool dama
     struct lsm_sstable_info info;
     struct lsm_token_range spans[SPANS_MAX];
     struct carried carried = {0};
-    model_make(&m, &rng, shape);
+    sim_model_make(&m, &rng, shape);
     struct lsmi_sst_params params = test_params(sim_fs_port(fs), "from.sst");
     params.compressor = rng_chance(&rng, 50) ? BASE_COMPRESS_LZ4 : BASE_COMPRESS_NONE;
     params.block_size = 256u << rng_below(&rng, 5);
-    params.columnar = (enum base_columnar_use)(seed % 3);
-    model_write(&m, &params, &info);
+    params.columnar = (enum model_columnar_use)(seed % 3);
+    sim_model_write(&m, &params, &info);
     ck_ok(lsmi_sst_open(sim_fs_port(fs), "from.sst", NULL, &from, &err), err);
     size_t count = random_spans(&rng, &m, spans);
     params.path = "to.sst";
     params.id++;
-    params.columnar = (enum base_columnar_use)(seed / 3 % 3);
+    params.columnar = (enum model_columnar_use)(seed / 3 % 3);
     ck_ok(lsmi_sst_writer_open(&params, &to, &err), err);
     if (lsmi_runs_estimate_size(from, spans, count) == 0) { /* the ranges must then be empty */
-        struct base_read none = BASE_READ_INIT;
+        struct model_read none = MODEL_READ_INIT;
         struct base_buf text;
         base_buf_init(&text, SIZE_MAX / 2);
         none.slices = slices_whole;
         for (size_t i = 0; i < count; i++) {
             none.token_after = spans[i].after;
             none.token_upto = spans[i].upto;
-            model_read(&m, &none, &text);
+            sim_model_read(&m, &none, &text);
         }
         ck_assert_uint_eq(text.len, 0);
         base_buf_fini(&text);
@@ -179,11 +179,11 @@ static void round_trip(uint64_t seed, const struct model_shape *shape, bool dama
     if (!damage && count == 1 && spans[0].after == INT64_MIN)
         ck_assert_uint_lt(carried.bytes, from->footer.index_offset * 11 / 10 + 64 * carried.pieces);
     lsmi_sst_release(from);
-    model_free(&m);
+    sim_model_free(&m);
     sim_fs_free(fs);
 }
 
-static const struct model_shape shapes[] = {
+static const struct sim_model_shape shapes[] = {
     {.partitions = 300, .items_max = 3, .value_max = 40, .components = 1, .deletion_percent = 10},
     {.partitions = 40,
      .items_max = 200,

@@ -9,10 +9,10 @@
 
 #include "base/compress.h"
 #include "base/fs.h"
-#include "model/row/read.h"
 #include "lsm/compaction/compaction.h"
 #include "lsm/lsm.h"
 #include "lsm/sstable/format.h"
+#include "model/row/read.h"
 #include "node/os/os.h"
 #include "tests/lib/alloc_fault.h"
 #include "tests/unit/lsm/sstable/sst_lib.h"
@@ -34,16 +34,16 @@ static void teardown(void)
     (void)base_fs_rmdir(node_posix_fs(), dir, NULL);
 }
 
-static const struct model_shape shape = {.partitions = 30,
-                                         .items_max = 60,
-                                         .value_max = 60,
-                                         .components = 2,
-                                         .marker_percent = 20,
-                                         .static_percent = 50,
-                                         .deletion_percent = 20,
-                                         .wide_first = true};
+static const struct sim_model_shape shape = {.partitions = 30,
+                                             .items_max = 60,
+                                             .value_max = 60,
+                                             .components = 2,
+                                             .marker_percent = 20,
+                                             .static_percent = 50,
+                                             .deletion_percent = 20,
+                                             .wide_first = true};
 
-static enum base_columnar_use columnar;
+static enum model_columnar_use columnar;
 
 static struct lsmi_sst_params small_params(const char *path)
 {
@@ -62,8 +62,8 @@ static int write_model(const struct model *m, const char *path, struct base_err 
     if (rc)
         return rc;
     for (size_t i = 0; i < m->count && !rc; i++) {
-        const struct model_partition *p = &m->partitions[i];
-        struct base_partition head = {p->pkey, p->deletion, p->static_row};
+        const struct sim_model_partition *p = &m->partitions[i];
+        struct model_partition head = {p->pkey, p->deletion, p->static_row};
         rc = lsmi_sst_writer_partition(w, &head, err);
         for (size_t j = 0; j < p->item_count && !rc; j++)
             rc = lsmi_sst_writer_item(w, &p->items[j], err);
@@ -81,13 +81,13 @@ static int read_all(const char *path, uint64_t *count, struct base_err *err)
     struct lsmi_cache *cache = lsmi_cache_new(30000);
     struct lsm_sstable *sst = NULL;
     struct lsmi_sst_source src = {0};
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.slices = slices_whole;
     *count = 0;
     int rc = cache ? lsmi_sst_open(node_posix_fs(), path, cache, &sst, err) : BASE_E_NOMEM;
     for (int i = 0; i < 2 && !rc; i++) {
-        struct base_partition p;
-        struct base_item item;
+        struct model_partition p;
+        struct model_item item;
         cmd.reversed = i;
         (void)lsmi_sst_may_contain(sst, lsmi_sst_pkey_min(sst));
         rc = lsmi_sst_source_init(&src, sst, &cmd, err);
@@ -95,7 +95,7 @@ static int read_all(const char *path, uint64_t *count, struct base_err *err)
             break;
         while (!(rc = src.source.ops->partition(&src.source, &p, err)) && p.pkey.len)
             while (!(rc = src.source.ops->next(&src.source, &item, err)) &&
-                   item.kind != BASE_ITEM_END)
+                   item.kind != MODEL_ITEM_END)
                 ++*count;
         src.source.ops->close(&src.source);
     }
@@ -140,10 +140,10 @@ START_TEST(every_allocation_may_fail)
     struct model m;
     struct base_err err;
     uint64_t expected, count;
-    columnar = _i ? BASE_COLUMNAR_ALWAYS : BASE_COLUMNAR_NEVER;
-    struct model_shape chosen = shape;
+    columnar = _i ? MODEL_COLUMNAR_ALWAYS : MODEL_COLUMNAR_NEVER;
+    struct sim_model_shape chosen = shape;
     chosen.partitions = _i ? 2 : shape.partitions; /* each columnar block takes allocations */
-    model_make(&m, &rng, &chosen);
+    sim_model_make(&m, &rng, &chosen);
     ck_ok(write_model(&m, in_path, &err), err);
     ck_ok(read_all(in_path, &expected, &err), err);
     bool more = true;
@@ -176,7 +176,7 @@ START_TEST(every_allocation_may_fail)
         if (rc == BASE_OK)
             ck_ok(base_fs_remove(node_posix_fs(), out_path, &err), err);
     }
-    model_free(&m);
+    sim_model_free(&m);
 }
 END_TEST
 

@@ -36,7 +36,7 @@ static struct lsmi_block *parse(struct base_slice bytes)
 static void use_data(const struct lsmi_block *b, uint8_t *ckey)
 {
     struct base_buf pkey;
-    base_buf_init(&pkey, BASE_PKEY_LEN_MAX + 64);
+    base_buf_init(&pkey, MODEL_PKEY_LEN_MAX + 64);
     for (uint32_t i = 0; i < b->keys.count; i++) {
         struct lsmi_block_partition p;
         bool equal;
@@ -48,10 +48,10 @@ static void use_data(const struct lsmi_block *b, uint8_t *ckey)
         memcpy(ckey, p.ckey_prefix.data, p.ckey_prefix.len);
         uint64_t sum = 0;
         for (uint32_t row = p.row_begin; row < p.row_end; row++) {
-            struct base_item item;
+            struct model_item item;
             lsmi_block_get_item(b, row, ckey, p.ckey_prefix.len, &item);
-            ck_assert(item.ckey.len > 0 && item.ckey.len <= BASE_CKEY_LEN_MAX);
-            ck_assert_int_eq(item.kind == BASE_ITEM_MARKER, lsmi_block_is_marker(b, row));
+            ck_assert(item.ckey.len > 0 && item.ckey.len <= MODEL_CKEY_LEN_MAX);
+            ck_assert_int_eq(item.kind == MODEL_ITEM_MARKER, lsmi_block_is_marker(b, row));
             for (size_t j = 0; j < item.row.len; j++)
                 sum += item.row.data[j];
             uint32_t found = lsmi_block_find_row(b, &p, item.ckey, row & 1);
@@ -82,8 +82,8 @@ static void use_index(const struct lsmi_block *b)
 
 static int by_pkey(const void *a, const void *b)
 {
-    return base_slice_compare(((const struct model_partition *)a)->pkey,
-                              ((const struct model_partition *)b)->pkey);
+    return base_slice_compare(((const struct sim_model_partition *)a)->pkey,
+                              ((const struct sim_model_partition *)b)->pkey);
 }
 
 static void damage(struct rng *rng, uint8_t *bytes, size_t len)
@@ -109,27 +109,27 @@ static void damage(struct rng *rng, uint8_t *bytes, size_t len)
 static void build(struct rng *rng, struct base_buf *out, bool huge)
 {
     struct model m;
-    struct model_shape shape = {.partitions = 1 + rng_below(rng, 8),
-                                .items_max = 20,
-                                .value_max = huge ? 90000 : 40,
-                                .components = 2,
-                                .marker_percent = 30,
-                                .static_percent = 40,
-                                .deletion_percent = 40};
+    struct sim_model_shape shape = {.partitions = 1 + rng_below(rng, 8),
+                                    .items_max = 20,
+                                    .value_max = huge ? 90000 : 40,
+                                    .components = 2,
+                                    .marker_percent = 30,
+                                    .static_percent = 40,
+                                    .deletion_percent = 40};
     struct lsmi_block_builder b;
-    model_make(&m, rng, &shape);
+    sim_model_make(&m, rng, &shape);
     lsmi_builder_init(&b);
     for (size_t i = 0; i < m.count; i++) {
-        const struct model_partition *p = &m.partitions[i];
+        const struct sim_model_partition *p = &m.partitions[i];
         struct lsmi_block_partition head = {.pkey = p->pkey,
                                             .deletion = p->deletion,
-                                            .open = BASE_DELETION_NONE,
+                                            .open = MODEL_DELETION_NONE,
                                             .static_row = p->static_row};
         if (i == 0 && p->item_count && rng_chance(rng, 50)) {
             head.continued = true;
             head.static_row = (struct base_slice){0};
             head.static_elsewhere = rng_chance(rng, 50);
-            head.open = (struct base_deletion){5, 5};
+            head.open = (struct model_deletion){5, 5};
         }
         ck_assert_int_eq(lsmi_builder_add_partition(&b, &head), BASE_OK);
         for (size_t j = 0; j < p->item_count; j++)
@@ -139,14 +139,14 @@ static void build(struct rng *rng, struct base_buf *out, bool huge)
     if (m.count)
         ck_assert_int_eq(lsmi_builder_finish(&b, rng_chance(rng, 50), out), BASE_OK);
     lsmi_builder_fini(&b);
-    model_free(&m);
+    sim_model_free(&m);
 }
 
 START_TEST(damaged_data_blocks_are_refused_or_harmless)
 {
     struct rng rng = rng_seeded(11);
     struct base_buf whole, bad;
-    uint8_t *ckey = malloc(BASE_CKEY_LEN_MAX + 8);
+    uint8_t *ckey = malloc(MODEL_CKEY_LEN_MAX + 8);
     uint64_t refused = 0, passed = 0;
     base_buf_init(&whole, 1 << 30);
     base_buf_init(&bad, 1 << 30);
@@ -184,12 +184,12 @@ END_TEST
  * unchanged. `change` is added to the last byte of each token. Returns the packed length. */
 static size_t pack_keys(struct rng *rng, size_t n, uint8_t change, bool terms, size_t key_len)
 {
-    struct model_partition all[64];
+    struct sim_model_partition all[64];
     struct base_arena arena;
     struct base_buf pkey, out, row;
     struct lsmi_block_builder b;
-    struct base_row_builder rb;
-    static const uint8_t at = BASE_KEY_AT;
+    struct model_row_builder rb;
+    static const uint8_t at = MODEL_KEY_AT;
     base_arena_init(&arena);
     base_buf_init(&pkey, 1 << 20);
     base_buf_init(&out, 1 << 20);
@@ -201,7 +201,7 @@ static size_t pack_keys(struct rng *rng, size_t n, uint8_t change, bool terms, s
         pk[rng_below(rng, key_len)] = 0;
         base_buf_reset(&pkey);
         ck_assert_int_eq(terms ? lsmi_index_put_term(base_slice(pk, key_len), &pkey)
-                               : base_pkey_put(base_slice(pk, key_len), &pkey),
+                               : model_pkey_put(base_slice(pk, key_len), &pkey),
                          BASE_OK);
         pkey.data[7] = (uint8_t)(pkey.data[7] + change);
         uint8_t *copy = base_arena_alloc(&arena, pkey.len);
@@ -211,15 +211,15 @@ static size_t pack_keys(struct rng *rng, size_t n, uint8_t change, bool terms, s
     qsort(all, n, sizeof *all, by_pkey);
     for (size_t i = 0; i < n; i++) {
         struct lsmi_block_partition head = {
-            .pkey = all[i].pkey, .deletion = BASE_DELETION_NONE, .open = BASE_DELETION_NONE};
+            .pkey = all[i].pkey, .deletion = MODEL_DELETION_NONE, .open = MODEL_DELETION_NONE};
         base_buf_reset(&row);
-        ck_assert_int_eq(base_row_begin(&rb, &row, 1700000000000000 + rng_between(rng, 0, 60000)),
+        ck_assert_int_eq(model_row_begin(&rb, &row, 1700000000000000 + rng_between(rng, 0, 60000)),
                          BASE_OK);
-        ck_assert_int_eq(base_row_put_liveness(&rb, 0, 0), BASE_OK);
-        ck_assert_int_eq(base_row_put_value(&rb, 3, base_slice(all[i].pkey.data, 8)), BASE_OK);
-        base_row_end(&rb);
-        struct base_item item = {BASE_ITEM_ROW, base_slice(&at, 1), base_buf_view(&row),
-                                 BASE_DELETION_NONE, BASE_DELETION_NONE};
+        ck_assert_int_eq(model_row_put_liveness(&rb, 0, 0), BASE_OK);
+        ck_assert_int_eq(model_row_put_value(&rb, 3, base_slice(all[i].pkey.data, 8)), BASE_OK);
+        model_row_end(&rb);
+        struct model_item item = {MODEL_ITEM_ROW, base_slice(&at, 1), base_buf_view(&row),
+                                  MODEL_DELETION_NONE, MODEL_DELETION_NONE};
         ck_assert_int_eq(lsmi_builder_add_partition(&b, &head), BASE_OK);
         ck_assert_int_eq(lsmi_builder_add(&b, &item), BASE_OK);
     }
@@ -272,10 +272,10 @@ START_TEST(damaged_index_blocks_are_refused_or_harmless)
     for (int round = 0; round < 150; round++) {
         struct lsmi_index_builder ib;
         struct model m;
-        struct model_shape shape = {
+        struct sim_model_shape shape = {
             .partitions = 1 + rng_below(&rng, 40), .items_max = 2, .value_max = 4, .components = 1};
         lsmi_index_builder_init(&ib);
-        model_make(&m, &rng, &shape);
+        sim_model_make(&m, &rng, &shape);
         uint64_t offset = rng_below(&rng, 1 << 30);
         for (size_t i = 0; i < m.count; i++) {
             uint32_t len = 1 + (uint32_t)rng_below(&rng, 5000);
@@ -302,7 +302,7 @@ START_TEST(damaged_index_blocks_are_refused_or_harmless)
             lsmi_block_unpin(b);
         }
         lsmi_index_builder_fini(&ib);
-        model_free(&m);
+        sim_model_free(&m);
     }
     base_buf_fini(&whole);
     base_buf_fini(&bad);

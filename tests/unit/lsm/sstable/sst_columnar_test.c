@@ -3,12 +3,12 @@
  * could make scans return deleted rows. sst_test.c tests that the rows read back. */
 #include "base/compress.h"
 #include "base/fs.h"
-#include "model/type/key.h"
 #include "lsm/core/visitors.h"
 #include "lsm/inspect/inspect.h"
 #include "lsm/lsm.h"
 #include "lsm/sstable/block.h"
 #include "lsm/sstable/format.h"
+#include "model/type/key.h"
 #include "tests/lib/sim_fs.h"
 #include "tests/lib/typed_values.h"
 #include "tests/unit/lsm/sstable/sst_lib.h"
@@ -37,33 +37,33 @@ static void teardown(void)
 
 static void make_row(const struct series *s, uint32_t i, struct rng *rng, struct base_buf *out)
 {
-    struct base_row_builder b;
+    struct model_row_builder b;
     uint8_t value[TEXT_LEN_MAX];
-    struct base_cell cell = {.ts = 1000000 + i};
+    struct model_cell cell = {.ts = 1000000 + i};
     base_buf_reset(out);
-    ck_assert(!base_row_begin(&b, out, cell.ts) && !base_row_put_liveness(&b, 0, 0));
+    ck_assert(!model_row_begin(&b, out, cell.ts) && !model_row_put_liveness(&b, 0, 0));
     for (cell.column = 1; cell.column <= s->numbers; cell.column++) {
         cell.value = draw_typed_value(rng, cell.column, value);
-        BASE_ASSERT(base_row_put_cell(&b, &cell) == BASE_OK);
+        BASE_ASSERT(model_row_put_cell(&b, &cell) == BASE_OK);
     }
     rng_fill(rng, value, s->text_len);
     cell.value = base_slice(value, s->text_len);
-    ck_assert(!s->text_len || i < s->text_from || base_row_put_cell(&b, &cell) == BASE_OK);
-    base_row_end(&b);
+    ck_assert(!s->text_len || i < s->text_from || model_row_put_cell(&b, &cell) == BASE_OK);
+    model_row_end(&b);
 }
 
-static struct lsm_sstable_info write_series(const struct series *s, enum base_columnar_use use,
+static struct lsm_sstable_info write_series(const struct series *s, enum model_columnar_use use,
                                             int compressor, const char *path)
 {
     static const uint8_t pkey[] = {0, 0, 0, 0, 0, 0, 0, 0, 'p', 0, 1};
     struct lsmi_sst_params params = test_params(sim_fs_port(fs), path);
-    const struct base_partition head = {{pkey, sizeof pkey}, BASE_DELETION_NONE, {0}};
+    const struct model_partition head = {{pkey, sizeof pkey}, MODEL_DELETION_NONE, {0}};
     struct rng rng = rng_seeded(1);
     struct lsm_sstable_info info;
     struct lsmi_sst_writer *w;
     struct base_err err;
     struct base_buf row;
-    uint8_t ckey[1 + GROUP_LEN + 4 + 1] = {BASE_KEY_NEXT, [sizeof ckey - 1] = BASE_KEY_AT};
+    uint8_t ckey[1 + GROUP_LEN + 4 + 1] = {MODEL_KEY_NEXT, [sizeof ckey - 1] = MODEL_KEY_AT};
     base_buf_init(&row, 1 << 20);
     params.columnar = use;
     params.compressor = compressor;
@@ -76,8 +76,8 @@ static struct lsm_sstable_info write_series(const struct series *s, enum base_co
         }
         base_put_be32(ckey + 1 + GROUP_LEN, i);
         make_row(s, i, &rng, &row);
-        const struct base_item item = {
-            .kind = BASE_ITEM_ROW, .ckey = {ckey, sizeof ckey}, .row = base_buf_view(&row)};
+        const struct model_item item = {
+            .kind = MODEL_ITEM_ROW, .ckey = {ckey, sizeof ckey}, .row = base_buf_view(&row)};
         ck_ok(lsmi_sst_writer_item(w, &item, &err), err);
     }
     ck_ok(lsmi_sst_writer_finish(w, &info, &err), err);
@@ -102,13 +102,13 @@ static int note_block(void *ctx, const struct lsm_sstable_block *block)
     return BASE_OK;
 }
 
-static int skip_partition(void *ctx, const struct base_partition *partition, bool continued)
+static int skip_partition(void *ctx, const struct model_partition *partition, bool continued)
 {
     (void)ctx, (void)partition, (void)continued;
     return BASE_OK;
 }
 
-static int skip_item(void *ctx, const struct base_item *item)
+static int skip_item(void *ctx, const struct model_item *item)
 {
     (void)ctx, (void)item;
     return BASE_OK;
@@ -129,18 +129,18 @@ static const struct {
     uint32_t rows_min;    /* of every columnar block; 0 if there must be none */
     uint32_t percent_max; /* of the size of the file with row blocks */
 } choices[] = {
-    {{.rows = BASE_CUTTER_ROWS_MIN - 1, .numbers = 20}, 0, 101},
-    {{.rows = BASE_CUTTER_ROWS_MIN, .numbers = 20}, BASE_CUTTER_ROWS_MIN, 100},
+    {{.rows = MODEL_CUTTER_ROWS_MIN - 1, .numbers = 20}, 0, 101},
+    {{.rows = MODEL_CUTTER_ROWS_MIN, .numbers = 20}, MODEL_CUTTER_ROWS_MIN, 100},
     {{.rows = 31, .numbers = 3}, 0, 101},
     {{.rows = 32, .numbers = 3}, 32, 100},
     {{.rows = 512, .numbers = 3}, 512, 50},
     {{.rows = 513, .numbers = 3}, 256, 50},
     {{.rows = 5121, .numbers = 3}, 256, 40},
-    {{.rows = 2000, .numbers = 90}, BASE_CUTTER_ROWS_MIN, 50},
-    {{.rows = 2000, .numbers = 3, .text_len = 100}, BASE_CUTTER_ROWS_MIN, 95},
-    {{.rows = 2000, .numbers = 3, .text_len = 200, .text_from = 1000}, BASE_CUTTER_ROWS_MIN, 95},
+    {{.rows = 2000, .numbers = 90}, MODEL_CUTTER_ROWS_MIN, 50},
+    {{.rows = 2000, .numbers = 3, .text_len = 100}, MODEL_CUTTER_ROWS_MIN, 95},
+    {{.rows = 2000, .numbers = 3, .text_len = 200, .text_from = 1000}, MODEL_CUTTER_ROWS_MIN, 95},
     {{.rows = 2000, .numbers = 3, .has_groups = true}, 32, 100},
-    {{.rows = 2000, .text_len = 20}, BASE_CUTTER_ROWS_MIN, 100},
+    {{.rows = 2000, .text_len = 20}, MODEL_CUTTER_ROWS_MIN, 100},
     {{.rows = 2000, .text_len = 100}, 0, 101},
     {{.rows = 200, .numbers = 3, .text_len = 1000}, 0, 101},
     {{.rows = 200, .numbers = 3, .text_len = TEXT_LEN_MAX}, 0, 101},
@@ -149,9 +149,9 @@ static const struct {
 START_TEST(columnar_blocks_save_space_and_are_near_the_block_size)
 {
     const struct series *s = &choices[_i].series;
-    const struct lsm_sstable_info rows = write_series(s, BASE_COLUMNAR_NEVER, BASE_COMPRESS_LZ4,
+    const struct lsm_sstable_info rows = write_series(s, MODEL_COLUMNAR_NEVER, BASE_COMPRESS_LZ4,
                                                       "rows.sst"),
-                                  info = write_series(s, BASE_COLUMNAR_IF_SMALLER,
+                                  info = write_series(s, MODEL_COLUMNAR_IF_SMALLER,
                                                       BASE_COMPRESS_LZ4, "t.sst");
     const bool is_columnar = choices[_i].rows_min > 0;
     const struct extremes e = find_extremes("t.sst");
@@ -177,7 +177,7 @@ START_TEST(a_false_summary_is_corruption)
     struct base_buf forged;
     const char *problem;
     const struct lsm_sstable_info info =
-        write_series(&(struct series){.rows = 40, .numbers = 3}, BASE_COLUMNAR_ALWAYS,
+        write_series(&(struct series){.rows = 40, .numbers = 3}, MODEL_COLUMNAR_ALWAYS,
                      BASE_COMPRESS_NONE, "t.sst");
     const struct lsm_sstable_block block = find_extremes("t.sst").last;
     const uint64_t salt = lsmi_sst_salt(&info);
@@ -185,7 +185,7 @@ START_TEST(a_false_summary_is_corruption)
     ck_assert(!base_buf_put(&forged, sim_fs_bytes(fs, "t.sst").data, block.size));
     /* The summary follows the pkey, the length of the extras and three counts. */
     const uint8_t *name = memchr(forged.data + 4, 'p', forged.len - 4);
-    forged.data[name - forged.data + 3 + 1 + 6] ^= BASE_COLUMNAR_HAS_TOMBSTONES;
+    forged.data[name - forged.data + 3 + 1 + 6] ^= MODEL_COLUMNAR_HAS_TOMBSTONES;
     ck_assert(!lsmi_frame_append_trailer(&forged, 0, BASE_COMPRESS_NONE, block.size, salt, 0));
     ck_ok(base_fs_open(sim_fs_port(fs), "t.sst", BASE_OPEN_WRITE, &file, &err), err);
     ck_ok(base_file_write(file, 0, forged.data, forged.len, &err), err);

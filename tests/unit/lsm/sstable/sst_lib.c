@@ -4,14 +4,14 @@
 
 #include "base/arena.h"
 #include "base/compress.h"
-#include "model/row/read.h"
-#include "model/type/key.h"
 #include "lsm/sstable/outline.h"
 #include "lsm/sstable/sstable.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "tests/lib/typed_values.h"
 
-static const struct base_range whole_range = {{NULL, 0}, {NULL, 0}};
-const struct base_slices slices_whole = {&whole_range, 1};
+static const struct model_range whole_range = {{NULL, 0}, {NULL, 0}};
+const struct model_slices slices_whole = {&whole_range, 1};
 
 /* Generation. */
 
@@ -23,7 +23,7 @@ static struct base_slice keep(struct base_arena *arena, const void *data, size_t
 }
 
 /* Returns a large value, sometimes of about the least such length, or else `small`. */
-static struct base_slice maybe_enlarge(struct rng *rng, const struct model_shape *shape,
+static struct base_slice maybe_enlarge(struct rng *rng, const struct sim_model_shape *shape,
                                        struct base_slice small)
 {
     static uint8_t large[20000];
@@ -37,49 +37,49 @@ static struct base_slice maybe_enlarge(struct rng *rng, const struct model_shape
 }
 
 /* Adds either a collection (a complex deletion and some elements) or a counter with one shard. */
-static void put_complex(struct rng *rng, const struct model_shape *shape,
-                        struct base_row_builder *b, uint32_t column)
+static void put_complex(struct rng *rng, const struct sim_model_shape *shape,
+                        struct model_row_builder *b, uint32_t column)
 {
-    struct base_cell cell = {.column = column, .ts = rng_between(rng, 1, 1000000)};
+    struct model_cell cell = {.column = column, .ts = rng_between(rng, 1, 1000000)};
     if (rng_chance(rng, 30)) {
         uint8_t shard[18];
         rng_fill(rng, shard, 16);
         shard[16] = (uint8_t)rng_below(rng, 128);
         shard[17] = (uint8_t)rng_below(rng, 128);
-        cell.flags = BASE_CELL_COUNTER;
+        cell.flags = MODEL_CELL_COUNTER;
         cell.value = base_slice(shard, sizeof shard);
-        ck_assert_int_eq(base_row_put_cell(b, &cell), BASE_OK);
+        ck_assert_int_eq(model_row_put_cell(b, &cell), BASE_OK);
         return;
     }
-    cell.flags = BASE_CELL_COMPLEX_DELETION;
+    cell.flags = MODEL_CELL_COMPLEX_DELETION;
     cell.local_s = 100;
-    ck_assert_int_eq(base_row_put_cell(b, &cell), BASE_OK);
+    ck_assert_int_eq(model_row_put_cell(b, &cell), BASE_OK);
     cell.flags = 0;
     for (uint8_t path = 0; path < rng_below(rng, 5); path++) {
         cell.path = base_slice(&path, 1);
         cell.path_original = rng_chance(rng, 20) ? BASE_SLICE_LIT("was") : (struct base_slice){0};
         cell.value = maybe_enlarge(rng, shape, BASE_SLICE_LIT("element"));
-        ck_assert_int_eq(base_row_put_cell(b, &cell), BASE_OK);
+        ck_assert_int_eq(model_row_put_cell(b, &cell), BASE_OK);
     }
 }
 
 static struct base_slice random_row(struct rng *rng, struct base_arena *arena,
-                                    const struct model_shape *shape)
+                                    const struct sim_model_shape *shape)
 {
     const size_t value_max = shape->value_max;
     struct base_buf buf;
-    struct base_row_builder b;
+    struct model_row_builder b;
     base_buf_init(&buf, SIZE_MAX / 2);
-    ck_assert_int_eq(base_row_begin(&b, &buf, rng_between(rng, 1, 1000000)), BASE_OK);
+    ck_assert_int_eq(model_row_begin(&b, &buf, rng_between(rng, 1, 1000000)), BASE_OK);
     if (rng_chance(rng, 80))
-        ck_assert_int_eq(base_row_put_liveness(&b, rng_chance(rng, 10) ? 100 : 0, 5000), BASE_OK);
+        ck_assert_int_eq(model_row_put_liveness(&b, rng_chance(rng, 10) ? 100 : 0, 5000), BASE_OK);
     if (rng_chance(rng, 10))
         ck_assert_int_eq(
-            base_row_put_deletion(&b, (struct base_deletion){rng_between(rng, 1, 1000), 77}),
+            model_row_put_deletion(&b, (struct model_deletion){rng_between(rng, 1, 1000), 77}),
             BASE_OK);
     if (rng_chance(rng, 5))
-        ck_assert_int_eq(base_row_put_originals(&b, BASE_SLICE_LIT("\3"
-                                                                   "1.0")),
+        ck_assert_int_eq(model_row_put_originals(&b, BASE_SLICE_LIT("\3"
+                                                                    "1.0")),
                          BASE_OK);
     uint32_t columns = 1 + (uint32_t)rng_below(rng, 3 + shape->has_typed_values);
     for (uint32_t column = 1; column <= columns; column++) {
@@ -88,26 +88,26 @@ static struct base_slice random_row(struct rng *rng, struct base_arena *arena,
                                           : rng_below(rng, value_max < 100 ? value_max + 1 : 100);
         for (size_t i = 0; i < len; i++)
             value[i] = rng_chance(rng, 50) ? 'v' : (uint8_t)rng_u64(rng);
-        struct base_cell cell = {
+        struct model_cell cell = {
             .column = column, .ts = rng_between(rng, 1, 1000000), .value = {value, len}};
         cell.value = maybe_enlarge(rng, shape, cell.value);
         if (shape->has_typed_values && column > 1)
             cell.value = draw_typed_value(rng, column, value);
         if (rng_chance(rng, 10)) {
-            cell.flags = BASE_CELL_DEAD;
+            cell.flags = MODEL_CELL_DEAD;
             cell.value = (struct base_slice){0};
             cell.local_s = rng_between(rng, 1, 10000);
         } else if (rng_chance(rng, 10)) {
-            cell.flags = BASE_CELL_EXPIRING;
+            cell.flags = MODEL_CELL_EXPIRING;
             cell.ttl = 60;
             cell.local_s = rng_between(rng, 60, 10000);
         }
-        ck_assert_int_eq(base_row_put_cell(&b, &cell), BASE_OK);
+        ck_assert_int_eq(model_row_put_cell(&b, &cell), BASE_OK);
         free(value);
     }
     if (rng_chance(rng, 10))
         put_complex(rng, shape, &b, shape->has_typed_values ? 5 : columns + 1);
-    base_row_end(&b);
+    model_row_end(&b);
     struct base_slice row = keep(arena, buf.data, buf.len);
     base_buf_fini(&buf);
     return row;
@@ -117,7 +117,7 @@ static size_t random_prefix(struct rng *rng, uint8_t *key, uint8_t components)
 {
     size_t n = 0;
     for (uint8_t i = 0; i < components; i++) {
-        key[n++] = BASE_KEY_NEXT;
+        key[n++] = MODEL_KEY_NEXT;
         /* Vary the lengths, which the key heads must distinguish. */
         size_t len = i == 0 ? 2 : 1 + rng_below(rng, 6);
         for (size_t j = 0; j < len; j++)
@@ -129,7 +129,7 @@ static size_t random_prefix(struct rng *rng, uint8_t *key, uint8_t components)
 static struct base_slice with_common(struct base_arena *arena, size_t common, struct base_slice key)
 {
     uint8_t *p = base_arena_alloc(arena, 1 + common + key.len);
-    p[0] = BASE_KEY_NEXT;
+    p[0] = MODEL_KEY_NEXT;
     memset(p + 1, 'a', common);
     memcpy(p + 1 + common, key.data, key.len);
     return base_slice(p, 1 + common + key.len);
@@ -141,31 +141,31 @@ static struct base_slice random_ckey(struct rng *rng, struct base_arena *arena, 
     uint8_t key[64];
     size_t n = random_prefix(
         rng, key, marker && components ? (uint8_t)rng_below(rng, components + 1u) : components);
-    key[n++] = !marker ? BASE_KEY_AT : rng_chance(rng, 50) ? BASE_KEY_BEFORE : BASE_KEY_AFTER;
+    key[n++] = !marker ? MODEL_KEY_AT : rng_chance(rng, 50) ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER;
     return keep(arena, key, n);
 }
 
 static int by_ckey(const void *a, const void *b)
 {
-    return base_slice_compare(((const struct base_item *)a)->ckey,
-                              ((const struct base_item *)b)->ckey);
+    return base_slice_compare(((const struct model_item *)a)->ckey,
+                              ((const struct model_item *)b)->ckey);
 }
 
-static struct base_deletion random_deletion(struct rng *rng)
+static struct model_deletion random_deletion(struct rng *rng)
 {
-    return (struct base_deletion){rng_between(rng, -5, 5), rng_between(rng, 100, 102)};
+    return (struct model_deletion){rng_between(rng, -5, 5), rng_between(rng, 100, 102)};
 }
 
-static void make_items(struct model *m, struct model_partition *p, struct rng *rng,
-                       const struct model_shape *shape, size_t count)
+static void make_items(struct model *m, struct sim_model_partition *p, struct rng *rng,
+                       const struct sim_model_shape *shape, size_t count)
 {
-    struct base_item *items = base_arena_alloc(&m->arena, (count + 1) * sizeof *items);
+    struct model_item *items = base_arena_alloc(&m->arena, (count + 1) * sizeof *items);
     size_t n = 0;
     for (size_t i = 0; i < count; i++) {
         bool marker = rng_chance(rng, shape->marker_percent);
-        items[i] = (struct base_item){.kind = marker ? BASE_ITEM_MARKER : BASE_ITEM_ROW,
-                                      .before = BASE_DELETION_NONE,
-                                      .after = BASE_DELETION_NONE};
+        items[i] = (struct model_item){.kind = marker ? MODEL_ITEM_MARKER : MODEL_ITEM_ROW,
+                                       .before = MODEL_DELETION_NONE,
+                                       .after = MODEL_DELETION_NONE};
         items[i].ckey = random_ckey(rng, &m->arena, shape->components, marker);
         if (shape->common)
             items[i].ckey = with_common(&m->arena, shape->common, items[i].ckey);
@@ -173,32 +173,32 @@ static void make_items(struct model *m, struct model_partition *p, struct rng *r
             items[i].row = random_row(rng, &m->arena, shape);
     }
     qsort(items, count, sizeof *items, by_ckey);
-    struct base_deletion open = BASE_DELETION_NONE;
+    struct model_deletion open = MODEL_DELETION_NONE;
     for (size_t i = 0; i < count; i++) {
         if (n && base_slice_equal(items[n - 1].ckey, items[i].ckey))
             continue;
-        if (items[i].kind == BASE_ITEM_MARKER) {
-            struct base_deletion after =
-                rng_chance(rng, 40) ? BASE_DELETION_NONE : random_deletion(rng);
-            if (base_deletion_equal(open, after))
+        if (items[i].kind == MODEL_ITEM_MARKER) {
+            struct model_deletion after =
+                rng_chance(rng, 40) ? MODEL_DELETION_NONE : random_deletion(rng);
+            if (model_deletion_equal(open, after))
                 continue;
             items[i].before = open;
             items[i].after = open = after;
         }
         items[n++] = items[i];
     }
-    if (!base_deletion_is_none(open)) {
-        uint8_t end = BASE_KEY_AFTER;
+    if (!model_deletion_is_none(open)) {
+        uint8_t end = MODEL_KEY_AFTER;
         struct base_slice last = n ? items[n - 1].ckey : (struct base_slice){0};
         if (last.len == 1 &&
             /* reuse the marker that is already at the end to close the range */
             last.data[0] == end) {
-            items[n - 1].after = BASE_DELETION_NONE;
-            if (base_deletion_is_none(items[n - 1].before))
+            items[n - 1].after = MODEL_DELETION_NONE;
+            if (model_deletion_is_none(items[n - 1].before))
                 n--;
         } else {
-            items[n++] = (struct base_item){
-                BASE_ITEM_MARKER, keep(&m->arena, &end, 1), {0}, open, BASE_DELETION_NONE};
+            items[n++] = (struct model_item){
+                MODEL_ITEM_MARKER, keep(&m->arena, &end, 1), {0}, open, MODEL_DELETION_NONE};
         }
     }
     p->items = items;
@@ -207,11 +207,11 @@ static void make_items(struct model *m, struct model_partition *p, struct rng *r
 
 static int by_pkey(const void *a, const void *b)
 {
-    return base_slice_compare(((const struct model_partition *)a)->pkey,
-                              ((const struct model_partition *)b)->pkey);
+    return base_slice_compare(((const struct sim_model_partition *)a)->pkey,
+                              ((const struct sim_model_partition *)b)->pkey);
 }
 
-void model_make(struct model *m, struct rng *rng, const struct model_shape *shape)
+void sim_model_make(struct model *m, struct rng *rng, const struct sim_model_shape *shape)
 {
     *m = (struct model){0};
     base_arena_init(&m->arena);
@@ -219,7 +219,7 @@ void model_make(struct model *m, struct rng *rng, const struct model_shape *shap
     struct base_buf pkey;
     base_buf_init(&pkey, 1 << 20);
     for (size_t i = 0; i < shape->partitions; i++) {
-        static uint8_t pk[BASE_KEY_LEN_MAX];
+        static uint8_t pk[MODEL_KEY_LEN_MAX];
         size_t len = 1 + rng_below(rng, 40);
         if (rng_one_in(rng, 200))
             len = rng_chance(rng, 98) ? 100 + rng_below(rng, 300) : sizeof pk;
@@ -233,15 +233,15 @@ void model_make(struct model *m, struct rng *rng, const struct model_shape *shap
             base_put_le16(pk, (uint16_t)rng_below(rng, shape->key_space));
         }
         base_buf_reset(&pkey);
-        ck_assert_int_eq(base_pkey_put(base_slice(pk, len), &pkey), BASE_OK);
+        ck_assert_int_eq(model_pkey_put(base_slice(pk, len), &pkey), BASE_OK);
         m->partitions[i].pkey = keep(&m->arena, pkey.data, pkey.len);
     }
     base_buf_fini(&pkey);
     qsort(m->partitions, shape->partitions, sizeof *m->partitions, by_pkey);
     for (size_t i = 0; i < shape->partitions; i++) {
-        struct model_partition *p = &m->partitions[m->count];
-        *p =
-            (struct model_partition){.pkey = m->partitions[i].pkey, .deletion = BASE_DELETION_NONE};
+        struct sim_model_partition *p = &m->partitions[m->count];
+        *p = (struct sim_model_partition){.pkey = m->partitions[i].pkey,
+                                          .deletion = MODEL_DELETION_NONE};
         if (m->count && base_slice_equal(p->pkey, p[-1].pkey))
             continue;
         size_t items = shape->wide_first && m->count == 0 ? shape->items_max
@@ -251,12 +251,12 @@ void model_make(struct model *m, struct rng *rng, const struct model_shape *shap
             p->deletion = random_deletion(rng);
         if (rng_chance(rng, shape->static_percent))
             p->static_row = random_row(rng, &m->arena, shape);
-        if (p->item_count || p->static_row.len || !base_deletion_is_none(p->deletion))
+        if (p->item_count || p->static_row.len || !model_deletion_is_none(p->deletion))
             m->count++;
     }
 }
 
-void model_free(struct model *m)
+void sim_model_free(struct model *m)
 {
     base_arena_fini(&m->arena);
     free(m->partitions);
@@ -288,15 +288,15 @@ static void put_row(struct base_buf *out, struct base_slice row)
     }
 }
 
-static void put_deletion(struct base_buf *out, struct base_deletion d)
+static void put_deletion(struct base_buf *out, struct model_deletion d)
 {
-    int rc = base_deletion_is_none(d)
+    int rc = model_deletion_is_none(d)
                  ? base_buf_printf(out, "- ")
                  : base_buf_printf(out, "%lld@%lld ", (long long)d.ts, (long long)d.local_s);
     ck_assert_int_eq(rc, BASE_OK);
 }
 
-static void dump_partition(struct base_buf *out, const struct base_partition *p)
+static void dump_partition(struct base_buf *out, const struct model_partition *p)
 {
     ck_assert_int_eq(base_buf_printf(out, "P "), BASE_OK);
     put_hex(out, p->pkey);
@@ -305,11 +305,11 @@ static void dump_partition(struct base_buf *out, const struct base_partition *p)
     ck_assert_int_eq(base_buf_printf(out, "\n"), BASE_OK);
 }
 
-static void dump_item(struct base_buf *out, const struct base_item *item)
+static void dump_item(struct base_buf *out, const struct model_item *item)
 {
-    ck_assert_int_eq(base_buf_printf(out, item->kind == BASE_ITEM_ROW ? "  R " : "  M "), BASE_OK);
+    ck_assert_int_eq(base_buf_printf(out, item->kind == MODEL_ITEM_ROW ? "  R " : "  M "), BASE_OK);
     put_hex(out, item->ckey);
-    if (item->kind == BASE_ITEM_ROW) {
+    if (item->kind == MODEL_ITEM_ROW) {
         put_row(out, item->row);
     } else {
         put_deletion(out, item->before);
@@ -318,11 +318,11 @@ static void dump_item(struct base_buf *out, const struct base_item *item)
     ck_assert_int_eq(base_buf_printf(out, "\n"), BASE_OK);
 }
 
-int source_dump(struct base_source *src, struct base_buf *out, struct base_err *err)
+int source_dump(struct model_source *src, struct base_buf *out, struct base_err *err)
 {
     for (;;) {
-        struct base_partition p;
-        struct base_item item;
+        struct model_partition p;
+        struct model_item item;
         int rc = src->ops->partition(src, &p, err);
         if (rc || p.pkey.len == 0)
             return rc;
@@ -331,7 +331,7 @@ int source_dump(struct base_source *src, struct base_buf *out, struct base_err *
             rc = src->ops->next(src, &item, err);
             if (rc)
                 return rc;
-            if (item.kind == BASE_ITEM_END)
+            if (item.kind == MODEL_ITEM_END)
                 break;
             dump_item(out, &item);
         }
@@ -341,33 +341,36 @@ int source_dump(struct base_source *src, struct base_buf *out, struct base_err *
 static struct base_slice marker_position(struct base_slice bound, bool lo, uint8_t scratch[256])
 {
     memcpy(scratch, bound.data, bound.len);
-    if (scratch[bound.len - 1] == BASE_KEY_AT)
-        scratch[bound.len - 1] = lo ? BASE_KEY_BEFORE : BASE_KEY_AFTER;
+    if (scratch[bound.len - 1] == MODEL_KEY_AT)
+        scratch[bound.len - 1] = lo ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER;
     return base_slice(scratch, bound.len);
 }
 
 /* Stores the items of slice `r` in `items` in ascending order, and returns their number. `lo_key`
  * and `hi_key` hold the keys of the markers at the slice bounds. */
-static size_t slice_items(const struct model_partition *p, const struct base_range *r,
-                          struct base_item *items, uint8_t lo_key[256], uint8_t hi_key[256])
+static size_t slice_items(const struct sim_model_partition *p, const struct model_range *r,
+                          struct model_item *items, uint8_t lo_key[256], uint8_t hi_key[256])
 {
     size_t n = 0;
-    struct base_deletion open = BASE_DELETION_NONE;
+    struct model_deletion open = MODEL_DELETION_NONE;
     bool none = r->lo.len && r->hi.len &&
                 (base_slice_compare(r->lo, r->hi) > 0 ||
-                 (base_slice_equal(r->lo, r->hi) && r->lo.data[r->lo.len - 1] != BASE_KEY_AT));
+                 (base_slice_equal(r->lo, r->hi) && r->lo.data[r->lo.len - 1] != MODEL_KEY_AT));
     if (none)
         return 0;
     for (size_t i = 0; i < p->item_count && r->lo.len; i++)
         if (base_slice_compare(p->items[i].ckey, r->lo) <= 0 &&
-            p->items[i].kind == BASE_ITEM_MARKER)
+            p->items[i].kind == MODEL_ITEM_MARKER)
             open = p->items[i].after;
-    if (!base_deletion_is_none(open))
-        items[n++] = (struct base_item){
-            BASE_ITEM_MARKER, marker_position(r->lo, true, lo_key), {0}, BASE_DELETION_NONE, open};
+    if (!model_deletion_is_none(open))
+        items[n++] = (struct model_item){MODEL_ITEM_MARKER,
+                                         marker_position(r->lo, true, lo_key),
+                                         {0},
+                                         MODEL_DELETION_NONE,
+                                         open};
     for (size_t i = 0; i < p->item_count; i++) {
-        const struct base_item *it = &p->items[i];
-        bool marker = it->kind == BASE_ITEM_MARKER;
+        const struct model_item *it = &p->items[i];
+        bool marker = it->kind == MODEL_ITEM_MARKER;
         if (r->lo.len && (base_slice_compare(it->ckey, r->lo) < 0 ||
                           (marker && base_slice_equal(it->ckey, r->lo))))
             continue;
@@ -378,25 +381,28 @@ static size_t slice_items(const struct model_partition *p, const struct base_ran
         if (marker)
             open = it->after;
     }
-    if (!base_deletion_is_none(open) && r->hi.len)
-        items[n++] = (struct base_item){
-            BASE_ITEM_MARKER, marker_position(r->hi, false, hi_key), {0}, open, BASE_DELETION_NONE};
+    if (!model_deletion_is_none(open) && r->hi.len)
+        items[n++] = (struct model_item){MODEL_ITEM_MARKER,
+                                         marker_position(r->hi, false, hi_key),
+                                         {0},
+                                         open,
+                                         MODEL_DELETION_NONE};
     return n;
 }
 
-void model_read(const struct model *m, const struct base_read *cmd, struct base_buf *out)
+void sim_model_read(const struct model *m, const struct model_read *cmd, struct base_buf *out)
 {
     for (size_t i = 0; i < m->count; i++) {
-        const struct model_partition *p = &m->partitions[i];
-        int64_t token = base_token_get(p->pkey.data);
+        const struct sim_model_partition *p = &m->partitions[i];
+        int64_t token = model_token_get(p->pkey.data);
         if (cmd->pkey.len
                 ? !base_slice_equal(cmd->pkey, p->pkey)
                 : token <= cmd->token_after || token > cmd->token_upto ||
                       (cmd->start_pkey.len && base_slice_compare(p->pkey, cmd->start_pkey) < 0))
             continue;
-        struct base_partition head = {p->pkey, p->deletion, p->static_row};
+        struct model_partition head = {p->pkey, p->deletion, p->static_row};
         dump_partition(out, &head);
-        struct base_item *items = malloc((p->item_count + 2) * sizeof *items);
+        struct model_item *items = malloc((p->item_count + 2) * sizeof *items);
         uint8_t lo[256], hi[256];
         for (size_t s = 0; s < cmd->slices.count; s++) {
             size_t slice = cmd->reversed ? cmd->slices.count - 1 - s : s;
@@ -409,7 +415,7 @@ void model_read(const struct model *m, const struct base_read *cmd, struct base_
 }
 
 static struct base_slice random_bound(struct rng *rng, struct base_arena *arena,
-                                      const struct model_partition *near)
+                                      const struct sim_model_partition *near)
 {
     if (near && near->item_count && rng_chance(rng, 70))
         return near->items[rng_below(rng, near->item_count)].ckey;
@@ -421,12 +427,12 @@ static int by_bytes(const void *a, const void *b)
     return base_slice_compare(*(const struct base_slice *)a, *(const struct base_slice *)b);
 }
 
-struct base_slices random_slices(struct rng *rng, struct base_arena *arena,
-                                 const struct model_partition *near)
+struct model_slices random_slices(struct rng *rng, struct base_arena *arena,
+                                  const struct sim_model_partition *near)
 {
     size_t wanted = 1 + rng_below(rng, 4), n = 0, bounds_count = 0;
     struct base_slice bounds[8];
-    struct base_range *ranges = base_arena_alloc(arena, wanted * sizeof *ranges);
+    struct model_range *ranges = base_arena_alloc(arena, wanted * sizeof *ranges);
     for (size_t i = 0; i < wanted * 2; i++) {
         bounds[bounds_count++] = random_bound(rng, arena, near);
         if (i % 2 && rng_chance(rng, 40)) /* single-row slice */
@@ -436,7 +442,7 @@ struct base_slices random_slices(struct rng *rng, struct base_arena *arena,
     for (size_t i = 0; i + 1 < bounds_count; i += 2) {
         if (n && base_slice_compare(bounds[i], ranges[n - 1].hi) <= 0)
             continue;
-        ranges[n++] = (struct base_range){bounds[i], bounds[i + 1]};
+        ranges[n++] = (struct model_range){bounds[i], bounds[i + 1]};
     }
     if (n && rng_chance(rng, 20))
         ranges[0].lo = (struct base_slice){0};
@@ -444,7 +450,7 @@ struct base_slices random_slices(struct rng *rng, struct base_arena *arena,
         ranges[n - 1].hi = (struct base_slice){0};
     if (rng_one_in(rng, 30))
         n = 0;
-    return (struct base_slices){ranges, n};
+    return (struct model_slices){ranges, n};
 }
 
 /* Writing. */
@@ -471,16 +477,16 @@ struct lsmi_sst_params test_params(struct base_fs *fs, const char *path)
     return params;
 }
 
-void model_write(const struct model *m, const struct lsmi_sst_params *params,
-                 struct lsm_sstable_info *info)
+void sim_model_write(const struct model *m, const struct lsmi_sst_params *params,
+                     struct lsm_sstable_info *info)
 {
     struct base_err err;
     struct lsmi_sst_writer *w;
     struct lsm_sstable_info ignored;
     ck_ok(lsmi_sst_writer_open(params, &w, &err), err);
     for (size_t i = 0; i < m->count; i++) {
-        const struct model_partition *p = &m->partitions[i];
-        struct base_partition head = {p->pkey, p->deletion, p->static_row};
+        const struct sim_model_partition *p = &m->partitions[i];
+        struct model_partition head = {p->pkey, p->deletion, p->static_row};
         ck_ok(lsmi_sst_writer_partition(w, &head, &err), err);
         for (size_t j = 0; j < p->item_count; j++)
             ck_ok(lsmi_sst_writer_item(w, &p->items[j], &err), err);

@@ -9,10 +9,10 @@
 #include "base/checksum.h"
 #include "base/compress.h"
 #include "base/fs.h"
-#include "model/row/read.h"
-#include "model/type/key.h"
 #include "lsm/lsm.h"
 #include "lsm/sstable/format.h"
+#include "model/row/read.h"
+#include "model/type/key.h"
 #include "tests/lib/columnar_census.h"
 #include "tests/lib/scale.h"
 #include "tests/lib/sim_fs.h"
@@ -29,13 +29,13 @@ static struct lsm_sstable *open_sst(struct sim_fs *fs, struct lsmi_cache *cache)
 }
 
 static void check_read(struct lsm_sstable *sst, struct lsmi_sst_source *src, const struct model *m,
-                       const struct base_read *cmd, const char *what)
+                       const struct model_read *cmd, const char *what)
 {
     struct base_err err;
     struct base_buf expected, got;
     base_buf_init(&expected, SIZE_MAX / 2);
     base_buf_init(&got, SIZE_MAX / 2);
-    model_read(m, cmd, &expected);
+    sim_model_read(m, cmd, &expected);
     ck_ok(lsmi_sst_source_init(src, sst, cmd, &err), err);
     ck_ok(source_dump(&src->source, &got, &err), err);
     src->source.ops->close(&src->source);
@@ -61,8 +61,8 @@ static void random_reads(struct rng *rng, struct lsm_sstable *sst, const struct 
     struct base_arena arena;
     base_arena_init(&arena);
     for (size_t i = 0; i < count; i++) {
-        struct base_read cmd = BASE_READ_INIT;
-        const struct model_partition *p =
+        struct model_read cmd = MODEL_READ_INIT;
+        const struct sim_model_partition *p =
             m->count ? &m->partitions[rng_below(rng, m->count)] : NULL;
         cmd.reversed = rng_chance(rng, 50);
         cmd.slices = rng_chance(rng, 25) ? slices_whole : random_slices(rng, &arena, p);
@@ -73,11 +73,12 @@ static void random_reads(struct rng *rng, struct lsm_sstable *sst, const struct 
         } else {
             if (p && rng_chance(rng, 70))
                 cmd.token_after =
-                    base_token_get(m->partitions[rng_below(rng, m->count)].pkey.data) -
+                    model_token_get(m->partitions[rng_below(rng, m->count)].pkey.data) -
                     (int64_t)rng_below(rng, 2);
             if (p && rng_chance(rng, 70))
-                cmd.token_upto = base_token_get(m->partitions[rng_below(rng, m->count)].pkey.data) -
-                                 (int64_t)rng_below(rng, 2);
+                cmd.token_upto =
+                    model_token_get(m->partitions[rng_below(rng, m->count)].pkey.data) -
+                    (int64_t)rng_below(rng, 2);
             if (p && rng_chance(rng, 30))
                 cmd.start_pkey = p->pkey;
             check_read(sst, &src, m, &cmd, "token range");
@@ -88,7 +89,7 @@ static void random_reads(struct rng *rng, struct lsm_sstable *sst, const struct 
     lsmi_sst_source_fini(&src);
 }
 
-static void round_trip(uint64_t seed, const struct model_shape *shape, int compressor,
+static void round_trip(uint64_t seed, const struct sim_model_shape *shape, int compressor,
                        uint32_t block_size, size_t cache_size, size_t reads)
 {
     struct rng rng = rng_seeded(seed);
@@ -97,20 +98,20 @@ static void round_trip(uint64_t seed, const struct model_shape *shape, int compr
     struct model m;
     struct base_err err;
     struct lsm_sstable_info info, again;
-    model_make(&m, &rng, shape);
+    sim_model_make(&m, &rng, shape);
     struct lsmi_sst_params params = test_params(sim_fs_port(fs), path);
     params.compressor = compressor;
     params.block_size = block_size;
-    params.columnar = (enum base_columnar_use)(seed % 3);
+    params.columnar = (enum model_columnar_use)(seed % 3);
     params.bloom_fp_chance = seed % 5 == 0 ? 1 : 0.01;
-    model_write(&m, &params, &info);
+    sim_model_write(&m, &params, &info);
     struct lsm_sstable *sst = open_sst(fs, cache);
     lsm_sstable_get_info(sst, &again);
     ck_assert_mem_eq(&info, &again, sizeof info);
     ck_assert_uint_eq(info.partition_count, m.count);
     ck_ok(lsm_sstable_verify(sst, NULL, &err), err);
     struct lsmi_sst_source src = {0};
-    struct base_read all = BASE_READ_INIT;
+    struct model_read all = MODEL_READ_INIT;
     all.slices = slices_whole;
     check_read(sst, &src, &m, &all, "everything");
     all.reversed = true;
@@ -123,14 +124,14 @@ static void round_trip(uint64_t seed, const struct model_shape *shape, int compr
     random_reads(&rng, sst, &m, reads);
     lsmi_sst_release(sst);
     lsmi_cache_free(cache);
-    model_free(&m);
+    sim_model_free(&m);
     sim_fs_free(fs);
 }
 
 START_TEST(random_tables_read_back)
 {
     uint64_t rounds = test_rounds(6), seed = test_seed(1) + (uint64_t)_i * 1000;
-    static const struct model_shape shapes[] = {
+    static const struct sim_model_shape shapes[] = {
         {.partitions = 300,
          .items_max = 1,
          .value_max = 60,
@@ -185,15 +186,15 @@ END_TEST
 
 START_TEST(columnar_blocks_read_back_in_every_encoding)
 {
-    struct model_shape shape = {.partitions = 8,
-                                .items_max = 1500,
-                                .value_max = 6,
-                                .static_percent = 50,
-                                .deletion_percent = 30,
-                                .wide_first = true,
-                                .components = 2,
-                                .has_typed_values = true};
-    /* The seeds select BASE_COLUMNAR_IF_SMALLER and BASE_COLUMNAR_ALWAYS in turn. */
+    struct sim_model_shape shape = {.partitions = 8,
+                                    .items_max = 1500,
+                                    .value_max = 6,
+                                    .static_percent = 50,
+                                    .deletion_percent = 30,
+                                    .wide_first = true,
+                                    .components = 2,
+                                    .has_typed_values = true};
+    /* The seeds select MODEL_COLUMNAR_IF_SMALLER and MODEL_COLUMNAR_ALWAYS in turn. */
     static const uint64_t seeds[] = {1, 2, 4, 5};
     for (unsigned i = 0; i < BASE_COUNT(seeds); i++) {
         shape.marker_percent = 2 * i;
@@ -206,18 +207,18 @@ END_TEST
 START_TEST(index_grows_levels)
 {
     /* One row per block and long keys in the index blocks produce three index levels. */
-    static const struct model_shape shape = {.partitions = 12000,
-                                             .items_max = 1,
-                                             .value_max = 4,
-                                             .components = 0,
-                                             .static_percent = 100};
+    static const struct sim_model_shape shape = {.partitions = 12000,
+                                                 .items_max = 1,
+                                                 .value_max = 4,
+                                                 .components = 0,
+                                                 .static_percent = 100};
     round_trip(99, &shape, BASE_COMPRESS_NONE, 16, 1 << 20, 200);
-    static const struct model_shape wide = {.partitions = 1,
-                                            .items_max = 6000,
-                                            .value_max = 4,
-                                            .components = 2,
-                                            .wide_first = true,
-                                            .static_percent = 100};
+    static const struct sim_model_shape wide = {.partitions = 1,
+                                                .items_max = 6000,
+                                                .value_max = 4,
+                                                .components = 2,
+                                                .wide_first = true,
+                                                .static_percent = 100};
     round_trip(98, &wide, BASE_COMPRESS_NONE, 16, 1 << 20, 200);
 }
 END_TEST
@@ -227,12 +228,12 @@ END_TEST
 START_TEST(index_of_long_keys)
 {
     for (size_t items = 60; items <= 130; items += 10) {
-        struct model_shape shape = {.partitions = 2,
-                                    .items_max = items,
-                                    .value_max = 4,
-                                    .components = 2,
-                                    .common = 20000,
-                                    .wide_first = true};
+        struct sim_model_shape shape = {.partitions = 2,
+                                        .items_max = items,
+                                        .value_max = 4,
+                                        .components = 2,
+                                        .common = 20000,
+                                        .wide_first = true};
         round_trip(items, &shape, BASE_COMPRESS_NONE, 4096, 0, 2);
     }
 }
@@ -240,7 +241,7 @@ END_TEST
 
 START_TEST(empty_table)
 {
-    static const struct model_shape shape = {.partitions = 0};
+    static const struct sim_model_shape shape = {.partitions = 0};
     round_trip(1, &shape, BASE_COMPRESS_LZ4, 4096, 0, 5);
 }
 END_TEST
@@ -251,20 +252,20 @@ enum { COLUMNAR_SEED = 100 }; /* from this seed on, make_small() writes columnar
 
 static void make_small(struct sim_fs *fs, struct model *m, uint64_t seed)
 {
-    static const struct model_shape shape = {.partitions = 6,
-                                             .items_max = 12,
-                                             .value_max = 20,
-                                             .components = 2,
-                                             .marker_percent = 20,
-                                             .static_percent = 50,
-                                             .deletion_percent = 30,
-                                             .wide_first = true};
+    static const struct sim_model_shape shape = {.partitions = 6,
+                                                 .items_max = 12,
+                                                 .value_max = 20,
+                                                 .components = 2,
+                                                 .marker_percent = 20,
+                                                 .static_percent = 50,
+                                                 .deletion_percent = 30,
+                                                 .wide_first = true};
     struct rng rng = rng_seeded(seed);
-    model_make(m, &rng, &shape);
+    sim_model_make(m, &rng, &shape);
     struct lsmi_sst_params params = test_params(sim_fs_port(fs), path);
     params.block_size = 200;
-    params.columnar = seed >= COLUMNAR_SEED ? BASE_COLUMNAR_ALWAYS : BASE_COLUMNAR_NEVER;
-    model_write(m, &params, NULL);
+    params.columnar = seed >= COLUMNAR_SEED ? MODEL_COLUMNAR_ALWAYS : MODEL_COLUMNAR_NEVER;
+    sim_model_write(m, &params, NULL);
 }
 
 static struct base_file *open_raw(struct sim_fs *fs)
@@ -293,12 +294,12 @@ static void check_damaged(struct sim_fs *fs, const struct model *m, uint64_t at,
     rc = lsm_sstable_verify(sst, NULL, &err);
     ck_assert_msg(rc == BASE_E_CORRUPT && strstr(err.text, path) && strstr(err.text, "offset"),
                   "byte %llu: verify said %d %s", (unsigned long long)at, rc, err.text);
-    struct base_read all = BASE_READ_INIT;
+    struct model_read all = MODEL_READ_INIT;
     all.slices = slices_whole;
     for (size_t i = 0; i <= m->count;
          i++) { /* probe the filter for each partition; scan before and after */
         struct lsmi_sst_source stream = {.sst = NULL};
-        struct base_source *src = &stream.source;
+        struct model_source *src = &stream.source;
         if (i < m->count)
             (void)lsmi_sst_may_contain(sst, m->partitions[i].pkey);
         if (i > 0 && i < m->count)
@@ -309,7 +310,7 @@ static void check_damaged(struct sim_fs *fs, const struct model *m, uint64_t at,
         ck_assert_msg(rc == BASE_OK ? base_slice_equal(base_buf_view(&got), expected)
                                     : rc == BASE_E_CORRUPT,
                       "byte %llu: read: %d %s", (unsigned long long)at, rc, err.text);
-        struct base_partition p;
+        struct model_partition p;
         if (rc) /* the error is sticky */
             ck_fails(src->ops->partition(src, &p, &err), BASE_E_CORRUPT, err);
         src->ops->close(src);
@@ -328,9 +329,9 @@ START_TEST(every_flipped_bit_is_found)
     uint64_t size;
     base_buf_init(&expected, SIZE_MAX / 2);
     make_small(fs, &m, _i ? COLUMNAR_SEED : 5);
-    struct base_read all = BASE_READ_INIT;
+    struct model_read all = MODEL_READ_INIT;
     all.slices = slices_whole;
-    model_read(&m, &all, &expected);
+    sim_model_read(&m, &all, &expected);
     struct base_file *f = open_raw(fs);
     ck_ok(base_file_size(f, &size, &err), err);
     for (uint64_t at = 0; at < size; at++) {
@@ -346,7 +347,7 @@ START_TEST(every_flipped_bit_is_found)
     struct lsm_sstable *sst = open_sst(fs, NULL);
     ck_ok(lsm_sstable_verify(sst, NULL, &err), err); /* the restored file must verify */
     lsm_sstable_close(sst);
-    model_free(&m);
+    sim_model_free(&m);
     base_buf_fini(&expected);
     sim_fs_free(fs);
 }
@@ -369,7 +370,7 @@ START_TEST(truncated_files_are_refused)
         ck_assert_ptr_null(sst);
     }
     base_file_close(f);
-    model_free(&m);
+    sim_model_free(&m);
     sim_fs_free(fs);
 }
 END_TEST
@@ -435,7 +436,7 @@ START_TEST(other_versions_are_not_reported_as_corrupt)
             ck_ok(lsm_sstable_verify(sst, NULL, &err), err);
             lsmi_sst_release(sst);
         }
-        model_free(&m);
+        sim_model_free(&m);
         sim_fs_free(fs);
     }
 }
@@ -458,14 +459,14 @@ START_TEST(a_block_of_another_table_is_refused)
     struct lsmi_sst_params params = test_params(sim_fs_port(fs), path);
     params.block_size = 200;
     params.id = 18;
-    model_write(&m, &params, NULL);
+    sim_model_write(&m, &params, NULL);
     f = open_raw(fs);
     ck_ok(base_file_write(f, 0, block, sizeof block, &err), err);
     base_file_close(f);
     struct lsm_sstable *sst = open_sst(fs, NULL);
     ck_fails(lsm_sstable_verify(sst, NULL, &err), BASE_E_CORRUPT, err);
     lsm_sstable_close(sst);
-    model_free(&m);
+    sim_model_free(&m);
     sim_fs_free(fs);
 }
 END_TEST
@@ -486,21 +487,25 @@ START_TEST(the_writer_refuses_disorder)
     struct sim_fs *fs = sim_fs_new(1);
     struct base_err err;
     struct lsmi_sst_params params = test_params(sim_fs_port(fs), path);
-    uint8_t one[16], two[16], row[] = {BASE_ROW_LIVENESS, 1, 0, 0, 0, 0, 0, 0, 0},
+    uint8_t one[16], two[16], row[] = {MODEL_ROW_LIVENESS, 1, 0, 0, 0, 0, 0, 0, 0},
                               a[] = {0x30, 1, 0x20}, b[] = {0x30, 2, 0x20}, lo[] = {0x30, 2, 0x10};
-    struct base_partition p1 = {pkey_of(1, one), BASE_DELETION_NONE, {0}},
-                          p2 = {pkey_of(2, two), BASE_DELETION_NONE, {0}};
-    struct base_item ra = {BASE_ITEM_ROW, {a, 3}, {row, 9}, BASE_DELETION_NONE, BASE_DELETION_NONE},
-                     rb = ra, open = ra;
+    struct model_partition p1 = {pkey_of(1, one), MODEL_DELETION_NONE, {0}},
+                           p2 = {pkey_of(2, two), MODEL_DELETION_NONE, {0}};
+    struct model_item ra = {MODEL_ITEM_ROW,
+                            {a, 3},
+                            {row, 9},
+                            MODEL_DELETION_NONE,
+                            MODEL_DELETION_NONE},
+                      rb = ra, open = ra;
     rb.ckey = base_slice(b, 3);
-    open = (struct base_item){BASE_ITEM_MARKER, {lo, 3}, {0}, BASE_DELETION_NONE, {5, 5}};
+    open = (struct model_item){MODEL_ITEM_MARKER, {lo, 3}, {0}, MODEL_DELETION_NONE, {5, 5}};
     for (int i = 0; i < 6; i++) {
         struct lsmi_sst_writer *w;
         struct lsm_sstable_info info;
         ck_ok(lsmi_sst_writer_open(&params, &w, &err), err);
         ck_ok(lsmi_sst_writer_partition(w, &p2, &err), err);
         ck_ok(lsmi_sst_writer_item(w, &ra, &err), err);
-        struct base_item bad = i == 1 ? ra : open;
+        struct model_item bad = i == 1 ? ra : open;
         if (i == 0) {
             ck_fails(lsmi_sst_writer_partition(w, &p1, &err), BASE_E_CORRUPT, err);
         } else if (i == 1) {
@@ -509,10 +514,10 @@ START_TEST(the_writer_refuses_disorder)
             ck_ok(lsmi_sst_writer_item(w, &open, &err), err);
             ck_fails(lsmi_sst_writer_finish(w, &info, &err), BASE_E_CORRUPT, err);
         } else if (i == 3) {
-            bad.before = (struct base_deletion){9, 9};
+            bad.before = (struct model_deletion){9, 9};
             ck_fails(lsmi_sst_writer_item(w, &bad, &err), BASE_E_CORRUPT, err);
         } else if (i == 4) {
-            bad.after = BASE_DELETION_NONE;
+            bad.after = MODEL_DELETION_NONE;
             ck_fails(lsmi_sst_writer_item(w, &bad, &err), BASE_E_CORRUPT, err);
         } else {
             bad.ckey = rb.ckey;
@@ -530,10 +535,10 @@ END_TEST
 START_TEST(a_failing_disk_fails_the_write_and_leaves_nothing)
 {
     struct rng rng = rng_seeded(3);
-    static const struct model_shape shape = {
+    static const struct sim_model_shape shape = {
         .partitions = 2000, .items_max = 4, .value_max = 400, .components = 1};
     struct model m;
-    model_make(&m, &rng, &shape);
+    sim_model_make(&m, &rng, &shape);
     for (uint64_t k = 0;; k++) {
         struct sim_fs *fs = sim_fs_new(k);
         struct base_err err;
@@ -545,8 +550,8 @@ START_TEST(a_failing_disk_fails_the_write_and_leaves_nothing)
         int rc = lsmi_sst_writer_open(&params, &w, &err);
         bool opened = rc == BASE_OK;
         for (size_t i = 0; i < m.count && !rc; i++) {
-            struct base_partition head = {m.partitions[i].pkey, m.partitions[i].deletion,
-                                          m.partitions[i].static_row};
+            struct model_partition head = {m.partitions[i].pkey, m.partitions[i].deletion,
+                                           m.partitions[i].static_row};
             rc = lsmi_sst_writer_partition(w, &head, &err);
             for (size_t j = 0; j < m.partitions[i].item_count && !rc; j++)
                 rc = lsmi_sst_writer_item(w, &m.partitions[i].items[j], &err);
@@ -567,7 +572,7 @@ START_TEST(a_failing_disk_fails_the_write_and_leaves_nothing)
             break;
         }
     }
-    model_free(&m);
+    sim_model_free(&m);
 }
 END_TEST
 
@@ -579,10 +584,10 @@ START_TEST(removal_waits_for_the_last_reference)
     struct base_file *f;
     make_small(fs, &m, 9);
     struct lsm_sstable *sst = open_sst(fs, NULL);
-    struct base_read all = BASE_READ_INIT;
+    struct model_read all = MODEL_READ_INIT;
     all.slices = slices_whole;
     struct lsmi_sst_source src = {0};
-    struct base_partition p;
+    struct model_partition p;
     ck_ok(lsmi_sst_source_init(&src, sst, &all, &err), err);
     lsmi_sst_mark_removed(sst);
     lsmi_sst_release(sst);
@@ -591,7 +596,7 @@ START_TEST(removal_waits_for_the_last_reference)
     src.source.ops->close(&src.source);
     lsmi_sst_source_fini(&src);
     ck_fails(base_fs_open(sim_fs_port(fs), path, BASE_OPEN_READ, &f, &err), BASE_E_NOTFOUND, err);
-    model_free(&m);
+    sim_model_free(&m);
     sim_fs_free(fs);
 }
 END_TEST
@@ -610,12 +615,12 @@ static void *read_points(void *arg)
     struct reader *r = arg;
     struct rng rng = rng_seeded(r->seed);
     struct lsmi_sst_source src = {0};
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_partition p;
-    struct base_item item;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_partition p;
+    struct model_item item;
     cmd.slices = slices_whole;
     for (int i = 0; i < 3000; i++) {
-        const struct model_partition *wanted = &r->m->partitions[rng_below(&rng, r->m->count)];
+        const struct sim_model_partition *wanted = &r->m->partitions[rng_below(&rng, r->m->count)];
         cmd.pkey = wanted->pkey;
         cmd.reversed = i & 1;
         bool ok = lsmi_sst_may_contain(r->sst, cmd.pkey) &&
@@ -624,7 +629,7 @@ static void *read_points(void *arg)
              base_slice_equal(p.pkey, cmd.pkey);
         uint64_t rows = 0;
         while (ok && src.source.ops->next(&src.source, &item, NULL) == BASE_OK &&
-               item.kind != BASE_ITEM_END)
+               item.kind != MODEL_ITEM_END)
             rows++;
         src.source.ops->close(&src.source);
         r->rows += ok && rows == wanted->item_count;
@@ -635,15 +640,15 @@ static void *read_points(void *arg)
 
 START_TEST(many_threads_read_one_table)
 {
-    static const struct model_shape shape = {
+    static const struct sim_model_shape shape = {
         .partitions = 500, .items_max = 30, .value_max = 60, .components = 2, .marker_percent = 10};
     struct rng rng = rng_seeded(21);
     struct sim_fs *fs = sim_fs_new(1);
     struct lsmi_cache *cache = lsmi_cache_new(100000);
     struct model m;
-    model_make(&m, &rng, &shape);
+    sim_model_make(&m, &rng, &shape);
     struct lsmi_sst_params params = test_params(sim_fs_port(fs), path);
-    model_write(&m, &params, NULL);
+    sim_model_write(&m, &params, NULL);
     struct lsm_sstable *sst = open_sst(fs, cache);
     pthread_t threads[4];
     struct reader readers[4];
@@ -657,7 +662,7 @@ START_TEST(many_threads_read_one_table)
     }
     lsmi_sst_release(sst);
     lsmi_cache_free(cache);
-    model_free(&m);
+    sim_model_free(&m);
     sim_fs_free(fs);
 }
 END_TEST

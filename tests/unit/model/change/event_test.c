@@ -16,13 +16,13 @@
 enum { OWNER = 4, V, TAGS, N };
 
 static struct base_arena arena;
-static const struct base_table *table;
+static const struct model_table *table;
 
 static void set_up(void)
 {
     base_arena_init(&arena);
     /* A schema cannot mix counters with other columns, so only the index of ids is built. */
-    struct base_table *t = make_table(&arena, "ks", "t", COLUMNS);
+    struct model_table *t = make_table(&arena, "ks", "t", COLUMNS);
     uint16_t *by_id = base_arena_alloc(&arena, t->column_count * sizeof *by_id);
     for (uint16_t i = 0; i < t->column_count; i++)
         by_id[t->columns[i].id - 1] = i;
@@ -42,34 +42,34 @@ static struct base_buf make_buffer(void)
     return buf;
 }
 
-static struct base_slice make_value(enum base_type_kind kind, const char *text)
+static struct base_slice make_value(enum model_type_kind kind, const char *text)
 {
     struct base_buf out = make_buffer();
-    OK(base_scalar_from_text(base_type_scalar(kind), base_slice_str(text), &out));
+    OK(model_scalar_from_text(model_type_scalar(kind), base_slice_str(text), &out));
     return base_buf_view(&out);
 }
 
 /* Returns a clustering position. `a` and `b` are NULL beyond its prefix. */
-static struct base_slice make_ckey(const char *a, const char *b, enum base_key_byte position)
+static struct base_slice make_ckey(const char *a, const char *b, enum model_key_byte position)
 {
     struct base_buf out = make_buffer();
     const char *const texts[] = {a, b};
     bool is_exact = true;
     for (size_t i = 0; i < 2 && texts[i]; i++) {
-        const struct base_column *column = &table->columns[1 + i];
-        OK(base_ckey_put(column->type, column->descending, make_value(column->type->kind, texts[i]),
-                         &out, &is_exact, NULL));
+        const struct model_column *column = &table->columns[1 + i];
+        OK(model_ckey_put(column->type, column->descending,
+                          make_value(column->type->kind, texts[i]), &out, &is_exact, NULL));
     }
-    OK(base_ckey_end(position, &out));
+    OK(model_ckey_end(position, &out));
     return base_buf_view(&out);
 }
 
-static struct base_cell make_tag(const char *element, uint8_t flags, int64_t ts)
+static struct model_cell make_tag(const char *element, uint8_t flags, int64_t ts)
 {
     struct base_buf path = make_buffer();
-    OK(base_path_put(base_table_column_by_id(table, TAGS)->type, make_value(BASE_TYPE_INT, element),
-                     &path, NULL, NULL));
-    return (struct base_cell){
+    OK(model_path_put(model_table_column_by_id(table, TAGS)->type,
+                      make_value(MODEL_TYPE_INT, element), &path, NULL, NULL));
+    return (struct model_cell){
         .column = TAGS, .flags = flags, .ts = ts, .path = base_buf_view(&path)};
 }
 
@@ -77,35 +77,35 @@ static struct base_cell make_tag(const char *element, uint8_t flags, int64_t ts)
 static struct base_slice make_replaced_row(void)
 {
     struct base_buf out = make_buffer(), originals = make_buffer();
-    struct base_row_builder b;
-    OK(base_buf_put_bytes(&originals, make_value(BASE_TYPE_INT, "1")));
-    OK(base_buf_put_bytes(&originals, make_value(BASE_TYPE_DECIMAL, "1.50")));
-    OK(base_row_begin(&b, &out, 20));
-    OK(base_row_put_liveness(&b, 60, 1060));
-    OK(base_row_put_deletion(&b, (struct base_deletion){10, 1}));
-    OK(base_row_put_originals(&b, base_buf_view(&originals)));
-    OK(base_row_put_cell(&b, &(struct base_cell){.column = V,
-                                                 .flags = BASE_CELL_EXPIRING,
-                                                 .ts = 21,
-                                                 .ttl = 90,
-                                                 .local_s = 1090,
-                                                 .value = make_value(BASE_TYPE_DOUBLE, "NaN")}));
-    OK(base_row_put_cell(
-        &b, &(struct base_cell){.column = TAGS, .flags = BASE_CELL_COMPLEX_DELETION, .ts = 19}));
-    const struct base_cell tag = make_tag("7", 0, 20);
-    OK(base_row_put_cell(&b, &tag));
-    base_row_end(&b);
+    struct model_row_builder b;
+    OK(base_buf_put_bytes(&originals, make_value(MODEL_TYPE_INT, "1")));
+    OK(base_buf_put_bytes(&originals, make_value(MODEL_TYPE_DECIMAL, "1.50")));
+    OK(model_row_begin(&b, &out, 20));
+    OK(model_row_put_liveness(&b, 60, 1060));
+    OK(model_row_put_deletion(&b, (struct model_deletion){10, 1}));
+    OK(model_row_put_originals(&b, base_buf_view(&originals)));
+    OK(model_row_put_cell(&b, &(struct model_cell){.column = V,
+                                                   .flags = MODEL_CELL_EXPIRING,
+                                                   .ts = 21,
+                                                   .ttl = 90,
+                                                   .local_s = 1090,
+                                                   .value = make_value(MODEL_TYPE_DOUBLE, "NaN")}));
+    OK(model_row_put_cell(
+        &b, &(struct model_cell){.column = TAGS, .flags = MODEL_CELL_COMPLEX_DELETION, .ts = 19}));
+    const struct model_cell tag = make_tag("7", 0, 20);
+    OK(model_row_put_cell(&b, &tag));
+    model_row_end(&b);
     return base_buf_view(&out);
 }
 
-static struct base_slice make_row(const struct base_cell *cells, size_t count)
+static struct base_slice make_row(const struct model_cell *cells, size_t count)
 {
     struct base_buf out = make_buffer();
-    struct base_row_builder b;
-    OK(base_row_begin(&b, &out, cells[0].ts));
+    struct model_row_builder b;
+    OK(model_row_begin(&b, &out, cells[0].ts));
     for (size_t i = 0; i < count; i++)
-        OK(base_row_put_cell(&b, &cells[i]));
-    base_row_end(&b);
+        OK(model_row_put_cell(&b, &cells[i]));
+    model_row_end(&b);
     return base_buf_view(&out);
 }
 
@@ -113,49 +113,49 @@ static struct base_slice make_row(const struct base_cell *cells, size_t count)
 static struct base_slice make_mutation(void)
 {
     struct base_buf out = make_buffer(), pkey = make_buffer(), context = make_buffer();
-    OK(base_pkey_put(BASE_SLICE_LIT("x"), &pkey));
-    OK(base_counter_put((const uint8_t[16]){1}, 3, -5, &context));
-    const struct base_range_deletion ranges[] = {
-        {make_ckey("1", "9", BASE_KEY_AFTER), make_ckey("1", NULL, BASE_KEY_AFTER), {6, 1}},
-        {make_ckey(NULL, NULL, BASE_KEY_BEFORE), make_ckey("0", NULL, BASE_KEY_BEFORE), {7, 1}},
+    OK(model_pkey_put(BASE_SLICE_LIT("x"), &pkey));
+    OK(model_counter_put((const uint8_t[16]){1}, 3, -5, &context));
+    const struct model_range_deletion ranges[] = {
+        {make_ckey("1", "9", MODEL_KEY_AFTER), make_ckey("1", NULL, MODEL_KEY_AFTER), {6, 1}},
+        {make_ckey(NULL, NULL, MODEL_KEY_BEFORE), make_ckey("0", NULL, MODEL_KEY_BEFORE), {7, 1}},
     };
-    const struct base_cell owner = {.column = OWNER, .ts = 8, .value = BASE_SLICE_LIT("ann")};
-    const struct base_cell updates[] = {
-        {.column = V, .flags = BASE_CELL_DEAD, .ts = 30},
-        make_tag("7", BASE_CELL_DEAD, 31),
-        {.column = N, .flags = BASE_CELL_COUNTER, .ts = 32, .value = base_buf_view(&context)},
+    const struct model_cell owner = {.column = OWNER, .ts = 8, .value = BASE_SLICE_LIT("ann")};
+    const struct model_cell updates[] = {
+        {.column = V, .flags = MODEL_CELL_DEAD, .ts = 30},
+        make_tag("7", MODEL_CELL_DEAD, 31),
+        {.column = N, .flags = MODEL_CELL_COUNTER, .ts = 32, .value = base_buf_view(&context)},
     };
-    const struct base_mutation_row_part rows[] = {
-        {make_ckey("1", "1.50", BASE_KEY_AT), make_replaced_row()},
-        {make_ckey("2", "0", BASE_KEY_AT), make_row(updates, BASE_COUNT(updates))},
+    const struct model_mutation_row_part rows[] = {
+        {make_ckey("1", "1.50", MODEL_KEY_AT), make_replaced_row()},
+        {make_ckey("2", "0", MODEL_KEY_AT), make_row(updates, BASE_COUNT(updates))},
     };
-    OK(base_mutation_put(&out, table->id, base_buf_view(&pkey), (struct base_deletion){5, 1},
-                         make_row(&owner, 1), ranges, BASE_COUNT(ranges), rows, BASE_COUNT(rows)));
+    OK(model_mutation_put(&out, table->id, base_buf_view(&pkey), (struct model_deletion){5, 1},
+                          make_row(&owner, 1), ranges, BASE_COUNT(ranges), rows, BASE_COUNT(rows)));
     return base_buf_view(&out);
 }
 
 enum { EVENT_COUNT = 7 };
-static const struct base_event_origin origin = {
+static const struct model_event_origin origin = {
     .id = {{0xab}}, .captured_us = 4000, .truncated_epoch = 9};
 
-static struct base_event get_event(uint64_t number)
+static struct model_event get_event(uint64_t number)
 {
-    struct base_events events;
-    struct base_event event;
-    OK(base_events_begin(&events, make_mutation(), NULL));
+    struct model_events events;
+    struct model_event event;
+    OK(model_events_begin(&events, make_mutation(), NULL));
     do
-        OK(base_events_next(&events, &event, NULL));
+        OK(model_events_next(&events, &event, NULL));
     while (event.number < number);
-    ck_assert_int_eq(base_events_has_next(&events), number + 1 < EVENT_COUNT);
+    ck_assert_int_eq(model_events_has_next(&events), number + 1 < EVENT_COUNT);
     return event;
 }
 
-static const char *format(uint64_t number, enum base_event_form form)
+static const char *format(uint64_t number, enum model_event_form form)
 {
-    const struct base_event event = get_event(number);
+    const struct model_event event = get_event(number);
     struct base_buf out = make_buffer();
-    OK(base_event_format(&(struct base_event_view){&event, &origin, table, BASE_SLICE_LIT("C")},
-                         form, &out, NULL));
+    OK(model_event_format(&(struct model_event_view){&event, &origin, table, BASE_SLICE_LIT("C")},
+                          form, &out, NULL));
     return base_arena_strdup(&arena, base_buf_view(&out));
 }
 
@@ -163,7 +163,7 @@ static const char *format(uint64_t number, enum base_event_form form)
 static const char *get_member(uint64_t number, const char *name)
 {
     return base_arena_strdup(
-        &arena, base_json_member(base_slice_str(format(number, BASE_EVENT_ENVELOPE)), name));
+        &arena, base_json_member(base_slice_str(format(number, MODEL_EVENT_ENVELOPE)), name));
 }
 
 START_TEST(events_have_a_fixed_order)
@@ -184,7 +184,7 @@ START_TEST(events_have_a_fixed_order)
              "3, \"total\": -5}]}}"},
     };
     const uint64_t number = (uint64_t)_i;
-    ck_assert_str_eq(strchr(format(number, BASE_EVENT_SUMMARY), ' ') + 1, expected[_i].summary);
+    ck_assert_str_eq(strchr(format(number, MODEL_EVENT_SUMMARY), ' ') + 1, expected[_i].summary);
     ck_assert_int_eq(get_event(number).writetime_us, expected[_i].writetime_us);
 }
 END_TEST
@@ -220,9 +220,9 @@ END_TEST
 
 static bool covers(uint64_t deletion, uint64_t row)
 {
-    const char *position = format(row, BASE_EVENT_POSITION);
-    return strcmp(format(deletion, BASE_EVENT_POSITION), position) <= 0 &&
-           strcmp(position, format(deletion, BASE_EVENT_END_POSITION)) <= 0;
+    const char *position = format(row, MODEL_EVENT_POSITION);
+    return strcmp(format(deletion, MODEL_EVENT_POSITION), position) <= 0 &&
+           strcmp(position, format(deletion, MODEL_EVENT_END_POSITION)) <= 0;
 }
 
 START_TEST(positions_enclose_the_deleted_rows)
@@ -236,35 +236,35 @@ END_TEST
 
 START_TEST(dropped_cells_are_omitted)
 {
-    struct base_table altered = *table;
-    const struct base_dropped_column dropped[] = {{.id = V, .dropped_us = 21},
-                                                  {.id = TAGS, .dropped_us = 20}};
+    struct model_table altered = *table;
+    const struct model_dropped_column dropped[] = {{.id = V, .dropped_us = 21},
+                                                   {.id = TAGS, .dropped_us = 20}};
     altered.dropped = dropped;
     altered.dropped_count = BASE_COUNT(dropped);
     table = &altered;
-    ck_assert_str_eq(format(5, BASE_EVENT_CELLS), "{}");
-    ck_assert_ptr_nonnull(strstr(format(6, BASE_EVENT_CELLS), "{\"v\": null, \"tags\": "));
+    ck_assert_str_eq(format(5, MODEL_EVENT_CELLS), "{}");
+    ck_assert_ptr_nonnull(strstr(format(6, MODEL_EVENT_CELLS), "{\"v\": null, \"tags\": "));
 }
 END_TEST
 
 /* Formats all events in all forms, and checks that each either fails or is well-formed. */
 static void format_all(struct base_slice mutation, size_t len_max)
 {
-    struct base_events events;
-    struct base_event event;
+    struct model_events events;
+    struct model_event event;
     struct base_buf out;
     base_buf_init(&out, len_max);
-    int rc = base_events_begin(&events, mutation, NULL);
-    while (rc == BASE_OK && base_events_has_next(&events) &&
-           base_events_next(&events, &event, NULL) == BASE_OK) {
-        const struct base_event_view view = {&event, &origin, table, BASE_SLICE_LIT("C")};
+    int rc = model_events_begin(&events, mutation, NULL);
+    while (rc == BASE_OK && model_events_has_next(&events) &&
+           model_events_next(&events, &event, NULL) == BASE_OK) {
+        const struct model_event_view view = {&event, &origin, table, BASE_SLICE_LIT("C")};
         base_buf_reset(&out);
-        if (base_event_format(&view, BASE_EVENT_ENVELOPE, &out, NULL) == BASE_OK)
+        if (model_event_format(&view, MODEL_EVENT_ENVELOPE, &out, NULL) == BASE_OK)
             ck_assert_uint_eq(base_json_member(base_buf_view(&out), "cursor").len, 3);
         else
             ck_assert_uint_eq(out.len, 0);
         base_buf_reset(&out);
-        if (base_event_format(&view, BASE_EVENT_SUMMARY, &out, NULL) != BASE_OK)
+        if (model_event_format(&view, MODEL_EVENT_SUMMARY, &out, NULL) != BASE_OK)
             ck_assert_uint_eq(out.len, 0);
     }
     base_buf_fini(&out);

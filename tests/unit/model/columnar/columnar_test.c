@@ -9,9 +9,9 @@
 #include "tests/lib/ck.h"
 #include "tests/unit/model/row/row_lib.h"
 
-enum { ROWS_MAX = BASE_COLUMNAR_ROWS_MAX, VALUE_LEN_MAX = 80, LEN_MAX = 1 << 24 };
+enum { ROWS_MAX = MODEL_COLUMNAR_ROWS_MAX, VALUE_LEN_MAX = 80, LEN_MAX = 1 << 24 };
 
-static const uint8_t padding[BASE_COLUMNAR_PADDING];
+static const uint8_t padding[MODEL_COLUMNAR_PADDING];
 
 /* Numbers. */
 
@@ -34,16 +34,16 @@ START_TEST(numbers_are_returned_exactly)
     base_buf_init(&buf, LEN_MAX);
     for (int round = 0; round < 20000; round++) {
         uint64_t numbers[ROWS_MAX], span;
-        struct base_numbers v;
+        struct model_numbers v;
         const size_t count = 1 + below(&rng, round % 8 ? 9 : ROWS_MAX);
         make_numbers(&rng, numbers, count);
         base_buf_reset(&buf);
-        ck_assert(!base_numbers_put(&buf, numbers, count) && !base_buf_put(&buf, padding, 8));
+        ck_assert(!model_numbers_put(&buf, numbers, count) && !base_buf_put(&buf, padding, 8));
         struct base_reader in = base_reader(base_slice(buf.data, buf.len - sizeof padding));
-        bool ok = base_numbers_parse(&in, count, &v) && base_reader_left(&in) == 0;
+        bool ok = model_numbers_parse(&in, count, &v) && base_reader_left(&in) == 0;
         for (size_t i = 0; ok && i < count; i++)
-            ok = base_numbers_get(&v, i) == numbers[i] &&
-                 (!base_numbers_get_span(&v, &span) || numbers[i] - v.base <= span);
+            ok = model_numbers_get(&v, i) == numbers[i] &&
+                 (!model_numbers_get_span(&v, &span) || numbers[i] - v.base <= span);
         ck_assert_msg(ok, "round %d", round);
     }
     base_buf_fini(&buf);
@@ -82,7 +82,7 @@ static size_t make_value(struct rng *rng, enum style style, uint64_t shape, uint
     static const double oddities[] = {NAN, -0.0, INFINITY, 0.1 + 0.2, 5e-324, 1e300, 1.0 / 3};
     const size_t real_len = shape & 1 ? 4 : 8, integer_len = 1 + shape % 8;
     const double decimal = ((double)below(rng, 2000) - (double)(shape >> 8 & 1023)) /
-                           base_strings_powers[(shape >> 20) % 5];
+                           model_strings_powers[(shape >> 20) % 5];
     size_t len = (shape >> 8) % VALUE_LEN_MAX;
     switch (style) {
     case INTEGERS: /* around zero, or around the point at which the sign changes */
@@ -110,16 +110,16 @@ static size_t make_value(struct rng *rng, enum style style, uint64_t shape, uint
 }
 
 /* Returns whether the bounds that the vector claims, if any, contain `s`. Counts the claims. */
-static bool is_within_bounds(const struct base_strings *v, struct base_slice s, size_t claims[2])
+static bool is_within_bounds(const struct model_strings *v, struct base_slice s, size_t claims[2])
 {
     int64_t least, greatest;
     double real_least, real_greatest;
-    if (base_strings_get_integer_bounds(v, &least, &greatest)) {
-        const int64_t value = base_strings_get_signed(base_get_be64(s.data), s.len);
+    if (model_strings_get_integer_bounds(v, &least, &greatest)) {
+        const int64_t value = model_strings_get_signed(base_get_be64(s.data), s.len);
         claims[0]++;
         return least <= value && value <= greatest;
     }
-    if (!base_strings_get_real_bounds(v, &real_least, &real_greatest))
+    if (!model_strings_get_real_bounds(v, &real_least, &real_greatest))
         return true;
     claims[1]++;
     return real_least <= get_real(s) && get_real(s) <= real_greatest;
@@ -130,14 +130,14 @@ START_TEST(strings_are_returned_exactly_and_within_their_bounds)
     static uint8_t bytes[ROWS_MAX][VALUE_LEN_MAX];
     struct rng rng = rng_seeded(2);
     struct base_buf buf, scratch;
-    size_t uses[BASE_STRINGS_DECIMAL + 1] = {0}, claims[2] = {0};
+    size_t uses[MODEL_STRINGS_DECIMAL + 1] = {0}, claims[2] = {0};
     base_buf_init(&buf, LEN_MAX);
     base_buf_init(&scratch, LEN_MAX);
     for (int round = 0; round < 6000; round++) {
         struct base_slice strings[ROWS_MAX], decoded[ROWS_MAX];
-        struct base_numbers numbers[BASE_STRINGS_LANES_MAX];
-        struct base_strings v;
-        uint8_t one[BASE_STRINGS_SCRATCH_LEN];
+        struct model_numbers numbers[MODEL_STRINGS_LANES_MAX];
+        struct model_strings v;
+        uint8_t one[MODEL_STRINGS_SCRATCH_LEN];
         const uint32_t count = 1 + below(&rng, round % 5 ? 40 : ROWS_MAX), gaps = below(&rng, 4);
         const uint64_t shape = rng_u64(&rng);
         size_t numbers_count = 0;
@@ -147,23 +147,23 @@ START_TEST(strings_are_returned_exactly_and_within_their_bounds)
                     ? (struct base_slice){0}
                     : base_slice(bytes[i], make_value(&rng, round % STYLES, shape, bytes[i]));
         base_buf_reset(&buf);
-        ck_assert(!base_strings_put(&buf, strings, count, &numbers_count) &&
+        ck_assert(!model_strings_put(&buf, strings, count, &numbers_count) &&
                   !base_buf_put(&buf, padding, sizeof padding));
         struct base_reader in = base_reader(base_slice(buf.data, buf.len - sizeof padding));
-        struct base_numbers_pool pool = {numbers, numbers + numbers_count};
+        struct model_numbers_pool pool = {numbers, numbers + numbers_count};
         const size_t begin = below(&rng, count);
-        bool ok = base_strings_parse(&in, count, &pool, &v) && base_reader_left(&in) == 0 &&
+        bool ok = model_strings_parse(&in, count, &pool, &v) && base_reader_left(&in) == 0 &&
                   pool.next == pool.end &&
-                  !base_strings_decode(&v, begin, count, decoded, &scratch);
+                  !model_strings_decode(&v, begin, count, decoded, &scratch);
         for (size_t i = 0; ok && i < count; i++)
             ok = !strings[i].data ||
-                 (base_slice_equal(base_strings_get(&v, i, one), strings[i]) &&
+                 (base_slice_equal(model_strings_get(&v, i, one), strings[i]) &&
                   (i < begin || base_slice_equal(decoded[i - begin], strings[i])) &&
                   is_within_bounds(&v, strings[i], claims));
         ck_assert_msg(ok, "round %d", round);
         uses[v.encoding]++;
     }
-    for (size_t encoding = BASE_STRINGS_PLAIN; encoding <= BASE_STRINGS_DECIMAL; encoding++)
+    for (size_t encoding = MODEL_STRINGS_PLAIN; encoding <= MODEL_STRINGS_DECIMAL; encoding++)
         ck_assert_uint_gt(uses[encoding], 100);
     ck_assert(claims[0] > 1000 && claims[1] > 1000);
     base_buf_fini(&buf);
@@ -174,7 +174,7 @@ END_TEST
 /* Blocks. */
 
 static struct {
-    struct base_item items[ROWS_MAX];
+    struct model_item items[ROWS_MAX];
     uint8_t keys[ROWS_MAX][16];
     struct base_buf rows[ROWS_MAX], encoded;
     size_t count;
@@ -198,19 +198,19 @@ static void teardown(void)
 static void add_row(uint64_t number, size_t extra_len)
 {
     uint8_t *key = block.keys[block.count];
-    memset(key, BASE_KEY_AT, sizeof block.keys[0]);
-    key[0] = BASE_KEY_NEXT;
+    memset(key, MODEL_KEY_AT, sizeof block.keys[0]);
+    key[0] = MODEL_KEY_NEXT;
     base_put_be64(key + 1, number);
-    block.items[block.count] = (struct base_item){.kind = BASE_ITEM_ROW,
-                                                  .ckey = base_slice(key, 10 + extra_len),
-                                                  .row = base_buf_view(&block.rows[block.count])};
+    block.items[block.count] = (struct model_item){.kind = MODEL_ITEM_ROW,
+                                                   .ckey = base_slice(key, 10 + extra_len),
+                                                   .row = base_buf_view(&block.rows[block.count])};
     block.count++;
 }
 
 static size_t build(size_t len_max)
 {
     base_buf_reset(&block.encoded);
-    ck_assert_int_eq(base_columnar_build(block.items, block.count, len_max, &block.encoded), 0);
+    ck_assert_int_eq(model_columnar_build(block.items, block.count, len_max, &block.encoded), 0);
     return block.encoded.len;
 }
 
@@ -230,32 +230,33 @@ static void make_random_block(struct rng *rng, uint32_t count)
     ck_assert_uint_gt(build(LEN_MAX), 0);
 }
 
-static bool finds_key(const struct base_columnar *b, struct base_slice key)
+static bool finds_key(const struct model_columnar *b, struct base_slice key)
 {
     uint32_t less = 0, not_greater = 0;
     for (size_t i = 0; i < block.count; i++) {
         less += base_slice_compare(block.items[i].ckey, key) < 0;
         not_greater += base_slice_compare(block.items[i].ckey, key) <= 0;
     }
-    return base_columnar_find_row(b, key, false) == less &&
-           base_columnar_find_row(b, key, true) == not_greater;
+    return model_columnar_find_row(b, key, false) == less &&
+           model_columnar_find_row(b, key, true) == not_greater;
 }
 
 /* Returns whether decoding the column of row i agrees with the row's own cells. */
-static bool decodes_column(const struct base_columnar *b, uint32_t i, uint32_t id,
+static bool decodes_column(const struct model_columnar *b, uint32_t i, uint32_t id,
                            struct base_buf *scratch)
 {
     struct base_slice value;
-    struct base_row row;
-    struct base_cell cell;
+    struct model_row row;
+    struct model_cell cell;
     const int rc =
-        base_columnar_decode_column(base_columnar_find_column(b, id), i, i + 1, &value, scratch);
-    if (!base_row_decode(block.items[i].row, &row))
+        model_columnar_decode_column(model_columnar_find_column(b, id), i, i + 1, &value, scratch);
+    if (!model_row_decode(block.items[i].row, &row))
         return false;
-    for (struct base_cells it = base_cells_begin(&row); base_cells_next(&it, &cell) > 0;)
+    for (struct model_cells it = model_cells_begin(&row); model_cells_next(&it, &cell) > 0;)
         if (cell.column == id)
-            return cell.flags & (BASE_CELL_PATH | BASE_CELL_COMPLEX_DELETION) ? rc == BASE_E_CORRUPT
-                   : cell.flags & BASE_CELL_DEAD
+            return cell.flags & (MODEL_CELL_PATH | MODEL_CELL_COMPLEX_DELETION)
+                       ? rc == BASE_E_CORRUPT
+                   : cell.flags & MODEL_CELL_DEAD
                        ? rc == BASE_OK && !value.data
                        : rc == BASE_OK && value.data && base_slice_equal(value, cell.value);
     return rc == BASE_OK && !value.data;
@@ -267,18 +268,18 @@ START_TEST(rows_are_returned_exactly)
     struct base_buf scratch;
     base_buf_init(&scratch, LEN_MAX);
     for (int round = 0; round < 1500; round++) {
-        struct base_columnar *b;
+        struct model_columnar *b;
         make_random_block(&rng, 1 + below(&rng, round % 50 ? 30 : ROWS_MAX));
-        ck_assert_int_eq(base_columnar_parse(base_buf_view(&block.encoded), &b), 0);
-        uint8_t *row = malloc(b->row_len_max), *key = malloc(base_columnar_get_ckey_capacity(b));
-        bool ok = b->row_count == block.count && base_columnar_verify(b) == BASE_OK;
+        ck_assert_int_eq(model_columnar_parse(base_buf_view(&block.encoded), &b), 0);
+        uint8_t *row = malloc(b->row_len_max), *key = malloc(model_columnar_get_ckey_capacity(b));
+        bool ok = b->row_count == block.count && model_columnar_verify(b) == BASE_OK;
         memcpy(key, b->ckey_prefix.data, b->ckey_prefix.len);
         for (uint32_t i = 0; ok && i < block.count; i++) {
             uint8_t near[sizeof block.keys[0]];
             memcpy(near, block.keys[i], sizeof near);
             near[below(&rng, sizeof near)] += (uint8_t)(below(&rng, 3) - 1);
-            ok = base_slice_equal(base_columnar_get_row(b, i, row), block.items[i].row) &&
-                 base_slice_equal(base_columnar_get_ckey(b, i, key), block.items[i].ckey) &&
+            ok = base_slice_equal(model_columnar_get_row(b, i, row), block.items[i].row) &&
+                 base_slice_equal(model_columnar_get_ckey(b, i, key), block.items[i].ckey) &&
                  finds_key(b, block.items[i].ckey) &&
                  finds_key(b, base_slice(near, below(&rng, sizeof near))) &&
                  decodes_column(b, i, below(&rng, 8), &scratch);
@@ -306,27 +307,27 @@ START_TEST(the_summary_shows_what_needs_merging)
 {
     static const struct {
         const char *row;
-        struct base_columnar_summary summary;
+        struct model_columnar_summary summary;
     } cases[] = {
         {"live@60 1=a@60", {0, 50, INT64_MAX}},
         {"1=a@40 2=b@70~5/99", {0, 40, 99}},
         {"live@60~5/77", {0, 50, 77}},
-        {"live@60 1x@30/9", {BASE_COLUMNAR_HAS_TOMBSTONES, 30, INT64_MAX}},
-        {"1x@60/9", {BASE_COLUMNAR_HAS_TOMBSTONES | BASE_COLUMNAR_IRREGULAR, 50, INT64_MAX}},
+        {"live@60 1x@30/9", {MODEL_COLUMNAR_HAS_TOMBSTONES, 30, INT64_MAX}},
+        {"1x@60/9", {MODEL_COLUMNAR_HAS_TOMBSTONES | MODEL_COLUMNAR_IRREGULAR, 50, INT64_MAX}},
         {"live@60 del@55/9", {0, 50, INT64_MAX}},
-        {"live@60 del@55/9 1=a@55", {BASE_COLUMNAR_IRREGULAR, 50, INT64_MAX}},
-        {"live@60 orig=x", {BASE_COLUMNAR_IRREGULAR, 50, INT64_MAX}},
+        {"live@60 del@55/9 1=a@55", {MODEL_COLUMNAR_IRREGULAR, 50, INT64_MAX}},
+        {"live@60 orig=x", {MODEL_COLUMNAR_IRREGULAR, 50, INT64_MAX}},
     };
     for (size_t k = 0; k < BASE_COUNT(cases); k++) {
-        struct base_columnar *b;
+        struct model_columnar *b;
         make_block("live@50", cases[k].row);
         build(LEN_MAX);
-        ck_assert_int_eq(base_columnar_parse(base_buf_view(&block.encoded), &b), 0);
+        ck_assert_int_eq(model_columnar_parse(base_buf_view(&block.encoded), &b), 0);
         ck_assert_int_eq(b->summary.flags, cases[k].summary.flags);
         ck_assert_int_eq(b->summary.ts_min, cases[k].summary.ts_min);
         ck_assert_int_eq(b->summary.expires_s, cases[k].summary.expires_s);
         b->summary.ts_min++;
-        ck_assert_int_eq(base_columnar_verify(b), BASE_E_CORRUPT);
+        ck_assert_int_eq(model_columnar_verify(b), BASE_E_CORRUPT);
         free(b);
     }
 }
@@ -356,21 +357,21 @@ START_TEST(readings_take_little_more_than_their_entropy)
     for (block.count = 0; block.count < ROWS_MAX;) {
         const uint64_t i = block.count;
         const int64_t ts = (int64_t)(1790000000000000 + i * 2000000 + below(&rng, 500));
-        struct base_cell cell = {
-            .flags = BASE_CELL_EXPIRING, .ts = ts, .ttl = 86400, .local_s = ts / 1000000 + 86400};
-        struct base_row_builder row;
+        struct model_cell cell = {
+            .flags = MODEL_CELL_EXPIRING, .ts = ts, .ttl = 86400, .local_s = ts / 1000000 + 86400};
+        struct model_row_builder row;
         uint8_t celsius[8], level[4];
         put_real(celsius, i % 100 ? ((double)below(&rng, 128) - 64) / 10 : -0.0, sizeof celsius);
         base_put_be32(level, below(&rng, 16) - 8);
         const struct base_slice values[] = {base_slice(celsius, 8), base_slice(level, 4),
                                             base_slice_str(i % 50 ? "ok" : "low battery")};
-        ck_assert(!base_row_begin(&row, &block.rows[i], ts) &&
-                  !base_row_put_liveness(&row, cell.ttl, cell.local_s));
+        ck_assert(!model_row_begin(&row, &block.rows[i], ts) &&
+                  !model_row_put_liveness(&row, cell.ttl, cell.local_s));
         for (cell.column = 1; cell.column <= BASE_COUNT(values); cell.column++) {
             cell.value = values[cell.column - 1];
-            ck_assert_int_eq(base_row_put_cell(&row, &cell), 0);
+            ck_assert_int_eq(model_row_put_cell(&row, &cell), 0);
         }
-        base_row_end(&row);
+        model_row_end(&row);
         add_row(1790000000000 + i * 2000 + below(&rng, 15), 0);
     }
     ck_assert_uint_le(build(LEN_MAX) * 8 / ROWS_MAX, 30);
@@ -383,20 +384,20 @@ START_TEST(damaged_blocks_are_refused_or_read_within_bounds)
     struct rng rng = rng_seeded(5);
     size_t refusals = 0;
     for (int round = 0; round < 4000; round++) {
-        struct base_columnar *b;
+        struct model_columnar *b;
         make_random_block(&rng, 1 + below(&rng, 12));
         uint8_t *bytes = malloc(block.encoded.len);
         memcpy(bytes, block.encoded.data, block.encoded.len);
         bytes[below(&rng, (uint32_t)block.encoded.len)] ^= (uint8_t)(1 << below(&rng, 8));
-        if (base_columnar_parse(base_slice(bytes, block.encoded.len), &b) == BASE_OK) {
-            const int rc = base_columnar_verify(b);
+        if (model_columnar_parse(base_slice(bytes, block.encoded.len), &b) == BASE_OK) {
+            const int rc = model_columnar_verify(b);
             ck_assert(rc == BASE_OK || rc == BASE_E_CORRUPT);
-            ck_assert_uint_le(base_columnar_find_row(b, block.items[0].ckey, true), b->row_count);
+            ck_assert_uint_le(model_columnar_find_row(b, block.items[0].ckey, true), b->row_count);
         }
         refusals += !b;
         free(b);
         ck_assert_int_eq(
-            base_columnar_parse(base_slice(block.encoded.data, block.encoded.len - 1), &b),
+            model_columnar_parse(base_slice(block.encoded.data, block.encoded.len - 1), &b),
             BASE_E_CORRUPT);
         free(bytes);
     }

@@ -51,15 +51,15 @@ static void put_random_block(struct rng *rng, uint32_t first, bool is_long, bool
                              bool swaps, struct base_buf *page)
 {
     const uint32_t text_count = 1 + below(rng, BASE_COUNT(row_texts));
-    struct base_item rows[BLOCK_ROWS];
+    struct model_item rows[BLOCK_ROWS];
     struct base_buf encoded[BLOCK_ROWS];
     uint8_t keys[BLOCK_ROWS][KEY_LEN_MAX];
     for (uint32_t i = 0; i < BLOCK_ROWS; i++) {
         const uint32_t k = first + (swaps && i / 2 == 3 ? i ^ 1 : i);
         base_buf_init(&encoded[i], 1 << 10);
         row_parse(row_texts[below(rng, text_count)], &encoded[i]);
-        rows[i] = (struct base_item){.ckey = make_key(k, is_long, BASE_KEY_AT, keys[i]),
-                                     .row = base_buf_view(&encoded[i])};
+        rows[i] = (struct model_item){.ckey = make_key(k, is_long, MODEL_KEY_AT, keys[i]),
+                                      .row = base_buf_view(&encoded[i])};
     }
     lib_put_block(rows, BLOCK_ROWS, reversed, page);
     for (uint32_t i = 0; i < BLOCK_ROWS; i++)
@@ -68,18 +68,18 @@ static void put_random_block(struct rng *rng, uint32_t first, bool is_long, bool
 
 static void begin_partition(uint32_t p, struct base_buf *page)
 {
-    OK(base_page_put_partition(page, lib_pkey(p), (struct base_slice){0}));
+    OK(model_page_put_partition(page, lib_pkey(p), (struct base_slice){0}));
 }
 
 /* Appends a marker that opens or closes `deletion` in the order of keys. */
-static void put_marker(uint32_t k, bool is_long, bool opens, struct base_deletion deletion,
+static void put_marker(uint32_t k, bool is_long, bool opens, struct model_deletion deletion,
                        struct base_buf *page)
 {
     uint8_t key[KEY_LEN_MAX], bytes[2 * BASE_VARINT_LEN_MAX];
-    OK(base_buf_put_u8(page, BASE_PAGE_MARKER | (opens ? BASE_PAGE_AFTER : BASE_PAGE_BEFORE)));
+    OK(base_buf_put_u8(page, MODEL_PAGE_MARKER | (opens ? MODEL_PAGE_AFTER : MODEL_PAGE_BEFORE)));
     OK(base_buf_put_bytes(page,
-                          make_key(k, is_long, opens ? BASE_KEY_BEFORE : BASE_KEY_AFTER, key)));
-    OK(base_buf_put(page, bytes, (size_t)(base_deletion_put(bytes, deletion) - bytes)));
+                          make_key(k, is_long, opens ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER, key)));
+    OK(base_buf_put(page, bytes, (size_t)(model_deletion_put(bytes, deletion) - bytes)));
 }
 
 /* A replica's data: a page of blocks stands for an SSTable, and another page for a memtable with
@@ -100,7 +100,7 @@ static void replica_init(struct rng *rng, struct replica *r)
     row_parse("4=new@11", &row);
     for (uint32_t p = 0; p < PARTITIONS; p++) {
         const uint32_t lo = below(rng, BLOCKS * BLOCK_ROWS), hi = lo + below(rng, 2 * BLOCK_ROWS);
-        const struct base_deletion deletion = {5 + below(rng, 5), 17};
+        const struct model_deletion deletion = {5 + below(rng, 5), 17};
         uint8_t key[KEY_LEN_MAX];
         begin_partition(p, blocks);
         for (uint32_t i = 0; i < BLOCKS; i++)
@@ -108,15 +108,15 @@ static void replica_init(struct rng *rng, struct replica *r)
                              r->reversed, false, blocks);
         begin_partition(p, newer);
         if (below(rng, 2)) {
-            OK(base_page_put_row(newer, make_key(lo, is_long, BASE_KEY_AT, key),
-                                 base_buf_view(&row)));
+            OK(model_page_put_row(newer, make_key(lo, is_long, MODEL_KEY_AT, key),
+                                  base_buf_view(&row)));
         } else {
             put_marker(r->reversed ? hi : lo, is_long, !r->reversed, deletion, newer);
             put_marker(r->reversed ? lo : hi, is_long, r->reversed, deletion, newer);
         }
     }
     for (size_t i = 0; i < BASE_COUNT(r->pages); i++)
-        OK(base_page_put_end(&r->pages[i], &(struct base_page_end){0}));
+        OK(model_page_put_end(&r->pages[i], &(struct model_page_end){0}));
     base_buf_fini(&row);
 }
 
@@ -127,33 +127,33 @@ static void replica_fini(struct replica *r)
 }
 
 /* Replaces `out` with the replica's response to `request`. */
-static void respond(const struct replica *r, const struct base_command *request,
+static void respond(const struct replica *r, const struct model_command *request,
                     struct base_buf *out)
 {
-    const struct base_merge_options options = {
+    const struct model_merge_options options = {
         .reversed = r->reversed,
         .keep_tombstones = true,
         .purge = {.now_s = NOW_S, .gc_before_s = GC_BEFORE_S, .purgeable_ts = INT64_MAX}};
-    struct base_source *sources[BASE_COUNT(r->pages)], *merge;
-    struct base_page_writer w;
+    struct model_source *sources[BASE_COUNT(r->pages)], *merge;
+    struct model_page_writer w;
     for (size_t i = 0; i < BASE_COUNT(sources); i++)
-        OK(base_page_open_source(base_buf_view(&r->pages[i]), r->reversed, NULL, &sources[i],
-                                 NULL));
-    OK(base_merge_open(sources, BASE_COUNT(sources), &options, &merge, NULL));
+        OK(model_page_open_source(base_buf_view(&r->pages[i]), r->reversed, NULL, &sources[i],
+                                  NULL));
+    OK(model_merge_open(sources, BASE_COUNT(sources), &options, &merge, NULL));
     base_buf_reset(out);
-    base_page_begin(&w, r->reversed, NOW_S, GC_BEFORE_S, &request->limits, out);
+    model_page_begin(&w, r->reversed, NOW_S, GC_BEFORE_S, &request->limits, out);
     if (request->is_projected)
-        base_page_project(&w, requested, BASE_COUNT(requested));
-    base_page_allow_blocks(&w, request->blocks);
-    OK(base_page_add(&w, merge, (struct base_slice){0}, 0, NULL));
-    OK(base_page_finish(&w, NULL, NULL));
+        model_page_project(&w, requested, BASE_COUNT(requested));
+    model_page_allow_blocks(&w, request->blocks);
+    OK(model_page_add(&w, merge, (struct base_slice){0}, 0, NULL));
+    OK(model_page_finish(&w, NULL, NULL));
     merge->ops->close(merge);
 }
 
 /* What the reader of a page sees. */
 struct result {
     struct base_buf text; /* the keys and the requested values of the live rows */
-    struct base_tombstone_counter tombstones;
+    struct model_tombstone_counter tombstones;
     uint64_t batch_rows;
 };
 
@@ -164,32 +164,32 @@ static void record_row(struct result *r, struct base_slice ckey, struct base_sli
     OK(base_buf_put_bytes(&r->text, value));
 }
 
-static void record_item(struct result *r, const struct base_item *item)
+static void record_item(struct result *r, const struct model_item *item)
 {
-    struct base_row row;
-    struct base_cell cell;
+    struct model_row row;
+    struct model_cell cell;
     struct base_slice value = {0};
-    ck_assert(base_row_decode(item->row, &row));
-    for (struct base_cells it = base_cells_begin(&row); base_cells_next(&it, &cell) > 0;)
+    ck_assert(model_row_decode(item->row, &row));
+    for (struct model_cells it = model_cells_begin(&row); model_cells_next(&it, &cell) > 0;)
         if (cell.column == requested[0])
             value = cell.value.len ? cell.value : BASE_SLICE_LIT("");
     record_row(r, item->ckey, value);
 }
 
-static void record_batch(struct result *r, struct base_batch batch, bool reversed)
+static void record_batch(struct result *r, struct model_batch batch, bool reversed)
 {
-    const struct base_columnar *b = batch.block;
+    const struct model_columnar *b = batch.block;
     const uint32_t count = batch.end - batch.begin;
     struct base_slice values[BLOCK_ROWS];
     struct base_buf scratch;
-    uint8_t key[2 * KEY_LEN_MAX + BASE_COLUMNAR_PADDING];
+    uint8_t key[2 * KEY_LEN_MAX + MODEL_COLUMNAR_PADDING];
     base_buf_init(&scratch, 1 << 20);
-    OK(base_columnar_decode_column(base_columnar_find_column(b, requested[0]), batch.begin,
-                                   batch.end, values, &scratch));
+    OK(model_columnar_decode_column(model_columnar_find_column(b, requested[0]), batch.begin,
+                                    batch.end, values, &scratch));
     memcpy(key, b->ckey_prefix.data, b->ckey_prefix.len);
     for (uint32_t n = 0; n < count; n++) {
         const uint32_t i = reversed ? count - 1 - n : n;
-        record_row(r, base_columnar_get_ckey(b, batch.begin + i, key), values[i]);
+        record_row(r, model_columnar_get_ckey(b, batch.begin + i, key), values[i]);
     }
     r->batch_rows += count;
     base_buf_fini(&scratch);
@@ -197,25 +197,25 @@ static void record_batch(struct result *r, struct base_batch batch, bool reverse
 
 /* Reads a page as a coordinator does, and asks for batches of random sizes at random times. */
 static void consume(struct rng *rng, struct base_slice page, bool reversed,
-                    const struct base_page_end *upto, struct result *r)
+                    const struct model_page_end *upto, struct result *r)
 {
-    const struct base_merge_options options = {.reversed = reversed,
-                                               .purge = {.now_s = NOW_S, .gc_before_s = INT64_MIN},
-                                               .tombstones = &r->tombstones};
-    struct base_source *source, *merge;
-    struct base_partition partition;
+    const struct model_merge_options options = {.reversed = reversed,
+                                                .purge = {.now_s = NOW_S, .gc_before_s = INT64_MIN},
+                                                .tombstones = &r->tombstones};
+    struct model_source *source, *merge;
+    struct model_partition partition;
     *r = (struct result){.tombstones.max = UINT64_MAX};
     base_buf_init(&r->text, 1 << 20);
-    OK(base_page_open_source(page, reversed, upto, &source, NULL));
-    OK(base_merge_open(&source, 1, &options, &merge, NULL));
+    OK(model_page_open_source(page, reversed, upto, &source, NULL));
+    OK(model_merge_open(&source, 1, &options, &merge, NULL));
     for (;;) {
         OK(merge->ops->partition(merge, &partition, NULL));
         if (!partition.pkey.len)
             break;
-        for (struct base_item item = {.kind = BASE_ITEM_ROW}; item.kind != BASE_ITEM_END;) {
-            const struct base_batch_limits limits = {.deleted_ts = BASE_TS_NONE,
-                                                     .rows_max = 1 + below(rng, 2 * BLOCK_ROWS)};
-            struct base_batch batch = {0};
+        for (struct model_item item = {.kind = MODEL_ITEM_ROW}; item.kind != MODEL_ITEM_END;) {
+            const struct model_batch_limits limits = {.deleted_ts = MODEL_TS_NONE,
+                                                      .rows_max = 1 + below(rng, 2 * BLOCK_ROWS)};
+            struct model_batch batch = {0};
             if (below(rng, 3))
                 OK(merge->ops->batch(merge, &limits, &batch, NULL));
             if (batch.begin < batch.end) {
@@ -223,7 +223,7 @@ static void consume(struct rng *rng, struct base_slice page, bool reversed,
                 continue;
             }
             OK(merge->ops->next(merge, &item, NULL));
-            if (item.kind == BASE_ITEM_ROW)
+            if (item.kind == MODEL_ITEM_ROW)
                 record_item(r, &item);
         }
     }
@@ -234,7 +234,7 @@ static void consume(struct rng *rng, struct base_slice page, bool reversed,
  * were read in batches. */
 static uint64_t compare_pages(struct rng *rng, const struct base_buf *rows,
                               const struct base_buf *blocks, bool reversed,
-                              const struct base_page_end *upto, bool counts_tombstones)
+                              const struct model_page_end *upto, bool counts_tombstones)
 {
     struct result expected, actual;
     consume(rng, base_buf_view(rows), reversed, upto, &expected);
@@ -255,9 +255,9 @@ START_TEST(blocks_have_the_rows_of_a_plain_page)
     base_buf_init(&rows, 1 << 20);
     base_buf_init(&blocks, 1 << 20);
     for (int round = 0; round < 300; round++) {
-        struct base_command request = {.limits = BASE_PAGE_LIMITS_NONE,
-                                       .is_projected = below(&rng, 2)};
-        struct base_page_end expected, actual;
+        struct model_command request = {.limits = MODEL_PAGE_LIMITS_NONE,
+                                        .is_projected = below(&rng, 2)};
+        struct model_page_end expected, actual;
         struct replica replica;
         replica_init(&rng, &replica);
         const bool reversed = replica.reversed, counts = below(&rng, 2);
@@ -266,11 +266,11 @@ START_TEST(blocks_have_the_rows_of_a_plain_page)
         if (below(&rng, 3) == 0)
             request.limits.partition_rows_max = 1 + below(&rng, BLOCKS * BLOCK_ROWS);
         respond(&replica, &request, &rows);
-        request.blocks = counts ? BASE_PAGE_BLOCKS_WITHOUT_TOMBSTONES : BASE_PAGE_BLOCKS_ANY;
+        request.blocks = counts ? MODEL_PAGE_BLOCKS_WITHOUT_TOMBSTONES : MODEL_PAGE_BLOCKS_ANY;
         respond(&replica, &request, &blocks);
-        ck_assert(base_page_check(base_buf_view(&rows), reversed, &expected));
-        OK(base_page_validate(base_buf_view(&blocks), reversed, true, &actual));
-        ck_assert_int_eq(base_page_end_compare(&expected, &actual, reversed), 0);
+        ck_assert(model_page_check(base_buf_view(&rows), reversed, &expected));
+        OK(model_page_validate(base_buf_view(&blocks), reversed, true, &actual));
+        ck_assert_int_eq(model_page_end_compare(&expected, &actual, reversed), 0);
         ck_assert_uint_eq(actual.rows, expected.rows);
         ck_assert_uint_eq(actual.partition_rows, expected.partition_rows);
         batch_rows += compare_pages(&rng, &rows, &blocks, reversed, NULL, counts);
@@ -280,7 +280,7 @@ START_TEST(blocks_have_the_rows_of_a_plain_page)
         struct base_buf prefix;
         base_buf_init(&prefix, 1 << 20);
         respond(&replica, &request, &prefix);
-        OK(base_page_validate(base_buf_view(&prefix), reversed, true, &actual));
+        OK(model_page_validate(base_buf_view(&prefix), reversed, true, &actual));
         compare_pages(&rng, &rows, &prefix, reversed, &actual, counts);
         base_buf_fini(&prefix);
         replica_fini(&replica);
@@ -293,9 +293,9 @@ END_TEST
 
 START_TEST(projection_removes_values)
 {
-    struct base_item rows[BLOCK_ROWS];
+    struct model_item rows[BLOCK_ROWS];
     struct base_buf encoded[BLOCK_ROWS], block, projected, text;
-    struct base_columnar *b, *copy;
+    struct model_columnar *b, *copy;
     uint8_t keys[BLOCK_ROWS][KEY_LEN_MAX], row[512];
     base_buf_init(&block, 1 << 20);
     base_buf_init(&projected, 1 << 20);
@@ -303,17 +303,17 @@ START_TEST(projection_removes_values)
     for (uint32_t i = 0; i < BLOCK_ROWS; i++) {
         base_buf_init(&encoded[i], 1 << 10);
         row_parse(row_texts[i % 6], &encoded[i]);
-        rows[i] = (struct base_item){.ckey = make_key(i, false, BASE_KEY_AT, keys[i]),
-                                     .row = base_buf_view(&encoded[i])};
+        rows[i] = (struct model_item){.ckey = make_key(i, false, MODEL_KEY_AT, keys[i]),
+                                      .row = base_buf_view(&encoded[i])};
     }
-    OK(base_columnar_build(rows, BLOCK_ROWS, SIZE_MAX, &block));
-    OK(base_columnar_parse(base_buf_view(&block), &b));
-    OK(base_columnar_project(b, requested, BASE_COUNT(requested), &projected));
+    OK(model_columnar_build(rows, BLOCK_ROWS, SIZE_MAX, &block));
+    OK(model_columnar_parse(base_buf_view(&block), &b));
+    OK(model_columnar_project(b, requested, BASE_COUNT(requested), &projected));
     ck_assert_uint_lt(projected.len, block.len);
-    OK(base_columnar_parse(base_buf_view(&projected), &copy));
-    OK(base_columnar_verify(copy));
+    OK(model_columnar_parse(base_buf_view(&projected), &copy));
+    OK(model_columnar_verify(copy));
     ck_assert_uint_le(copy->row_len_max, sizeof row);
-    row_print(base_columnar_get_row(copy, 4, row), &text);
+    row_print(model_columnar_get_row(copy, 4, row), &text);
     ck_assert_str_eq((char *)text.data, "live@7 4=@7 5=@9 6[p]=i@7");
     free(b);
     free(copy);
@@ -333,7 +333,7 @@ START_TEST(misplaced_keys_are_rejected)
     const enum defect defect = (enum defect)(_i / 4);
     const uint32_t upper = defect == OVERLAP ? BLOCK_ROWS - 1 : BLOCK_ROWS;
     struct rng rng = rng_seeded(1);
-    struct base_page_end end;
+    struct model_page_end end;
     struct base_buf page;
     base_buf_init(&page, 1 << 20);
     if (defect != NO_PARTITION)
@@ -342,10 +342,10 @@ START_TEST(misplaced_keys_are_rejected)
     const size_t second_at = page.len;
     put_random_block(&rng, reversed ? 0 : upper, is_long, reversed, false, &page);
     page.data[second_at + 3] ^= defect == WRONG_LAST_KEY;
-    OK(base_page_put_end(&page, &(struct base_page_end){0}));
-    ck_assert_int_eq(base_page_validate(base_buf_view(&page), reversed, true, &end),
+    OK(model_page_put_end(&page, &(struct model_page_end){0}));
+    ck_assert_int_eq(model_page_validate(base_buf_view(&page), reversed, true, &end),
                      defect == NO_DEFECT ? BASE_OK : BASE_E_CORRUPT);
-    ck_assert(!base_page_check(base_buf_view(&page), reversed, &end));
+    ck_assert(!model_page_check(base_buf_view(&page), reversed, &end));
     base_buf_fini(&page);
 }
 END_TEST
@@ -353,14 +353,14 @@ END_TEST
 /* Reads all rows of a page. Returns whether that failed. */
 static bool fails_to_read(struct base_slice page)
 {
-    struct base_source *source;
-    struct base_partition partition;
-    struct base_item item;
+    struct model_source *source;
+    struct model_partition partition;
+    struct model_item item;
     int rc;
-    OK(base_page_open_source(page, false, NULL, &source, NULL));
+    OK(model_page_open_source(page, false, NULL, &source, NULL));
     OK(source->ops->partition(source, &partition, NULL));
-    while ((rc = source->ops->next(source, &item, NULL)) == BASE_OK && item.kind != BASE_ITEM_END)
-        if (item.kind == BASE_ITEM_ROW && !base_row_check(item.row))
+    while ((rc = source->ops->next(source, &item, NULL)) == BASE_OK && item.kind != MODEL_ITEM_END)
+        if (item.kind == MODEL_ITEM_ROW && !model_row_check(item.row))
             ck_abort_msg("a malformed row was returned");
     source->ops->close(source);
     return rc != BASE_OK;
@@ -369,17 +369,17 @@ static bool fails_to_read(struct base_slice page)
 START_TEST(a_corrupt_block_yields_no_malformed_row)
 {
     struct rng rng = rng_seeded(2);
-    struct base_page_end end;
+    struct model_page_end end;
     struct base_buf page;
     size_t failures = 0;
     base_buf_init(&page, 1 << 20);
     begin_partition(0, &page);
     for (uint32_t i = 0; i < 3; i++)
         put_random_block(&rng, i * BLOCK_ROWS, _i, false, false, &page);
-    OK(base_page_put_end(&page, &(struct base_page_end){0}));
+    OK(model_page_put_end(&page, &(struct model_page_end){0}));
     for (size_t bit = 0; bit < 8 * page.len; bit++) {
         page.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
-        if (base_page_validate(base_buf_view(&page), false, true, &end) == BASE_OK)
+        if (model_page_validate(base_buf_view(&page), false, true, &end) == BASE_OK)
             failures += fails_to_read(base_buf_view(&page));
         page.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
     }

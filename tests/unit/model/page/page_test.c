@@ -18,8 +18,8 @@
 struct world {
     struct lib_store whole, replicas[STORES_MAX];
     size_t replica_count;
-    struct base_range ranges[2];
-    struct base_read cmd;
+    struct model_range ranges[2];
+    struct model_read cmd;
     int64_t gc_before_s;
 };
 
@@ -41,7 +41,7 @@ static void world_init(struct rng *rng, struct world *w)
                             base_buf_view(&buf));
     }
     base_buf_fini(&buf);
-    w->cmd = BASE_READ_INIT;
+    w->cmd = MODEL_READ_INIT;
     w->cmd.table_id = lib_table_id;
     lib_slices_random(rng, w->ranges, &w->cmd.slices);
     w->cmd.reversed = below(rng, 2);
@@ -58,33 +58,33 @@ static void world_fini(struct world *w)
         lib_store_fini(&w->replicas[i]);
 }
 
-static void write_parts(struct world *w, const struct base_page_limits *limits,
+static void write_parts(struct world *w, const struct model_page_limits *limits,
                         struct base_buf *out)
 {
     const struct lib_store *stores[STORES_MAX];
     for (size_t i = 0; i < w->replica_count; i++)
         stores[i] = &w->replicas[i];
-    struct base_source *source = lib_store_read(stores, w->replica_count, &w->cmd, INT64_MIN);
+    struct model_source *source = lib_store_read(stores, w->replica_count, &w->cmd, INT64_MIN);
     ck_assert_int_eq(
-        base_page_write(source, w->cmd.reversed, w->cmd.now_s, w->gc_before_s, limits, out, NULL),
+        model_page_write(source, w->cmd.reversed, w->cmd.now_s, w->gc_before_s, limits, out, NULL),
         BASE_OK);
     source->ops->close(source);
 }
 
-static void write_whole(struct world *w, const struct base_read *cmd,
-                        const struct base_page_limits *limits, struct base_buf *out)
+static void write_whole(struct world *w, const struct model_read *cmd,
+                        const struct model_page_limits *limits, struct base_buf *out)
 {
     const struct lib_store *store = &w->whole;
-    struct base_source *source = lib_store_read(&store, 1, cmd, w->gc_before_s);
+    struct model_source *source = lib_store_read(&store, 1, cmd, w->gc_before_s);
     ck_assert_int_eq(
-        base_page_write(source, cmd->reversed, cmd->now_s, w->gc_before_s, limits, out, NULL),
+        model_page_write(source, cmd->reversed, cmd->now_s, w->gc_before_s, limits, out, NULL),
         BASE_OK);
     source->ops->close(source);
 }
 
-static struct base_page_limits limits_random(struct rng *rng)
+static struct model_page_limits limits_random(struct rng *rng)
 {
-    struct base_page_limits limits = BASE_PAGE_LIMITS_NONE;
+    struct model_page_limits limits = MODEL_PAGE_LIMITS_NONE;
     if (below(rng, 2))
         limits.rows_max = 1 + below(rng, 8);
     if (below(rng, 3) == 0)
@@ -104,19 +104,19 @@ START_TEST(equal_content_is_equal_bytes)
     for (unsigned round = 0; round < test_rounds(3000); round++) {
         struct world w;
         world_init(&rng, &w);
-        struct base_page_limits limits = limits_random(&rng);
+        struct model_page_limits limits = limits_random(&rng);
         base_buf_reset(&a);
         base_buf_reset(&b);
         write_whole(&w, &w.cmd, &limits, &a);
         write_parts(&w, &limits, &b);
         ck_assert_msg(base_slice_equal(base_buf_view(&a), base_buf_view(&b)), "round %u", round);
-        struct base_page_end end;
-        ck_assert_msg(base_page_check(base_buf_view(&a), w.cmd.reversed, &end), "round %u", round);
+        struct model_page_end end;
+        ck_assert_msg(model_page_check(base_buf_view(&a), w.cmd.reversed, &end), "round %u", round);
         ck_assert(end.rows <= limits.rows_max);
         more += end.more;
-        uint8_t digest[2][BASE_PAGE_DIGEST_LEN];
-        base_page_digest(base_buf_view(&a), digest[0]);
-        base_page_digest(base_buf_view(&b), digest[1]);
+        uint8_t digest[2][MODEL_PAGE_DIGEST_LEN];
+        model_page_digest(base_buf_view(&a), digest[0]);
+        model_page_digest(base_buf_view(&b), digest[1]);
         ck_assert_mem_eq(digest[0], digest[1], sizeof digest[0]);
         world_fini(&w);
     }
@@ -127,26 +127,26 @@ START_TEST(equal_content_is_equal_bytes)
 END_TEST
 
 /* Merges the sources and writes them as one page without limits. */
-static void rewrite(struct base_source **sources, size_t n, const struct base_read *cmd,
+static void rewrite(struct model_source **sources, size_t n, const struct model_read *cmd,
                     struct base_buf *out)
 {
-    struct base_source *merge;
-    struct base_merge_options options = {
+    struct model_source *merge;
+    struct model_merge_options options = {
         .reversed = cmd->reversed,
         .keep_tombstones = true,
         .purge = {.now_s = cmd->now_s, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MAX},
     };
-    ck_assert_int_eq(base_merge_open(sources, n, &options, &merge, NULL), BASE_OK);
-    ck_assert_int_eq(base_page_write(merge, cmd->reversed, cmd->now_s, INT64_MIN,
-                                     &BASE_PAGE_LIMITS_NONE, out, NULL),
+    ck_assert_int_eq(model_merge_open(sources, n, &options, &merge, NULL), BASE_OK);
+    ck_assert_int_eq(model_page_write(merge, cmd->reversed, cmd->now_s, INT64_MIN,
+                                      &MODEL_PAGE_LIMITS_NONE, out, NULL),
                      BASE_OK);
     merge->ops->close(merge);
 }
 
 static struct base_slice body(struct base_slice page, bool reversed)
 {
-    struct base_page_end end;
-    ck_assert(base_page_check(page, reversed, &end));
+    struct model_page_end end;
+    ck_assert(model_page_check(page, reversed, &end));
     return base_slice(page.data, end.body_len);
 }
 
@@ -154,28 +154,28 @@ static struct base_slice body(struct base_slice page, bool reversed)
 
 /* Reads to the end in pages with `limits`, and checks that together they equal one unlimited
  * page. */
-static void check_paging(struct world *w, const struct base_page_limits *limits, unsigned round)
+static void check_paging(struct world *w, const struct model_page_limits *limits, unsigned round)
 {
     struct base_buf whole, glued, pages[PAGES_MAX];
-    struct base_source *sources[PAGES_MAX];
-    struct base_page_end end = {0};
+    struct model_source *sources[PAGES_MAX];
+    struct model_page_end end = {0};
     struct base_arena arena;
     size_t n = 0;
     uint64_t rows = 0;
     base_arena_init(&arena);
     base_buf_init(&whole, 1 << 20);
     base_buf_init(&glued, 1 << 20);
-    write_whole(w, &w->cmd, &BASE_PAGE_LIMITS_NONE, &whole);
+    write_whole(w, &w->cmd, &MODEL_PAGE_LIMITS_NONE, &whole);
     do {
         ck_assert_uint_lt(n, PAGES_MAX);
         base_buf_init(&pages[n], 1 << 20);
-        struct base_read partition, range;
+        struct model_read partition, range;
         bool has_partition = false, has_range = n == 0;
         if (n == 0)
             range = w->cmd;
         else
-            ck_assert_int_eq(base_page_continue(&w->cmd, end.pkey, end.ckey, &arena, &partition,
-                                                &has_partition, &range, &has_range),
+            ck_assert_int_eq(model_page_continue(&w->cmd, end.pkey, end.ckey, &arena, &partition,
+                                                 &has_partition, &range, &has_range),
                              BASE_OK);
         ck_assert(!w->cmd.pkey.len || n == 0 || !has_range);
         /* The range must start after every row of the partition, even where whole keys are
@@ -183,26 +183,26 @@ static void check_paging(struct world *w, const struct base_page_limits *limits,
         if (n && has_range)
             ck_assert_int_gt(range.start_pkey.data[end.pkey.len - 1],
                              end.pkey.data[end.pkey.len - 1]);
-        struct base_page_end last = end;
-        struct base_page_writer writer;
-        base_page_begin(&writer, w->cmd.reversed, w->cmd.now_s, w->gc_before_s, limits, &pages[n]);
+        struct model_page_end last = end;
+        struct model_page_writer writer;
+        model_page_begin(&writer, w->cmd.reversed, w->cmd.now_s, w->gc_before_s, limits, &pages[n]);
         const struct lib_store *store = &w->whole;
         for (int i = 0; i < 2; i++) {
             if (i ? !has_range : !has_partition)
                 continue;
-            struct base_source *source =
+            struct model_source *source =
                 lib_store_read(&store, 1, i ? &range : &partition, w->gc_before_s);
-            ck_assert_int_eq(base_page_add(&writer, source, last.pkey, last.partition_rows, NULL),
+            ck_assert_int_eq(model_page_add(&writer, source, last.pkey, last.partition_rows, NULL),
                              BASE_OK);
             source->ops->close(source);
         }
-        ck_assert_int_eq(base_page_finish(&writer, NULL, NULL), BASE_OK);
-        ck_assert(base_page_check(base_buf_view(&pages[n]), w->cmd.reversed, &end));
-        ck_assert_msg(n == 0 || base_page_end_compare(&last, &end, w->cmd.reversed) < 0,
+        ck_assert_int_eq(model_page_finish(&writer, NULL, NULL), BASE_OK);
+        ck_assert(model_page_check(base_buf_view(&pages[n]), w->cmd.reversed, &end));
+        ck_assert_msg(n == 0 || model_page_end_compare(&last, &end, w->cmd.reversed) < 0,
                       "round %u: no progress", round);
         rows += end.rows;
-        ck_assert_int_eq(base_page_open_source(base_buf_view(&pages[n]), w->cmd.reversed, NULL,
-                                               &sources[n], NULL),
+        ck_assert_int_eq(model_page_open_source(base_buf_view(&pages[n]), w->cmd.reversed, NULL,
+                                                &sources[n], NULL),
                          BASE_OK);
         n++;
     } while (end.more);
@@ -210,9 +210,9 @@ static void check_paging(struct world *w, const struct base_page_limits *limits,
     struct base_slice a = body(base_buf_view(&whole), w->cmd.reversed),
                       b = body(base_buf_view(&glued), w->cmd.reversed);
     ck_assert_msg(base_slice_equal(a, b), "round %u: %zu pages are not the whole", round, n);
-    struct base_page_end all;
-    ck_assert(base_page_check(base_buf_view(&whole), w->cmd.reversed, &all));
-    if (base_page_counts_static_only(&w->cmd))
+    struct model_page_end all;
+    ck_assert(model_page_check(base_buf_view(&whole), w->cmd.reversed, &all));
+    if (model_page_counts_static_only(&w->cmd))
         ck_assert_uint_eq(rows, all.rows);
     for (size_t i = 0; i < n; i++)
         base_buf_fini(&pages[i]);
@@ -227,13 +227,13 @@ START_TEST(pages_together_are_the_whole)
     for (unsigned round = 0; round < test_rounds(1500); round++) {
         struct world w;
         world_init(&rng, &w);
-        struct base_page_limits limits = limits_random(&rng);
+        struct model_page_limits limits = limits_random(&rng);
         limits.partition_rows_max = UINT64_MAX;
         check_paging(&w, &limits, round);
-        limits = BASE_PAGE_LIMITS_NONE; /* break after every row, then every item */
+        limits = MODEL_PAGE_LIMITS_NONE; /* break after every row, then every item */
         limits.rows_max = 1;
         check_paging(&w, &limits, round);
-        limits = BASE_PAGE_LIMITS_NONE;
+        limits = MODEL_PAGE_LIMITS_NONE;
         limits.bytes_max = 1;
         check_paging(&w, &limits, round);
         world_fini(&w);
@@ -252,18 +252,18 @@ START_TEST(source_stops_at_given_end)
     for (unsigned round = 0; round < test_rounds(1500); round++) {
         struct world w;
         world_init(&rng, &w);
-        struct base_page_limits limits = limits_random(&rng);
+        struct model_page_limits limits = limits_random(&rng);
         limits.partition_rows_max = UINT64_MAX;
         base_buf_reset(&whole);
         base_buf_reset(&piece);
         base_buf_reset(&again);
-        write_whole(&w, &w.cmd, &BASE_PAGE_LIMITS_NONE, &whole);
+        write_whole(&w, &w.cmd, &MODEL_PAGE_LIMITS_NONE, &whole);
         write_whole(&w, &w.cmd, &limits, &piece);
-        struct base_page_end end;
-        struct base_source *source;
-        ck_assert(base_page_check(base_buf_view(&piece), w.cmd.reversed, &end));
+        struct model_page_end end;
+        struct model_source *source;
+        ck_assert(model_page_check(base_buf_view(&piece), w.cmd.reversed, &end));
         ck_assert_int_eq(
-            base_page_open_source(base_buf_view(&whole), w.cmd.reversed, &end, &source, NULL),
+            model_page_open_source(base_buf_view(&whole), w.cmd.reversed, &end, &source, NULL),
             BASE_OK);
         rewrite(&source, 1, &w.cmd, &again);
         ck_assert_msg(base_slice_equal(body(base_buf_view(&piece), w.cmd.reversed),
@@ -284,16 +284,16 @@ START_TEST(every_truncation_is_refused)
     base_buf_init(&page, 1 << 20);
     for (unsigned round = 0; round < test_rounds(200); round++) {
         struct world w;
-        struct base_page_end end;
+        struct model_page_end end;
         world_init(&rng, &w);
-        struct base_page_limits limits = limits_random(&rng);
+        struct model_page_limits limits = limits_random(&rng);
         base_buf_reset(&page);
         write_whole(&w, &w.cmd, &limits, &page);
         for (size_t len = 0; len < page.len; len++)
-            ck_assert_msg(!base_page_check(base_slice(page.data, len), w.cmd.reversed, &end),
+            ck_assert_msg(!model_page_check(base_slice(page.data, len), w.cmd.reversed, &end),
                           "round %u: %zu of %zu bytes", round, len, page.len);
         ck_assert_int_eq(base_buf_put_u8(&page, 0), BASE_OK);
-        ck_assert(!base_page_check(base_buf_view(&page), w.cmd.reversed, &end));
+        ck_assert(!model_page_check(base_buf_view(&page), w.cmd.reversed, &end));
         world_fini(&w);
     }
     base_buf_fini(&page);
@@ -312,21 +312,21 @@ START_TEST(a_partition_limit_skips_the_rest)
     row_parse("live@3 4=a@3", &row);
     for (uint32_t p = 0; p < 3; p++) {
         for (uint32_t k = 0; k < LIB_KEYS; k++)
-            ck_assert_int_eq(base_mutation_put_row(&m, lib_table_id, lib_pkey(p), lib_ckey(k),
-                                                   base_buf_view(&row)),
+            ck_assert_int_eq(model_mutation_put_row(&m, lib_table_id, lib_pkey(p), lib_ckey(k),
+                                                    base_buf_view(&row)),
                              BASE_OK);
     }
     lib_store_apply(&store, base_buf_view(&m));
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.table_id = lib_table_id;
-    cmd.slices = base_slices_all;
-    struct base_page_limits limits = {
+    cmd.slices = model_slices_all;
+    struct model_page_limits limits = {
         .rows_max = 4, .partition_rows_max = 2, .bytes_max = UINT64_MAX};
-    struct base_source *source = lib_store_read(&stores, 1, &cmd, INT64_MIN);
-    ck_assert_int_eq(base_page_write(source, false, 0, INT64_MIN, &limits, &page, NULL), BASE_OK);
+    struct model_source *source = lib_store_read(&stores, 1, &cmd, INT64_MIN);
+    ck_assert_int_eq(model_page_write(source, false, 0, INT64_MIN, &limits, &page, NULL), BASE_OK);
     source->ops->close(source);
-    struct base_page_end end;
-    ck_assert(base_page_check(base_buf_view(&page), false, &end));
+    struct model_page_end end;
+    ck_assert(model_page_check(base_buf_view(&page), false, &end));
     ck_assert(end.more);
     ck_assert_uint_eq(end.rows, 4);
     ck_assert(base_slice_equal(end.pkey, lib_pkey(1)) && end.ckey.len == 0);
@@ -344,25 +344,26 @@ START_TEST(a_deletion_is_in_each_page)
     struct lib_store store;
     struct base_buf m, page;
     const struct lib_store *stores = &store;
-    struct base_page_writer w;
-    struct base_partition part;
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_page_writer w;
+    struct model_partition part;
+    struct model_read cmd = MODEL_READ_INIT;
     base_buf_init(&m, 1 << 20);
     base_buf_init(&page, 1 << 20);
     lib_store_init(&store);
-    ck_assert_int_eq(base_mutation_put(&m, lib_table_id, lib_pkey(2), (struct base_deletion){7, 20},
-                                       (struct base_slice){0}, NULL, 0, NULL, 0),
+    ck_assert_int_eq(model_mutation_put(&m, lib_table_id, lib_pkey(2),
+                                        (struct model_deletion){7, 20}, (struct base_slice){0},
+                                        NULL, 0, NULL, 0),
                      BASE_OK);
     lib_store_apply(&store, base_buf_view(&m));
     cmd.table_id = lib_table_id;
     cmd.pkey = lib_pkey(2);
-    cmd.slices = base_slices_all;
-    struct base_source *source = lib_store_read(&stores, 1, &cmd, INT64_MIN);
-    base_page_begin(&w, false, 25, INT64_MIN, &BASE_PAGE_LIMITS_NONE, &page);
-    ck_assert_int_eq(base_page_add(&w, source, cmd.pkey, 3, NULL), BASE_OK);
-    ck_assert_int_eq(base_page_finish(&w, NULL, NULL), BASE_OK);
+    cmd.slices = model_slices_all;
+    struct model_source *source = lib_store_read(&stores, 1, &cmd, INT64_MIN);
+    model_page_begin(&w, false, 25, INT64_MIN, &MODEL_PAGE_LIMITS_NONE, &page);
+    ck_assert_int_eq(model_page_add(&w, source, cmd.pkey, 3, NULL), BASE_OK);
+    ck_assert_int_eq(model_page_finish(&w, NULL, NULL), BASE_OK);
     source->ops->close(source);
-    ck_assert_int_eq(base_page_open_source(base_buf_view(&page), false, NULL, &source, NULL),
+    ck_assert_int_eq(model_page_open_source(base_buf_view(&page), false, NULL, &source, NULL),
                      BASE_OK);
     ck_assert_int_eq(source->ops->partition(source, &part, NULL), BASE_OK);
     ck_assert(base_slice_equal(part.pkey, lib_pkey(2)) && part.deletion.ts == 7);
@@ -387,41 +388,42 @@ START_TEST(a_row_may_be_too_large)
     lib_store_init(&store);
     row_parse("live@3 4=a@3", &row);
     ck_assert_int_eq(
-        base_mutation_put_row(&m, lib_table_id, lib_pkey(0), lib_ckey(0), base_buf_view(&row)),
+        model_mutation_put_row(&m, lib_table_id, lib_pkey(0), lib_ckey(0), base_buf_view(&row)),
         BASE_OK);
-    struct base_row_builder b;
+    struct model_row_builder b;
     base_buf_reset(&row);
-    ck_assert_int_eq(base_row_begin(&b, &row, 3), BASE_OK);
-    ck_assert_int_eq(base_row_put_value(&b, 4, base_slice(value, sizeof value)), BASE_OK);
-    base_row_end(&b);
+    ck_assert_int_eq(model_row_begin(&b, &row, 3), BASE_OK);
+    ck_assert_int_eq(model_row_put_value(&b, 4, base_slice(value, sizeof value)), BASE_OK);
+    model_row_end(&b);
     ck_assert_int_eq(
-        base_mutation_put_row(&m, lib_table_id, lib_pkey(0), lib_ckey(1), base_buf_view(&row)),
+        model_mutation_put_row(&m, lib_table_id, lib_pkey(0), lib_ckey(1), base_buf_view(&row)),
         BASE_OK);
     lib_store_apply(&store, base_buf_view(&m));
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.pkey = lib_pkey(0);
     cmd.table_id = lib_table_id;
-    cmd.slices = base_slices_all;
-    struct base_source *source = lib_store_read(&stores, 1, &cmd, INT64_MIN);
+    cmd.slices = model_slices_all;
+    struct model_source *source = lib_store_read(&stores, 1, &cmd, INT64_MIN);
     ck_assert_int_eq(
-        base_page_write(source, false, 0, INT64_MIN, &BASE_PAGE_LIMITS_NONE, &page, NULL), BASE_OK);
+        model_page_write(source, false, 0, INT64_MIN, &MODEL_PAGE_LIMITS_NONE, &page, NULL),
+        BASE_OK);
     source->ops->close(source);
-    struct base_page_end end;
-    ck_assert(base_page_check(base_buf_view(&page), false, &end));
+    struct model_page_end end;
+    ck_assert(model_page_check(base_buf_view(&page), false, &end));
     ck_assert(end.more && base_slice_equal(end.ckey, lib_ckey(0)));
-    struct base_read partition, range;
+    struct model_read partition, range;
     struct base_arena arena;
     bool has_partition, has_range;
     base_arena_init(&arena);
-    ck_assert_int_eq(base_page_continue(&cmd, end.pkey, end.ckey, &arena, &partition,
-                                        &has_partition, &range, &has_range),
+    ck_assert_int_eq(model_page_continue(&cmd, end.pkey, end.ckey, &arena, &partition,
+                                         &has_partition, &range, &has_range),
                      BASE_OK);
     ck_assert(has_partition && !has_range);
     source = lib_store_read(&stores, 1, &partition, INT64_MIN);
     struct base_err err = {0};
     size_t before = page.len;
     ck_assert_int_eq(
-        base_page_write(source, false, 0, INT64_MIN, &BASE_PAGE_LIMITS_NONE, &page, &err),
+        model_page_write(source, false, 0, INT64_MIN, &MODEL_PAGE_LIMITS_NONE, &page, &err),
         BASE_E_LIMIT);
     ck_assert_uint_eq(page.len, before);
     ck_assert_msg(strstr(err.text, "2000") && strstr(err.text, "token"), "%s", err.text);

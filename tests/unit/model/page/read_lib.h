@@ -3,9 +3,9 @@
 #ifndef TESTS_UNIT_MODEL_PAGE_READ_LIB_H
 #define TESTS_UNIT_MODEL_PAGE_READ_LIB_H
 
+#include "lsm/lsm.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
-#include "lsm/lsm.h"
 #include "tests/unit/model/row/row_lib.h"
 
 #define LIB_PARTITIONS 5
@@ -22,10 +22,11 @@ extern const struct base_uuid lib_table_id;
  * rows. */
 void lib_mutation_random(struct rng *rng, struct base_buf *out);
 /* Sets `*out` to one or two random slices, stored in `ranges`, or to the whole partition. */
-void lib_slices_random(struct rng *rng, struct base_range ranges[2], struct base_slices *out);
+void lib_slices_random(struct rng *rng, struct model_range ranges[2], struct model_slices *out);
 
 /* Appends a BLOCK record (docs/formats/messages.md) that has all of the `count` rows. */
-void lib_put_block(const struct base_item *rows, size_t count, bool reversed, struct base_buf *out);
+void lib_put_block(const struct model_item *rows, size_t count, bool reversed,
+                   struct base_buf *out);
 
 /* The contents of one replica. */
 struct lib_store {
@@ -35,7 +36,7 @@ void lib_store_init(struct lib_store *store);
 void lib_store_fini(struct lib_store *store);
 void lib_store_apply(struct lib_store *store, struct base_slice mutations);
 /* Opens a merged source over `n` stores, like lsm_read() with tombstones kept. */
-struct base_source *lib_store_read(const struct lib_store *const *stores, size_t n,
-                                   const struct base_read *cmd, int64_t gc_before_s);
+struct model_source *lib_store_read(const struct lib_store *const *stores, size_t n,
+                                    const struct model_read *cmd, int64_t gc_before_s);
 
 #endif

@@ -12,23 +12,24 @@
 
 static const struct base_uuid table_id = {{1}}, own = {{2}}, other = {{3}};
 static const uint8_t pkey_bytes[] = {0x80, 0, 0, 0, 0, 0, 0, 1, 7, 0x00, 0x01};
-static const uint8_t ckey_bytes[] = {BASE_KEY_AT};
+static const uint8_t ckey_bytes[] = {MODEL_KEY_AT};
 static struct base_slice pkey, ckey;
 static struct base_arena arena;
 static struct base_err err;
 
 /* A source of one partition, with at most one row and one static row. */
 struct one_source {
-    struct base_source source;
+    struct model_source source;
     struct base_slice row, static_row;
     bool row_returned;
 };
 
-static int one_partition(struct base_source *source, struct base_partition *out, struct base_err *e)
+static int one_partition(struct model_source *source, struct model_partition *out,
+                         struct base_err *e)
 {
     const struct one_source *s = (const struct one_source *)source;
     (void)e;
-    *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+    *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     if (s->row.len || s->static_row.len) {
         out->pkey = pkey;
         out->static_row = s->static_row;
@@ -36,55 +37,55 @@ static int one_partition(struct base_source *source, struct base_partition *out,
     return BASE_OK;
 }
 
-static int one_next(struct base_source *source, struct base_item *out, struct base_err *e)
+static int one_next(struct model_source *source, struct model_item *out, struct base_err *e)
 {
     struct one_source *s = (struct one_source *)source;
     (void)e;
-    *out = (struct base_item){.kind = BASE_ITEM_END};
+    *out = (struct model_item){.kind = MODEL_ITEM_END};
     if (s->row.len && !s->row_returned)
-        *out = (struct base_item){.kind = BASE_ITEM_ROW, .ckey = ckey, .row = s->row};
+        *out = (struct model_item){.kind = MODEL_ITEM_ROW, .ckey = ckey, .row = s->row};
     s->row_returned = true;
     return BASE_OK;
 }
 
-static const struct base_source_ops one_ops = {.partition = one_partition, .next = one_next};
+static const struct model_source_ops one_ops = {.partition = one_partition, .next = one_next};
 
 /* Builds a row with one counter cell of one shard. */
 static struct base_slice make_row(int64_t ts, struct base_uuid host, int64_t clock, int64_t count,
-                                  struct base_deletion deletion)
+                                  struct model_deletion deletion)
 {
-    uint8_t context[BASE_COUNTER_SHARD_LEN_MAX];
-    struct base_row_builder b;
+    uint8_t context[MODEL_COUNTER_SHARD_LEN_MAX];
+    struct model_row_builder b;
     struct base_buf out;
-    const struct base_cell cell = {
+    const struct model_cell cell = {
         .column = 3,
         .ts = ts,
-        .flags = BASE_CELL_COUNTER,
-        .value = {context, base_counter_encode(host.b, clock, count, context)}};
+        .flags = MODEL_CELL_COUNTER,
+        .value = {context, model_counter_encode(host.b, clock, count, context)}};
     base_buf_init_in_arena(&out, &arena, 1000);
-    OK(base_row_begin(&b, &out, ts));
-    if (!base_deletion_is_none(deletion))
-        OK(base_row_put_deletion(&b, deletion));
-    OK(base_row_put_cell(&b, &cell));
-    base_row_end(&b);
+    OK(model_row_begin(&b, &out, ts));
+    if (!model_deletion_is_none(deletion))
+        OK(model_row_put_deletion(&b, deletion));
+    OK(model_row_put_cell(&b, &cell));
+    model_row_end(&b);
     return base_buf_view(&out);
 }
 
 static struct base_slice make_mutation(struct base_slice row, struct base_slice static_row)
 {
     struct base_buf out;
-    const struct base_mutation_row_part part = {ckey, row};
+    const struct model_mutation_row_part part = {ckey, row};
     base_buf_init_in_arena(&out, &arena, 1000);
-    OK(base_mutation_put(&out, table_id, pkey, BASE_DELETION_NONE, static_row, NULL, 0, &part,
-                         row.len ? 1 : 0));
+    OK(model_mutation_put(&out, table_id, pkey, MODEL_DELETION_NONE, static_row, NULL, 0, &part,
+                          row.len ? 1 : 0));
     return base_buf_view(&out);
 }
 
-static struct base_mutation decode(struct base_slice mutation)
+static struct model_mutation decode(struct base_slice mutation)
 {
     struct base_reader in = base_reader(mutation);
-    struct base_mutation m;
-    ck_assert(base_mutation_decode(&in, &m));
+    struct model_mutation m;
+    ck_assert(model_mutation_decode(&in, &m));
     return m;
 }
 
@@ -95,23 +96,23 @@ static void add(struct base_slice mutation, struct base_slice stored, int64_t no
     struct one_source source = {.source.ops = &one_ops, .row = stored};
     struct base_arena scratch;
     struct base_buf out;
-    struct base_mutation m;
+    struct model_mutation m;
     struct base_slice key, row;
-    struct base_row decoded;
-    struct base_cell cell;
+    struct model_row decoded;
+    struct model_cell cell;
     base_arena_init(&scratch);
     base_buf_init_in_arena(&out, &arena, 1000);
     m = decode(mutation);
-    OK(base_counters_add(&m, &source.source, own, now, &scratch, &out, &err));
+    OK(model_counters_add(&m, &source.source, own, now, &scratch, &out, &err));
     base_arena_fini(&scratch);
     struct base_reader in = base_reader(base_buf_view(&out));
-    ck_assert(base_mutation_decode(&in, &m) && base_mutation_check(&m) && m.row_count == 1);
-    ck_assert(base_mutation_next_row(&m.rows, &key, &row) && base_row_decode(row, &decoded));
-    struct base_cells it = base_cells_begin(&decoded);
-    ck_assert_int_eq(base_cells_next(&it, &cell), 1);
-    ck_assert(base_counter_get_shard(cell.value, own.b, clock, count));
+    ck_assert(model_mutation_decode(&in, &m) && model_mutation_check(&m) && m.row_count == 1);
+    ck_assert(model_mutation_next_row(&m.rows, &key, &row) && model_row_decode(row, &decoded));
+    struct model_cells it = model_cells_begin(&decoded);
+    ck_assert_int_eq(model_cells_next(&it, &cell), 1);
+    ck_assert(model_counter_get_shard(cell.value, own.b, clock, count));
     int64_t total;
-    ck_assert(base_counter_total(cell.value, &total));
+    ck_assert(model_counter_total(cell.value, &total));
     ck_assert_int_eq(total, *count); /* no other shard contributes */
 }
 
@@ -127,7 +128,7 @@ static const struct base_slice nothing;
 
 START_TEST(increment_adds_to_local_shard)
 {
-    const struct base_deletion none = BASE_DELETION_NONE;
+    const struct model_deletion none = MODEL_DELETION_NONE;
     struct base_slice m = make_mutation(make_row(50, (struct base_uuid){{9}}, 1, 5, none), nothing);
     ADDS(m, nothing, 100, 100, 5);
     ADDS(m, make_row(40, own, 90, 10, none), 100, 100, 15);
@@ -138,14 +139,14 @@ END_TEST
 
 START_TEST(merged_increments_are_summed)
 {
-    const struct base_deletion none = BASE_DELETION_NONE;
-    struct base_mutation m[20];
+    const struct model_deletion none = MODEL_DELETION_NONE;
+    struct model_mutation m[20];
     struct base_buf merged;
     for (uint8_t i = 0; i < 20; i++) /* more than are merged at once */
         m[i] = decode(
             make_mutation(make_row(50 + i, (struct base_uuid){{9, i}}, 1, i, none), nothing));
     base_buf_init_in_arena(&merged, &arena, 10000);
-    OK(base_mutation_put_merged(&merged, m, 20, &arena));
+    OK(model_mutation_put_merged(&merged, m, 20, &arena));
     ADDS(base_buf_view(&merged), make_row(40, own, 90, 10, none), 100, 100, 200);
 }
 END_TEST
@@ -154,45 +155,45 @@ END_TEST
 START_TEST(deletions)
 {
     const struct base_uuid drawn = {{9}};
-    const struct base_deletion none = BASE_DELETION_NONE, deletion = {45, 1};
+    const struct model_deletion none = MODEL_DELETION_NONE, deletion = {45, 1};
     struct base_slice m = make_mutation(make_row(50, drawn, 1, 5, deletion), nothing);
     ADDS(m, make_row(40, own, 90, 10, none), 100, 100, 5);
     ADDS(m, make_row(46, own, 90, 10, none), 100, 100, 15);
-    struct base_mutation decoded = decode(m);
-    ck_assert(!base_counters_has_only_increments(&decoded));
+    struct model_mutation decoded = decode(m);
+    ck_assert(!model_counters_has_only_increments(&decoded));
     m = make_mutation(make_row(50, drawn, 1, 5, none), make_row(50, drawn, 1, 5, none));
     decoded = decode(m);
-    ck_assert(base_counters_has_only_increments(&decoded));
+    ck_assert(model_counters_has_only_increments(&decoded));
 }
 END_TEST
 
 START_TEST(static_counter_and_corrupt_row)
 {
-    const struct base_deletion none = BASE_DELETION_NONE;
+    const struct model_deletion none = MODEL_DELETION_NONE;
     struct base_slice row = make_row(50, (struct base_uuid){{9}}, 1, 5, none),
                       m_bytes = make_mutation(nothing, row);
-    struct base_mutation m = decode(m_bytes);
+    struct model_mutation m = decode(m_bytes);
     struct one_source source = {.source.ops = &one_ops,
                                 .static_row = make_row(40, own, 90, 10, none)};
     struct base_buf out;
-    struct base_mutation made;
-    struct base_slices slices;
+    struct model_mutation made;
+    struct model_slices slices;
     int64_t total;
     base_buf_init_in_arena(&out, &arena, 1000);
-    OK(base_counters_compute_slices(&arena, &m, &slices, &err));
+    OK(model_counters_compute_slices(&arena, &m, &slices, &err));
     ck_assert_uint_eq(slices.count, 0);
-    OK(base_counters_add(&m, &source.source, own, 100, &arena, &out, &err));
+    OK(model_counters_add(&m, &source.source, own, 100, &arena, &out, &err));
     struct base_reader in = base_reader(base_buf_view(&out));
-    ck_assert(base_mutation_decode(&in, &made) && made.row_count == 0);
-    struct base_row decoded;
-    struct base_cell cell;
-    ck_assert(base_row_decode(made.static_row, &decoded));
-    struct base_cells it = base_cells_begin(&decoded);
-    ck_assert_int_eq(base_cells_next(&it, &cell), 1);
-    ck_assert(base_counter_total(cell.value, &total));
+    ck_assert(model_mutation_decode(&in, &made) && made.row_count == 0);
+    struct model_row decoded;
+    struct model_cell cell;
+    ck_assert(model_row_decode(made.static_row, &decoded));
+    struct model_cells it = model_cells_begin(&decoded);
+    ck_assert_int_eq(model_cells_next(&it, &cell), 1);
+    ck_assert(model_counter_total(cell.value, &total));
     ck_assert_int_eq(total, 15);
     source.static_row.len--;
-    ck_assert_int_eq(base_counters_add(&m, &source.source, own, 100, &arena, &out, &err),
+    ck_assert_int_eq(model_counters_add(&m, &source.source, own, 100, &arena, &out, &err),
                      BASE_E_CORRUPT);
 }
 END_TEST

@@ -14,7 +14,7 @@
 
 static struct base_arena arena;
 static struct base_err err;
-static const struct base_table *table;
+static const struct model_table *table;
 enum { PK = 1, CK, ST, V, TAGS, SCORES, ITEMS, FROZEN }; /* column ids, in the order below */
 
 static struct base_slice put(struct base_buf *buf)
@@ -48,7 +48,7 @@ static struct base_slice pkey_of(int32_t pk)
 {
     struct base_buf buf;
     base_buf_init(&buf, 1000);
-    ck_assert_int_eq(base_pkey_put(int_value(pk), &buf), BASE_OK);
+    ck_assert_int_eq(model_pkey_put(int_value(pk), &buf), BASE_OK);
     return put(&buf);
 }
 
@@ -57,9 +57,10 @@ static struct base_slice ckey_of(int32_t ck)
     struct base_buf buf;
     base_buf_init(&buf, 1000);
     bool exact = true;
-    ck_ok(base_ckey_put(base_type_scalar(BASE_TYPE_INT), true, int_value(ck), &buf, &exact, &err),
-          err);
-    ck_assert_int_eq(base_ckey_end(BASE_KEY_AT, &buf), BASE_OK);
+    ck_ok(
+        model_ckey_put(model_type_scalar(MODEL_TYPE_INT), true, int_value(ck), &buf, &exact, &err),
+        err);
+    ck_assert_int_eq(model_ckey_end(MODEL_KEY_AT, &buf), BASE_OK);
     return put(&buf);
 }
 
@@ -67,32 +68,32 @@ static struct base_slice path_of(uint32_t column, struct base_slice element)
 {
     struct base_buf buf;
     base_buf_init(&buf, 1000);
-    ck_ok(base_path_put(base_table_column_by_id(table, column)->type, element, &buf, NULL, &err),
+    ck_ok(model_path_put(model_table_column_by_id(table, column)->type, element, &buf, NULL, &err),
           err);
     return put(&buf);
 }
 
-static void put_element(struct base_row_builder *b, uint32_t column, struct base_slice element,
+static void put_element(struct model_row_builder *b, uint32_t column, struct base_slice element,
                         struct base_slice value)
 {
-    struct base_cell cell = {
+    struct model_cell cell = {
         .column = column, .ts = 1, .path = path_of(column, element), .value = value};
-    ck_assert_int_eq(base_row_put_cell(b, &cell), BASE_OK);
+    ck_assert_int_eq(model_row_put_cell(b, &cell), BASE_OK);
 }
 
 /* Builds a row with v, tags {"", "t<v>"}, scores {"k<v>": v}, items [v, 7] and frozen {v, 100}. */
 static struct base_slice row_of(int32_t v)
 {
     struct base_buf buf;
-    struct base_row_builder b;
+    struct model_row_builder b;
     char name[16];
     base_buf_init(&buf, 1000);
-    ck_assert_int_eq(base_row_begin(&b, &buf, 1), BASE_OK);
-    ck_assert_int_eq(base_row_put_liveness(&b, 0, 0), BASE_OK);
+    ck_assert_int_eq(model_row_begin(&b, &buf, 1), BASE_OK);
+    ck_assert_int_eq(model_row_put_liveness(&b, 0, 0), BASE_OK);
     if (v >= 0) {
         static const uint8_t id[2][16] = {{0, 0, 0, 1, 0, 0, 0x10, 0, 0x80},
                                           {0, 0, 0, 2, 0, 0, 0x10, 0, 0x80}};
-        ck_assert_int_eq(base_row_put_value(&b, V, int_value(v)), BASE_OK);
+        ck_assert_int_eq(model_row_put_value(&b, V, int_value(v)), BASE_OK);
         put_element(&b, TAGS, S(""), S(""));
         snprintf(name, sizeof name, "t%d", v);
         put_element(&b, TAGS, S(name), S(""));
@@ -100,22 +101,22 @@ static struct base_slice row_of(int32_t v)
         put_element(&b, SCORES, S(name), int_value(v));
         put_element(&b, ITEMS, base_slice(id[0], 16), int_value(v));
         put_element(&b, ITEMS, base_slice(id[1], 16), int_value(7));
-        ck_assert_int_eq(base_row_put_value(&b, FROZEN, ints_value((int32_t[]){v, 100}, 2)),
+        ck_assert_int_eq(model_row_put_value(&b, FROZEN, ints_value((int32_t[]){v, 100}, 2)),
                          BASE_OK);
     }
-    base_row_end(&b);
-    ck_assert(base_row_check(base_buf_view(&buf)));
+    model_row_end(&b);
+    ck_assert(model_row_check(base_buf_view(&buf)));
     return put(&buf);
 }
 
 static struct base_slice static_of(const char *text)
 {
     struct base_buf buf;
-    struct base_row_builder b;
+    struct model_row_builder b;
     base_buf_init(&buf, 1000);
-    ck_assert_int_eq(base_row_begin(&b, &buf, 1), BASE_OK);
-    ck_assert_int_eq(base_row_put_value(&b, ST, S(text)), BASE_OK);
-    base_row_end(&b);
+    ck_assert_int_eq(model_row_begin(&b, &buf, 1), BASE_OK);
+    ck_assert_int_eq(model_row_put_value(&b, ST, S(text)), BASE_OK);
+    model_row_end(&b);
     return put(&buf);
 }
 
@@ -124,7 +125,7 @@ static struct base_slice static_of(const char *text)
  *  2. static "two"; no rows
  *  3. rows ck 9 (v 90) and 8 (v 20) */
 struct data_source {
-    struct base_source source;
+    struct model_source source;
     int partition, row;
     bool closed;
     /* Each partition header and each row is an event. The page covers events [from, to). */
@@ -144,11 +145,11 @@ static const struct {
     {3, NULL, {{9, 90}, {8, 20}}, 2},
 };
 
-static int data_partition(struct base_source *src, struct base_partition *out, struct base_err *e)
+static int data_partition(struct model_source *src, struct model_partition *out, struct base_err *e)
 {
     struct data_source *s = BASE_CONTAINER(src, struct data_source, source);
     (void)e;
-    *out = (struct base_partition){.deletion = BASE_DELETION_NONE};
+    *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
     /* Count the skipped rows. */
     s->event += s->partition < 0 || s->partition >= (int)BASE_COUNT(data)
                     ? 0
@@ -177,14 +178,14 @@ static int data_partition(struct base_source *src, struct base_partition *out, s
     return BASE_OK;
 }
 
-static int data_next(struct base_source *src, struct base_item *out, struct base_err *e)
+static int data_next(struct model_source *src, struct model_item *out, struct base_err *e)
 {
     struct data_source *s = BASE_CONTAINER(src, struct data_source, source);
     (void)e;
-    *out = (struct base_item){.kind = BASE_ITEM_END};
+    *out = (struct model_item){.kind = MODEL_ITEM_END};
     if (s->row < data[s->partition].row_count && s->event < s->to) {
         s->event++;
-        out->kind = BASE_ITEM_ROW;
+        out->kind = MODEL_ITEM_ROW;
         out->ckey = ckey_of(data[s->partition].rows[s->row].ck);
         out->row = row_of(data[s->partition].rows[s->row].v);
         s->row++;
@@ -192,11 +193,11 @@ static int data_next(struct base_source *src, struct base_item *out, struct base
     return BASE_OK;
 }
 
-static void data_close(struct base_source *src)
+static void data_close(struct model_source *src)
 {
     BASE_CONTAINER(src, struct data_source, source)->closed = true;
 }
-static const struct base_source_ops data_ops = {
+static const struct model_source_ops data_ops = {
     .partition = data_partition, .next = data_next, .close = data_close};
 
 /* Returns the first event of the next page. Bit i of `cuts` is a page break before event i + 1. */
@@ -209,20 +210,20 @@ static int page_end(unsigned cuts, int from)
 }
 
 /* Reads with the page breaks in `cuts` and returns the rows as "pk:ck " or "pk:static ". */
-static const char *read_pages(const struct base_read *cmd, bool *stopped, unsigned cuts)
+static const char *read_pages(const struct model_read *cmd, bool *stopped, unsigned cuts)
 {
     int to = page_end(cuts, 0);
     struct data_source source = {.source = {&data_ops}, .partition = -1, .to = to};
-    struct base_rows rows;
-    struct base_live_row row;
+    struct model_rows rows;
+    struct model_live_row row;
     struct base_buf out, pk, ck;
     base_buf_init(&out, 10000);
     base_buf_init(&pk, 1000);
     base_buf_init(&ck, 1000);
-    base_rows_open(&rows, cmd, table, &source.source);
-    base_rows_feed_page(&rows, &source.source, to < EVENTS);
+    model_rows_open(&rows, cmd, table, &source.source);
+    model_rows_feed_page(&rows, &source.source, to < EVENTS);
     for (;;) {
-        ck_ok(base_rows_next(&rows, &row, &err), err);
+        ck_ok(model_rows_next(&rows, &row, &err), err);
         if (!row.pkey.len && rows.stopped)
             break;
         if (!row.pkey.len) {
@@ -232,19 +233,19 @@ static const char *read_pages(const struct base_read *cmd, bool *stopped, unsign
             to = page_end(cuts, from);
             source = (struct data_source){
                 .source = {&data_ops}, .partition = -1, .from = from, .to = to};
-            base_rows_feed_page(&rows, &source.source, to < EVENTS);
+            model_rows_feed_page(&rows, &source.source, to < EVENTS);
             continue;
         }
         base_buf_reset(&pk);
         base_buf_reset(&ck);
-        ck_ok(base_pkey_decode(row.pkey, &pk, &err), err);
+        ck_ok(model_pkey_decode(row.pkey, &pk, &err), err);
         ck_assert_int_eq(base_buf_printf(&out, "%u:", base_get_be32(pk.data)), BASE_OK);
         if (row.ckey.len) {
             struct base_reader in = base_reader(row.ckey);
             bool empty;
             uint8_t position;
-            ck_ok(base_ckey_get(base_type_scalar(BASE_TYPE_INT), true, &in, &ck, &empty, &position,
-                                &err),
+            ck_ok(model_ckey_get(model_type_scalar(MODEL_TYPE_INT), true, &in, &ck, &empty,
+                                 &position, &err),
                   err);
             ck_assert_int_eq(base_buf_printf(&out, "%u ", base_get_be32(ck.data)), BASE_OK);
         } else {
@@ -254,7 +255,7 @@ static const char *read_pages(const struct base_read *cmd, bool *stopped, unsign
     }
     if (stopped)
         *stopped = rows.stopped;
-    base_rows_close(&rows);
+    model_rows_close(&rows);
     ck_assert(source.closed);
     ck_assert_int_eq(base_buf_put_u8(&out, 0), BASE_OK);
     base_buf_fini(&pk);
@@ -262,32 +263,32 @@ static const char *read_pages(const struct base_read *cmd, bool *stopped, unsign
     return (const char *)put(&out).data;
 }
 
-/* Returns the rows of base_filtered in the same notation, omitting partitions without rows. */
-static const char *filtered_rows(const struct base_read *cmd, uint64_t budget, bool *stopped)
+/* Returns the rows of model_filtered in the same notation, omitting partitions without rows. */
+static const char *filtered_rows(const struct model_read *cmd, uint64_t budget, bool *stopped)
 {
     struct data_source source = {.source = {&data_ops}, .partition = -1, .to = EVENTS};
-    struct base_filtered f;
-    struct base_partition p;
-    struct base_item item;
+    struct model_filtered f;
+    struct model_partition p;
+    struct model_item item;
     struct base_buf out, words;
     base_buf_init(&out, 10000);
     base_buf_init(&words, 1000);
-    ck_ok(base_filtered_init(&f, cmd, table, &source.source, budget, &err), err);
+    ck_ok(model_filtered_init(&f, cmd, table, &source.source, budget, &err), err);
     for (;;) {
         ck_ok(f.source.ops->partition(&f.source, &p, &err), err);
         if (!p.pkey.len)
             break;
         for (;;) {
             ck_ok(f.source.ops->next(&f.source, &item, &err), err);
-            if (item.kind == BASE_ITEM_END)
+            if (item.kind == MODEL_ITEM_END)
                 break;
             struct base_reader in = base_reader(item.ckey);
             bool empty;
             uint8_t position;
             base_buf_reset(&words);
-            ck_ok(base_pkey_decode(p.pkey, &words, &err), err);
-            ck_ok(base_ckey_get(base_type_scalar(BASE_TYPE_INT), true, &in, &words, &empty,
-                                &position, &err),
+            ck_ok(model_pkey_decode(p.pkey, &words, &err), err);
+            ck_ok(model_ckey_get(model_type_scalar(MODEL_TYPE_INT), true, &in, &words, &empty,
+                                 &position, &err),
                   err);
             ck_assert_int_eq(base_buf_printf(&out, "%u:%u ", base_get_be32(words.data),
                                              base_get_be32(words.data + 4)),
@@ -296,15 +297,15 @@ static const char *filtered_rows(const struct base_read *cmd, uint64_t budget, b
     }
     *stopped = f.stopped;
     ck_assert(!f.stopped || f.pkey.len > 0);
-    base_filtered_fini(&f);
+    model_filtered_fini(&f);
     ck_assert(!source.closed);
     ck_assert_int_eq(base_buf_put_u8(&out, 0), BASE_OK);
     base_buf_fini(&words);
     return (const char *)put(&out).data;
 }
 
-/* Checks that base_filtered returns the same rows, or a prefix of them if its budget is small. */
-static void check_filtered(const struct base_read *cmd, const char *whole)
+/* Checks that model_filtered returns the same rows, or a prefix of them if its budget is small. */
+static void check_filtered(const struct model_read *cmd, const char *whole)
 {
     bool stopped, less = false;
     if (!strstr(whole, "static"))
@@ -318,7 +319,7 @@ static void check_filtered(const struct base_read *cmd, const char *whole)
 }
 
 /* Returns the rows of a read, and checks that they are the same for all page breaks. */
-static const char *read_rows(const struct base_read *cmd, bool *stopped)
+static const char *read_rows(const struct model_read *cmd, bool *stopped)
 {
     const char *whole = read_pages(cmd, stopped, 0);
     for (unsigned cuts = 1; cuts < 1u << (EVENTS - 1); cuts++)
@@ -344,9 +345,9 @@ static void teardown(void)
 
 START_TEST(limits)
 {
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     bool stopped;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     ck_assert_str_eq(read_rows(&cmd, &stopped), "1:3 1:2 1:1 2:static 3:9 3:8 ");
     ck_assert(!stopped);
     cmd.row_limit = 4;
@@ -376,70 +377,72 @@ static struct base_slice in_values(const int32_t *values, size_t count)
 
 START_TEST(static_only_partitions)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_range range = {ckey_of(2), ckey_of(2)};
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_range range = {ckey_of(2), ckey_of(2)};
     /* Applying slices is the source's job, and this source returns all its rows. */
-    cmd.slices = (struct base_slices){&range, 1};
+    cmd.slices = (struct model_slices){&range, 1};
     ck_assert_str_eq(read_rows(&cmd, NULL), "1:3 1:2 1:1 3:9 3:8 ");
-    cmd.slices = base_slices_all;
-    struct base_filter filter = {.column = V, .op = BASE_FILTER_EQ, .operand = int_value(20)};
+    cmd.slices = model_slices_all;
+    struct model_filter filter = {.column = V, .op = MODEL_FILTER_EQ, .operand = int_value(20)};
     cmd.filters = &filter;
     cmd.filter_count = 1;
     ck_assert_str_eq(read_rows(&cmd, NULL), "1:2 3:8 ");
-    filter = (struct base_filter){.column = ST, .op = BASE_FILTER_EQ, .operand = S("two")};
+    filter = (struct model_filter){.column = ST, .op = MODEL_FILTER_EQ, .operand = S("two")};
     ck_assert_str_eq(read_rows(&cmd, NULL), "2:static ");
 }
 END_TEST
 
 START_TEST(filters_hold)
 {
-    struct base_filter filters[2] = {0};
-    struct base_read cmd = BASE_READ_INIT;
-    cmd.slices = base_slices_all;
+    struct model_filter filters[2] = {0};
+    struct model_read cmd = MODEL_READ_INIT;
+    cmd.slices = model_slices_all;
     cmd.filters = filters;
     cmd.filter_count = 1;
     const struct {
         uint32_t column;
-        enum base_filter_op op;
+        enum model_filter_op op;
         struct base_slice operand;
         const char *expected;
     } cases[] = {
-        {V, BASE_FILTER_EQ, int_value(30), "1:3 "},
-        {V, BASE_FILTER_NE, int_value(20), "1:3 3:9 "}, /* null does not match != */
-        {V, BASE_FILTER_LT, int_value(30), "1:2 3:8 "},
-        {V, BASE_FILTER_LE, int_value(30), "1:3 1:2 3:8 "},
-        {V, BASE_FILTER_GT, int_value(30), "3:9 "},
-        {V, BASE_FILTER_GE, int_value(-5), "1:3 1:2 3:9 3:8 "},
-        {CK, BASE_FILTER_GE, int_value(3), "1:3 3:9 3:8 "},
-        {PK, BASE_FILTER_EQ, int_value(3), "3:9 3:8 "},
-        {PK, BASE_FILTER_LE, int_value(2), "1:3 1:2 1:1 2:static "},
-        {ST, BASE_FILTER_GT, S("on"), "1:3 1:2 1:1 2:static "},
-        {TAGS, BASE_FILTER_CONTAINS, S("t20"), "1:2 3:8 "},
-        {TAGS, BASE_FILTER_CONTAINS, S(""), "1:3 1:2 3:9 3:8 "}, /* the empty element has a path */
-        {SCORES, BASE_FILTER_CONTAINS, int_value(90), "3:9 "},
-        {SCORES, BASE_FILTER_CONTAINS_KEY, S("k30"), "1:3 "},
-        {ITEMS, BASE_FILTER_CONTAINS, int_value(7), "1:3 1:2 3:9 3:8 "},
-        {FROZEN, BASE_FILTER_CONTAINS, int_value(30), "1:3 "},
-        {FROZEN, BASE_FILTER_EQ, ints_value((int32_t[]){20, 100}, 2), "1:2 3:8 "},
-        {V, BASE_FILTER_IN, in_values((int32_t[]){90, 20, 90}, 3), "1:2 3:9 3:8 "},
-        {V, BASE_FILTER_IN, in_values(NULL, 0), ""},
-        {CK, BASE_FILTER_IN, in_values((int32_t[]){8, 3}, 2), "1:3 3:8 "},
-        {PK, BASE_FILTER_IN, in_values((int32_t[]){2, 3}, 2), "2:static 3:9 3:8 "},
+        {V, MODEL_FILTER_EQ, int_value(30), "1:3 "},
+        {V, MODEL_FILTER_NE, int_value(20), "1:3 3:9 "}, /* null does not match != */
+        {V, MODEL_FILTER_LT, int_value(30), "1:2 3:8 "},
+        {V, MODEL_FILTER_LE, int_value(30), "1:3 1:2 3:8 "},
+        {V, MODEL_FILTER_GT, int_value(30), "3:9 "},
+        {V, MODEL_FILTER_GE, int_value(-5), "1:3 1:2 3:9 3:8 "},
+        {CK, MODEL_FILTER_GE, int_value(3), "1:3 3:9 3:8 "},
+        {PK, MODEL_FILTER_EQ, int_value(3), "3:9 3:8 "},
+        {PK, MODEL_FILTER_LE, int_value(2), "1:3 1:2 1:1 2:static "},
+        {ST, MODEL_FILTER_GT, S("on"), "1:3 1:2 1:1 2:static "},
+        {TAGS, MODEL_FILTER_CONTAINS, S("t20"), "1:2 3:8 "},
+        {TAGS, MODEL_FILTER_CONTAINS, S(""), "1:3 1:2 3:9 3:8 "}, /* the empty element has a path */
+        {SCORES, MODEL_FILTER_CONTAINS, int_value(90), "3:9 "},
+        {SCORES, MODEL_FILTER_CONTAINS_KEY, S("k30"), "1:3 "},
+        {ITEMS, MODEL_FILTER_CONTAINS, int_value(7), "1:3 1:2 3:9 3:8 "},
+        {FROZEN, MODEL_FILTER_CONTAINS, int_value(30), "1:3 "},
+        {FROZEN, MODEL_FILTER_EQ, ints_value((int32_t[]){20, 100}, 2), "1:2 3:8 "},
+        {V, MODEL_FILTER_IN, in_values((int32_t[]){90, 20, 90}, 3), "1:2 3:9 3:8 "},
+        {V, MODEL_FILTER_IN, in_values(NULL, 0), ""},
+        {CK, MODEL_FILTER_IN, in_values((int32_t[]){8, 3}, 2), "1:3 3:8 "},
+        {PK, MODEL_FILTER_IN, in_values((int32_t[]){2, 3}, 2), "2:static 3:9 3:8 "},
     };
     for (size_t i = 0; i < BASE_COUNT(cases); i++) {
-        filters[0] = (struct base_filter){
+        filters[0] = (struct model_filter){
             .column = cases[i].column, .op = cases[i].op, .operand = cases[i].operand};
         const char *got = read_rows(&cmd, NULL);
         ck_assert_msg(strcmp(got, cases[i].expected) == 0, "case %zu: %s, expected %s", i, got,
                       cases[i].expected);
     }
     cmd.filter_count = 2;
-    filters[0] = (struct base_filter){.column = V, .op = BASE_FILTER_EQ, .operand = int_value(20)};
-    filters[1] = (struct base_filter){.column = PK, .op = BASE_FILTER_EQ, .operand = int_value(1)};
+    filters[0] =
+        (struct model_filter){.column = V, .op = MODEL_FILTER_EQ, .operand = int_value(20)};
+    filters[1] =
+        (struct model_filter){.column = PK, .op = MODEL_FILTER_EQ, .operand = int_value(1)};
     ck_assert_str_eq(read_rows(&cmd, NULL), "1:2 ");
     cmd.filter_count = 1;
-    filters[0] = (struct base_filter){
-        .column = SCORES, .op = BASE_FILTER_ENTRY, .operand = int_value(90), .element = S("k90")};
+    filters[0] = (struct model_filter){
+        .column = SCORES, .op = MODEL_FILTER_ENTRY, .operand = int_value(90), .element = S("k90")};
     ck_assert_str_eq(read_rows(&cmd, NULL), "3:9 ");
     filters[0].element = S("k30"); /* an existing key with a different value */
     ck_assert_str_eq(read_rows(&cmd, NULL), "");
@@ -450,26 +453,26 @@ END_TEST
 
 START_TEST(impossible_filters_are_refused)
 {
-    const struct base_filter filters[] = {
-        {.column = 99, .op = BASE_FILTER_EQ, .operand = int_value(1)},
-        {.column = V, .op = BASE_FILTER_CONTAINS, .operand = int_value(1)},
-        {.column = TAGS, .op = BASE_FILTER_EQ, .operand = S("")},
-        {.column = TAGS, .op = BASE_FILTER_CONTAINS_KEY, .operand = S("t20")},
-        {.column = TAGS, .op = BASE_FILTER_ENTRY, .operand = S("t20"), .element = S("t20")},
-        {.column = TAGS, .op = BASE_FILTER_IN, .operand = S("")},
+    const struct model_filter filters[] = {
+        {.column = 99, .op = MODEL_FILTER_EQ, .operand = int_value(1)},
+        {.column = V, .op = MODEL_FILTER_CONTAINS, .operand = int_value(1)},
+        {.column = TAGS, .op = MODEL_FILTER_EQ, .operand = S("")},
+        {.column = TAGS, .op = MODEL_FILTER_CONTAINS_KEY, .operand = S("t20")},
+        {.column = TAGS, .op = MODEL_FILTER_ENTRY, .operand = S("t20"), .element = S("t20")},
+        {.column = TAGS, .op = MODEL_FILTER_IN, .operand = S("")},
     };
     for (size_t i = 0; i < BASE_COUNT(filters); i++) {
-        struct base_read cmd = BASE_READ_INIT;
+        struct model_read cmd = MODEL_READ_INIT;
         struct data_source source = {.source = {&data_ops}, .partition = -1};
-        struct base_rows rows;
-        struct base_live_row row;
-        cmd.slices = base_slices_all;
+        struct model_rows rows;
+        struct model_live_row row;
+        cmd.slices = model_slices_all;
         cmd.filters = &filters[i];
         cmd.filter_count = 1;
-        base_rows_open(&rows, &cmd, table, &source.source);
+        model_rows_open(&rows, &cmd, table, &source.source);
         for (int again = 0; again < 2; again++)
-            ck_fails(base_rows_next(&rows, &row, &err), BASE_E_INVALID, err);
-        base_rows_close(&rows);
+            ck_fails(model_rows_next(&rows, &row, &err), BASE_E_INVALID, err);
+        model_rows_close(&rows);
         ck_assert(source.closed);
     }
 }
@@ -477,33 +480,33 @@ END_TEST
 
 START_TEST(cell_paths_round_trip)
 {
-    const struct base_type *type;
-    ck_ok(base_type_parse(&arena, S("set<decimal>"), NULL, &type, &err), err);
+    const struct model_type *type;
+    ck_ok(model_type_parse(&arena, S("set<decimal>"), NULL, &type, &err), err);
     static const uint8_t one[] = {0, 0, 0, 1, 10}, one_long[] = {0, 0, 0, 2, 100}; /* 1.0, 1.00 */
     struct base_buf a, b, scratch;
     base_buf_init(&a, 1000);
     base_buf_init(&b, 1000);
     base_buf_init(&scratch, 1000);
     bool exact = true;
-    ck_ok(base_path_put(type, base_slice(one, 5), &a, &exact, &err), err);
+    ck_ok(model_path_put(type, base_slice(one, 5), &a, &exact, &err), err);
     exact = true;
-    ck_ok(base_path_put(type, base_slice(one_long, 5), &b, &exact, &err), err);
+    ck_ok(model_path_put(type, base_slice(one_long, 5), &b, &exact, &err), err);
     ck_assert(base_slice_equal(base_buf_view(&a), base_buf_view(&b)));
     ck_assert(!exact);
-    struct base_cell cell = {.path = base_buf_view(&b), .path_original = base_slice(one_long, 5)};
+    struct model_cell cell = {.path = base_buf_view(&b), .path_original = base_slice(one_long, 5)};
     struct base_slice element;
-    ck_ok(base_path_get(type, &cell, &scratch, &element, &err), err);
+    ck_ok(model_path_get(type, &cell, &scratch, &element, &err), err);
     ck_assert(base_slice_equal(element, base_slice(one_long, 5)));
     cell.path_original = (struct base_slice){0};
-    ck_ok(base_path_get(type, &cell, &scratch, &element, &err), err);
-    ck_assert_int_eq(base_value_compare(type->params[0], element, base_slice(one, 5)), 0);
+    ck_ok(model_path_get(type, &cell, &scratch, &element, &err), err);
+    ck_assert_int_eq(model_value_compare(type->params[0], element, base_slice(one, 5)), 0);
     cell.path = base_slice(a.data, a.len - 1);
-    ck_fails(base_path_get(type, &cell, &scratch, &element, &err), BASE_E_CORRUPT, err);
+    ck_fails(model_path_get(type, &cell, &scratch, &element, &err), BASE_E_CORRUPT, err);
     uint16_t field;
     base_buf_reset(&a);
-    ck_assert_int_eq(base_path_put_field(258, &a), BASE_OK);
-    ck_assert(base_path_get_field(base_buf_view(&a), &field) && field == 258);
-    ck_assert(!base_path_get_field(base_slice(a.data, 1), &field));
+    ck_assert_int_eq(model_path_put_field(258, &a), BASE_OK);
+    ck_assert(model_path_get_field(base_buf_view(&a), &field) && field == 258);
+    ck_assert(!model_path_get_field(base_slice(a.data, 1), &field));
     base_buf_fini(&a);
     base_buf_fini(&b);
     base_buf_fini(&scratch);

@@ -26,8 +26,8 @@ void row_random(struct rng *rng, struct base_buf *out);
 void row_random_plain(struct rng *rng, struct base_buf *out);
 /* Appends a random materialized view row, which has a view liveness cell. */
 void row_random_placed(struct rng *rng, struct base_buf *out);
-/* Returns a random deletion, or BASE_DELETION_NONE in `none_percent` percent of calls. */
-struct base_deletion deletion_random(struct rng *rng, uint32_t none_percent);
+/* Returns a random deletion, or MODEL_DELETION_NONE in `none_percent` percent of calls. */
+struct model_deletion deletion_random(struct rng *rng, uint32_t none_percent);
 
 /* Parses the notation above and appends the row. Items must be in the order listed, and cells in
  * ascending order. */

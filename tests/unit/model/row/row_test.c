@@ -19,37 +19,37 @@ START_TEST(codec_round_trip)
 {
     struct base_buf out;
     base_buf_init(&out, 1 << 20);
-    struct base_row_builder b;
-    ck_assert_int_eq(base_row_begin(&b, &out, 1000), BASE_OK);
-    ck_assert_int_eq(base_row_put_liveness(&b, 60, 5000), BASE_OK);
-    ck_assert_int_eq(base_row_put_deletion(&b, (struct base_deletion){-7, 77}), BASE_OK);
-    ck_assert_int_eq(base_row_put_originals(&b, base_slice_str("orig")), BASE_OK);
-    const struct base_cell cells[] = {
+    struct model_row_builder b;
+    ck_assert_int_eq(model_row_begin(&b, &out, 1000), BASE_OK);
+    ck_assert_int_eq(model_row_put_liveness(&b, 60, 5000), BASE_OK);
+    ck_assert_int_eq(model_row_put_deletion(&b, (struct model_deletion){-7, 77}), BASE_OK);
+    ck_assert_int_eq(model_row_put_originals(&b, base_slice_str("orig")), BASE_OK);
+    const struct model_cell cells[] = {
         {.column = 0, .ts = 1000, .value = BASE_SLICE_LIT("plain")},
         {.column = 3, .ts = INT64_MAX, .value = {0}},
-        {.column = 3 + 200, .flags = BASE_CELL_DEAD, .ts = -5, .local_s = 9},
+        {.column = 3 + 200, .flags = MODEL_CELL_DEAD, .ts = -5, .local_s = 9},
         {.column = 300,
-         .flags = BASE_CELL_EXPIRING,
+         .flags = MODEL_CELL_EXPIRING,
          .ts = 1000,
          .ttl = 60,
          .local_s = 70,
          .value = BASE_SLICE_LIT("v")},
-        {.column = 301, .flags = BASE_CELL_COMPLEX_DELETION, .ts = 999, .local_s = 8},
+        {.column = 301, .flags = MODEL_CELL_COMPLEX_DELETION, .ts = 999, .local_s = 8},
         {.column = 301,
          .ts = 1000,
          .path = BASE_SLICE_LIT("a"),
          .path_original = BASE_SLICE_LIT("A"),
          .value = BASE_SLICE_LIT("x")},
         {.column = 301, .ts = INT64_MIN + 1, .path = BASE_SLICE_LIT("b")},
-        {.column = UINT32_MAX, .flags = BASE_CELL_COUNTER, .ts = 1000},
+        {.column = UINT32_MAX, .flags = MODEL_CELL_COUNTER, .ts = 1000},
     };
     for (size_t i = 0; i < BASE_COUNT(cells); i++)
-        ck_assert_int_eq(base_row_put_cell(&b, &cells[i]), BASE_OK);
-    base_row_end(&b);
-    ck_assert(base_row_check(base_buf_view(&out)));
+        ck_assert_int_eq(model_row_put_cell(&b, &cells[i]), BASE_OK);
+    model_row_end(&b);
+    ck_assert(model_row_check(base_buf_view(&out)));
 
-    struct base_row row;
-    ck_assert(base_row_decode(base_buf_view(&out), &row));
+    struct model_row row;
+    ck_assert(model_row_decode(base_buf_view(&out), &row));
     ck_assert_int_eq(row.row_ts, 1000);
     ck_assert_int_eq(row.ttl, 60);
     ck_assert_int_eq(row.expires_s, 5000);
@@ -57,10 +57,10 @@ START_TEST(codec_round_trip)
     ck_assert_int_eq(row.deletion.local_s, 77);
     ck_assert(base_slice_equal(row.originals, base_slice_str("orig")));
     ck_assert_int_eq(row.flags, 0x3f);
-    struct base_cells it = base_cells_begin(&row);
-    struct base_cell cell;
+    struct model_cells it = model_cells_begin(&row);
+    struct model_cell cell;
     for (size_t i = 0; i < BASE_COUNT(cells); i++) {
-        ck_assert_int_eq(base_cells_next(&it, &cell), 1);
+        ck_assert_int_eq(model_cells_next(&it, &cell), 1);
         ck_assert_uint_eq(cell.column, cells[i].column);
         ck_assert_int_eq(cell.ts, cells[i].ts);
         ck_assert_int_eq(cell.ttl, cells[i].ttl);
@@ -69,10 +69,10 @@ START_TEST(codec_round_trip)
         ck_assert(base_slice_equal(cell.path_original, cells[i].path_original));
         ck_assert(base_slice_equal(cell.value, cells[i].value));
     }
-    ck_assert_int_eq(base_cells_next(&it, &cell), 0);
+    ck_assert_int_eq(model_cells_next(&it, &cell), 0);
 
-    for (size_t cut = 0; cut < BASE_ROW_HEAD_LEN; cut++)
-        ck_assert(!base_row_decode(base_slice(out.data, cut), &row));
+    for (size_t cut = 0; cut < MODEL_ROW_HEAD_LEN; cut++)
+        ck_assert(!model_row_decode(base_slice(out.data, cut), &row));
     base_buf_fini(&out);
 }
 END_TEST
@@ -82,13 +82,13 @@ START_TEST(empty_rows_are_not_written)
     struct base_buf out;
     base_buf_init(&out, 1 << 20);
     ck_assert_int_eq(base_buf_put(&out, "x", 1), BASE_OK);
-    struct base_row_builder b;
-    ck_assert_int_eq(base_row_begin(&b, &out, 5), BASE_OK);
-    ck_assert_int_eq(base_row_put_originals(&b, base_slice_str("orig")), BASE_OK);
-    base_row_end(&b);
+    struct model_row_builder b;
+    ck_assert_int_eq(model_row_begin(&b, &out, 5), BASE_OK);
+    ck_assert_int_eq(model_row_put_originals(&b, base_slice_str("orig")), BASE_OK);
+    model_row_end(&b);
     ck_assert_uint_eq(out.len, 1);
-    uint8_t empty[BASE_ROW_HEAD_LEN] = {0};
-    ck_assert(!base_row_check(base_slice(empty, sizeof empty)));
+    uint8_t empty[MODEL_ROW_HEAD_LEN] = {0};
+    ck_assert(!model_row_check(base_slice(empty, sizeof empty)));
     base_buf_fini(&out);
 }
 END_TEST
@@ -98,11 +98,11 @@ START_TEST(builder_cuts_back_on_limit)
     struct base_buf out;
     base_buf_init(&out, 300);
     ck_assert_int_eq(base_buf_put(&out, "keep", 4), BASE_OK);
-    struct base_row_builder b;
+    struct model_row_builder b;
     uint8_t big[400] = {0};
-    ck_assert_int_eq(base_row_begin(&b, &out, 5), BASE_OK);
-    ck_assert_int_eq(base_row_put_value(&b, 1, base_slice(big, 10)), BASE_OK);
-    ck_assert_int_eq(base_row_put_value(&b, 2, base_slice(big, sizeof big)), BASE_E_LIMIT);
+    ck_assert_int_eq(model_row_begin(&b, &out, 5), BASE_OK);
+    ck_assert_int_eq(model_row_put_value(&b, 1, base_slice(big, 10)), BASE_OK);
+    ck_assert_int_eq(model_row_put_value(&b, 2, base_slice(big, sizeof big)), BASE_E_LIMIT);
     ck_assert_uint_eq(out.len, 4);
     base_buf_fini(&out);
 }
@@ -136,10 +136,10 @@ START_TEST(check_refuses)
         {"empty originals", {0x09, 1, 0, 0, 0, 0, 0, 0, 0, 0}, 10},
     };
     for (size_t i = 0; i < BASE_COUNT(cases); i++)
-        ck_assert_msg(!base_row_check(base_slice(cases[i].bytes, cases[i].len)), "accepted: %s",
+        ck_assert_msg(!model_row_check(base_slice(cases[i].bytes, cases[i].len)), "accepted: %s",
                       cases[i].what);
     static const uint8_t good[] = {0x01, 1, 0, 0, 0, 0, 0, 0, 0, 1, 0x18, 1, 'a', 0, 0x18, 1, 'b'};
-    ck_assert(base_row_check(base_slice(good, sizeof good)));
+    ck_assert(model_row_check(base_slice(good, sizeof good)));
 }
 END_TEST
 
@@ -151,12 +151,12 @@ START_TEST(unknown_extension_is_skipped)
                          older[] = {0x01, 8, 0, 0, 0, 0, 0, 0, 0, 1, 0, 1, 'y'};
     struct base_slice row = base_slice(theirs, sizeof theirs),
                       versions[] = {row, base_slice(older, sizeof older)};
-    struct base_row decoded;
+    struct model_row decoded;
     struct base_buf out;
     base_buf_init(&out, 1000);
-    ck_assert(base_row_check(row) && base_row_decode(row, &decoded));
+    ck_assert(model_row_check(row) && model_row_decode(row, &decoded));
     ck_assert(base_slice_equal(decoded.cells, base_slice(ours + 9, 4)));
-    ck_assert_int_eq(base_row_merge(versions, 2, BASE_DELETION_NONE, &out), BASE_OK);
+    ck_assert_int_eq(model_row_merge(versions, 2, MODEL_DELETION_NONE, &out), BASE_OK);
     ck_assert(base_slice_equal(base_buf_view(&out), base_slice(ours, sizeof ours)));
     base_buf_fini(&out);
 }
@@ -164,11 +164,11 @@ END_TEST
 
 /* Tie-breaking. */
 
-static void wins(const struct base_cell *a, const struct base_cell *b, int line)
+static void wins(const struct model_cell *a, const struct model_cell *b, int line)
 {
-    ck_assert_msg(base_cell_compare(a, b) < 0, "line %d", line);
-    ck_assert_msg(base_cell_compare(b, a) > 0, "line %d, turned round", line);
-    ck_assert_msg(base_cell_compare(a, a) == 0 && base_cell_compare(b, b) == 0, "line %d, itself",
+    ck_assert_msg(model_cell_compare(a, b) < 0, "line %d", line);
+    ck_assert_msg(model_cell_compare(b, a) > 0, "line %d, turned round", line);
+    ck_assert_msg(model_cell_compare(a, a) == 0 && model_cell_compare(b, b) == 0, "line %d, itself",
                   line);
 }
 #define CELL(...)                                                                                  \
@@ -178,11 +178,11 @@ static void wins(const struct base_cell *a, const struct base_cell *b, int line)
 
 START_TEST(cell_ties)
 {
-    struct base_cell live = CELL(.value = BASE_SLICE_LIT("m"));
-    struct base_cell dead = CELL(.flags = BASE_CELL_DEAD, .local_s = 5);
-    struct base_cell expiring =
-        CELL(.flags = BASE_CELL_EXPIRING, .ttl = 10, .local_s = 50, .value = BASE_SLICE_LIT("m"));
-    struct base_cell other = live;
+    struct model_cell live = CELL(.value = BASE_SLICE_LIT("m"));
+    struct model_cell dead = CELL(.flags = MODEL_CELL_DEAD, .local_s = 5);
+    struct model_cell expiring =
+        CELL(.flags = MODEL_CELL_EXPIRING, .ttl = 10, .local_s = 50, .value = BASE_SLICE_LIT("m"));
+    struct model_cell other = live;
     other.ts = 11, other.value = BASE_SLICE_LIT("a");
     wins(&other, &live, __LINE__); /* the greater timestamp always wins */
     wins(&other, &dead, __LINE__);
@@ -206,14 +206,14 @@ START_TEST(cell_ties)
     wins(&other, &live, __LINE__); /* unsigned bytes */
     other = live, other.path_original = BASE_SLICE_LIT("p");
     wins(&other, &live, __LINE__);
-    struct base_cell counter = CELL(.flags = BASE_CELL_COUNTER);
+    struct model_cell counter = CELL(.flags = MODEL_CELL_COUNTER);
     counter.ts = 99;
     wins(&dead, &counter, __LINE__); /* CASSANDRA-7346 */
 }
 END_TEST
 
 /* Merges two rows in the notation of row_lib.h, in both orders, and checks the result. */
-static void merges_to(const char *a, const char *b, struct base_deletion covering,
+static void merges_to(const char *a, const char *b, struct model_deletion covering,
                       const char *expected, int line)
 {
     struct base_buf rows[3], text;
@@ -226,20 +226,20 @@ static void merges_to(const char *a, const char *b, struct base_deletion coverin
         struct base_slice versions[2] = {base_buf_view(&rows[turn]), base_buf_view(&rows[!turn])};
         base_buf_reset(&rows[2]);
         base_buf_reset(&text);
-        ck_assert_int_eq(base_row_merge(versions, 2, covering, &rows[2]), BASE_OK);
+        ck_assert_int_eq(model_row_merge(versions, 2, covering, &rows[2]), BASE_OK);
         row_print(base_buf_view(&rows[2]), &text);
         ck_assert_msg(strcmp((char *)text.data, expected) == 0,
                       "line %d, turn %d: %s + %s = %s, expected %s", line, turn, a, b,
                       (char *)text.data, expected);
-        ck_assert(rows[2].len == 0 || base_row_check(base_buf_view(&rows[2])));
+        ck_assert(rows[2].len == 0 || model_row_check(base_buf_view(&rows[2])));
     }
     for (int i = 0; i < 3; i++)
         base_buf_fini(&rows[i]);
     base_buf_fini(&text);
 }
-#define MERGES(a, b, expected) merges_to(a, b, BASE_DELETION_NONE, expected, __LINE__)
+#define MERGES(a, b, expected) merges_to(a, b, MODEL_DELETION_NONE, expected, __LINE__)
 #define MERGES_UNDER(ts, local, a, b, expected)                                                    \
-    merges_to(a, b, (struct base_deletion){ts, local}, expected, __LINE__)
+    merges_to(a, b, (struct model_deletion){ts, local}, expected, __LINE__)
 
 START_TEST(row_merge_known_answers)
 {
@@ -284,19 +284,19 @@ START_TEST(counters_merge_by_shard)
     for (int turn = 0; turn < 2; turn++) {
         base_buf_reset(&out);
         ck_assert_int_eq(
-            base_counter_merge(base_buf_view(turn ? &b : &a), base_buf_view(turn ? &a : &b), &out),
+            model_counter_merge(base_buf_view(turn ? &b : &a), base_buf_view(turn ? &a : &b), &out),
             BASE_OK);
         int64_t total;
-        ck_assert(base_counter_total(base_buf_view(&out), &total));
+        ck_assert(model_counter_total(base_buf_view(&out), &total));
         ck_assert_int_eq(total, 30 + 4 + 100 + 2);
     }
     base_buf_reset(&out);
-    ck_assert_int_eq(base_counter_merge(base_slice(a.data, a.len - 1), base_buf_view(&b), &out),
+    ck_assert_int_eq(model_counter_merge(base_slice(a.data, a.len - 1), base_buf_view(&b), &out),
                      BASE_E_CORRUPT);
     ck_assert_uint_eq(out.len, 0);
     base_buf_reset(&a);
     shard_put(&a, 2, 1, 1), shard_put(&a, 1, 1, 1);
-    ck_assert_int_eq(base_counter_merge(base_buf_view(&a), base_buf_view(&b), &out),
+    ck_assert_int_eq(model_counter_merge(base_buf_view(&a), base_buf_view(&b), &out),
                      BASE_E_CORRUPT);
     base_buf_fini(&a);
     base_buf_fini(&b);
@@ -308,7 +308,7 @@ END_TEST
  * increments. */
 START_TEST(counters_are_read_as_sums)
 {
-    static const struct base_type counter = {.kind = BASE_TYPE_COUNTER};
+    static const struct model_type counter = {.kind = MODEL_TYPE_COUNTER};
     struct base_buf context, rows[2], merged, scratch;
     struct base_slice encoded[2], value;
     struct base_err err;
@@ -317,22 +317,22 @@ START_TEST(counters_are_read_as_sums)
     base_buf_init(&merged, 1000);
     base_buf_init(&scratch, 1000);
     for (int i = 0; i < 2; i++) {
-        struct base_row_builder row;
+        struct model_row_builder row;
         base_buf_init(&rows[i], 1000);
         base_buf_reset(&context);
         shard_put(&context, (uint8_t)i, i, i ? -3 : 40);
-        const struct base_cell cell = {.column = 1,
-                                       .ts = i ? 5 : BASE_TS_UNKNOWN,
-                                       .flags = BASE_CELL_COUNTER,
-                                       .value = base_buf_view(&context)};
-        ck_assert_int_eq(base_row_begin(&row, &rows[i], cell.ts), BASE_OK);
-        ck_assert_int_eq(base_row_put_cell(&row, &cell), BASE_OK);
-        base_row_end(&row);
+        const struct model_cell cell = {.column = 1,
+                                        .ts = i ? 5 : MODEL_TS_UNKNOWN,
+                                        .flags = MODEL_CELL_COUNTER,
+                                        .value = base_buf_view(&context)};
+        ck_assert_int_eq(model_row_begin(&row, &rows[i], cell.ts), BASE_OK);
+        ck_assert_int_eq(model_row_put_cell(&row, &cell), BASE_OK);
+        model_row_end(&row);
         encoded[i] = base_buf_view(&rows[i]);
     }
-    ck_assert_int_eq(base_row_merge(encoded, 2, BASE_DELETION_NONE, &merged), BASE_OK);
+    ck_assert_int_eq(model_row_merge(encoded, 2, MODEL_DELETION_NONE, &merged), BASE_OK);
     ck_assert_int_eq(
-        base_row_get_column(base_buf_view(&merged), 1, &counter, &scratch, &value, &is_null, &err),
+        model_row_get_column(base_buf_view(&merged), 1, &counter, &scratch, &value, &is_null, &err),
         BASE_OK);
     ck_assert(!is_null && value.len == 8);
     ck_assert_int_eq((int64_t)base_get_be64(value.data), 37);
@@ -345,9 +345,9 @@ END_TEST
 START_TEST(list_paths_preserve_their_time)
 {
     static const uint8_t node[8] = {1, 2, 3, 4, 5, 6, 7, 8};
-    static const int64_t ticks[] = {0, 1, BASE_LIST_MIDDLE_TICKS, INT64_C(17980000000000007)};
+    static const int64_t ticks[] = {0, 1, MODEL_LIST_MIDDLE_TICKS, INT64_C(17980000000000007)};
     for (size_t i = 0; i < BASE_COUNT(ticks); i++)
-        ck_assert_int_eq(base_list_position_ticks(base_list_position(ticks[i], node)), ticks[i]);
+        ck_assert_int_eq(model_list_position_ticks(model_list_position(ticks[i], node)), ticks[i]);
 }
 END_TEST
 
@@ -355,22 +355,22 @@ END_TEST
 static void counter_random(struct rng *rng, struct base_buf *out)
 {
     struct base_buf context;
-    struct base_row_builder b;
+    struct model_row_builder b;
     base_buf_init(&context, 1000);
     for (uint8_t host = 0; host < 4; host++) {
         if (below(rng, 2))
             shard_put(&context, host, below(rng, 3), below(rng, 3));
     }
-    struct base_cell cell = {.column = 3,
-                             .ts = below(rng, 3),
-                             .flags = BASE_CELL_COUNTER,
-                             .value = base_buf_view(&context)};
+    struct model_cell cell = {.column = 3,
+                              .ts = below(rng, 3),
+                              .flags = MODEL_CELL_COUNTER,
+                              .value = base_buf_view(&context)};
     if (below(rng, 8) == 0)
-        cell = (struct base_cell){
-            .column = 3, .ts = below(rng, 3), .flags = BASE_CELL_DEAD, .local_s = below(rng, 3)};
-    ck_assert_int_eq(base_row_begin(&b, out, 1), BASE_OK);
-    ck_assert_int_eq(base_row_put_cell(&b, &cell), BASE_OK);
-    base_row_end(&b);
+        cell = (struct model_cell){
+            .column = 3, .ts = below(rng, 3), .flags = MODEL_CELL_DEAD, .local_s = below(rng, 3)};
+    ck_assert_int_eq(model_row_begin(&b, out, 1), BASE_OK);
+    ck_assert_int_eq(model_row_put_cell(&b, &cell), BASE_OK);
+    model_row_end(&b);
     base_buf_fini(&context);
 }
 
@@ -389,16 +389,16 @@ START_TEST(counter_laws_hold)
             counter_random(&rng, &rows[i]);
         struct base_slice ab[2] = {base_buf_view(&rows[0]), base_buf_view(&rows[1])};
         struct base_slice cb[2] = {base_buf_view(&rows[2]), base_buf_view(&rows[1])};
-        ck_assert_int_eq(base_row_merge(ab, 2, BASE_DELETION_NONE, &left[0]), BASE_OK);
-        ck_assert_int_eq(base_row_merge(cb, 2, BASE_DELETION_NONE, &right[0]), BASE_OK);
+        ck_assert_int_eq(model_row_merge(ab, 2, MODEL_DELETION_NONE, &left[0]), BASE_OK);
+        ck_assert_int_eq(model_row_merge(cb, 2, MODEL_DELETION_NONE, &right[0]), BASE_OK);
         struct base_slice ab_c[3] = {base_buf_view(&left[0]), base_buf_view(&rows[2]),
                                      base_buf_view(&left[0])};
         struct base_slice cb_a[2] = {base_buf_view(&right[0]), base_buf_view(&rows[0])};
-        ck_assert_int_eq(base_row_merge(ab_c, 3, BASE_DELETION_NONE, &left[1]), BASE_OK);
-        ck_assert_int_eq(base_row_merge(cb_a, 2, BASE_DELETION_NONE, &right[1]), BASE_OK);
+        ck_assert_int_eq(model_row_merge(ab_c, 3, MODEL_DELETION_NONE, &left[1]), BASE_OK);
+        ck_assert_int_eq(model_row_merge(cb_a, 2, MODEL_DELETION_NONE, &right[1]), BASE_OK);
         ck_assert_msg(base_slice_equal(base_buf_view(&left[1]), base_buf_view(&right[1])),
                       "round %u", round);
-        ck_assert(base_row_check(base_buf_view(&left[1])));
+        ck_assert(model_row_check(base_buf_view(&left[1])));
     }
     for (size_t i = 0; i < BASE_COUNT(all); i++)
         base_buf_fini(all[i]);
@@ -410,11 +410,11 @@ END_TEST
 /* Merges the rows in a random tree of groups. The covering deletion applies at every level if
  * `early` is set, otherwise only at the root. */
 static void merge_tree(struct rng *rng, const struct base_slice *rows, size_t n,
-                       struct base_deletion covering, bool early, struct base_buf *out)
+                       struct model_deletion covering, bool early, struct base_buf *out)
 {
-    struct base_deletion inner = early ? covering : BASE_DELETION_NONE;
+    struct model_deletion inner = early ? covering : MODEL_DELETION_NONE;
     if (n == 1 || below(rng, 4) == 0) {
-        ck_assert_int_eq(base_row_merge(rows, n, covering, out), BASE_OK);
+        ck_assert_int_eq(model_row_merge(rows, n, covering, out), BASE_OK);
         return;
     }
     size_t cut = 1 + below(rng, (uint32_t)n - 1), count = 0;
@@ -427,7 +427,7 @@ static void merge_tree(struct rng *rng, const struct base_slice *rows, size_t n,
             parts[count++] = base_buf_view(&halves[i]);
     }
     if (count)
-        ck_assert_int_eq(base_row_merge(parts, count, covering, out), BASE_OK);
+        ck_assert_int_eq(model_row_merge(parts, count, covering, out), BASE_OK);
     base_buf_fini(&halves[0]);
     base_buf_fini(&halves[1]);
 }
@@ -441,7 +441,7 @@ static void explain_one(const char *what, struct base_slice row)
     base_buf_fini(&text);
 }
 
-static void merge_explain(const struct base_slice *rows, size_t n, struct base_deletion covering,
+static void merge_explain(const struct base_slice *rows, size_t n, struct model_deletion covering,
                           const struct base_buf *expected, const struct base_buf *got)
 {
     for (size_t i = 0; i < n; i++)
@@ -470,14 +470,14 @@ START_TEST(merge_laws_hold)
         for (size_t i = 0; i < n; i++) {
             base_buf_reset(&rows[i]);
             random(&rng, &rows[i]);
-            ck_assert_msg(base_row_check(base_buf_view(&rows[i])), "seed %llu round %u",
+            ck_assert_msg(model_row_check(base_buf_view(&rows[i])), "seed %llu round %u",
                           (unsigned long long)seed, round);
             views[i] = base_buf_view(&rows[i]);
         }
-        struct base_deletion covering = deletion_random(&rng, 60);
+        struct model_deletion covering = deletion_random(&rng, 60);
         base_buf_reset(&expected);
-        ck_assert_int_eq(base_row_merge(views, n, covering, &expected), BASE_OK);
-        ck_assert(expected.len == 0 || base_row_check(base_buf_view(&expected)));
+        ck_assert_int_eq(model_row_merge(views, n, covering, &expected), BASE_OK);
+        ck_assert(expected.len == 0 || model_row_check(base_buf_view(&expected)));
         for (size_t i = n; i > 1; i--) { /* shuffle */
             size_t j = below(&rng, (uint32_t)i);
             struct base_slice swap = views[i - 1];
@@ -496,7 +496,7 @@ START_TEST(merge_laws_hold)
             continue;
         struct base_slice twice[2] = {base_buf_view(&expected), base_buf_view(&expected)};
         base_buf_reset(&got);
-        ck_assert_int_eq(base_row_merge(twice, 1 + below(&rng, 2), covering, &got), BASE_OK);
+        ck_assert_int_eq(model_row_merge(twice, 1 + below(&rng, 2), covering, &got), BASE_OK);
         ck_assert_msg(base_slice_equal(base_buf_view(&expected), base_buf_view(&got)),
                       "idempotent: seed %llu round %u", (unsigned long long)seed, round);
     }
@@ -509,7 +509,7 @@ END_TEST
 
 /* Expiry and purging. */
 
-static void purges_to(const char *row, struct base_purge purge, const char *expected,
+static void purges_to(const char *row, struct model_purge purge, const char *expected,
                       bool expected_live, int line)
 {
     struct base_buf in, out, text;
@@ -518,7 +518,7 @@ static void purges_to(const char *row, struct base_purge purge, const char *expe
     base_buf_init(&text, 1 << 20);
     row_parse(row, &in);
     bool changed, live;
-    ck_assert_int_eq(base_row_purge(base_buf_view(&in), &purge, &out, &changed, &live), BASE_OK);
+    ck_assert_int_eq(model_row_purge(base_buf_view(&in), &purge, &out, &changed, &live), BASE_OK);
     if (!changed)
         ck_assert_uint_eq(out.len, 0);
     row_print(base_buf_view(changed ? &out : &in), &text);
@@ -527,7 +527,7 @@ static void purges_to(const char *row, struct base_purge purge, const char *expe
     ck_assert_msg(changed == (strcmp(row, expected) != 0), "line %d: changed", line);
     ck_assert_msg(live == expected_live, "line %d: live", line);
     base_buf_reset(&out);
-    ck_assert_int_eq(base_row_purge(base_buf_view(&in), &purge, &out, NULL, NULL), BASE_OK);
+    ck_assert_int_eq(model_row_purge(base_buf_view(&in), &purge, &out, NULL, NULL), BASE_OK);
     base_buf_reset(&text);
     row_print(base_buf_view(&out), &text);
     ck_assert_msg(strcmp((char *)text.data, expected) == 0, "line %d: without changed: %s", line,
@@ -537,17 +537,17 @@ static void purges_to(const char *row, struct base_purge purge, const char *expe
     base_buf_fini(&text);
 }
 #define READ(now)                                                                                  \
-    (struct base_purge)                                                                            \
+    (struct model_purge)                                                                           \
     {                                                                                              \
         .now_s = now, .live_only = true                                                            \
     }
 #define KEEP(now)                                                                                  \
-    (struct base_purge)                                                                            \
+    (struct model_purge)                                                                           \
     {                                                                                              \
         .now_s = now, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MAX                          \
     }
 #define COMPACT(now, gc_before, purgeable)                                                         \
-    (struct base_purge)                                                                            \
+    (struct model_purge)                                                                           \
     {                                                                                              \
         .now_s = now, .gc_before_s = gc_before, .purgeable_ts = purgeable                          \
     }
@@ -593,9 +593,9 @@ END_TEST
 
 START_TEST(dropped_columns_are_purged)
 {
-    const struct base_drop_filter drop_filters[] = {{.id = 2, .ts_max = 5},
-                                                    {.id = 4, .ts_max = 5, .is_readded = true}};
-    struct base_purge read = READ(50), keep = KEEP(50), compact = COMPACT(50, 4, 100);
+    const struct model_drop_filter drop_filters[] = {{.id = 2, .ts_max = 5},
+                                                     {.id = 4, .ts_max = 5, .is_readded = true}};
+    struct model_purge read = READ(50), keep = KEEP(50), compact = COMPACT(50, 4, 100);
     read.drop_filters = keep.drop_filters = compact.drop_filters = drop_filters;
     read.drop_filter_count = keep.drop_filter_count = compact.drop_filter_count =
         BASE_COUNT(drop_filters);
@@ -626,30 +626,31 @@ START_TEST(purge_laws_hold)
             base_buf_reset(all[i]);
         below(&rng, 3) ? row_random(&rng, &in) : row_random_placed(&rng, &in);
         struct base_slice one = base_buf_view(&in);
-        ck_assert_int_eq(base_row_merge(&one, 1, BASE_DELETION_NONE, &merged), BASE_OK);
+        ck_assert_int_eq(model_row_merge(&one, 1, MODEL_DELETION_NONE, &merged), BASE_OK);
         one = base_buf_view(&merged);
         if (one.len == 0)
             continue;
         int64_t now = below(&rng, 60), then = now + below(&rng, 60);
         bool gc = below(&rng, 2);
-        struct base_purge compact = {
+        struct model_purge compact = {
             .now_s = now, .gc_before_s = gc ? now - 5 : INT64_MIN, .purgeable_ts = below(&rng, 30)};
-        struct base_purge read = {.now_s = then, .live_only = true};
+        struct model_purge read = {.now_s = then, .live_only = true};
         bool changed, live, live_direct;
-        ck_assert_int_eq(base_row_purge(one, &compact, &kept, NULL, NULL), BASE_OK);
-        ck_assert_int_eq(base_row_purge(one, &read, &direct, NULL, &live_direct), BASE_OK);
+        ck_assert_int_eq(model_row_purge(one, &compact, &kept, NULL, NULL), BASE_OK);
+        ck_assert_int_eq(model_row_purge(one, &read, &direct, NULL, &live_direct), BASE_OK);
         ck_assert(live_direct == (direct.len > 0));
         if (kept.len == 0) {
             ck_assert_msg(direct.len == 0, "live rows purged: seed %llu round %u",
                           (unsigned long long)seed, round);
             continue;
         }
-        ck_assert(base_row_check(base_buf_view(&kept)));
-        ck_assert_int_eq(base_row_purge(base_buf_view(&kept), &read, &later, NULL, &live), BASE_OK);
+        ck_assert(model_row_check(base_buf_view(&kept)));
+        ck_assert_int_eq(model_row_purge(base_buf_view(&kept), &read, &later, NULL, &live),
+                         BASE_OK);
         ck_assert_msg(base_slice_equal(base_buf_view(&later), base_buf_view(&direct)),
                       "read after purge: seed %llu round %u", (unsigned long long)seed, round);
         base_buf_reset(&later);
-        ck_assert_int_eq(base_row_purge(base_buf_view(&kept), &compact, &later, &changed, &live),
+        ck_assert_int_eq(model_row_purge(base_buf_view(&kept), &compact, &later, &changed, &live),
                          BASE_OK);
         ck_assert_msg(!changed, "purge is idempotent: seed %llu round %u", (unsigned long long)seed,
                       round);
@@ -664,8 +665,8 @@ START_TEST(stats_of_a_row)
     struct base_buf in;
     base_buf_init(&in, 1 << 20);
     row_parse("live@50~7/90 del@40/3 1=a@60~10/80 2x@70/60 3![@45/2 3[k]=v@55", &in);
-    struct base_row_stats stats = BASE_ROW_STATS_INIT;
-    ck_assert(base_row_stats(base_buf_view(&in), &stats));
+    struct model_row_stats stats = MODEL_ROW_STATS_INIT;
+    ck_assert(model_row_stats(base_buf_view(&in), &stats));
     ck_assert_int_eq(stats.ts_min, 40);
     ck_assert_int_eq(stats.ts_max, 70);
     ck_assert_int_eq(stats.local_s_min, 2);
@@ -680,7 +681,7 @@ END_TEST
 /* Corruption. */
 
 /* Corrupt and truncated rows cause no crash (CI runs this under ASan), and every row that
- * base_row_check() accepts can be merged. */
+ * model_row_check() accepts can be merged. */
 START_TEST(damage_is_survived)
 {
     struct rng rng = rng_seeded(test_seed(1) ^ 99);
@@ -697,15 +698,15 @@ START_TEST(damage_is_survived)
         uint8_t *exact = malloc(len ? len : 1); /* exact size, so ASan detects overreads */
         memcpy(exact, in.data, len);
         struct base_slice bytes = base_slice(exact, len), two[2] = {bytes, bytes};
-        struct base_row_stats stats = BASE_ROW_STATS_INIT;
-        bool ok = base_row_check(bytes), changed, live;
-        int rc = base_row_merge(two, 2, BASE_DELETION_NONE, &out);
+        struct model_row_stats stats = MODEL_ROW_STATS_INIT;
+        bool ok = model_row_check(bytes), changed, live;
+        int rc = model_row_merge(two, 2, MODEL_DELETION_NONE, &out);
         ck_assert(rc == BASE_OK || rc == BASE_E_CORRUPT);
         ck_assert(!ok || rc == BASE_OK);
         ck_assert(rc == BASE_OK || out.len == 0);
-        rc = base_row_purge(bytes, &(struct base_purge){.now_s = 30}, &out, &changed, &live);
+        rc = model_row_purge(bytes, &(struct model_purge){.now_s = 30}, &out, &changed, &live);
         ck_assert(!ok || rc == BASE_OK);
-        bool counted = base_row_stats(bytes, &stats);
+        bool counted = model_row_stats(bytes, &stats);
         ck_assert(!ok || counted);
         free(exact);
     }

@@ -5,36 +5,36 @@
 #include "model/schema/schema.h"
 #include "tests/lib/ck.h"
 
-#define STCS BASE_STRATEGY_SIZE_TIERED
-#define LCS BASE_STRATEGY_LEVELED
-#define TWCS BASE_STRATEGY_TIME_WINDOW
-#define UCS BASE_STRATEGY_UNIFIED
+#define STCS MODEL_STRATEGY_SIZE_TIERED
+#define LCS MODEL_STRATEGY_LEVELED
+#define TWCS MODEL_STRATEGY_TIME_WINDOW
+#define UCS MODEL_STRATEGY_UNIFIED
 
-static struct base_options make_map(enum base_strategy strategy, const char *name,
-                                    const char *value)
+static struct model_options make_map(enum model_strategy strategy, const char *name,
+                                     const char *value)
 {
-    static struct base_option items[2];
-    items[0] = (struct base_option){BASE_SLICE_LIT("class"),
-                                    base_slice_str(base_strategy_get_name(strategy))};
-    items[1] = (struct base_option){base_slice_str(name), base_slice_str(value)};
-    return (struct base_options){items, 2};
+    static struct model_option items[2];
+    items[0] = (struct model_option){BASE_SLICE_LIT("class"),
+                                     base_slice_str(model_strategy_get_name(strategy))};
+    items[1] = (struct model_option){base_slice_str(name), base_slice_str(value)};
+    return (struct model_options){items, 2};
 }
 
-static struct base_compaction parse(enum base_strategy strategy, const char *name,
-                                    const char *value)
+static struct model_compaction parse(enum model_strategy strategy, const char *name,
+                                     const char *value)
 {
-    struct base_options map = make_map(strategy, name, value);
-    struct base_compaction c;
+    struct model_options map = make_map(strategy, name, value);
+    struct model_compaction c;
     struct base_err err = {0};
-    ck_ok(base_compaction_parse(&map, &c, &err), err);
+    ck_ok(model_compaction_parse(&map, &c, &err), err);
     return c;
 }
 
-static struct base_compaction parse_stored(enum base_strategy strategy, const char *name,
-                                           const char *value)
+static struct model_compaction parse_stored(enum model_strategy strategy, const char *name,
+                                            const char *value)
 {
-    struct base_options map = make_map(strategy, name, value);
-    return base_compaction_parse_stored(&map);
+    struct model_options map = make_map(strategy, name, value);
+    return model_compaction_parse_stored(&map);
 }
 
 START_TEST(accepted_values)
@@ -52,15 +52,15 @@ START_TEST(accepted_values)
     ck_assert_int_eq(parse(UCS, "base_shard_count", "3").base_shard_count, 3);
     ck_assert_double_eq(parse(UCS, "sstable_growth", "50%").sstable_growth, 0.5);
     ck_assert_int_eq(parse(UCS, "overlap_inclusion_method", "single").overlap_inclusion_method,
-                     BASE_INCLUSION_SINGLE);
-    const struct base_scaling s = parse(UCS, "scaling_parameters", "T4, L10,N, -3").scaling;
+                     MODEL_INCLUSION_SINGLE);
+    const struct model_scaling s = parse(UCS, "scaling_parameters", "T4, L10,N, -3").scaling;
     ck_assert(s.count == 4 && s.values[0] == 2 && s.values[1] == -8 && s.values[2] == 0 &&
               s.values[3] == -3);
 }
 END_TEST
 
 static const struct {
-    enum base_strategy strategy;
+    enum model_strategy strategy;
     const char *name, *value;
 } refused[] = {
     {STCS, "enabled", "yes"},
@@ -88,10 +88,10 @@ static const struct {
 
 START_TEST(a_refused_value_does_not_break_a_stored_schema)
 {
-    struct base_options map = make_map(refused[_i].strategy, refused[_i].name, refused[_i].value);
-    struct base_compaction c;
-    ck_assert_int_eq(base_compaction_parse(&map, &c, NULL), BASE_E_CONFIG);
-    c = base_compaction_parse_stored(&map);
+    struct model_options map = make_map(refused[_i].strategy, refused[_i].name, refused[_i].value);
+    struct model_compaction c;
+    ck_assert_int_eq(model_compaction_parse(&map, &c, NULL), BASE_E_CONFIG);
+    c = model_compaction_parse_stored(&map);
     ck_assert(c.strategy == refused[_i].strategy && c.min_threshold == 4 && c.fanout_size == 10 &&
               c.window_size == 1 && c.scaling.count == 1 && c.target_sstable_size == 1 << 30);
 }
@@ -102,7 +102,7 @@ START_TEST(earlier_spellings_keep_their_meaning)
     ck_assert(!parse_stored(STCS, "enabled", "no").enabled);
     ck_assert(!parse_stored(STCS, "enabled", "0").enabled);
     ck_assert_int_eq(parse_stored(TWCS, "compaction_window_unit", "hours").window_unit_s, 3600);
-    ck_assert_int_eq(base_compaction_parse_stored(&(struct base_options){0}).strategy, STCS);
+    ck_assert_int_eq(model_compaction_parse_stored(&(struct model_options){0}).strategy, STCS);
 }
 END_TEST
 

@@ -4,10 +4,10 @@
 #include "tests/lib/ck.h"
 
 enum {
-    LOWER = BASE_ANALYSIS_LOWER_CASE,
-    NFC = BASE_ANALYSIS_NORMALIZE,
-    ASCII = BASE_ANALYSIS_ASCII,
-    ALL = BASE_ANALYSIS_ALL,
+    LOWER = MODEL_ANALYSIS_LOWER_CASE,
+    NFC = MODEL_ANALYSIS_NORMALIZE,
+    ASCII = MODEL_ANALYSIS_ASCII,
+    ALL = MODEL_ANALYSIS_ALL,
 };
 
 static const struct {
@@ -39,7 +39,7 @@ START_TEST(text_is_analyzed)
     struct base_buf out;
     base_buf_init(&out, 256);
     ck_assert_int_eq(base_buf_put_u8(&out, 'X'), BASE_OK); /* earlier contents are kept */
-    ck_assert_int_eq(base_analyze_text(cases[_i].analysis, base_slice_str(cases[_i].text), &out),
+    ck_assert_int_eq(model_analyze_text(cases[_i].analysis, base_slice_str(cases[_i].text), &out),
                      BASE_OK);
     ck_assert_int_eq(base_buf_put_u8(&out, 0), BASE_OK);
     ck_assert_int_eq(out.data[0], 'X');
@@ -52,8 +52,8 @@ START_TEST(full_output_is_an_error)
 {
     struct base_buf out;
     base_buf_init(&out, 2);
-    ck_assert_int_eq(base_analyze_text(ALL, BASE_SLICE_LIT("abc"), &out), BASE_E_LIMIT);
-    ck_assert_int_eq(base_analyze_text(ALL, BASE_SLICE_LIT("äöü"), &out), BASE_E_LIMIT);
+    ck_assert_int_eq(model_analyze_text(ALL, BASE_SLICE_LIT("abc"), &out), BASE_E_LIMIT);
+    ck_assert_int_eq(model_analyze_text(ALL, BASE_SLICE_LIT("äöü"), &out), BASE_E_LIMIT);
     base_buf_fini(&out);
 }
 END_TEST
@@ -67,7 +67,7 @@ START_TEST(long_runs_of_marks_are_split)
     for (int i = 0; i < 30; i++)
         ck_assert_int_eq(base_buf_put(&text, "\u0301", 2), BASE_OK);
     ck_assert_int_eq(base_buf_put(&text, "\u0323", 2), BASE_OK);
-    ck_assert_int_eq(base_analyze_text(NFC, base_buf_view(&text), &out), BASE_OK);
+    ck_assert_int_eq(model_analyze_text(NFC, base_buf_view(&text), &out), BASE_OK);
     ck_assert(base_slice_equal(base_buf_view(&text), base_buf_view(&out)));
     base_buf_fini(&text);
     base_buf_fini(&out);

@@ -1,5 +1,5 @@
 /* Tests tokens against known Cassandra values, and the order-preserving key encoding against
- * base_value_compare(). Without these tests, drivers could route to the wrong node and lookups
+ * model_value_compare(). Without these tests, drivers could route to the wrong node and lookups
  * could miss stored rows. */
 
 #include "base/arena.h"
@@ -20,7 +20,7 @@ static int64_t token_of_byte(uint8_t byte, size_t n)
 {
     uint8_t bytes[64];
     memset(bytes, byte, n);
-    return base_token(base_slice(bytes, n));
+    return model_token(base_slice(bytes, n));
 }
 
 START_TEST(token_known_answers)
@@ -53,7 +53,7 @@ START_TEST(token_known_answers)
         {"\xe2\xe7\xe2\xe7\xe2\xe7\x01", 7, 2222373981930033306LL},
     };
     for (size_t i = 0; i < BASE_COUNT(known); i++)
-        ck_assert_int_eq(base_token(base_slice(known[i].bytes, known[i].len)), known[i].token);
+        ck_assert_int_eq(model_token(base_slice(known[i].bytes, known[i].len)), known[i].token);
     ck_assert_int_eq(token_of_byte(0xfe, 8), -8927430733708461935LL);
     ck_assert_int_eq(token_of_byte(0x10, 8), 1446172840243228796LL);
     ck_assert_int_eq(token_of_byte(0xff, 16), -2824192546314762522LL);
@@ -63,18 +63,18 @@ START_TEST(token_known_answers)
     char fifty[51] = "";
     for (int i = 0; i < 10; i++)
         memcpy(fifty + 5 * i, "\x00\xff\x10\xfa\x99", 5);
-    ck_assert_int_eq(base_token(base_slice(fifty, 50)), 5837342703291459765LL);
-    ck_assert_int_eq(base_token(base_slice("", 0)), INT64_MIN);
+    ck_assert_int_eq(model_token(base_slice(fifty, 50)), 5837342703291459765LL);
+    ck_assert_int_eq(model_token(base_slice("", 0)), INT64_MIN);
 }
 END_TEST
 
 /* Encodes a value as one clustering component. */
-static void component(const struct base_type *type, bool descending, struct base_slice value,
+static void component(const struct model_type *type, bool descending, struct base_slice value,
                       struct base_buf *out, bool *exact)
 {
     struct base_err err;
     *exact = true;
-    int rc = base_ckey_put(type, descending, value, out, exact, &err);
+    int rc = model_ckey_put(type, descending, value, out, exact, &err);
     ck_assert_msg(rc == BASE_OK, "%s", err.text);
 }
 
@@ -125,22 +125,22 @@ START_TEST(format_known_answers)
     base_buf_init(&key, 1000);
     base_buf_init(&hex, 1000);
     for (size_t i = 0; i < BASE_COUNT(known); i++) {
-        const struct base_type *type;
+        const struct model_type *type;
         bool exact;
         value.len = key.len = hex.len = 0;
-        ck_assert_int_eq(base_type_parse(&arena, base_slice_str(known[i].type), NULL, &type, NULL),
+        ck_assert_int_eq(model_type_parse(&arena, base_slice_str(known[i].type), NULL, &type, NULL),
                          BASE_OK);
-        ck_assert_int_eq(base_value_from_json(type, base_slice_str(known[i].json), BASE_JSON_OF_SQL,
-                                              &value, NULL),
+        ck_assert_int_eq(model_value_from_json(type, base_slice_str(known[i].json),
+                                               MODEL_JSON_OF_SQL, &value, NULL),
                          BASE_OK);
         component(type, known[i].descending, base_buf_view(&value), &key, &exact);
-        ck_assert_int_eq(basei_put_hex(&hex, base_buf_view(&key)) | base_buf_put_u8(&hex, 0), 0);
+        ck_assert_int_eq(modeli_put_hex(&hex, base_buf_view(&key)) | base_buf_put_u8(&hex, 0), 0);
         ck_assert_str_eq((const char *)hex.data, known[i].hex);
     }
     key.len = hex.len = 0;
-    ck_assert_int_eq(base_pkey_put(base_slice("\0\0\0\1", 4), &key), BASE_OK);
-    ck_assert_int_eq(basei_put_hex(&hex, base_buf_view(&key)) | base_buf_put_u8(&hex, 0), 0);
-    ck_assert_int_eq(base_token_get(key.data), -4069959284402364209LL);
+    ck_assert_int_eq(model_pkey_put(base_slice("\0\0\0\1", 4), &key), BASE_OK);
+    ck_assert_int_eq(modeli_put_hex(&hex, base_buf_view(&key)) | base_buf_put_u8(&hex, 0), 0);
+    ck_assert_int_eq(model_token_get(key.data), -4069959284402364209LL);
     ck_assert_str_eq((const char *)hex.data, "0x478499982ae4e0cf00ff00ff00ff010001");
     base_arena_fini(&arena);
     base_buf_fini(&value);
@@ -154,10 +154,10 @@ START_TEST(token_bytes_sort)
     static const int64_t tokens[] = {INT64_MIN, INT64_MIN + 1, -1, 0, 1, INT64_MAX};
     uint8_t a[8], b[8];
     for (size_t i = 0; i < BASE_COUNT(tokens); i++) {
-        base_token_put(a, tokens[i]);
-        ck_assert_int_eq(base_token_get(a), tokens[i]);
+        model_token_put(a, tokens[i]);
+        ck_assert_int_eq(model_token_get(a), tokens[i]);
         for (size_t j = 0; j < BASE_COUNT(tokens); j++) {
-            base_token_put(b, tokens[j]);
+            model_token_put(b, tokens[j]);
             ck_assert_int_eq(sign(memcmp(a, b, 8)), (i > j) - (i < j));
         }
     }
@@ -171,7 +171,7 @@ START_TEST(token_parts_cover_the_ring)
     for (size_t i = 0; i < BASE_COUNT(counts); i++) {
         int64_t after, upto, end = INT64_MIN;
         for (unsigned part = 0; part < counts[i]; part++) {
-            base_token_get_subrange(part, counts[i], &after, &upto);
+            model_token_get_subrange(part, counts[i], &after, &upto);
             ck_assert_int_eq(after, end);
             ck_assert_int_lt(after, upto);
             end = upto;
@@ -181,7 +181,7 @@ START_TEST(token_parts_cover_the_ring)
 }
 END_TEST
 
-static void check_decode(const struct base_type *type, bool descending, struct base_slice value,
+static void check_decode(const struct model_type *type, bool descending, struct base_slice value,
                          struct base_slice key, bool exact)
 {
     struct base_buf back, again;
@@ -191,21 +191,21 @@ static void check_decode(const struct base_type *type, bool descending, struct b
     base_buf_init(&back, 1 << 20);
     base_buf_init(&again, 1 << 20);
     struct base_reader r = base_reader(key);
-    int rc = base_ckey_get(type, descending, &r, &back, &empty, &position, &err);
+    int rc = model_ckey_get(type, descending, &r, &back, &empty, &position, &err);
     ck_assert_msg(rc == BASE_OK, "%s", err.text);
     ck_assert_uint_eq(position, 0);
     ck_assert_uint_eq(base_reader_left(&r), 0);
     struct base_slice got = base_buf_view(&back);
-    ck_assert_int_eq(base_value_validate(type, got, &err), BASE_OK);
-    ck_assert_int_eq(base_value_compare(type, got, value), 0);
+    ck_assert_int_eq(model_value_validate(type, got, &err), BASE_OK);
+    ck_assert_int_eq(model_value_compare(type, got, value), 0);
     char text[200];
     struct base_buf hex;
     base_buf_init(&hex, 1 << 20);
-    ck_assert_int_eq(basei_put_hex(&hex, value) | base_buf_put(&hex, " ", 1) |
-                         basei_put_hex(&hex, got) | base_buf_put_u8(&hex, 0),
+    ck_assert_int_eq(modeli_put_hex(&hex, value) | base_buf_put(&hex, " ", 1) |
+                         modeli_put_hex(&hex, got) | base_buf_put_u8(&hex, 0),
                      0);
     ck_assert_msg(exact == base_slice_equal(got, value), "%s %d: %s",
-                  basei_format_type(type, text, sizeof text), exact, (char *)hex.data);
+                  modeli_format_type(type, text, sizeof text), exact, (char *)hex.data);
     base_buf_fini(&hex);
     component(type, descending, got, &again, &exact_again);
     ck_assert(
@@ -213,7 +213,7 @@ static void check_decode(const struct base_type *type, bool descending, struct b
     for (size_t cut = 0; cut < key.len; cut++) {       /* and no prefix of it decodes */
         back.len = 0;
         r = base_reader(base_slice(key.data, cut));
-        ck_assert_int_eq(base_ckey_get(type, descending, &r, &back, &empty, &position, NULL),
+        ck_assert_int_eq(model_ckey_get(type, descending, &r, &back, &empty, &position, NULL),
                          BASE_E_CORRUPT);
         ck_assert_uint_eq(back.len, 0);
     }
@@ -221,10 +221,10 @@ static void check_decode(const struct base_type *type, bool descending, struct b
     base_buf_fini(&again);
 }
 
-static void check_pair(const struct base_type *type, struct base_slice a, struct base_slice b)
+static void check_pair(const struct model_type *type, struct base_slice a, struct base_slice b)
 {
-    int want = sign(base_value_compare(type, a, b));
-    ck_assert_int_eq(sign(base_value_compare(type, b, a)), -want);
+    int want = sign(model_value_compare(type, a, b));
+    ck_assert_int_eq(sign(model_value_compare(type, b, a)), -want);
     for (int descending = 0; descending <= 1; descending++) {
         struct base_buf x, y;
         bool x_exact, y_exact;
@@ -239,8 +239,8 @@ static void check_pair(const struct base_type *type, struct base_slice a, struct
             struct base_buf hex;
             base_buf_init(&hex, 1 << 20);
             ck_assert_int_eq(
-                basei_put_hex(&hex, a) | base_buf_put(&hex, " ", 1) | basei_put_hex(&hex, b), 0);
-            ck_abort_msg("%s %s: order %d, keys %d", basei_format_type(type, text, sizeof text),
+                modeli_put_hex(&hex, a) | base_buf_put(&hex, " ", 1) | modeli_put_hex(&hex, b), 0);
+            ck_abort_msg("%s %s: order %d, keys %d", modeli_format_type(type, text, sizeof text),
                          (char *)hex.data, want, got);
         }
         if (got) { /* neither is a prefix of the other: they differ inside the shorter one */
@@ -254,7 +254,7 @@ static void check_pair(const struct base_type *type, struct base_slice a, struct
     }
 }
 
-static void check_type(struct rng *r, const struct base_type *type, uint64_t n)
+static void check_type(struct rng *r, const struct model_type *type, uint64_t n)
 {
     struct base_buf a, b;
     base_buf_init(&a, 1 << 20);
@@ -264,14 +264,14 @@ static void check_type(struct rng *r, const struct base_type *type, uint64_t n)
         a.len = b.len = 0;
         random_value(r, type, true, &a);
         random_value(r, type, true, &b);
-        ck_assert_msg(base_value_validate(type, base_buf_view(&a), &err) == BASE_OK, "%s",
+        ck_assert_msg(model_value_validate(type, base_buf_view(&a), &err) == BASE_OK, "%s",
                       err.text);
         if (rng_below(r, 8) == 0) { /* near neighbours */
             b.len = 0;
             ck_assert_int_eq(base_buf_put_slice(&b, base_buf_view(&a)), BASE_OK);
             if (b.len)
                 b.data[rng_below(r, b.len)] ^= (uint8_t)(1u << rng_below(r, 8));
-            if (base_value_validate(type, base_buf_view(&b), NULL) != BASE_OK)
+            if (model_value_validate(type, base_buf_view(&b), NULL) != BASE_OK)
                 continue;
         }
         check_pair(type, base_buf_view(&a), base_buf_view(&b));
@@ -283,9 +283,9 @@ static void check_type(struct rng *r, const struct base_type *type, uint64_t n)
 START_TEST(order_of_scalars)
 {
     struct rng r = {1};
-    for (int kind = 0; kind < BASE_TYPE_LIST; kind++) {
-        const struct base_type *type = base_type_scalar((enum base_type_kind)kind);
-        if (type && type->kind != BASE_TYPE_DURATION)
+    for (int kind = 0; kind < MODEL_TYPE_LIST; kind++) {
+        const struct model_type *type = model_type_scalar((enum model_type_kind)kind);
+        if (type && type->kind != MODEL_TYPE_DURATION)
             check_type(&r, type, iterations * 4);
     }
 }
@@ -297,8 +297,8 @@ START_TEST(order_of_nested_types)
     struct base_arena arena;
     base_arena_init(&arena);
     for (uint64_t i = 0; i < iterations; i++) {
-        const struct base_type *type = random_type(&r, &arena, 3, true);
-        ck_assert_int_eq(base_type_check_key(type, NULL), BASE_OK);
+        const struct model_type *type = random_type(&r, &arena, 3, true);
+        ck_assert_int_eq(model_type_check_key(type, NULL), BASE_OK);
         check_type(&r, type, 30);
         base_arena_reset(&arena);
     }
@@ -306,35 +306,35 @@ START_TEST(order_of_nested_types)
 }
 END_TEST
 
-static void put_position(struct base_buf *buf, enum base_key_byte position)
+static void put_position(struct base_buf *buf, enum model_key_byte position)
 {
-    ck_assert_int_eq(base_ckey_end(position, buf), BASE_OK);
+    ck_assert_int_eq(model_ckey_end(position, buf), BASE_OK);
 }
 
 /* The order is BEFORE < AT < longer clustering keys < AFTER, and the static row sorts first. */
 START_TEST(positions)
 {
-    const struct base_type *type = base_type_scalar(BASE_TYPE_TEXT);
+    const struct model_type *type = model_type_scalar(MODEL_TYPE_TEXT);
     struct base_buf keys[5];
     bool exact;
     for (int descending = 0; descending <= 1; descending++) {
         for (int i = 0; i < 5; i++)
             base_buf_init(&keys[i], 1000);
         component(type, descending, BASE_SLICE_LIT("ab"), &keys[0], &exact);
-        put_position(&keys[0], BASE_KEY_BEFORE);
+        put_position(&keys[0], MODEL_KEY_BEFORE);
         component(type, descending, BASE_SLICE_LIT("ab"), &keys[1], &exact);
-        put_position(&keys[1], BASE_KEY_AT);
+        put_position(&keys[1], MODEL_KEY_AT);
         component(type, descending, BASE_SLICE_LIT("ab"), &keys[2], &exact);
         component(type, descending, BASE_SLICE_LIT(""), &keys[2],
                   &exact); /* an empty second component */
-        put_position(&keys[2], BASE_KEY_AT);
+        put_position(&keys[2], MODEL_KEY_AT);
         component(type, descending, BASE_SLICE_LIT("ab"), &keys[3], &exact);
         component(type, descending, BASE_SLICE_LIT("x"), &keys[3], &exact);
-        put_position(&keys[3], BASE_KEY_AT);
+        put_position(&keys[3], MODEL_KEY_AT);
         component(type, descending, BASE_SLICE_LIT("ab"), &keys[4], &exact);
-        put_position(&keys[4], BASE_KEY_AFTER);
+        put_position(&keys[4], MODEL_KEY_AFTER);
         for (int i = 0; i < 5; i++) {
-            uint8_t is_static = BASE_KEY_STATIC;
+            uint8_t is_static = MODEL_KEY_STATIC;
             ck_assert_int_lt(base_slice_compare(base_slice(&is_static, 1), base_buf_view(&keys[i])),
                              0);
             for (int j = 0; j < 5; j++) {
@@ -350,7 +350,7 @@ START_TEST(positions)
         struct base_buf other;
         base_buf_init(&other, 100);
         component(type, descending, BASE_SLICE_LIT("abc"), &other, &exact);
-        put_position(&other, BASE_KEY_AT);
+        put_position(&other, MODEL_KEY_AT);
         ck_assert_int_eq(sign(base_slice_compare(base_buf_view(&other), base_buf_view(&keys[4]))),
                          descending ? -1 : 1);
         ck_assert_int_eq(sign(base_slice_compare(base_buf_view(&other), base_buf_view(&keys[0]))),
@@ -368,35 +368,35 @@ START_TEST(partition_keys)
     struct base_buf values, pk, pkey, back, last;
     base_buf_init(&values, 1000);
     base_buf_init(&pk, 70000);
-    base_buf_init(&pkey, BASE_PKEY_LEN_MAX);
+    base_buf_init(&pkey, MODEL_PKEY_LEN_MAX);
     base_buf_init(&back, 70000);
-    base_buf_init(&last, BASE_PKEY_LEN_MAX);
+    base_buf_init(&last, MODEL_PKEY_LEN_MAX);
     for (uint64_t i = 0; i < iterations * 10; i++) {
         struct base_slice in[3], out[4];
         size_t n = 1 + rng_below(&r, 3), at = 0;
         values.len = pk.len = pkey.len = back.len = 0;
         ck_assert_int_eq(base_buf_reserve(&values, 100), BASE_OK);
         for (size_t j = 0; j < n; j++, at = values.len) {
-            random_value(&r, base_type_scalar(BASE_TYPE_BLOB), n > 1, &values);
+            random_value(&r, model_type_scalar(MODEL_TYPE_BLOB), n > 1, &values);
             in[j] = base_slice(values.data + at, values.len - at);
         }
-        ck_assert_int_eq(base_pk_compose(in, n, &pk, NULL), BASE_OK);
-        ck_assert_int_eq(base_pk_split(base_buf_view(&pk), out, n, NULL), BASE_OK);
+        ck_assert_int_eq(model_pk_compose(in, n, &pk, NULL), BASE_OK);
+        ck_assert_int_eq(model_pk_split(base_buf_view(&pk), out, n, NULL), BASE_OK);
         for (size_t j = 0; j < n; j++)
             ck_assert(base_slice_equal(in[j], out[j]));
-        ck_assert_int_eq(base_pkey_put(base_buf_view(&pk), &pkey), BASE_OK);
-        ck_assert_int_eq(base_token_get(pkey.data), base_token(base_buf_view(&pk)));
+        ck_assert_int_eq(model_pkey_put(base_buf_view(&pk), &pkey), BASE_OK);
+        ck_assert_int_eq(model_token_get(pkey.data), model_token(base_buf_view(&pk)));
         size_t len = pkey.len;
-        put_position(&pkey, BASE_KEY_AT);
-        ck_assert_uint_eq(base_pkey_len(base_buf_view(&pkey)), len);
-        ck_assert_uint_eq(base_pkey_len(base_slice(pkey.data, len - 1)), 0);
+        put_position(&pkey, MODEL_KEY_AT);
+        ck_assert_uint_eq(model_pkey_len(base_buf_view(&pkey)), len);
+        ck_assert_uint_eq(model_pkey_len(base_slice(pkey.data, len - 1)), 0);
         pkey.len = len;
-        ck_assert_int_eq(base_pkey_decode(base_buf_view(&pkey), &back, NULL), BASE_OK);
+        ck_assert_int_eq(model_pkey_decode(base_buf_view(&pkey), &back, NULL), BASE_OK);
         ck_assert(base_slice_equal(base_buf_view(&back), base_buf_view(&pk)));
         if (n > 1) {
-            ck_assert_int_eq(base_pk_split(base_slice(pk.data, pk.len - 1), out, n, NULL),
+            ck_assert_int_eq(model_pk_split(base_slice(pk.data, pk.len - 1), out, n, NULL),
                              BASE_E_CORRUPT);
-            ck_assert_int_eq(base_pk_split(base_buf_view(&pk), out, n + 1, NULL), BASE_E_CORRUPT);
+            ck_assert_int_eq(model_pk_split(base_buf_view(&pk), out, n + 1, NULL), BASE_E_CORRUPT);
         }
     }
     base_buf_fini(&values);
@@ -415,14 +415,14 @@ START_TEST(limits)
     static uint8_t big[70000];
     memset(big, 'x', sizeof big);
     struct base_slice two[2] = {base_slice(big, 40000), base_slice(big, 40000)}, nothing = {0};
-    ck_assert_int_eq(base_pk_compose(two, 2, &out, &err), BASE_E_LIMIT);
-    ck_assert_int_eq(base_pk_compose(&nothing, 1, &out, &err), BASE_E_INVALID);
+    ck_assert_int_eq(model_pk_compose(two, 2, &out, &err), BASE_E_LIMIT);
+    ck_assert_int_eq(model_pk_compose(&nothing, 1, &out, &err), BASE_E_INVALID);
     ck_assert_str_eq(err.text, "Key may not be empty");
-    ck_assert_int_eq(base_key_check_length(65535, &err), BASE_OK);
-    ck_assert_int_eq(base_key_check_length(65536, &err), BASE_E_LIMIT);
-    ck_assert_int_eq(
-        base_ckey_put(base_type_scalar(BASE_TYPE_INT), true, base_slice(big, 3), &out, NULL, &err),
-        BASE_E_INVALID);
+    ck_assert_int_eq(model_key_check_length(65535, &err), BASE_OK);
+    ck_assert_int_eq(model_key_check_length(65536, &err), BASE_E_LIMIT);
+    ck_assert_int_eq(model_ckey_put(model_type_scalar(MODEL_TYPE_INT), true, base_slice(big, 3),
+                                    &out, NULL, &err),
+                     BASE_E_INVALID);
     ck_assert_uint_eq(out.len, 0);
     base_buf_fini(&out);
 }
@@ -433,29 +433,29 @@ END_TEST
 START_TEST(oversized_bounds_sort_correctly)
 {
     static uint8_t bytes[200000];
-    const struct base_type *type = base_type_scalar(BASE_TYPE_BLOB);
+    const struct model_type *type = model_type_scalar(MODEL_TYPE_BLOB);
     struct base_buf place, key;
     memset(bytes, 'x', sizeof bytes);
     for (int descending = 0; descending < 2; descending++) {
         const int sign = descending ? -1 : 1;
-        base_buf_init(&place, BASE_CKEY_LEN_MAX);
-        base_buf_init(&key, BASE_CKEY_LEN_MAX);
+        base_buf_init(&place, MODEL_CKEY_LEN_MAX);
+        base_buf_init(&key, MODEL_CKEY_LEN_MAX);
+        ck_assert_int_eq(model_ckey_put_bound(type, descending, base_slice(bytes, sizeof bytes), 0,
+                                              &place, NULL),
+                         BASE_OK);
         ck_assert_int_eq(
-            base_ckey_put_bound(type, descending, base_slice(bytes, sizeof bytes), 0, &place, NULL),
-            BASE_OK);
-        ck_assert_int_eq(
-            base_ckey_put(type, descending, base_slice(bytes, 65535), &key, NULL, NULL), BASE_OK);
+            model_ckey_put(type, descending, base_slice(bytes, 65535), &key, NULL, NULL), BASE_OK);
         ck_assert_int_gt(sign * base_slice_compare(base_buf_view(&place), base_buf_view(&key)), 0);
         bytes[65534]++;
         base_buf_reset(&key);
         ck_assert_int_eq(
-            base_ckey_put(type, descending, base_slice(bytes, 65535), &key, NULL, NULL), BASE_OK);
+            model_ckey_put(type, descending, base_slice(bytes, 65535), &key, NULL, NULL), BASE_OK);
         ck_assert_int_lt(sign * base_slice_compare(base_buf_view(&place), base_buf_view(&key)), 0);
         bytes[65534]--;
         size_t len = place.len;
         for (int i = 0; i < 20; i++) /* further components cannot affect the order */
             ck_assert_int_eq(
-                base_ckey_put_bound(type, descending, base_slice(bytes, 65535), 0, &place, NULL),
+                model_ckey_put_bound(type, descending, base_slice(bytes, 65535), 0, &place, NULL),
                 BASE_OK);
         ck_assert_uint_le(place.len, len + 3 * 65540);
         base_buf_fini(&place);
@@ -474,20 +474,20 @@ START_TEST(random_bytes_decode_or_fail)
     base_buf_init(&bytes, 1 << 20);
     base_buf_init(&out, 1 << 20);
     for (uint64_t i = 0; i < iterations * 20; i++) {
-        const struct base_type *type = random_type(&r, &arena, 3, true);
+        const struct model_type *type = random_type(&r, &arena, 3, true);
         bool empty, exact;
         uint8_t position;
         bytes.len = out.len = 0;
         random_value(&r, type, false, &bytes);
-        if (base_ckey_put(type, false, base_buf_view(&bytes), &out, &exact, NULL) != BASE_OK)
+        if (model_ckey_put(type, false, base_buf_view(&bytes), &out, &exact, NULL) != BASE_OK)
             continue;
         for (uint64_t flips = 1 + rng_below(&r, 3); flips; flips--)
             out.data[rng_below(&r, out.len)] = (uint8_t)rng_below(&r, 256);
         bytes.len = 0;
         struct base_reader in = base_reader(base_buf_view(&out));
-        int rc = base_ckey_get(type, rng_below(&r, 2), &in, &bytes, &empty, &position, NULL);
+        int rc = model_ckey_get(type, rng_below(&r, 2), &in, &bytes, &empty, &position, NULL);
         if (rc == BASE_OK && !position && !empty)
-            ck_assert_int_eq(base_value_validate(type, base_buf_view(&bytes), NULL), BASE_OK);
+            ck_assert_int_eq(model_value_validate(type, base_buf_view(&bytes), NULL), BASE_OK);
         base_arena_reset(&arena);
     }
     base_arena_fini(&arena);

@@ -137,11 +137,11 @@ static bool has_word(const char *words, const char *word)
     return false;
 }
 
-static const struct base_type *parse(struct base_arena *arena, const char *text)
+static const struct model_type *parse(struct base_arena *arena, const char *text)
 {
-    const struct base_type *type;
+    const struct model_type *type;
     struct base_err err = {0};
-    int rc = base_type_parse(arena, base_slice_str(text), NULL, &type, &err);
+    int rc = model_type_parse(arena, base_slice_str(text), NULL, &type, &err);
     ck_assert_msg(rc == BASE_OK, "%s: %s", text, err.text);
     return type;
 }
@@ -153,9 +153,9 @@ static void check_pairs(const struct pair_row *rows, size_t count)
     for (size_t i = 0; i < count; i++)
         for (size_t k = 0; k < count; k++) {
             bool may = i == k || has_word(rows[i].now, rows[k].then);
-            ck_assert_msg(
-                base_type_can_read(parse(&arena, rows[k].then), parse(&arena, rows[i].then)) == may,
-                "%s as %s: %s", rows[i].then, rows[k].then, may ? "yes" : "no");
+            ck_assert_msg(model_type_can_read(parse(&arena, rows[k].then),
+                                              parse(&arena, rows[i].then)) == may,
+                          "%s as %s: %s", rows[i].then, rows[k].then, may ? "yes" : "no");
         }
     base_arena_fini(&arena);
 }

@@ -86,7 +86,7 @@ static void random_decimal(struct rng *r, struct base_buf *out)
     base_put_be32(bytes, (uint32_t)scales[rng_below(r, rng_below(r, 4) ? 6 : BASE_COUNT(scales))]);
     put(out, bytes, 4);
     if (rng_below(r, 3))
-        BASE_ASSERT(base_varint_from_i64(unscaled[rng_below(r, BASE_COUNT(unscaled))], out) ==
+        BASE_ASSERT(model_varint_from_i64(unscaled[rng_below(r, BASE_COUNT(unscaled))], out) ==
                     BASE_OK);
     else
         random_bytes(r, 1, rng_below(r, 8) ? 12 : 200, false, out);
@@ -114,63 +114,63 @@ static void random_uuid(struct rng *r, bool timeuuid, struct base_buf *out)
 static void random_duration(struct rng *r, struct base_buf *out)
 {
     int sign = rng_below(r, 2) ? 1 : -1;
-    struct base_duration d = {sign * (int32_t)(rng_next(r) >> (33 + rng_below(r, 31))),
-                              sign * (int32_t)(rng_next(r) >> (33 + rng_below(r, 31))),
-                              sign * (int64_t)(rng_next(r) >> (1 + rng_below(r, 63)))};
-    BASE_ASSERT(base_duration_encode(&d, out) == BASE_OK);
+    struct model_duration d = {sign * (int32_t)(rng_next(r) >> (33 + rng_below(r, 31))),
+                               sign * (int32_t)(rng_next(r) >> (33 + rng_below(r, 31))),
+                               sign * (int64_t)(rng_next(r) >> (1 + rng_below(r, 63)))};
+    BASE_ASSERT(model_duration_encode(&d, out) == BASE_OK);
 }
 
-static void random_scalar(struct rng *r, const struct base_type *type, struct base_buf *out)
+static void random_scalar(struct rng *r, const struct model_type *type, struct base_buf *out)
 {
     const size_t at = out->len;
     switch (type->kind) {
-    case BASE_TYPE_ASCII:
-    case BASE_TYPE_TEXT:
+    case MODEL_TYPE_ASCII:
+    case MODEL_TYPE_TEXT:
         random_bytes(r, 1, 6, true, out);
         return;
-    case BASE_TYPE_BLOB:
+    case MODEL_TYPE_BLOB:
         random_bytes(r, 1, 6, false, out);
         return;
-    case BASE_TYPE_VARINT:
+    case MODEL_TYPE_VARINT:
         random_bytes(r, 1, rng_below(r, 8) ? 9 : 300, false, out);
         return;
-    case BASE_TYPE_DECIMAL:
+    case MODEL_TYPE_DECIMAL:
         random_decimal(r, out);
         return;
-    case BASE_TYPE_FLOAT:
-    case BASE_TYPE_DOUBLE:
-        random_floating(r, type->kind == BASE_TYPE_FLOAT, out);
+    case MODEL_TYPE_FLOAT:
+    case MODEL_TYPE_DOUBLE:
+        random_floating(r, type->kind == MODEL_TYPE_FLOAT, out);
         return;
-    case BASE_TYPE_UUID:
-    case BASE_TYPE_TIMEUUID:
-        random_uuid(r, type->kind == BASE_TYPE_TIMEUUID, out);
+    case MODEL_TYPE_UUID:
+    case MODEL_TYPE_TIMEUUID:
+        random_uuid(r, type->kind == MODEL_TYPE_TIMEUUID, out);
         return;
-    case BASE_TYPE_INET:
+    case MODEL_TYPE_INET:
         random_fixed(r, rng_below(r, 2) ? 4 : 16, out);
         return;
-    case BASE_TYPE_TIME:
+    case MODEL_TYPE_TIME:
         random_time(r, out);
         return;
-    case BASE_TYPE_DURATION:
+    case MODEL_TYPE_DURATION:
         random_duration(r, out);
         return;
     default: /* if random bytes are not a valid value, use a sample of the type */
-        random_fixed(r, base_type_traits[type->kind]->size, out);
+        random_fixed(r, model_type_traits[type->kind]->size, out);
         if (out->len > at &&
-            base_value_validate(type, base_slice(out->data + at, out->len - at), NULL) == BASE_OK)
+            model_value_validate(type, base_slice(out->data + at, out->len - at), NULL) == BASE_OK)
             return;
         out->len = at;
-        BASE_ASSERT(base_scalar_sample(type, rng_next(r), rng_next(r), out) == BASE_OK);
+        BASE_ASSERT(model_scalar_sample(type, rng_next(r), rng_next(r), out) == BASE_OK);
         return;
     }
 }
 
 /* Appends an element with the length prefix, if any, that the parent type's layout requires. */
-static void random_element(struct rng *r, const struct base_type *parent,
-                           const struct base_type *type, struct base_buf *out)
+static void random_element(struct rng *r, const struct model_type *parent,
+                           const struct model_type *type, struct base_buf *out)
 {
     size_t at = out->len,
-           fixed = parent->kind == BASE_TYPE_VECTOR ? basei_vector_element_size(type) : 0;
+           fixed = parent->kind == MODEL_TYPE_VECTOR ? modeli_vector_element_size(type) : 0;
     if (fixed) {
         random_value(r, type, false, out);
         return;
@@ -178,8 +178,8 @@ static void random_element(struct rng *r, const struct base_type *parent,
     struct base_buf own;
     base_buf_init(&own, 1 << 20);
     random_value(r, type, true, &own);
-    if (parent->kind == BASE_TYPE_VECTOR) {
-        BASE_ASSERT(basei_uvint_put(out, own.len) == BASE_OK);
+    if (parent->kind == MODEL_TYPE_VECTOR) {
+        BASE_ASSERT(modeli_uvint_put(out, own.len) == BASE_OK);
     } else {
         put(out, "\0\0\0\0", 4);
         base_put_be32(out->data + at, (uint32_t)own.len);
@@ -188,7 +188,7 @@ static void random_element(struct rng *r, const struct base_type *parent,
     base_buf_fini(&own);
 }
 
-static void random_collection(struct rng *r, const struct base_type *type, struct base_buf *out)
+static void random_collection(struct rng *r, const struct model_type *type, struct base_buf *out)
 {
     uint32_t count = (uint32_t)rng_below(r, 4);
     uint8_t bytes[4];
@@ -199,20 +199,20 @@ static void random_collection(struct rng *r, const struct base_type *type, struc
             random_element(r, type, type->params[j], out);
 }
 
-void random_value(struct rng *r, const struct base_type *type, bool empty, struct base_buf *out)
+void random_value(struct rng *r, const struct model_type *type, bool empty, struct base_buf *out)
 {
     switch (type->kind) {
-    case BASE_TYPE_LIST:
-    case BASE_TYPE_SET:
-    case BASE_TYPE_MAP:
+    case MODEL_TYPE_LIST:
+    case MODEL_TYPE_SET:
+    case MODEL_TYPE_MAP:
         random_collection(r, type, out);
         return;
-    case BASE_TYPE_VECTOR:
+    case MODEL_TYPE_VECTOR:
         for (uint32_t i = 0; i < type->dimension; i++)
             random_element(r, type, type->params[0], out);
         return;
-    case BASE_TYPE_TUPLE:
-    case BASE_TYPE_UDT: {
+    case MODEL_TYPE_TUPLE:
+    case MODEL_TYPE_UDT: {
         uint32_t count =
             rng_below(r, 4) ? type->param_count : (uint32_t)rng_below(r, type->param_count + 1);
         for (uint32_t i = 0; i < count; i++) {
@@ -224,50 +224,51 @@ void random_value(struct rng *r, const struct base_type *type, bool empty, struc
         return;
     }
     default:
-        if (!empty || !basei_type_has_empty(type) || rng_below(r, 8))
+        if (!empty || !modeli_type_has_empty(type) || rng_below(r, 8))
             random_scalar(r, type, out);
     }
 }
 
-static const struct base_type *random_scalar_type(struct rng *r, bool key)
+static const struct model_type *random_scalar_type(struct rng *r, bool key)
 {
     for (;;) {
-        const struct base_type *type =
-            base_type_scalar((enum base_type_kind)rng_below(r, BASE_TYPE_LIST));
-        if (type && type->kind != BASE_TYPE_COUNTER && (!key || type->kind != BASE_TYPE_DURATION))
+        const struct model_type *type =
+            model_type_scalar((enum model_type_kind)rng_below(r, MODEL_TYPE_LIST));
+        if (type && type->kind != MODEL_TYPE_COUNTER && (!key || type->kind != MODEL_TYPE_DURATION))
             return type;
     }
 }
 
-const struct base_type *random_type(struct rng *r, struct base_arena *arena, int depth, bool key)
+const struct model_type *random_type(struct rng *r, struct base_arena *arena, int depth, bool key)
 {
-    static const enum base_type_kind kinds[] = {BASE_TYPE_LIST,  BASE_TYPE_SET, BASE_TYPE_MAP,
-                                                BASE_TYPE_TUPLE, BASE_TYPE_UDT, BASE_TYPE_VECTOR};
+    static const enum model_type_kind kinds[] = {MODEL_TYPE_LIST, MODEL_TYPE_SET,
+                                                 MODEL_TYPE_MAP,  MODEL_TYPE_TUPLE,
+                                                 MODEL_TYPE_UDT,  MODEL_TYPE_VECTOR};
     if (depth <= 1 || rng_below(r, 3) == 0)
         return random_scalar_type(r, key);
-    struct base_type *type = base_arena_zalloc(arena, sizeof *type);
-    const struct base_type **params = base_arena_alloc(arena, 4 * sizeof *params);
+    struct model_type *type = base_arena_zalloc(arena, sizeof *type);
+    const struct model_type **params = base_arena_alloc(arena, 4 * sizeof *params);
     struct base_slice *names = base_arena_alloc(arena, 4 * sizeof *names);
     BASE_ASSERT(type && params && names);
     static const char *const field_names[] = {"a", "B c", "with\"quote", "z9"};
     type->kind = kinds[rng_below(r, BASE_COUNT(kinds))];
     type->frozen = true;
     type->params = params;
-    bool fields = type->kind == BASE_TYPE_TUPLE || type->kind == BASE_TYPE_UDT;
-    type->param_count = fields                        ? 1 + (uint32_t)rng_below(r, 3)
-                        : type->kind == BASE_TYPE_MAP ? 2
-                                                      : 1;
+    bool fields = type->kind == MODEL_TYPE_TUPLE || type->kind == MODEL_TYPE_UDT;
+    type->param_count = fields                         ? 1 + (uint32_t)rng_below(r, 3)
+                        : type->kind == MODEL_TYPE_MAP ? 2
+                                                       : 1;
     for (uint32_t i = 0; i < type->param_count; i++) {
-        bool hashed = (type->kind == BASE_TYPE_SET || type->kind == BASE_TYPE_MAP) && i == 0;
+        bool hashed = (type->kind == MODEL_TYPE_SET || type->kind == MODEL_TYPE_MAP) && i == 0;
         params[i] = random_type(r, arena, depth - 1, key || hashed);
         names[i] = base_slice_str(field_names[i]);
     }
-    if (type->kind == BASE_TYPE_UDT) {
+    if (type->kind == MODEL_TYPE_UDT) {
         type->keyspace = BASE_SLICE_LIT("ks");
         type->name = BASE_SLICE_LIT("udt");
         type->field_names = names;
     }
-    if (type->kind == BASE_TYPE_VECTOR)
+    if (type->kind == MODEL_TYPE_VECTOR)
         type->dimension = 1 + (uint32_t)rng_below(r, 3);
     return type;
 }

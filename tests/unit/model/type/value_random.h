@@ -20,9 +20,9 @@ static inline uint64_t rng_below(struct rng *r, uint64_t n)
     return rng_next(r) % n;
 }
 /* Appends a random value. It may be CQL's empty value only if `empty` is set. */
-void random_value(struct rng *r, const struct base_type *type, bool empty, struct base_buf *out);
+void random_value(struct rng *r, const struct model_type *type, bool empty, struct base_buf *out);
 /* Returns a random type nested at most `depth` deep. If `key` is set, the type is valid in a
  * key. */
-const struct base_type *random_type(struct rng *r, struct base_arena *arena, int depth, bool key);
+const struct model_type *random_type(struct rng *r, struct base_arena *arena, int depth, bool key);
 
 #endif

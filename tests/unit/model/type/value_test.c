@@ -32,32 +32,32 @@ static void teardown(void)
     base_arena_fini(&arena);
 }
 
-static const struct base_type *find_point(void *ctx, struct base_slice keyspace,
-                                          struct base_slice name)
+static const struct model_type *find_point(void *ctx, struct base_slice keyspace,
+                                           struct base_slice name)
 {
     static const struct base_slice names[] = {{(const uint8_t *)"x", 1}, {(const uint8_t *)"Y", 1}};
-    static const struct base_type *params[2];
-    static struct base_type point;
+    static const struct model_type *params[2];
+    static struct model_type point;
     (void)ctx;
     if (!base_slice_equal(name, BASE_SLICE_LIT("point")) ||
         (keyspace.len && !base_slice_equal(keyspace, BASE_SLICE_LIT("ks"))))
         return NULL;
-    params[0] = base_type_scalar(BASE_TYPE_INT);
-    params[1] = base_type_scalar(BASE_TYPE_TEXT);
-    point = (struct base_type){.kind = BASE_TYPE_UDT,
-                               .param_count = 2,
-                               .params = params,
-                               .keyspace = BASE_SLICE_LIT("ks"),
-                               .name = BASE_SLICE_LIT("point"),
-                               .field_names = names};
+    params[0] = model_type_scalar(MODEL_TYPE_INT);
+    params[1] = model_type_scalar(MODEL_TYPE_TEXT);
+    point = (struct model_type){.kind = MODEL_TYPE_UDT,
+                                .param_count = 2,
+                                .params = params,
+                                .keyspace = BASE_SLICE_LIT("ks"),
+                                .name = BASE_SLICE_LIT("point"),
+                                .field_names = names};
     return &point;
 }
 
-static const struct base_type *type_of(const char *text)
+static const struct model_type *type_of(const char *text)
 {
-    static const struct base_type_resolver resolver = {find_point, NULL};
-    const struct base_type *type;
-    int rc = base_type_parse(&arena, base_slice_str(text), &resolver, &type, &err);
+    static const struct model_type_resolver resolver = {find_point, NULL};
+    const struct model_type *type;
+    int rc = model_type_parse(&arena, base_slice_str(text), &resolver, &type, &err);
     ck_assert_msg(rc == BASE_OK, "%s", err.text);
     return type;
 }
@@ -68,9 +68,9 @@ static const char *text_of(struct base_buf *buf)
     return (const char *)buf->data;
 }
 
-static struct base_sql_value text_value(const char *text)
+static struct model_sql_value text_value(const char *text)
 {
-    return (struct base_sql_value){.kind = BASE_SQL_TEXT, .bytes = base_slice_str(text)};
+    return (struct model_sql_value){.kind = MODEL_SQL_TEXT, .bytes = base_slice_str(text)};
 }
 
 START_TEST(type_syntax)
@@ -88,19 +88,19 @@ START_TEST(type_syntax)
     };
     for (size_t i = 0; i < BASE_COUNT(same); i++) {
         out.len = 0;
-        const struct base_type *type = type_of(same[i][0]);
-        ck_assert_int_eq(base_type_print(type, &out), BASE_OK);
+        const struct model_type *type = type_of(same[i][0]);
+        ck_assert_int_eq(model_type_print(type, &out), BASE_OK);
         ck_assert_str_eq(text_of(&out), same[i][1]);
-        ck_assert(base_type_equal(type, type_of(same[i][1])));
+        ck_assert(model_type_equal(type, type_of(same[i][1])));
         struct base_arena other;
         base_arena_init(&other);
-        ck_assert(base_type_equal(type, base_type_copy(&other, type)));
+        ck_assert(model_type_equal(type, model_type_copy(&other, type)));
         base_arena_fini(&other);
     }
-    ck_assert(!base_type_equal(type_of("list<int>"), type_of("frozen<list<int>>")));
-    ck_assert(base_type_is_multicell(type_of("point")));
-    ck_assert(base_type_equal(base_type_freeze(&arena, type_of("set<int>")),
-                              type_of("frozen<set<int>>")));
+    ck_assert(!model_type_equal(type_of("list<int>"), type_of("frozen<list<int>>")));
+    ck_assert(model_type_is_multicell(type_of("point")));
+    ck_assert(model_type_equal(model_type_freeze(&arena, type_of("set<int>")),
+                               type_of("frozen<set<int>>")));
 }
 END_TEST
 
@@ -128,63 +128,63 @@ START_TEST(type_refusals)
         {"\"int", BASE_E_SYNTAX},
         {"vector<float>", BASE_E_SYNTAX},
     };
-    static const struct base_type_resolver resolver = {find_point, NULL};
-    const struct base_type *type;
+    static const struct model_type_resolver resolver = {find_point, NULL};
+    const struct model_type *type;
     for (size_t i = 0; i < BASE_COUNT(bad); i++)
-        ck_assert_msg(base_type_parse(&arena, base_slice_str(bad[i].text), &resolver, &type,
-                                      &err) == bad[i].code,
+        ck_assert_msg(model_type_parse(&arena, base_slice_str(bad[i].text), &resolver, &type,
+                                       &err) == bad[i].code,
                       "%s", bad[i].text);
     char deep[4000] = "";
     for (int i = 0; i < 300; i++)
         strcat(deep, "tuple<");
-    ck_assert_int_eq(base_type_parse(&arena, base_slice_str(deep), NULL, &type, &err),
+    ck_assert_int_eq(model_type_parse(&arena, base_slice_str(deep), NULL, &type, &err),
                      BASE_E_LIMIT);
-    ck_assert_int_eq(base_type_check_key(type_of("tuple<int, duration>"), &err), BASE_E_INVALID);
-    ck_assert_int_eq(base_type_check_key(type_of("set<int>"), &err), BASE_E_INVALID);
-    ck_assert_int_eq(base_type_check_key(type_of("counter"), &err), BASE_E_INVALID);
-    ck_assert_int_eq(base_type_check_key(type_of("frozen<set<int>>"), &err), BASE_OK);
+    ck_assert_int_eq(model_type_check_key(type_of("tuple<int, duration>"), &err), BASE_E_INVALID);
+    ck_assert_int_eq(model_type_check_key(type_of("set<int>"), &err), BASE_E_INVALID);
+    ck_assert_int_eq(model_type_check_key(type_of("counter"), &err), BASE_E_INVALID);
+    ck_assert_int_eq(model_type_check_key(type_of("frozen<set<int>>"), &err), BASE_OK);
 }
 END_TEST
 
 /* A round trip of a SQL value through a CQL type. */
 struct conversion {
     const char *type;
-    struct base_sql_value in;
+    struct model_sql_value in;
     const char *want; /* expected kind and value, or error text */
 };
 #define T(s)                                                                                       \
     {                                                                                              \
-        .kind = BASE_SQL_TEXT, .bytes = {(const uint8_t *)(s), sizeof(s) - 1 }                     \
+        .kind = MODEL_SQL_TEXT, .bytes = {(const uint8_t *)(s), sizeof(s) - 1 }                    \
     }
 #define J(s)                                                                                       \
     {                                                                                              \
-        .kind = BASE_SQL_JSON, .bytes = {(const uint8_t *)(s), sizeof(s) - 1 }                     \
+        .kind = MODEL_SQL_JSON, .bytes = {(const uint8_t *)(s), sizeof(s) - 1 }                    \
     }
 #define B(s)                                                                                       \
     {                                                                                              \
-        .kind = BASE_SQL_BLOB, .bytes = {(const uint8_t *)(s), sizeof(s) - 1 }                     \
+        .kind = MODEL_SQL_BLOB, .bytes = {(const uint8_t *)(s), sizeof(s) - 1 }                    \
     }
 #define I(v)                                                                                       \
     {                                                                                              \
-        .kind = BASE_SQL_INTEGER, .integer = (v)                                                   \
+        .kind = MODEL_SQL_INTEGER, .integer = (v)                                                  \
     }
 #define R(v)                                                                                       \
     {                                                                                              \
-        .kind = BASE_SQL_REAL, .real = (v)                                                         \
+        .kind = MODEL_SQL_REAL, .real = (v)                                                        \
     }
 
-static const char *show(const struct base_sql_value *v, struct base_buf *buf)
+static const char *show(const struct model_sql_value *v, struct base_buf *buf)
 {
     static const char letters[] = "NIRTBJ";
     int rc = base_buf_put_u8(buf, (uint8_t)letters[v->kind]);
     char number[40];
-    if (v->kind == BASE_SQL_INTEGER)
+    if (v->kind == MODEL_SQL_INTEGER)
         rc |= base_buf_printf(buf, " %lld", (long long)v->integer);
-    else if (v->kind == BASE_SQL_REAL)
+    else if (v->kind == MODEL_SQL_REAL)
         rc |= basei_double_print(v->real, number) ? base_buf_printf(buf, " %s", number) : 1;
-    else if (v->kind == BASE_SQL_BLOB)
-        rc |= base_buf_put_u8(buf, ' ') | basei_put_hex(buf, v->bytes);
-    else if (v->kind != BASE_SQL_NULL)
+    else if (v->kind == MODEL_SQL_BLOB)
+        rc |= base_buf_put_u8(buf, ' ') | modeli_put_hex(buf, v->bytes);
+    else if (v->kind != MODEL_SQL_NULL)
         rc |= base_buf_printf(buf, " %.*s", BASE_SLICE_ARG(v->bytes));
     ck_assert_int_eq(rc, 0);
     return text_of(buf);
@@ -284,21 +284,21 @@ START_TEST(sql_round_trips)
 {
     for (size_t i = 0; i < BASE_COUNT(conversions); i++) {
         const struct conversion *c = &conversions[i];
-        const struct base_type *type = type_of(c->type);
-        struct base_sql_value got;
+        const struct model_type *type = type_of(c->type);
+        struct model_sql_value got;
         struct base_buf shown, again;
         out.len = scratch.len = 0;
         base_buf_init(&shown, 10000);
         base_buf_init(&again, 10000);
-        int rc = base_value_from_sql(type, &c->in, &out, &err);
+        int rc = model_value_from_sql(type, &c->in, &out, &err);
         ck_assert_msg(rc == BASE_OK, "%zu %s: %s", i, c->type, err.text);
-        ck_assert_msg(base_value_validate(type, base_buf_view(&out), &err) == BASE_OK, "%s",
+        ck_assert_msg(model_value_validate(type, base_buf_view(&out), &err) == BASE_OK, "%s",
                       err.text);
-        ck_assert_int_eq(base_value_to_sql(type, base_buf_view(&out), &got, &scratch, &err),
+        ck_assert_int_eq(model_value_to_sql(type, base_buf_view(&out), &got, &scratch, &err),
                          BASE_OK);
         ck_assert_str_eq(show(&got, &shown), c->want);
         /* Converting the result back yields the same bytes. */
-        rc = base_value_from_sql(type, &got, &again, &err);
+        rc = model_value_from_sql(type, &got, &again, &err);
         ck_assert_msg(rc == BASE_OK, "%zu %s: %s", i, c->type, err.text);
         ck_assert_msg(base_slice_equal(base_buf_view(&again), base_buf_view(&out)), "%zu %s", i,
                       c->type);
@@ -382,12 +382,12 @@ START_TEST(sql_refusals)
         {"map<int, int>", T("{\"x\": 1}"), NULL},
         {"point", T("{\"z\": 1}"), "point: user type point has no field 'z'"},
         {"point", T("[1]"), NULL},
-        {"int", {.kind = BASE_SQL_NULL}, NULL},
+        {"int", {.kind = MODEL_SQL_NULL}, NULL},
     };
     for (size_t i = 0; i < BASE_COUNT(bad); i++) {
         out.len = 0;
         err.text[0] = 0;
-        int rc = base_value_from_sql(type_of(bad[i].type), &bad[i].in, &out, &err);
+        int rc = model_value_from_sql(type_of(bad[i].type), &bad[i].in, &out, &err);
         ck_assert_msg(rc == BASE_E_INVALID, "%zu %s: %d", i, bad[i].type, rc);
         ck_assert_uint_eq(out.len, 0);
         ck_assert_uint_gt(strlen(err.text), 10);
@@ -401,73 +401,73 @@ START_TEST(operands)
 {
     static const struct {
         const char *type;
-        struct base_sql_value in;
-        enum base_operand operand;
+        struct model_sql_value in;
+        enum model_operand operand;
         const char *want; /* expected value as text, or NULL if none */
     } cases[] = {
-        {"int", R(7.5), BASE_OPERAND_ROUNDED_DOWN, "7"},
-        {"int", R(-7.5), BASE_OPERAND_ROUNDED_DOWN, "-8"},
-        {"int", R(7.0), BASE_OPERAND_EXACT, "7"},
-        {"int", T("7"), BASE_OPERAND_EXACT, "7"},
-        {"int", T("-7.01"), BASE_OPERAND_ROUNDED_DOWN, "-8"},
-        {"int", R(2147483647.5), BASE_OPERAND_ABOVE_ALL, NULL},
-        {"tinyint", I(128), BASE_OPERAND_ABOVE_ALL, NULL},
-        {"tinyint", I(-129), BASE_OPERAND_BELOW_ALL, NULL},
-        {"tinyint", R(-128.5), BASE_OPERAND_BELOW_ALL, NULL},
-        {"bigint", R(9.3e18), BASE_OPERAND_ABOVE_ALL, NULL},
-        {"bigint", R(-INFINITY), BASE_OPERAND_BELOW_ALL, NULL},
-        {"bigint", T("1e30"), BASE_OPERAND_ABOVE_ALL, NULL},
-        {"bigint", T("-9223372036854775808.5"), BASE_OPERAND_BELOW_ALL, NULL},
-        {"varint", R(0.5), BASE_OPERAND_ROUNDED_DOWN, "0"},
-        {"varint", T("-100000000000000000000.5"), BASE_OPERAND_ROUNDED_DOWN,
+        {"int", R(7.5), MODEL_OPERAND_ROUNDED_DOWN, "7"},
+        {"int", R(-7.5), MODEL_OPERAND_ROUNDED_DOWN, "-8"},
+        {"int", R(7.0), MODEL_OPERAND_EXACT, "7"},
+        {"int", T("7"), MODEL_OPERAND_EXACT, "7"},
+        {"int", T("-7.01"), MODEL_OPERAND_ROUNDED_DOWN, "-8"},
+        {"int", R(2147483647.5), MODEL_OPERAND_ABOVE_ALL, NULL},
+        {"tinyint", I(128), MODEL_OPERAND_ABOVE_ALL, NULL},
+        {"tinyint", I(-129), MODEL_OPERAND_BELOW_ALL, NULL},
+        {"tinyint", R(-128.5), MODEL_OPERAND_BELOW_ALL, NULL},
+        {"bigint", R(9.3e18), MODEL_OPERAND_ABOVE_ALL, NULL},
+        {"bigint", R(-INFINITY), MODEL_OPERAND_BELOW_ALL, NULL},
+        {"bigint", T("1e30"), MODEL_OPERAND_ABOVE_ALL, NULL},
+        {"bigint", T("-9223372036854775808.5"), MODEL_OPERAND_BELOW_ALL, NULL},
+        {"varint", R(0.5), MODEL_OPERAND_ROUNDED_DOWN, "0"},
+        {"varint", T("-100000000000000000000.5"), MODEL_OPERAND_ROUNDED_DOWN,
          "-100000000000000000001"},
-        {"varint", R(INFINITY), BASE_OPERAND_ABOVE_ALL, NULL},
-        {"decimal", R(0.1), BASE_OPERAND_EXACT, "0.1"},
-        {"decimal", R(-INFINITY), BASE_OPERAND_BELOW_ALL, NULL},
-        {"double", I(9007199254740993), BASE_OPERAND_ROUNDED_DOWN, "9007199254740992.0"},
-        {"double", I(INT64_MAX), BASE_OPERAND_ROUNDED_DOWN, "9.223372036854775e+18"},
-        {"double", R(INFINITY), BASE_OPERAND_EXACT, "Infinity"},
-        {"float", R(0.5), BASE_OPERAND_EXACT, "0.5"},
-        {"float", R(0.1), BASE_OPERAND_EXACT, "0.1"},
-        {"float", R(0.099999999), BASE_OPERAND_ROUNDED_DOWN, "0.099999994"},
-        {"float", R(1e300), BASE_OPERAND_ROUNDED_DOWN, "3.4028235e+38"},
-        {"float", R(-1e300), BASE_OPERAND_ROUNDED_DOWN, "-Infinity"},
-        {"float", T("0.1"), BASE_OPERAND_EXACT, "0.1"},
-        {"boolean", I(1), BASE_OPERAND_EXACT, "true"},
-        {"boolean", I(2), BASE_OPERAND_ABOVE_ALL, NULL},
-        {"boolean", R(0.5), BASE_OPERAND_ROUNDED_DOWN, "false"},
-        {"timestamp", T("1970-01-01T00:00:00.0005Z"), BASE_OPERAND_ROUNDED_DOWN,
+        {"varint", R(INFINITY), MODEL_OPERAND_ABOVE_ALL, NULL},
+        {"decimal", R(0.1), MODEL_OPERAND_EXACT, "0.1"},
+        {"decimal", R(-INFINITY), MODEL_OPERAND_BELOW_ALL, NULL},
+        {"double", I(9007199254740993), MODEL_OPERAND_ROUNDED_DOWN, "9007199254740992.0"},
+        {"double", I(INT64_MAX), MODEL_OPERAND_ROUNDED_DOWN, "9.223372036854775e+18"},
+        {"double", R(INFINITY), MODEL_OPERAND_EXACT, "Infinity"},
+        {"float", R(0.5), MODEL_OPERAND_EXACT, "0.5"},
+        {"float", R(0.1), MODEL_OPERAND_EXACT, "0.1"},
+        {"float", R(0.099999999), MODEL_OPERAND_ROUNDED_DOWN, "0.099999994"},
+        {"float", R(1e300), MODEL_OPERAND_ROUNDED_DOWN, "3.4028235e+38"},
+        {"float", R(-1e300), MODEL_OPERAND_ROUNDED_DOWN, "-Infinity"},
+        {"float", T("0.1"), MODEL_OPERAND_EXACT, "0.1"},
+        {"boolean", I(1), MODEL_OPERAND_EXACT, "true"},
+        {"boolean", I(2), MODEL_OPERAND_ABOVE_ALL, NULL},
+        {"boolean", R(0.5), MODEL_OPERAND_ROUNDED_DOWN, "false"},
+        {"timestamp", T("1970-01-01T00:00:00.0005Z"), MODEL_OPERAND_ROUNDED_DOWN,
          "1970-01-01T00:00:00.000Z"},
-        {"timestamp", I(1000), BASE_OPERAND_EXACT, "1970-01-01T00:00:01.000Z"},
-        {"date", I(4294967296), BASE_OPERAND_ABOVE_ALL, NULL},
-        {"time", I(-1), BASE_OPERAND_BELOW_ALL, NULL},
-        {"text", I(5), BASE_OPERAND_EXACT, "5"},
-        {"int", {.kind = BASE_SQL_NULL}, BASE_OPERAND_NONE, NULL},
+        {"timestamp", I(1000), MODEL_OPERAND_EXACT, "1970-01-01T00:00:01.000Z"},
+        {"date", I(4294967296), MODEL_OPERAND_ABOVE_ALL, NULL},
+        {"time", I(-1), MODEL_OPERAND_BELOW_ALL, NULL},
+        {"text", I(5), MODEL_OPERAND_EXACT, "5"},
+        {"int", {.kind = MODEL_SQL_NULL}, MODEL_OPERAND_NONE, NULL},
     };
     for (size_t i = 0; i < BASE_COUNT(cases); i++) {
-        const struct base_type *type = type_of(cases[i].type);
-        enum base_operand operand;
+        const struct model_type *type = type_of(cases[i].type);
+        enum model_operand operand;
         out.len = scratch.len = 0;
-        ck_assert_int_eq(base_operand_from_sql(type, &cases[i].in, &operand, &out, &err), BASE_OK);
+        ck_assert_int_eq(model_operand_from_sql(type, &cases[i].in, &operand, &out, &err), BASE_OK);
         ck_assert_msg(operand == cases[i].operand, "case %zu: %d", i, (int)operand);
         if (!cases[i].want) {
             ck_assert_uint_eq(out.len, 0);
             continue;
         }
-        ck_assert_int_eq(base_value_to_text(type, base_buf_view(&out), &scratch, &err), BASE_OK);
+        ck_assert_int_eq(model_value_to_text(type, base_buf_view(&out), &scratch, &err), BASE_OK);
         ck_assert_str_eq(text_of(&scratch), cases[i].want);
     }
-    enum base_operand operand;
-    struct base_sql_value abc = text_value("abc"), blob = B("x");
+    enum model_operand operand;
+    struct model_sql_value abc = text_value("abc"), blob = B("x");
     const struct {
         const char *type;
-        const struct base_sql_value *in;
+        const struct model_sql_value *in;
     } mismatches[] = {{"int", &abc}, {"uuid", &abc}, {"int", &blob}, {"frozen<list<int>>", &abc}};
     for (size_t i = 0; i < BASE_COUNT(mismatches); i++) {
-        const struct base_type *type = type_of(mismatches[i].type);
-        ck_assert_int_eq(base_operand_from_sql(type, mismatches[i].in, &operand, &out, &err),
+        const struct model_type *type = type_of(mismatches[i].type);
+        ck_assert_int_eq(model_operand_from_sql(type, mismatches[i].in, &operand, &out, &err),
                          BASE_OK);
-        ck_assert_int_eq((int)operand, BASE_OPERAND_ABOVE_ALL);
+        ck_assert_int_eq((int)operand, MODEL_OPERAND_ABOVE_ALL);
     }
 }
 END_TEST
@@ -499,16 +499,16 @@ START_TEST(literals_and_cassandra_json)
         {"int", "\"\"", "", "\"\""},
     };
     for (size_t i = 0; i < BASE_COUNT(cases); i++) {
-        const struct base_type *type = type_of(cases[i].type);
+        const struct model_type *type = type_of(cases[i].type);
         out.len = scratch.len = 0;
-        int rc =
-            base_value_from_json(type, base_slice_str(cases[i].json), BASE_JSON_OF_SQL, &out, &err);
+        int rc = model_value_from_json(type, base_slice_str(cases[i].json), MODEL_JSON_OF_SQL, &out,
+                                       &err);
         ck_assert_msg(rc == BASE_OK, "%s", err.text);
-        ck_assert_int_eq(base_value_to_text(type, base_buf_view(&out), &scratch, &err), BASE_OK);
+        ck_assert_int_eq(model_value_to_text(type, base_buf_view(&out), &scratch, &err), BASE_OK);
         ck_assert_str_eq(text_of(&scratch), cases[i].literal);
         scratch.len = 0;
         if (cases[i].cassandra) {
-            ck_assert_int_eq(base_value_to_json(type, base_buf_view(&out), &scratch, &err),
+            ck_assert_int_eq(model_value_to_json(type, base_buf_view(&out), &scratch, &err),
                              BASE_OK);
             ck_assert_str_eq(text_of(&scratch), cases[i].cassandra);
         }
@@ -516,9 +516,9 @@ START_TEST(literals_and_cassandra_json)
 }
 END_TEST
 
-static bool same_but_nan(const struct base_type *type, struct base_slice a, struct base_slice b)
+static bool same_but_nan(const struct model_type *type, struct base_slice a, struct base_slice b)
 {
-    return base_slice_equal(a, b) || base_value_compare(type, a, b) == 0;
+    return base_slice_equal(a, b) || model_value_compare(type, a, b) == 0;
 }
 
 /* Random values survive a round trip through SQL byte for byte, except for NaN, which becomes NULL,
@@ -527,20 +527,20 @@ START_TEST(random_values_round_trip)
 {
     struct rng r = {10};
     for (uint64_t i = 0; i < iterations * 10; i++) {
-        const struct base_type *type = random_type(&r, &arena, 3, false);
+        const struct model_type *type = random_type(&r, &arena, 3, false);
         struct base_buf value, back;
-        struct base_sql_value sql;
+        struct model_sql_value sql;
         base_buf_init(&value, 1 << 20);
         base_buf_init(&back, 1 << 20);
         out.len = scratch.len = 0;
         random_value(&r, type, false, &out);
-        ck_assert_int_eq(base_value_normalize(type, base_buf_view(&out), &value, &err), BASE_OK);
-        int rc = base_value_to_sql(type, base_buf_view(&value), &sql, &scratch, &err);
+        ck_assert_int_eq(model_value_normalize(type, base_buf_view(&out), &value, &err), BASE_OK);
+        int rc = model_value_to_sql(type, base_buf_view(&value), &sql, &scratch, &err);
         ck_assert_msg(rc == BASE_OK, "%s", err.text);
         out.len = 0;
-        ck_assert_int_eq(base_value_to_text(type, base_buf_view(&value), &out, &err), BASE_OK);
-        if (sql.kind != BASE_SQL_NULL && !(out.len && memmem(out.data, out.len, "NaN", 3))) {
-            rc = base_value_from_sql(type, &sql, &back, &err);
+        ck_assert_int_eq(model_value_to_text(type, base_buf_view(&value), &out, &err), BASE_OK);
+        if (sql.kind != MODEL_SQL_NULL && !(out.len && memmem(out.data, out.len, "NaN", 3))) {
+            rc = model_value_from_sql(type, &sql, &back, &err);
             ck_assert_msg(rc == BASE_OK, "%s", err.text);
             ck_assert(same_but_nan(type, base_buf_view(&value), base_buf_view(&back)));
         }
@@ -554,14 +554,14 @@ END_TEST
 /* SQL reads a float as the number that its text denotes, at every magnitude. */
 START_TEST(floats_read_as_their_text)
 {
-    const struct base_type *type = base_type_scalar(BASE_TYPE_FLOAT);
+    const struct model_type *type = model_type_scalar(MODEL_TYPE_FLOAT);
     for (uint32_t bits = 1; bits < 0x7F800000; bits += 99991) {
         uint8_t bytes[4];
-        struct base_sql_value sql;
+        struct model_sql_value sql;
         base_put_be32(bytes, bits);
         out.len = 0;
-        ck_assert(base_value_to_sql(type, base_slice(bytes, 4), &sql, &scratch, &err) == BASE_OK &&
-                  base_value_to_text(type, base_slice(bytes, 4), &out, &err) == BASE_OK &&
+        ck_assert(model_value_to_sql(type, base_slice(bytes, 4), &sql, &scratch, &err) == BASE_OK &&
+                  model_value_to_text(type, base_slice(bytes, 4), &out, &err) == BASE_OK &&
                   base_buf_put_u8(&out, 0) == BASE_OK &&
                   sql.real == strtod((const char *)out.data, NULL));
     }
@@ -623,15 +623,16 @@ START_TEST(texts_of_cql)
         {"tuple<int>", "x", NULL},
     };
     for (size_t i = 0; i < BASE_COUNT(cases); i++) {
-        const struct base_type *type = type_of(cases[i].type);
+        const struct model_type *type = type_of(cases[i].type);
         struct base_buf value, text;
         base_buf_init(&value, 1000);
         base_buf_init(&text, 1000);
-        int rc = base_scalar_from_text(type, base_slice_str(cases[i].text), &value);
+        int rc = model_scalar_from_text(type, base_slice_str(cases[i].text), &value);
         ck_assert_msg(rc == (cases[i].printed ? BASE_OK : BASE_E_INVALID), "%s '%s': %d",
                       cases[i].type, cases[i].text, rc);
         if (rc == BASE_OK) {
-            ck_assert_int_eq(base_value_to_text(type, base_buf_view(&value), &text, &err), BASE_OK);
+            ck_assert_int_eq(model_value_to_text(type, base_buf_view(&value), &text, &err),
+                             BASE_OK);
             ck_assert_msg(base_slice_equal(base_buf_view(&text), base_slice_str(cases[i].printed)),
                           "%s '%s' is %.*s", cases[i].type, cases[i].text, (int)text.len,
                           (const char *)text.data);
@@ -684,22 +685,22 @@ START_TEST(damaged_values_are_refused)
          "abcd",
          12},
     };
-    struct base_sql_value sql;
+    struct model_sql_value sql;
     for (size_t i = 0; i < BASE_COUNT(bad); i++) {
-        const struct base_type *type = type_of(bad[i].type);
+        const struct model_type *type = type_of(bad[i].type);
         struct base_slice value = base_slice(bad[i].bytes, bad[i].len);
         scratch.len = 0;
-        ck_assert_msg(base_value_validate(type, value, &err) == BASE_E_INVALID, "%zu %s", i,
+        ck_assert_msg(model_value_validate(type, value, &err) == BASE_E_INVALID, "%zu %s", i,
                       bad[i].type);
-        ck_assert_msg(base_value_to_sql(type, value, &sql, &scratch, &err) == BASE_E_CORRUPT,
+        ck_assert_msg(model_value_to_sql(type, value, &sql, &scratch, &err) == BASE_E_CORRUPT,
                       "%zu %s", i, bad[i].type);
-        ck_assert_int_eq(sql.kind, BASE_SQL_NULL);
+        ck_assert_int_eq(sql.kind, MODEL_SQL_NULL);
         ck_assert_uint_eq(scratch.len, 0);
     }
     /* A list with a null element can be a result, but cannot be stored. */
     const struct base_slice with_null = base_slice("\0\0\0\x01\xff\xff\xff\xff", 8);
-    ck_assert_int_eq(base_value_validate(type_of("list<int>"), with_null, &err), BASE_E_INVALID);
-    ck_assert_int_eq(base_value_to_sql(type_of("list<int>"), with_null, &sql, &scratch, &err),
+    ck_assert_int_eq(model_value_validate(type_of("list<int>"), with_null, &err), BASE_E_INVALID);
+    ck_assert_int_eq(model_value_to_sql(type_of("list<int>"), with_null, &sql, &scratch, &err),
                      BASE_OK);
 }
 END_TEST
@@ -713,9 +714,9 @@ START_TEST(locale_does_not_matter)
     double d;
     ck_assert_uint_eq(basei_double_print(1234.5, text), 6);
     ck_assert_str_eq(text, "1234.5");
-    ck_assert(basei_double_parse(BASE_SLICE_LIT("1234.5"), &d));
+    ck_assert(modeli_double_parse(BASE_SLICE_LIT("1234.5"), &d));
     ck_assert(d == 1234.5);
-    ck_assert(!basei_double_parse(BASE_SLICE_LIT("1234,5"), &d));
+    ck_assert(!modeli_double_parse(BASE_SLICE_LIT("1234,5"), &d));
     setlocale(LC_ALL, "C");
 }
 END_TEST

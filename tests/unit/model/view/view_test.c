@@ -11,11 +11,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lsm/lsm.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
 #include "model/view/view.h"
-#include "lsm/lsm.h"
 #include "tests/lib/rng.h"
 #include "tests/lib/scale.h"
 #include "tests/lib/view_lib.h"
@@ -42,25 +42,25 @@ static void begin(uint64_t seed)
 
 /* Reading. */
 
-static struct base_source *open_read(struct lsm_overlay *store, const struct base_read *cmd,
-                                     bool keep)
+static struct model_source *open_read(struct lsm_overlay *store, const struct model_read *cmd,
+                                      bool keep)
 {
-    struct base_source *raw, *merged;
-    const struct base_merge_options options = {
+    struct model_source *raw, *merged;
+    const struct model_merge_options options = {
         .purge = {.now_s = cmd->now_s, .purgeable_ts = INT64_MAX, .live_only = !keep},
         .keep_tombstones = keep};
     ck_ok(lsm_overlay_read(store, cmd, &raw, &err), err);
-    ck_ok(base_merge_open(&raw, 1, &options, &merged, &err), err);
+    ck_ok(model_merge_open(&raw, 1, &options, &merged, &err), err);
     return merged;
 }
 
 static void remember(const struct base_buf *out)
 {
     struct base_reader in = base_reader(base_buf_view(out));
-    struct base_mutation m;
+    struct model_mutation m;
     while (base_reader_left(&in)) {
         const uint8_t *start = in.p;
-        ck_assert(base_mutation_decode(&in, &m) && base_mutation_check(&m));
+        ck_assert(model_mutation_decode(&in, &m) && model_mutation_check(&m));
         size_t len = (size_t)(in.p - start);
         ck_assert_uint_lt(update_count, UPDATES_MAX);
         updates[update_count].data = malloc(len);
@@ -72,26 +72,26 @@ static void remember(const struct base_buf *out)
 /* Applies mutations to a replica and records the resulting view updates. */
 static void write_to(struct lsm_overlay *store, struct base_slice mutations)
 {
-    struct base_view_partition *partition;
+    struct model_view_partition *partition;
     struct base_arena scratch;
     struct base_buf out;
     base_arena_init(&scratch);
     base_buf_init(&out, 1 << 20);
-    ck_assert_int_eq(base_view_find_partitions(schema, mutations, &scratch, &partition), BASE_OK);
+    ck_assert_int_eq(model_view_find_partitions(schema, mutations, &scratch, &partition), BASE_OK);
     for (; partition; partition = partition->next) {
-        struct base_read cmd = BASE_READ_INIT;
-        struct base_view_writer w = {.table = partition->table, .now_s = vl.now_s, .out = &out};
-        ck_assert_int_eq(base_view_prepare_read(&scratch, partition, &cmd), BASE_OK);
-        struct base_source *before = open_read(store, &cmd, true);
-        ck_ok(base_view_update(&w, base_buf_view(&partition->mutations), before, &err), err);
+        struct model_read cmd = MODEL_READ_INIT;
+        struct model_view_writer w = {.table = partition->table, .now_s = vl.now_s, .out = &out};
+        ck_assert_int_eq(model_view_prepare_read(&scratch, partition, &cmd), BASE_OK);
+        struct model_source *before = open_read(store, &cmd, true);
+        ck_ok(model_view_update(&w, base_buf_view(&partition->mutations), before, &err), err);
         before->ops->close(before);
     }
     remember(&out);
     struct base_reader in = base_reader(mutations);
-    struct base_mutation m;
+    struct model_mutation m;
     while (base_reader_left(&in)) {
         const uint8_t *start = in.p;
-        ck_assert(base_mutation_decode(&in, &m));
+        ck_assert(model_mutation_decode(&in, &m));
         ck_ok(lsm_overlay_apply(store, base_slice(start, (size_t)(in.p - start)), &err), err);
     }
     base_buf_fini(&out);
@@ -101,56 +101,56 @@ static void write_to(struct lsm_overlay *store, struct base_slice mutations)
 /* Appends the store's whole partition `k` as one mutation, as repair would send it. */
 static void content(struct lsm_overlay *store, int k, struct base_buf *out)
 {
-    struct base_range_deletion ranges[64];
-    struct base_mutation_row_part rows[64];
+    struct model_range_deletion ranges[64];
+    struct model_mutation_row_part rows[64];
     struct base_arena scratch;
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     struct base_buf pkey;
-    struct base_partition partition;
-    struct base_item item;
+    struct model_partition partition;
+    struct model_item item;
     size_t range_count = 0, row_count = 0;
     base_arena_init(&scratch);
     base_buf_init(&pkey, 64);
     vl_put_pkey(k, &pkey);
     cmd.table_id = vl.table->id;
     cmd.pkey = base_buf_view(&pkey);
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.now_s = vl.now_s;
-    struct base_source *source = open_read(store, &cmd, true);
+    struct model_source *source = open_read(store, &cmd, true);
     ck_ok(source->ops->partition(source, &partition, &err), err);
     while (partition.pkey.len) {
         ck_ok(source->ops->next(source, &item, &err), err);
-        if (item.kind == BASE_ITEM_END)
+        if (item.kind == MODEL_ITEM_END)
             break;
         struct base_slice ckey, row;
         ck_assert_int_eq(base_arena_copy(&scratch, item.ckey, &ckey), BASE_OK);
-        if (item.kind == BASE_ITEM_ROW) {
+        if (item.kind == MODEL_ITEM_ROW) {
             ck_assert_int_eq(base_arena_copy(&scratch, item.row, &row), BASE_OK);
-            rows[row_count++] = (struct base_mutation_row_part){ckey, row};
+            rows[row_count++] = (struct model_mutation_row_part){ckey, row};
             continue;
         }
-        if (!base_deletion_is_none(item.before))
+        if (!model_deletion_is_none(item.before))
             ranges[range_count - 1].hi = ckey;
-        if (!base_deletion_is_none(item.after))
+        if (!model_deletion_is_none(item.after))
             ranges[range_count++] =
-                (struct base_range_deletion){.lo = ckey, .deletion = item.after};
+                (struct model_range_deletion){.lo = ckey, .deletion = item.after};
     }
     if (partition.pkey.len)
-        ck_assert_int_eq(base_mutation_put(out, vl.table->id, base_buf_view(&pkey),
-                                           partition.deletion, (struct base_slice){0}, ranges,
-                                           range_count, rows, row_count),
+        ck_assert_int_eq(model_mutation_put(out, vl.table->id, base_buf_view(&pkey),
+                                            partition.deletion, (struct base_slice){0}, ranges,
+                                            range_count, rows, row_count),
                          BASE_OK);
     source->ops->close(source);
     base_buf_fini(&pkey);
     base_arena_fini(&scratch);
 }
 
-static void read_lines(struct lsm_overlay *store, const struct base_table *of,
-                       const struct base_table *view, struct vl_lines *out)
+static void read_lines(struct lsm_overlay *store, const struct model_table *of,
+                       const struct model_table *view, struct vl_lines *out)
 {
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.table_id = of->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.now_s = vl.now_s;
     vl_read_lines(open_read(store, &cmd, false), &cmd, of, view, out);
 }
@@ -161,13 +161,13 @@ static void compare(uint64_t seed, struct lsm_overlay *truth)
     char what[32];
     snprintf(what, sizeof what, "seed %llu", (unsigned long long)seed);
     for (size_t v = 0; v < vl.table->view_count; v++) {
-        const struct base_table *view = vl.table->views[v];
+        const struct model_table *view = vl.table->views[v];
         struct lsm_overlay *store = lsm_overlay_new();
         for (size_t i = 0; i < update_count; i++) {
             struct base_slice bytes = base_slice(updates[i].data, updates[i].len);
             struct base_reader in = base_reader(bytes);
-            struct base_mutation m;
-            ck_assert(base_mutation_decode(&in, &m));
+            struct model_mutation m;
+            ck_assert(model_mutation_decode(&in, &m));
             if (base_uuid_equal(m.table_id, view->id))
                 ck_ok(lsm_overlay_apply(store, bytes, &err), err);
         }
@@ -190,26 +190,27 @@ static void forget(void)
 static void build(struct lsm_overlay *store)
 {
     for (size_t v = 0; v < vl.table->view_count; v++) {
-        struct base_view_scan scan = {0};
+        struct model_view_scan scan = {0};
         struct base_buf out;
-        const struct base_view_writer start = {
+        const struct model_view_writer start = {
             .table = vl.table, .only = vl.table->views[v], .now_s = vl.now_s, .out = &out};
         base_buf_init(&out, 1 << 20);
         for (bool end = false; !end;) {
-            struct base_read cmd = BASE_READ_INIT;
-            struct base_view_writer w = start;
+            struct model_read cmd = MODEL_READ_INIT;
+            struct model_view_writer w = start;
             cmd.table_id = vl.table->id;
-            ck_assert_int_eq(base_view_scan_prepare_read(&scan, INT64_MIN, INT64_MAX, &cmd),
+            ck_assert_int_eq(model_view_scan_prepare_read(&scan, INT64_MIN, INT64_MAX, &cmd),
                              BASE_OK);
-            struct base_source *rows = open_read(store, &cmd, true);
-            ck_ok(base_view_scan_rows(&scan, &w, rows, rng_below(&vl.rng, 3) * 100 + 1, &end, &err),
-                  err);
+            struct model_source *rows = open_read(store, &cmd, true);
+            ck_ok(
+                model_view_scan_rows(&scan, &w, rows, rng_below(&vl.rng, 3) * 100 + 1, &end, &err),
+                err);
             rows->ops->close(rows);
             remember(&out);
             base_buf_reset(&out);
         }
         base_buf_fini(&out);
-        base_view_scan_fini(&scan);
+        model_view_scan_fini(&scan);
     }
 }
 
@@ -243,10 +244,10 @@ static void run_seed(uint64_t seed)
         if (rng_one_in(&vl.rng, 4)) /* a batch */
             vl_draw_write(&writes[i]);
         struct base_reader in = base_reader(base_buf_view(&writes[i]));
-        struct base_mutation m;
+        struct model_mutation m;
         while (base_reader_left(&in)) {
             const uint8_t *start = in.p;
-            ck_assert(base_mutation_decode(&in, &m));
+            ck_assert(model_mutation_decode(&in, &m));
             ck_ok(lsm_overlay_apply(truth, base_slice(start, (size_t)(in.p - start)), &err), err);
         }
     }
@@ -330,40 +331,40 @@ START_TEST(an_element_updates_only_itself)
     must("CREATE TABLE lab.t (k int, c int, m map<int, text>, PRIMARY KEY (k, c))");
     must("CREATE MATERIALIZED VIEW lab.by_c AS SELECT * FROM lab.t WHERE k IS NOT NULL AND c IS "
          "NOT NULL PRIMARY KEY (c, k)");
-    const struct base_table *base = table("t");
+    const struct model_table *base = table("t");
     struct lsm_overlay *store = lsm_overlay_new();
     struct base_buf pkey, ckey, row, mutation;
     struct base_buf *bufs[] = {&pkey, &ckey, &row, &mutation};
-    struct base_row_builder b;
+    struct model_row_builder b;
     bool exact = true;
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         base_buf_init_in_arena(bufs[i], &arena, 1000);
     begin(1);
     vl_put_pkey(1, &pkey);
-    ck_ok(base_ckey_put(base->columns[1].type, false, BASE_SLICE_LIT("four"), &ckey, &exact, &err),
+    ck_ok(model_ckey_put(base->columns[1].type, false, BASE_SLICE_LIT("four"), &ckey, &exact, &err),
           err);
-    ck_assert_int_eq(base_ckey_end(BASE_KEY_AT, &ckey), BASE_OK);
+    ck_assert_int_eq(model_ckey_end(MODEL_KEY_AT, &ckey), BASE_OK);
     for (uint8_t i = 0; i < 5; i++) {
         const uint8_t path = (uint8_t)(3 * i % 5);
-        const struct base_cell cell = {.column = base->columns[2].id,
-                                       .ts = 1,
-                                       .path = {&path, 1},
-                                       .value = BASE_SLICE_LIT("v")};
-        struct base_mutation update;
+        const struct model_cell cell = {.column = base->columns[2].id,
+                                        .ts = 1,
+                                        .path = {&path, 1},
+                                        .value = BASE_SLICE_LIT("v")};
+        struct model_mutation update;
         struct base_slice view_ckey, view_row;
         base_buf_reset(&row);
         base_buf_reset(&mutation);
-        ck_assert(base_row_begin(&b, &row, 1) == BASE_OK &&
-                  base_row_put_cell(&b, &cell) == BASE_OK);
-        base_row_end(&b);
-        ck_assert_int_eq(base_mutation_put_row(&mutation, base->id, base_buf_view(&pkey),
-                                               base_buf_view(&ckey), base_buf_view(&row)),
+        ck_assert(model_row_begin(&b, &row, 1) == BASE_OK &&
+                  model_row_put_cell(&b, &cell) == BASE_OK);
+        model_row_end(&b);
+        ck_assert_int_eq(model_mutation_put_row(&mutation, base->id, base_buf_view(&pkey),
+                                                base_buf_view(&ckey), base_buf_view(&row)),
                          BASE_OK);
         write_to(store, base_buf_view(&mutation));
         ck_assert_uint_eq(update_count, i + 1u);
         struct base_reader in = base_reader(base_slice(updates[i].data, updates[i].len));
-        ck_assert(base_mutation_decode(&in, &update) &&
-                  base_mutation_next_row(&update.rows, &view_ckey, &view_row));
+        ck_assert(model_mutation_decode(&in, &update) &&
+                  model_mutation_next_row(&update.rows, &view_ckey, &view_row));
         ck_assert(base_slice_equal(view_row, base_buf_view(&row)));
         free(updates[i].data);
     }

@@ -9,10 +9,10 @@
 #include <unistd.h>
 
 #include "base/consistency.h"
-#include "model/row/read.h"
-#include "model/schema/schema.h"
 #include "catalog/catalog.h"
 #include "lsm/lsm.h"
+#include "model/row/read.h"
+#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "replication/replication.h"
@@ -36,8 +36,10 @@ static int open_member(int i)
     struct node_option options[] = {FIXTURE_TIMEOUTS, {"listen", m->listen},
                                     {"seeds", seeds}, {"cluster_name", "unit"},
                                     {"dc", "lab1"},   {"metadata_log_entries", "16"}};
-    struct node_config config = {
-        .dir = m->dir, .options = options, .option_count = BASE_COUNT(options)};
+    struct node_config config = {.features = fixture_features(),
+                                 .dir = m->dir,
+                                 .options = options,
+                                 .option_count = BASE_COUNT(options)};
     int rc = node_open(&config, &m->node, &fixture.err);
     if (rc == BASE_OK)
         rc = node_session_new(m->node, &m->session, &fixture.err);
@@ -97,10 +99,10 @@ static void run(int i, const char *text)
 static void find_table(int i)
 {
     if (fixture.schema)
-        base_schema_release(fixture.schema);
+        model_schema_release(fixture.schema);
     fixture.schema = node_schema(members[i].node);
     fixture.table =
-        base_schema_table(fixture.schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("readings"));
+        model_schema_table(fixture.schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("readings"));
     ck_assert_ptr_nonnull(fixture.table);
 }
 
@@ -126,7 +128,7 @@ static void teardown(void)
     for (int i = 0; i <= MEMBERS; i++)
         close_member(i);
     if (fixture.schema)
-        base_schema_release(fixture.schema);
+        model_schema_release(fixture.schema);
     fixture.schema = NULL;
     fixture_remove_dir();
 }
@@ -192,11 +194,11 @@ END_TEST
 
 static int read_rows(struct node_read **read, struct node_session *session, int stop)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_live_row row;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_live_row row;
     int n = 0;
     cmd.table_id = fixture.table->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     OK(node_read_open(session, fixture.table, &cmd, BASE_CL_QUORUM, read, &fixture.err));
     for (; n < stop; n++) {
         int rc = node_read_next(*read, &row, &fixture.err);
@@ -262,7 +264,7 @@ START_TEST(member_catches_up_after_restart)
     wait_for(2, MEMBERS);
     wait_for_epoch(2, 0);
     find_table(2);
-    ck_assert_ptr_nonnull(base_table_column(fixture.table, BASE_SLICE_LIT("note")));
+    ck_assert_ptr_nonnull(model_table_column(fixture.table, BASE_SLICE_LIT("note")));
     ck_assert_int_eq(fixture_get(members[2].session, "s1", 2), 21);
 }
 END_TEST
@@ -290,7 +292,7 @@ START_TEST(member_catches_up_after_log_truncation)
     wait_for_epoch(2, 0);
     struct base_uuid gone, truncated;
     find_table(2);
-    gone = base_schema_table(fixture.schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("gone"))->id;
+    gone = model_schema_table(fixture.schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("gone"))->id;
     truncated = fixture.table->id;
     ck_assert_ptr_nonnull(lsm_table_find(members[2].node->store, gone));
     close_member(2);
@@ -384,8 +386,10 @@ static void open_coordinator_only(void)
     struct node_option options[] = {FIXTURE_TIMEOUTS};
     struct node_location location;
     OK(node_location_parse(base_slice_str(contacts), &location, &fixture.err));
-    struct node_config config = {
-        .location = &location, .options = options, .option_count = BASE_COUNT(options)};
+    struct node_config config = {.features = fixture_features(),
+                                 .location = &location,
+                                 .options = options,
+                                 .option_count = BASE_COUNT(options)};
     OK(node_open(&config, &coordinator_only->node, &fixture.err));
     OK(node_session_new(coordinator_only->node, &coordinator_only->session, &fixture.err));
     OK(node_wait_ready(coordinator_only->session, &fixture.err));
@@ -403,10 +407,10 @@ START_TEST(coordinator_only_node_serves_requests)
     run(MEMBERS, "CREATE TABLE lab.of_guest (a int PRIMARY KEY)");
     UNTIL(node_schema_epoch(members[0].node) == node_schema_epoch(coordinator_only->node),
           "node1 does not learn of the coordinator-only node's table");
-    struct base_schema *schema = node_schema(members[0].node);
+    struct model_schema *schema = node_schema(members[0].node);
     ck_assert_ptr_nonnull(
-        base_schema_table(schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("of_guest")));
-    base_schema_release(schema);
+        model_schema_table(schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("of_guest")));
+    model_schema_release(schema);
     OK(fixture_write(members[0].session, "g", 3, 7));
     ck_assert_int_eq(fixture_count(coordinator_only->session), 3);
 }
@@ -489,13 +493,13 @@ START_TEST(member_cannot_open_standalone)
 {
     struct node *node;
     close_member(2);
-    struct node_config config = {.dir = members[2].dir};
+    struct node_config config = {.features = fixture_features(), .dir = members[2].dir};
     FAILS(BASE_E_CONFIG, node_open(&config, &node, &fixture.err));
     SAYS("member of cluster");
 }
 END_TEST
 
-/* The members of this test were opened without node_config.services. */
+/* The members of this test were opened without node_features.member_services. */
 START_TEST(member_without_servers_rejects_http_clients)
 {
     static const char request[] = "GET /healthz HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n";

@@ -4,11 +4,11 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "auth/auth.h"
 #include "base/consistency.h"
-#include "model/type/type.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
-#include "auth/auth.h"
+#include "model/type/type.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/query/administer.h"
@@ -18,9 +18,9 @@ struct run {
     struct loop_client *c;
     const char *text;
     struct base_arena arena, exec_arena;
-    struct base_schema *schema;
+    struct model_schema *schema;
     struct cql_exec exec;
-    struct nodei_role_wait wait;
+    struct auth_role_wait wait;
     _Atomic bool done;
 };
 static struct base_buf rows;
@@ -43,7 +43,7 @@ static void exec_done(struct cql_exec *exec)
     BASE_CONTAINER(exec, struct run, exec)->done = true;
 }
 
-static void execute(struct nodei_role_wait *wait)
+static void execute(struct auth_role_wait *wait)
 {
     struct run *run = BASE_CONTAINER(wait, struct run, wait);
     struct nodei_client *client = &run->c->client;
@@ -78,10 +78,10 @@ static void start(void *ctx, struct repl *repl)
     const uint64_t now_ns = net_loop_now(client->node->cluster->loop).ns;
     (void)repl;
     run->wait.done = execute;
-    if (nodei_principal_is_current(client->principal, now_ns))
+    if (auth_principal_is_current(client->principal, now_ns))
         execute(&run->wait);
     else
-        nodei_principal_await(client->principal, now_ns, &run->wait);
+        auth_principal_await(client->principal, now_ns, &run->wait);
 }
 
 static void put_rows(const struct cql_result *result)
@@ -95,9 +95,9 @@ static void put_rows(const struct cql_result *result)
                 OK(base_buf_put_u8(&rows, '|'));
             if (len < 0)
                 continue;
-            OK(base_value_to_text(result->columns[i].type,
-                                  base_slice(result->rows.data + at, (size_t)len), &rows,
-                                  &fixture.err));
+            OK(model_value_to_text(result->columns[i].type,
+                                   base_slice(result->rows.data + at, (size_t)len), &rows,
+                                   &fixture.err));
             at += (size_t)len;
         }
         OK(base_buf_put_u8(&rows, '\n'));
@@ -124,7 +124,7 @@ int loop_try(struct loop_client *c, const char *text)
     cql_result_fini(&run.exec.result);
     base_arena_fini(&run.arena);
     base_arena_fini(&run.exec_arena);
-    base_schema_release(run.schema);
+    model_schema_release(run.schema);
     return run.exec.rc;
 }
 
@@ -136,12 +136,12 @@ const char *loop_run(struct loop_client *c, const char *text)
 }
 
 struct login_call {
-    struct nodei_login login;
+    struct auth_login login;
     struct node *node;
     _Atomic bool done;
 };
 
-static void login_done(struct nodei_login *login)
+static void login_done(struct auth_login *login)
 {
     struct login_call *call = login->ctx;
     call->done = true;
@@ -151,17 +151,17 @@ static void login_start(void *ctx, struct repl *repl)
 {
     struct login_call *call = ctx;
     (void)repl;
-    nodei_login_start(call->node, &call->login);
+    auth_login_start(call->node, &call->login);
 }
 
 static void release_principal(void *principal, struct repl *repl)
 {
     (void)repl;
-    nodei_principal_release(principal);
+    auth_principal_release(principal);
 }
 
 int loop_login(int daemon, const char *user, const char *password, bool from_loopback,
-               struct nodei_principal **out)
+               struct auth_principal **out)
 {
     struct login_call call = {.node = daemons[daemon].node, .login = {.done = login_done}};
     call.login.ctx = &call;

@@ -23,6 +23,6 @@ const char *loop_run(struct loop_client *c, const char *text);
 /* Logs in, and returns the code and sets fixture.err. If `out` is not NULL, it receives the
  * principal or NULL, which the caller releases on the loop or after the node has closed. */
 int loop_login(int daemon, const char *user, const char *password, bool from_loopback,
-               struct nodei_principal **out);
+               struct auth_principal **out);
 
 #endif

@@ -26,10 +26,10 @@ static void close_gate(void)
     is_gate_open = false;
 }
 
-static struct base_read cmd;
+static struct model_read cmd;
 static struct repl_store_op reads[TASKS];
 
-static int consume_at_gate(struct repl_store_op *op, struct base_source *source,
+static int consume_at_gate(struct repl_store_op *op, struct model_source *source,
                            struct base_err *err)
 {
     (void)op, (void)source, (void)err;
@@ -69,14 +69,14 @@ START_TEST(reads_fill_their_pool)
     daemon_open(0, "concurrent_reads", "8", NULL);
     create_tables(1);
     struct node *node = daemons[0].node;
-    struct base_schema *schema = node_schema(node);
-    cmd = BASE_READ_INIT;
-    cmd.table_id = base_schema_table(schema, BASE_SLICE_LIT("k"), BASE_SLICE_LIT("t0"))->id;
-    cmd.slices = base_slices_all;
+    struct model_schema *schema = node_schema(node);
+    cmd = MODEL_READ_INIT;
+    cmd.table_id = model_schema_table(schema, BASE_SLICE_LIT("k"), BASE_SLICE_LIT("t0"))->id;
+    cmd.slices = model_slices_all;
     struct base_buf pkey;
     base_buf_init(&pkey, 100);
-    OK(base_pkey_put(BASE_SLICE_LIT("four"), &pkey));
-    base_schema_release(schema);
+    OK(model_pkey_put(BASE_SLICE_LIT("four"), &pkey));
+    model_schema_release(schema);
     for (int round = 0; round < 4; round++) { /* the later rounds wake idle threads */
         bool is_short = round % 2 == 0;
         const int limit = is_short ? 8 : nodei_count_cpus() < 8 ? (int)nodei_count_cpus() : 8;
@@ -117,8 +117,10 @@ START_TEST(background_jobs_fill_their_pool)
     static struct base_job jobs[2][TASKS];
     const struct node_option options[] = {{"memtable_flush_writers", "3"},
                                           {"concurrent_compactors", "5"}};
-    const struct node_config config = {
-        .dir = fixture.dir, .options = options, .option_count = BASE_COUNT(options)};
+    const struct node_config config = {.features = fixture_features(),
+                                       .dir = fixture.dir,
+                                       .options = options,
+                                       .option_count = BASE_COUNT(options)};
     struct node *node;
     OK(node_open(&config, &node, &fixture.err));
     for (int round = 0; round < 2; round++) {

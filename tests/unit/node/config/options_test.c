@@ -329,9 +329,9 @@ END_TEST
 
 START_TEST(guardrails)
 {
-    const struct base_guardrails *g = &settings.guardrails;
-    for (enum base_guardrail id = 0; id < BASE_GUARD_COUNT; id++)
-        ck_assert(!base_guardrail_is_on(g, id));
+    const struct model_guardrails *g = &settings.guardrails;
+    for (enum model_guardrail id = 0; id < MODEL_GUARD_COUNT; id++)
+        ck_assert(!model_guardrail_is_on(g, id));
     refused("tables_fail_threshold", "0", "must be between 1 and 2147483647, or -1");
     refused("tables_fail_threshold", "-2", "not a whole number");
     refused("collection_size_warn_threshold", "0B", ", or empty");
@@ -341,10 +341,10 @@ START_TEST(guardrails)
         ck_assert_int_eq(nodei_settings_set(&settings, "write_consistency_levels_warned",
                                             base_consistency_name(level), &err),
                          0);
-        ck_assert_uint_eq(g->of[BASE_GUARD_WRITE_CONSISTENCY].warn, 1u << level);
+        ck_assert_uint_eq(g->of[MODEL_GUARD_WRITE_CONSISTENCY].warn, 1u << level);
     }
     ck_assert_int_eq(load("write_consistency_levels_warned: []"), 0);
-    ck_assert(!base_guardrail_is_on(g, BASE_GUARD_WRITE_CONSISTENCY));
+    ck_assert(!model_guardrail_is_on(g, MODEL_GUARD_WRITE_CONSISTENCY));
     ck_assert_int_eq(load("tables_warn_threshold: 5\ntables_fail_threshold: 4"), 0);
     ck_assert_int_eq(nodei_settings_check_guardrails(&settings, &err), BASE_E_CONFIG);
     ck_assert_str_eq(

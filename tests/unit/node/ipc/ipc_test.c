@@ -11,6 +11,7 @@
 #include <sys/un.h>
 #include <sys/wait.h>
 
+#include "admin/admin.h"
 #include "base/consistency.h"
 #include "model/row/read.h"
 #include "node/client.h"
@@ -32,11 +33,11 @@ static int open_here(void)
 
 static int count_slices(bool reversed)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_live_row row = {0};
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_live_row row = {0};
     int n = 0;
     cmd.table_id = fixture.table->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.reversed = reversed;
     OK(node_read_open(fixture.session, fixture.table, &cmd, BASE_CL_ONE, &fixture.read,
                       &fixture.err));
@@ -171,12 +172,12 @@ static int act(char what)
                       "lab") != NULL;
     case 'n':
         base_buf_init(&json, 1 << 20);
-        OK(node_admin(fixture.node, "info", NULL, 0, &json, &fixture.err));
+        OK(admin_run(fixture.node, NULL, "info", NULL, 0, &json, &fixture.err));
         OK(base_buf_put_u8(&json, 0));
         return strstr((char *)json.data, fixture.dir) != NULL;
     case 's':
         fixture_find_table();
-        return base_table_column(fixture.table, BASE_SLICE_LIT("wind")) != NULL;
+        return model_table_column(fixture.table, BASE_SLICE_LIT("wind")) != NULL;
     case 'y':
         return nodei_ipc_request_takeover(fixture.node, &fixture.err);
     case 'i':
@@ -303,7 +304,7 @@ START_TEST(schema_change_reaches_all_processes)
     ck_assert_int_eq(ask('o'), 1);
     ck_assert_int_eq(ask('d'), 0);
     fixture_find_table();
-    ck_assert_ptr_nonnull(base_table_column(fixture.table, BASE_SLICE_LIT("wind")));
+    ck_assert_ptr_nonnull(model_table_column(fixture.table, BASE_SLICE_LIT("wind")));
     FAILS(BASE_E_INVALID, fixture_try_cql("ALTER TABLE lab.readings ADD wind int"));
     ck_assert_int_eq(ask('d'), BASE_E_INVALID); /* both processes see the column */
     fixture_close();
@@ -417,11 +418,11 @@ END_TEST
  * first instance of the store. */
 START_TEST(ownership_is_yielded_and_regained)
 {
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     own();
     ck_assert_int_eq(ask('o'), 1);
     cmd.table_id = fixture.table->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     OK(node_read_open(fixture.session, fixture.table, &cmd, BASE_CL_ONE, &fixture.read,
                       &fixture.err));
     ck_assert_int_eq(ask('y'), BASE_E_BUSY); /* a read is in progress */
@@ -520,7 +521,8 @@ START_TEST(options_must_agree)
     fixture_close();
     ck_assert_int_eq(ask('o'), 0);
     const struct node_option given = {"memtable_space", "17MiB"};
-    const struct node_config config = {.dir = fixture.dir, .options = &given, .option_count = 1};
+    const struct node_config config = {
+        .features = fixture_features(), .dir = fixture.dir, .options = &given, .option_count = 1};
     FAILS(BASE_E_CONFIG, node_open(&config, &node, &fixture.err));
     SAYS("memtable_heap_space");
 }
@@ -553,7 +555,7 @@ START_TEST(requests_wait_for_a_free_channel)
 {
     const struct nodei_handshake greeting = {NODEI_HANDSHAKE_MAGIC, NODEI_IPC_VERSION, 0, 0, 0};
     struct nodei_handshake answer;
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     pthread_t thread;
     own();
     fixture_close();
@@ -567,7 +569,7 @@ START_TEST(requests_wait_for_a_free_channel)
     }
     ck_assert_int_eq(pthread_create(&thread, NULL, leave_later, NULL), 0);
     cmd.table_id = fixture.table->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     OK(node_read_open(fixture.session, fixture.table, &cmd, BASE_CL_ONE, &fixture.read,
                       &fixture.err)); /* holds the only channel until its first row is fetched */
     ck_assert_int_eq(fixture_get(fixture.session, "s1", 5), 5);
@@ -636,12 +638,12 @@ END_TEST
  * fails. */
 START_TEST(forked_child_keeps_its_session)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_live_row row;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_live_row row;
     int status;
     own();
     cmd.table_id = fixture.table->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     OK(node_read_open(fixture.session, fixture.table, &cmd, BASE_CL_ONE, &fixture.read,
                       &fixture.err));
     OK(node_read_next(fixture.read, &row, &fixture.err));

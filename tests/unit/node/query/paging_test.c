@@ -3,6 +3,7 @@
 #include "tests/lib/ck.h"
 #include "tests/unit/node/node_fixture.h"
 
+#include "admin/admin.h"
 #include "base/consistency.h"
 #include "cql/exec.h"
 #include "node/client.h"
@@ -22,7 +23,7 @@ static void fill(void)
     node_txn_end(fixture.session);
     struct base_buf json;
     base_buf_init(&json, 4096);
-    OK(node_admin(fixture.node, "flush", NULL, 0, &json, &fixture.err));
+    OK(admin_run(fixture.node, NULL, "flush", NULL, 0, &json, &fixture.err));
     base_buf_fini(&json);
 }
 

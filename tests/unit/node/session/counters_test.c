@@ -38,34 +38,34 @@ static void make_table(void)
 /* Returns the sum of all counters, and stores their total number of shards in `*shards`. */
 static int64_t sum(size_t *shards)
 {
-    struct base_schema *schema = node_schema(fixture.node);
-    const struct base_table *table =
-        base_schema_table(schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("pages"));
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_schema *schema = node_schema(fixture.node);
+    const struct model_table *table =
+        model_schema_table(schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("pages"));
+    struct model_read cmd = MODEL_READ_INIT;
     struct node_read *read = NULL;
-    struct base_live_row row;
+    struct model_live_row row;
     int64_t all = 0;
     *shards = 0;
     cmd.table_id = table->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.now_s = node_now_s(fixture.node);
     OK(node_read_open(fixture.session, table, &cmd, 1, &read, &fixture.err));
     for (;;) {
         OK(node_read_next(read, &row, &fixture.err));
         if (!row.pkey.len)
             break;
-        struct base_row decoded;
-        struct base_cell cell;
+        struct model_row decoded;
+        struct model_cell cell;
         int64_t one;
-        ck_assert(base_row_decode(row.row, &decoded));
-        struct base_cells it = base_cells_begin(&decoded);
-        ck_assert_int_eq(base_cells_next(&it, &cell), 1);
-        ck_assert(base_counter_total(cell.value, &one));
+        ck_assert(model_row_decode(row.row, &decoded));
+        struct model_cells it = model_cells_begin(&decoded);
+        ck_assert_int_eq(model_cells_next(&it, &cell), 1);
+        ck_assert(model_counter_total(cell.value, &one));
         all += one;
         *shards += cell.value.len / SHARD_LEN;
     }
     node_read_free(read);
-    base_schema_release(schema);
+    model_schema_release(schema);
     return all;
 }
 

@@ -2,18 +2,19 @@
  * reach the store, an index could be lost on restart, or its build status could go unreported. */
 #include "base/consistency.h"
 #include "base/json.h"
+#include "lsm/lsm.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
-#include "lsm/lsm.h"
 #include "node/client.h"
 
 #include <stdio.h>
 #include <unistd.h>
 
-#include "tests/unit/node/node_fixture.h"
+#include "admin/admin.h"
 #include "admin/offline/offline.h"
+#include "tests/unit/node/node_fixture.h"
 
 static struct base_buf json, text;
 
@@ -35,8 +36,8 @@ static const char *admin(const char *command, const char *arg)
 {
     base_buf_reset(&json);
     base_buf_reset(&text);
-    OK(node_admin(fixture.node, command, &arg, arg ? 1 : 0, &json, &fixture.err));
-    OK(node_admin_render(command, base_buf_view(&json), false, &text, &fixture.err));
+    OK(admin_run(fixture.node, NULL, command, &arg, arg ? 1 : 0, &json, &fixture.err));
+    OK(admin_render(command, base_buf_view(&json), false, &text, &fixture.err));
     OK(base_buf_put_u8(&text, 0));
     return (const char *)text.data;
 }
@@ -60,18 +61,18 @@ static int count_where(int v, uint64_t *raw)
 {
     uint8_t bytes[4];
     base_put_be32(bytes, (uint32_t)v);
-    struct base_filter filter = {
-        .column = base_table_column(fixture.table, BASE_SLICE_LIT("celsius"))->id,
+    struct model_filter filter = {
+        .column = model_table_column(fixture.table, BASE_SLICE_LIT("celsius"))->id,
         .operand = {bytes, 4}};
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_live_row row;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_live_row row;
     struct node_read *read = NULL;
-    struct base_source *source;
-    struct base_partition p;
-    struct base_item item;
+    struct model_source *source;
+    struct model_partition p;
+    struct model_item item;
     int n = 0;
     cmd.table_id = fixture.table->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.filters = &filter;
     cmd.filter_count = 1;
     OK(node_read_open(fixture.session, fixture.table, &cmd, BASE_CL_LOCAL_QUORUM, &read,
@@ -91,7 +92,7 @@ static int count_where(int v, uint64_t *raw)
             break;
         for (;; ++*raw) {
             OK(source->ops->next(source, &item, &fixture.err));
-            if (item.kind == BASE_ITEM_END)
+            if (item.kind == MODEL_ITEM_END)
                 break;
         }
     }
@@ -154,7 +155,7 @@ static int gather_text(void *ctx, struct base_slice bytes)
 static int verify(void)
 {
     base_buf_reset(&text);
-    int rc = tools_sstable_command("verify", fixture.dir, false, gather_text, &text, &fixture.err);
+    int rc = admin_sstable_command("verify", fixture.dir, false, gather_text, &text, &fixture.err);
     OK(base_buf_put_u8(&text, 0));
     return rc;
 }
@@ -212,32 +213,32 @@ START_TEST(a_type_that_grows_reaches_the_index)
     fixture_cql("CREATE TABLE lab.t (k int PRIMARY KEY, v frozen<pair>)");
     fixture_cql("CREATE INDEX ON lab.t (v)");
     fixture_cql("ALTER TYPE lab.pair ADD c int");
-    struct base_schema *schema = node_schema(fixture.node);
-    const struct base_table *table =
-        base_schema_table(schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("t"));
+    struct model_schema *schema = node_schema(fixture.node);
+    const struct model_table *table =
+        model_schema_table(schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("t"));
     const uint8_t value[] = {0, 0, 0, 4, 0, 0, 0,    1,    0,    0,
                              0, 4, 0, 0, 0, 2, 0xff, 0xff, 0xff, 0xff};
-    static const uint8_t ckey[] = {BASE_KEY_AT}, key[] = {0, 0, 0, 9};
+    static const uint8_t ckey[] = {MODEL_KEY_AT}, key[] = {0, 0, 0, 9};
     struct base_buf pkey, row, m;
-    struct base_row_builder b;
+    struct model_row_builder b;
     base_buf_init(&pkey, 1000);
     base_buf_init(&row, 1000);
     base_buf_init(&m, 1000);
-    uint32_t column = base_table_column(table, BASE_SLICE_LIT("v"))->id;
-    OK(base_pkey_put(base_slice(key, 4), &pkey));
-    OK(base_row_begin(&b, &row, node_timestamp(fixture.node)));
-    OK(base_row_put_value(&b, column, base_slice(value, sizeof value)));
-    base_row_end(&b);
-    OK(base_mutation_put_row(&m, table->id, base_buf_view(&pkey), base_slice(ckey, 1),
-                             base_buf_view(&row)));
+    uint32_t column = model_table_column(table, BASE_SLICE_LIT("v"))->id;
+    OK(model_pkey_put(base_slice(key, 4), &pkey));
+    OK(model_row_begin(&b, &row, node_timestamp(fixture.node)));
+    OK(model_row_put_value(&b, column, base_slice(value, sizeof value)));
+    model_row_end(&b);
+    OK(model_mutation_put_row(&m, table->id, base_buf_view(&pkey), base_slice(ckey, 1),
+                              base_buf_view(&row)));
     OK(fixture_apply(fixture.session, table, base_buf_view(&m), BASE_CL_LOCAL_QUORUM,
                      &fixture.err));
-    struct base_filter filter = {.column = column, .operand = {value, 16}};
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_live_row live;
+    struct model_filter filter = {.column = column, .operand = {value, 16}};
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_live_row live;
     struct node_read *read = NULL;
     cmd.table_id = table->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.filters = &filter;
     cmd.filter_count = 1;
     OK(node_read_open(fixture.session, table, &cmd, BASE_CL_LOCAL_QUORUM, &read, &fixture.err));
@@ -247,7 +248,7 @@ START_TEST(a_type_that_grows_reaches_the_index)
     base_buf_fini(&pkey);
     base_buf_fini(&row);
     base_buf_fini(&m);
-    base_schema_release(schema);
+    model_schema_release(schema);
 }
 END_TEST
 

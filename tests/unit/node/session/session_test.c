@@ -10,9 +10,9 @@
 #include "tests/unit/node/node_fixture.h"
 
 #include "base/consistency.h"
+#include "catalog/catalog.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"
-#include "catalog/catalog.h"
 #include "node/client.h"
 #include "tests/lib/scale.h"
 
@@ -47,7 +47,7 @@ START_TEST(the_schema_survives_a_restart)
     fixture_open();
     fixture_find_table();
     ck_assert_uint_eq(node_schema_epoch(fixture.node), epoch);
-    ck_assert_ptr_nonnull(base_table_column(fixture.table, BASE_SLICE_LIT("note")));
+    ck_assert_ptr_nonnull(model_table_column(fixture.table, BASE_SLICE_LIT("note")));
     ck_assert_int_eq(fixture_get(fixture.session, "s1", 1), 20);
 }
 END_TEST
@@ -141,7 +141,7 @@ START_TEST(a_dropped_table_is_named)
     fixture_cql("DROP TABLE lab.readings");
     FAILS(BASE_E_NOTFOUND, fixture_write(fixture.session, "s1", 1, 20));
     SAYS("lab.readings");
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.table_id = fixture.table->id;
     FAILS(BASE_E_NOTFOUND, node_read_open(fixture.session, fixture.table, &cmd, BASE_CL_ONE,
                                           &fixture.read, &fixture.err));
@@ -159,11 +159,11 @@ static int create(const char *columns, const char *with, bool *attached)
                                                .columns = base_slice_str(columns),
                                                .with = base_slice_str(with)};
     OK(node_create_table(fixture.session, &definition, attached, &fixture.err));
-    struct base_schema *schema = node_schema(fixture.node);
-    const struct base_table *table =
-        base_schema_table(schema, definition.keyspace, definition.name);
+    struct model_schema *schema = node_schema(fixture.node);
+    const struct model_table *table =
+        model_schema_table(schema, definition.keyspace, definition.name);
     const int rc = node_compare_table(fixture.session, schema, table, &definition, 0, &fixture.err);
-    base_schema_release(schema);
+    model_schema_release(schema);
     return rc;
 }
 
@@ -230,8 +230,8 @@ END_TEST
 /* SQLite may keep a cursor open while its transaction is rolled back, committed or ended. */
 START_TEST(cursors_outlive_the_transaction)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_live_row row;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_live_row row;
     int n = 0;
     for (int i = 0; i < 10; i++)
         OK(fixture_write(fixture.session, "s1", i, i));
@@ -239,7 +239,7 @@ START_TEST(cursors_outlive_the_transaction)
     for (int i = 10; i < 20; i++)
         OK(fixture_write(fixture.session, "s1", i, i));
     cmd.table_id = fixture.table->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     OK(node_read_open(fixture.session, fixture.table, &cmd, BASE_CL_ONE, &fixture.read,
                       &fixture.err));
     OK(node_read_next(fixture.read, &row, &fixture.err));
@@ -265,7 +265,7 @@ struct model {
     bool announced[LEVELS];
 };
 
-static void model_check(const struct model *m, unsigned seed, int step)
+static void sim_model_check(const struct model *m, unsigned seed, int step)
 {
     int n = 0;
     for (int k = 0; k < KEYS; k++) {
@@ -280,7 +280,7 @@ static void model_check(const struct model *m, unsigned seed, int step)
 }
 
 /* Deletes a range of one sensor's rows, or the whole partition if `upto` is past the last key. */
-static void model_delete(struct model *m, int which, int from, int upto)
+static void sim_model_delete(struct model *m, int which, int from, int upto)
 {
     char sensor[8];
     snprintf(sensor, sizeof sensor, "s%d", which);
@@ -337,12 +337,12 @@ static void run_model(unsigned seed, int steps)
             OK(node_txn_begin(fixture.session, &fixture.err));
             level = -1;
         } else if (dice < 92) {
-            model_check(&m, seed, step);
+            sim_model_check(&m, seed, step);
         } else {
-            model_delete(&m, k % 3, rand_r(&state) % KEYS, rand_r(&state) % (KEYS + KEYS / 3));
+            sim_model_delete(&m, k % 3, rand_r(&state) % KEYS, rand_r(&state) % (KEYS + KEYS / 3));
         }
     }
-    model_check(&m, seed, steps);
+    sim_model_check(&m, seed, steps);
     node_txn_end(fixture.session);
 }
 
@@ -465,8 +465,8 @@ END_TEST
 
 START_TEST(interrupts_end_long_reads)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_live_row row;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_live_row row;
     int asked = 0, rc = 0;
     OK(node_txn_begin(fixture.session, &fixture.err));
     for (int i = 0; i < 5000; i++)
@@ -475,7 +475,7 @@ START_TEST(interrupts_end_long_reads)
     node_txn_end(fixture.session);
     node_session_on_interrupt(fixture.session, always, &asked);
     cmd.table_id = fixture.table->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     OK(node_read_open(fixture.session, fixture.table, &cmd, BASE_CL_ONE, &fixture.read,
                       &fixture.err));
     for (int i = 0; i < 5000 && rc == 0; i++)
@@ -486,9 +486,9 @@ START_TEST(interrupts_end_long_reads)
     node_session_on_interrupt(fixture.session, NULL, NULL);
     node_read_close(fixture.read);
     /* A single call that filters out every row must also notice the interrupt. */
-    struct base_filter filter = {
-        .column = base_table_column(fixture.table, BASE_SLICE_LIT("celsius"))->id,
-        .op = BASE_FILTER_EQ,
+    struct model_filter filter = {
+        .column = model_table_column(fixture.table, BASE_SLICE_LIT("celsius"))->id,
+        .op = MODEL_FILTER_EQ,
         .operand = base_slice("\xff\xff\xff\xff", 4)};
     cmd.filters = &filter;
     cmd.filter_count = 1;
@@ -502,7 +502,7 @@ END_TEST
 
 START_TEST(levels_are_checked)
 {
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.table_id = fixture.table->id;
     FAILS(BASE_E_INVALID, node_read_open(fixture.session, fixture.table, &cmd, BASE_CL_ANY,
                                          &fixture.read, &fixture.err));
@@ -532,12 +532,12 @@ static void *use_table(void *arg)
     if (node_session_new(fixture.node, &session, NULL) != BASE_OK)
         return NULL;
     while (!stop) {
-        struct base_schema *schema = node_schema(fixture.node);
-        const struct base_table *table =
-            base_schema_table(schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("readings"));
-        struct base_read cmd = BASE_READ_INIT;
-        struct base_live_row row;
-        cmd.slices = base_slices_all;
+        struct model_schema *schema = node_schema(fixture.node);
+        const struct model_table *table =
+            model_schema_table(schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("readings"));
+        struct model_read cmd = MODEL_READ_INIT;
+        struct model_live_row row;
+        cmd.slices = model_slices_all;
         for (int i = 0; table && i < 20; i++) {
             cmd.table_id = table->id;
             int rc = node_read_open(session, table, &cmd, BASE_CL_ONE, &read, &err);
@@ -551,7 +551,7 @@ static void *use_table(void *arg)
             }
             ck_assert_msg(rc == BASE_OK, "%s", err.text);
         }
-        base_schema_release(schema);
+        model_schema_release(schema);
     }
     node_read_free(read);
     node_session_free(session);

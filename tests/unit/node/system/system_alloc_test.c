@@ -15,19 +15,19 @@
 /* Reads a whole system table and stores its number of rows in `*count`. */
 static int read_all(const char *keyspace, const char *name, size_t *count)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_rows rows = {0};
-    struct base_live_row row;
-    struct base_source *source;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_rows rows = {0};
+    struct model_live_row row;
+    struct model_source *source;
     struct base_err err = {0};
-    const struct base_schema *schema = nodei_system_schema();
+    const struct model_schema *schema = nodei_system_schema();
     *count = 0;
     if (!schema)
         return BASE_E_NOMEM;
-    const struct base_table *table =
-        base_schema_table(schema, base_slice_str(keyspace), base_slice_str(name));
+    const struct model_table *table =
+        model_schema_table(schema, base_slice_str(keyspace), base_slice_str(name));
     cmd.table_id = table->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.now_s = node_now_s(fixture.node);
     int rc = nodei_system_read(fixture.node, NULL, table, &cmd, &source, &err);
     if (rc != BASE_OK) {
@@ -35,10 +35,10 @@ static int read_all(const char *keyspace, const char *name, size_t *count)
         ck_assert_int_eq(err.code, rc);
         return rc;
     }
-    base_rows_open(&rows, &cmd, table, source);
-    while ((rc = base_rows_next(&rows, &row, &err)) == BASE_OK && row.pkey.len)
+    model_rows_open(&rows, &cmd, table, source);
+    while ((rc = model_rows_next(&rows, &row, &err)) == BASE_OK && row.pkey.len)
         ++*count;
-    base_rows_close(&rows);
+    model_rows_close(&rows);
     return rc;
 }
 

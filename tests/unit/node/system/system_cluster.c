@@ -63,7 +63,7 @@ void daemon_open(int i, ...)
     }
     va_end(args);
     struct node_config config = {
-        .dir = d->dir, .options = options, .option_count = count, .services = server_services};
+        .dir = d->dir, .options = options, .option_count = count, .features = &server_features};
     struct nodei_daemon hooks = {.listen = d->listen};
     OK(nodei_open_configured(&config, &hooks, &d->node, &fixture.err));
     OK(node_session_new(d->node, &d->session, &fixture.err));
@@ -93,8 +93,8 @@ static void look(void *ctx, struct repl *repl)
     for (size_t i = 0; i < ring->member_count; i++)
         state->alive += repl_is_alive(repl, ring->members[i].host_id);
     state->has_keyspaces =
-        base_schema_table(repl_schema(repl), BASE_SLICE_LIT("system_distributed"),
-                          BASE_SLICE_LIT("partition_denylist"));
+        model_schema_table(repl_schema(repl), BASE_SLICE_LIT("system_distributed"),
+                           BASE_SLICE_LIT("partition_denylist"));
 }
 
 static struct state state_of(int i)

@@ -223,26 +223,26 @@ START_TEST(traces_do_not_stop_joining)
     daemon_open(0, NULL);
     daemons_settle(1);
     fixture.schema = node_schema(daemons[0].node);
-    fixture.table = base_schema_table(fixture.schema, BASE_SLICE_LIT("system_traces"),
-                                      BASE_SLICE_LIT("sessions"));
+    fixture.table = model_schema_table(fixture.schema, BASE_SLICE_LIT("system_traces"),
+                                       BASE_SLICE_LIT("sessions"));
     struct base_buf pkey, row, mutation;
-    struct base_row_builder builder;
-    const uint8_t ckey = BASE_KEY_AT;
+    struct model_row_builder builder;
+    const uint8_t ckey = MODEL_KEY_AT;
     base_buf_init(&pkey, 100);
     base_buf_init(&row, 100);
     base_buf_init(&mutation, 1000);
-    OK(base_pkey_put(base_slice("0123456789abcdef", 16), &pkey));
-    OK(base_row_begin(&builder, &row, node_timestamp(daemons[0].node)));
-    OK(base_row_put_liveness(&builder, 0, 0));
-    base_row_end(&builder);
-    OK(base_mutation_put_row(&mutation, fixture.table->id, base_buf_view(&pkey),
-                             base_slice(&ckey, 1), base_buf_view(&row)));
+    OK(model_pkey_put(base_slice("0123456789abcdef", 16), &pkey));
+    OK(model_row_begin(&builder, &row, node_timestamp(daemons[0].node)));
+    OK(model_row_put_liveness(&builder, 0, 0));
+    model_row_end(&builder);
+    OK(model_mutation_put_row(&mutation, fixture.table->id, base_buf_view(&pkey),
+                              base_slice(&ckey, 1), base_buf_view(&row)));
     OK(fixture_apply(daemons[0].session, fixture.table, base_buf_view(&mutation), BASE_CL_ONE,
                      &fixture.err));
     base_buf_fini(&pkey);
     base_buf_fini(&row);
     base_buf_fini(&mutation);
-    base_schema_release(fixture.schema);
+    model_schema_release(fixture.schema);
     daemon_open(1, NULL);
     daemons_settle(2);
 }

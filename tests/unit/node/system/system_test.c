@@ -4,6 +4,7 @@
 #include "tests/lib/ck.h"
 #include "tests/unit/node/system/system_rows.h"
 
+#include "admin/admin.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
@@ -19,12 +20,12 @@ static const char *rows_of(const char *keyspace, const char *table, const char *
  * of rows in both directions. */
 START_TEST(all_can_be_read)
 {
-    const struct base_schema *schema = nodei_system_schema();
+    const struct model_schema *schema = nodei_system_schema();
     ck_assert_uint_eq(schema->table_count, 71);
     ck_assert_ptr_eq(schema, nodei_system_schema());
     for (size_t i = 0; i < schema->table_count; i++) {
-        const struct base_table *table = schema->tables_by_id[i];
-        char keyspace[BASE_NAME_LEN_MAX + 1], name[BASE_NAME_LEN_MAX + 1];
+        const struct model_table *table = schema->tables_by_id[i];
+        char keyspace[MODEL_NAME_LEN_MAX + 1], name[MODEL_NAME_LEN_MAX + 1];
         snprintf(keyspace, sizeof keyspace, "%.*s", BASE_SLICE_ARG(table->keyspace));
         snprintf(name, sizeof name, "%.*s", BASE_SLICE_ARG(table->name));
         size_t count = system_count(rows_of(keyspace, name, NULL));
@@ -38,8 +39,8 @@ END_TEST
 
 START_TEST(ids_are_fixed)
 {
-    const struct base_table *local =
-        base_schema_table(nodei_system_schema(), BASE_SLICE_LIT("system"), BASE_SLICE_LIT("local"));
+    const struct model_table *local = model_schema_table(
+        nodei_system_schema(), BASE_SLICE_LIT("system"), BASE_SLICE_LIT("local"));
     char id[37];
     base_uuid_print(local->id, id);
     ck_assert_int_eq(id[14], '3');
@@ -207,7 +208,7 @@ START_TEST(views)
                     "count=1", NULL);
     struct base_buf json;
     base_buf_init(&json, 65536);
-    OK(node_admin(fixture.node, "flush", NULL, 0, &json, &fixture.err));
+    OK(admin_run(fixture.node, NULL, "flush", NULL, 0, &json, &fixture.err));
     base_buf_fini(&json);
     system_row_with(rows_of("system_views", "disk_usage", NULL), "keyspace_name=lab", "mebibytes=1",
                     NULL);
@@ -220,33 +221,33 @@ END_TEST
 /* Reads of system tables honor the token range and the clustering slice. */
 START_TEST(ranges_and_slices)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_rows rows = {0};
-    struct base_live_row row;
-    struct base_source *source;
-    const struct base_table *table = base_schema_table(
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_rows rows = {0};
+    struct model_live_row row;
+    struct model_source *source;
+    const struct model_table *table = model_schema_table(
         nodei_system_schema(), BASE_SLICE_LIT("system_schema"), BASE_SLICE_LIT("tables"));
     struct base_buf lo, hi;
     bool exact;
     base_buf_init(&lo, 100);
     base_buf_init(&hi, 100);
-    OK(base_ckey_put(base_type_scalar(BASE_TYPE_TEXT), false, BASE_SLICE_LIT("readings"), &lo,
-                     &exact, &fixture.err));
-    OK(base_ckey_end(BASE_KEY_BEFORE, &lo));
-    OK(base_ckey_put(base_type_scalar(BASE_TYPE_TEXT), false, BASE_SLICE_LIT("readings"), &hi,
-                     &exact, &fixture.err));
-    OK(base_ckey_end(BASE_KEY_AFTER, &hi));
-    const struct base_range range = {base_buf_view(&lo), base_buf_view(&hi)};
+    OK(model_ckey_put(model_type_scalar(MODEL_TYPE_TEXT), false, BASE_SLICE_LIT("readings"), &lo,
+                      &exact, &fixture.err));
+    OK(model_ckey_end(MODEL_KEY_BEFORE, &lo));
+    OK(model_ckey_put(model_type_scalar(MODEL_TYPE_TEXT), false, BASE_SLICE_LIT("readings"), &hi,
+                      &exact, &fixture.err));
+    OK(model_ckey_end(MODEL_KEY_AFTER, &hi));
+    const struct model_range range = {base_buf_view(&lo), base_buf_view(&hi)};
     cmd.table_id = table->id;
-    cmd.slices = (struct base_slices){&range, 1};
-    cmd.token_after = base_token(BASE_SLICE_LIT("lab")) - 1;
+    cmd.slices = (struct model_slices){&range, 1};
+    cmd.token_after = model_token(BASE_SLICE_LIT("lab")) - 1;
     cmd.token_upto = cmd.token_after + 1;
     for (int pass = 0; pass < 2; pass++) {
         OK(nodei_system_read(fixture.node, NULL, table, &cmd, &source, &fixture.err));
-        base_rows_open(&rows, &cmd, table, source);
-        OK(base_rows_next(&rows, &row, &fixture.err));
+        model_rows_open(&rows, &cmd, table, source);
+        OK(model_rows_next(&rows, &row, &fixture.err));
         ck_assert_int_eq(row.pkey.len > 0, pass == 0);
-        base_rows_close(&rows);
+        model_rows_close(&rows);
         cmd.token_upto--;
         cmd.token_after--;
     }

@@ -100,7 +100,7 @@ static const struct repl_transport_ops transport_ops = {fake_send, fake_reply, f
 static const struct repl_alarm_ops alarm_ops = {fake_alarm};
 
 /* Opens a node without starting it, so that only the test drives it. */
-static void node_init(struct node *node, struct base_schema *schema, struct ring_state *ring,
+static void node_init(struct node *node, struct model_schema *schema, struct ring_state *ring,
                       size_t self)
 {
     struct repl_config config;
@@ -139,13 +139,13 @@ static void begin(size_t members)
         int64_t token = (int64_t)i * 1000;
         add(&state, i + 1, "dc1", "r1", &token, 1);
     }
-    struct base_schema *schema = base_schema_new();
+    struct model_schema *schema = model_schema_new();
     ck_assert_ptr_nonnull(schema);
     schema->epoch = state->epoch;
     for (size_t i = 0; i < NODES; i++)
         node_init(&nodes[i], schema, state, i + 1);
     repl_set_native(nodes[0].repl, &native); /* so that the corrupted bodies below include it */
-    base_schema_release(schema);
+    model_schema_release(schema);
 }
 
 static void forget_sent(void)

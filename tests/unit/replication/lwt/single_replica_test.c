@@ -143,18 +143,18 @@ END_TEST
 static void begin_update(struct wt_write *t, size_t node, int k, const char *expected,
                          const char *v)
 {
-    struct base_mutation m;
+    struct model_mutation m;
     struct base_slice ckey, row;
-    const struct base_condition_operand operand = {.value = base_slice_str(expected)};
+    const struct model_condition_operand operand = {.value = base_slice_str(expected)};
     wt_write_init(t, BASE_CL_ONE);
     wt_add(t, node, k, 1, v, 0);
     struct base_reader in = base_reader(base_buf_view(&t->mutations));
-    ck_assert(base_mutation_decode(&in, &m) && base_mutation_next_row(&m.rows, &ckey, &row));
+    ck_assert(model_mutation_decode(&in, &m) && model_mutation_next_row(&m.rows, &ckey, &row));
     ck_assert_int_eq(base_buf_put_varint(&t->condition, 1), BASE_OK);
-    ck_assert_int_eq(base_condition_put_column(&t->condition, ckey,
-                                               base_table_column(wt_table, base_slice_str("v"))->id,
-                                               BASE_CONDITION_EQ, BASE_CONDITION_WHOLE,
-                                               (struct base_slice){0}, 0, &operand, 1),
+    ck_assert_int_eq(model_condition_put_column(
+                         &t->condition, ckey, model_table_column(wt_table, base_slice_str("v"))->id,
+                         MODEL_CONDITION_EQ, MODEL_CONDITION_WHOLE, (struct base_slice){0}, 0,
+                         &operand, 1),
                      BASE_OK);
     t->write.spec.condition = base_buf_view(&t->condition);
     wt_begin(t, node);
@@ -182,7 +182,7 @@ START_TEST(condition_on_a_column)
         ck_assert_str_eq(wt_get(owner, k, 1), "new");
         begin_update(&t, (owner + (size_t)k + 1) % 3, k, "old", "newer");
         ck_assert_int_eq(wt_finish(&t), BASE_E_CONDITION);
-        ck_assert(base_conditions_check_current_rows(base_buf_view(&t.current)));
+        ck_assert(model_conditions_check_current_rows(base_buf_view(&t.current)));
         ck_assert_ptr_nonnull(memmem(t.current.data, t.current.len, "new", 3));
         wt_write_fini(&t);
         ck_assert_str_eq(wt_get(owner, k, 1), "new");

@@ -279,8 +279,8 @@ START_TEST(an_unreachable_node_takes_no_ranges)
 {
     begin(3);
     create_keyspace(0, "zoo");
-    struct base_table *table = make_table(&lw.arena, "zoo", "t", "p k int; r v text");
-    struct base_change change = make_create_table(repl_schema(NODE(0)->repl), table);
+    struct model_table *table = make_table(&lw.arena, "zoo", "t", "p k int; r v text");
+    struct model_change change = make_create_table(repl_schema(NODE(0)->repl), table);
     log_run_until_done(log_change(0, &change));
     if (_i) {
         log_start(3);

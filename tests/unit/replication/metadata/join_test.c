@@ -5,12 +5,12 @@
 #include <unistd.h>
 
 #include "base/consistency.h"
+#include "catalog/catalog.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/row/row.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
-#include "catalog/catalog.h"
 #include "replication/core/verbs.h"
 #include "replication/replication.h"
 #include "ring/members.h"
@@ -112,20 +112,20 @@ END_TEST
 static void create_table_with_factor(size_t node, const char *factor)
 {
     log_run_until_even(5 * CLUSTER_S);
-    const struct base_option options[] = {
+    const struct model_option options[] = {
         {BASE_SLICE_LIT("class"), BASE_SLICE_LIT("SimpleStrategy")},
         {BASE_SLICE_LIT("replication_factor"), base_slice_str(factor)}};
-    struct base_keyspace ks = {
+    struct model_keyspace ks = {
         .name = BASE_SLICE_LIT("lab"), .replication = {options, 2}, .durable_writes = true};
-    struct base_change make_ks = {.kind = BASE_CHANGE_KEYSPACE_CREATE,
-                                  .expected_epoch = log_epoch(node),
-                                  .keyspace = ks.name,
-                                  .keyspace_new = &ks};
+    struct model_change make_ks = {.kind = MODEL_CHANGE_KEYSPACE_CREATE,
+                                   .expected_epoch = log_epoch(node),
+                                   .keyspace = ks.name,
+                                   .keyspace_new = &ks};
     struct log_change *c = log_change(node, &make_ks);
     log_run_until_done(c);
     ck_assert_int_eq(c->change.outcome.rc, BASE_OK);
-    struct base_table *table = make_table(&lw.arena, "lab", "readings", "p k int; r v text");
-    struct base_change spec = make_create_table(repl_schema(lw.w.nodes[node].repl), table);
+    struct model_table *table = make_table(&lw.arena, "lab", "readings", "p k int; r v text");
+    struct model_change spec = make_create_table(repl_schema(lw.w.nodes[node].repl), table);
     c = log_change(node, &spec);
     log_run_until_done(c);
     ck_assert_int_eq(c->change.outcome.rc, BASE_OK);
@@ -151,22 +151,22 @@ static bool is_true(struct cluster_world *w, void *ctx)
 static int put_row_of(size_t node, uint8_t key, int consistency)
 {
     struct base_buf mutations, pkey, ckey, row;
-    struct base_row_builder b;
+    struct model_row_builder b;
     bool done = false;
-    const struct base_table *table = repl_schema(lw.w.nodes[node].repl)->tables_by_id[0];
+    const struct model_table *table = repl_schema(lw.w.nodes[node].repl)->tables_by_id[0];
     uint8_t four[4] = {0, 0, 0, key};
     base_buf_init(&mutations, 1 << 20);
     base_buf_init(&pkey, 1 << 20);
     base_buf_init(&ckey, 1 << 20);
     base_buf_init(&row, 1 << 20);
-    ck_assert_int_eq(base_ckey_end(BASE_KEY_AT, &ckey), BASE_OK);
-    ck_assert_int_eq(base_pkey_put(base_slice(four, 4), &pkey), BASE_OK);
-    ck_assert_int_eq(base_row_begin(&b, &row, cluster_node_timestamp(&lw.w.nodes[node])), BASE_OK);
-    ck_assert_int_eq(base_row_put_liveness(&b, 0, 0), BASE_OK);
-    ck_assert_int_eq(base_row_put_value(&b, 2, base_slice_str("x")), BASE_OK);
-    base_row_end(&b);
-    ck_assert_int_eq(base_mutation_put_row(&mutations, table->id, base_buf_view(&pkey),
-                                           base_buf_view(&ckey), base_buf_view(&row)),
+    ck_assert_int_eq(model_ckey_end(MODEL_KEY_AT, &ckey), BASE_OK);
+    ck_assert_int_eq(model_pkey_put(base_slice(four, 4), &pkey), BASE_OK);
+    ck_assert_int_eq(model_row_begin(&b, &row, cluster_node_timestamp(&lw.w.nodes[node])), BASE_OK);
+    ck_assert_int_eq(model_row_put_liveness(&b, 0, 0), BASE_OK);
+    ck_assert_int_eq(model_row_put_value(&b, 2, base_slice_str("x")), BASE_OK);
+    model_row_end(&b);
+    ck_assert_int_eq(model_mutation_put_row(&mutations, table->id, base_buf_view(&pkey),
+                                            base_buf_view(&ckey), base_buf_view(&row)),
                      BASE_OK);
     struct repl_write write = {.spec = {.mutations = base_buf_view(&mutations),
                                         .mutation_count = 1,
@@ -198,12 +198,12 @@ static void put_rows(size_t node)
 /* Returns whether the node's local store has any rows. */
 static bool has_rows(size_t node)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_source *source;
-    struct base_partition partition;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_source *source;
+    struct model_partition partition;
     struct base_err err;
     cmd.table_id = repl_schema(lw.w.nodes[node].repl)->tables_by_id[0]->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     ck_ok(cluster_store_read(&lw.w.nodes[node], &cmd, &source, &err), err);
     ck_ok(source->ops->partition(source, &partition, &err), err);
     bool found = partition.pkey.len > 0;
@@ -319,9 +319,9 @@ START_TEST(a_cancelled_join_is_repeated_after_a_restart)
     base_buf_init(&bytes, 1 << 20);
     struct ring_change leave = {.kind = RING_CHANGE_LEAVE, .host_id = lw.w.nodes[2].host_id};
     ck_assert_int_eq(ring_change_encode(&leave, &bytes), BASE_OK);
-    log_change(0, &(struct base_change){.kind = BASE_CHANGE_TOPOLOGY,
-                                        .expected_epoch = log_epoch(0),
-                                        .topology = base_buf_view(&bytes)});
+    log_change(0, &(struct model_change){.kind = MODEL_CHANGE_TOPOLOGY,
+                                         .expected_epoch = log_epoch(0),
+                                         .topology = base_buf_view(&bytes)});
     ck_assert(cluster_run_until(&lw.w, join_is_cancelled, NULL, 10 * CLUSTER_S));
     cluster_node_kill(&lw.w.nodes[2], false);
     log_start(2);
@@ -384,9 +384,9 @@ START_TEST(a_dead_member_is_removed)
                                                               .host_id = lw.w.nodes[3].host_id},
                                         &bytes),
                      BASE_OK);
-    struct base_change spec = {.kind = BASE_CHANGE_TOPOLOGY,
-                               .expected_epoch = log_epoch(0),
-                               .topology = base_buf_view(&bytes)};
+    struct model_change spec = {.kind = MODEL_CHANGE_TOPOLOGY,
+                                .expected_epoch = log_epoch(0),
+                                .topology = base_buf_view(&bytes)};
     struct log_change *c = log_change(0, &spec);
     log_run_until_done(c);
     ck_assert_int_eq(c->change.outcome.rc, BASE_OK);

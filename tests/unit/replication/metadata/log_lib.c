@@ -109,7 +109,7 @@ static void change_done(struct repl_change *change)
         cluster_fail(&lw.w, "%s: %s, and no text", c->name, base_err_describe(change->outcome.rc));
 }
 
-struct log_change *log_change(size_t node, const struct base_change *spec)
+struct log_change *log_change(size_t node, const struct model_change *spec)
 {
     BASE_ASSERT(lw.change_count < LOG_CHANGES_MAX);
     struct log_change *c = &lw.changes[lw.change_count++];
@@ -126,7 +126,7 @@ struct log_change *log_change(size_t node, const struct base_change *spec)
 struct log_change *log_create(size_t node, const char *name)
 {
     char *kept = base_arena_strdup(&lw.arena, base_slice_str(name));
-    struct base_change spec =
+    struct model_change spec =
         make_create_keyspace(&lw.arena, repl_schema(lw.w.nodes[node].repl), kept);
     struct log_change *c = log_change(node, &spec);
     snprintf(c->name, sizeof c->name, "%s", name);
@@ -192,7 +192,7 @@ void log_run_until_even(uint64_t max_ns)
 
 bool log_has_keyspace(size_t node, const char *name)
 {
-    return base_schema_keyspace(repl_schema(lw.w.nodes[node].repl), base_slice_str(name)) != NULL;
+    return model_schema_keyspace(repl_schema(lw.w.nodes[node].repl), base_slice_str(name)) != NULL;
 }
 
 uint64_t log_epoch(size_t node)

@@ -22,7 +22,7 @@ struct cluster_world;
 
 struct log_change {
     struct repl_change change;
-    struct base_change spec;
+    struct model_change spec;
     char name[48];
     bool creates; /* creates the keyspace `name` */
     bool done;
@@ -53,7 +53,7 @@ void log_start(size_t node);
 void log_start_all(void);
 /* Submits CREATE KEYSPACE `name` at `node`, against the node's current snapshot. */
 struct log_change *log_create(size_t node, const char *name);
-struct log_change *log_change(size_t node, const struct base_change *spec);
+struct log_change *log_change(size_t node, const struct model_change *spec);
 void log_run_until_done(const struct log_change *change);
 void log_run_until_all_serve(uint64_t max_ns);
 /* Runs until all running nodes have the same epoch. Fails the test after `max_ns`. */

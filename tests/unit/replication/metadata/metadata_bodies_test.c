@@ -94,7 +94,7 @@ static int open_repl(struct base_slice acceptor, struct base_err *err)
     config.dc = BASE_SLICE_LIT("dc1");
     config.rack = BASE_SLICE_LIT("rack1");
     struct repl_initial initial = {
-        .schema = base_schema_new(), .ring = ring_state_new(), .acceptor = acceptor};
+        .schema = model_schema_new(), .ring = ring_state_new(), .acceptor = acceptor};
     struct repl_ports ports = {.clock = &t.clock.base,
                                .random = &t.random.base,
                                .alarm = &t.alarm,
@@ -103,7 +103,7 @@ static int open_repl(struct base_slice acceptor, struct base_err *err)
                                .meta = &t.meta,
                                .timestamp = no_timestamp};
     int rc = repl_open(&config, &ports, &initial, &t.repl, err);
-    base_schema_release(initial.schema);
+    model_schema_release(initial.schema);
     ring_state_release(initial.ring);
     return rc;
 }
@@ -169,13 +169,13 @@ static void good_body(enum repl_verb verb, struct base_buf *body)
     int rc = BASE_OK;
     base_buf_init(&entry, 1 << 16);
     base_buf_reset(body);
-    struct base_keyspace ks = {.name = BASE_SLICE_LIT("zoo"), .durable_writes = true};
-    struct base_change change = {.kind = BASE_CHANGE_KEYSPACE_CREATE,
-                                 .expected_epoch = repl_epoch(t.repl),
-                                 .keyspace = ks.name,
-                                 .keyspace_new = &ks,
-                                 .proposal = {{7}}};
-    rc |= base_change_encode(&change, &entry);
+    struct model_keyspace ks = {.name = BASE_SLICE_LIT("zoo"), .durable_writes = true};
+    struct model_change change = {.kind = MODEL_CHANGE_KEYSPACE_CREATE,
+                                  .expected_epoch = repl_epoch(t.repl),
+                                  .keyspace = ks.name,
+                                  .keyspace_new = &ks,
+                                  .proposal = {{7}}};
+    rc |= model_change_encode(&change, &entry);
     switch (verb) {
     case REPL_VERB_META_PREPARE:
     case REPL_VERB_META_ACCEPT:

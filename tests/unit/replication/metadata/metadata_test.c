@@ -161,13 +161,13 @@ static void create_large_tables(int n)
     for (int i = 0; i < n; i++) {
         char name[24];
         snprintf(name, sizeof name, "large%d", i);
-        struct base_table *table =
+        struct model_table *table =
             make_table(&lw.arena, "ks0", base_arena_strdup(&lw.arena, base_slice_str(name)),
                        "p k int; r v text");
         table->options.comment = base_slice_str(comment);
         struct log_change *c;
         do {
-            struct base_change change = make_create_table(repl_schema(lw.w.nodes[0].repl), table);
+            struct model_change change = make_create_table(repl_schema(lw.w.nodes[0].repl), table);
             log_run_until_done(c = log_change(0, &change));
         } while (c->change.outcome.rc == BASE_E_STALE);
         expect(c, BASE_OK);
@@ -293,7 +293,7 @@ START_TEST(pieces_are_checked)
     struct rng rng = rng_seeded(5);
     struct repli_checkpoint served;
     struct repli_incoming_checkpoint incoming;
-    struct base_schema *schema;
+    struct model_schema *schema;
     struct ring_state *ring;
     struct base_err err;
     struct base_buf body;
@@ -329,7 +329,7 @@ START_TEST(pieces_are_checked)
         if (piece == REPLI_PIECE_COMPLETE) {
             ck_ok(repli_incoming_decode(&incoming, any, &schema, &ring, &err), err);
             ck_assert_uint_eq(schema->epoch, log_epoch(0));
-            base_schema_release(schema);
+            model_schema_release(schema);
             ring_state_release(ring);
             ck_fails(repli_incoming_decode(&incoming, other, &schema, &ring, &err), BASE_E_INVALID,
                      err);
@@ -403,7 +403,7 @@ END_TEST
 START_TEST(stale_change_fails_immediately)
 {
     begin(3);
-    struct base_change old =
+    struct model_change old =
         make_create_keyspace(&lw.arena, repl_schema(lw.w.nodes[0].repl), "zoo");
     log_run_until_done(log_create(0, "ark"));
     struct log_change *c = log_change(0, &old);
@@ -541,9 +541,9 @@ START_TEST(recovery_follows_a_missed_membership_change)
                                         .host_id = lw.w.nodes[6].host_id};
     base_buf_init(&bytes, 1 << 20);
     ck_assert_int_eq(ring_change_encode(&removal, &bytes), BASE_OK);
-    struct log_change *c = log_change(1, &(struct base_change){.kind = BASE_CHANGE_TOPOLOGY,
-                                                               .expected_epoch = log_epoch(1),
-                                                               .topology = base_buf_view(&bytes)});
+    struct log_change *c = log_change(1, &(struct model_change){.kind = MODEL_CHANGE_TOPOLOGY,
+                                                                .expected_epoch = log_epoch(1),
+                                                                .topology = base_buf_view(&bytes)});
     log_run_until_done(c);
     expect(c, BASE_OK);
     cluster_run(&lw.w, 10 * CLUSTER_S);

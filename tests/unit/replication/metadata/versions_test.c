@@ -35,10 +35,10 @@ static void restart_as(size_t node, struct base_versions versions)
 /* CREATE TABLE lab.NAME … WITH extensions = {'made_up': …} */
 static struct log_change *make_made_up(size_t node, const char *name)
 {
-    static const struct base_option made_up = {BASE_SLICE_LIT("made_up"), BASE_SLICE_LIT("x")};
-    struct base_table *table = make_table(&lw.arena, "lab", name, "p k int; r v text");
-    table->options.extensions = (struct base_options){&made_up, 1};
-    struct base_change what = make_create_table(repl_schema(lw.w.nodes[node].repl), table);
+    static const struct model_option made_up = {BASE_SLICE_LIT("made_up"), BASE_SLICE_LIT("x")};
+    struct model_table *table = make_table(&lw.arena, "lab", name, "p k int; r v text");
+    table->options.extensions = (struct model_options){&made_up, 1};
+    struct model_change what = make_create_table(repl_schema(lw.w.nodes[node].repl), table);
     struct log_change *c = log_change(node, &what);
     log_run_until_done(c);
     return c;
@@ -79,9 +79,9 @@ END_TEST
 
 static int make_transactional(size_t node)
 {
-    struct base_table *table = make_table(&lw.arena, "lab", "accounts", "p k int; r v text");
+    struct model_table *table = make_table(&lw.arena, "lab", "accounts", "p k int; r v text");
     table->options.transactional = true;
-    struct base_change what = make_create_table(repl_schema(lw.w.nodes[node].repl), table);
+    struct model_change what = make_create_table(repl_schema(lw.w.nodes[node].repl), table);
     struct log_change *c = log_change(node, &what);
     log_run_until_done(c);
     return c->change.outcome.rc;
@@ -91,17 +91,17 @@ static int make_transactional(size_t node)
  * (). */
 static int make_view(size_t node, const char *name, uint32_t extra_column_count)
 {
-    const struct base_schema *schema = repl_schema(lw.w.nodes[node].repl);
-    const struct base_table *base =
-        base_schema_table(schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("t"));
-    struct base_table *table = make_table(&lw.arena, "lab", name, "p k int; c c int; c d int");
-    const struct base_view_condition condition = {.column = base->columns[1].id,
-                                                  .extra_column_count = extra_column_count,
-                                                  .test = BASE_VIEW_IN};
-    const struct base_view view = {
+    const struct model_schema *schema = repl_schema(lw.w.nodes[node].repl);
+    const struct model_table *base =
+        model_schema_table(schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("t"));
+    struct model_table *table = make_table(&lw.arena, "lab", name, "p k int; c c int; c d int");
+    const struct model_view_condition condition = {.column = base->columns[1].id,
+                                                   .extra_column_count = extra_column_count,
+                                                   .test = MODEL_VIEW_IN};
+    const struct model_view view = {
         .table_id = base->id, .conditions = &condition, .condition_count = 1};
     table->view = &view;
-    struct base_change what = make_create_table(schema, table);
+    struct model_change what = make_create_table(schema, table);
     struct log_change *c = log_change(node, &what);
     log_run_until_done(c);
     return c->change.outcome.rc;
@@ -126,16 +126,16 @@ static void begin_with_old_member(uint8_t greatest)
 
 static int make_table_with_index_options(size_t node)
 {
-    struct base_table *table = make_table(&lw.arena, "lab", "t", "p k int; r v text");
-    const struct base_index index = {.id = 1,
-                                     .name = BASE_SLICE_LIT("i"),
-                                     .column = table->columns[1].id,
-                                     .index_class = BASE_SLICE_LIT("sai"),
-                                     .named_options = 1};
+    struct model_table *table = make_table(&lw.arena, "lab", "t", "p k int; r v text");
+    const struct model_index index = {.id = 1,
+                                      .name = BASE_SLICE_LIT("i"),
+                                      .column = table->columns[1].id,
+                                      .index_class = BASE_SLICE_LIT("sai"),
+                                      .named_options = 1};
     table->indexes = &index;
     table->index_count = 1;
     table->next_index_id = 2;
-    struct base_change what = make_create_table(repl_schema(lw.w.nodes[node].repl), table);
+    struct model_change what = make_create_table(repl_schema(lw.w.nodes[node].repl), table);
     struct log_change *c = log_change(node, &what);
     log_run_until_done(c);
     return c->change.outcome.rc;
@@ -156,7 +156,7 @@ END_TEST
 START_TEST(multi_column_view_conditions_wait)
 {
     begin_with_old_member(2);
-    struct base_change what =
+    struct model_change what =
         make_create_table(repl_schema(lw.w.nodes[1].repl),
                           make_table(&lw.arena, "lab", "t", "p k int; c c int; c d int"));
     log_run_until_done(log_change(1, &what));

@@ -21,9 +21,9 @@
 static struct base_slice ckey_of(int c)
 {
     static uint8_t ckey[6];
-    ckey[0] = BASE_KEY_NEXT;
+    ckey[0] = MODEL_KEY_NEXT;
     base_put_be32(ckey + 1, (uint32_t)c ^ 0x80000000u);
-    ckey[5] = BASE_KEY_AT;
+    ckey[5] = MODEL_KEY_AT;
     return base_slice(ckey, sizeof ckey);
 }
 
@@ -220,7 +220,7 @@ START_TEST(contended_updates_all_succeed)
         wt_write_init(&t[i], BASE_CL_QUORUM);
         wt_add(&t[i], (size_t)i % 3, 7, 1, values[i], 0);
         ck_assert_int_eq(base_buf_put_varint(condition, 1), BASE_OK);
-        ck_assert_int_eq(base_condition_put_row(condition, BASE_CONDITION_EXISTS, ckey_of(1)),
+        ck_assert_int_eq(model_condition_put_row(condition, MODEL_CONDITION_EXISTS, ckey_of(1)),
                          BASE_OK);
         t[i].write.spec.condition = base_buf_view(condition);
         wt_begin(&t[i], (size_t)i % 3);
@@ -244,11 +244,11 @@ START_TEST(table_drop_discards_accepted_proposals)
     wt_start_all();
     begin_cas(&t, 0, 7, NULL, "first", BASE_CL_QUORUM);
     cluster_run(&w, (uint64_t)_i * CLUSTER_MS / 2);
-    struct base_change change = {.kind = BASE_CHANGE_TABLE_DROP,
-                                 .keyspace = wt_table->keyspace,
-                                 .name = wt_table->name,
-                                 .table_id = wt_table->id,
-                                 .time_us = cluster_node_timestamp(&w.nodes[1])};
+    struct model_change change = {.kind = MODEL_CHANGE_TABLE_DROP,
+                                  .keyspace = wt_table->keyspace,
+                                  .name = wt_table->name,
+                                  .table_id = wt_table->id,
+                                  .time_us = cluster_node_timestamp(&w.nodes[1])};
     cluster_node_kill(&w.nodes[0], false); /* the replicas never learn the outcome */
     wt_look_begin(&look, 1, 7, BASE_CL_QUORUM);
     wt_change(1, &change);
@@ -331,9 +331,9 @@ START_TEST(member_leaves)
                                                               .host_id = w.nodes[0].host_id},
                                         &topology),
                      BASE_OK);
-    const struct base_change body = {.kind = BASE_CHANGE_TOPOLOGY,
-                                     .expected_epoch = repl_epoch(w.nodes[1].repl),
-                                     .topology = base_buf_view(&topology)};
+    const struct model_change body = {.kind = MODEL_CHANGE_TOPOLOGY,
+                                      .expected_epoch = repl_epoch(w.nodes[1].repl),
+                                      .topology = base_buf_view(&topology)};
     struct repl_change change = {.change = &body, .done = left};
     w.on_append = on_append;
     cluster_node_sync_clock(&w.nodes[1]);

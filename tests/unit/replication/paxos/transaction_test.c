@@ -23,10 +23,10 @@ enum { ACCOUNTS = BANK_ACCOUNTS, CLIENTS = 6 };
 
 struct job {
     struct repl_transaction transaction;
-    struct base_transaction spec;
-    struct base_transaction_read reads[ACCOUNTS];
-    struct base_transaction_partition partitions[ACCOUNTS];
-    struct base_read cmds[ACCOUNTS];
+    struct model_transaction spec;
+    struct model_transaction_read reads[ACCOUNTS];
+    struct model_transaction_partition partitions[ACCOUNTS];
+    struct model_read cmds[ACCOUNTS];
     uint8_t pkeys[ACCOUNTS][64];
     struct bank_transaction model;
     struct wt_write writes; /* builds the mutations */
@@ -37,25 +37,25 @@ struct job {
 
 static struct bank bank;
 
-static void read_account(const struct base_transaction_read *read, struct bank_account *out)
+static void read_account(const struct model_transaction_read *read, struct bank_account *out)
 {
-    struct base_rows rows = {0};
-    struct base_live_row live;
-    struct base_row row;
-    struct base_cell cell;
+    struct model_rows rows = {0};
+    struct model_live_row live;
+    struct model_row row;
+    struct model_cell cell;
     struct base_err err;
     *out = (struct bank_account){0};
-    base_rows_open(&rows, read->cmd, read->table, read->rows);
-    ck_ok(base_rows_next(&rows, &live, &err), err);
+    model_rows_open(&rows, read->cmd, read->table, read->rows);
+    ck_ok(model_rows_next(&rows, &live, &err), err);
     if (live.pkey.len) {
-        ck_assert(base_row_decode(live.row, &row));
-        struct base_cells it = base_cells_begin(&row);
-        ck_assert_int_eq(base_cells_next(&it, &cell), 1);
+        ck_assert(model_row_decode(live.row, &row));
+        struct model_cells it = model_cells_begin(&row);
+        ck_assert_int_eq(model_cells_next(&it, &cell), 1);
         char text[32];
         snprintf(text, sizeof text, "%.*s", BASE_SLICE_ARG(cell.value));
         ck_assert_int_eq(sscanf(text, "%d %u", &out->gain, &out->version), 2);
     }
-    base_rows_close(&rows);
+    model_rows_close(&rows);
 }
 
 static void put_account(struct job *j, int k, struct bank_account a)
@@ -65,7 +65,7 @@ static void put_account(struct job *j, int k, struct bank_account a)
     wt_add(&j->writes, j->node, k, 1, text, 0);
 }
 
-static int decide(struct base_transaction *spec, struct base_err *err)
+static int decide(struct model_transaction *spec, struct base_err *err)
 {
     struct job *j = BASE_CONTAINER(spec, struct job, spec);
     (void)err;
@@ -102,24 +102,24 @@ static void begin(struct job *j, size_t node)
         uint8_t value[4];
         base_put_be32(value, (uint32_t)j->model.accounts[i]);
         base_buf_init(&pkey, sizeof j->pkeys[0]);
-        ck_assert_int_eq(base_pkey_put(base_slice(value, 4), &pkey), BASE_OK);
+        ck_assert_int_eq(model_pkey_put(base_slice(value, 4), &pkey), BASE_OK);
         memcpy(j->pkeys[i], pkey.data, pkey.len);
         const struct base_slice key = base_slice(j->pkeys[i], pkey.len);
         base_buf_fini(&pkey);
-        j->cmds[i] = BASE_READ_INIT;
+        j->cmds[i] = MODEL_READ_INIT;
         j->cmds[i].table_id = wt_table->id;
         j->cmds[i].pkey = key;
-        j->cmds[i].slices = base_slices_all;
+        j->cmds[i].slices = model_slices_all;
         j->cmds[i].now_s = base_clock_wall_s(&w.nodes[node].clock.base);
-        j->reads[i] = (struct base_transaction_read){.table = wt_table, .cmd = &j->cmds[i]};
-        j->partitions[i] = (struct base_transaction_partition){wt_table->id, key};
+        j->reads[i] = (struct model_transaction_read){.table = wt_table, .cmd = &j->cmds[i]};
+        j->partitions[i] = (struct model_transaction_partition){wt_table->id, key};
     }
-    j->spec = (struct base_transaction){.reads = j->reads,
-                                        .read_count = (size_t)j->model.count,
-                                        .partitions = j->partitions,
-                                        .partition_count = (size_t)j->model.count,
-                                        .consistency = j->consistency,
-                                        .decide = decide};
+    j->spec = (struct model_transaction){.reads = j->reads,
+                                         .read_count = (size_t)j->model.count,
+                                         .partitions = j->partitions,
+                                         .partition_count = (size_t)j->model.count,
+                                         .consistency = j->consistency,
+                                         .decide = decide};
     j->transaction = (struct repl_transaction){.spec = &j->spec, .done = job_done};
     repl_transaction_start(w.nodes[node].repl, &j->transaction);
 }

@@ -138,21 +138,21 @@ static void port_alarm(struct repl_alarm *alarm, uint64_t at_ns)
 }
 static const struct repl_alarm_ops alarm_ops = {port_alarm};
 
-static struct base_source *live_of(struct base_source **sources, size_t n,
-                                   const struct base_read *cmd)
+static struct model_source *live_of(struct model_source **sources, size_t n,
+                                    const struct model_read *cmd)
 {
-    struct base_source *merge;
-    struct base_merge_options options = {.reversed = cmd->reversed,
-                                         .purge = {.now_s = cmd->now_s, .live_only = true}};
-    ck_assert_int_eq(base_merge_open(sources, n, &options, &merge, NULL), BASE_OK);
+    struct model_source *merge;
+    struct model_merge_options options = {.reversed = cmd->reversed,
+                                          .purge = {.now_s = cmd->now_s, .live_only = true}};
+    ck_assert_int_eq(model_merge_open(sources, n, &options, &merge, NULL), BASE_OK);
     return merge;
 }
 
 /* A source that returns only the rows named in the command's `row_keys`, like a store that reads
  * nothing else. */
 struct picked {
-    struct base_source source;
-    struct base_source *inner;
+    struct model_source source;
+    struct model_source *inner;
     struct base_slice places, pkey;
 };
 
@@ -168,7 +168,7 @@ static bool is_named(const struct picked *p, struct base_slice pkey, const struc
     return false;
 }
 
-static int picked_partition(struct base_source *src, struct base_partition *out,
+static int picked_partition(struct model_source *src, struct model_partition *out,
                             struct base_err *err)
 {
     struct picked *p = BASE_CONTAINER(src, struct picked, source);
@@ -180,22 +180,22 @@ static int picked_partition(struct base_source *src, struct base_partition *out,
     return rc;
 }
 
-static int picked_next(struct base_source *src, struct base_item *out, struct base_err *err)
+static int picked_next(struct model_source *src, struct model_item *out, struct base_err *err)
 {
     struct picked *p = BASE_CONTAINER(src, struct picked, source);
     int rc;
     do
         rc = p->inner->ops->next(p->inner, out, err);
-    while (rc == BASE_OK && out->kind == BASE_ITEM_ROW && !is_named(p, p->pkey, &out->ckey));
+    while (rc == BASE_OK && out->kind == MODEL_ITEM_ROW && !is_named(p, p->pkey, &out->ckey));
     return rc;
 }
 
-static void picked_close(struct base_source *src)
+static void picked_close(struct model_source *src)
 {
     struct picked *p = BASE_CONTAINER(src, struct picked, source);
     p->inner->ops->close(p->inner);
 }
-static const struct base_source_ops picked_ops = {
+static const struct model_source_ops picked_ops = {
     .partition = picked_partition, .next = picked_next, .close = picked_close};
 
 static void execute_store_op(struct rw_node *node, struct repl_store_op *op)
@@ -225,7 +225,7 @@ static void execute_store_op(struct rw_node *node, struct repl_store_op *op)
         return;
     }
     const struct lib_store *store = &node->store;
-    struct base_source *source =
+    struct model_source *source =
         lib_store_read(&store, 1, op->cmd, op->cmd->now_s - node->world->table->options.gc_grace_s);
     if (op->cmd->filter_count) { /* live rows only */
         node->filtered_reads++;
@@ -385,15 +385,15 @@ static void make_snapshots(struct rw_world *w, const struct rw_options *o)
     for (size_t i = 0; i < o->nodes; i++)
         add_allocated(&w->ring, i + 1, o->dcs > 1 && i % 2 ? "dc2" : "dc1", "r1",
                       o->tokens ? o->tokens : 4, o->rf);
-    struct base_table *table = make_table(&w->arena, "ks", "t",
-                                          "p k blob; c c text; s s blob; r a blob; r b blob; "
-                                          "r m map<text, text>; r n map<text, text>");
+    struct model_table *table = make_table(&w->arena, "ks", "t",
+                                           "p k blob; c c text; s s blob; r a blob; r b blob; "
+                                           "r m map<text, text>; r n map<text, text>");
     table->id = lib_table_id;
-    static const struct base_index indexes[] = {
-        {1, {(const uint8_t *)"ia", 2}, 4, BASE_INDEX_VALUE, {0}, 0, 0},
-        {4, {(const uint8_t *)"ib", 2}, 5, BASE_INDEX_VALUE, {0}, 0, 0},
-        {2, {(const uint8_t *)"ic", 2}, 2, BASE_INDEX_VALUE, {0}, 0, 0},
-        {3, {(const uint8_t *)"is", 2}, 3, BASE_INDEX_VALUE, {0}, 0, 0}};
+    static const struct model_index indexes[] = {
+        {1, {(const uint8_t *)"ia", 2}, 4, MODEL_INDEX_VALUE, {0}, 0, 0},
+        {4, {(const uint8_t *)"ib", 2}, 5, MODEL_INDEX_VALUE, {0}, 0, 0},
+        {2, {(const uint8_t *)"ic", 2}, 2, MODEL_INDEX_VALUE, {0}, 0, 0},
+        {3, {(const uint8_t *)"is", 2}, 3, MODEL_INDEX_VALUE, {0}, 0, 0}};
     if (o->indexed) {
         table->indexes = indexes;
         table->index_count = BASE_COUNT(indexes);
@@ -403,19 +403,19 @@ static void make_snapshots(struct rw_world *w, const struct rw_options *o)
         table->options.speculative_retry = base_slice_str(o->speculative_retry);
     if (o->read_repair)
         table->options.read_repair = base_slice_str(o->read_repair);
-    struct base_schema *schema = base_schema_new();
-    struct base_change change = make_create_keyspace(&w->arena, schema, "ks");
-    struct base_keyspace keyspace = *change.keyspace_new;
-    struct base_option options[2] = {{BASE_SLICE_LIT("class"), BASE_SLICE_LIT("SimpleStrategy")},
-                                     {BASE_SLICE_LIT("replication_factor"), base_slice_str(rf)}};
-    keyspace.replication = (struct base_options){options, 2};
+    struct model_schema *schema = model_schema_new();
+    struct model_change change = make_create_keyspace(&w->arena, schema, "ks");
+    struct model_keyspace keyspace = *change.keyspace_new;
+    struct model_option options[2] = {{BASE_SLICE_LIT("class"), BASE_SLICE_LIT("SimpleStrategy")},
+                                      {BASE_SLICE_LIT("replication_factor"), base_slice_str(rf)}};
+    keyspace.replication = (struct model_options){options, 2};
     change.keyspace_new = &keyspace;
     schema = make_applied(schema, &change);
     change = make_create_table(schema, table);
     schema = make_applied(schema, &change);
     schema->epoch = w->ring->epoch;
     w->schema = schema;
-    w->table = base_schema_table_by_id(schema, lib_table_id);
+    w->table = model_schema_table_by_id(schema, lib_table_id);
     ck_assert_ptr_nonnull(w->table);
 }
 
@@ -477,7 +477,7 @@ void rw_fini(struct rw_world *w)
         w->events = e->next;
         event_free(e);
     }
-    base_schema_release(w->schema);
+    model_schema_release(w->schema);
     ring_state_release(w->ring);
     base_arena_fini(&w->arena);
 }
@@ -485,16 +485,16 @@ void rw_fini(struct rw_world *w)
 void rw_truncate(struct rw_world *w, size_t node, int64_t time_us)
 {
     struct repl *repl = w->nodes[node].repl;
-    struct base_change change = {.kind = BASE_CHANGE_TABLE_TRUNCATE,
-                                 .expected_epoch = w->schema->epoch,
-                                 .keyspace = w->table->keyspace,
-                                 .name = w->table->name,
-                                 .table_id = w->table->id,
-                                 .time_us = time_us};
-    struct base_schema *schema;
+    struct model_change change = {.kind = MODEL_CHANGE_TABLE_TRUNCATE,
+                                  .expected_epoch = w->schema->epoch,
+                                  .keyspace = w->table->keyspace,
+                                  .name = w->table->name,
+                                  .table_id = w->table->id,
+                                  .time_us = time_us};
+    struct model_schema *schema;
     struct ring_state *ring;
     struct base_err err;
-    ck_ok(base_schema_apply(w->schema, &change, &schema, &err), err);
+    ck_ok(model_schema_apply(w->schema, &change, &schema, &err), err);
     ck_ok(ring_state_advance(w->ring, w->ring->epoch + 1, NULL, NULL, &ring, &err), err);
     repli_event_begin(repl);
     repli_publish_snapshots(repl, schema, ring);
@@ -514,9 +514,10 @@ void rw_alive(struct rw_world *w, size_t node, bool alive)
 bool rw_is_replica(struct rw_world *w, size_t node, struct base_slice pkey)
 {
     const struct ring_placement *placement =
-        repl_placement(w->nodes[0].repl, base_schema_keyspace(w->schema, BASE_SLICE_LIT("ks")));
+        repl_placement(w->nodes[0].repl, model_schema_keyspace(w->schema, BASE_SLICE_LIT("ks")));
     ck_assert_ptr_nonnull(placement);
-    return set_has(ring_placement_find(placement, base_token_get(pkey.data))->read, (uint16_t)node);
+    return set_has(ring_placement_find(placement, model_token_get(pkey.data))->read,
+                   (uint16_t)node);
 }
 
 void rw_put(struct rw_world *w, unsigned nodes, struct base_slice mutation)
@@ -534,7 +535,7 @@ void rw_put_row(struct rw_world *w, unsigned nodes, uint32_t p, uint32_t k, cons
     base_buf_init(&m, 1 << 16);
     row_parse(text, &row);
     ck_assert_int_eq(
-        base_mutation_put_row(&m, lib_table_id, lib_pkey(p), lib_ckey(k), base_buf_view(&row)),
+        model_mutation_put_row(&m, lib_table_id, lib_pkey(p), lib_ckey(k), base_buf_view(&row)),
         BASE_OK);
     rw_put(w, nodes, base_buf_view(&m));
     base_buf_fini(&row);
@@ -543,16 +544,16 @@ void rw_put_row(struct rw_world *w, unsigned nodes, uint32_t p, uint32_t k, cons
 
 /* Reads. */
 
-static void print_rows(struct rw_world *w, struct base_source *live, const struct base_read *cmd,
+static void print_rows(struct rw_world *w, struct model_source *live, const struct model_read *cmd,
                        struct base_buf *text, uint64_t *rows)
 {
-    struct base_rows it;
-    struct base_live_row row;
+    struct model_rows it;
+    struct model_live_row row;
     struct base_buf words;
     base_buf_init(&words, 1 << 20);
-    base_rows_open(&it, cmd, w->table, live);
+    model_rows_open(&it, cmd, w->table, live);
     for (;;) {
-        ck_assert_int_eq(base_rows_next(&it, &row, NULL), BASE_OK);
+        ck_assert_int_eq(model_rows_next(&it, &row, NULL), BASE_OK);
         if (!row.pkey.len)
             break;
         uint32_t p = 0;
@@ -572,7 +573,7 @@ static void print_rows(struct rw_world *w, struct base_source *live, const struc
             ++*rows;
     }
     ck_assert_int_eq(base_buf_put_u8(text, 0), BASE_OK);
-    base_rows_close(&it);
+    model_rows_close(&it);
     base_buf_fini(&words);
 }
 
@@ -590,18 +591,18 @@ static void read_done(struct repl_read *read)
 
 #define PAGES_MAX 1000
 
-void rw_read(struct rw_world *w, size_t node, const struct base_read *cmd, int consistency,
+void rw_read(struct rw_world *w, size_t node, const struct model_read *cmd, int consistency,
              uint64_t page_rows_max, struct rw_result *out)
 {
     static struct base_buf pages[PAGES_MAX];
-    static struct base_source *sources[PAGES_MAX];
+    static struct model_source *sources[PAGES_MAX];
     struct client c = {.read = {.cmd = cmd,
                                 .table = w->table,
                                 .consistency = consistency,
                                 .page_rows_max = page_rows_max,
                                 .done = read_done}};
     struct repl *repl = w->nodes[node].repl;
-    struct base_page_end end;
+    struct model_page_end end;
     size_t n = 0;
     memset(out, 0, sizeof *out);
     base_buf_init(&out->text, 1 << 20);
@@ -615,13 +616,13 @@ void rw_read(struct rw_world *w, size_t node, const struct base_read *cmd, int c
         ck_assert_uint_lt(n, PAGES_MAX);
         base_buf_init(&pages[n], 16 << 20);
         ck_assert_int_eq(base_buf_put_slice(&pages[n], c.read.page), BASE_OK);
-        ck_assert_msg(base_page_check(base_buf_view(&pages[n]), cmd->reversed, &end),
+        ck_assert_msg(model_page_check(base_buf_view(&pages[n]), cmd->reversed, &end),
                       "page %zu is damaged", n);
         ck_assert(end.more == c.read.more || !c.read.more);
         out->empty_pages += end.rows == 0 && c.read.more;
-        ck_assert_int_eq(
-            base_page_open_source(base_buf_view(&pages[n]), cmd->reversed, NULL, &sources[n], NULL),
-            BASE_OK);
+        ck_assert_int_eq(model_page_open_source(base_buf_view(&pages[n]), cmd->reversed, NULL,
+                                                &sources[n], NULL),
+                         BASE_OK);
         n++;
         if (!c.read.more)
             break;
@@ -657,7 +658,7 @@ void rw_expect_failure(struct rw_result *result, int rc, const char *part)
     rw_result_fini(result);
 }
 
-void rw_expect(struct rw_world *w, unsigned nodes, const struct base_read *cmd,
+void rw_expect(struct rw_world *w, unsigned nodes, const struct model_read *cmd,
                struct base_buf *text)
 {
     const struct lib_store *stores[RW_NODES_MAX];
@@ -666,18 +667,18 @@ void rw_expect(struct rw_world *w, unsigned nodes, const struct base_read *cmd,
         if (nodes & 1u << i)
             stores[n++] = &w->nodes[i].store;
     }
-    struct base_source *source =
+    struct model_source *source =
         lib_store_read(stores, n, cmd, cmd->now_s - w->table->options.gc_grace_s);
     base_buf_reset(text);
     print_rows(w, live_of(&source, 1, cmd), cmd, text, NULL);
 }
 
-struct base_read rw_command(const struct rw_world *w, uint32_t p)
+struct model_read rw_command(const struct rw_world *w, uint32_t p)
 {
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.table_id = lib_table_id;
     cmd.epoch = w->ring->epoch;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.now_s = 25;
     if (p < LIB_PARTITIONS)
         cmd.pkey = lib_pkey(p);

@@ -11,8 +11,8 @@
 #include "tests/lib/sim_random.h"
 #include "tests/unit/model/page/read_lib.h"
 
-struct base_schema;
-struct base_table;
+struct model_schema;
+struct model_table;
 struct lib_store;
 struct repl;
 struct ring_state;
@@ -58,9 +58,9 @@ struct rw_world {
     struct rw_node nodes[RW_NODES_MAX];
     size_t count;
     struct base_arena arena;
-    struct base_schema *schema;
+    struct model_schema *schema;
     struct ring_state *ring;
-    const struct base_table *table;
+    const struct model_table *table;
     struct rw_event *events;
     uint64_t seq;
     unsigned in_flight, in_flight_max; /* READ requests awaiting a reply */
@@ -104,7 +104,7 @@ struct rw_result {
     unsigned pages, empty_pages;
     uint64_t rows;
 };
-void rw_read(struct rw_world *w, size_t node, const struct base_read *cmd, int consistency,
+void rw_read(struct rw_world *w, size_t node, const struct model_read *cmd, int consistency,
              uint64_t page_rows_max, struct rw_result *out);
 void rw_result_fini(struct rw_result *result);
 /* These assert that the read returned `text`, or failed with `rc` and a message that contains
@@ -112,11 +112,11 @@ void rw_result_fini(struct rw_result *result);
 void rw_expect_text(struct rw_result *result, const char *text);
 void rw_expect_failure(struct rw_result *result, int rc, const char *part);
 /* Writes to `text` the expected result of `cmd` on the merged stores of `nodes`, a bit mask. */
-void rw_expect(struct rw_world *w, unsigned nodes, const struct base_read *cmd,
+void rw_expect(struct rw_world *w, unsigned nodes, const struct model_read *cmd,
                struct base_buf *text);
 
 /* Returns a command that reads partition `p`, or all partitions if `p` is LIB_PARTITIONS. */
-struct base_read rw_command(const struct rw_world *w, uint32_t p);
+struct model_read rw_command(const struct rw_world *w, uint32_t p);
 
 unsigned rw_replicas_of(struct rw_world *w, struct base_slice pkey); /* returns a bit mask */
 

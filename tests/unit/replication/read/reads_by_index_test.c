@@ -11,8 +11,8 @@
 static struct rw_world world;
 static const struct rw_options three = {.nodes = 3, .rf = 3, .speculative_retry = "NONE"};
 
-static const struct base_filter x_and_w[] = {{.column = 4, .operand = {(const uint8_t *)"x", 1}},
-                                             {.column = 5, .operand = {(const uint8_t *)"w", 1}}};
+static const struct model_filter x_and_w[] = {{.column = 4, .operand = {(const uint8_t *)"x", 1}},
+                                              {.column = 5, .operand = {(const uint8_t *)"w", 1}}};
 
 /* One replica missed an overwrite. If two replicas disagree, neither one's index result is trusted.
  * A single replica's result is. */
@@ -30,7 +30,7 @@ START_TEST(an_index_of_a_stale_replica_is_not_believed)
     rw_put_row(&world, 3, 0, 2, "live@3 5=z@3");
     rw_put_row(&world, 1, 0, 2, "4=x@5");
     rw_put_row(&world, 2, 0, 2, "5=w@6");
-    struct base_read cmd = rw_command(&world, 0);
+    struct model_read cmd = rw_command(&world, 0);
     cmd.filters = x_and_w;
     cmd.filter_count = 1;
     rw_read(&world, 0, &cmd, BASE_CL_QUORUM, 1, &r);
@@ -69,7 +69,7 @@ START_TEST(most_selective_filter_drives_the_read)
             memcpy(world.nodes[k].counts, cases[i / 5].counts, sizeof cases[0].counts);
             world.nodes[k].count_rc = cases[i / 5].fails;
         }
-        struct base_read cmd = rw_command(&world, 0);
+        struct model_read cmd = rw_command(&world, 0);
         cmd.filters = x_and_w;
         cmd.filter_count = 2;
         rw_read(&world, i % 5, &cmd, BASE_CL_QUORUM, 1000, &r);
@@ -89,7 +89,7 @@ START_TEST(most_selective_filter_drives_the_read)
     }
     /* A read from a single replica sends all filters at once. */
     rw_init(&world, &options, 6);
-    struct base_read cmd = rw_command(&world, 0);
+    struct model_read cmd = rw_command(&world, 0);
     cmd.filters = x_and_w;
     cmd.filter_count = 2;
     rw_read(&world, 0, &cmd, BASE_CL_ONE, 1000, &r);
@@ -111,7 +111,7 @@ START_TEST(read_does_not_wait_for_selectivity)
         struct rw_result r;
         rw_init(&world, &options, 80 + i);
         world.nodes[i % 5].silent = true;
-        struct base_read cmd = rw_command(&world, 0);
+        struct model_read cmd = rw_command(&world, 0);
         cmd.filters = x_and_w;
         cmd.filter_count = 2;
         rw_read(&world, (i + 1) % 5, &cmd, BASE_CL_QUORUM, 1000, &r);

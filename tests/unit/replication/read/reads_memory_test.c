@@ -49,9 +49,9 @@ static bool read_with_failure(uint64_t k, bool range, const char *expected)
         rw_put_row(&world, 1, p, 0, "4=c@6");
         rw_put_row(&world, 5, p, 2, "live@5");
     }
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.table_id = lib_table_id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     if (!range)
         cmd.pkey = lib_pkey(0);
     world.outside = outside;

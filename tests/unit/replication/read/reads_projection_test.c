@@ -27,9 +27,9 @@ static unsigned projection_version(void)
 }
 
 /* Returns a command that reads column a of partition 0, or of all partitions. */
-static struct base_read select_a(bool is_range)
+static struct model_read select_a(bool is_range)
 {
-    struct base_read cmd = rw_command(&world, is_range ? LIB_PARTITIONS : 0);
+    struct model_read cmd = rw_command(&world, is_range ? LIB_PARTITIONS : 0);
     cmd.columns = column_a;
     cmd.column_count = 1;
     return cmd;
@@ -42,7 +42,7 @@ START_TEST(other_values_are_omitted_and_rows_stay_live)
     rw_put_row(&world, 7, 0, 0, "live@3 4=a@3 5=b@3");
     rw_put_row(&world, 7, 0, 1, "5=b@3");
     rw_put_row(&world, 7, 0, 2, "live@3 4=a@3 5=b@4");
-    const struct base_read cmd = select_a(_i % 2);
+    const struct model_read cmd = select_a(_i % 2);
     rw_read(&world, 0, &cmd, _i / 2 ? BASE_CL_ALL : BASE_CL_ONE, 100, &r);
     rw_expect_text(&r, "0/a [] live@3 4=a@3\n0/b [] 5=@3\n0/c [] live@3 4=a@3 5=@4\n");
     ck_assert_uint_eq(repl_get_stats(world.nodes[0].repl)->digest_mismatches, 0);
@@ -55,7 +55,7 @@ START_TEST(older_clusters_send_all_columns)
     struct rw_result r;
     start_cluster(&three, 1, projection_version() - 1);
     rw_put_row(&world, 7, 0, 0, "live@3 4=a@3 5=b@3");
-    const struct base_read cmd = select_a(false);
+    const struct model_read cmd = select_a(false);
     rw_read(&world, 0, &cmd, BASE_CL_ALL, 100, &r);
     rw_expect_text(&r, "0/a [] live@3 4=a@3 5=b@3\n");
     rw_fini(&world);
@@ -68,12 +68,13 @@ START_TEST(blocks_need_one_response_and_the_feature)
     start_cluster(&three, 1, repl_features[REPL_FEATURE_BLOCK_PAGES].version - is_old);
     struct repli_fetch fetch = {
         .repl = world.nodes[0].repl,
-        .request = {.cmd = rw_command(&world, 0), .limits = BASE_PAGE_LIMITS_NONE},
+        .request = {.cmd = rw_command(&world, 0), .limits = MODEL_PAGE_LIMITS_NONE},
         .table = world.table,
         .required = _i == 2 ? 2 : 1};
     fetch.request.cmd.takes_batches = true;
     repli_choose_page_form(&fetch, 1);
-    ck_assert_int_eq(fetch.request.blocks, _i == 0 ? BASE_PAGE_BLOCKS_ANY : BASE_PAGE_BLOCKS_NONE);
+    ck_assert_int_eq(fetch.request.blocks,
+                     _i == 0 ? MODEL_PAGE_BLOCKS_ANY : MODEL_PAGE_BLOCKS_NONE);
     rw_fini(&world);
 }
 END_TEST
@@ -89,7 +90,7 @@ START_TEST(read_repair_writes_complete_rows)
     rw_put_row(&world, 7, 0, 0, "live@3 4=a@3 5=old@3");
     rw_put_row(&world, _i / 2 ? 7 : 1, 0, 0, "5=new@4");
     rw_put_row(&world, _i / 2 ? 1 : 7, 0, 1, "live@3 4=a@3 5=b@3");
-    const struct base_read cmd = select_a(_i % 2);
+    const struct model_read cmd = select_a(_i % 2);
     rw_read(&world, 0, &cmd, BASE_CL_ALL, 100, &r);
     rw_expect_text(&r, all);
     for (unsigned i = 0; i < 3; i++) {
@@ -103,7 +104,7 @@ END_TEST
 
 /* Reduces printed rows to what a reader of `cmd` may rely on: removes the cells of other columns,
  * whose ids have one digit, and all spaces. */
-static void remove_other_columns(char *text, const struct base_read *cmd)
+static void remove_other_columns(char *text, const struct model_read *cmd)
 {
     char *out = text, before = '\n';
     bool skips = false;
@@ -145,12 +146,12 @@ START_TEST(random_reads_match_the_complete_rows)
                                            .indexed = below(&rng, 2),
                                            .page_size_bytes = below(&rng, 2) * below(&rng, 300)};
         const uint32_t column = 3 + below(&rng, 5);
-        const struct base_filter filter = {.column = 3 + below(&rng, 3),
-                                           .operand = values[below(&rng, 3)]};
+        const struct model_filter filter = {.column = 3 + below(&rng, 3),
+                                            .operand = values[below(&rng, 3)]};
         struct rw_result r;
         start_cluster(&options, rng_u64(&rng), projection_version());
         write_random_mutations(&rng, below(&rng, 2));
-        struct base_read cmd =
+        struct model_read cmd =
             rw_command(&world, below(&rng, 2) ? below(&rng, LIB_PARTITIONS) : LIB_PARTITIONS);
         cmd.columns = &column;
         cmd.column_count = below(&rng, 4) > 0;
@@ -175,19 +176,19 @@ END_TEST
 /* Returns the result of decoding a projected command whose last `cut` bytes are missing. */
 static int round_trip(const uint32_t *ids, size_t count, size_t cut)
 {
-    struct base_command sent = {.cmd = BASE_READ_INIT,
-                                .limits = BASE_PAGE_LIMITS_NONE,
-                                .is_projected = true},
-                        received;
+    struct model_command sent = {.cmd = MODEL_READ_INIT,
+                                 .limits = MODEL_PAGE_LIMITS_NONE,
+                                 .is_projected = true},
+                         received;
     struct base_arena arena;
     struct base_buf body;
     sent.cmd.columns = ids;
     sent.cmd.column_count = count;
     base_arena_init(&arena);
     base_buf_init(&body, 1024);
-    ck_assert_int_eq(base_command_encode(&sent, &body), BASE_OK);
+    ck_assert_int_eq(model_command_encode(&sent, &body), BASE_OK);
     const int rc =
-        base_command_decode(base_slice(body.data, body.len - cut), &arena, &received, NULL);
+        model_command_decode(base_slice(body.data, body.len - cut), &arena, &received, NULL);
     if (rc == BASE_OK) {
         ck_assert(received.is_projected && received.cmd.omits_values && !received.skip_paxos_wait);
         ck_assert_uint_eq(received.cmd.column_count, count);
@@ -211,33 +212,33 @@ END_TEST
 
 START_TEST(omitted_bytes_end_a_page)
 {
-    const size_t size = BASE_PAGE_OMITTED_BYTES_MAX / 8; /* a row counts for half of this */
+    const size_t size = MODEL_PAGE_OMITTED_BYTES_MAX / 8; /* a row counts for half of this */
     uint8_t *value = calloc(1, size);
     struct base_buf full, page, row;
-    struct base_row_builder b;
-    struct base_page_writer w;
-    struct base_source *source;
-    struct base_page_end end = {0};
+    struct model_row_builder b;
+    struct model_page_writer w;
+    struct model_source *source;
+    struct model_page_end end = {0};
     base_buf_init(&full, SIZE_MAX / 2);
     base_buf_init(&page, SIZE_MAX / 2);
     base_buf_init(&row, SIZE_MAX / 2);
-    ck_assert_int_eq(base_row_begin(&b, &row, 3), BASE_OK);
-    ck_assert_int_eq(base_row_put_value(&b, 5, base_slice(value, size)), BASE_OK);
-    base_row_end(&b);
-    ck_assert_int_eq(base_page_put_partition(&full, lib_pkey(0), (struct base_slice){0}), BASE_OK);
+    ck_assert_int_eq(model_row_begin(&b, &row, 3), BASE_OK);
+    ck_assert_int_eq(model_row_put_value(&b, 5, base_slice(value, size)), BASE_OK);
+    model_row_end(&b);
+    ck_assert_int_eq(model_page_put_partition(&full, lib_pkey(0), (struct base_slice){0}), BASE_OK);
     for (uint8_t k = 0; k < 17; k++) {
-        const uint8_t ckey[] = {BASE_KEY_NEXT, (uint8_t)('a' + k), BASE_KEY_AT};
+        const uint8_t ckey[] = {MODEL_KEY_NEXT, (uint8_t)('a' + k), MODEL_KEY_AT};
         ck_assert_int_eq(
-            base_page_put_row(&full, base_slice(ckey, sizeof ckey), base_buf_view(&row)), BASE_OK);
+            model_page_put_row(&full, base_slice(ckey, sizeof ckey), base_buf_view(&row)), BASE_OK);
     }
-    ck_assert_int_eq(base_page_put_end(&full, &end), BASE_OK);
-    ck_assert_int_eq(base_page_open_source(base_buf_view(&full), false, NULL, &source, NULL),
+    ck_assert_int_eq(model_page_put_end(&full, &end), BASE_OK);
+    ck_assert_int_eq(model_page_open_source(base_buf_view(&full), false, NULL, &source, NULL),
                      BASE_OK);
-    base_page_begin(&w, false, 0, INT64_MIN, &BASE_PAGE_LIMITS_NONE, &page);
-    base_page_project(&w, column_a, 1);
-    ck_assert_int_eq(base_page_add(&w, source, (struct base_slice){0}, 0, NULL), BASE_OK);
-    ck_assert_int_eq(base_page_finish(&w, NULL, NULL), BASE_OK);
-    ck_assert(base_page_check(base_buf_view(&page), false, &end));
+    model_page_begin(&w, false, 0, INT64_MIN, &MODEL_PAGE_LIMITS_NONE, &page);
+    model_page_project(&w, column_a, 1);
+    ck_assert_int_eq(model_page_add(&w, source, (struct base_slice){0}, 0, NULL), BASE_OK);
+    ck_assert_int_eq(model_page_finish(&w, NULL, NULL), BASE_OK);
+    ck_assert(model_page_check(base_buf_view(&page), false, &end));
     ck_assert(end.more);
     ck_assert_uint_eq(end.rows, 15);
     ck_assert_uint_lt(page.len, 1000);

@@ -24,8 +24,8 @@ static void random_content(struct rng *rng)
         base_buf_reset(&m);
         lib_mutation_random(rng, &m);
         struct base_reader in = base_reader(base_buf_view(&m));
-        struct base_mutation decoded;
-        ck_assert(base_mutation_decode(&in, &decoded));
+        struct model_mutation decoded;
+        ck_assert(model_mutation_decode(&in, &decoded));
         unsigned set = rw_replicas_of(&world, decoded.pkey),
                  count = (unsigned)__builtin_popcount(set), quorum = count / 2 + 1;
         while ((unsigned)__builtin_popcount(set) > quorum && below(rng, 3))
@@ -35,7 +35,7 @@ static void random_content(struct rng *rng)
     base_buf_fini(&m);
 }
 
-static void random_command(struct rng *rng, struct base_read *cmd, struct base_range ranges[2])
+static void random_command(struct rng *rng, struct model_read *cmd, struct model_range ranges[2])
 {
     *cmd = rw_command(&world, below(rng, 2) ? below(rng, LIB_PARTITIONS) : LIB_PARTITIONS);
     lib_slices_random(rng, ranges, &cmd->slices);
@@ -46,11 +46,11 @@ static void random_command(struct rng *rng, struct base_read *cmd, struct base_r
     if (below(rng, 3) == 0)
         cmd->partition_row_limit = 1 + below(rng, 3);
     if (!cmd->pkey.len && below(rng, 3) == 0) {
-        cmd->token_after = base_token_get(lib_pkey(below(rng, LIB_PARTITIONS)).data);
-        if (cmd->token_after >= base_token_get(lib_pkey(LIB_PARTITIONS - 1).data))
+        cmd->token_after = model_token_get(lib_pkey(below(rng, LIB_PARTITIONS)).data);
+        if (cmd->token_after >= model_token_get(lib_pkey(LIB_PARTITIONS - 1).data))
             cmd->token_after = INT64_MIN;
         else if (below(rng, 2))
-            cmd->token_upto = base_token_get(lib_pkey(LIB_PARTITIONS - 1).data);
+            cmd->token_upto = model_token_get(lib_pkey(LIB_PARTITIONS - 1).data);
     }
 }
 
@@ -76,8 +76,8 @@ START_TEST(a_quorum_reads_what_a_quorum_has)
         }
         int64_t now_s = 0;
         for (unsigned i = 0; i < 4; i++) {
-            struct base_range ranges[2];
-            struct base_read cmd;
+            struct model_range ranges[2];
+            struct model_read cmd;
             struct rw_result r;
             random_command(&rng, &cmd, ranges);
             /* Read repair propagates expiry, so time must not go backwards. Reads happen before any
@@ -133,17 +133,17 @@ static void check_reads_by_index(uint64_t seed, unsigned rounds)
             static const struct base_slice values[] = {BASE_SLICE_LIT("a"), BASE_SLICE_LIT("b"),
                                                        BASE_SLICE_LIT("c"), BASE_SLICE_LIT("s"),
                                                        BASE_SLICE_LIT("")};
-            struct base_filter filters[2];
-            struct base_range ranges[2];
-            struct base_read cmd;
+            struct model_filter filters[2];
+            struct model_range ranges[2];
+            struct model_read cmd;
             struct rw_result r;
             random_command(&rng, &cmd, ranges);
             cmd.now_s = 0;
             cmd.filters = filters;
             cmd.filter_count = 1 + below(&rng, 2);
             for (size_t k = 0; k < cmd.filter_count; k++)
-                filters[k] = (struct base_filter){.column = 3 + below(&rng, 3),
-                                                  .operand = values[below(&rng, 5)]};
+                filters[k] = (struct model_filter){.column = 3 + below(&rng, 3),
+                                                   .operand = values[below(&rng, 5)]};
             rw_expect(&world, (1u << world.count) - 1, &cmd, &text);
             rw_read(&world, below(&rng, (uint32_t)world.count), &cmd,
                     i % 2 ? BASE_CL_ALL : BASE_CL_QUORUM,
@@ -197,20 +197,20 @@ START_TEST(later_pages_carry_the_static_row)
 {
     struct rw_options options = {
         .nodes = 3, .rf = 3, .indexed = true, .speculative_retry = "NONE", .page_size_bytes = 1};
-    struct base_filter filter = {.column = 3, .operand = BASE_SLICE_LIT("s")};
+    struct model_filter filter = {.column = 3, .operand = BASE_SLICE_LIT("s")};
     struct base_buf row, mutation;
     struct rw_result r;
     rw_init(&world, &options, 1);
     base_buf_init(&row, 256);
     base_buf_init(&mutation, 256);
     row_parse("3=s@5", &row);
-    ck_assert_int_eq(base_mutation_put(&mutation, lib_table_id, lib_pkey(0), BASE_DELETION_NONE,
-                                       base_buf_view(&row), NULL, 0, NULL, 0),
+    ck_assert_int_eq(model_mutation_put(&mutation, lib_table_id, lib_pkey(0), MODEL_DELETION_NONE,
+                                        base_buf_view(&row), NULL, 0, NULL, 0),
                      BASE_OK);
     rw_put(&world, 1 | 2, base_buf_view(&mutation));
     rw_put_row(&world, 1 | 2 | 4, 0, 0, "live@3");
     rw_put_row(&world, 2 | 4, 0, 1, "live@3");
-    struct base_read cmd = rw_command(&world, LIB_PARTITIONS);
+    struct model_read cmd = rw_command(&world, LIB_PARTITIONS);
     cmd.filters = &filter;
     cmd.filter_count = 1;
     rw_alive(&world, 2, false);
@@ -225,19 +225,19 @@ END_TEST
 
 static void print_page(const struct base_buf *page, bool reversed)
 {
-    struct base_source *source;
-    struct base_partition part;
-    struct base_item item;
+    struct model_source *source;
+    struct model_partition part;
+    struct model_item item;
     struct base_buf text;
     base_buf_init(&text, 1 << 16);
-    ck_assert_int_eq(base_page_open_source(base_buf_view(page), reversed, NULL, &source, NULL),
+    ck_assert_int_eq(model_page_open_source(base_buf_view(page), reversed, NULL, &source, NULL),
                      BASE_OK);
     while (source->ops->partition(source, &part, NULL) == BASE_OK && part.pkey.len) {
         base_buf_reset(&text);
         row_print(part.static_row, &text);
         printf("partition del %lld/%lld [%s]\n", (long long)part.deletion.ts,
                (long long)part.deletion.local_s, text.data);
-        while (source->ops->next(source, &item, NULL) == BASE_OK && item.kind != BASE_ITEM_END) {
+        while (source->ops->next(source, &item, NULL) == BASE_OK && item.kind != MODEL_ITEM_END) {
             base_buf_reset(&text);
             row_print(item.row, &text);
             printf("  %.*s%02x before %lld/%lld after %lld/%lld %s\n", (int)item.ckey.len - 1,
@@ -263,8 +263,8 @@ START_TEST(a_repair_makes_replicas_equal)
             .nodes = 3, .rf = 3, .page_size_bytes = below(&rng, 2) ? 1 + below(&rng, 300) : 0};
         rw_init(&world, &options, rng_u64(&rng));
         random_content(&rng);
-        struct base_read cmd = rw_command(&world, LIB_PARTITIONS);
-        struct base_range ranges[2];
+        struct model_read cmd = rw_command(&world, LIB_PARTITIONS);
+        struct model_range ranges[2];
         struct rw_result r;
         lib_slices_random(&rng, ranges, &cmd.slices);
         cmd.reversed = below(&rng, 2);
@@ -275,10 +275,10 @@ START_TEST(a_repair_makes_replicas_equal)
         struct base_buf pages[3];
         for (size_t i = 0; i < 3; i++) {
             const struct lib_store *store = &world.nodes[i].store;
-            struct base_source *source = lib_store_read(&store, 1, &cmd, INT64_MIN);
+            struct model_source *source = lib_store_read(&store, 1, &cmd, INT64_MIN);
             base_buf_init(&pages[i], 1 << 20);
-            ck_assert_int_eq(base_page_write(source, cmd.reversed, cmd.now_s, INT64_MIN,
-                                             &BASE_PAGE_LIMITS_NONE, &pages[i], NULL),
+            ck_assert_int_eq(model_page_write(source, cmd.reversed, cmd.now_s, INT64_MIN,
+                                              &MODEL_PAGE_LIMITS_NONE, &pages[i], NULL),
                              BASE_OK);
             source->ops->close(source);
             if (!base_slice_equal(base_buf_view(&pages[i]), base_buf_view(&pages[0]))) {

@@ -24,7 +24,7 @@ START_TEST(a_digest_match_is_one_page_and_a_digest)
     struct rw_result r;
     rw_init(&world, &three, 1);
     rw_put_row(&world, 7, 0, 0, "live@3 4=a@3");
-    struct base_read cmd = rw_command(&world, 0);
+    struct model_read cmd = rw_command(&world, 0);
     rw_read(&world, 0, &cmd, BASE_CL_QUORUM, 100, &r);
     ck_assert_uint_eq(r.outcome.received, 2);
     ck_assert_uint_eq(r.outcome.required, 2);
@@ -53,7 +53,7 @@ START_TEST(a_mismatch_is_merged_and_repaired_before_the_answer)
     rw_put_row(&world, 7, 0, 0, "live@3 4=a@3 5=b@3");
     rw_put_row(&world, 2, 0, 0, "4=A@5");
     rw_put_row(&world, 4, 0, 1, "live@4 4=c@4");
-    struct base_read cmd = rw_command(&world, 0);
+    struct model_read cmd = rw_command(&world, 0);
     rw_read(&world, 0, &cmd, BASE_CL_ALL, 100, &r);
     rw_expect_text(&r, "0/a [] live@3 4=A@5 5=b@3\n0/b [] live@4 4=c@4\n");
     for (unsigned i = 0; i < 3; i++) { /* every replica has all rows now */
@@ -94,7 +94,7 @@ START_TEST(a_serial_read_is_of_one_moment)
         o.read_repair = options[i / 3];
         rw_init(&world, &o, 2);
         world.outside = write_between_answers;
-        struct base_read cmd = rw_command(&world, 0);
+        struct model_read cmd = rw_command(&world, 0);
         rw_read(&world, 0, &cmd, levels[i % 3], 100, &r);
         ck_assert_ptr_null(world.outside);
         rw_expect_text(&r, i % 3 ? "0/a [] live@3 4=a@3\n0/b [] live@4 4=b@4\n"
@@ -109,7 +109,7 @@ START_TEST(a_repair_that_is_not_acknowledged_is_a_timeout)
     struct rw_result r;
     rw_init(&world, &three, 3);
     rw_put_row(&world, 1, 0, 0, "live@3 4=a@3");
-    struct base_read cmd = rw_command(&world, 0);
+    struct model_read cmd = rw_command(&world, 0);
     world.nodes[1].repairs_silent = world.nodes[2].repairs_silent = true;
     rw_read(&world, 0, &cmd, BASE_CL_QUORUM, 100, &r);
     rw_expect_failure(&r, BASE_E_TIMEOUT, "read repair");
@@ -141,7 +141,7 @@ START_TEST(a_full_replica_is_replaced_in_a_repair)
                 world.pending_percent = wait * 50;
                 rw_put_row(&world, has, 0, 0, "live@3 4=a@3");
                 world.nodes[full].write_rc = BASE_E_NOSPACE;
-                struct base_read cmd = rw_command(&world, 0);
+                struct model_read cmd = rw_command(&world, 0);
                 for (unsigned k = 0, seen = 0; k < 6; k++) { /* once seen, always seen */
                     rw_read(&world, k % 3, &cmd, BASE_CL_QUORUM, 100, &r);
                     ck_assert_msg(r.outcome.rc == BASE_OK, "%s", r.outcome.err.text);
@@ -156,7 +156,7 @@ START_TEST(a_full_replica_is_replaced_in_a_repair)
     rw_init(&world, &three, 3);
     rw_put_row(&world, 1, 0, 0, "live@3 4=a@3");
     world.nodes[2].write_rc = BASE_E_NOSPACE;
-    struct base_read cmd = rw_command(&world, 0);
+    struct model_read cmd = rw_command(&world, 0);
     rw_read(&world, 0, &cmd, BASE_CL_ALL, 100, &r);
     rw_expect_failure(&r, BASE_E_TIMEOUT, "no space left");
     rw_fini(&world);
@@ -174,12 +174,12 @@ START_TEST(tombstones_win)
     rw_put_row(&world, 7, 0, 2, "live@3 4=c@3");
     rw_put_row(&world, 1, 0, 0, "del@5/20");
     rw_put_row(&world, 2, 0, 1, "4x@5/20");
-    struct base_range_deletion range = {lib_bound(2, false), lib_bound(5, true), {6, 20}};
-    ck_assert_int_eq(base_mutation_put(&m, lib_table_id, lib_pkey(0), BASE_DELETION_NONE,
-                                       (struct base_slice){0}, &range, 1, NULL, 0),
+    struct model_range_deletion range = {lib_bound(2, false), lib_bound(5, true), {6, 20}};
+    ck_assert_int_eq(model_mutation_put(&m, lib_table_id, lib_pkey(0), MODEL_DELETION_NONE,
+                                        (struct base_slice){0}, &range, 1, NULL, 0),
                      BASE_OK);
     rw_put(&world, 4, base_buf_view(&m));
-    struct base_read cmd = rw_command(&world, 0);
+    struct model_read cmd = rw_command(&world, 0);
     for (unsigned round = 0; round < 2; round++) {
         cmd.reversed = round;
         rw_read(&world, 0, &cmd, BASE_CL_ALL, 100, &r);
@@ -187,8 +187,9 @@ START_TEST(tombstones_win)
     }
     ck_assert_uint_eq(repl_get_stats(world.nodes[0].repl)->digest_mismatches, 1);
     base_buf_reset(&m);
-    ck_assert_int_eq(base_mutation_put(&m, lib_table_id, lib_pkey(0), (struct base_deletion){9, 21},
-                                       (struct base_slice){0}, NULL, 0, NULL, 0),
+    ck_assert_int_eq(model_mutation_put(&m, lib_table_id, lib_pkey(0),
+                                        (struct model_deletion){9, 21}, (struct base_slice){0},
+                                        NULL, 0, NULL, 0),
                      BASE_OK);
     rw_put(&world, 2, base_buf_view(&m));
     rw_read(&world, 2, &cmd, BASE_CL_ALL, 100, &r);
@@ -211,7 +212,7 @@ START_TEST(no_read_is_short)
     for (uint32_t k = 0; k < 4; k++)
         rw_put_row(&world, 2, 0, k, "del@5/20");
     rw_alive(&world, 2, false);
-    struct base_read cmd = rw_command(&world, 0);
+    struct model_read cmd = rw_command(&world, 0);
     cmd.row_limit = 2;
     rw_read(&world, 0, &cmd, BASE_CL_QUORUM, 2, &r);
     ck_assert_uint_eq(r.empty_pages, 0);
@@ -228,8 +229,8 @@ START_TEST(row_limit_grows_past_outdated_rows)
     const bool is_range = _i & 1, is_indexed = _i & 2, is_reversed = !is_range && (_i & 4);
     const uint32_t count = is_range ? LIB_PARTITIONS * LIB_KEYS : LIB_KEYS,
                    last = is_reversed ? 0 : count - 1;
-    const struct base_filter filter = {
-        .column = 4, .op = BASE_FILTER_EQ, .operand = BASE_SLICE_LIT("x")};
+    const struct model_filter filter = {
+        .column = 4, .op = MODEL_FILTER_EQ, .operand = BASE_SLICE_LIT("x")};
     const struct rw_options options = {.nodes = 2,
                                        .rf = 2,
                                        .speculative_retry = "NONE",
@@ -242,7 +243,7 @@ START_TEST(row_limit_grows_past_outdated_rows)
         if (i != last)
             rw_put_row(&world, 2, i / LIB_KEYS, i % LIB_KEYS, is_indexed ? "4=y@5" : "del@5/20");
     }
-    struct base_read cmd = rw_command(&world, is_range ? ALL_PARTITIONS : 0);
+    struct model_read cmd = rw_command(&world, is_range ? ALL_PARTITIONS : 0);
     cmd.filters = &filter;
     cmd.filter_count = is_indexed;
     cmd.reversed = is_reversed;
@@ -266,8 +267,9 @@ START_TEST(a_stale_replica_does_not_pass_a_filter)
     rw_put_row(&world, 2, 0, 0, "4=y@5");
     rw_put_row(&world, 3, 0, 1, "live@3 4=y@3");
     rw_put_row(&world, 2, 0, 1, "4=x@5");
-    struct base_filter filter = {.column = 4, .op = BASE_FILTER_EQ, .operand = BASE_SLICE_LIT("x")};
-    struct base_read cmd = rw_command(&world, 0);
+    struct model_filter filter = {
+        .column = 4, .op = MODEL_FILTER_EQ, .operand = BASE_SLICE_LIT("x")};
+    struct model_read cmd = rw_command(&world, 0);
     cmd.filters = &filter;
     cmd.filter_count = 1;
     cmd.row_limit = 1;
@@ -288,7 +290,7 @@ START_TEST(a_range_read_returns_what_precedes_a_failure)
         rw_alive(&world, dead, false);
         for (uint32_t p = 0; p < LIB_PARTITIONS; p++)
             rw_put_row(&world, rw_replicas_of(&world, lib_pkey(p)), p, 0, "live@3 4=x@3");
-        struct base_read cmd = rw_command(&world, ALL_PARTITIONS);
+        struct model_read cmd = rw_command(&world, ALL_PARTITIONS);
         rw_read(&world, 0, &cmd, BASE_CL_ONE, 100, &r);
         pages += r.pages;
         rw_expect_failure(&r, BASE_E_UNAVAILABLE, "Cannot achieve");
@@ -306,7 +308,7 @@ START_TEST(slow_replica_triggers_speculative_retry)
     rw_init(&world, &options, 7);
     rw_put_row(&world, 7, 0, 0, "live@3 4=a@3");
     world.nodes[1].delay_ns = world.nodes[2].delay_ns = 0;
-    struct base_read cmd = rw_command(&world, 0);
+    struct model_read cmd = rw_command(&world, 0);
     rw_read(&world, 0, &cmd, BASE_CL_QUORUM, 100, &r);
     rw_result_fini(&r);
     size_t asked = world.nodes[1].digests ? 1 : 2;
@@ -340,7 +342,7 @@ START_TEST(scan_avoids_a_silent_replica)
         for (uint32_t p = 0; p < LIB_PARTITIONS; p++)
             rw_put_row(&world, rw_replicas_of(&world, lib_pkey(p)), p, 0, "live@3 4=a@3");
         world.nodes[silent].silent = true;
-        struct base_read cmd = rw_command(&world, ALL_PARTITIONS);
+        struct model_read cmd = rw_command(&world, ALL_PARTITIONS);
         rw_expect(&world, 15, &cmd, &text);
         const uint64_t before = base_clock_mono(&world.clock.base).ns;
         rw_read(&world, 0, &cmd, _i ? BASE_CL_QUORUM : BASE_CL_ONE, 100, &r);
@@ -357,7 +359,7 @@ START_TEST(a_dead_replica_is_replaced_or_missed)
     struct rw_result r;
     rw_init(&world, &three, 8);
     rw_put_row(&world, 7, 0, 0, "live@3 4=a@3");
-    struct base_read cmd = rw_command(&world, 0);
+    struct model_read cmd = rw_command(&world, 0);
     world.nodes[1].refuses = true; /* not yet marked down */
     for (unsigned i = 0; i < 2; i++) {
         rw_read(&world, 0, &cmd, BASE_CL_QUORUM, 100, &r);
@@ -380,7 +382,7 @@ START_TEST(a_damaged_replica_is_named_or_replaced)
     struct rw_result r;
     rw_init(&world, &three, 9);
     rw_put_row(&world, 7, 0, 0, "live@3 4=a@3");
-    struct base_read cmd = rw_command(&world, 0);
+    struct model_read cmd = rw_command(&world, 0);
     world.nodes[0].store_rc = BASE_E_CORRUPT;
     rw_read(&world, 0, &cmd, BASE_CL_QUORUM, 100, &r);
     rw_expect_text(&r, "0/a [] live@3 4=a@3\n");
@@ -406,7 +408,7 @@ START_TEST(replies_may_be_garbage)
             rw_put_row(&world, k % 2 ? 7 : 3, 0, k, "live@3 4=a@3 6[p]=x@4");
         world.nodes[1].corrupt = true;
         world.nodes[2].corrupt = round % 2;
-        struct base_read cmd = rw_command(&world, round % 3 ? 0 : ALL_PARTITIONS);
+        struct model_read cmd = rw_command(&world, round % 3 ? 0 : ALL_PARTITIONS);
         rw_read(&world, 0, &cmd, BASE_CL_QUORUM, 1 + round % 4, &r);
         rw_result_fini(&r);
         ck_assert(repl_is_idle(world.nodes[0].repl));
@@ -419,7 +421,7 @@ START_TEST(read_at_any_is_rejected)
 {
     struct rw_result r;
     rw_init(&world, &three, 10);
-    struct base_read cmd = rw_command(&world, 0);
+    struct model_read cmd = rw_command(&world, 0);
     rw_read(&world, 0, &cmd, BASE_CL_ANY, 100, &r);
     rw_expect_failure(&r, BASE_E_INVALID, "ANY");
     rw_fini(&world);
@@ -437,9 +439,9 @@ START_TEST(a_replica_checks_what_it_is_asked)
     while (rw_is_replica(&world, node_index, lib_pkey(1)))
         node_index++;
     for (unsigned i = 0; i < 4; i++) {
-        struct base_command request = {
+        struct model_command request = {
             .cmd = rw_command(&world, i == 0 || i == 3 ? 1 : ALL_PARTITIONS),
-            .limits = BASE_PAGE_LIMITS_NONE,
+            .limits = MODEL_PAGE_LIMITS_NONE,
             .truncated_us = INT64_MIN};
         struct repli_replica_read *r;
         struct base_arena arena;
@@ -452,7 +454,7 @@ START_TEST(a_replica_checks_what_it_is_asked)
                 node_index = (node_index + 1) % 5;
         }
         base_buf_reset(&body);
-        ck_assert_int_eq(base_command_encode(&request, &body), BASE_OK);
+        ck_assert_int_eq(model_command_encode(&request, &body), BASE_OK);
         repli_event_begin(world.nodes[node_index].repl);
         enum repl_progress answer = repli_replica_read_start(
             world.nodes[node_index].repl, base_buf_view(&body), false, NULL, NULL, &r);
@@ -460,9 +462,9 @@ START_TEST(a_replica_checks_what_it_is_asked)
         ck_assert_int_eq(r->rc, BASE_E_STALE);
         repli_replica_read_release(world.nodes[node_index].repl, r);
         for (size_t len = 0; len < body.len; len++) { /* every truncation */
-            struct base_command decoded;
+            struct model_command decoded;
             ck_assert_int_eq(
-                base_command_decode(base_slice(body.data, len), &arena, &decoded, NULL),
+                model_command_decode(base_slice(body.data, len), &arena, &decoded, NULL),
                 BASE_E_CORRUPT);
         }
         repli_event_end(world.nodes[node_index].repl);
@@ -489,18 +491,18 @@ START_TEST(wide_partitions_come_in_pages)
     base_buf_init(&m, 1 << 16);
     base_buf_init(&row, 1 << 16);
     row_parse("3=s@4", &row);
-    ck_assert_int_eq(base_mutation_put(&m, lib_table_id, lib_pkey(0), BASE_DELETION_NONE,
-                                       base_buf_view(&row), NULL, 0, NULL, 0),
+    ck_assert_int_eq(model_mutation_put(&m, lib_table_id, lib_pkey(0), MODEL_DELETION_NONE,
+                                        base_buf_view(&row), NULL, 0, NULL, 0),
                      BASE_OK);
     rw_put(&world, 6, base_buf_view(&m));
-    struct base_range slices[3] = {
+    struct model_range slices[3] = {
         {lib_ckey(0), lib_ckey(1)}, {lib_ckey(3), lib_ckey(3)}, {lib_ckey(4), lib_bound(5, true)}};
     for (unsigned round = 0; round < 24; round++) {
-        struct base_read cmd = rw_command(&world, 0);
+        struct model_read cmd = rw_command(&world, 0);
         struct rw_result r;
         cmd.reversed = round % 2;
         if (round % 4 > 1)
-            cmd.slices = (struct base_slices){slices, 3};
+            cmd.slices = (struct model_slices){slices, 3};
         rw_read(&world, round % 3, &cmd, BASE_CL_QUORUM, 1 + round / 4, &r);
         rw_expect(&world, 7, &cmd, &text);
         ck_assert_uint_gt(r.pages, 1);
@@ -524,7 +526,7 @@ START_TEST(tombstones_are_walked_through)
     for (uint32_t k = 0; k + 1 < LIB_KEYS; k++)
         rw_put_row(&world, 7, 0, k, "del@5/20");
     rw_put_row(&world, 7, 0, LIB_KEYS - 1, "live@3 4=a@3");
-    struct base_read cmd = rw_command(&world, 0);
+    struct model_read cmd = rw_command(&world, 0);
     rw_read(&world, 0, &cmd, BASE_CL_QUORUM, 100, &r);
     ck_assert_uint_eq(r.pages, 1);
     rw_expect_text(&r, "0/f [] live@3 4=a@3\n");
@@ -553,7 +555,7 @@ START_TEST(reads_end_at_any_time)
             for (uint32_t k = 0; k < LIB_KEYS; k++)
                 rw_put_row(&world, 1u << (p + k) % 4, p, k, "live@3 4=a@3");
         }
-        struct base_read cmd = rw_command(&world, round % 2 ? 0 : ALL_PARTITIONS);
+        struct model_read cmd = rw_command(&world, round % 2 ? 0 : ALL_PARTITIONS);
         bool done = false;
         struct repl_read read = {.cmd = &cmd,
                                  .table = world.table,
@@ -579,7 +581,7 @@ END_TEST
 START_TEST(a_node_that_stops_ends_its_reads)
 {
     rw_init(&world, &three, 15);
-    struct base_read cmd = rw_command(&world, 0);
+    struct model_read cmd = rw_command(&world, 0);
     bool done = false;
     struct repl_read read = {.cmd = &cmd,
                              .table = world.table,
@@ -599,7 +601,7 @@ END_TEST
 START_TEST(a_coordinator_that_is_behind_tries_again)
 {
     for (unsigned round = 0; round < 6; round++) {
-        struct base_read cmd;
+        struct model_read cmd;
         bool done = false, range = round % 2;
         rw_init(&world, &three, 16);
         rw_put_row(&world, 7, 0, 0, "live@3 4=a@3");
@@ -636,7 +638,7 @@ START_TEST(empty_ranges_are_walked_many_at_once)
     struct rw_options options = {.nodes = 5, .rf = 2, .tokens = 16, .speculative_retry = "NONE"};
     struct rw_result r;
     rw_init(&world, &options, 17);
-    struct base_read cmd = rw_command(&world, ALL_PARTITIONS);
+    struct model_read cmd = rw_command(&world, ALL_PARTITIONS);
     uint64_t before = base_clock_mono(&world.clock.base).ns;
     rw_read(&world, 0, &cmd, BASE_CL_ALL, 100, &r);
     rw_expect_text(&r, "");
@@ -679,7 +681,7 @@ START_TEST(ranges_are_split_when_replicas_die)
         }
         dead = 1;
         world.between_pages = another_dies;
-        struct base_read cmd = rw_command(&world, ALL_PARTITIONS);
+        struct model_read cmd = rw_command(&world, ALL_PARTITIONS);
         rw_expect(&world, 15, &cmd, &text);
         rw_read(&world, 0, &cmd, BASE_CL_ONE, 1 + below(&world.rng, 4), &r);
         ck_assert_uint_gt(r.pages, 5);
@@ -700,8 +702,8 @@ START_TEST(full_ranges_are_asked_one_by_one)
         for (uint32_t k = 0; k < LIB_KEYS; k++)
             rw_put_row(&world, 7, p, k, "live@3 4=a@3");
     }
-    struct base_read cmd = rw_command(&world, ALL_PARTITIONS);
-    cmd.token_after = base_token_get(lib_pkey(0).data) - 1;
+    struct model_read cmd = rw_command(&world, ALL_PARTITIONS);
+    cmd.token_after = model_token_get(lib_pkey(0).data) - 1;
     cmd.row_limit = 2;
     rw_read(&world, 0, &cmd, BASE_CL_ONE, 2, &r);
     unsigned asked = 0;

@@ -5,8 +5,8 @@
 
 #include "base/consistency.h"
 #include "base/health/degraded.h"
-#include "model/row/condition.h"
 #include "lsm/fence.h"
+#include "model/row/condition.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
 #include "tests/sim/cluster_corrupt.h"
@@ -287,8 +287,8 @@ static void change_member(size_t coordinator, enum ring_change_kind kind, size_t
     const struct ring_change change = {.kind = kind, .host_id = w.nodes[node].host_id};
     base_buf_init(&topology, 1000);
     ck_assert_int_eq(ring_change_encode(&change, &topology), BASE_OK);
-    wt_change(coordinator, &(struct base_change){.kind = BASE_CHANGE_TOPOLOGY,
-                                                 .topology = base_buf_view(&topology)});
+    wt_change(coordinator, &(struct model_change){.kind = MODEL_CHANGE_TOPOLOGY,
+                                                  .topology = base_buf_view(&topology)});
     base_buf_fini(&topology);
 }
 
@@ -573,11 +573,11 @@ static void begin_insert(struct wt_write *write, size_t coordinator, int k, cons
     wt_write_init(write, commit_level);
     wt_add(write, coordinator, k, 1, v, ts);
     struct base_reader in = base_reader(base_buf_view(&write->mutations));
-    struct base_mutation m;
+    struct model_mutation m;
     struct base_slice ckey, row;
-    ck_assert(base_mutation_decode(&in, &m) && base_mutation_next_row(&m.rows, &ckey, &row));
+    ck_assert(model_mutation_decode(&in, &m) && model_mutation_next_row(&m.rows, &ckey, &row));
     ck_assert_int_eq(base_buf_put_varint(&write->condition, 1), BASE_OK);
-    ck_assert_int_eq(base_condition_put_row(&write->condition, BASE_CONDITION_NOT_EXISTS, ckey),
+    ck_assert_int_eq(model_condition_put_row(&write->condition, MODEL_CONDITION_NOT_EXISTS, ckey),
                      BASE_OK);
     write->write.spec.condition = base_buf_view(&write->condition);
     write->write.spec.local_serial = is_local_serial;

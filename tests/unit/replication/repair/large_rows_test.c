@@ -17,7 +17,7 @@ enum { MESSAGE_BYTES = 1024, PARTITIONS = 40, LARGE_PARTITIONS = 2, ELEMENTS = 6
 enum { STATIC_COLUMN = 3, MAP_COLUMN = 4 };
 
 static struct base_arena arena;
-static struct base_table *table;
+static struct model_table *table;
 static struct rng rng;
 static struct base_slice ckey;
 static struct partition {
@@ -48,7 +48,7 @@ static struct base_buf encode_int(uint32_t n)
     uint8_t value[4];
     bool exact = true;
     base_put_be32(value, n);
-    ck_ok(base_ckey_put(table->columns[1].type, false, base_slice(value, 4), &key, &exact, &err),
+    ck_ok(model_ckey_put(table->columns[1].type, false, base_slice(value, 4), &key, &exact, &err),
           err);
     return key;
 }
@@ -60,17 +60,17 @@ static void begin(const struct wt_options *options)
     base_arena_init(&arena);
     table =
         make_table(&arena, "wt", "large", "p k int; c c int; s s map<int,text>; r m map<int,text>");
-    cluster_world_change(&w, &(struct base_change){.kind = BASE_CHANGE_TABLE_CREATE,
-                                                   .keyspace = table->keyspace,
-                                                   .name = table->name,
-                                                   .table_new = table,
-                                                   .table_id = table->id});
+    cluster_world_change(&w, &(struct model_change){.kind = MODEL_CHANGE_TABLE_CREATE,
+                                                    .keyspace = table->keyspace,
+                                                    .name = table->name,
+                                                    .table_new = table,
+                                                    .table_id = table->id});
     struct base_buf key = encode_int(0);
-    ck_assert_int_eq(base_ckey_end(BASE_KEY_AT, &key), BASE_OK);
+    ck_assert_int_eq(model_ckey_end(MODEL_KEY_AT, &key), BASE_OK);
     ckey = base_buf_view(&key);
     for (uint8_t k = 0; k < PARTITIONS; k++) {
         key = new_buffer();
-        ck_assert_int_eq(base_pkey_put(base_slice((uint8_t[4]){0, 0, 0, k}, 4), &key), BASE_OK);
+        ck_assert_int_eq(model_pkey_put(base_slice((uint8_t[4]){0, 0, 0, k}, 4), &key), BASE_OK);
         model[k] = (struct partition){.pkey = base_buf_view(&key)};
     }
     for (size_t node = 0; node < options->nodes; node++)
@@ -90,7 +90,7 @@ static struct base_slice merge(struct base_slice a, struct base_slice b)
     const struct base_slice versions[] = {a.len ? a : b, b.len ? b : a};
     struct base_buf merged = new_buffer();
     if (versions[0].len)
-        ck_assert_int_eq(base_row_merge(versions, 2, BASE_DELETION_NONE, &merged), BASE_OK);
+        ck_assert_int_eq(model_row_merge(versions, 2, MODEL_DELETION_NONE, &merged), BASE_OK);
     return base_buf_view(&merged);
 }
 
@@ -98,27 +98,27 @@ static struct base_slice merge(struct base_slice a, struct base_slice b)
 static void write_element(size_t k, bool is_static)
 {
     struct base_buf row = new_buffer(), path = encode_int((uint32_t)rng_below(&rng, ELEMENTS));
-    struct base_row_builder b;
+    struct model_row_builder b;
     char value[100];
     memset(value, 'a' + (int)rng_below(&rng, 26), sizeof value);
-    const struct base_cell cell = {.column = is_static ? STATIC_COLUMN : MAP_COLUMN,
-                                   .flags = rng_one_in(&rng, 10) ? BASE_CELL_DEAD : 0,
-                                   .ts = cluster_node_timestamp(&w.nodes[0]),
-                                   .local_s = base_clock_wall_s(&w.nodes[0].clock.base),
-                                   .path = base_buf_view(&path),
-                                   .value = base_slice(value, sizeof value)};
-    ck_assert(base_row_begin(&b, &row, cell.ts) == BASE_OK &&
-              base_row_put_cell(&b, &cell) == BASE_OK);
-    base_row_end(&b);
-    const struct base_mutation_row_part part = {ckey, base_buf_view(&row)};
+    const struct model_cell cell = {.column = is_static ? STATIC_COLUMN : MAP_COLUMN,
+                                    .flags = rng_one_in(&rng, 10) ? MODEL_CELL_DEAD : 0,
+                                    .ts = cluster_node_timestamp(&w.nodes[0]),
+                                    .local_s = base_clock_wall_s(&w.nodes[0].clock.base),
+                                    .path = base_buf_view(&path),
+                                    .value = base_slice(value, sizeof value)};
+    ck_assert(model_row_begin(&b, &row, cell.ts) == BASE_OK &&
+              model_row_put_cell(&b, &cell) == BASE_OK);
+    model_row_end(&b);
+    const struct model_mutation_row_part part = {ckey, base_buf_view(&row)};
     for (int rc = BASE_E_TIMEOUT, tries = 0; rc != BASE_OK; tries++) {
         struct wt_write t;
         ck_assert_int_lt(tries, 100);
         wt_write_init(&t, BASE_CL_QUORUM);
-        ck_assert_int_eq(base_mutation_put(&t.mutations, table->id, model[k].pkey,
-                                           BASE_DELETION_NONE,
-                                           is_static ? part.row : (struct base_slice){0}, NULL, 0,
-                                           &part, !is_static),
+        ck_assert_int_eq(model_mutation_put(&t.mutations, table->id, model[k].pkey,
+                                            MODEL_DELETION_NONE,
+                                            is_static ? part.row : (struct base_slice){0}, NULL, 0,
+                                            &part, !is_static),
                          BASE_OK);
         t.write.spec.mutation_count = 1;
         wt_begin(&t, 0);
@@ -141,23 +141,23 @@ static void write_without(size_t node, bool has_statics)
     wt_settle();
 }
 
-static struct base_read make_read(size_t node, size_t k)
+static struct model_read make_read(size_t node, size_t k)
 {
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_read cmd = MODEL_READ_INIT;
     cluster_node_sync_clock(&w.nodes[node]);
     cmd.table_id = table->id;
     cmd.pkey = model[k].pkey;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.now_s = base_clock_wall_s(&w.nodes[node].clock.base);
     return cmd;
 }
 
 /* Returns whether `source`, which it closes, has partition `k` of the model. */
-static bool matches_model(struct base_source *source, size_t k)
+static bool matches_model(struct model_source *source, size_t k)
 {
     static const struct base_slice none;
-    struct base_partition partition;
-    struct base_item item = {0};
+    struct model_partition partition;
+    struct model_item item = {0};
     struct base_err err;
     ck_ok(source->ops->partition(source, &partition, &err), err);
     if (partition.pkey.len)
@@ -171,8 +171,8 @@ static bool matches_model(struct base_source *source, size_t k)
 
 static bool is_stored(size_t node, size_t k)
 {
-    const struct base_read cmd = make_read(node, k);
-    struct base_source *source;
+    const struct model_read cmd = make_read(node, k);
+    struct model_source *source;
     struct base_err err;
     ck_ok(cluster_store_read(&w.nodes[node], &cmd, &source, &err), err);
     return matches_model(source, k);
@@ -207,15 +207,15 @@ static void end_repair(struct repl_repair *repair)
 /* Reads a partition through `node`, and returns the result code. A result must match the model. */
 static int read_partition(size_t node, size_t k, int consistency)
 {
-    const struct base_read cmd = make_read(node, k);
+    const struct model_read cmd = make_read(node, k);
     struct repl_read read = {
         .cmd = &cmd, .table = table, .consistency = consistency, .done = end_read};
-    struct base_source *page;
+    struct model_source *page;
     struct base_err err;
     repl_read_start(w.nodes[node].repl, &read);
     wait_for_end();
     if (read.outcome.rc == BASE_OK) {
-        ck_ok(base_page_open_source(read.page, false, NULL, &page, &err), err);
+        ck_ok(model_page_open_source(read.page, false, NULL, &page, &err), err);
         ck_assert(matches_model(page, k));
     }
     repl_read_close(w.nodes[node].repl, &read);
@@ -297,7 +297,7 @@ START_TEST(repair_skips_and_reports_a_bad_partition)
     begin(&(struct wt_options){.nodes = 3, .rf = 3, .tune = without_pieces});
     write_without(2, false);
     const struct repl_outcome outcome = repair((size_t)_i, false);
-    const int64_t a = base_token_get(model[0].pkey.data), b = base_token_get(model[1].pkey.data);
+    const int64_t a = model_token_get(model[0].pkey.data), b = model_token_get(model[1].pkey.data);
     char expected[100];
     snprintf(expected, sizeof expected, "wt.large: tokens (%" PRId64 ", %" PRId64 "]",
              (a < b ? a : b) - 1, a < b ? a : b);

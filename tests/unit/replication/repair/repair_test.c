@@ -4,8 +4,8 @@
 #include "tests/unit/replication/write/write_lib.h"
 
 #include "base/consistency.h"
-#include "model/schema/schema.h"
 #include "lsm/lsm.h"
+#include "model/schema/schema.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 
@@ -321,8 +321,8 @@ static void leave_out(struct base_uuid host_id)
         ring_change_encode(&(struct ring_change){.kind = RING_CHANGE_EXCLUDE, .host_id = host_id},
                            &bytes),
         BASE_OK);
-    wt_change(
-        0, &(struct base_change){.kind = BASE_CHANGE_TOPOLOGY, .topology = base_buf_view(&bytes)});
+    wt_change(0, &(struct model_change){.kind = MODEL_CHANGE_TOPOLOGY,
+                                        .topology = base_buf_view(&bytes)});
     base_buf_fini(&bytes);
 }
 

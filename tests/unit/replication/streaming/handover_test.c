@@ -16,16 +16,16 @@ static void disable_hints(struct cluster_options *o)
 /* Sets NetworkTopologyStrategy with these factors, through node 1. */
 static void set_factors(const char *dc1, const char *dc2)
 {
-    const struct base_option options[] = {
+    const struct model_option options[] = {
         {BASE_SLICE_LIT("class"), BASE_SLICE_LIT("NetworkTopologyStrategy")},
         {BASE_SLICE_LIT("dc1"), base_slice_str(dc1)},
         {BASE_SLICE_LIT("dc2"), base_slice_str(dc2)}};
-    const struct base_keyspace keyspace = {.name = wt_table->keyspace,
-                                           .replication = {options, BASE_COUNT(options)},
-                                           .durable_writes = true};
-    wt_change(1, &(struct base_change){.kind = BASE_CHANGE_KEYSPACE_ALTER,
-                                       .keyspace = keyspace.name,
-                                       .keyspace_new = &keyspace});
+    const struct model_keyspace keyspace = {.name = wt_table->keyspace,
+                                            .replication = {options, BASE_COUNT(options)},
+                                            .durable_writes = true};
+    wt_change(1, &(struct model_change){.kind = MODEL_CHANGE_KEYSPACE_ALTER,
+                                        .keyspace = keyspace.name,
+                                        .keyspace_new = &keyspace});
 }
 
 static bool is_still(struct cluster_world *world, void *ctx)

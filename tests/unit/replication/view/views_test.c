@@ -5,9 +5,9 @@
 
 #include "base/clock.h"
 #include "base/consistency.h"
+#include "lsm/fence.h"
 #include "model/row/mutation.h"
 #include "model/type/key.h"
-#include "lsm/fence.h"
 #include "replication/core/core.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"
@@ -118,9 +118,9 @@ static void write_one(struct write *t)
     while (t->mutations.len == 0)
         vl_draw_write(&t->mutations);
     t->done = false;
-    t->write.spec = (struct base_write){.mutations = base_buf_view(&t->mutations),
-                                        .mutation_count = 1,
-                                        .consistency = levels[rng_below(&vl.rng, 3)]};
+    t->write.spec = (struct model_write){.mutations = base_buf_view(&t->mutations),
+                                         .mutation_count = 1,
+                                         .consistency = levels[rng_below(&vl.rng, 3)]};
     t->write.done = write_done;
     cluster_node_sync_clock(node);
     repl_write_start(node->repl, &t->write);
@@ -177,7 +177,7 @@ static bool has_ended(struct cluster_world *world, void *ctx)
 }
 
 /* Repairs one table, or the whole keyspace if `of` is NULL. */
-static void run_repair(const struct base_table *of, bool full)
+static void run_repair(const struct model_table *of, bool full)
 {
     for (size_t i = 0; i < NODES; i++) {
         struct repl_repair r = {.keyspace = BASE_SLICE_LIT("lab"),
@@ -245,11 +245,11 @@ static bool are_built(struct cluster_world *world, void *ctx)
 {
     (void)ctx;
     for (size_t i = 0; i < NODES; i++) {
-        struct base_read cmd = BASE_READ_INIT;
-        struct base_source *source;
+        struct model_read cmd = MODEL_READ_INIT;
+        struct model_source *source;
         size_t done = 0;
         cmd.table_id = repl_views_table_id;
-        cmd.slices = base_slices_all;
+        cmd.slices = model_slices_all;
         cmd.now_s = 1;
         if (!cluster_node_is_up(&world->nodes[i]))
             return false;
@@ -265,19 +265,19 @@ static bool are_built(struct cluster_world *world, void *ctx)
 /* Comparison. */
 
 /* Merges the live rows in the stores of the first `nodes` nodes. */
-static void read_lines(const struct base_table *of, const struct base_table *view, size_t nodes,
+static void read_lines(const struct model_table *of, const struct model_table *view, size_t nodes,
                        struct vl_lines *out)
 {
-    struct base_source *sources[NODES], *merged;
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_source *sources[NODES], *merged;
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.table_id = of->id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.now_s = vl.now_s;
-    const struct base_merge_options options = {
+    const struct model_merge_options options = {
         .purge = {.now_s = cmd.now_s, .purgeable_ts = INT64_MAX, .live_only = true}};
     for (size_t i = 0; i < nodes; i++)
         ck_ok(cluster_store_read(&w.nodes[i], &cmd, &sources[i], &err), err);
-    ck_ok(base_merge_open(sources, nodes, &options, &merged, &err), err);
+    ck_ok(model_merge_open(sources, nodes, &options, &merged, &err), err);
     vl_read_lines(merged, &cmd, of, view, out);
 }
 
@@ -288,8 +288,8 @@ static void compare(size_t nodes)
     char spec[32];
     snprintf(spec, sizeof spec, "seed %llu", (unsigned long long)seed);
     vl.now_s = base_clock_wall_s(&w.nodes[0].clock.base) + 100; /* after all TTLs have expired */
-    const struct base_schema *now = repl_schema(w.nodes[0].repl);
-    const struct base_table *t = base_schema_table(now, S("lab"), S("t"));
+    const struct model_schema *now = repl_schema(w.nodes[0].repl);
+    const struct model_table *t = model_schema_table(now, S("lab"), S("t"));
     ck_assert_uint_eq(t->view_count, BASE_COUNT(views));
     for (size_t v = 0; v < t->view_count; v++) {
         read_lines(t, t->views[v], NODES, &expected);
@@ -482,7 +482,7 @@ static void stall_other_keyspace(void)
     change_schema("CREATE TABLE other.t (k int PRIMARY KEY)");
     cluster_run(&w, 10 * CLUSTER_S);
     const struct base_uuid id =
-        base_schema_table(repl_schema(w.nodes[0].repl), S("other"), S("t"))->id;
+        model_schema_table(repl_schema(w.nodes[0].repl), S("other"), S("t"))->id;
     for (size_t i = 0; i < NODES; i++)
         ck_ok(lsm_fence_add(w.nodes[i].store, id, INT64_MIN + 1, INT64_MAX, &err), err);
     change_schema("ALTER KEYSPACE other WITH replication = {'class': 'SimpleStrategy', "
@@ -541,19 +541,19 @@ static void write_locally(struct cluster_node *node)
 {
     static struct repl_store_op ops[WRITES];
     struct repl *repl = node->repl;
-    const struct base_keyspace *lab = base_schema_keyspace(repl_schema(repl), S("lab"));
+    const struct model_keyspace *lab = model_schema_keyspace(repl_schema(repl), S("lab"));
     size_t count = WRITES;
     cluster_node_sync_clock(node);
     repli_event_begin(repl);
     for (size_t i = 0; i < count; i++) {
         struct write *t = &writes[i];
-        struct base_mutation m;
+        struct model_mutation m;
         base_buf_init(&t->mutations, 1 << 20);
         while (t->mutations.len == 0)
             vl_draw_write(&t->mutations);
         struct base_reader in = base_reader(base_buf_view(&t->mutations));
-        ck_assert(base_mutation_decode(&in, &m));
-        t->done = !repli_owns(repl, lab, base_token_get(m.pkey.data));
+        ck_assert(model_mutation_decode(&in, &m));
+        t->done = !repli_owns(repl, lab, model_token_get(m.pkey.data));
         ops[i] = (struct repl_store_op){.kind = REPL_STORE_WRITE,
                                         .group = base_buf_view(&t->mutations),
                                         .mutation_count = 1,

@@ -220,11 +220,12 @@ START_TEST(truncated_and_dropped)
 {
     begin(&(struct wt_options){.nodes = 3, .rf = 3}, 2);
     put_many(0, 0, 5, BASE_CL_QUORUM);
-    struct base_change change = {.kind = _i ? BASE_CHANGE_TABLE_DROP : BASE_CHANGE_TABLE_TRUNCATE,
-                                 .keyspace = wt_table->keyspace,
-                                 .name = wt_table->name,
-                                 .table_id = wt_table->id,
-                                 .time_us = cluster_node_timestamp(&w.nodes[0])};
+    struct model_change change = {.kind =
+                                      _i ? MODEL_CHANGE_TABLE_DROP : MODEL_CHANGE_TABLE_TRUNCATE,
+                                  .keyspace = wt_table->keyspace,
+                                  .name = wt_table->name,
+                                  .table_id = wt_table->id,
+                                  .time_us = cluster_node_timestamp(&w.nodes[0])};
     wt_change(0, &change);
     if (!_i)
         put_many(0, 5, 5, BASE_CL_QUORUM);
@@ -258,11 +259,11 @@ START_TEST(truncation_ignores_timestamps)
 {
     begin(&(struct wt_options){.nodes = 3, .rf = 3}, 2);
     put_at(0, cluster_node_timestamp(&w.nodes[0]) + 3600000000);
-    struct base_change change = {.kind = BASE_CHANGE_TABLE_TRUNCATE,
-                                 .keyspace = wt_table->keyspace,
-                                 .name = wt_table->name,
-                                 .table_id = wt_table->id,
-                                 .time_us = cluster_node_timestamp(&w.nodes[0])};
+    struct model_change change = {.kind = MODEL_CHANGE_TABLE_TRUNCATE,
+                                  .keyspace = wt_table->keyspace,
+                                  .name = wt_table->name,
+                                  .table_id = wt_table->id,
+                                  .time_us = cluster_node_timestamp(&w.nodes[0])};
     wt_change(0, &change);
     put_at(1, 1);
     wt_start(2);
@@ -286,11 +287,11 @@ START_TEST(write_after_a_missed_truncation_survives)
         4);
     cluster_node_kill(&w.nodes[2], false);
     wt_isolate(3, true);
-    struct base_change change = {.kind = BASE_CHANGE_TABLE_TRUNCATE,
-                                 .keyspace = wt_table->keyspace,
-                                 .name = wt_table->name,
-                                 .table_id = wt_table->id,
-                                 .time_us = cluster_node_timestamp(&w.nodes[0])};
+    struct model_change change = {.kind = MODEL_CHANGE_TABLE_TRUNCATE,
+                                  .keyspace = wt_table->keyspace,
+                                  .name = wt_table->name,
+                                  .table_id = wt_table->id,
+                                  .time_us = cluster_node_timestamp(&w.nodes[0])};
     wt_change(0, &change);
     cluster_run(&w, 100 * CLUSTER_MS); /* wt_change does not wait for the other replica */
     wt_isolate(3, false);

@@ -18,31 +18,31 @@
 #include "tests/lib/make_table.h"
 
 struct cluster_world w;
-const struct base_table *wt_table;
+const struct model_table *wt_table;
 struct repl_outcome wt_outcome;
 static struct base_arena arena;
 
-static struct base_keyspace *make_keyspace(const struct wt_options *o)
+static struct model_keyspace *make_keyspace(const struct wt_options *o)
 {
     static char factors[8][16], names[8][16];
-    struct base_option *options = base_arena_alloc(&arena, 9 * sizeof *options);
-    struct base_keyspace *ks = base_arena_zalloc(&arena, sizeof *ks);
+    struct model_option *options = base_arena_alloc(&arena, 9 * sizeof *options);
+    struct model_keyspace *ks = base_arena_zalloc(&arena, sizeof *ks);
     unsigned dcs = o->dcs > 1 ? o->dcs : 1;
     size_t n = 0;
     ck_assert(options && ks && dcs <= 8);
-    options[n++] = (struct base_option){
+    options[n++] = (struct model_option){
         BASE_SLICE_LIT("class"),
         base_slice_str(o->dcs > 1 ? "NetworkTopologyStrategy" : "SimpleStrategy")};
     for (unsigned i = 0; i < dcs; i++) {
         snprintf(factors[i], sizeof factors[i], "%u", o->rf);
         snprintf(names[i], sizeof names[i], "dc%u", i + 1);
         options[n++] =
-            (struct base_option){base_slice_str(o->dcs > 1 ? names[i] : "replication_factor"),
-                                 base_slice_str(factors[i])};
+            (struct model_option){base_slice_str(o->dcs > 1 ? names[i] : "replication_factor"),
+                                  base_slice_str(factors[i])};
     }
-    *ks = (struct base_keyspace){.name = BASE_SLICE_LIT("wt"),
-                                 .replication = {options, n},
-                                 .durable_writes = !o->volatile_writes};
+    *ks = (struct model_keyspace){.name = BASE_SLICE_LIT("wt"),
+                                  .replication = {options, n},
+                                  .durable_writes = !o->volatile_writes};
     return ks;
 }
 
@@ -60,26 +60,26 @@ void wt_init(const struct wt_options *o)
     cluster_world_init(&w, &options, NULL);
     cluster_world_form(&w);
     base_arena_init(&arena);
-    struct base_keyspace *ks = make_keyspace(o);
-    struct base_table *table =
+    struct model_keyspace *ks = make_keyspace(o);
+    struct model_table *table =
         make_table(&arena, "wt", "rows",
                    o->counters ? "p k int; c c int; r v counter" : "p k int; c c int; r v text");
     if (o->gc_grace_s)
         table->options.gc_grace_s = o->gc_grace_s < 0 ? 0 : o->gc_grace_s;
-    static struct base_option mode;
-    mode = (struct base_option){BASE_SLICE_LIT(BASE_TOMBSTONE_GC_KEY),
-                                base_slice_str(o->tombstone_gc ? o->tombstone_gc : "")};
+    static struct model_option mode;
+    mode = (struct model_option){BASE_SLICE_LIT(MODEL_TOMBSTONE_GC_KEY),
+                                 base_slice_str(o->tombstone_gc ? o->tombstone_gc : "")};
     if (o->tombstone_gc)
-        table->options.extensions = (struct base_options){&mode, 1};
+        table->options.extensions = (struct model_options){&mode, 1};
     wt_table = table;
-    struct base_change change = {
-        .kind = BASE_CHANGE_KEYSPACE_CREATE, .keyspace = ks->name, .keyspace_new = ks};
+    struct model_change change = {
+        .kind = MODEL_CHANGE_KEYSPACE_CREATE, .keyspace = ks->name, .keyspace_new = ks};
     cluster_world_change(&w, &change);
-    change = (struct base_change){.kind = BASE_CHANGE_TABLE_CREATE,
-                                  .keyspace = table->keyspace,
-                                  .name = table->name,
-                                  .table_new = table,
-                                  .table_id = table->id};
+    change = (struct model_change){.kind = MODEL_CHANGE_TABLE_CREATE,
+                                   .keyspace = table->keyspace,
+                                   .name = table->name,
+                                   .table_new = table,
+                                   .table_id = table->id};
     cluster_world_change(&w, &change);
 }
 
@@ -119,7 +119,7 @@ static bool has_started(struct cluster_world *world, void *ctx)
     return repl_stage(ctx) != REPL_STARTING;
 }
 
-void wt_change(size_t node, struct base_change *change)
+void wt_change(size_t node, struct model_change *change)
 {
     bool done = false;
     struct repl *repl = w.nodes[node].repl;
@@ -146,8 +146,8 @@ void wt_begin_leave(size_t node)
                                                               .host_id = w.nodes[node].host_id},
                                         &topology),
                      BASE_OK);
-    wt_change(0, &(struct base_change){.kind = BASE_CHANGE_TOPOLOGY,
-                                       .topology = base_buf_view(&topology)});
+    wt_change(0, &(struct model_change){.kind = MODEL_CHANGE_TOPOLOGY,
+                                        .topology = base_buf_view(&topology)});
     base_buf_fini(&topology);
 }
 
@@ -219,7 +219,7 @@ static void put_pkey(int k, struct base_buf *out)
     uint8_t value[4];
     base_put_be32(value, (uint32_t)k);
     base_buf_init(out, 256);
-    ck_assert_int_eq(base_pkey_put(base_slice(value, 4), out), BASE_OK);
+    ck_assert_int_eq(model_pkey_put(base_slice(value, 4), out), BASE_OK);
 }
 
 static void put_ckey(int c, struct base_buf *out)
@@ -229,9 +229,9 @@ static void put_ckey(int c, struct base_buf *out)
     bool exact = true;
     base_put_be32(value, (uint32_t)c);
     base_buf_init(out, 256);
-    ck_ok(base_ckey_put(wt_table->columns[1].type, false, base_slice(value, 4), out, &exact, &err),
+    ck_ok(model_ckey_put(wt_table->columns[1].type, false, base_slice(value, 4), out, &exact, &err),
           err);
-    ck_assert_int_eq(base_ckey_end(BASE_KEY_AT, out), BASE_OK);
+    ck_assert_int_eq(model_ckey_end(MODEL_KEY_AT, out), BASE_OK);
 }
 
 /* Appends `row` as a mutation and frees it. */
@@ -240,8 +240,8 @@ static void add_row(struct wt_write *t, int k, int c, struct base_buf *row)
     struct base_buf pkey, ckey;
     put_pkey(k, &pkey);
     put_ckey(c, &ckey);
-    ck_assert_int_eq(base_mutation_put_row(&t->mutations, wt_table->id, base_buf_view(&pkey),
-                                           base_buf_view(&ckey), base_buf_view(row)),
+    ck_assert_int_eq(model_mutation_put_row(&t->mutations, wt_table->id, base_buf_view(&pkey),
+                                            base_buf_view(&ckey), base_buf_view(row)),
                      BASE_OK);
     t->write.spec.mutation_count++;
     base_buf_fini(&pkey);
@@ -252,35 +252,35 @@ static void add_row(struct wt_write *t, int k, int c, struct base_buf *row)
 void wt_add(struct wt_write *t, size_t node, int k, int c, const char *v, int64_t ts)
 {
     struct base_buf row;
-    struct base_row_builder b;
+    struct model_row_builder b;
     base_buf_init(&row, 1 << 20);
     ts = ts ? ts : cluster_node_timestamp(&w.nodes[node]);
-    ck_assert_int_eq(base_row_begin(&b, &row, ts), BASE_OK);
+    ck_assert_int_eq(model_row_begin(&b, &row, ts), BASE_OK);
     if (v) {
-        ck_assert_int_eq(base_row_put_liveness(&b, 0, 0), BASE_OK);
-        ck_assert_int_eq(base_row_put_value(&b, 3, base_slice_str(v)), BASE_OK);
+        ck_assert_int_eq(model_row_put_liveness(&b, 0, 0), BASE_OK);
+        ck_assert_int_eq(model_row_put_value(&b, 3, base_slice_str(v)), BASE_OK);
     } else {
         int64_t now_s = base_clock_wall_s(&w.nodes[node].clock.base);
-        ck_assert_int_eq(base_row_put_deletion(&b, (struct base_deletion){ts, now_s}), BASE_OK);
+        ck_assert_int_eq(model_row_put_deletion(&b, (struct model_deletion){ts, now_s}), BASE_OK);
     }
-    base_row_end(&b);
+    model_row_end(&b);
     add_row(t, k, c, &row);
 }
 
 void wt_add_count(struct wt_write *t, size_t node, int k, int c, int64_t n)
 {
     static uint64_t last;
-    uint8_t host[16] = {0}, context[BASE_COUNTER_SHARD_LEN_MAX];
+    uint8_t host[16] = {0}, context[MODEL_COUNTER_SHARD_LEN_MAX];
     struct base_buf row;
-    struct base_row_builder b;
-    struct base_cell cell = {
-        .column = 3, .flags = BASE_CELL_COUNTER, .ts = cluster_node_timestamp(&w.nodes[node])};
+    struct model_row_builder b;
+    struct model_cell cell = {
+        .column = 3, .flags = MODEL_CELL_COUNTER, .ts = cluster_node_timestamp(&w.nodes[node])};
     base_buf_init(&row, 1 << 20);
     base_put_le64(host, ++last);
-    cell.value = base_slice(context, base_counter_encode(host, 1, n, context));
-    ck_assert_int_eq(base_row_begin(&b, &row, cell.ts), BASE_OK);
-    ck_assert_int_eq(base_row_put_cell(&b, &cell), BASE_OK);
-    base_row_end(&b);
+    cell.value = base_slice(context, model_counter_encode(host, 1, n, context));
+    ck_assert_int_eq(model_row_begin(&b, &row, cell.ts), BASE_OK);
+    ck_assert_int_eq(model_row_put_cell(&b, &cell), BASE_OK);
+    model_row_end(&b);
     add_row(t, k, c, &row);
 }
 
@@ -322,12 +322,12 @@ int wt_put(size_t node, int k, int c, const char *v, int consistency)
 
 /* Reads. */
 
-static void print_value(const struct base_cell *cell, char *out, size_t size)
+static void print_value(const struct model_cell *cell, char *out, size_t size)
 {
     int64_t total;
-    if (!(cell->flags & BASE_CELL_COUNTER))
+    if (!(cell->flags & MODEL_CELL_COUNTER))
         snprintf(out, size, "%.*s", BASE_SLICE_ARG(cell->value));
-    else if (base_counter_total(cell->value, &total))
+    else if (model_counter_total(cell->value, &total))
         snprintf(out, size, "%" PRId64, total);
 }
 
@@ -337,21 +337,21 @@ static void look_done(struct repl_read *read)
     l->rc = read->outcome.rc;
     l->done = true;
     l->value[0] = 0;
-    struct base_source *page;
+    struct model_source *page;
     struct base_err err;
     if (l->rc != BASE_OK)
         return;
-    ck_ok(base_page_open_source(read->page, false, NULL, &page, &err), err);
-    struct base_partition partition;
-    struct base_item item = {0};
+    ck_ok(model_page_open_source(read->page, false, NULL, &page, &err), err);
+    struct model_partition partition;
+    struct model_item item = {0};
     ck_ok(page->ops->partition(page, &partition, &err), err);
     if (partition.pkey.len)
         ck_ok(page->ops->next(page, &item, &err), err);
-    struct base_row row;
-    struct base_cell cell;
-    if (item.kind == BASE_ITEM_ROW && base_row_decode(item.row, &row)) {
-        struct base_cells it = base_cells_begin(&row);
-        if (base_cells_next(&it, &cell) == 1)
+    struct model_row row;
+    struct model_cell cell;
+    if (item.kind == MODEL_ITEM_ROW && model_row_decode(item.row, &row)) {
+        struct model_cells it = model_cells_begin(&row);
+        if (model_cells_next(&it, &cell) == 1)
             print_value(&cell, l->value, sizeof l->value);
     }
     page->ops->close(page);
@@ -365,10 +365,10 @@ void wt_look_begin(struct wt_look *l, size_t node, int k, int consistency)
     ck_assert_uint_le(pkey.len, sizeof l->pkey);
     memcpy(l->pkey, pkey.data, pkey.len);
     cluster_node_sync_clock(&w.nodes[node]);
-    l->cmd = BASE_READ_INIT;
+    l->cmd = MODEL_READ_INIT;
     l->cmd.table_id = wt_table->id;
     l->cmd.pkey = base_slice(l->pkey, pkey.len);
-    l->cmd.slices = base_slices_all;
+    l->cmd.slices = model_slices_all;
     l->cmd.epoch = repl_epoch(w.nodes[node].repl);
     l->cmd.now_s = base_clock_wall_s(&w.nodes[node].clock.base);
     l->read = (struct repl_read){.cmd = &l->cmd,
@@ -401,27 +401,27 @@ const char *wt_get(size_t node, int k, int c)
     static char value[128];
     struct base_buf pkey, ckey;
     struct base_err err;
-    struct base_source *source;
-    struct base_partition partition;
-    struct base_item item = {0};
+    struct model_source *source;
+    struct model_partition partition;
+    struct model_item item = {0};
     put_pkey(k, &pkey);
     put_ckey(c, &ckey);
-    struct base_range range = {base_buf_view(&ckey), base_buf_view(&ckey)};
-    struct base_read cmd = BASE_READ_INIT;
+    struct model_range range = {base_buf_view(&ckey), base_buf_view(&ckey)};
+    struct model_read cmd = MODEL_READ_INIT;
     cmd.table_id = wt_table->id;
     cmd.pkey = base_buf_view(&pkey);
-    cmd.slices = (struct base_slices){&range, 1};
+    cmd.slices = (struct model_slices){&range, 1};
     cmd.now_s = base_clock_wall_s(&w.nodes[node].clock.base);
     value[0] = 0;
     ck_ok(cluster_store_read(&w.nodes[node], &cmd, &source, &err), err);
     ck_ok(source->ops->partition(source, &partition, &err), err);
     if (partition.pkey.len)
         ck_ok(source->ops->next(source, &item, &err), err);
-    struct base_row row;
-    struct base_cell cell;
-    if (item.kind == BASE_ITEM_ROW && base_row_decode(item.row, &row)) {
-        struct base_cells it = base_cells_begin(&row);
-        if (base_cells_next(&it, &cell) == 1 && !(cell.flags & BASE_CELL_DEAD))
+    struct model_row row;
+    struct model_cell cell;
+    if (item.kind == MODEL_ITEM_ROW && model_row_decode(item.row, &row)) {
+        struct model_cells it = model_cells_begin(&row);
+        if (model_cells_next(&it, &cell) == 1 && !(cell.flags & MODEL_CELL_DEAD))
             print_value(&cell, value, sizeof value);
     }
     source->ops->close(source);
@@ -432,15 +432,15 @@ const char *wt_get(size_t node, int k, int c)
 
 size_t wt_count(size_t node, struct base_uuid table_id)
 {
-    struct base_read cmd = BASE_READ_INIT;
-    struct base_source *source;
-    struct base_partition partition;
-    struct base_item item;
+    struct model_read cmd = MODEL_READ_INIT;
+    struct model_source *source;
+    struct model_partition partition;
+    struct model_item item;
     struct base_slice value;
     struct base_err err;
     size_t n = 0;
     cmd.table_id = table_id;
-    cmd.slices = base_slices_all;
+    cmd.slices = model_slices_all;
     cmd.now_s = base_clock_wall_s(&w.nodes[node].clock.base);
     ck_ok(cluster_store_read(&w.nodes[node], &cmd, &source, &err), err);
     for (;;) {
@@ -449,8 +449,8 @@ size_t wt_count(size_t node, struct base_uuid table_id)
             break;
         do {
             ck_ok(source->ops->next(source, &item, &err), err);
-            n += item.kind == BASE_ITEM_ROW && repli_internal_row_get(item.row, cmd.now_s, &value);
-        } while (item.kind != BASE_ITEM_END);
+            n += item.kind == MODEL_ITEM_ROW && repli_internal_row_get(item.row, cmd.now_s, &value);
+        } while (item.kind != MODEL_ITEM_END);
     }
     source->ops->close(source);
     return n;
@@ -462,8 +462,8 @@ size_t wt_owners(size_t node, int k, size_t *owners)
     struct base_buf pkey;
     put_pkey(k, &pkey);
     const struct ring_placement *placement =
-        repl_placement(repl, base_schema_keyspace(repl_schema(repl), wt_table->keyspace));
-    const struct ring_range *range = ring_placement_find(placement, base_token_get(pkey.data));
+        repl_placement(repl, model_schema_keyspace(repl_schema(repl), wt_table->keyspace));
+    const struct ring_range *range = ring_placement_find(placement, model_token_get(pkey.data));
     base_buf_fini(&pkey);
     for (uint16_t i = 0; i < range->write.count; i++)
         for (size_t j = 0; j < w.options.nodes; j++)
@@ -490,11 +490,11 @@ void wt_init_if_not_exists(struct wt_write *t, size_t node, int k, const char *v
     wt_write_init(t, BASE_CL_ONE);
     wt_add(t, node, k, 1, v, 0);
     struct base_reader in = base_reader(base_buf_view(&t->mutations));
-    struct base_mutation m;
+    struct model_mutation m;
     struct base_slice ckey, row;
-    ck_assert(base_mutation_decode(&in, &m) && base_mutation_next_row(&m.rows, &ckey, &row));
+    ck_assert(model_mutation_decode(&in, &m) && model_mutation_next_row(&m.rows, &ckey, &row));
     ck_assert_int_eq(base_buf_put_varint(&t->condition, 1), BASE_OK);
-    ck_assert_int_eq(base_condition_put_row(&t->condition, BASE_CONDITION_NOT_EXISTS, ckey),
+    ck_assert_int_eq(model_condition_put_row(&t->condition, MODEL_CONDITION_NOT_EXISTS, ckey),
                      BASE_OK);
     t->write.spec.condition = base_buf_view(&t->condition);
 }

@@ -14,7 +14,7 @@ struct cluster_options;
 struct cluster_world;
 
 extern struct cluster_world w;
-extern const struct base_table *wt_table; /* wt.rows: p k int; c c int; r v text, or counter */
+extern const struct model_table *wt_table; /* wt.rows: p k int; c c int; r v text, or counter */
 
 struct wt_options {
     unsigned nodes, coordinator_only_count, rf; /* SimpleStrategy; with dcs > 1: rf in each */
@@ -32,7 +32,7 @@ void wt_end(void);
 void wt_start(size_t node);
 void wt_start_all(void);
 /* Commits `change` through `node` at its current epoch, and asserts success. */
-void wt_change(size_t node, struct base_change *change);
+void wt_change(size_t node, struct model_change *change);
 /* Decommissions `node` through node 0, and waits until it has left. Its process keeps running. */
 void wt_leave(size_t node);
 /* Like wt_leave(), but returns as soon as the member is leaving. */
@@ -67,7 +67,7 @@ extern struct repl_outcome wt_outcome;
  * total. */
 struct wt_look {
     struct repl_read read;
-    struct base_read cmd;
+    struct model_read cmd;
     uint8_t pkey[64];
     char value[24];
     int rc;

@@ -123,7 +123,7 @@ END_TEST
 /* A schema change that waits for the event loop to reach its expected epoch must complete before
  * the node shuts down. */
 static struct nodei_change waiting;
-static struct base_change change_ahead;
+static struct model_change change_ahead;
 static bool has_ended;
 
 static void waiting_done(struct nodei_change *change)
@@ -135,9 +135,9 @@ static void waiting_done(struct nodei_change *change)
 static void start_waiting(void *ctx, struct repl *repl)
 {
     (void)ctx;
-    change_ahead = (struct base_change){.kind = BASE_CHANGE_KEYSPACE_DROP,
-                                        .keyspace = S("nothing"),
-                                        .expected_epoch = repl_epoch(repl) + 1000};
+    change_ahead = (struct model_change){.kind = MODEL_CHANGE_KEYSPACE_DROP,
+                                         .keyspace = S("nothing"),
+                                         .expected_epoch = repl_epoch(repl) + 1000};
     waiting = (struct nodei_change){.done = waiting_done};
     has_ended = false;
     nodei_change_start(daemons[0].node, &waiting, &change_ahead);

@@ -85,7 +85,7 @@ START_TEST(public_address_requires_authentication)
     char dir[128];
     daemons_setup();
     snprintf(dir, sizeof dir, "%s/refused", fixture.dir);
-    struct node_config config = {.services = server_services,
+    struct node_config config = {.features = &server_features,
                                  .dir = dir,
                                  .options = options,
                                  .option_count = BASE_COUNT(options)};

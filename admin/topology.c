@@ -1,5 +1,5 @@
 /* Asks a store or cluster of any kind for its topology (topology.h). */
-#include "node/topology.h"
+#include "admin/admin.h"
 
 #include <stdio.h>
 
@@ -12,7 +12,7 @@ enum { RESPONSE_SIZE_MAX = 64 << 20 };
 
 /* Counts the elements of `members`, a JSON array of objects that have the member `datacenter` and
  * may have the `state` and `status` of the command `status`. */
-static int add_members(struct node_topology *topology, struct base_slice members,
+static int add_members(struct backup_topology *topology, struct base_slice members,
                        struct base_arena *arena, struct base_err *err)
 {
     struct base_json_walk walk;
@@ -40,15 +40,15 @@ static int add_members(struct node_topology *topology, struct base_slice members
             base_slice_equal(state, BASE_SLICE_LIT("\"Leaving\"")))
             continue;
         if ((rc = base_json_get_string(walk.value, "datacenter", &dc)) == BASE_OK)
-            node_topology_add(topology, base_buf_view(&dc),
-                              base_slice_equal(status, BASE_SLICE_LIT("\"Down\"")));
+            backup_topology_add(topology, base_buf_view(&dc),
+                                base_slice_equal(status, BASE_SLICE_LIT("\"Down\"")));
     }
     return rc;
 }
 
 /* Counts the rows of the system table `table` of a server that is reached over cassandra://. */
-static int add_rows(struct node_topology *topology, struct node_session *session, const char *table,
-                    struct base_arena *arena, struct base_err *err)
+static int add_rows(struct backup_topology *topology, struct node_session *session,
+                    const char *table, struct base_arena *arena, struct base_err *err)
 {
     char text[80];
     struct base_buf rows;
@@ -58,12 +58,12 @@ static int add_rows(struct node_topology *topology, struct node_session *session
     return rc == BASE_OK ? add_members(topology, base_buf_view(&rows), arena, err) : rc;
 }
 
-int node_topology_get(struct node_session *session, struct base_arena *arena,
-                      struct node_topology *out, struct base_err *err)
+int admin_get_topology(struct node_session *session, struct base_arena *arena,
+                       struct backup_topology *out, struct base_err *err)
 {
     const struct node *node = node_session_node(session);
     int rc = BASE_OK;
-    *out = (struct node_topology){0};
+    *out = (struct backup_topology){0};
     if (node_is_foreign(node)) {
         rc = add_rows(out, session, "peers_v2", arena, err);
         if (rc == BASE_E_INVALID) /* ScyllaDB lacks that table. */
@@ -73,7 +73,7 @@ int node_topology_get(struct node_session *session, struct base_arena *arena,
     } else if (!node_is_standalone(node)) {
         struct base_buf status;
         base_buf_init_in_arena(&status, arena, RESPONSE_SIZE_MAX);
-        rc = node_session_admin(session, "status", NULL, 0, &status, err);
+        rc = admin_run(node_session_node(session), session, "status", NULL, 0, &status, err);
         if (rc == BASE_OK)
             rc = add_members(out, base_json_member(base_buf_view(&status), "nodes"), arena, err);
     }
@@ -86,15 +86,15 @@ int node_topology_get(struct node_session *session, struct base_arena *arena,
 static int suggest_default_keyspace(struct node_session *session, struct base_err *err)
 {
     struct base_arena arena;
-    struct node_topology topology;
-    struct base_options replication;
+    struct backup_topology topology;
+    struct model_options replication;
     struct base_buf map, quoted;
     base_arena_init(&arena);
     base_buf_init_in_arena(&map, &arena, RESPONSE_SIZE_MAX);
     base_buf_init_in_arena(&quoted, &arena, RESPONSE_SIZE_MAX);
-    int rc = node_topology_get(session, &arena, &topology, NULL);
+    int rc = admin_get_topology(session, &arena, &topology, NULL);
     if (rc == BASE_OK)
-        rc = node_replication_get_default(&topology, &arena, &replication);
+        rc = backup_replication_get_default(&topology, &arena, &replication);
     if (rc == BASE_OK)
         rc = cql_describe_map(&replication, &map);
     for (size_t i = 0; rc == BASE_OK && i < map.len; i++)
@@ -110,7 +110,7 @@ static int suggest_default_keyspace(struct node_session *session, struct base_er
     return BASE_E_NOTFOUND;
 }
 
-void node_session_suggest_default_keyspace(struct node_session *session)
+void admin_suggest_default_keyspace(struct node_session *session)
 {
     session->explain_missing_keyspace = suggest_default_keyspace;
 }

@@ -3,7 +3,7 @@
  * The owner of the store, which may be another process, writes a checkpoint
  * (backup/local/checkpoint.h). This process copies its files, so the owner needs no access to the
  * destination. The file is renamed last, so that it never exists without its data directory. */
-#include "node/copy.h"
+#include "backup/local/copy.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -13,18 +13,19 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "backup/local/checkpoint.h"
 #include "base/fs.h"
 #include "base/json.h"
 #include "lsm/inspect/checksums.h"
-#include "backup/local/checkpoint.h"
 #include "node/client.h"
 #include "node/core/core.h"
+#include "node/core/features.h"
 #include "node/os/os.h"
 
 #define RENEWAL_PERIOD_NS UINT64_C(60000000000)
 enum { CHUNK_SIZE = 1 << 20, PATH_SIZE = NODEI_PATH_LEN_MAX };
 
-struct node_copy {
+struct backup_store_copy {
     struct node_session *session;
     struct base_fs *fs;
     char file[PATH_SIZE], dir[PATH_SIZE]; /* the final names */
@@ -98,7 +99,7 @@ static bool is_journal_name(const char *path)
     return stat(database, &st) == 0 && S_ISREG(st.st_mode);
 }
 
-int node_check_backup_path(const char *path, struct base_err *err)
+int backup_check_path(const char *path, struct base_err *err)
 {
     char prefix[PATH_SIZE];
     const int rc = resolve_future_path(path, prefix, err);
@@ -117,7 +118,7 @@ int node_check_backup_path(const char *path, struct base_err *err)
     return rc;
 }
 
-int node_check_directory_name(const char *name, const char *path, struct base_err *err)
+int backup_check_directory_name(const char *name, const char *path, struct base_err *err)
 {
     /* These match the first component, so "./" before a name avoids them. */
     static const char *const addresses[] = {
@@ -145,12 +146,15 @@ int node_check_directory_name(const char *name, const char *path, struct base_er
 /* The checkpoint. */
 
 /* Runs a step of the checkpoint. `flag` may be NULL. */
-static int run_step(struct node_copy *c, const char *step, const char *flag, struct base_err *err)
+static int run_step(struct backup_store_copy *c, const char *step, const char *flag,
+                    struct base_err *err)
 {
     const char *const args[] = {step, c->checkpoint, flag};
     base_buf_reset(&c->response);
+    /* The owner of the store, which may be another process, takes the checkpoint. */
+    struct node *node = c->session->node;
     const int rc =
-        node_admin(c->session->node, "checkpoint", args, flag ? 3 : 2, &c->response, err);
+        node->features->run_admin(node, NULL, "checkpoint", args, flag ? 3 : 2, &c->response, err);
     if (rc == BASE_E_READONLY)
         return base_err_set(err, rc,
                             "the connection is read-only, and no other process has the store open; "
@@ -160,7 +164,7 @@ static int run_step(struct node_copy *c, const char *step, const char *flag, str
                : rc;
 }
 
-static void end_checkpoint(struct node_copy *c, const char *flag)
+static void end_checkpoint(struct backup_store_copy *c, const char *flag)
 {
     if (c->checkpoint[0])
         (void)!run_step(c, "end", flag, NULL); /* otherwise it expires */
@@ -175,7 +179,7 @@ static uint64_t get_number(struct base_slice object, const char *key)
     return strtoull(digits, NULL, 10);
 }
 
-int node_copy_begin(struct node_copy *c, uint64_t *epoch, struct base_err *err)
+int backup_store_copy_begin(struct backup_store_copy *c, uint64_t *epoch, struct base_err *err)
 {
     end_checkpoint(c, NULL);
     base_uuid_print(nodei_uuid_v4(node_real_random()), c->checkpoint);
@@ -190,7 +194,7 @@ int node_copy_begin(struct node_copy *c, uint64_t *epoch, struct base_err *err)
 
 /* Opening and closing. */
 
-static int check_names_are_free(const struct node_copy *c, struct base_err *err)
+static int check_names_are_free(const struct backup_store_copy *c, struct base_err *err)
 {
     /* SQLite would apply an old journal to the new file. */
     static const char *const journals[] = {"-wal", "-journal"};
@@ -208,7 +212,7 @@ static int check_names_are_free(const struct node_copy *c, struct base_err *err)
                  : BASE_OK;
 }
 
-static int set_paths(struct node_copy *c, const char *file, const char *dir_suffix,
+static int set_paths(struct backup_store_copy *c, const char *file, const char *dir_suffix,
                      struct base_err *err)
 {
     int rc = nodei_resolve_path(file, false, c->file, err);
@@ -223,7 +227,7 @@ static int set_paths(struct node_copy *c, const char *file, const char *dir_suff
                : rc;
 }
 
-static int lock_staging(struct node_copy *c, struct base_err *err)
+static int lock_staging(struct backup_store_copy *c, struct base_err *err)
 {
     struct stat st;
     int fd;
@@ -240,10 +244,10 @@ static int lock_staging(struct node_copy *c, struct base_err *err)
     return base_err_set(err, BASE_E_BUSY, "another backup is being written to %s", c->file);
 }
 
-int node_copy_open(struct node_session *session, const char *file, const char *dir_suffix,
-                   struct node_copy **out, struct base_err *err)
+int backup_store_copy_open(struct node_session *session, const char *file, const char *dir_suffix,
+                           struct backup_store_copy **out, struct base_err *err)
 {
-    struct node_copy *c = calloc(1, sizeof *c);
+    struct backup_store_copy *c = calloc(1, sizeof *c);
     *out = NULL;
     if (!c)
         return base_err_no_memory(err, "copy the store");
@@ -253,7 +257,7 @@ int node_copy_open(struct node_session *session, const char *file, const char *d
     base_buf_init(&c->response, SIZE_MAX);
     int rc = set_paths(c, file, dir_suffix, err);
     if (rc == BASE_OK)
-        rc = node_check_backup_path(c->file, err);
+        rc = backup_check_path(c->file, err);
     if (rc == BASE_OK)
         rc = lock_staging(c, err);
     if (rc == BASE_OK)
@@ -261,16 +265,16 @@ int node_copy_open(struct node_session *session, const char *file, const char *d
     if (rc == BASE_OK)
         *out = c;
     else
-        node_copy_close(c);
+        backup_store_copy_close(c);
     return rc;
 }
 
-const char *node_copy_get_file(const struct node_copy *c)
+const char *backup_store_copy_get_file(const struct backup_store_copy *c)
 {
     return c->staged_file;
 }
 
-void node_copy_close(struct node_copy *c)
+void backup_store_copy_close(struct backup_store_copy *c)
 {
     if (!c)
         return;
@@ -288,7 +292,7 @@ void node_copy_close(struct node_copy *c)
 /* Copying. */
 
 /* Checks for an interrupt, and renews the checkpoint's lease when that is due. */
-static int keep_alive(struct node_copy *c, struct base_err *err)
+static int keep_alive(struct backup_store_copy *c, struct base_err *err)
 {
     const uint64_t now_ns = base_clock_mono(node_real_clock()).ns;
     if (nodei_interrupted(c->session))
@@ -310,7 +314,7 @@ static int read_exactly(void *file, uint64_t offset, void *buf, size_t len, stru
 }
 
 /* Copies the first `size` bytes of `from`, and syncs them. An SSTable is verified on the way. */
-static int copy_contents(struct node_copy *c, struct base_file *from, struct base_file *to,
+static int copy_contents(struct backup_store_copy *c, struct base_file *from, struct base_file *to,
                          uint64_t size, bool is_sstable, struct base_err *err)
 {
     struct lsm_verifier *verifier = NULL;
@@ -330,8 +334,8 @@ static int copy_contents(struct node_copy *c, struct base_file *from, struct bas
 }
 
 /* Copies the file that `description`, an element of the checkpoint's `files`, describes. */
-static int copy_file(struct node_copy *c, const char *source_dir, struct base_slice description,
-                     struct base_err *err)
+static int copy_file(struct backup_store_copy *c, const char *source_dir,
+                     struct base_slice description, struct base_err *err)
 {
     char source[PATH_SIZE], target[PATH_SIZE];
     struct base_file *from = NULL, *to = NULL;
@@ -360,7 +364,7 @@ static int copy_file(struct node_copy *c, const char *source_dir, struct base_sl
 }
 
 /* Applies base_fs_mkdir or base_fs_sync_dir to the directories of the copy. */
-static int for_each_directory(struct node_copy *c,
+static int for_each_directory(struct backup_store_copy *c,
                               int (*apply)(struct base_fs *, const char *, struct base_err *),
                               struct base_err *err)
 {
@@ -373,8 +377,8 @@ static int for_each_directory(struct node_copy *c,
     return rc;
 }
 
-static int copy_checkpoint(struct node_copy *c, struct base_slice description, uint64_t *size_bytes,
-                           struct base_err *err)
+static int copy_checkpoint(struct backup_store_copy *c, struct base_slice description,
+                           uint64_t *size_bytes, struct base_err *err)
 {
     char source_dir[PATH_SIZE];
     struct base_json_walk files;
@@ -383,7 +387,7 @@ static int copy_checkpoint(struct node_copy *c, struct base_slice description, u
         return base_err_set(err, BASE_E_INVALID,
                             "the store is a member of a cluster and has only a part of its data; "
                             "use `ringlet backup create URL DEST`");
-    int rc = format_path(source_dir, node_dir(c->session->node), "/" NODEI_CHECKPOINTS_DIR "/",
+    int rc = format_path(source_dir, node_dir(c->session->node), "/" BACKUP_CHECKPOINTS_DIR "/",
                          base_slice_str(c->checkpoint), err);
     if (rc == BASE_OK)
         rc = for_each_directory(c, base_fs_mkdir, err);
@@ -395,7 +399,7 @@ static int copy_checkpoint(struct node_copy *c, struct base_slice description, u
     return rc == BASE_OK ? for_each_directory(c, base_fs_sync_dir, err) : rc;
 }
 
-static int publish(struct node_copy *c, struct base_err *err)
+static int publish(struct backup_store_copy *c, struct base_err *err)
 {
     char parent[PATH_SIZE];
     const int parent_len = (int)(strrchr(c->file, '/') - c->file);
@@ -414,7 +418,8 @@ static int publish(struct node_copy *c, struct base_err *err)
     return rc;
 }
 
-int node_copy_finish(struct node_copy *c, uint64_t *size_bytes, struct base_err *err)
+int backup_store_copy_finish(struct backup_store_copy *c, uint64_t *size_bytes,
+                             struct base_err *err)
 {
     *size_bytes = 0;
     int rc = run_step(c, "write", NULL, err);

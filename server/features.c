@@ -1,0 +1,44 @@
+/* The list of features, which all front ends share. */
+#include "node/core/features.h"
+
+#include "admin/admin.h"
+#include "auth/audit/audit.h"
+#include "auth/auth.h"
+#include "backup/local/backup.h"
+#include "backup/local/checkpoint.h"
+#include "backup/local/snapshots.h"
+#include "cassandra/cassandra.h"
+#include "node/query/guardrails.h"
+#include "node/query/query.h"
+#include "server/http/http.h"
+#include "server/native/native.h"
+#include "server/server.h"
+
+/* Services are opened, and are offered HTTP requests, in this order. */
+static const struct nodei_service *const services[] = {
+    &auth_audit_service,
+    &nodei_reads_service,
+    &nodei_system_keyspaces_service,
+    &nodei_spans_service,
+    &nodei_disk_usage_service,
+    &auth_service,
+    NULL,
+};
+static const struct nodei_service *const member_services[] = {
+    &serveri_native_service,
+    &serveri_api_service,
+    NULL,
+};
+
+const struct node_features server_features = {
+    .services = services,
+    .member_services = member_services,
+    .run_admin = admin_run,
+    .backup = {.check_directory = backup_snapshots_check_none_copied,
+               .open = backup_local_open,
+               .release_store = backup_checkpoints_abandon,
+               .close = backup_local_close},
+    .cassandra = {.open = cass_backend_open,
+                  .fork = cass_backend_fork,
+                  .close = cass_backend_close},
+};
