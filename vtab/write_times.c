@@ -82,7 +82,9 @@ static int set_expiry(struct vtabi_write *w)
     const int rc = inherit_expiry(w);
     if (w->static_expires_s == VTABI_EXPIRY_UNKNOWN)
         w->static_expires_s = expires_s;
-    if (w->has_ttl)
+    /* A NULL may have been computed from a ttl that is unknown, and must not end the expiry. */
+    if (w->has_ttl && !(w->expires_s == VTABI_EXPIRY_UNKNOWN && w->old->live.ckey.len &&
+                        sqlite3_value_type(value) == SQLITE_NULL))
         w->expires_s = expires_s;
     /* Static values must last as long as this row, and as long as the others expect. */
     if (w->static_expires_s < w->expires_s || (w->has_ttl && !w->old->live.ckey.len))

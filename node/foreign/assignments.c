@@ -285,15 +285,17 @@ static int collect_run(struct row_translator *a, struct nodei_assignment *out)
     return rc;
 }
 
-/* Consumes a complex deletion and the elements that follow it. The server deletes at T - 1 when a
- * collection is assigned at T, so the first assignment stands for the deletion and includes the
- * leading elements that were written at T. */
-static int replace_collection(struct row_translator *a, const struct base_column *column)
+/* Consumes the cells of a collection that was deleted at `deleted_ts`, by a complex deletion or
+ * with its row. The server deletes at T - 1 when a collection is assigned at T, so the first
+ * assignment stands for the deletion and includes the leading elements that were written at T. */
+static int replace_collection(struct row_translator *a, const struct base_column *column,
+                              int64_t deleted_ts)
 {
     const enum base_type_kind kind = column->type->kind;
     struct nodei_assignment *replacement = add_assignment(a, column);
-    replacement->ts += replacement->ts < INT64_MAX;
-    advance_cell(a);
+    replacement->ts = deleted_ts + (deleted_ts < INT64_MAX);
+    if (a->cell.flags & BASE_CELL_COMPLEX_DELETION)
+        advance_cell(a);
     if (has_cell_of(a, column) && a->cell.ts == replacement->ts)
         replacement->ttl = nodei_ttl_left(a->now_s, a->cell.ttl, a->cell.local_s);
     int rc = collect_run(a, replacement);
@@ -344,7 +346,7 @@ int nodei_build_assignments(struct base_arena *arena, const struct base_table *t
     int rc = BASE_OK;
     for (advance_cell(&a); a.more > 0; advance_cell(&a))
         cells++;
-    a.items = base_arena_alloc(arena, (cells + 1) * sizeof *a.items);
+    a.items = base_arena_alloc(arena, (cells + table->column_count) * sizeof *a.items);
     if (!a.items)
         return no_memory(&a);
     a.it = base_cells_begin(row);
@@ -354,7 +356,9 @@ int nodei_build_assignments(struct base_arena *arena, const struct base_table *t
         if (!column)
             return base_err_set(err, BASE_E_STALE, "a column was dropped or changed concurrently");
         if (a.cell.flags & BASE_CELL_COMPLEX_DELETION) {
-            rc = replace_collection(&a, column);
+            rc = replace_collection(&a, column, a.cell.ts);
+        } else if (base_type_is_multicell(column->type) && !base_deletion_is_none(row->deletion)) {
+            rc = replace_collection(&a, column, row->deletion.ts);
         } else if (base_type_is_multicell(column->type)) {
             rc = assign_element(&a, column);
         } else if (column->type->kind == BASE_TYPE_COUNTER) {
