@@ -1,4 +1,4 @@
-/* Asks a store or cluster of any kind for its topology (topology.h). */
+/* Asks a store or cluster of any kind for its topology (admin.h). */
 #include "admin/admin.h"
 
 #include <stdio.h>
