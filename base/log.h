@@ -36,13 +36,13 @@ enum base_log_level {
     X(net, root)                                                                                   \
     X(net_internode, net)                                                                          \
     X(node, root)                                                                                  \
-    X(backup, node) \
- X(backup_local, backup)                                                                           \
-    X(cdc, node)                                                                              \
+    X(backup, node)                                                                                \
+    X(backup_local, backup)                                                                        \
+    X(cdc, node)                                                                                   \
     X(node_cluster, node)                                                                          \
     X(node_config, node_core)                                                                      \
     X(node_core, node)                                                                             \
-    X(cassandra, node)                                                                          \
+    X(cassandra, node)                                                                             \
     X(node_ipc, node)                                                                              \
     X(node_query, node)                                                                            \
     X(node_system, node)                                                                           \
@@ -63,7 +63,11 @@ enum base_logger {
 #define X(logger_id, parent) BASE_LOG_OF_##logger_id,
     BASE_LOGGERS(X)
 #undef X
-        BASE_LOGGER_COUNT
+        BASE_LOGGER_COUNT,
+    /* The directories of the store share a logger. */
+    BASE_LOG_OF_lsm_jobs = BASE_LOG_OF_lsm,
+    BASE_LOG_OF_lsm_read = BASE_LOG_OF_lsm,
+    BASE_LOG_OF_lsm_transfer = BASE_LOG_OF_lsm,
 };
 #ifndef BASE_LOG_MODULE
 #define BASE_LOG_MODULE root

@@ -2,6 +2,16 @@
 noinst_LTLIBRARIES += liblsm.la
 liblsm_la_LIBADD = -lm
 liblsm_la_SOURCES = \
+	lsm/changes.c \
+	lsm/disk_full.c \
+	lsm/fence.c \
+	lsm/fence.h \
+	lsm/lsm.h \
+	lsm/repaired.c \
+	lsm/store.c \
+	lsm/store_private.h \
+	lsm/table.c \
+	lsm/write.c \
 	lsm/activity/activity.h \
 	lsm/activity/latencies.c \
 	lsm/activity/top_partitions.c \
@@ -28,7 +38,6 @@ liblsm_la_SOURCES = \
 	lsm/cdc/log.h \
 	lsm/cdc/read.c \
 	lsm/cdc/transfer.c \
-	lsm/changes.c \
 	lsm/commitlog/commitlog.c \
 	lsm/commitlog/commitlog.h \
 	lsm/commitlog/commitlog_private.h \
@@ -47,7 +56,6 @@ liblsm_la_SOURCES = \
 	lsm/compaction/unified.c \
 	lsm/compaction/window_split.c \
 	lsm/compaction/window_split.h \
-	lsm/compaction_schedule.c \
 	lsm/core/bloom.c \
 	lsm/core/bloom.h \
 	lsm/core/cache_options.h \
@@ -69,13 +77,6 @@ liblsm_la_SOURCES = \
 	lsm/dead_ranges/range_set.h \
 	lsm/dead_ranges/tracker.c \
 	lsm/dead_ranges/tracker.h \
-	lsm/disk_full.c \
-	lsm/expiry.c \
-	lsm/export.c \
-	lsm/fence.c \
-	lsm/fence.h \
-	lsm/flush.c \
-	lsm/import.c \
 	lsm/index/admin.h \
 	lsm/index/build.c \
 	lsm/index/by_term.c \
@@ -86,14 +87,19 @@ liblsm_la_SOURCES = \
 	lsm/index/plan.c \
 	lsm/index/range.c \
 	lsm/index/scan.c \
-	lsm/index_job.c \
 	lsm/inspect/checksums.c \
 	lsm/inspect/checksums.h \
 	lsm/inspect/inspect.c \
 	lsm/inspect/inspect.h \
 	lsm/inspect/read.c \
-	lsm/lsm.h \
-	lsm/maintenance.c \
+	lsm/jobs/cleanup.c \
+	lsm/jobs/compaction_schedule.c \
+	lsm/jobs/expiry.c \
+	lsm/jobs/flush.c \
+	lsm/jobs/index_job.c \
+	lsm/jobs/maintenance.c \
+	lsm/jobs/scrub.c \
+	lsm/jobs/table_job.c \
 	lsm/manifest/manifest.c \
 	lsm/manifest/manifest.h \
 	lsm/manifest/repaired_ranges.c \
@@ -107,13 +113,10 @@ liblsm_la_SOURCES = \
 	lsm/memtable/source.c \
 	lsm/output/output.c \
 	lsm/output/output.h \
-	lsm/read.c \
-	lsm/read_by_index.c \
-	lsm/read_cached.c \
-	lsm/read_private.h \
-	lsm/repaired.c \
-	lsm/scrub.c \
-	lsm/snapshot.c \
+	lsm/read/read.c \
+	lsm/read/read_by_index.c \
+	lsm/read/read_cached.c \
+	lsm/read/read_private.h \
 	lsm/spill/spill.c \
 	lsm/spill/spill.h \
 	lsm/spill/temp_file.c \
@@ -122,6 +125,8 @@ liblsm_la_SOURCES = \
 	lsm/sstable/block.h \
 	lsm/sstable/block_build.c \
 	lsm/sstable/block_cache.c \
+	lsm/sstable/block_export.c \
+	lsm/sstable/block_import.c \
 	lsm/sstable/block_layout.h \
 	lsm/sstable/block_unpack.c \
 	lsm/sstable/cursor.c \
@@ -132,8 +137,6 @@ liblsm_la_SOURCES = \
 	lsm/sstable/outline.h \
 	lsm/sstable/reader.c \
 	lsm/sstable/runs.h \
-	lsm/sstable/block_import.c \
-	lsm/sstable/block_export.c \
 	lsm/sstable/salvage.c \
 	lsm/sstable/salvage.h \
 	lsm/sstable/sink.h \
@@ -142,12 +145,9 @@ liblsm_la_SOURCES = \
 	lsm/sstable/verify.c \
 	lsm/sstable/visit.c \
 	lsm/sstable/writer.c \
-	lsm/store.c \
-	lsm/store_private.h \
-	lsm/cleanup.c \
-	lsm/table.c \
-	lsm/table_job.c \
-	lsm/write.c
+	lsm/transfer/export.c \
+	lsm/transfer/import.c \
+	lsm/transfer/snapshot.c
 EXTRA_DIST += \
 	lsm/README.md \
 	lsm/activity/README.md \

@@ -322,9 +322,9 @@ BASE_MUST int lsm_table_discard(struct lsm_table *table, const struct lsm_token_
 BASE_MUST int lsm_table_set_aside(struct lsm_table *table, const struct lsm_token_range *tokens,
                                   size_t count, bool *linked, struct base_err *err);
 
-/* Streaming of whole SSTable blocks between the stores of two nodes (lsm/export.c, lsm/import.c).
- * Exports and imports are identified by numbers. Closing the store closes any that are still
- * open. */
+/* Streaming of whole SSTable blocks between the stores of two nodes (lsm/transfer/export.c,
+ * lsm/transfer/import.c). Exports and imports are identified by numbers. Closing the store closes
+ * any that are still open. */
 
 struct lsm_export_info {
     uint64_t number, files, size_bytes; /* the size is an estimate */

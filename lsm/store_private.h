@@ -8,7 +8,7 @@
  *     to the memtables, which in batch mode includes the sync. It is taken exclusively together
  *     with switch_lock, so that a log position separates the records of the old and new memtables.
  *     A writer therefore has all the rights of a shared holder of switch_lock. Readers never take
- *     the gate. A load holds it exclusively across its manifest edit (import.c).
+ *     the gate. A load holds it exclusively across its manifest edit (lsm/transfer/import.c).
  *  3. store->switch_lock is held exclusively, and briefly, for a memtable switch
  *     (lsmi_lock_exclusive). It also protects the map of tables.
  *  4. table->lock protects the table's version, its description and its jobs' flags. It is never
@@ -91,7 +91,7 @@ enum lsmi_health {
 /* The phases of a table's background job (flush, compaction or index build). A job handles one work
  * item at a time: it picks the item, copies its data, builds its indexes and commits it. The job
  * ends when there is nothing to pick. Each step performs part of a phase and sets the next phase
- * (table_job.c). */
+ * (lsm/jobs/table_job.c). */
 enum lsmi_phase { LSMI_PICK, LSMI_COPY, LSMI_INDEX, LSMI_COMMIT, LSMI_PHASE_COUNT };
 struct lsmi_table_job_ops {
     const char *name;      /* name of the base_job */
@@ -122,7 +122,7 @@ struct lsmi_table_job {
     struct base_err err;      /* the last failure */
 };
 
-/* The job that writes a table's immutable memtables to SSTables (flush.c). */
+/* The job that writes a table's immutable memtables to SSTables (lsm/jobs/flush.c). */
 struct lsmi_flush {
     struct lsmi_table_job job;
     struct lsmi_version *version; /* pins the memtable being flushed */
@@ -142,7 +142,7 @@ struct lsmi_space_limit {
     uint64_t failed_bytes, failed_free_bytes, failed_ns;
 };
 
-/* The job that runs a table's compactions and salvages (compaction_schedule.c). */
+/* The job that runs a table's compactions and salvages (lsm/jobs/compaction_schedule.c). */
 struct lsmi_compact {
     struct lsmi_table_job job;
     struct lsmi_desc *desc;
@@ -182,7 +182,8 @@ struct lsmi_index_rebuild {
     bool is_done;
 };
 
-/* The job that builds and rebuilds the index files of the table's SSTables (index_job.c). */
+/* The job that builds and rebuilds the index files of the table's SSTables
+ * (lsm/jobs/index_job.c). */
 struct lsmi_index_job {
     struct lsmi_table_job job;
     struct lsmi_version *version; /* pins the SSTable */
@@ -198,7 +199,7 @@ struct lsmi_index_job {
 };
 
 /* An immutable, reference-counted set of token ranges (sorted, disjoint), usually those that this
- * node owns (cleanup.c). */
+ * node owns (lsm/jobs/cleanup.c). */
 struct lsmi_owned {
     atomic_int refs;
     size_t count;
@@ -214,8 +215,8 @@ struct lsmi_rewrite {
     bool is_done;
 };
 
-/* What operators and the timer have asked of a table (maintenance.c). Protected by table->lock,
- * except for `wake_ns`. */
+/* What operators and the timer have asked of a table (lsm/jobs/maintenance.c). Protected by
+ * table->lock, except for `wake_ns`. */
 struct lsmi_maintenance {
     _Atomic uint64_t wake_ns; /* when the table needs the timer, or LSMI_NEVER_NS */
     bool is_auto_enabled;
@@ -226,7 +227,7 @@ struct lsmi_maintenance {
     uint32_t stops[LSM_TASK_KIND_COUNT]; /* calls of lsm_stop_tasks */
 };
 
-/* The store's limit on the compaction rate (maintenance.c). */
+/* The store's limit on the compaction rate (lsm/jobs/maintenance.c). */
 struct lsmi_throttle {
     pthread_mutex_t lock; /* a leaf lock */
     uint64_t rate_bytes_s;
@@ -234,7 +235,7 @@ struct lsmi_throttle {
     uint64_t updated_ns;
 };
 
-/* The store's only timer (expiry.c). */
+/* The store's only timer (lsm/jobs/expiry.c). */
 struct lsmi_timer {
     struct base_job job;
     /* Protects the members below. Only the executor's locks are taken under it. */
@@ -359,7 +360,7 @@ struct lsm_store {
     struct lsmi_export *exports;
     struct lsmi_import *imports;
     uint64_t last_transfer_number; /* the last export or import number assigned */
-    /* fence.c, scrub.c: */
+    /* fence.c, lsm/jobs/scrub.c: */
     atomic_int fenced_tables; /* number of tables that have a fence */
     _Atomic uint64_t last_fence_id, fences_generation, corrupt_files;
     pthread_mutex_t fence_lock;        /* protects the watcher and `scrubber`; a leaf lock */
@@ -372,7 +373,7 @@ struct lsm_store {
 /* Returns the time, in seconds since 1970, before which tombstones may be purged (table.c). */
 int64_t lsmi_get_gc_before(struct lsm_table *table, int32_t gc_grace_s, int64_t now_s);
 
-/* Owned token ranges (cleanup.c). A NULL set means that all tokens are owned. */
+/* Owned token ranges (lsm/jobs/cleanup.c). A NULL set means that all tokens are owned. */
 
 struct lsmi_owned *lsmi_owned_new(const struct lsm_token_range *tokens, size_t count);
 struct lsmi_owned *lsmi_owned_acquire(struct lsm_table *table);
@@ -538,7 +539,7 @@ bool lsmi_is_stopping(struct lsm_store *store);
 uint64_t lsmi_store_position(struct lsm_store *store);
 uint64_t lsmi_now_ns(struct lsm_store *store);
 
-/* read_cached.c. */
+/* lsm/read/read_cached.c. */
 
 enum { LSMI_READS_PER_SAVE_CHECK = 1024 }; /* reads of a table between lsmi_cache_job_schedule() */
 /* Starts the job that loads and saves the keys of the caches, if either is due. */
@@ -548,7 +549,7 @@ void lsmi_table_apply_caching(struct lsm_table *table);
 /* Frees the table's entries in the row cache, which no read can use any more. */
 void lsmi_table_evict_rows(struct lsm_table *table);
 
-/* table_job.c. */
+/* lsm/jobs/table_job.c. */
 
 void lsmi_table_job_init(struct lsmi_table_job *job, struct lsm_table *table,
                          const struct lsmi_table_job_ops *ops);
@@ -566,7 +567,7 @@ BASE_MUST int lsmi_table_job_wait(struct lsmi_table_job *job, const struct lsm_w
  * matches any error). If so, copies the error to `err`, which may be NULL. */
 bool lsmi_table_is_failing(struct lsm_table *table, int code, struct base_err *err);
 
-/* snapshot.c. */
+/* lsm/transfer/snapshot.c. */
 
 /* Returns when writes are not held. The caller holds write_gate shared, which is released while the
  * function waits. */
@@ -640,7 +641,7 @@ bool lsmi_changes_note_load(struct lsm_table *table, const struct lsm_sstable_in
 BASE_MUST int lsmi_changes_put_effect(struct lsm_table *table, struct base_slice mutation,
                                       struct base_buf *out, struct base_err *err);
 
-/* flush.c. */
+/* lsm/jobs/flush.c. */
 
 /* The merge of a single memtable, which drops only the data that its own tombstones shadow. */
 extern const struct model_merge_options lsmi_flush_merge_options;
@@ -664,12 +665,12 @@ uint64_t lsmi_find_oldest_needed_position(struct lsm_store *store,
                                           const struct lsmi_memtable *except,
                                           const struct lsm_table *gone);
 
-/* compaction_schedule.c. */
+/* lsm/jobs/compaction_schedule.c. */
 
 void lsmi_compact_init(struct lsm_table *table);
 void lsmi_compact_schedule(struct lsm_table *table); /* starts the job if a compaction is due */
 
-/* maintenance.c. */
+/* lsm/jobs/maintenance.c. */
 
 /* Accounts for `bytes` that a job has read, which may be 0. Returns the time until jobs may
  * continue, or 0 if they may now. */
@@ -703,7 +704,7 @@ struct lsm_sstable *lsmi_pick_rewrite(struct lsm_table *table, const struct lsmi
 /* Adds a table to store->dropped_ids (table.c). */
 void lsmi_note_dropped_table(struct lsm_store *store, struct base_uuid id);
 
-/* expiry.c. */
+/* lsm/jobs/expiry.c. */
 
 void lsmi_timer_init(struct lsm_store *store);
 /* Makes sure that the timer starts the table's due work no later than at the monotonic time
@@ -731,7 +732,7 @@ bool lsmi_is_expired(const struct lsm_sstable *sst, int64_t gc_before_s);
 /* Records the first write to the active memtable. The caller holds write_gate or replays. */
 void lsmi_expiry_note_first_write(struct lsm_table *table);
 
-/* index_job.c. */
+/* lsm/jobs/index_job.c. */
 
 void lsmi_index_job_init(struct lsm_table *table);
 void lsmi_index_schedule_build(
@@ -757,7 +758,8 @@ void lsmi_space_note_rejected_write(struct lsm_store *store, const struct base_e
 void lsmi_space_note_success(struct lsm_store *store, bool by_write);
 void lsmi_space_get_stats(struct lsm_store *store, struct lsm_stats *stats);
 
-/* Close all open exports (export.c) and imports (import.c) before the store closes. */
+/* Close all open exports (lsm/transfer/export.c) and imports (lsm/transfer/import.c) before the
+ * store closes. */
 
 void lsmi_exports_close(struct lsm_store *store);
 void lsmi_imports_close(struct lsm_store *store);

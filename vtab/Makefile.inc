@@ -3,16 +3,14 @@
 noinst_LTLIBRARIES += libvtab.la
 libvtab_la_CPPFLAGS = $(AM_CPPFLAGS) $(SQLITE_CFLAGS)
 libvtab_la_SOURCES = \
-	vtab/access.c \
+	vtab/extension.c \
+	vtab/extension.h \
+	vtab/module.c \
+	vtab/module.h \
 	vtab/backup/backup.c \
 	vtab/backup/backup.h \
-	vtab/cells.c \
 	vtab/changes/changes.c \
 	vtab/changes/changes.h \
-	vtab/column.c \
-	vtab/cursor.c \
-	vtab/cursor.h \
-	vtab/define.c \
 	vtab/definition/columns.c \
 	vtab/definition/defaults.c \
 	vtab/definition/definition.c \
@@ -22,25 +20,26 @@ libvtab_la_SOURCES = \
 	vtab/definition/parser.h \
 	vtab/definition/stored.c \
 	vtab/definition/types.c \
-	vtab/eponymous.c \
-	vtab/extension.c \
-	vtab/extension.h \
-	vtab/filter.c \
-	vtab/functions.c \
-	vtab/host.c \
-	vtab/owned.c \
+	vtab/functions/eponymous.c \
+	vtab/functions/functions.c \
+	vtab/functions/functions.h \
+	vtab/functions/query.c \
+	vtab/functions/scan.c \
 	vtab/owned/ownership.c \
 	vtab/owned/ownership.h \
 	vtab/owned/reconcile.c \
 	vtab/owned/reconcile.h \
 	vtab/owned/registry.c \
 	vtab/owned/registry.h \
-	vtab/plan.c \
-	vtab/plan.h \
-	vtab/query.c \
-	vtab/request.c \
-	vtab/row.c \
-	vtab/scan.c \
+	vtab/read/column.c \
+	vtab/read/cursor.c \
+	vtab/read/cursor.h \
+	vtab/read/filter.c \
+	vtab/read/plan.c \
+	vtab/read/plan.h \
+	vtab/read/read.h \
+	vtab/read/request.c \
+	vtab/read/row.c \
 	vtab/sqlite/boundary.c \
 	vtab/sqlite/boundary.h \
 	vtab/sqlite/collation.c \
@@ -55,13 +54,19 @@ libvtab_la_SOURCES = \
 	vtab/sqlite/token.h \
 	vtab/sqlite/update_from.c \
 	vtab/sqlite/update_from.h \
-	vtab/table.c \
-	vtab/txn.c \
-	vtab/update.c \
-	vtab/write_times.c \
 	vtab/sqlite/value.c \
 	vtab/sqlite/value.h \
-	vtab/vtab_private.h
+	vtab/table/access.c \
+	vtab/table/binding.c \
+	vtab/table/define.c \
+	vtab/table/host.c \
+	vtab/table/owned.c \
+	vtab/table/table.h \
+	vtab/table/txn.c \
+	vtab/write/cells.c \
+	vtab/write/update.c \
+	vtab/write/write.h \
+	vtab/write/write_times.c
 EXTRA_DIST += vtab/README.md vtab/definition/README.md vtab/owned/README.md vtab/sqlite/README.md
 
 pkglib_LTLIBRARIES = ringlet.la

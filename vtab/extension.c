@@ -11,9 +11,10 @@
 SQLITE_EXTENSION_INIT1
 
 #include "vtab/extension.h"
+#include "vtab/functions/functions.h"
+#include "vtab/module.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/time.h"
-#include "vtab/vtab_private.h"
 
 /* Tests whether the extension was loaded into this connection before. PRAGMA function_list would
  * also show that, but builds with SQLITE_OMIT_INTROSPECTION_PRAGMAS lack it. */

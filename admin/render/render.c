@@ -4,7 +4,6 @@
 #include <math.h>
 #include <stdio.h>
 
-#include "admin/admin.h"
 #include "admin/render/render.h"
 #include "base/json.h"
 #include "node/client.h"

@@ -26,7 +26,7 @@ enum {
 };
 
 /* SQLite's functions that compute a value and have no other effect, up to release 3.51. The
- * extension's functions are classified in vtab/functions.c. */
+ * extension's functions are classified in vtab/functions/functions.c. */
 /* clang-format off */
 static const char *const allowed_functions[] = {
     /* Core */

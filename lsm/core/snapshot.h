@@ -1,5 +1,5 @@
 /* Snapshots: the contents of several tables at one instant (docs/decisions/0065). This header is
- * part of the store's public interface (lsm/lsm.h), and lsm/snapshot.c implements it.
+ * part of the store's public interface (lsm/lsm.h), and lsm/transfer/snapshot.c implements it.
  *
  * A snapshot pins memtables and SSTables, and contains each group of mutations and each load wholly
  * or not at all. Saving it hard-links the SSTables, which never change, and writes the memtables to

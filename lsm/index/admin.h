@@ -1,6 +1,6 @@
 /* The operator's interface to a table's secondary indexes: listing their files and rebuilding them.
- * It is part of the store's public interface (lsm/lsm.h), and lsm/index_job.c implements it. Any
- * thread may call these functions. */
+ * It is part of the store's public interface (lsm/lsm.h), and lsm/jobs/index_job.c implements it.
+ * Any thread may call these functions. */
 #ifndef LSM_INDEX_ADMIN_H
 #define LSM_INDEX_ADMIN_H
 

@@ -7,13 +7,13 @@
  *  - component.c manages components. A component is the file that indexes one SSTable. It has the
  *    SSTable format, and is opened, attached and removed with its SSTable.
  *  - build.c builds components from rows by an external merge sort.
- *  - lsm/index_job.c builds missing components in the background.
+ *  - lsm/jobs/index_job.c builds missing components in the background.
  *  - plan.c chooses the lookups for a read, and intersect.c combines them.
  *  - by_term.c merges the row keys of a lookup from all memtables and SSTables, in order.
  *  - range.c sorts the row keys of many terms from one memtable or component.
  *  - key_list.c iterates over the row keys that a read command lists explicitly.
  *  - scan.c finds the row keys of a lookup in a memtable or SSTable that lacks the index.
- *  - lsm/read_by_index.c reads the rows that the row keys identify.
+ *  - lsm/read/read_by_index.c reads the rows that the row keys identify.
  *
  * An index key is a term key followed by a row key, and means that this row may contain the term. A
  * term key has the layout of a partition key, with the first 8 bytes of the term in place of the
@@ -117,7 +117,7 @@ void lsmi_index_build_close(struct lsmi_index_build *b);
 
 /* Iterator over the keys of rows that may match a read command. The keys are ascending and
  * distinct, and may include false positives. Each kind of lookup implements this interface, and
- * lsm/read_by_index.c reads the rows. */
+ * lsm/read/read_by_index.c reads the rows. */
 struct lsmi_row_keys {
     /* Stores the next row key in *out, or sets *end if there is none. The key is valid until the
      * next call. */

@@ -1,7 +1,7 @@
 /* Receiving side of a stream session. It fetches token ranges from one member, the source, as whole
  * SSTable blocks, table by table, and commits each table atomically (BLOCKS in
- * docs/formats/messages.md; lsm/import.c). The source reads from an export, this node writes to an
- * import, and a piece is the data of one response.
+ * docs/formats/messages.md; lsm/transfer/import.c). The source reads from an export, this node
+ * writes to an import, and a piece is the data of one response.
  *
  * States:
  *  - `OPENING`: the source opens an export of the table. A table without data is skipped.

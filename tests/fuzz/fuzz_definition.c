@@ -1,7 +1,7 @@
 /* Fuzz target: the arguments of a table definition, as a database file of unknown origin stores
  * them. Each line of the input is one argument. Nothing may crash, and the `node=` option must be
  * one string: what the access check sees is also what a system call would see. */
-#include "vtab/vtab_private.h"
+#include "vtab/table/table.h"
 
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /* Tests the parsing of virtual table definitions, which needs no SQLite connection. Without these
  * tests, a comma inside MAP<TEXT,TEXT>, a quote or a comment could cut off a column. */
 #include "tests/lib/ck.h"
-#include "vtab/vtab_private.h"
+#include "vtab/table/table.h"
 
 static struct base_arena arena;
 static struct base_err err;

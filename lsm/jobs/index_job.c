@@ -1,0 +1,480 @@
+/* Background builds of secondary indexes. Builds the index files (components) that SSTables lack
+ * after CREATE INDEX, after a restart that interrupted a build, or after corruption. One job per
+ * table handles one SSTable at a time, and builds all of its missing indexes in one scan. When
+ * none is missing, it serves an operator's request to rebuild indexes (lsm/index/admin.h).
+ *
+ * Crash safety: a component gets its final name only when it is complete and durable. Every
+ * existing component is therefore valid, and a restart resumes with the SSTables that lack one. The
+ * manifest does not record indexes. A rebuild renames each new file over the old one, and readers
+ * that have the old one open continue with it.
+ *
+ * If an SSTable is compacted away during its build, it does not matter whether the build finishes.
+ * The compaction's output has the indexes that the table had when the compaction began, and is
+ * checked for missing ones when it ends. */
+#include "lsm/store_private.h"
+
+#include "base/fs.h"
+#include "base/log.h"
+#include "lsm/index/admin.h"
+#include "lsm/index/index.h"
+#include "lsm/sstable/format.h"
+#include "model/row/index_terms.h"
+
+/* Finding missing indexes. */
+
+static bool needs_index_build(struct lsm_sstable *sst, const struct model_indexer *indexer)
+{
+    for (size_t i = 0; indexer && i < model_indexer_count(indexer); i++)
+        if (!lsmi_component_exists(sst, model_indexer_id(indexer, i)))
+            return true;
+    return false;
+}
+
+/* Returns the largest intact SSTable that lacks an index, or NULL. Taking the largest first quickly
+ * covers half of the table, at which point reads start to use the index
+ * (lsm/read/read_by_index.c). */
+static struct lsm_sstable *find_unindexed_sstable(const struct lsmi_version *version,
+                                                  const struct model_indexer *indexer)
+{
+    struct lsm_sstable *largest = NULL;
+    for (size_t i = 0; i < version->sstable_count; i++) {
+        struct lsm_sstable *sst = version->sstables[i];
+        bool larger = !largest || lsmi_sst_info(sst)->file_size > lsmi_sst_info(largest)->file_size;
+        if (larger && lsmi_sstable_health(sst) == LSMI_INTACT && needs_index_build(sst, indexer))
+            largest = sst;
+    }
+    return largest;
+}
+
+/* Rebuilds. */
+
+/* Returns whether an unfinished rebuild includes the index. The caller holds table->lock. */
+static bool is_index_in_rebuild(const struct lsm_table *table, uint32_t index_id)
+{
+    const struct lsmi_index_rebuild *rebuild = table->index_job.rebuild;
+    for (size_t i = 0; rebuild && !rebuild->is_done && i < rebuild->index_count; i++)
+        if (rebuild->index_ids[i] == index_id)
+            return true;
+    return false;
+}
+
+static bool awaits_rebuild(struct lsm_sstable *sst, const struct lsmi_index_rebuild *rebuild)
+{
+    return sst->info.id >= rebuild->next_id && sst->info.id < rebuild->end_id &&
+           lsmi_sstable_health(sst) == LSMI_INTACT;
+}
+
+/* Returns the next SSTable of the requested rebuild. Returns NULL if there is no request, or if it
+ * is complete, which it then reports to the waiting thread. */
+static struct lsm_sstable *pick_for_rebuild(struct lsm_table *table)
+{
+    struct lsmi_index_job *j = &table->index_job;
+    const struct model_indexer *indexer = j->desc->desc.indexer;
+    struct lsm_sstable *next = NULL;
+    bool has_index = false; /* the indexes may have been dropped since the request */
+    pthread_mutex_lock(&table->lock);
+    for (size_t i = 0; indexer && i < model_indexer_count(indexer); i++)
+        has_index |= is_index_in_rebuild(table, model_indexer_id(indexer, i));
+    for (size_t i = 0; has_index && i < j->version->sstable_count; i++) {
+        struct lsm_sstable *sst = j->version->sstables[i];
+        if (awaits_rebuild(sst, j->rebuild) && (!next || sst->info.id < next->info.id))
+            next = sst;
+    }
+    j->serves_rebuild = next != NULL;
+    if (j->rebuild && !next) {
+        if (j->version == table->version && j->desc == table->desc)
+            j->rebuild->is_done = true;
+        else /* the request may be newer than what the job has seen */
+            j->job.again = true;
+    }
+    pthread_mutex_unlock(&table->lock);
+    return next;
+}
+
+bool lsmi_index_stop_rebuild(struct lsm_table *table)
+{
+    struct lsmi_index_job *j = &table->index_job;
+    const bool was_running = j->rebuild && !j->rebuild->is_done;
+    j->job.is_abandoned |= j->serves_rebuild;
+    j->serves_rebuild = false;
+    j->rebuild = NULL;
+    return was_running;
+}
+
+static bool poll_rebuild(struct lsm_table *table, const void *request, bool *is_done)
+{
+    *is_done = ((const struct lsmi_index_rebuild *)request)->is_done;
+    return table->index_job.rebuild == request;
+}
+
+int lsm_index_rebuild(struct lsm_table *table, const uint32_t *index_ids, size_t count,
+                      const struct lsm_wait *wait, struct base_err *err)
+{
+    struct lsmi_index_job *j = &table->index_job;
+    struct lsmi_index_rebuild request = {.index_ids = index_ids, .index_count = count};
+    if (table->store->options.read_only)
+        return base_err_set(err, BASE_E_READONLY, "the store is open read-only");
+    pthread_mutex_lock(&table->lock);
+    /* Later SSTables need no rebuild, because their indexes are computed from their rows. */
+    for (size_t i = 0; i < table->version->sstable_count; i++)
+        if (table->version->sstables[i]->info.id >= request.end_id)
+            request.end_id = table->version->sstables[i]->info.id + 1;
+    const uint64_t failures = j->job.failures;
+    const bool is_busy = j->rebuild != NULL;
+    if (!is_busy)
+        j->rebuild = &request;
+    pthread_mutex_unlock(&table->lock);
+    if (is_busy)
+        return base_err_set(err, BASE_E_BUSY,
+                            "an index of the table is already being rebuilt; try again when that "
+                            "has finished");
+    lsmi_table_job_schedule(&j->job);
+    int rc = lsmi_await_request(&j->job, poll_rebuild, &request, failures, wait, err);
+    pthread_mutex_lock(&table->lock);
+    if (j->rebuild == &request)
+        lsmi_index_stop_rebuild(table);
+    pthread_mutex_unlock(&table->lock);
+    return rc == BASE_OK ? lsmi_check_nothing_skipped(table, err) : rc;
+}
+
+/* Steps. */
+
+/* Returns whether the job of the table at `ctx` builds this index for its current SSTable. */
+static bool is_index_wanted(void *ctx, uint32_t index_id)
+{
+    struct lsm_table *table = ctx;
+    pthread_mutex_lock(&table->lock);
+    const bool is_rebuilt = table->index_job.serves_rebuild && is_index_in_rebuild(table, index_id);
+    pthread_mutex_unlock(&table->lock);
+    return is_rebuilt || !lsmi_component_exists(table->index_job.sst, index_id);
+}
+
+static void job_reset(struct lsm_table *table)
+{
+    struct lsmi_index_job *j = &table->index_job;
+    if (j->source_open)
+        j->source.source.ops->close(&j->source.source);
+    j->source_open = j->in_partition = false;
+    lsmi_sst_source_fini(&j->source);
+    j->source = (struct lsmi_sst_source){0};
+    lsmi_index_build_close(j->build);
+    j->build = NULL;
+    j->sst = NULL;
+    lsmi_version_release(j->version);
+    j->version = NULL;
+    lsmi_desc_release(j->desc);
+    j->desc = NULL;
+    j->job.phase = LSMI_PICK;
+    pthread_mutex_lock(&table->lock);
+    table->indexing_sstable_id = 0;
+    j->serves_rebuild = false;
+    table->index_job.job.fraction = 0;
+    pthread_mutex_unlock(&table->lock);
+}
+
+/* Chooses an SSTable that lacks an index or awaits a rebuild, and opens its scan and the build. */
+static int pick_sstable(struct lsm_table *table, struct base_err *err)
+{
+    struct lsm_store *store = table->store;
+    struct lsmi_index_job *j = &table->index_job;
+    j->version = lsmi_version_acquire(table);
+    j->desc = lsmi_desc_acquire(table);
+    j->sst = find_unindexed_sstable(j->version, j->desc->desc.indexer);
+    if (!j->sst)
+        j->sst = pick_for_rebuild(table);
+    if (!j->sst)
+        return BASE_OK;
+    const struct lsm_sstable_info *info = lsmi_sst_info(j->sst);
+    const struct lsm_table_desc *desc = &j->desc->desc;
+    char dir[LSMI_PATH_MAX];
+    lsmi_sstable_dir(store, dir);
+    struct lsmi_index_config config = {
+        .sst = {.fs = store->options.fs,
+                .id = info->id,
+                .table_id = table->id,
+                .host_id = info->host_id,
+                .table_name = desc->name,
+                .compressor = desc->compressor,
+                .compression_level = desc->compression_level,
+                .block_size = store->options.block_size,
+                .bloom_fp_chance = desc->bloom_fp_chance},
+        .dir = dir,
+        .indexer = desc->indexer,
+        .wanted = is_index_wanted,
+        .ctx = table,
+        .existing = j->sst,
+        .memory_max = store->options.index_build_size_max,
+    };
+    int rc = lsmi_index_build_open(&config, &j->build, err);
+    j->cmd = MODEL_READ_INIT;
+    j->cmd.slices = model_slices_all;
+    if (rc == BASE_OK)
+        rc = lsmi_sst_source_init_scan(&j->source, j->sst, &j->cmd, err);
+    j->source_open = rc == BASE_OK;
+    if (rc == BASE_OK)
+        j->job.phase = LSMI_COPY;
+    pthread_mutex_lock(&table->lock);
+    table->indexing_sstable_id = info->id;
+    table->index_job.job.fraction = 0;
+    pthread_mutex_unlock(&table->lock);
+    return rc;
+}
+
+/* Passes about LSMI_STEP_BYTES of the SSTable's rows to the build. */
+static int scan_rows(struct lsm_table *table, struct base_err *err)
+{
+    struct lsmi_index_job *j = &table->index_job;
+    struct model_source *source = &j->source.source;
+    size_t bytes = 0;
+    int rc = BASE_OK;
+    while (rc == BASE_OK && bytes < LSMI_STEP_BYTES) {
+        if (!j->in_partition) {
+            struct model_partition partition;
+            rc = source->ops->partition(source, &partition, err);
+            if (rc == BASE_OK && partition.pkey.len == 0) {
+                j->job.phase = LSMI_INDEX;
+                break;
+            }
+            bytes += partition.pkey.len + partition.static_row.len;
+            j->in_partition = true;
+            if (rc == BASE_OK)
+                rc = lsmi_index_build_partition(j->build, &partition, err);
+        } else {
+            struct model_item item;
+            rc = source->ops->next(source, &item, err);
+            bytes += item.ckey.len + item.row.len + 16;
+            if (rc == BASE_OK && item.kind == MODEL_ITEM_END)
+                j->in_partition = false;
+            else if (rc == BASE_OK)
+                rc = lsmi_index_build_item(j->build, &item, err);
+        }
+    }
+    uint64_t size = j->sst->footer.index_offset, at = lsmi_sst_source_position(&j->source);
+    pthread_mutex_lock(&table->lock);
+    j->job.fraction = size ? (double)at / (double)size : 1;
+    pthread_mutex_unlock(&table->lock);
+    return rc;
+}
+
+/* Runs one step of writing the index files, and attaches them to the SSTable after the last one. */
+static int finish_build(struct lsm_table *table, struct base_err *err)
+{
+    struct lsmi_index_job *j = &table->index_job;
+    bool done;
+    int rc = lsmi_index_build_finish(j->build, LSMI_STEP_BYTES, &done, err);
+    if (rc != BASE_OK || !done)
+        return rc;
+    rc = lsmi_index_build_attach(j->build, j->sst, table->store->cache, err);
+    if (rc != BASE_OK)
+        return rc;
+    lsmi_index_build_keep(j->build);
+    pthread_mutex_lock(&table->store->manifest_lock);
+    lsmi_index_prune(table, j->sst);
+    pthread_mutex_unlock(&table->store->manifest_lock);
+    pthread_mutex_lock(&table->lock);
+    if (j->serves_rebuild)
+        j->rebuild->next_id = j->sst->info.id + 1;
+    pthread_mutex_unlock(&table->lock);
+    job_reset(table);
+    return BASE_OK;
+}
+
+/* The job. */
+
+static uint64_t get_bytes_read(struct lsm_table *table)
+{
+    return lsmi_sst_source_position(&table->index_job.source);
+}
+
+void lsmi_index_job_init(struct lsm_table *table)
+{
+    static const struct lsmi_table_job_ops ops = {
+        .name = "index build",
+        .lane = BASE_LANE_COMPACT,
+        .steps = {[LSMI_PICK] = pick_sstable, [LSMI_COPY] = scan_rows, [LSMI_INDEX] = finish_build},
+        .reset = job_reset,
+        .bytes_moved = get_bytes_read,
+    };
+    lsmi_table_job_init(&table->index_job.job, table, &ops);
+}
+
+void lsmi_index_schedule_build(struct lsm_table *table)
+{
+    struct lsmi_desc *desc = lsmi_desc_acquire(table);
+    bool due = false;
+    if (desc->desc.indexer) {
+        struct lsmi_version *version = lsmi_version_acquire(table);
+        due = find_unindexed_sstable(version, desc->desc.indexer) != NULL;
+        lsmi_version_release(version);
+    }
+    lsmi_desc_release(desc);
+    if (due)
+        lsmi_table_job_schedule(&table->index_job.job);
+}
+
+/* Components of a table. */
+
+void lsmi_index_prune(struct lsm_table *table, struct lsm_sstable *sst)
+{
+    struct lsmi_desc *desc = lsmi_desc_acquire(table);
+    lsmi_components_prune(sst, desc->desc.indexer);
+    lsmi_desc_release(desc);
+}
+
+void lsmi_index_report_corrupt(struct lsm_table *table, struct lsm_sstable *sst,
+                               const struct lsm_sstable *component)
+{
+    atomic_fetch_add(&table->store->corrupt_files, 1);
+    base_logf(table->store->options.log, BASE_LOG_ERROR,
+              "index file %s is missing or corrupt and will be rebuilt", component->path);
+    lsmi_component_drop(sst, component);
+    lsmi_index_schedule_build(table);
+}
+
+/* Removing orphaned index files. */
+
+struct orphan_scan {
+    struct lsm_store *store;
+    int rc;
+    struct base_err *err;
+};
+
+/* Removes the file `name` if it is an index file whose SSTable or index no longer exists. */
+static int remove_if_orphaned(void *ctx, const char *name)
+{
+    struct orphan_scan *c = ctx;
+    uint64_t sstable_id;
+    uint32_t index_id;
+    if (!lsmi_index_name_parse(name, &sstable_id, &index_id))
+        return 0;
+    const struct lsmi_manifest_sstable *sst = lsmi_manifest_find(&c->store->manifest, sstable_id);
+    struct lsm_table *table = sst ? lsmi_table_lookup(c->store, sst->table_id) : NULL;
+    bool known = table && lsmi_indexer_has_index(table->desc->desc.indexer, index_id);
+    if (known)
+        return 0;
+    char path[LSMI_PATH_MAX], dir[LSMI_PATH_MAX];
+    lsmi_sstable_dir(c->store, dir);
+    lsmi_index_path(dir, sstable_id, index_id, path, sizeof path);
+    c->rc = base_fs_remove(c->store->options.fs, path, c->err);
+    if (c->rc == BASE_OK)
+        base_logf(c->store->options.log, BASE_LOG_INFO,
+                  "removed %s, which belonged to a dropped index", path);
+    return c->rc != BASE_OK;
+}
+
+int lsmi_index_remove_orphans(struct lsm_store *store, struct base_err *err)
+{
+    char dir[LSMI_PATH_MAX];
+    struct orphan_scan c = {store, BASE_OK, err};
+    lsmi_sstable_dir(store, dir);
+    int rc = base_fs_list(store->options.fs, dir, remove_if_orphaned, &c, err);
+    return rc == BASE_OK ? c.rc : rc;
+}
+
+/* Statistics. */
+
+size_t lsm_table_get_index_stats(struct lsm_table *table, struct lsm_index_stats *stats, size_t max)
+{
+    struct lsmi_desc *desc = lsmi_desc_acquire(table);
+    struct lsmi_version *version = lsmi_version_acquire(table);
+    const struct model_indexer *indexer = desc->desc.indexer;
+    size_t count = indexer ? model_indexer_count(indexer) : 0;
+    pthread_mutex_lock(&table->lock);
+    uint64_t in_flight = table->indexing_sstable_id;
+    double fraction = table->index_job.job.fraction;
+    bool posted = table->index_job.job.posted;
+    pthread_mutex_unlock(&table->lock);
+    for (size_t i = 0; i < count && i < max; i++) {
+        struct lsm_index_stats *s = &stats[i];
+        *s = (struct lsm_index_stats){.id = model_indexer_id(indexer, i),
+                                      .sstable_count = version->sstable_count};
+        bool memtables = true;
+        for (size_t k = 0; k < version->memtable_count; k++)
+            memtables &= lsmi_memtable_size(version->memtables[k]) == 0 ||
+                         lsmi_indexer_has_index(version->memtables[k]->indexer, s->id);
+        for (size_t k = 0; k < version->sstable_count; k++) {
+            const struct lsm_sstable_info *info = lsmi_sst_info(version->sstables[k]);
+            struct lsm_sstable *component = lsmi_component_find(version->sstables[k], s->id);
+            s->bytes_total += info->file_size;
+            if (component) {
+                s->sstables_built++;
+                s->disk_bytes += lsmi_sst_info(component)->file_size;
+                s->entry_count += lsmi_sst_info(component)->row_count;
+                s->bytes_done += info->file_size;
+            } else if (info->id == in_flight) {
+                s->bytes_done += (uint64_t)(fraction * (double)info->file_size);
+            }
+            lsmi_sst_release(component);
+        }
+        s->is_built = memtables && s->sstables_built == s->sstable_count;
+        pthread_mutex_lock(&table->lock);
+        const bool is_rebuilding = is_index_in_rebuild(table, s->id);
+        pthread_mutex_unlock(&table->lock);
+        /* A memtable that predates the index is indexed by its flush, which is due. */
+        s->is_building =
+            is_rebuilding || !memtables || (posted && s->sstables_built < s->sstable_count);
+        s->fraction = s->bytes_total ? (double)s->bytes_done / (double)s->bytes_total : 1;
+    }
+    lsmi_version_release(version);
+    lsmi_desc_release(desc);
+    return count;
+}
+
+void lsm_index_list_files(struct lsm_table *table, uint32_t index_id,
+                          void (*visit)(void *ctx, const struct lsm_index_file *file), void *ctx)
+{
+    struct lsmi_version *version = lsmi_version_acquire(table);
+    for (size_t i = 0; i < version->sstable_count; i++) {
+        struct lsm_sstable *sst = version->sstables[i];
+        struct lsm_sstable *component = lsmi_component_find(sst, index_id);
+        if (component)
+            visit(ctx, &(struct lsm_index_file){.sstable_path = sst->path,
+                                                .token_min = sst->info.token_min,
+                                                .token_max = sst->info.token_max,
+                                                .format_version = component->info.format_version,
+                                                .entry_count = component->info.row_count,
+                                                .size_bytes = component->info.file_size});
+        lsmi_sst_release(component);
+    }
+    lsmi_version_release(version);
+}
+
+size_t lsm_table_get_tasks(struct lsm_table *table, struct lsm_task tasks[LSM_TASKS_MAX])
+{
+    size_t n = 0;
+    pthread_mutex_lock(&table->lock);
+    uint64_t in_flight = table->indexing_sstable_id;
+    bool building = table->index_job.job.posted;
+    double fraction = table->index_job.job.fraction;
+    struct lsmi_index_rebuild rebuild = {0}; /* only its range of SSTables is used */
+    if (table->index_job.rebuild && !table->index_job.rebuild->is_done)
+        rebuild = *table->index_job.rebuild;
+    if (table->verification.total)
+        tasks[n++] = table->verification;
+    if (table->compact_inputs)
+        tasks[n++] =
+            (struct lsm_task){table->maintenance.running,
+                              (uint64_t)(table->compact.job.fraction * (double)table->compact_size),
+                              table->compact_size, table->compact_inputs};
+    pthread_mutex_unlock(&table->lock);
+    if (!building)
+        return n;
+    struct lsmi_desc *desc = lsmi_desc_acquire(table);
+    struct lsmi_version *version = lsmi_version_acquire(table);
+    struct lsm_task task = {.kind = LSM_TASK_INDEX_BUILD};
+    for (size_t i = 0; i < version->sstable_count; i++) {
+        const struct lsm_sstable_info *info = lsmi_sst_info(version->sstables[i]);
+        bool done = !needs_index_build(version->sstables[i], desc->desc.indexer) &&
+                    !awaits_rebuild(version->sstables[i], &rebuild);
+        task.total += info->file_size;
+        task.sstables += !done;
+        task.completed += done                    ? info->file_size
+                          : info->id == in_flight ? (uint64_t)(fraction * (double)info->file_size)
+                                                  : 0;
+    }
+    lsmi_version_release(version);
+    lsmi_desc_release(desc);
+    if (task.sstables)
+        tasks[n++] = task;
+    return n;
+}

@@ -1,0 +1,352 @@
+/* Operators' requests to a table's compaction job: major compactions, rewrites of single SSTables,
+ * stopping, the switch for automatic compaction and the rate limit (lsm/lsm.h). The job itself is
+ * in lsm/jobs/compaction_schedule.c. */
+#include "lsm/store_private.h"
+
+#include "lsm/sstable/format.h"
+
+/* Without a pause, a table would restart a stopped automatic compaction at once. */
+#define PAUSE_AFTER_STOP_NS (60 * LSMI_SECOND_NS)
+#define BIT(kind) (1u << (kind))
+#define AUTOMATIC_KINDS (BIT(LSM_TASK_COMPACTION) | BIT(LSM_TASK_TOMBSTONE_COMPACTION))
+#define MAJOR_KINDS (BIT(LSM_TASK_MAJOR_COMPACTION) | BIT(LSM_TASK_CLEANUP))
+
+/* Automatic compaction. */
+
+void lsm_table_set_auto_compaction(struct lsm_table *table, bool is_enabled)
+{
+    pthread_mutex_lock(&table->lock);
+    table->maintenance.is_auto_enabled = is_enabled;
+    table->maintenance.paused_until_ns = 0;
+    pthread_mutex_unlock(&table->lock);
+    lsmi_compact_schedule(table);
+}
+
+bool lsm_table_get_auto_compaction(struct lsm_table *table)
+{
+    pthread_mutex_lock(&table->lock);
+    const bool is_enabled = table->maintenance.is_auto_enabled;
+    pthread_mutex_unlock(&table->lock);
+    return is_enabled;
+}
+
+bool lsmi_may_compact_automatically(struct lsm_table *table)
+{
+    pthread_mutex_lock(&table->lock);
+    const bool is_enabled = table->maintenance.is_auto_enabled;
+    const uint64_t until_ns = table->maintenance.paused_until_ns;
+    pthread_mutex_unlock(&table->lock);
+    if (!is_enabled || !until_ns || lsmi_now_ns(table->store) >= until_ns)
+        return is_enabled;
+    lsmi_timer_arm(table, until_ns);
+    return false;
+}
+
+/* Major compactions. One serves all requests that were made before it began. */
+
+static int report_stop(struct base_err *err)
+{
+    return base_err_set(err, BASE_E_INTERRUPTED,
+                        "stopped on request before it was complete; run it again to finish");
+}
+
+void lsmi_request_major(struct lsm_table *table, enum lsm_task_kind kind)
+{
+    struct lsmi_table_job *job = &table->compact.job;
+    if (job->requested == job->done)
+        table->maintenance.major_kinds = 0;
+    table->maintenance.major_kinds |= BIT(kind);
+    job->requested++;
+}
+
+enum lsm_task_kind lsmi_get_major_kind(struct lsm_table *table)
+{
+    pthread_mutex_lock(&table->lock);
+    const unsigned kinds = table->maintenance.major_kinds;
+    pthread_mutex_unlock(&table->lock);
+    return kinds & BIT(LSM_TASK_REQUIRED_COMPACTION) ? LSM_TASK_REQUIRED_COMPACTION
+           : kinds & BIT(LSM_TASK_MAJOR_COMPACTION)  ? LSM_TASK_MAJOR_COMPACTION
+                                                     : LSM_TASK_CLEANUP;
+}
+
+struct major_wait {
+    struct lsm_table *table;
+    enum lsm_task_kind kind;
+    uint32_t stops;              /* at the time of the request */
+    const struct lsm_wait *wait; /* the caller's; may be NULL */
+};
+
+static bool was_stopped(const struct major_wait *w)
+{
+    pthread_mutex_lock(&w->table->lock);
+    const bool stopped = w->table->maintenance.stops[w->kind] != w->stops;
+    pthread_mutex_unlock(&w->table->lock);
+    return stopped;
+}
+
+static bool should_continue(const struct lsm_wait *wait, double fraction)
+{
+    return !wait || !wait->keep_going || wait->keep_going(wait->ctx, fraction);
+}
+
+static bool keep_waiting(void *ctx, double fraction)
+{
+    const struct major_wait *w = ctx;
+    return !was_stopped(w) && should_continue(w->wait, fraction);
+}
+
+int lsmi_run_major(struct lsm_table *table, enum lsm_task_kind kind, const struct lsm_wait *wait,
+                   struct base_err *err)
+{
+    pthread_mutex_lock(&table->lock);
+    struct major_wait w = {table, kind, table->maintenance.stops[kind], wait};
+    lsmi_request_major(table, kind);
+    pthread_mutex_unlock(&table->lock);
+    lsmi_compact_schedule(table);
+    int rc = lsmi_table_job_wait(&table->compact.job, &(struct lsm_wait){keep_waiting, &w}, err);
+    return was_stopped(&w) ? report_stop(err) : rc;
+}
+
+/* Rewrites of single SSTables. */
+
+/* Returns whether a rewrite might store rows of the SSTable in columnar blocks. */
+static bool may_become_columnar(struct lsm_store *store, const struct lsm_sstable_info *info)
+{
+    return atomic_load(&store->allows_new_formats) &&
+           store->options.columnar != MODEL_COLUMNAR_NEVER && !info->is_columnar_checked &&
+           info->row_count >= MODEL_CUTTER_ROWS_MIN && info->row_count != info->partition_count;
+}
+
+static bool is_outdated(struct lsm_store *store, const struct lsm_sstable_info *info,
+                        const struct lsm_table_desc *desc)
+{
+    return may_become_columnar(store, info) || info->format_version != LSMI_SST_VERSION ||
+           !info->expiry.is_known || info->compressor != desc->compressor;
+}
+
+/* The oldest data is rewritten first. Once it has lost its deleted rows, the tombstones in newer
+ * SSTables can be purged in the same pass. */
+struct lsm_sstable *lsmi_pick_rewrite(struct lsm_table *table, const struct lsmi_version *version,
+                                      const struct lsm_table_desc *desc, struct lsmi_rewrite *out)
+{
+    struct lsm_sstable *next = NULL;
+    pthread_mutex_lock(&table->lock);
+    struct lsmi_rewrite *request = table->maintenance.rewrite;
+    if (request && !request->end_id) {
+        /* The request may be newer than `version`, and then includes the SSTables since added. */
+        request->end_id = 1;
+        for (size_t i = 0; i < table->version->sstable_count; i++)
+            if (table->version->sstables[i]->info.id >= request->end_id)
+                request->end_id = table->version->sstables[i]->info.id + 1;
+    }
+    for (size_t i = 0; request && i < version->sstable_count; i++) {
+        struct lsm_sstable *sst = version->sstables[i];
+        if (sst->info.id < request->end_id && lsmi_sstable_health(sst) == LSMI_INTACT &&
+            (!request->only_outdated || is_outdated(table->store, &sst->info, desc)) &&
+            (!next || sst->info.ts_min < next->info.ts_min))
+            next = sst;
+    }
+    if (next)
+        *out = *request;
+    else if (request && version == table->version)
+        request->is_done = true;
+    else if (request) /* look again, at the current version */
+        table->compact.job.again = true;
+    pthread_mutex_unlock(&table->lock);
+    return next;
+}
+
+/* Abandons the running compaction if its kind is one of `kinds`. Under table->lock. */
+static bool abandon_compaction(struct lsm_table *table, unsigned kinds)
+{
+    const bool matches = table->compact_inputs && (kinds & BIT(table->maintenance.running));
+    table->compact.job.is_abandoned |= matches;
+    return matches;
+}
+
+static bool poll_rewrite(struct lsm_table *table, const void *request, bool *is_done)
+{
+    *is_done = ((const struct lsmi_rewrite *)request)->is_done;
+    return table->maintenance.rewrite == request;
+}
+
+int lsmi_await_request(const struct lsmi_table_job *job, lsmi_poll_fn *poll, const void *request,
+                       uint64_t failures, const struct lsm_wait *wait, struct base_err *err)
+{
+    struct lsm_table *table = job->table;
+    for (;;) {
+        int rc = BASE_OK;
+        bool is_done;
+        pthread_mutex_lock(&table->lock);
+        const bool is_withdrawn = !poll(table, request, &is_done);
+        is_done |= table->dropped;
+        const double fraction = job->fraction;
+        if (!is_done && is_withdrawn)
+            rc = report_stop(err);
+        else if (!is_done && (job->failures != failures || job->stopped))
+            rc = base_err_set(err, job->err.code, "%s", job->err.text);
+        pthread_mutex_unlock(&table->lock);
+        if (is_done || rc != BASE_OK)
+            return rc;
+        if (lsmi_is_stopping(table->store))
+            return base_err_set(err, BASE_E_CLOSED, "background work has stopped");
+        if (!should_continue(wait, fraction))
+            return report_stop(err);
+        base_executor_wait(table->store->options.executor, LSMI_WAIT_NS);
+    }
+}
+
+int lsmi_check_nothing_skipped(struct lsm_table *table, struct base_err *err)
+{
+    struct lsmi_version *version = lsmi_version_acquire(table);
+    int rc = BASE_OK;
+    for (size_t i = 0; i < version->sstable_count && rc == BASE_OK; i++)
+        if (lsmi_sstable_health(version->sstables[i]) != LSMI_INTACT)
+            rc = base_err_set(err, BASE_E_CORRUPT,
+                              "the corrupt SSTable %s was skipped; run scrub and try again",
+                              version->sstables[i]->path);
+    lsmi_version_release(version);
+    return rc;
+}
+
+static int run_rewrite(struct lsm_table *table, struct lsmi_rewrite *request,
+                       const struct lsm_wait *wait, struct base_err *err)
+{
+    struct lsmi_maintenance *m = &table->maintenance;
+    if (table->store->options.read_only)
+        return base_err_set(err, BASE_E_READONLY, "the store is open read-only");
+    pthread_mutex_lock(&table->lock);
+    const uint64_t failures = table->compact.job.failures;
+    const bool is_busy = m->rewrite != NULL;
+    if (!is_busy)
+        m->rewrite = request;
+    pthread_mutex_unlock(&table->lock);
+    if (is_busy)
+        return base_err_set(err, BASE_E_BUSY,
+                            "a garbage collection or upgrade of the table is already running; try "
+                            "again when it has finished");
+    lsmi_table_job_schedule(&table->compact.job);
+    int rc = lsmi_await_request(&table->compact.job, poll_rewrite, request, failures, wait, err);
+    pthread_mutex_lock(&table->lock);
+    if (m->rewrite == request) {
+        m->rewrite = NULL;
+        abandon_compaction(table, BIT(request->kind));
+    }
+    pthread_mutex_unlock(&table->lock);
+    return rc == BASE_OK ? lsmi_check_nothing_skipped(table, err) : rc;
+}
+
+int lsm_collect_garbage(struct lsm_table *table, enum model_overlapping granularity,
+                        const struct lsm_wait *wait, struct base_err *err)
+{
+    BASE_ASSERT(granularity != MODEL_OVERLAPPING_NONE);
+    struct lsmi_rewrite request = {.kind = LSM_TASK_GARBAGE_COLLECTION, .shadowed = granularity};
+    int rc = table->store->options.read_only ? BASE_OK : lsm_flush(table->store, table, wait, err);
+    return rc == BASE_OK ? run_rewrite(table, &request, wait, err) : rc;
+}
+
+int lsm_upgrade_sstables(struct lsm_table *table, bool all, const struct lsm_wait *wait,
+                         struct base_err *err)
+{
+    struct lsmi_rewrite request = {.kind = LSM_TASK_UPGRADE, .only_outdated = !all};
+    return run_rewrite(table, &request, wait, err);
+}
+
+/* Stopping. */
+
+/* Returns the number of tasks that were stopped. The caller holds table->lock. */
+static size_t stop_table_tasks(struct lsm_table *table, unsigned kinds)
+{
+    struct lsmi_maintenance *m = &table->maintenance;
+    struct lsmi_table_job *job = &table->compact.job;
+    size_t count = 0;
+    for (unsigned kind = 0; kind < LSM_TASK_KIND_COUNT; kind++)
+        m->stops[kind] += (kinds & MAJOR_KINDS & BIT(kind)) != 0;
+    if (abandon_compaction(table, kinds & AUTOMATIC_KINDS)) {
+        m->paused_until_ns = lsmi_now_ns(table->store) + PAUSE_AFTER_STOP_NS;
+        count++;
+    }
+    if (m->rewrite && !m->rewrite->is_done && (kinds & BIT(m->rewrite->kind))) {
+        abandon_compaction(table, BIT(m->rewrite->kind));
+        m->rewrite = NULL;
+        count++;
+    }
+    if (job->requested > job->done && (m->major_kinds & kinds & MAJOR_KINDS)) {
+        m->major_kinds &= ~(kinds & MAJOR_KINDS);
+        if (!m->major_kinds) { /* no other request needs it */
+            job->done = job->requested;
+            abandon_compaction(table, MAJOR_KINDS);
+        }
+        count++;
+    }
+    if (kinds & BIT(LSM_TASK_INDEX_BUILD))
+        count += lsmi_index_stop_rebuild(table);
+    return count;
+}
+
+size_t lsm_stop_tasks(struct lsm_store *store, unsigned kinds)
+{
+    size_t count = 0;
+    pthread_rwlock_rdlock(&store->switch_lock);
+    for (size_t i = 0; i < store->table_cap; i++) {
+        struct lsm_table *table = store->tables[i];
+        if (!table)
+            continue;
+        pthread_mutex_lock(&table->lock);
+        count += stop_table_tasks(table, kinds);
+        pthread_mutex_unlock(&table->lock);
+    }
+    pthread_rwlock_unlock(&store->switch_lock);
+    return count;
+}
+
+/* The limit on the rate of compactions and index builds, which all tables share. It is a token
+ * bucket that may go into debt, because a job knows what a step has read only afterwards. The debt
+ * is kept in bytes, so that a new rate applies to it at once. */
+
+/* The credit that idle time can build up. It lets the time that a step takes count as waiting. */
+#define CREDIT_MAX_S 0.1
+
+/* Pays off the debt for the time that has passed. The caller holds the throttle's lock. */
+static void update_debt(struct lsm_store *store)
+{
+    struct lsmi_throttle *t = &store->throttle;
+    const uint64_t now_ns = lsmi_now_ns(store);
+    const double rate = (double)t->rate_bytes_s;
+    t->debt_bytes = t->rate_bytes_s
+                        ? fmax(t->debt_bytes - (double)(now_ns - t->updated_ns) / 1e9 * rate,
+                               -CREDIT_MAX_S * rate)
+                        : 0;
+    t->updated_ns = now_ns;
+}
+
+uint64_t lsmi_throttle_charge(struct lsm_store *store, uint64_t bytes)
+{
+    struct lsmi_throttle *t = &store->throttle;
+    double delay_s = 0;
+    pthread_mutex_lock(&t->lock);
+    if (t->rate_bytes_s) {
+        update_debt(store);
+        t->debt_bytes += (double)bytes;
+        delay_s = t->debt_bytes / (double)t->rate_bytes_s;
+    }
+    pthread_mutex_unlock(&t->lock);
+    return delay_s > 0 ? (uint64_t)(fmin(delay_s, 1e9) * 1e9) : 0;
+}
+
+void lsm_set_compaction_rate(struct lsm_store *store, uint64_t bytes_s)
+{
+    pthread_mutex_lock(&store->throttle.lock);
+    update_debt(store);
+    store->throttle.rate_bytes_s = bytes_s;
+    store->throttle.debt_bytes = fmax(store->throttle.debt_bytes, 0);
+    pthread_mutex_unlock(&store->throttle.lock);
+}
+
+uint64_t lsm_get_compaction_rate(struct lsm_store *store)
+{
+    pthread_mutex_lock(&store->throttle.lock);
+    const uint64_t bytes_s = store->throttle.rate_bytes_s;
+    pthread_mutex_unlock(&store->throttle.lock);
+    return bytes_s;
+}

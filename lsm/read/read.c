@@ -1,0 +1,536 @@
+/* Read path: merges the memtable and SSTable sources (partition iterators) of a read command into
+ * one source, a struct lsmi_read (lsm/lsm.h).
+ *
+ * A read pins one version of its table, that is, its memtables and SSTables at one moment. It owns
+ * the storage of its sources and keeps it when it is reused, so a point read with `reuse` allocates
+ * nothing. It releases its pins as soon as it has reported that there are no more partitions,
+ * because the caller borrows no data at that point.
+ *
+ * A fence is a key range in which this store may have lost data (lsm/fence.h). It is pending while
+ * the corrupt SSTable is still part of the table, and salvaged once that file has been replaced by
+ * a copy of its readable blocks. An ordinary read fails when it reaches any fence.
+ * lsm_read_salvaged, which serves repair, reads through salvaged fences and fails only at pending
+ * ones.
+ *
+ * Invariant: between calls, `merge` holds exactly the sources of this read. It is emptied before
+ * their storage is reused. */
+#include "lsm/cache/row_source.h"
+#include "lsm/read/read_private.h"
+#include "lsm/store_private.h"
+#include "model/type/key.h"
+
+#include <math.h>
+
+enum { DEAD_ITEMS_MAX = 10000 }; /* dead rows and markers that end a `live_only` read */
+
+/* Reports a read of one partition to the sampler, and may start to measure it. `number` is the
+ * count of the table's earlier reads. */
+static void note_read(struct lsmi_read *s, struct lsm_table *table, const struct model_read *cmd,
+                      uint64_t number)
+{
+    if (!cmd->pkey.len)
+        return;
+    lsmi_sampler_note(&s->store->sampler, LSM_ACCESS_READ, &table->id, cmd->pkey);
+    if (BASE_LIKELY((s->timing_weight = lsmi_timing_weight(number)) == 0))
+        return;
+    atomic_fetch_add(&table->refs, 1);
+    s->timed_table = table;
+    s->sstables_read = 0;
+    s->began_ns = lsmi_now_ns(s->store);
+}
+
+static void record_timing(struct lsmi_read *s)
+{
+    lsmi_timings_add_read(&s->timed_table->timings, lsmi_now_ns(s->store) - s->began_ns,
+                          s->sstables_read, s->timing_weight);
+    lsmi_table_release(s->timed_table);
+    s->timed_table = NULL;
+}
+
+/* Returns the number of SSTables that the open sources have accessed. */
+static size_t count_sstables_read(const struct lsmi_read *s)
+{
+    size_t count = 0;
+    for (size_t i = 0, k = 0; i < s->source_count && k < s->sstable_cap; i++)
+        if (s->sources[i] == &s->sstables[k]->source)
+            count += !lsmi_sst_source_is_deferred(s->sstables[k++]);
+    return count;
+}
+
+static void release_version(struct lsmi_read *s)
+{
+    if (!s->version)
+        return;
+    if (BASE_UNLIKELY(s->timed_table != NULL))
+        record_timing(s);
+    lsmi_version_release(s->version);
+    lsmi_desc_release(s->desc);
+    s->version = NULL;
+    s->desc = NULL;
+    atomic_fetch_sub_explicit(&s->store->open_reads, 1, memory_order_release);
+}
+
+void lsmi_read_close_sources(struct lsmi_read *s)
+{
+    if (BASE_UNLIKELY(s->timed_table != NULL))
+        s->sstables_read += count_sstables_read(s);
+    if (s->merge) {
+        static const struct model_merge_options none = {0};
+        (void)!model_merge_reopen(s->merge, NULL, 0, &none, NULL);
+    }
+    s->source_count = 0;
+}
+
+/* Closes the sources and releases everything that the read pins. */
+static void release_pins(struct lsmi_read *s)
+{
+    lsmi_read_close_sources(s);
+    lsmi_dead_tracker_end(&s->tracker);
+    lsmi_index_read_close(s->indexed);
+    s->indexed = NULL;
+    release_version(s);
+}
+
+/* Returns the next partition. At the end, fails if the command was cut short at a fence, and
+ * otherwise releases the pins. */
+static int read_next_partition(struct model_source *base, struct model_partition *out,
+                               struct base_err *err)
+{
+    struct lsmi_read *s = BASE_CONTAINER(base, struct lsmi_read, source);
+    if (!s->version) {
+        *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
+        return BASE_OK;
+    }
+    int rc = BASE_UNLIKELY(s->indexed != NULL) ? lsmi_index_read_partition(s->indexed, s, out, err)
+                                               : s->merge->ops->partition(s->merge, out, err);
+    if (rc != BASE_OK || out->pkey.len > 0)
+        return rc;
+    if (BASE_UNLIKELY(s->fence.id != 0))
+        return lsmi_fence_error(s->store, s->desc->desc.name, &s->fence, err);
+    release_pins(s);
+    return BASE_OK;
+}
+
+/* Advances a `live_only` read past dead items, until the read has seen DEAD_ITEMS_MAX of them. If
+ * this loop were inlined, every other read would save and restore its registers for each row. */
+__attribute__((noinline)) static int next_live_item(struct lsmi_read *s, struct model_item *out,
+                                                    struct base_err *err)
+{
+    int rc;
+    do
+        rc = s->merge->ops->next(s->merge, out, err);
+    while (rc == BASE_OK && out->kind != MODEL_ITEM_END && out->row.len == 0 &&
+           ++s->dead_items < DEAD_ITEMS_MAX);
+    return rc;
+}
+
+static int read_next_item(struct model_source *base, struct model_item *out, struct base_err *err)
+{
+    struct lsmi_read *s = BASE_CONTAINER(base, struct lsmi_read, source);
+    if (!s->version) {
+        *out = (struct model_item){.kind = MODEL_ITEM_END};
+        return BASE_OK;
+    }
+    if (BASE_UNLIKELY(s->indexed != NULL))
+        return lsmi_index_read_next(s->indexed, s, out, err);
+    const int rc = BASE_UNLIKELY(s->options.keep_empty) ? next_live_item(s, out, err)
+                                                        : s->merge->ops->next(s->merge, out, err);
+    if (BASE_UNLIKELY(s->tracker.dropped.count >= s->tracker.threshold) && rc == BASE_OK)
+        lsmi_dead_tracker_observe(&s->tracker, out);
+    return rc;
+}
+
+static int read_next_batch(struct model_source *base, const struct model_batch_limits *limits,
+                           struct model_batch *out, struct base_err *err)
+{
+    struct lsmi_read *s = BASE_CONTAINER(base, struct lsmi_read, source);
+    *out = (struct model_batch){0};
+    if (!s->version || s->indexed || !lsmi_dead_tracker_allows_batch(&s->tracker))
+        return BASE_OK;
+    const int rc = s->merge->ops->batch(s->merge, limits, out, err);
+    if (rc != BASE_OK || out->begin == out->end)
+        return rc;
+    lsmi_dead_tracker_observe_batch(&s->tracker, out);
+    atomic_fetch_add_explicit(&s->store->batch_rows, out->end - out->begin, memory_order_relaxed);
+    return BASE_OK;
+}
+
+static void read_close(struct model_source *base)
+{
+    struct lsmi_read *s = BASE_CONTAINER(base, struct lsmi_read, source);
+    release_pins(s);
+    if (s->merge)
+        s->merge->ops->close(s->merge);
+    for (size_t i = 0; i < s->memtable_cap; i++) {
+        lsmi_mt_source_fini(s->memtables[i]);
+        free(s->memtables[i]);
+    }
+    for (size_t i = 0; i < s->sstable_cap; i++) {
+        lsmi_sst_source_fini(s->sstables[i]);
+        free(s->sstables[i]);
+    }
+    lsmi_row_source_free(s->row_source);
+    lsmi_dead_tracker_fini(&s->tracker);
+    free(s->memtables);
+    free(s->sstables);
+    free(s->sources);
+    free(s);
+}
+
+static const struct model_source_ops read_ops = {.partition = read_next_partition,
+                                                 .next = read_next_item,
+                                                 .close = read_close,
+                                                 .batch = read_next_batch};
+
+void lsm_read_release_pins(struct model_source *source)
+{
+    BASE_ASSERT(source->ops == &read_ops);
+    release_pins(BASE_CONTAINER(source, struct lsmi_read, source));
+}
+
+/* Ensures that `count` source structs of `size` bytes are allocated. New ones are zeroed, and
+ * existing ones keep their addresses. Returns false if memory runs out. */
+static bool storage_reserve(void ***items, size_t *cap, size_t count, size_t size)
+{
+    if (count <= *cap)
+        return true;
+    void **larger = realloc(*items, count * sizeof *larger);
+    if (!larger)
+        return false;
+    *items = larger;
+    for (; *cap < count; ++*cap)
+        if (!(larger[*cap] = calloc(1, size)))
+            return false;
+    return true;
+}
+
+/* Allocates storage for this many memtable, SSTable and extra sources. */
+static int reserve_sources(struct lsmi_read *s, size_t memtables, size_t sstables, size_t extra,
+                           struct base_err *err)
+{
+    size_t sources = memtables + sstables + extra;
+    bool ok =
+        storage_reserve((void ***)&s->memtables, &s->memtable_cap, memtables,
+                        sizeof **s->memtables) &&
+        storage_reserve((void ***)&s->sstables, &s->sstable_cap, sstables, sizeof **s->sstables);
+    ok = ok && base_array_reserve((void **)&s->sources, &s->source_cap, sources,
+                                  sizeof *s->sources) == BASE_OK;
+    return ok ? BASE_OK : base_err_no_memory(err, "read");
+}
+
+/* Returns whether all of the SSTable's data in the command's token range is repaired. */
+static bool is_repaired(const struct lsmi_read *s, const struct lsm_sstable *sst,
+                        const struct model_read *cmd)
+{
+    int64_t upto = cmd->pkey.len ? model_token_get(cmd->pkey.data) : cmd->token_upto,
+            after = cmd->pkey.len ? upto - 1 : cmd->token_after;
+    return lsmi_is_repaired(s->repair_state, sst, cmd->unrepaired_s, after, upto);
+}
+
+/* Returns whether the SSTable may hold data for the command. */
+static bool can_sstable_match(struct lsm_sstable *sst, const struct model_read *cmd)
+{
+    if (!lsmi_sst_may_match(sst, cmd->slices))
+        return false;
+    if (cmd->pkey.len)
+        return lsmi_sst_may_contain(sst, cmd->pkey);
+    const struct lsm_sstable_info *info = lsmi_sst_info(sst);
+    if (info->token_max <= cmd->token_after || info->token_min > cmd->token_upto)
+        return false;
+    return !cmd->start_pkey.len || base_slice_compare(lsmi_sst_pkey_max(sst), cmd->start_pkey) >= 0;
+}
+
+/* Opens a source over `sst` in slot *used of s->sstables, and appends it to s->sources. */
+static int add_sstable(struct lsmi_read *s, size_t *used, struct lsm_sstable *sst,
+                       const struct model_read *cmd, struct base_err *err)
+{
+    struct lsmi_sst_source *src = s->sstables[*used];
+    int rc = lsmi_sst_source_init_lazy(src, sst, cmd, err);
+    if (rc != BASE_OK)
+        return rc;
+    ++*used;
+    s->sources[s->source_count++] = &src->source;
+    return BASE_OK;
+}
+
+/* Opens the memtables and SSTables that may hold data for the command. `snapshot_seq` is NULL to
+ * read the memtables as of now, or holds a snapshot of each: the sequence numbers of its shards. On
+ * failure, the sources already opened are left in s->sources. */
+static int open_matching_sources(struct lsmi_read *s, const struct model_read *cmd,
+                                 const uint64_t (*snapshot_seq)[LSMI_SHARDS_MAX],
+                                 struct base_err *err)
+{
+    struct lsmi_version *version = s->version;
+    size_t used = 0;
+    for (size_t i = 0; i < version->memtable_count; i++) {
+        if (lsmi_memtable_size(version->memtables[i]) == 0)
+            continue;
+        struct lsmi_mt_source *src = s->memtables[used];
+        const uint64_t *seq = snapshot_seq                       ? snapshot_seq[i]
+                              : i == 0 && s->tracker.watch.shard ? s->watched_seq
+                                                                 : NULL;
+        if (!lsmi_mt_source_init_at(src, version->memtables[i], cmd, seq))
+            continue;
+        used++;
+        s->sources[s->source_count++] = &src->source;
+    }
+    if (BASE_UNLIKELY(s->cached_rows > 0) && lsmi_read_open_row_cache(s, cmd))
+        return BASE_OK;
+    used = 0;
+    if (cmd->pkey.len && version->sstable_count > 1)
+        /* Prefetch all Bloom filters first, so that their CPU cache misses overlap. */
+        for (size_t i = 0; i < version->sstable_count; i++)
+            lsmi_sst_prefetch_filter(version->sstables[i], cmd->pkey);
+    for (size_t i = 0; i < version->sstable_count; i++) {
+        if (!can_sstable_match(version->sstables[i], cmd) ||
+            (BASE_UNLIKELY(s->repair_state != NULL) && is_repaired(s, version->sstables[i], cmd)))
+            continue;
+        int rc = add_sstable(s, &used, version->sstables[i], cmd, err);
+        if (rc != BASE_OK)
+            return rc;
+    }
+    return BASE_OK;
+}
+
+static void close_all(struct model_source *const *sources, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        sources[i]->ops->close(sources[i]);
+}
+
+int lsmi_read_open_sources(struct lsmi_read *s, const struct model_read *cmd,
+                           const uint64_t (*snapshot_seq)[LSMI_SHARDS_MAX],
+                           struct model_source *const *extra, size_t extra_count,
+                           struct base_err *err)
+{
+    BASE_ASSERT(s->version && s->source_count == 0);
+    int rc =
+        reserve_sources(s, s->version->memtable_count, s->version->sstable_count, extra_count, err);
+    if (rc == BASE_OK)
+        rc = open_matching_sources(s, cmd, snapshot_seq, err);
+    if (rc != BASE_OK) {
+        close_all(s->sources, s->source_count);
+        close_all(extra, extra_count);
+        s->source_count = 0;
+        return rc;
+    }
+    for (size_t i = 0; i < extra_count; i++)
+        s->sources[s->source_count++] = extra[i];
+    rc = s->merge ? model_merge_reopen(s->merge, s->sources, s->source_count, &s->options, err)
+                  : model_merge_open(s->sources, s->source_count, &s->options, &s->merge, err);
+    if (rc != BASE_OK)
+        s->source_count = 0; /* the merge has closed them */
+    return rc;
+}
+
+/* Returns the read `reuse` with its pins released, or allocates a new read if it is NULL. */
+static struct lsmi_read *reuse_or_allocate_read(struct model_source *reuse)
+{
+    if (reuse) {
+        BASE_ASSERT(reuse->ops == &read_ops);
+        struct lsmi_read *s = BASE_CONTAINER(reuse, struct lsmi_read, source);
+        release_pins(s);
+        return s;
+    }
+    struct lsmi_read *s = calloc(1, sizeof *s);
+    if (s) {
+        s->source.ops = &read_ops;
+        lsmi_dead_tracker_init(&s->tracker);
+    }
+    return s;
+}
+
+/* Applies the acknowledged writes that the memtables had no memory for, which the read must see.
+ * Returns false if memory is still short. */
+static bool apply_deferred_writes(struct lsm_store *store)
+{
+    if (BASE_LIKELY(!atomic_load(&store->has_unapplied)))
+        return true;
+    pthread_rwlock_rdlock(&store->switch_lock);
+    const int rc = lsmi_apply_deferred_groups(store, NULL);
+    pthread_rwlock_unlock(&store->switch_lock);
+    return rc == BASE_OK;
+}
+
+/* Returns the tokens [first, last] that a command can touch; first > last if there are none. */
+static void get_token_bounds(const struct model_read *cmd, int64_t *first, int64_t *last)
+{
+    if (cmd->pkey.len) {
+        *first = *last = model_token_get(cmd->pkey.data);
+        return;
+    }
+    bool is_empty = cmd->token_after >= cmd->token_upto;
+    *first = is_empty ? INT64_MAX : cmd->token_after + 1;
+    *last = is_empty ? INT64_MIN : cmd->token_upto;
+    if (cmd->start_pkey.len >= 8 && model_token_get(cmd->start_pkey.data) > *first)
+        *first = model_token_get(cmd->start_pkey.data);
+}
+
+/* Replaces *cmd by the part of it that precedes s->fence. Returns CORRUPT if there is no such part.
+ * With `allow_salvaged` the read ignores salvaged fences, so s->fence is a pending one, and the
+ * result is BUSY. */
+static int clip_at_fence(struct lsmi_read *s, const struct model_read **cmd, bool allow_salvaged,
+                         struct base_err *err)
+{
+    int64_t first, last;
+    get_token_bounds(*cmd, &first, &last);
+    if (allow_salvaged)
+        return base_err_set(err, BASE_E_BUSY,
+                            "read %s: a corrupt SSTable has not been salvaged yet; try again later",
+                            s->desc->desc.name);
+    if (s->fence.first <= first)
+        return lsmi_fence_error(s->store, s->desc->desc.name, &s->fence, err);
+    s->clipped = **cmd;
+    s->clipped.token_upto = s->fence.first - 1;
+    *cmd = &s->clipped;
+    return BASE_OK;
+}
+
+/* Lets a read of live rows use and extend the table's dead ranges, and returns the command for the
+ * store's sources. `generation` is the table's generation at which the version was pinned. */
+static const struct model_read *skip_dead_ranges(struct lsmi_read *s, struct lsm_table *table,
+                                                 uint64_t generation, const struct model_read *cmd,
+                                                 struct model_source *const *extra,
+                                                 size_t extra_count)
+{
+    struct lsmi_dead_tracker *tracker = &s->tracker;
+    struct model_range uncommitted = {{0}, {0}};
+    s->options.dropped = &tracker->dropped;
+    if (!lsmi_dead_tracker_begin(tracker, s->store->dead_ranges, cmd) || extra_count > 1 ||
+        (extra_count && !lsmi_overlay_get_row_span(extra[0], cmd->pkey, &uncommitted)))
+        return cmd;
+    lsmi_memtable_lock_shard(s->version->memtables[0], cmd->pkey, s->watched_seq);
+    const bool is_watched = lsmi_dead_tracker_watch(tracker, uncommitted);
+    lsmi_memtable_unlock_shard(s->version->memtables[0], cmd->pkey);
+    if (!is_watched)
+        return cmd;
+    /* The ranges and the watch belong to the pinned version only if that was still current. */
+    pthread_mutex_lock(&table->lock);
+    const bool is_current = table->generation == generation;
+    pthread_mutex_unlock(&table->lock);
+    if (is_current)
+        return lsmi_dead_tracker_narrow(tracker);
+    lsmi_dead_tracker_end(tracker);
+    return cmd;
+}
+
+/* Implements lsm_read, and with `allow_salvaged` lsm_read_salvaged. `extra` holds sources of a
+ * transaction's uncommitted writes, which are merged in. The steps are:
+ *  1. Handle a table that is suspended because its TRUNCATE could not be recorded yet. Its rows are
+ *     logically deleted, so it reads as empty. It accepts no writes, so a read that merges
+ *     uncommitted writes fails instead.
+ *  2. Under one hold of table->lock, pin the version and find the first fence in the range. The
+ *     description is pinned too if the read needs its indexes, its name, or its list of dropped
+ *     columns, whose cells the merge hides.
+ *  3. Select the rows by the command's explicit list of row keys or by a secondary index, if either
+ *     applies.
+ *  4. Otherwise open all sources. An incremental repair (cmd->unrepaired_s) omits the SSTables that
+ *     are already repaired. A read of live rows omits the ranges that are known to have none,
+ *     unless it counts tombstones: the count must not depend on what earlier reads have found. */
+static int open_read(struct lsm_table *table, const struct model_read *cmd, bool keep_tombstones,
+                     bool allow_salvaged, struct model_source *const *extra, size_t extra_count,
+                     struct model_source *reuse, struct model_source **out, struct base_err *err)
+{
+    *out = NULL;
+    struct lsmi_read *s = reuse_or_allocate_read(reuse);
+    if (s && !apply_deferred_writes(table->store)) {
+        read_close(&s->source);
+        s = NULL;
+    }
+    if (!s) {
+        close_all(extra, extra_count);
+        return base_err_no_memory(err, "read");
+    }
+    if (BASE_UNLIKELY(atomic_load(&table->is_suspended)) && !extra_count) {
+        *out = &s->source; /* a read without a version is empty */
+        return BASE_OK;
+    }
+    int rc = extra_count ? lsmi_table_check_suspended(table, err) : BASE_OK;
+    if (rc != BASE_OK) {
+        close_all(extra, extra_count);
+        read_close(&s->source);
+        return rc;
+    }
+    s->store = table->store;
+    atomic_fetch_add_explicit(&s->store->open_reads, 1, memory_order_relaxed);
+    struct lsmi_desc *indexed = NULL;
+    pthread_mutex_lock(&table->lock);
+    s->version = table->version;
+    atomic_fetch_add_explicit(&s->version->refs, 1, memory_order_relaxed);
+    const uint64_t generation = table->generation;
+    int32_t gc_grace_s = table->desc->desc.gc_grace_s;
+    s->cached_rows = table->desc->desc.caching.rows_per_partition;
+    if (BASE_UNLIKELY(cmd->filter_count && table->desc->desc.indexer && !cmd->no_index &&
+                      !keep_tombstones && !extra_count)) {
+        indexed = table->desc;
+        atomic_fetch_add(&indexed->refs, 1);
+    }
+    s->fence.id = 0;
+    if (BASE_UNLIKELY(table->is_fenced)) {
+        int64_t first, last;
+        get_token_bounds(cmd, &first, &last);
+        lsmi_fence_find(table, first, last, allow_salvaged, &s->fence);
+    }
+    if (BASE_UNLIKELY(table->desc->desc.drop_filter_count || s->fence.id)) {
+        s->desc = table->desc;
+        atomic_fetch_add(&s->desc->refs, 1);
+    }
+    pthread_mutex_unlock(&table->lock);
+    const uint64_t reads = atomic_fetch_add_explicit(&table->reads, 1, memory_order_relaxed);
+    if (BASE_UNLIKELY((reads + 1) % LSMI_READS_PER_SAVE_CHECK == 0))
+        lsmi_cache_job_schedule(s->store);
+    note_read(s, table, cmd, reads);
+    /* The merge covers all of the table's data, so tombstones past gc_grace_seconds may be purged,
+     * except those that lsmi_get_gc_before retains because a replica may still need them. */
+    s->options = (struct model_merge_options){
+        .reversed = cmd->reversed,
+        .keep_tombstones = keep_tombstones,
+        .purge = {.now_s = cmd->now_s,
+                  .gc_before_s = allow_salvaged ? INT64_MIN
+                                                : lsmi_get_gc_before(table, gc_grace_s, cmd->now_s),
+                  .purgeable_ts = INT64_MAX,
+                  .live_only = !keep_tombstones},
+        .tombstones = cmd->tombstones,
+    };
+    if (BASE_UNLIKELY(s->desc != NULL)) {
+        s->options.purge.drop_filters = s->desc->desc.drop_filters;
+        s->options.purge.drop_filter_count = s->desc->desc.drop_filter_count;
+    }
+    if (BASE_UNLIKELY(s->fence.id != 0) &&
+        (rc = clip_at_fence(s, &cmd, allow_salvaged, err)) != BASE_OK)
+        close_all(extra, extra_count);
+    else if (BASE_UNLIKELY(cmd->row_keys.len && !extra_count))
+        rc = lsmi_index_read_open(table, s, NULL, cmd, &s->indexed, err);
+    else if (indexed)
+        rc = lsmi_index_read_open(table, s, indexed, cmd, &s->indexed, err);
+    lsmi_desc_release(indexed);
+    if (BASE_UNLIKELY(cmd->unrepaired_s != 0))
+        s->repair_state = lsmi_repair_state_acquire(table);
+    s->options.keep_empty = cmd->live_only && !s->indexed && !keep_tombstones;
+    s->dead_items = 0;
+    if (rc == BASE_OK && !s->indexed && !keep_tombstones && !cmd->tombstones && !cmd->unrepaired_s)
+        cmd = skip_dead_ranges(s, table, generation, cmd, extra, extra_count);
+    if (rc == BASE_OK && !s->indexed)
+        rc = lsmi_read_open_sources(s, cmd, NULL, extra, extra_count, err);
+    lsmi_repair_state_release(s->repair_state);
+    s->repair_state = NULL;
+    if (rc != BASE_OK) {
+        read_close(&s->source);
+        return rc;
+    }
+    *out = &s->source;
+    return BASE_OK;
+}
+
+int lsm_read(struct lsm_table *table, const struct model_read *cmd, bool keep_tombstones,
+             struct model_source *const *extra, size_t extra_count, struct model_source *reuse,
+             struct model_source **out, struct base_err *err)
+{
+    return open_read(table, cmd, keep_tombstones, false, extra, extra_count, reuse, out, err);
+}
+
+int lsm_read_salvaged(struct lsm_table *table, const struct model_read *cmd,
+                      struct model_source *reuse, struct model_source **out, struct base_err *err)
+{
+    return open_read(table, cmd, true, true, NULL, 0, reuse, out, err);
+}

@@ -1,0 +1,428 @@
+/* Secondary index reads: a source that returns the rows that an index finds (lsm/lsm.h).
+ *
+ * lsm/index/plan.c chooses the indexes and supplies the keys of the rows that may match.
+ *
+ * The matching rows are read from the whole table through the merge, one partition at a time. A row
+ * is therefore complete wherever its cells are stored, and a stale index entry yields the row's
+ * current contents or nothing.
+ *
+ * Invariants:
+ *  1. Opening the source pins the version and records the memtables' sequence numbers, and all data
+ *     is read as of that moment. A memtable's index tree is not versioned, but it contains the keys
+ *     of all visible rows, and additional keys are harmless.
+ *  2. Row keys arrive in ascending order, so partitions do too. A partition's rows are read in
+ *     consecutive batches of at most `BATCH_ROWS_MAX`. A reversed read needs all row keys of the
+ *     partition first. It keeps at most REVERSED_ROWS_MAX, and beyond that reads the whole
+ *     partition.
+ *  3. Only rows within the command's token range, partition and slices are returned. */
+#include "lsm/read/read_private.h"
+
+#include "lsm/core/index_key.h"
+#include "lsm/index/index.h"
+#include "lsm/store_private.h"
+#include "model/row/index_terms.h"
+
+enum {
+    BATCH_ROWS_MAX = 64,
+    REVERSED_ROWS_MAX = 4096,
+    /* A lookup sorts row keys in this fraction of the memtables' limit, up to SORT_BYTES_MAX. */
+    SORT_MEMORY_DIVISOR = 16,
+    SORT_BYTES_MAX = 4 << 20,
+};
+
+struct lsmi_index_read {
+    const struct model_read *cmd;
+    uint64_t (*seq)[LSMI_SHARDS_MAX]; /* sequence numbers of the version's memtables */
+    struct model_indexer *indexer;    /* defines the chosen indexes */
+    struct base_arena lookups;
+    struct lsmi_row_keys *row_keys;
+    struct lsm_row_key next; /* the next row key, in next_buf */
+    struct base_buf next_buf;
+    bool has_next, ended; /* `next` has not been consumed; the iterator has no more keys */
+    /* The current partition. `partition_cmd` is the command with which the merge reads it. */
+    struct model_read partition_cmd;
+    /* The columns that are requested or filtered on, or NULL if `partition_cmd` needs no list. */
+    uint32_t *columns;
+    size_t column_count;
+    struct base_buf pkey, static_row, keys; /* keys: the clustering keys of `ranges` */
+    struct model_range *ranges;             /* one slice for each row of the current batch */
+    size_t range_count, range_cap, offset_cap;
+    size_t *offsets; /* offset and length in `keys`, two entries per range */
+    bool in_partition;
+    bool reads_whole_partition; /* the whole partition is read */
+    bool reads_whole_token;     /* the merge returns all partitions of one token */
+};
+
+/* Choosing an index. */
+
+static void handle_corrupt_component(void *ctx, struct lsm_sstable *sst,
+                                     const struct lsm_sstable *component)
+{
+    lsmi_index_report_corrupt(ctx, sst, component);
+}
+
+static struct lsmi_lookup_config make_lookup_config(struct lsm_table *table,
+                                                    const struct lsmi_version *version,
+                                                    const struct model_read *cmd,
+                                                    struct model_indexer *indexer)
+{
+    const uint64_t memory = table->store->options.memtable_size_max / SORT_MEMORY_DIVISOR;
+    return (struct lsmi_lookup_config){
+        .memtables = version->memtables,
+        .memtable_count = version->memtable_count,
+        .sstables = version->sstables,
+        .sstable_count = version->sstable_count,
+        .indexer = indexer,
+        .cmd = cmd,
+        .memory_max = memory < SORT_BYTES_MAX ? (size_t)memory : SORT_BYTES_MAX,
+        .on_corrupt = handle_corrupt_component,
+        .ctx = table,
+    };
+}
+
+static bool has_empty_range(const struct model_read *cmd)
+{
+    return !cmd->pkey.len && cmd->token_after >= cmd->token_upto;
+}
+
+int lsm_index_estimate_rows(struct lsm_table *table, const struct model_read *cmd, uint64_t *counts,
+                            struct base_err *err)
+{
+    struct lsmi_desc *desc = lsmi_desc_acquire(table);
+    struct lsmi_version *version = lsmi_version_acquire(table);
+    const struct lsmi_lookup_config config =
+        make_lookup_config(table, version, cmd, desc->desc.indexer);
+    for (size_t i = 0; i < cmd->filter_count; i++)
+        counts[i] = UINT64_MAX;
+    const int rc = config.indexer && !has_empty_range(cmd)
+                       ? lsmi_index_estimate_filters(&config, counts, err)
+                       : BASE_OK;
+    lsmi_version_release(version);
+    lsmi_desc_release(desc);
+    return rc;
+}
+
+/* Records the memtables' current sequence numbers, which define the read's snapshot. */
+static int take_snapshot(struct lsmi_index_read *r, const struct lsmi_version *version)
+{
+    r->seq = malloc(version->memtable_count * sizeof *r->seq);
+    if (!r->seq)
+        return BASE_E_NOMEM;
+    for (size_t i = 0; i < version->memtable_count; i++)
+        lsmi_memtable_take_snapshot(version->memtables[i], r->seq[i]);
+    return BASE_OK;
+}
+
+int lsmi_index_read_open(struct lsm_table *table, struct lsmi_read *s, struct lsmi_desc *desc,
+                         const struct model_read *cmd, struct lsmi_index_read **out,
+                         struct base_err *err)
+{
+    struct model_indexer *indexer = desc ? desc->desc.indexer : NULL;
+    *out = NULL;
+    if (has_empty_range(cmd))
+        return BASE_OK;
+    struct lsmi_index_read *r = calloc(1, sizeof *r);
+    if (!r)
+        return base_err_no_memory(err, "read by index");
+    r->cmd = cmd;
+    base_buf_init(&r->next_buf, (size_t)1 << 20);
+    base_buf_init(&r->pkey, (size_t)1 << 20);
+    base_buf_init(&r->static_row, (size_t)1 << 31);
+    base_buf_init(&r->keys, (size_t)1 << 30);
+    base_arena_init(&r->lookups);
+    int rc = take_snapshot(r, s->version);
+    if (rc == BASE_OK && cmd->omits_values && cmd->columns && cmd->filter_count) {
+        r->columns = malloc((cmd->column_count + cmd->filter_count) * sizeof *r->columns);
+        if (r->columns)
+            r->column_count = model_read_list_needed_columns(cmd, r->columns);
+        else
+            rc = BASE_E_NOMEM;
+    }
+    if (rc != BASE_OK)
+        base_err_no_memory(err, "read by index");
+    if (rc == BASE_OK && !indexer)
+        rc = lsmi_row_keys_from_list(cmd, &r->row_keys, err);
+    if (rc == BASE_OK && indexer) {
+        struct lsmi_lookup_config config = make_lookup_config(table, s->version, cmd, indexer);
+        config.seq = (const uint64_t(*)[LSMI_SHARDS_MAX])r->seq;
+        r->indexer = model_indexer_acquire(indexer);
+        rc = lsmi_row_keys_by_filters(&config, &r->lookups, &r->row_keys, err);
+    }
+    if (rc != BASE_OK || !r->row_keys) {
+        lsmi_index_read_close(r);
+        return rc;
+    }
+    *out = r;
+    return BASE_OK;
+}
+
+void lsmi_index_read_close(struct lsmi_index_read *r)
+{
+    if (!r)
+        return;
+    if (r->row_keys)
+        r->row_keys->close(r->row_keys);
+    model_indexer_release(r->indexer);
+    base_arena_fini(&r->lookups);
+    base_buf_fini(&r->next_buf);
+    base_buf_fini(&r->pkey);
+    base_buf_fini(&r->static_row);
+    base_buf_fini(&r->keys);
+    free(r->columns);
+    free(r->ranges);
+    free(r->offsets);
+    free(r->seq);
+    free(r);
+}
+
+/* Row keys. */
+
+/* Loads the next row key into r->next, unless one is already there. The key is copied, because the
+ * iterator may advance while it is in use. */
+static int peek_row_key(struct lsmi_index_read *r, struct base_err *err)
+{
+    if (r->has_next || r->ended)
+        return BASE_OK;
+    struct lsm_row_key row_key;
+    int rc = r->row_keys->next(r->row_keys, &row_key, &r->ended, err);
+    if (rc != BASE_OK || r->ended)
+        return rc;
+    if (lsmi_row_key_copy(&row_key, &r->next_buf, &r->next) != BASE_OK)
+        return base_err_no_memory(err, "read by index");
+    r->has_next = true;
+    return BASE_OK;
+}
+
+static bool is_in_slices(const struct model_slices *slices, struct base_slice ckey)
+{
+    size_t from = 0, upto = slices->count; /* find the first range with hi >= ckey */
+    while (from < upto) {
+        size_t mid = from + (upto - from) / 2;
+        struct base_slice hi = slices->ranges[mid].hi;
+        if (hi.len && base_slice_compare(hi, ckey) < 0)
+            from = mid + 1;
+        else
+            upto = mid;
+    }
+    return from < slices->count &&
+           (!slices->ranges[from].lo.len || base_slice_compare(slices->ranges[from].lo, ckey) <= 0);
+}
+
+/* Adds the row `ckey` to the current batch. Returns false if memory runs out. */
+static bool add_row_to_batch(struct lsmi_index_read *r, struct base_slice ckey)
+{
+    const size_t count = r->range_count + 1;
+    if (base_array_reserve((void **)&r->ranges, &r->range_cap, count, sizeof *r->ranges) !=
+            BASE_OK ||
+        base_array_reserve((void **)&r->offsets, &r->offset_cap, 2 * count, sizeof *r->offsets) !=
+            BASE_OK)
+        return false;
+    r->offsets[2 * r->range_count] = r->keys.len;
+    r->offsets[2 * r->range_count + 1] = ckey.len;
+    r->range_count++;
+    return base_buf_put_slice(&r->keys, ckey) == BASE_OK;
+}
+
+/* Collects the next row keys of the partition r->pkey into r->ranges. Sets `reads_whole_partition`
+ * if a key refers to the whole partition, or if there are too many keys for a reversed read. */
+static int collect_row_batch(struct lsmi_index_read *r, struct base_err *err)
+{
+    size_t max = r->cmd->reversed ? REVERSED_ROWS_MAX : BATCH_ROWS_MAX;
+    base_buf_reset(&r->keys);
+    r->range_count = 0;
+    while (!r->reads_whole_partition) {
+        int rc = peek_row_key(r, err);
+        if (rc != BASE_OK)
+            return rc;
+        if (!r->has_next || !base_slice_equal(r->next.pkey, base_buf_view(&r->pkey)))
+            break;
+        if (r->range_count == max && !r->cmd->reversed)
+            break;
+        r->reads_whole_partition = r->next.ckey.len == 0 || r->range_count == max;
+        if (!r->reads_whole_partition && is_in_slices(&r->cmd->slices, r->next.ckey) &&
+            !add_row_to_batch(r, r->next.ckey))
+            return base_err_no_memory(err, "read by index");
+        r->has_next = false;
+    }
+    for (size_t i = 0; i < r->range_count; i++) {
+        struct base_slice key = {r->keys.data + r->offsets[2 * i], r->offsets[2 * i + 1]};
+        r->ranges[i] = (struct model_range){key, key};
+    }
+    return BASE_OK;
+}
+
+/* Skips the remaining row keys of the current partition or, if `token` is true, all row keys whose
+ * token is `skipped_token`. */
+static int skip_row_keys(struct lsmi_index_read *r, bool token, int64_t skipped_token,
+                         struct base_err *err)
+{
+    for (;;) {
+        int rc = peek_row_key(r, err);
+        if (rc != BASE_OK || !r->has_next)
+            return rc;
+        if (token ? r->next.token != skipped_token
+                  : !base_slice_equal(r->next.pkey, base_buf_view(&r->pkey)))
+            return BASE_OK;
+        r->has_next = false;
+    }
+}
+
+/* Partitions. */
+
+/* Sets `partition_cmd` to the read's command without its filters. */
+static void reset_partition_cmd(struct lsmi_index_read *r)
+{
+    r->partition_cmd = *r->cmd;
+    r->partition_cmd.filters = NULL;
+    r->partition_cmd.filter_count = 0;
+    if (r->columns) {
+        r->partition_cmd.columns = r->columns;
+        r->partition_cmd.column_count = r->column_count;
+    }
+}
+
+/* Reopens the merge's sources for the command `partition_cmd`, at the read's snapshot. */
+static int reopen_sources(struct lsmi_index_read *r, struct lsmi_read *s, struct base_err *err)
+{
+    lsmi_read_close_sources(s);
+    return lsmi_read_open_sources(s, &r->partition_cmd, (const uint64_t(*)[LSMI_SHARDS_MAX])r->seq,
+                                  NULL, 0, err);
+}
+
+/* Reads the next partition header from the merge. Unless `reads_whole_token` is set, the header is
+ * copied, because the merge is refilled while the partition is being read. */
+static int read_partition_header(struct lsmi_index_read *r, struct lsmi_read *s,
+                                 struct model_partition *out, struct base_err *err)
+{
+    int rc = s->merge->ops->partition(s->merge, out, err);
+    if (rc != BASE_OK || out->pkey.len == 0 || r->reads_whole_token)
+        return rc;
+    base_buf_reset(&r->static_row);
+    if (base_buf_put_slice(&r->static_row, out->static_row) != BASE_OK)
+        return base_err_no_memory(err, "read by index");
+    out->static_row = base_buf_view(&r->static_row);
+    out->pkey = base_buf_view(&r->pkey);
+    return BASE_OK;
+}
+
+/* Returns whether the row key's partition is within the command. The row keys are already
+ * restricted by token, but several partitions may share a token, so the partition key is compared
+ * too. A row key without a partition key stands for all partitions of its token, and always
+ * passes. */
+static bool is_in_range(const struct lsmi_index_read *r, const struct lsm_row_key *row_key)
+{
+    const struct model_read *cmd = r->cmd;
+    if (!row_key->pkey.len)
+        return true;
+    if (cmd->pkey.len)
+        return base_slice_equal(row_key->pkey, cmd->pkey);
+    return !cmd->start_pkey.len || base_slice_compare(row_key->pkey, cmd->start_pkey) >= 0;
+}
+
+/* Starts reading all partitions of the next row key's token, and skips that token's other row
+ * keys. */
+static int begin_token(struct lsmi_index_read *r, struct lsmi_read *s, struct base_err *err)
+{
+    int64_t token = r->next.token;
+    r->has_next = false;
+    int rc = skip_row_keys(r, true, token, err);
+    if (rc != BASE_OK)
+        return rc;
+    reset_partition_cmd(r);
+    if (!r->partition_cmd.pkey.len) {
+        r->partition_cmd.token_after = token - 1;
+        r->partition_cmd.token_upto = token;
+    }
+    r->reads_whole_token = true;
+    return reopen_sources(r, s, err);
+}
+
+/* Starts reading the partition of the next row key: its first batch of rows, or all of it. */
+static int begin_partition(struct lsmi_index_read *r, struct lsmi_read *s, struct base_err *err)
+{
+    base_buf_reset(&r->pkey);
+    if (base_buf_put_slice(&r->pkey, r->next.pkey) != BASE_OK)
+        return base_err_no_memory(err, "read by index");
+    r->reads_whole_partition = r->reads_whole_token = false;
+    int rc = collect_row_batch(r, err);
+    if (rc == BASE_OK && r->reads_whole_partition)
+        rc = skip_row_keys(r, false, 0, err);
+    if (rc != BASE_OK)
+        return rc;
+    reset_partition_cmd(r);
+    r->partition_cmd.pkey = base_buf_view(&r->pkey);
+    if (!r->reads_whole_partition)
+        r->partition_cmd.slices = (struct model_slices){r->ranges, r->range_count};
+    return r->reads_whole_partition || r->range_count ? reopen_sources(r, s, err) : BASE_OK;
+}
+
+int lsmi_index_read_partition(struct lsmi_index_read *r, struct lsmi_read *s,
+                              struct model_partition *out, struct base_err *err)
+{
+    *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
+    int rc = BASE_OK;
+    if (r->in_partition && !r->reads_whole_token)
+        rc = skip_row_keys(r, false, 0, err);
+    r->in_partition = false;
+    while (rc == BASE_OK) {
+        if (r->reads_whole_token) {
+            rc = read_partition_header(r, s, out, err);
+            r->in_partition = rc == BASE_OK && out->pkey.len > 0;
+            if (rc != BASE_OK || r->in_partition)
+                return rc;
+            r->reads_whole_token = false;
+        }
+        if ((rc = peek_row_key(r, err)) != BASE_OK || !r->has_next)
+            return rc;
+        if (!is_in_range(r, &r->next)) {
+            r->has_next = false;
+            continue;
+        }
+        if (r->next.pkey.len == 0) {
+            rc = begin_token(r, s, err);
+            continue;
+        }
+        rc = begin_partition(r, s, err);
+        if (rc != BASE_OK || (!r->reads_whole_partition && r->range_count == 0))
+            continue;
+        rc = read_partition_header(r, s, out, err);
+        if (rc == BASE_OK && out->pkey.len == 0) /* these rows no longer exist; try the next keys */
+            continue;
+        r->in_partition = rc == BASE_OK;
+        return rc;
+    }
+    return rc;
+}
+
+int lsmi_index_read_next(struct lsmi_index_read *r, struct lsmi_read *s, struct model_item *out,
+                         struct base_err *err)
+{
+    *out = (struct model_item){.kind = MODEL_ITEM_END};
+    while (r->in_partition) {
+        int rc = s->merge->ops->next(s->merge, out, err);
+        if (rc != BASE_OK || out->kind != MODEL_ITEM_END)
+            return rc;
+        if (r->reads_whole_token || r->reads_whole_partition || r->cmd->reversed)
+            break;
+        rc = collect_row_batch(r, err); /* the partition's next batch of row keys */
+        if (rc != BASE_OK)
+            return rc;
+        BASE_ASSERT(
+            /* A row key for the whole partition sorts first, so begin_partition() would have seen
+             * it. */
+            !r->reads_whole_partition);
+        if (r->range_count == 0)
+            break;
+        struct model_partition head;
+        r->partition_cmd.slices = (struct model_slices){r->ranges, r->range_count};
+        rc = reopen_sources(r, s, err);
+        if (rc == BASE_OK)
+            rc = s->merge->ops->partition(s->merge, &head, err);
+        if (rc != BASE_OK)
+            return rc;
+        if (head.pkey.len == 0) /* none of these rows exists any more */
+            lsmi_read_close_sources(s);
+    }
+    r->in_partition = r->in_partition && r->reads_whole_token;
+    return BASE_OK;
+}

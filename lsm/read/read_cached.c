@@ -1,0 +1,227 @@
+/* The store's use of its caches (lsm/cache/): reading through the row cache, predicting whether the
+ * caches can serve a read, and the background job that loads and saves their keys. */
+#include "lsm/cache/row_cache.h"
+#include "lsm/cache/row_source.h"
+#include "lsm/cache/saved_keys.h"
+#include "lsm/read/read_private.h"
+#include "lsm/sstable/block.h"
+#include "lsm/sstable/format.h"
+#include "lsm/store_private.h"
+
+enum { KEYS_PER_STEP = 16 }; /* each may need a disk read, and lsm_close waits for the step */
+
+/* Options and statistics. */
+
+void lsm_cache_get_stats(struct lsm_store *store, enum lsm_cache which,
+                         struct lsm_cache_stats *stats)
+{
+    lsmi_caches_get_stats(&store->caches, which, stats);
+}
+
+void lsm_cache_set_capacity(struct lsm_store *store, enum lsm_cache which, uint64_t bytes)
+{
+    lsmi_caches_set_capacity(&store->caches, which, bytes);
+}
+
+void lsm_cache_invalidate(struct lsm_store *store, enum lsm_cache which)
+{
+    lsmi_caches_invalidate(&store->caches, which);
+}
+
+void lsmi_table_apply_caching(struct lsm_table *table)
+{
+    for (size_t i = 0; i < table->version->sstable_count; i++)
+        lsmi_sst_set_caching(table->version->sstables[i], &table->desc->desc.caching);
+}
+
+void lsmi_table_evict_rows(struct lsm_table *table)
+{
+    lsmi_row_cache_evict(table->store->caches.rows, &table->id);
+}
+
+/* The row cache. */
+
+/* Returns a reference to the table's version, and sets *cached_rows to its row cache option. */
+static struct lsmi_version *acquire_version(struct lsm_table *table, uint32_t *cached_rows)
+{
+    pthread_mutex_lock(&table->lock);
+    struct lsmi_version *version = table->version;
+    atomic_fetch_add_explicit(&version->refs, 1, memory_order_relaxed);
+    *cached_rows = table->desc->desc.caching.rows_per_partition;
+    pthread_mutex_unlock(&table->lock);
+    return version;
+}
+
+/* An incremental repair reads only some of the SSTables, so it cannot use their cached merge. */
+bool lsmi_read_open_row_cache(struct lsmi_read *s, const struct model_read *cmd)
+{
+    const struct lsmi_row_table table = {s->store->caches.rows, s->version->sstables,
+                                         s->version->sstable_count, s->cached_rows};
+    struct model_source *source;
+    if (!cmd->pkey.len || cmd->unrepaired_s ||
+        !lsmi_row_source_open(&s->row_source, &table, cmd, &source))
+        return false;
+    if (source)
+        s->sources[s->source_count++] = source;
+    return true;
+}
+
+/* Returns whether the row cache has everything that `cmd` needs from the version's SSTables. */
+static bool is_row_cached(struct lsm_store *store, const struct lsmi_version *version,
+                          uint32_t cached_rows, const struct model_read *cmd)
+{
+    const struct lsmi_row_table table = {store->caches.rows, version->sstables,
+                                         version->sstable_count, cached_rows};
+    for (size_t i = 0; i < version->sstable_count; i++)
+        if (!atomic_load_explicit(&version->sstables[i]->filter, memory_order_acquire))
+            return false; /* loading the filter would block */
+    return !cmd->unrepaired_s && lsmi_row_source_is_cached(&table, cmd);
+}
+
+/* Saving and loading keys. */
+
+static void save_keys(struct lsm_store *store, bool all)
+{
+    size_t table_count;
+    struct base_buf list; /* references to the SSTables of all tables */
+    struct lsm_table **tables = lsmi_tables_snapshot(store, &table_count);
+    if (!tables)
+        return;
+    base_buf_init(&list, SIZE_MAX / 2);
+    for (size_t i = 0; i < table_count; i++) {
+        struct lsmi_version *version = lsmi_version_acquire(tables[i]);
+        for (size_t k = 0; k < version->sstable_count; k++)
+            if (base_buf_put(&list, &version->sstables[k], sizeof(struct lsm_sstable *)) == BASE_OK)
+                lsmi_sst_acquire(version->sstables[k]);
+        lsmi_version_release(version);
+        lsmi_table_release(tables[i]);
+    }
+    free(tables);
+    struct lsm_sstable **sstables = (struct lsm_sstable **)(void *)list.data;
+    const size_t count = list.len / sizeof(struct lsm_sstable *);
+    lsmi_caches_save(&store->caches, sstables, count, lsmi_now_ns(store), all);
+    for (size_t i = 0; i < count; i++)
+        lsmi_sst_release(sstables[i]);
+    base_buf_fini(&list);
+}
+
+void lsm_save_caches(struct lsm_store *store)
+{
+    if (store->replayed && !store->options.read_only)
+        save_keys(store, true);
+}
+
+/* Loads the data of the next saved key. Returns false if there is none. */
+static bool load_next_key(struct lsm_store *store)
+{
+    struct lsmi_saved_key key;
+    uint32_t cached_rows;
+    if (!lsmi_caches_next_key(&store->caches, &key))
+        return false;
+    struct lsm_table *table = lsmi_table_acquire(store, key.table_id);
+    if (table) {
+        struct lsmi_version *version = acquire_version(table, &cached_rows);
+        lsmi_caches_load_key(&store->caches, &key, version->sstables, version->sstable_count,
+                             cached_rows);
+        lsmi_version_release(version);
+        lsmi_table_release(table);
+    }
+    return true;
+}
+
+static void end_cache_job(struct base_job *job)
+{
+    struct lsm_store *store = BASE_CONTAINER(job, struct lsm_store, cache_job);
+    atomic_store(&store->cache_job_posted, false);
+    lsmi_job_done(store);
+}
+
+static enum base_step run_cache_job(struct base_job *job)
+{
+    struct lsm_store *store = BASE_CONTAINER(job, struct lsm_store, cache_job);
+    if (!lsmi_is_stopping(store)) {
+        size_t loaded = 0;
+        while (loaded < KEYS_PER_STEP && load_next_key(store))
+            loaded++;
+        if (loaded == KEYS_PER_STEP)
+            return BASE_STEP_AGAIN;
+        if (lsmi_caches_need_save(&store->caches, lsmi_now_ns(store)))
+            save_keys(store, false);
+    }
+    end_cache_job(job);
+    return BASE_STEP_DONE;
+}
+
+/* Only reads change what is worth saving, so reads trigger the periodic save. A timer would wake an
+ * idle store. */
+void lsmi_cache_job_schedule(struct lsm_store *store)
+{
+    if (!store->replayed || store->options.read_only || lsmi_is_stopping(store) ||
+        !(lsmi_caches_need_load(&store->caches) ||
+          lsmi_caches_need_save(&store->caches, lsmi_now_ns(store))) ||
+        atomic_exchange(&store->cache_job_posted, true))
+        return;
+    store->cache_job = (struct base_job){.step = run_cache_job,
+                                         .cancelled = end_cache_job,
+                                         .name = "saved caches",
+                                         .lane = BASE_LANE_COMPACT};
+    lsmi_job_post(store, &store->cache_job);
+}
+
+/* Predicting whether a read may block on the disk. An event loop uses this to read a single row
+ * inline when all of its data is in memory. */
+
+/* Returns whether the index nodes and the data block on the path to `target` are cached. The root
+ * is always in memory. */
+static bool is_path_cached(struct lsm_sstable *sst, struct base_slice target)
+{
+    struct lsmi_block *held = NULL;
+    const struct lsmi_block *block = sst->root;
+    bool cached = true;
+    for (uint32_t level = sst->footer.levels; level >= 1 && cached; level--) {
+        uint64_t offset;
+        uint32_t len;
+        lsmi_index_child(block, lsmi_index_find(block, target), &offset, &len);
+        struct lsmi_cache *cache = lsmi_sst_get_cache(sst, level - 1);
+        struct lsmi_block *child = cache ? lsmi_cache_peek(cache, sst->file_no, offset) : NULL;
+        lsmi_block_unpin(held);
+        block = held = child;
+        cached = child != NULL && child->level == level - 1;
+    }
+    lsmi_block_unpin(held);
+    return cached;
+}
+
+/* Returns whether reading one row from the SSTable may need the disk. `key` is the row's partition
+ * key followed by its clustering key. The read needs the Bloom filter and, if that matches, the
+ * blocks that hold the start of the partition and the row. */
+static bool sstable_may_wait(struct lsm_sstable *sst, struct base_slice pkey, struct base_slice key)
+{
+    if (!sst->cache || !atomic_load_explicit(&sst->filter, memory_order_acquire))
+        return true;
+    if (!lsmi_sst_may_contain(sst, pkey))
+        return false;
+    return sst->root->keys.count == 0 || !is_path_cached(sst, pkey) || !is_path_cached(sst, key);
+}
+
+bool lsm_read_may_wait(struct lsm_table *table, const struct model_read *cmd)
+{
+    uint8_t key[LSM_READ_INLINE_KEY_MAX];
+    const struct model_range *row = cmd->slices.ranges;
+    if (!cmd->pkey.len || cmd->slices.count != 1 || !row->lo.len ||
+        !base_slice_equal(row->lo, row->hi) || cmd->pkey.len + row->lo.len > sizeof key)
+        return true;
+    memcpy(key, cmd->pkey.data, cmd->pkey.len);
+    memcpy(key + cmd->pkey.len, row->lo.data, row->lo.len);
+    uint32_t cached_rows;
+    struct lsmi_version *version = acquire_version(table, &cached_rows);
+    const bool needs_blocks =
+        !cached_rows || !is_row_cached(table->store, version, cached_rows, cmd);
+    bool waits = false;
+    for (size_t i = 0; needs_blocks && i < version->sstable_count && !waits; i++)
+        waits = lsmi_sst_may_match(version->sstables[i], cmd->slices) &&
+                sstable_may_wait(version->sstables[i], cmd->pkey,
+                                 base_slice(key, cmd->pkey.len + row->lo.len));
+    lsmi_version_release(version);
+    return waits;
+}

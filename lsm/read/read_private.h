@@ -1,0 +1,85 @@
+/* The source (partition iterator) that lsm_read returns, shared by read.c and read_by_index.c. */
+#ifndef LSM_READ_READ_PRIVATE_H
+#define LSM_READ_READ_PRIVATE_H
+
+#include "lsm/dead_ranges/tracker.h"
+#include "lsm/fence.h"
+#include "lsm/memtable/memtable.h"
+#include "model/row/read.h"
+
+struct lsm_store;
+struct lsm_table;
+struct lsmi_desc;
+struct lsmi_repair_state;
+struct lsmi_row_source;
+struct lsmi_sst_source;
+struct lsmi_version;
+
+struct lsmi_index_read; /* read_by_index.c */
+
+struct lsmi_read {
+    struct model_source source;
+    /* Merges `sources`. It is allocated by the first read and then reused. */
+    struct model_source *merge;
+    struct lsm_store *store;
+    struct lsmi_version *version; /* pinned memtables and SSTables; NULL once released */
+    /* The table's description. It is held only if `fence` is set, whose error names the table, or
+     * if `options` points to its dropped columns. */
+    struct lsmi_desc *desc;
+    /* Repaired ranges to skip for cmd->unrepaired_s. Held only until the sources are open. */
+    struct lsmi_repair_state *repair_state;
+    struct model_merge_options options;
+    /* If this read is measured for tablehistograms, a reference to its table, and otherwise NULL.
+     * The measurement is recorded when the read releases its version. */
+    struct lsm_table *timed_table;
+    uint64_t began_ns, timing_weight;
+    uint64_t sstables_read; /* accessed by the sources that have been closed so far */
+    /* The first fence (a key range in which data may have been lost, lsm/fence.h) that the command
+     * touches; fence.id is 0 if there is none. The read then returns the partitions of `clipped`,
+     * the part of the command before the fence, and fails after them. */
+    struct lsm_fence fence;
+    struct model_read clipped;
+    struct lsmi_index_read *indexed; /* NULL unless an index or a key list selects the rows */
+    struct lsmi_dead_tracker tracker;
+    uint64_t dead_items; /* dead rows and markers that a `live_only` read has passed */
+    /* While the tracker's watch is open, the snapshot of the active memtable that it began at. */
+    uint64_t watched_seq[LSMI_SHARDS_MAX];
+    /* Storage for the memtable and SSTable sources, which is kept from one read to the next. */
+    struct lsmi_mt_source **memtables;
+    struct lsmi_sst_source **sstables;
+    size_t memtable_cap, sstable_cap; /* numbers of allocated sources */
+    struct model_source **sources;    /* the sources that this read uses */
+    size_t source_count, source_cap;
+    uint32_t cached_rows;               /* the table's caching.rows_per_partition */
+    struct lsmi_row_source *row_source; /* storage for a source over the row cache, or NULL */
+};
+
+/* Appends a source over the row cache to s->sources, if that can replace the sources of all
+ * SSTables for `cmd`. Returns false if the caller must open those (read_cached.c). */
+bool lsmi_read_open_row_cache(struct lsmi_read *s, const struct model_read *cmd);
+
+/* Closes the sources in the merge. */
+void lsmi_read_close_sources(struct lsmi_read *s);
+/* Opens the sources of the pinned version for `cmd` and adds them and `extra` to the merge, which
+ * must be empty. Memtables are read as of the sequence numbers `seq` (one entry per memtable, in
+ * the version's order), or as of now if it is NULL. On failure all sources are closed. */
+BASE_MUST int lsmi_read_open_sources(struct lsmi_read *s, const struct model_read *cmd,
+                                     const uint64_t (*seq)[LSMI_SHARDS_MAX],
+                                     struct model_source *const *extra, size_t extra_count,
+                                     struct base_err *err);
+
+/* Opens an index read through the cheapest usable index that serves a filter of `cmd`. Sets *out to
+ * NULL if there is none; the caller then reads all rows. `desc` is used only during the call. If it
+ * is NULL, the read returns the rows listed in cmd->row_keys. */
+BASE_MUST int lsmi_index_read_open(struct lsm_table *table, struct lsmi_read *s,
+                                   struct lsmi_desc *desc, const struct model_read *cmd,
+                                   struct lsmi_index_read **out, struct base_err *err);
+/* Implements the source's partition() for an index read. */
+BASE_MUST int lsmi_index_read_partition(struct lsmi_index_read *r, struct lsmi_read *s,
+                                        struct model_partition *out, struct base_err *err);
+/* Implements the source's next() for an index read. */
+BASE_MUST int lsmi_index_read_next(struct lsmi_index_read *r, struct lsmi_read *s,
+                                   struct model_item *out, struct base_err *err);
+void lsmi_index_read_close(struct lsmi_index_read *r); /* accepts NULL */
+
+#endif

@@ -1,0 +1,587 @@
+/* The virtual table module: creates, connects, renames and drops tables.
+ *
+ * A table in the definition form lists its columns. One in the attach form only names an existing
+ * CQL table, and uses the definition that is stored with it. A shadow table in the SQLite database
+ * records its columns.
+ *
+ * 1. xConnect never fails because the data is unavailable. The columns then come from the
+ *    definition's text or the shadow table, and the first use reports the error. DROP, RENAME and
+ *    .schema work without the node.
+ * 2. xDestroy never removes data, because a ROLLBACK may restore the table. An owned table is
+ *    removed after the commit (vtab/table/owned.c), and any other is only detached.
+ * 3. Columns are declared in the order that they had when the table was created, which the
+ *    definition or the shadow table records. Columns that were added later follow
+ *    (vtabi_list_columns). */
+#include "vtab/module.h"
+#include "model/schema/schema.h"
+#include "node/query/create_table.h"
+#include "node/query/owned_tables.h"
+#include "vtab/backup/backup.h"
+#include "vtab/owned/registry.h"
+#include "vtab/sqlite/collation.h"
+#include "vtab/write/write.h"
+
+#include <stdio.h>
+
+/* Create and connect. */
+
+static void writer_for_each_buffer(struct vtabi_writer *writer, void (*apply)(struct base_buf *buf))
+{
+    struct base_buf *bufs[] = {&writer->value,     &writer->pk,         &writer->pkey,
+                               &writer->ckey,      &writer->originals,  &writer->row,
+                               &writer->condition, &writer->static_row, &writer->mutation,
+                               &writer->old_key};
+    for (size_t i = 0; i < BASE_COUNT(bufs); i++)
+        apply(bufs[i]);
+}
+
+static void writer_buf_init(struct base_buf *buf)
+{
+    base_buf_init(buf, VTABI_BUF_MAX);
+}
+
+static void writer_init(struct vtabi_writer *writer)
+{
+    writer_for_each_buffer(writer, writer_buf_init);
+    base_buf_init_shared(&writer->mutation, VTABI_BUF_MAX);
+}
+
+static void table_free(struct vtabi_table *table)
+{
+    struct vtabi_table **at = &table->host->tables;
+    while (*at != table)
+        at = &(*at)->next;
+    *at = table->next;
+    vtabi_txn_leave(table);
+    vtabi_cursor_free(table->spare_cursor);
+    vtabi_key_set_clear(&table->updated_keys);
+    vtabi_key_set_clear(&table->replaced_keys);
+    vtabi_key_set_clear(&table->static_increments);
+    vtabi_binding_release(table->binding);
+    writer_for_each_buffer(&table->writer, base_buf_fini);
+    base_arena_fini(&table->arena);
+    base_arena_fini(&table->constraint_arena);
+    sqlite3_free(table->schema);
+    sqlite3_free(table->name);
+    vtabi_host_release(table->host);
+    sqlite3_free(table);
+}
+
+static struct vtabi_table *table_new(struct vtabi_host *host, const char *const *argv)
+{
+    struct vtabi_table *table = sqlite3_malloc64(sizeof *table);
+    if (!table)
+        return NULL;
+    *table = (struct vtabi_table){.host = host, .next = host->tables, .scan_consistency = -1};
+    host->tables = table;
+    vtabi_host_acquire(host);
+    base_arena_init(&table->arena);
+    base_arena_init(&table->constraint_arena);
+    writer_init(&table->writer);
+    table->schema = sqlite3_mprintf("%s", argv[1]);
+    table->name = sqlite3_mprintf("%s", argv[2]);
+    if (!table->schema || !table->name) {
+        table_free(table);
+        return NULL;
+    }
+    return table;
+}
+
+/* Returns the definition's columns in CQL, for the user-defined types that exist now. */
+static int translate_columns(struct vtabi_table *table, const struct vtabi_definition *definition,
+                             struct base_slice *out, struct base_err *err)
+{
+    int rc = node_refresh_schema(table->link->session, false, err);
+    if (rc != BASE_OK)
+        return rc;
+    struct model_schema *schema = node_schema(table->link->node);
+    rc = vtabi_definition_resolve_types(&table->arena, definition, schema, out, err);
+    model_schema_release(schema);
+    return rc;
+}
+
+/* Returns true if the definition is in an attached database, takes its keyspace from that
+ * database's name, and the store or cluster of the open link has no such keyspace. */
+static bool lacks_implied_keyspace(const struct vtabi_table *table,
+                                   const struct vtabi_definition *definition)
+{
+    struct model_schema *schema = node_schema(table->link->node);
+    const bool exists = model_schema_keyspace(schema, table->keyspace) != NULL;
+    model_schema_release(schema);
+    return !exists && definition->omits_keyspace &&
+           !base_slice_equal(table->keyspace, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE));
+}
+
+/* Returns true if the definition is of the kind that owns its table. The link must be open. */
+static bool can_own_table(const struct vtabi_table *table,
+                          const struct vtabi_definition *definition)
+{
+    if (!table->is_anonymous || !node_is_standalone(table->link->node))
+        return false;
+    const char *file = sqlite3_db_filename(table->host->db, table->schema);
+    return strcmp(table->schema, "main") == 0 || table->is_temporary ||
+           (file && file[0] && lacks_implied_keyspace(table, definition));
+}
+
+/* Creates the CQL table of a definition that does not own it, or checks that the existing one
+ * matches. */
+static int create_or_compare(struct vtabi_table *table, const struct vtabi_definition *definition,
+                             struct base_err *err)
+{
+    const struct node_definition cql = {.keyspace = table->keyspace,
+                                        .name = table->cql_name,
+                                        .columns = definition->columns,
+                                        .with = definition->with,
+                                        .sql = definition->stored_text};
+    bool exists;
+    int rc = node_create_table(table->link->session, &cql, &exists, err);
+    if (rc != BASE_OK || !exists)
+        return rc;
+    struct model_schema *schema;
+    const struct model_table *found;
+    rc = vtabi_table_look_up(table, &schema, &found, err);
+    if (rc == BASE_OK)
+        rc = vtabi_check_definition(table, definition, schema, found, err);
+    model_schema_release(schema);
+    return rc;
+}
+
+/* Opens the link. In the definition form, also creates or finds the CQL table. */
+static int create_in_node(struct vtabi_table *table, struct vtabi_definition definition,
+                          struct base_err *err)
+{
+    int rc = vtabi_link_open(table->link, NULL, 0, true, err);
+    if (rc != BASE_OK)
+        return rc;
+    const bool owns = can_own_table(table, &definition);
+    if (owns)
+        table->keyspace = definition.keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
+    if (!definition.attach)
+        rc = translate_columns(table, &definition, &definition.columns, err);
+    if (rc == BASE_OK && owns)
+        return vtabi_owned_create(table, &definition, err);
+    if (rc == BASE_OK && table->is_anonymous)
+        rc = vtabi_owned_prepare_attach(table, err);
+    if (rc == BASE_OK)
+        rc = vtabi_owned_check_alias(table, err);
+    if (rc != BASE_OK || definition.attach)
+        return rc;
+    rc = create_or_compare(table, &definition, err);
+    if (rc == BASE_E_NOTFOUND && lacks_implied_keyspace(table, &definition))
+        return base_err_set(
+            err, rc,
+            "Keyspace '%.*s' doesn't exist, and a table of the attached database %s "
+            "uses it by default; create that keyspace, or add keyspace='" NODE_DEFAULT_KEYSPACE
+            "' to the definition",
+            BASE_SLICE_ARG(table->keyspace), table->schema);
+    return rc;
+}
+
+/* Opens the link for xConnect. If the link is a cluster that is not connected yet and the shadow
+ * table records the columns, returns CLOSED instead, so that the caller declares the recorded
+ * columns without any network I/O. A shadow table that lacks the collations is not enough, because
+ * only the cluster can supply them. */
+static int connect_to_node(struct vtabi_table *table, const struct vtabi_definition *definition,
+                           const struct vtabi_shadow *shadow, struct base_err *err)
+{
+    if (table->link->location && !table->link->node && shadow->count && !shadow->lacks_collations)
+        return base_err_set(err, BASE_E_CLOSED, "%s is not connected yet", table->link->dir);
+    int rc = vtabi_link_open(table->link, NULL, 0, false, err);
+    if (rc == BASE_OK && !table->is_owned && can_own_table(table, definition))
+        rc = vtabi_owned_find_lost_record(table, err);
+    if (rc != BASE_OK || !table->is_owned)
+        return rc;
+    table->keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
+    struct model_schema *schema = node_schema(table->link->node);
+    const struct model_table *found = vtabi_table_find_in_schema(table, schema);
+    const struct node_cql_name name = node_make_preferred_name(table->name, table->id);
+    const bool is_misnamed = found && !base_slice_equal(found->name, base_slice_str(name.text));
+    model_schema_release(schema);
+    if (is_misnamed || !table->link->is_recovered)
+        vtabi_owned_recover(table->link, table->schema);
+    return BASE_OK;
+}
+
+/* Returns the columns in the node's schema, allocated in the table's arena. */
+static int get_schema_columns(struct vtabi_table *table, const struct vtabi_definition *definition,
+                              const struct vtabi_shadow *recorded,
+                              struct vtabi_declared_column **out, int *count, struct base_err *err)
+{
+    struct model_schema *schema;
+    const struct model_table *found;
+    int rc = vtabi_table_look_up(table, &schema, &found, err);
+    if (rc == BASE_OK) {
+        const bool may_be_replaced = !table->attached && !vtabi_table_is_found_by_id(table, found);
+        *out = vtabi_list_columns(table, found, *definition, recorded, may_be_replaced);
+        *count = (int)found->column_count;
+        rc = *out ? BASE_OK : base_err_no_memory(err, NULL);
+    }
+    model_schema_release(schema);
+    return rc;
+}
+
+/* Stores the declared columns and their names in the table. */
+static int store_declared_columns(struct vtabi_table *table, struct vtabi_declared_column *columns,
+                                  int count)
+{
+    table->columns =
+        base_arena_alloc(&table->arena, ((size_t)count + 1) * sizeof table->columns[0]);
+    if (!table->columns)
+        return BASE_E_NOMEM;
+    for (int i = 0; i < count; i++)
+        table->columns[i] = columns[i].name;
+    table->declared = columns;
+    return BASE_OK;
+}
+
+/* Appends a "did you mean" suggestion to the error, if there is one. */
+static void append_spelling_suggestion(const struct vtabi_table *table,
+                                       const struct vtabi_definition *definition,
+                                       struct base_err *err)
+{
+    struct model_schema *schema =
+        table->link && table->link->node ? node_schema(table->link->node) : NULL;
+    vtabi_definition_suggest_spelling(definition, schema, err);
+    model_schema_release(schema);
+}
+
+/* Sets the link of a table that is being created or connected, unless it has no access to it. */
+static int resolve_initial_link(struct vtabi_table *table, bool create, struct base_err *err)
+{
+    struct vtabi_link *link;
+    int rc = vtabi_host_resolve_table_link(table, &link, err);
+    if (rc != BASE_OK)
+        return rc;
+    if (create && table->node_spec.len && link->origin < VTABI_ORIGIN_CREATE)
+        link->origin = VTABI_ORIGIN_CREATE;
+    const enum vtabi_access access = vtabi_get_access(link, table->schema);
+    if (access == VTABI_ACCESS_NONE || (access == VTABI_ACCESS_DIRECT && !table->node_spec.len))
+        return vtabi_refuse_access(link, err);
+    table->link = link;
+    table->may_use_link = access == VTABI_ACCESS_FULL;
+    table->is_direct_only = access == VTABI_ACCESS_DIRECT;
+    return BASE_OK;
+}
+
+/* Returns the columns to declare: the node's if it is available, otherwise, for xConnect, those
+ * that the definition or the shadow table records. */
+static int find_columns(struct vtabi_table *table, const struct vtabi_definition *definition,
+                        bool create, struct vtabi_declared_column **columns, int *count,
+                        struct base_err *err)
+{
+    struct vtabi_shadow recorded = {.columns = definition->declared,
+                                    .count = definition->column_count};
+    int rc = BASE_OK;
+    if (definition->attach && !create)
+        rc = vtabi_shadow_read(table, &recorded, err);
+    if (rc != BASE_OK)
+        return rc;
+    rc = resolve_initial_link(table, create, err);
+    if (rc == BASE_OK)
+        rc = create ? create_in_node(table, *definition, err)
+                    : connect_to_node(table, definition, &recorded, err);
+    if (rc == BASE_OK)
+        rc = get_schema_columns(table, definition, &recorded, columns, count, err);
+    if (rc == BASE_OK)
+        return rc;
+    if (create) {
+        append_spelling_suggestion(table, definition, err);
+    } else if (recorded.count) {
+        *columns = recorded.columns;
+        *count = recorded.count;
+        rc = BASE_OK;
+    } else if (rc == BASE_E_NOTFOUND && table->link && table->link->node) {
+        /* The CQL table was dropped, and a database without a file has no shadow table. SQLite
+         * cannot drop a table that it cannot connect, so a placeholder is declared. */
+        *count = 1;
+        *columns = base_arena_alloc(&table->arena, sizeof **columns);
+        if (!*columns)
+            return base_err_no_memory(err, NULL);
+        **columns = (struct vtabi_declared_column){
+            .name = BASE_SLICE_LIT("missing_table"), .sql_type = "TEXT", .collation = "BINARY"};
+        rc = BASE_OK;
+    }
+    return rc;
+}
+
+/* Tests whether the table uses the data directory that belongs to its own database. Like an FTS5
+ * table, it then gives that database's views and triggers no access to anything outside it, and can
+ * be declared SQLITE_VTAB_INNOCUOUS. */
+static bool is_self_contained(const struct vtabi_table *table)
+{
+    const char *file = sqlite3_db_filename(table->host->db, table->schema);
+    return table->link && table->link->node && !table->node_spec.len &&
+           !table->host->default_link && ((file && file[0]) || strcmp(table->schema, "main") == 0);
+}
+
+/* Does the work of xCreate, if `create` is set, or of xConnect: parses the definition, finds the
+ * columns and declares them to SQLite. */
+static int table_setup(struct vtabi_table *table, int argc, const char *const *argv, bool create,
+                       struct base_err *err)
+{
+    struct vtabi_definition definition;
+    struct vtabi_declared_column *columns = NULL;
+    int count = 0;
+    int rc = vtabi_definition_parse(&table->arena, argc, argv, &definition, err);
+    if (rc != BASE_OK)
+        return rc;
+    if (!definition.keyspace.len)
+        definition.keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
+    table->keyspace = definition.keyspace;
+    table->cql_name = definition.table;
+    table->node_spec = definition.node_spec;
+    table->is_renamable = definition.names_table;
+    table->attached = definition.attach;
+    table->long_names_only = definition.long_names_only;
+    table->allows_filtering = definition.allows_filtering;
+    table->rejects_duplicates = definition.rejects_duplicates;
+    table->definition_to_store = definition.stored_text;
+    table->is_anonymous =
+        definition.omits_keyspace && !definition.names_table && !definition.attach;
+    table->is_temporary = table->is_anonymous && strcmp(table->schema, "temp") == 0;
+    if (!create && table->is_anonymous)
+        rc = vtabi_registry_find(table->host->db, table->schema, table->name, &table->is_owned,
+                                 &table->id, err);
+    if (rc == BASE_OK)
+        rc = find_columns(table, &definition, create, &columns, &count, err);
+    if (rc == BASE_OK)
+        rc = store_declared_columns(table, columns, count);
+    if (rc == BASE_OK)
+        rc = vtabi_declare_table(table, columns, count, err);
+    if (rc == BASE_OK && create)
+        rc = vtabi_shadow_create(table, columns, count, err);
+    if (rc == BASE_OK && create && table->definition_to_store.len)
+        vtabi_store_definition(table);
+    if (rc == BASE_OK && create)
+        rc = vtabi_txn_join(table, err); /* a created table gets no xBegin */
+    return rc;
+}
+
+static int create_or_connect(sqlite3 *db, void *aux, int argc, const char *const *argv,
+                             sqlite3_vtab **out, char **message, bool create)
+{
+    struct base_err err = {0};
+    struct vtabi_table *table = table_new(aux, argv);
+    *out = NULL;
+    if (!table)
+        return SQLITE_NOMEM;
+    int rc = table_setup(table, argc, argv, create, &err);
+    if (rc != BASE_OK) {
+        *message = sqlite3_mprintf("%s", err.text[0] ? err.text : base_err_describe(rc));
+        if (create && table->is_owned)
+            vtabi_owned_cancel_create(table);
+        table_free(table);
+        /* If another connection has changed the database's schema, SQLite must load it again. */
+        return !create && rc == BASE_E_STALE ? SQLITE_SCHEMA : vtabi_sqlite_code(rc);
+    }
+    (void)sqlite3_vtab_config(db, SQLITE_VTAB_CONSTRAINT_SUPPORT, 1);
+    if (table->is_direct_only) {
+        (void)sqlite3_vtab_config(db, SQLITE_VTAB_DIRECTONLY);
+    } else if (is_self_contained(table)) {
+        (void)sqlite3_vtab_config(db, SQLITE_VTAB_INNOCUOUS);
+        table->innocuous_link = table->link;
+    }
+    *out = &table->base;
+    return SQLITE_OK;
+}
+
+static int module_create(sqlite3 *db, void *aux, int argc, const char *const *argv,
+                         sqlite3_vtab **out, char **message)
+{
+    return create_or_connect(db, aux, argc, argv, out, message, true);
+}
+
+static int module_connect(sqlite3 *db, void *aux, int argc, const char *const *argv,
+                          sqlite3_vtab **out, char **message)
+{
+    return create_or_connect(db, aux, argc, argv, out, message, false);
+}
+
+static int module_disconnect(sqlite3_vtab *vtab)
+{
+    table_free((struct vtabi_table *)vtab);
+    return SQLITE_OK;
+}
+
+/* Renames an owned table, or drops it if `name` is NULL. This works without the store. In a cluster
+ * RENAME is refused, and DROP only detaches the table. */
+static int change_owned_table(struct vtabi_table *table, const char *name, struct base_err *err)
+{
+    struct vtabi_link *link;
+    const int rc = vtabi_host_resolve_table_link(table, &link, err);
+    if (rc != BASE_OK)
+        return rc;
+    const bool is_open = !link->location &&
+                         vtabi_get_access(link, table->schema) != VTABI_ACCESS_NONE &&
+                         vtabi_link_open(link, NULL, 0, false, NULL) == BASE_OK;
+    const bool is_cluster = link->location || (is_open && !node_is_standalone(link->node));
+    if (is_cluster && name)
+        return base_err_set(err, BASE_E_INVALID,
+                            "cannot rename table %s, because a cluster cannot rename its data; "
+                            "create a new table and copy the rows",
+                            table->name);
+    if (is_cluster)
+        return vtabi_owned_detach(table, err);
+    const bool may_change = is_open && vtabi_check_files_writable(link, NULL) == BASE_OK;
+    return vtabi_owned_change(table, may_change ? link : NULL, name, err);
+}
+
+/* Implements xDestroy. It refuses to detach a table that the current transaction has written.
+ * SQLite calls neither xSync nor xRollback for a dropped table, so those writes would be lost or
+ * would survive a ROLLBACK. */
+static int module_destroy(sqlite3_vtab *vtab)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct base_err err = {0};
+    if (table->joined && table->wrote &&
+        !(table->is_owned && node_is_standalone(table->link->node)))
+        return SQLITE_LOCKED;
+    int rc = vtabi_txn_prepare_drop(table, &err);
+    if (rc == BASE_OK && table->is_owned)
+        rc = change_owned_table(table, NULL, &err);
+    else if (rc == BASE_OK && table->is_anonymous)
+        rc = vtabi_owned_detach(table, &err);
+    if (rc == BASE_OK)
+        rc = vtabi_shadow_drop(table, &err);
+    if (rc != BASE_OK) {
+        /* SQLite discards the message of xDestroy and shows only the text of the result code. */
+        sqlite3_log(SQLITE_ERROR, "%s", err.text);
+        return rc == BASE_E_EXISTS ? SQLITE_CONSTRAINT_VTAB : vtabi_sqlite_code(rc);
+    }
+    table_free(table);
+    return SQLITE_OK;
+}
+
+static int module_rename(sqlite3_vtab *vtab, const char *name)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct base_err err = {0};
+    if (!table->is_renamable && !table->is_owned) {
+        base_err_set(&err, BASE_E_INVALID,
+                     "%s is named after %.*s.%.*s: to use another name, create it with "
+                     "table='%.*s' or attach "
+                     "%.*s.%.*s",
+                     table->name, BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->cql_name),
+                     BASE_SLICE_ARG(table->cql_name), BASE_SLICE_ARG(table->keyspace),
+                     BASE_SLICE_ARG(table->cql_name));
+        return vtabi_report_status(vtab, BASE_E_INVALID, &err);
+    }
+    char *copy = sqlite3_mprintf("%s", name);
+    if (!copy)
+        return SQLITE_NOMEM;
+    int rc = table->is_owned ? change_owned_table(table, name, &err)
+                             : vtabi_shadow_rename(table, name, &err);
+    if (rc != BASE_OK) {
+        sqlite3_free(copy);
+        return vtabi_report_status(vtab, rc, &err);
+    }
+    sqlite3_free(table->name);
+    table->name = copy;
+    return SQLITE_OK;
+}
+
+/* Refuses a write through a read-only connection. SQLite has checked PRAGMA query_only and the
+ * database that holds the table, but that may be `temp` or an in-memory schema. */
+static int check_write(struct vtabi_table *table)
+{
+    struct base_err err;
+    base_err_clear(&err);
+    int rc = vtabi_table_bind(table, &err);
+    if (rc == BASE_OK)
+        rc = vtabi_check_files_writable(table->link, &err);
+    if (rc == BASE_OK)
+        rc = node_enable_writes(table->link->node, &err);
+    if (rc == BASE_OK && BASE_UNLIKELY(table->binding->has_unreadable_definition))
+        rc = vtabi_load_constraints(table, table->binding, &err);
+    if (rc == BASE_OK && BASE_UNLIKELY(table->definition_to_store.len) &&
+        vtabi_store_definition(table))
+        vtabi_store_definitions(table->link, table->schema);
+    table->may_write = rc == BASE_OK;
+    return vtabi_report_status(&table->base, rc, &err);
+}
+
+static int module_begin(sqlite3_vtab *vtab)
+{
+    int rc = check_write((struct vtabi_table *)vtab);
+    return rc == SQLITE_OK ? vtabi_txn_begin(vtab) : rc;
+}
+
+/* Implements xUpdate. SQLite does not call xBegin for a table that was created in the current
+ * transaction, so the first write to such a table does that work here. */
+static int module_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int64 *rowid)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    if (BASE_LIKELY(table->may_write))
+        return vtabi_update(vtab, argc, argv, rowid);
+    int rc = check_write(table);
+    if (rc == SQLITE_OK)
+        rc = vtabi_txn_begin_created(vtab);
+    return rc == SQLITE_OK ? vtabi_update(vtab, argc, argv, rowid) : rc;
+}
+
+/* Implements xIntegrity for a table in a data directory. A cluster is not contacted. */
+static int module_check_integrity(sqlite3_vtab *vtab, const char *schema, const char *name,
+                                  int flags, char **problem)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct vtabi_link *link;
+    struct base_err err = {0};
+    (void)flags; /* quick_check reads every page of an ordinary table, too */
+    int rc = vtabi_host_resolve_table_link(table, &link, &err);
+    if (rc == BASE_OK && link->location)
+        return SQLITE_OK;
+    if (rc == BASE_OK && (rc = vtabi_table_bind_for_plan(table, &err)) == BASE_OK) {
+        struct vtabi_binding *binding = vtabi_binding_acquire(table->binding);
+        rc = vtabi_verify_table(table->link->session, binding->table, &err);
+        vtabi_binding_release(binding);
+    }
+    if (rc == BASE_OK || rc == BASE_E_INTERRUPTED || rc == BASE_E_NOMEM)
+        return vtabi_report_status(vtab, rc, &err);
+    *problem = sqlite3_mprintf("ringlet table %s.%s: %s", schema, name, base_err_message(&err, rc));
+    return *problem ? SQLITE_OK : SQLITE_NOMEM;
+}
+
+/* SQLite 3.44 added xIntegrity as the last method. It is supplied even if the headers are older,
+ * because the host's SQLite may be newer. */
+static const struct {
+    sqlite3_module methods;
+#if SQLITE_VERSION_NUMBER < 3044000
+    int (*xIntegrity)(sqlite3_vtab *, const char *, const char *, int, char **);
+#endif
+} module = {
+    .methods =
+        {
+            .iVersion = 4,
+            .xCreate = module_create,
+            .xConnect = module_connect,
+            .xBestIndex = vtabi_best_index,
+            .xDisconnect = module_disconnect,
+            .xDestroy = module_destroy,
+            .xOpen = vtabi_cursor_open,
+            .xClose = vtabi_cursor_close,
+            .xFilter = vtabi_cursor_filter,
+            .xNext = vtabi_cursor_next,
+            .xEof = vtabi_cursor_eof,
+            .xColumn = vtabi_cursor_column,
+            .xRowid = vtabi_cursor_rowid,
+            .xUpdate = module_update,
+            .xBegin = module_begin,
+            .xSync = vtabi_txn_sync,
+            .xCommit = vtabi_txn_commit,
+            .xRollback = vtabi_txn_rollback,
+            .xRename = module_rename,
+            .xSavepoint = vtabi_txn_savepoint,
+            .xRelease = vtabi_txn_release,
+            .xRollbackTo = vtabi_txn_rollback_to,
+        },
+#if SQLITE_VERSION_NUMBER < 3044000
+    .xIntegrity = module_check_integrity,
+#else
+    .methods.xIntegrity = module_check_integrity,
+#endif
+};
+
+int vtabi_module_register(struct vtabi_host *host)
+{
+    return sqlite3_create_module_v2(host->db, "ringlet", &module.methods, host, vtabi_host_release);
+}

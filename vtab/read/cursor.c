@@ -1,0 +1,828 @@
+/* The virtual table cursor. It reads a list of partitions, a list of rows or the whole table, and
+ * applies the plan's filters. Each partition or row of the list is called a part. So is each value
+ * of an IN on a column whose index serves only equalities.
+ *
+ * A link is a data directory or cluster as one SQLite connection uses it. A binding maps a virtual
+ * table's columns to one snapshot of the CQL schema. ringlet_key is the hidden column that holds a
+ * row's encoded partition key and clustering key.
+ *
+ * 1. A cursor holds the binding and the read that it started with. COMMIT and ROLLBACK do not
+ *    affect it. If its table is truncated or dropped or loses a column, its next read fails.
+ * 2. xFilter may run many times on one cursor, as in a join, so every buffer is reused.
+ * 3. A query that cannot be served is rejected here, not in the planner, with an error that names
+ *    the remedy.
+ * 4. In a cluster, the reads of the next parts (an IN over partitions) are in flight while the rows
+ *    of the first are consumed. They are opened in groups, so that each replica receives few HTTP
+ *    requests. Over cassandra://, a part may list several partitions for the same reason.
+ * 5. LIMIT only sizes the first read. If SQLite requests more rows, the cursor repeats the read
+ *    without a limit and skips the rows that it has already returned.
+ * 6. A scan that only its LIMIT permits fails when it reaches a row beyond VTABI_SCAN_ROWS_MAX.
+ *    Rows that the filters reject count too, since the store and the cluster do not filter.
+ * 7. A local store may return a batch of rows, which is filtered as a whole. xNext then only steps
+ *    through its selected rows. */
+#include "vtab/read/cursor.h"
+
+#include <unistd.h>
+
+#include "base/consistency.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
+#include "vtab/sqlite/statement.h"
+
+#define LOOKUPS_MAX 16       /* rows of a transactional table that an IN looks up together */
+#define LOOKUP_TRIES_MAX 100 /* attempts of an IN on a transactional table under contention */
+
+static struct vtabi_plan_history *get_history(const struct cursor *c)
+{
+    return vtabi_plan_get_history(get_table(c)->host, &c->plan);
+}
+
+int vtabi_cursor_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct cursor *c = table->spare_cursor;
+    if (c) {
+        table->spare_cursor = NULL;
+    } else {
+        c = sqlite3_malloc64(sizeof *c);
+        if (!c)
+            return SQLITE_NOMEM;
+        memset(c, 0, sizeof *c);
+        vtabi_request_init(&c->request);
+        base_buf_init(&c->resume_key, VTABI_BUF_MAX);
+        base_buf_init(&c->image, VTABI_BUF_MAX);
+    }
+    const struct cursor *other = table->host->cursors;
+    while (other && get_table(other) != table)
+        other = other->next_open;
+    if (!other)
+        table->dropped_column_read = NULL;
+    c->next_open = table->host->cursors;
+    table->host->cursors = c;
+    c->eof = true;
+    table->newest_cursor = c;
+    *out = &c->base;
+    return SQLITE_OK;
+}
+
+/* Returns the entry of the ring buffer that is `offset` places after the first open read. */
+static struct part_read *get_part(const struct cursor *c, unsigned offset)
+{
+    return &c->reads[(c->first_open + offset) & (c->read_capacity - 1)];
+}
+
+static void close_reads(struct cursor *c)
+{
+    for (; c->open_count; c->open_count--)
+        vtabi_link_release_read(c->link, get_part(c, c->open_count - 1)->read);
+    c->first_open = 0;
+    c->row.vectors.count = 0;
+}
+
+/* Restores the state before xFilter. Buffers keep their memory. */
+static void cursor_reset(struct cursor *c)
+{
+    close_reads(c);
+    vtabi_filters_free(c->filters, c->plan.filter_count);
+    c->filters = NULL;
+    sqlite3_free(c->index_filters);
+    c->index_filters = NULL;
+    c->indexed_list = NULL;
+    sqlite3_value_free(c->consistency_value);
+    c->consistency_value = NULL;
+    base_buf_reset(&c->resume_key);
+    c->eof = true;
+    c->now_s = 0;
+}
+
+/* Detaches the cursor, which has no open reads, from its link. */
+static void cursor_detach(struct cursor *c)
+{
+    if (!c->link)
+        return;
+    BASE_ASSERT(c->link->cursor_count > 0);
+    c->link->cursor_count--;
+    c->link = NULL;
+}
+
+/* Releases the cursor's binding and the buffers whose size depends on it. */
+static void cursor_unbind(struct cursor *c)
+{
+    if (!c->binding)
+        return;
+    vtabi_row_fini(&c->row);
+    sqlite3_free(c->fetched_row_numbers);
+    c->fetched_row_numbers = NULL;
+    vtabi_binding_release(c->binding);
+    c->binding = NULL;
+}
+
+void vtabi_cursor_free(struct cursor *c)
+{
+    if (!c)
+        return;
+    cursor_unbind(c);
+    vtabi_request_fini(&c->request);
+    base_buf_fini(&c->resume_key);
+    base_buf_fini(&c->image);
+    sqlite3_free(c->reads);
+    sqlite3_free(c);
+}
+
+/* Returns true for an ordered read of a remote partition without a LIMIT. Such a read fetches a
+ * whole page, unless the statement has so far needed only the first row. */
+static bool may_expect_one_row(const struct cursor *c)
+{
+    return c->plan.ordered && !c->plan.unique && !c->plan.limit && !c->plan.filter_count &&
+           c->filter_calls == 1 && node_max_concurrent_reads(c->link->session) > 1 &&
+           !get_history(c)->has_read_past_first_row;
+}
+
+/* Implements xClose. The table keeps one closed cursor, so that a statement that runs again reuses
+ * its buffers. */
+int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
+{
+    struct cursor *c = (struct cursor *)cursor;
+    struct vtabi_table *table = get_table(c);
+    struct cursor *next = table->newest_cursor;
+    if (!c->eof && c->visited_rows == 1 && may_expect_one_row(c))
+        get_history(c)->has_stopped_at_first_row = true;
+    cursor_reset(c);
+    struct cursor **at = &table->host->cursors;
+    while (*at != c)
+        at = &(*at)->next_open;
+    *at = c->next_open;
+    /* SQLite reopens the cursor of a correlated subquery for each outer row, and opens the new
+     * cursor before it closes the old one. Swap their contents, so that the new cursor inherits the
+     * record of earlier reads and the count of xFilter calls. */
+    if (next && next != c && next->filter_calls == 0) {
+        struct cursor fresh = *next;
+        *next = *c;
+        next->next_open = fresh.next_open;
+        *c = fresh;
+    }
+    if (next == c)
+        table->newest_cursor = NULL;
+    if (c->link && c->binding && c->binding->table->options.transactional && c->filter_calls)
+        vtabi_txn_end_statement(c->link);
+    c->filter_calls = 0;
+    c->has_hit = c->has_miss = c->is_miss_unconfirmed = false;
+    cursor_detach(c);
+    if (table->spare_cursor)
+        vtabi_cursor_free(c);
+    else
+        table->spare_cursor = c;
+    return SQLITE_OK;
+}
+
+/* Returns STALE if the table has lost data since the cursor was bound to it. */
+static int check_table_intact(const struct cursor *c, struct base_err *err)
+{
+    return node_check_table_intact(c->link->node, c->binding->table, c->binding->schema->epoch,
+                                   err);
+}
+
+/* Binds the table to the current schema, and switches the cursor to the table's binding and
+ * link. */
+static int cursor_bind(struct cursor *c, struct base_err *err)
+{
+    struct vtabi_table *table = get_table(c);
+    int rc = vtabi_table_bind(table, err);
+    if (rc == BASE_OK && (c->has_hit || c->has_miss) && c->binding && c->binding != table->binding)
+        rc = check_table_intact(c, err);
+    if (rc != BASE_OK)
+        return rc;
+    if (c->binding != table->binding) {
+        cursor_unbind(c);
+        rc = vtabi_row_init(&c->row, table->binding);
+        if (rc != BASE_OK)
+            return base_err_set(err, rc, "out of memory");
+        const size_t fetched_size =
+            ((size_t)table->row_key_column + 1) * sizeof *c->fetched_row_numbers;
+        c->fetched_row_numbers = sqlite3_malloc64(fetched_size);
+        c->binding = vtabi_binding_acquire(table->binding);
+        if (!c->fetched_row_numbers) {
+            cursor_unbind(c);
+            return base_err_no_memory(err, NULL);
+        }
+        memset(c->fetched_row_numbers, 0, fetched_size);
+    }
+    if (c->link != table->link) {
+        cursor_detach(c);
+        c->link = table->link;
+        c->link->cursor_count++;
+    }
+    return BASE_OK;
+}
+
+/* Arguments. */
+
+static int fail_missing_key(const struct cursor *c, struct base_err *err)
+{
+    return vtabi_fail_missing_key(get_table(c), c->binding, &c->plan, err);
+}
+
+/* Returns an error if the plan may not run. Otherwise sets the number of rows that it may visit. */
+static int check_plan_permitted(struct cursor *c, struct base_err *err)
+{
+    const struct vtabi_table *table = get_table(c);
+    /* A plan that was made while the table was unavailable has been rejected as stale. */
+    if (c->plan.kind == VTABI_PLAN_REFUSED)
+        return base_err_set(err, BASE_E_STALE,
+                            "%s: SQLite first connected to the table during this statement and "
+                            "treated it as a rowid table; run the statement again",
+                            table->name);
+    const bool is_bounded = c->plan.is_guarded && !table->host->allows_filtering;
+    c->visited_rows = 0;
+    c->visited_rows_max = is_bounded ? VTABI_SCAN_ROWS_MAX : UINT64_MAX;
+    return is_bounded && !c->plan.has_limit ? fail_missing_key(c, err) : BASE_OK;
+}
+
+/* Returns STALE for a plan that was made while the table had another primary key or its schema was
+ * unavailable, and asks SQLite to prepare its statements again. */
+static int fail_stale_plan(const struct cursor *c, struct base_err *err)
+{
+    struct vtabi_host *host = get_table(c)->host;
+    host->has_stale_plans = true;
+    vtabi_host_expire_plans(host);
+    return base_err_set(err, BASE_E_STALE,
+                        "%s: the table %s when this statement was prepared; %s it again",
+                        get_table(c)->name,
+                        c->plan.key_layout ? "had a different primary key" : "was not available",
+                        host->has_stale_plans ? "prepare" : "run");
+}
+
+static int read_consistency(struct cursor *c, sqlite3_value *value, struct base_err *err)
+{
+    const char *text = (const char *)sqlite3_value_text(value);
+    c->consistency = text ? base_consistency_parse(base_slice_str(text)) : -1;
+    if (c->consistency < 0)
+        return base_err_set(err, BASE_E_INVALID, "unknown consistency level '%s'",
+                            text ? text : "NULL");
+    c->consistency_value = sqlite3_value_dup(value);
+    return c->consistency_value ? BASE_OK : base_err_no_memory(err, NULL);
+}
+
+/* Returns LIMIT plus OFFSET from the plan's last arguments, or UINT64_MAX if there is no limit. */
+static uint64_t read_limit(const struct vtabi_plan *plan, sqlite3_value **argv)
+{
+    const sqlite3_int64 limit = plan->limit ? sqlite3_value_int64(argv[0]) : 0;
+    const sqlite3_int64 offset = plan->offset ? sqlite3_value_int64(argv[1]) : 0;
+    return limit > 0 ? (uint64_t)limit + (uint64_t)(offset > 0 ? offset : 0) : UINT64_MAX;
+}
+
+/* Adds the filters that an index serves to the read command. */
+static int push_down_filters(struct cursor *c, struct base_err *err)
+{
+    const size_t count = c->plan.filter_count;
+    if (c->binding->table->index_count == 0)
+        return BASE_OK;
+    c->cmd.filters = c->index_filters = sqlite3_malloc64(2 * count * sizeof *c->index_filters);
+    if (!c->index_filters ||
+        vtabi_filters_push_down(get_table(c), c->binding, c->filters, count, c->index_filters,
+                                &c->cmd.filter_count) != BASE_OK)
+        return base_err_no_memory(err, NULL);
+    /* After a write in the transaction, each value's read could be a scan of its own. */
+    const struct vtabi_link *link = c->link;
+    const bool has_written = link->joined_count && (link->has_updated || link->has_cql_write);
+    if (c->plan.kind == VTABI_PLAN_SCAN && c->cmd.filter_count == 0 && !has_written &&
+        !c->plan.grouped)
+        c->indexed_list =
+            vtabi_filters_find_indexed_list(get_table(c), c->binding, c->filters, count);
+    return BASE_OK;
+}
+
+/* Converts the filters, whose operands start at argv[first]. */
+static int read_filters(struct cursor *c, sqlite3_value **argv, size_t first, struct base_err *err)
+{
+    const struct vtabi_table *table = get_table(c);
+    int rc = vtabi_filters_build(table, c->binding, &c->plan, argv, first, &c->filters, err);
+    for (size_t i = 0; rc == BASE_OK && i < c->plan.filter_count; i++) {
+        const struct model_column *column =
+            c->binding->columns[c->filters[i].column - table->first_user_column];
+        if (column)
+            rc = vtabi_request_check_collation(&c->request, column,
+                                               c->filters[i].op == '~' ? NULL : argv[first + i],
+                                               first + i, err);
+        /* SQLite tests these terms on text again, under the collation that it has not reported. */
+        if (rc == BASE_E_INVALID && c->filters[i].op != '=' &&
+            model_type_is_textual(column->type)) {
+            c->filters[i].ignored = true;
+            base_err_clear(err);
+            rc = BASE_OK;
+        }
+    }
+    return rc == BASE_OK ? push_down_filters(c, err) : rc;
+}
+
+/* Converts xFilter's arguments to the row limit, consistency level, keys, slices and filters. */
+static int parse_filter_arguments(struct cursor *c, int argc, sqlite3_value **argv,
+                                  struct base_err *err)
+{
+    struct vtabi_table *table = get_table(c);
+    const int limit_at = argc - c->plan.limit - c->plan.offset;
+    int at = 0;
+    c->expected_rows = read_limit(&c->plan, argv + limit_at);
+    if (may_expect_one_row(c) && get_history(c)->has_stopped_at_first_row)
+        c->expected_rows = 1;
+    int rc = c->plan.consistency ? read_consistency(c, argv[limit_at - 1], err) : BASE_OK;
+    if (rc == BASE_OK)
+        rc = vtabi_request_build(&c->request, table, c->binding, &c->plan, argv, &at, err);
+    if (rc == BASE_OK && c->plan.has_allow_filtering) {
+        bool allowed = sqlite3_value_int(argv[at++]) != 0;
+        if (!allowed && c->plan.kind == VTABI_PLAN_SCAN)
+            rc = fail_missing_key(c, err);
+    }
+    if (rc == BASE_OK && c->plan.filter_count)
+        rc = read_filters(c, argv, (size_t)at, err);
+    for (int i = 0; rc == BASE_OK && i < c->plan.ttl_bound_count + c->plan.writetime_bound_count;
+         i++)
+        rc = vtabi_check_time_unit(table, i < c->plan.ttl_bound_count ? VTABI_TTL : VTABI_WRITETIME,
+                                   argv[at + (int)c->plan.filter_count + i], err);
+    return rc;
+}
+
+/* Reading. */
+
+/* Returns true if a filter matches no row, as `score = NULL` in a join does. */
+static bool has_impossible_filter(const struct cursor *c)
+{
+    for (size_t i = 0; i < c->plan.filter_count; i++)
+        if (c->filters[i].never && !c->filters[i].ignored)
+            return true;
+    return false;
+}
+
+/* Restricts part->cmd to the next value of the IN list. Returns false if there is none. */
+static bool select_next_list_value(struct cursor *c, struct part_read *part)
+{
+    const struct vtabi_filter *list = c->indexed_list;
+    if (c->next_part == list->operand_count)
+        return false;
+    part->equality = (struct model_filter){
+        .column = c->binding->columns[list->column - get_table(c)->first_user_column]->id,
+        .op = MODEL_FILTER_EQ,
+        .operand = list->operands[c->next_part++]};
+    part->cmd.filters = &part->equality;
+    part->cmd.filter_count = 1;
+    return true;
+}
+
+/* Makes part->cmd list the next partitions of an IN, if there are more of them than can be read at
+ * once and the backend accepts such a list. Returns false if it must read a single partition. */
+static bool select_next_partitions(struct cursor *c, struct part_read *part)
+{
+    struct vtabi_request *request = &c->request;
+    if (request->part_count == 1 || request->range_count > 1 || c->cmd.filter_count ||
+        c->expected_rows != UINT64_MAX)
+        return false;
+    const size_t left = request->part_count - c->next_part;
+    size_t count = node_keys_per_read(c->link->session, c->binding->table, request->part_count);
+    count = count < left ? count : left;
+    if (count < 2 ||
+        vtabi_request_list_partitions(request, c->next_part, count, &part->cmd.row_keys) != BASE_OK)
+        return false;
+    c->next_part += count;
+    c->is_miss_unconfirmed = true; /* the result does not show which partitions were empty */
+    part->cmd.values = false;
+    return true;
+}
+
+/* Sets part->cmd to the read command for the next part. Returns false if there is none. */
+static bool build_next_read_command(struct cursor *c, struct part_read *part)
+{
+    const struct vtabi_request *request = &c->request;
+    part->cmd = c->cmd;
+    if (c->plan.kind == VTABI_PLAN_SCAN)
+        return !has_impossible_filter(c) &&
+               (c->indexed_list ? select_next_list_value(c, part) : c->next_part++ == 0);
+    if (c->next_part == request->part_count)
+        return false;
+    if (c->plan.kind == VTABI_PLAN_PARTITION) {
+        if (!request->whole_partitions && request->range_count == 0)
+            return false;
+        if (!request->whole_partitions)
+            part->cmd.slices = (struct model_slices){request->ranges, request->range_count};
+        if (select_next_partitions(c, part))
+            return true;
+    }
+    const struct vtabi_key_span *span = &request->parts[c->next_part++];
+    const uint8_t *key = request->keys.data + span->at;
+    part->cmd.pkey = base_slice(key, span->pkey_len);
+    if (span->len > span->pkey_len) {
+        struct base_slice ckey = base_slice(key + span->pkey_len, span->len - span->pkey_len);
+        part->row_range = (struct model_range){ckey, ckey};
+        part->cmd.slices = (struct model_slices){&part->row_range, 1};
+    }
+    return true;
+}
+
+/* Sets the row limit of the read command. With filters there is none, because they may reject
+ * rows. */
+static void set_row_limit(struct cursor *c)
+{
+    c->cmd.row_limit = c->plan.filter_count ? UINT64_MAX : c->expected_rows;
+    if (c->plan.kind == VTABI_PLAN_KEY)
+        c->cmd.row_limit = 1;
+}
+
+/* Grows the ring buffer, which must be empty, for as many of the parts as can be open at once. */
+static int reserve_reads(struct cursor *c, struct base_err *err)
+{
+    const size_t parts = c->plan.kind != VTABI_PLAN_SCAN ? c->request.part_count
+                         : c->indexed_list               ? c->indexed_list->operand_count
+                                                         : 1;
+    unsigned capacity = 1;
+    while (capacity < parts && capacity < NODE_GROUPED_READS_MAX)
+        capacity *= 2;
+    if (capacity <= c->read_capacity)
+        return BASE_OK;
+    struct part_read *reads = sqlite3_realloc64(c->reads, capacity * sizeof *reads);
+    if (!reads)
+        return base_err_no_memory(err, NULL);
+    c->reads = reads;
+    c->read_capacity = capacity;
+    return BASE_OK;
+}
+
+/* Opens the reads of the next parts until `ahead` of them are open. */
+static int open_parts(struct cursor *c, unsigned ahead, struct base_err *err)
+{
+    struct vtabi_link *link = c->link;
+    int rc = c->open_count ? BASE_OK : reserve_reads(c, err);
+    set_row_limit(c);
+    while (rc == BASE_OK && c->open_count < ahead && c->open_count < c->read_capacity) {
+        struct part_read *part = get_part(c, c->open_count);
+        if (!build_next_read_command(c, part))
+            break;
+        part->is_unread = true;
+        part->read = vtabi_link_take_read(link);
+        rc = node_read_open(link->session, c->binding->table, &part->cmd, c->consistency,
+                            &part->read, err);
+        if (rc == BASE_OK)
+            c->open_count++;
+        else
+            vtabi_link_release_read(link, part->read);
+    }
+    return rc;
+}
+
+/* Opens the reads of rows that are looked up by their whole primary key in a transactional table.
+ * The session checks that these reads all see the same moment, and fails with CONFLICT if a
+ * concurrent write came between them. If they are the first reads of an autocommit SELECT, SQLite
+ * has received no row that depends on them yet, so they can simply be repeated here. */
+static int open_transactional_lookups(struct cursor *c, struct base_err *err)
+{
+    struct vtabi_link *link = c->link;
+    const bool is_first = link->recorded_scope != NODE_READS_STATEMENT && c->next_part == 0;
+    link->is_looking_up_rows = true;
+    int rc = open_parts(c, LOOKUPS_MAX, err);
+    for (int tries = 1; rc == BASE_E_CONFLICT && is_first &&
+                        link->recorded_scope == NODE_READS_STATEMENT && tries < LOOKUP_TRIES_MAX;
+         tries++) {
+        close_reads(c);
+        c->next_part = 0;
+        base_err_clear(err);
+        rc = open_parts(c, LOOKUPS_MAX, err);
+    }
+    link->is_looking_up_rows = false;
+    return rc;
+}
+
+/* Opens as many reads as are worth having in flight. */
+static int open_next_reads(struct cursor *c, struct base_err *err)
+{
+    const struct model_table *table = c->binding->table;
+    if (BASE_UNLIKELY(table->options.transactional) && c->plan.kind == VTABI_PLAN_PARTITION &&
+        c->plan.prefix_count == table->clustering_count)
+        return open_transactional_lookups(c, err);
+    struct node_session *session = c->link->session;
+    if (c->expected_rows != UINT64_MAX)
+        return open_parts(c, 1, err);
+    if (c->plan.kind == VTABI_PLAN_SCAN || c->request.part_count == 1 ||
+        table->options.transactional)
+        return open_parts(c, node_max_concurrent_reads(session), err);
+    /* Ordinary groups overlap by half. Large ones do not, so that a read that is repeated after
+     * OVERLOADED does not compete with a later group. */
+    const unsigned ahead = node_max_grouped_reads(session, table);
+    if (c->open_count > (ahead == NODE_GROUPED_READS_MAX ? 0 : ahead / 2))
+        return BASE_OK;
+    node_read_group_begin(session);
+    const int rc = open_parts(c, ahead, err);
+    node_read_group_end(session);
+    return rc;
+}
+
+/* Returns false for a row that a KEY plan must skip. A partition that has nothing but static values
+ * appears as one row, whose ringlet_key has no clustering key. Looking up such a key reads the
+ * whole partition, so any ordinary row that it yields is not the requested one. */
+static bool is_requested_row(const struct cursor *c, const struct part_read *part,
+                             const struct model_live_row *live)
+{
+    return c->plan.kind != VTABI_PLAN_KEY || part->cmd.slices.ranges == &part->row_range ||
+           live->ckey.len == 0;
+}
+
+/* Checks the tables that other cursors of the statement have read, such as earlier arms of a UNION.
+ * Their rows count as this cursor's if the table is the same. */
+static int check_other_cursors(struct cursor *c, struct base_err *err)
+{
+    int rc = BASE_OK;
+    for (const struct cursor *o = get_table(c)->host->cursors; rc == BASE_OK && o;
+         o = o->next_open) {
+        if (o == c || !(o->has_hit || o->has_miss) || !o->binding || o->link != c->link ||
+            o->plan.statement_number != c->plan.statement_number)
+            continue;
+        c->has_hit |= o->has_hit && o->binding->table == c->binding->table;
+        rc = check_table_intact(o, err);
+    }
+    return rc;
+}
+
+static bool looks_up_whole_keys(const struct cursor *c)
+{
+    return c->plan.kind == VTABI_PLAN_PARTITION &&
+           c->plan.prefix_count == c->binding->table->clustering_count;
+}
+
+/* Notes the columns that the statement uses as NULL in the rows that a lookup has not found. An
+ * INSERT that follows it is then guarded like an UPDATE of a row that exists. */
+static int note_absence(struct cursor *c, const struct model_read *cmd, struct base_err *err)
+{
+    static const uint8_t only_row = MODEL_KEY_AT;
+    const struct model_table *schema = c->binding->table;
+    int rc = BASE_OK;
+    if (!looks_up_whole_keys(c) || !cmd->pkey.len || cmd->filter_count)
+        return BASE_OK;
+    for (size_t i = 0; i < cmd->slices.count; i++) {
+        const struct model_live_row row = {
+            .pkey = cmd->pkey,
+            .ckey = schema->clustering_count ? cmd->slices.ranges[i].lo : base_slice(&only_row, 1)};
+        for (int k = 0; rc == BASE_OK && k < c->binding->cell_count; k++) {
+            const int column = c->binding->cells[k];
+            const struct model_column *stored =
+                c->binding->columns[column - get_table(c)->first_user_column];
+            if (stored->kind == MODEL_COLUMN_REGULAR &&
+                c->plan.columns_used >> (column < 63 ? column : 63) & 1)
+                rc = node_txn_note_values(c->link->session, schema, &row, stored, err);
+        }
+    }
+    return rc;
+}
+
+/* Records whether a part has any row, and checks that it fits the statement's earlier reads. */
+static int check_first_result(struct cursor *c, struct part_read *part, bool is_hit,
+                              struct base_err *err)
+{
+    const bool is_first_read = !c->has_hit && !c->has_miss;
+    part->is_unread = false;
+    c->has_hit |= is_hit;
+    c->has_miss |= !is_hit;
+    c->is_miss_unconfirmed |= !is_hit;
+    if (c->is_standalone && !c->notes_values &&
+        vtabi_txn_must_note_values(c->link, c->binding->table))
+        return base_err_set(err, BASE_E_CONFLICT,
+                            "a node has taken over the store during the statement; run it again");
+    const int rc = is_first_read ? check_other_cursors(c, err) : check_table_intact(c, err);
+    return rc == BASE_OK && !is_hit && c->notes_values ? note_absence(c, &part->cmd, err) : rc;
+}
+
+/* Over cassandra://, an empty read can arrive before the news of the TRUNCATE that caused it. If
+ * other reads had rows, this asks the server, which costs a round trip. */
+static int confirm_misses(struct cursor *c, struct base_err *err)
+{
+    if (!c->is_miss_unconfirmed || !c->has_hit || !node_is_foreign(c->link->node))
+        return BASE_OK;
+    c->is_miss_unconfirmed = false;
+    const int rc = node_refresh_schema(c->link->session, true, err);
+    return rc == BASE_OK ? check_table_intact(c, err) : rc;
+}
+
+/* Reads the next row, moving to the next part as needed. live->pkey is empty at the end. */
+static int next_row(struct cursor *c, struct model_live_row *live, struct base_err *err)
+{
+    for (;;) {
+        vtabi_row_invalidate(&c->row);
+        int rc = c->open_count ? BASE_OK : open_next_reads(c, err);
+        if (rc != BASE_OK || c->open_count == 0) {
+            *live = (struct model_live_row){0};
+            return rc == BASE_OK ? confirm_misses(c, err) : rc;
+        }
+        struct part_read *part = get_part(c, 0);
+        rc = node_read_next_or_batch(part->read, live, c->accepts_batches ? &c->row.vectors : NULL,
+                                     err);
+        if (BASE_UNLIKELY(part->is_unread) && rc == BASE_OK)
+            rc = check_first_result(c, part, live->pkey.len > 0, err);
+        if (rc != BASE_OK || (live->pkey.len && is_requested_row(c, part, live)))
+            return rc;
+        if (live->pkey.len)
+            continue;
+        vtabi_link_release_read(c->link, part->read);
+        c->first_open++;
+        c->open_count--;
+        rc = open_next_reads(c, err);
+        if (rc != BASE_OK)
+            return rc;
+    }
+}
+
+/* Returns true if batches provide every column that the statement uses. An UPDATE, which has all
+ * bits of colUsed set, needs whole rows. A scan that may visit only so many rows counts them one by
+ * one. */
+static bool can_use_batches(const struct cursor *c)
+{
+    return c->cmd.omits_values && c->row.projection.supports_batches && !c->notes_values &&
+           c->plan.kind != VTABI_PLAN_KEY && c->visited_rows_max == UINT64_MAX &&
+           c->plan.prefix_count < c->binding->table->clustering_count;
+}
+
+/* SQLite wants more rows than expected. If the current read is limited, arranges for it to be
+ * repeated without a limit, continuing after the current row. */
+static int remove_limit(struct cursor *c, struct base_err *err)
+{
+    c->expected_rows = UINT64_MAX;
+    if (!c->plan.limit)
+        get_history(c)->has_read_past_first_row = true;
+    if (c->cmd.row_limit == UINT64_MAX || c->plan.kind == VTABI_PLAN_KEY)
+        return BASE_OK;
+    int rc = vtabi_row_put_key(&c->row, &c->resume_key, err);
+    c->accepts_batches = false; /* until the repeated rows have been skipped */
+    c->next_part -= c->open_count;
+    c->visited_rows = 0;
+    close_reads(c);
+    return rc;
+}
+
+/* Applies the filters to a new batch, and sets *match if any of its rows remain. */
+static int enter_batch(struct cursor *c, bool *match, struct base_err *err)
+{
+    const int rc =
+        vtabi_filters_select(get_table(c), c->filters, c->plan.filter_count, &c->row, err);
+    *match = c->row.vectors.count > 0;
+    c->row.batch_at = 0;
+    c->row.batch_row = c->row.vectors.rows[0];
+    return rc;
+}
+
+/* Sets *is_new if the current row comes after resume_key, and then stops skipping rows. */
+static int check_past_resume_key(struct cursor *c, bool *is_new, struct base_err *err)
+{
+    const struct base_slice key = base_buf_view(&c->resume_key);
+    const int rc = vtabi_row_check_past_key(&c->row, key, c->plan.reversed, is_new, err);
+    if (*is_new) {
+        base_buf_reset(&c->resume_key);
+        c->accepts_batches = can_use_batches(c);
+    }
+    return rc;
+}
+
+int vtabi_cursor_note_value(struct cursor *c, int column, struct base_err *err)
+{
+    const struct model_column *stored =
+        c->binding->columns[column - get_table(c)->first_user_column];
+    return stored ? node_txn_note_values(c->link->session, c->binding->table, &c->row.live, stored,
+                                         err)
+                  : BASE_OK;
+}
+
+/* Moves past the current row or batch to the next row that passes the filters, or to the end. */
+static int advance(struct cursor *c, struct base_err *err)
+{
+    int rc = BASE_UNLIKELY(c->expected_rows == 0) ? remove_limit(c, err) : BASE_OK;
+    for (bool match = false; rc == BASE_OK && !match;) {
+        rc = next_row(c, &c->row.live, err);
+        if (rc != BASE_OK || c->row.live.pkey.len == 0) {
+            c->eof = true;
+            return rc;
+        }
+        if (BASE_UNLIKELY(++c->visited_rows > c->visited_rows_max))
+            return fail_missing_key(c, err);
+        match = true;
+        if (c->row.vectors.count)
+            rc = enter_batch(c, &match, err);
+        else if (c->plan.filter_count)
+            rc = vtabi_filters_match(get_table(c), c->filters, c->plan.filter_count, &c->row,
+                                     &match, err);
+        else if (BASE_UNLIKELY(c->resume_key.len))
+            rc = check_past_resume_key(c, &match, err);
+        /* The rows that a scan rejects would exceed the limit on noted values. */
+        if (BASE_UNLIKELY(c->notes_values) && (match || looks_up_whole_keys(c)))
+            for (size_t i = 0; rc == BASE_OK && i < c->plan.filter_count; i++)
+                rc = vtabi_cursor_note_value(c, c->filters[i].column, err);
+    }
+    if (c->expected_rows != UINT64_MAX) {
+        const uint64_t count = c->row.vectors.count ? c->row.vectors.count : 1;
+        c->expected_rows -= count < c->expected_rows ? count : c->expected_rows;
+    }
+    return rc;
+}
+
+/* Restricts the read to the columns that the statement uses. All columns are read if the
+ * statement needs a row's TTL or write time, which are computed from all cells, or if the table has
+ * counters. */
+static void choose_columns(struct cursor *c)
+{
+    uint64_t used = c->plan.columns_used;
+    if (c->plan.times || used == UINT64_MAX || model_table_has_counters(c->binding->table))
+        return;
+    if (used != c->row.projection.columns_used)
+        vtabi_row_set_projection(&c->row, get_table(c), used);
+    c->cmd.omits_values = true;
+    c->cmd.columns = c->row.projection.ids;
+    c->cmd.column_count = c->row.projection.count;
+}
+
+/* Returns true if the cursor seems to read a range of rows for a DELETE. */
+static bool is_range_of_delete(const struct cursor *c)
+{
+    return get_table(c)->joined && c->filter_calls == 1 && c->plan.kind == VTABI_PLAN_PARTITION &&
+           c->plan.prefix_count < c->binding->table->clustering_count && !c->plan.limit &&
+           vtabi_is_deleting(get_table(c)->host->db);
+}
+
+int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *idx_str, int argc,
+                        sqlite3_value **argv)
+{
+    struct cursor *c = (struct cursor *)cursor;
+    struct vtabi_table *table = get_table(c);
+    struct base_err err;
+    base_err_clear(&err);
+    cursor_reset(c);
+    c->filter_calls++;
+    table->host->filter_count++;
+    (void)idx_num;
+    vtabi_plan_load(idx_str, &c->plan);
+    int rc = cursor_bind(c, &err);
+    if (rc == BASE_OK)
+        rc = vtabi_txn_check_cluster_alias(table, &err);
+    if (rc == BASE_OK && c->plan.key_layout != c->binding->key_layout &&
+        (c->plan.key_layout || !c->plan.is_unconstrained))
+        rc = fail_stale_plan(c, &err);
+    if (rc == BASE_OK)
+        rc = check_plan_permitted(c, &err);
+    c->consistency = table->host->consistency;
+    c->next_part = 0;
+    c->cmd = MODEL_READ_INIT;
+    if (rc == BASE_OK) {
+        c->cmd.table_id = c->binding->table->id;
+        c->cmd.epoch = c->binding->schema->epoch;
+        c->cmd.reversed = c->plan.reversed;
+        c->cmd.times = c->plan.times;
+        c->is_standalone = node_is_standalone(c->link->node);
+        c->notes_values = vtabi_txn_must_note_values(c->link, c->binding->table);
+        c->cmd.prefers_own_writes = c->notes_values;
+        c->cmd.values = c->plan.kind == VTABI_PLAN_PARTITION && !c->notes_values;
+        c->cmd.precedes_deletion = is_range_of_delete(c);
+        choose_columns(c);
+        c->cmd.takes_batches = c->accepts_batches = can_use_batches(c);
+        c->cmd.slices = model_slices_all;
+        rc = parse_filter_arguments(c, argc, argv, &err);
+    }
+    if (rc == BASE_OK) {
+        table->scan_consistency = c->consistency;
+        table->in_update_from = false;
+        if (table->replaced_keys.count)
+            vtabi_key_set_clear(&table->replaced_keys);
+        if (table->static_increments.count)
+            vtabi_key_set_clear(&table->static_increments);
+        c->eof = false;
+        rc = advance(c, &err);
+    }
+    if (rc != BASE_OK)
+        c->eof = true;
+    return rc == BASE_OK ? SQLITE_OK : vtabi_report_status(&table->base, rc, &err);
+}
+
+/* This is not inlined, so that a step within a batch needs no stack frame. */
+__attribute__((noinline)) static int next_slow(struct cursor *c)
+{
+    struct base_err err;
+    base_err_clear(&err);
+    int rc = advance(c, &err);
+    if (BASE_LIKELY(rc == BASE_OK))
+        return SQLITE_OK;
+    c->eof = true;
+    return vtabi_report_status(c->base.pVtab, rc, &err);
+}
+
+int vtabi_cursor_next(sqlite3_vtab_cursor *cursor)
+{
+    struct cursor *c = (struct cursor *)cursor;
+    if (c->row.batch_at + 1 >= c->row.vectors.count)
+        return next_slow(c);
+    c->row.batch_row = c->row.vectors.rows[++c->row.batch_at];
+    vtabi_row_invalidate(&c->row);
+    return SQLITE_OK;
+}
+
+int vtabi_cursor_eof(sqlite3_vtab_cursor *cursor)
+{
+    return ((struct cursor *)cursor)->eof;
+}
+
+int vtabi_cursor_rowid(sqlite3_vtab_cursor *cursor, sqlite3_int64 *rowid)
+{
+    (void)cursor;
+    *rowid = 0; /* never requested, because the table is WITHOUT ROWID */
+    return SQLITE_OK;
+}

@@ -1,0 +1,65 @@
+/* The state of a cursor, which cursor.c advances and column.c reads. No other file includes this
+ * header. */
+#ifndef VTAB_READ_CURSOR_H
+#define VTAB_READ_CURSOR_H
+
+#include "vtab/read/read.h"
+
+/* The read of one part: a partition, a row or the whole table. Its memory is reused for later
+ * parts. */
+struct part_read {
+    struct node_read *read;
+    struct model_read cmd;
+    struct model_range row_range; /* KEY plan: the range that selects the row */
+    struct model_filter equality; /* SCAN plan: selects one value of cursor.indexed_list */
+    bool is_unread;               /* nothing has been fetched from it yet */
+};
+
+struct cursor {
+    sqlite3_vtab_cursor base;      /* must be first */
+    struct cursor *next_open;      /* in host->cursors */
+    struct vtabi_binding *binding; /* NULL before the first xFilter */
+    struct vtabi_link *link;       /* counts this cursor in its cursor_count */
+    /* A ring buffer with `open_count` open reads, starting at `first_open`. Its capacity is 0 or a
+     * power of two. */
+    struct part_read *reads;
+    unsigned read_capacity, first_open, open_count;
+    struct model_read cmd; /* the read command that all parts share */
+    /* By declared column: the number of the last row for which SQLite fetched it.
+     * result_row_image() uses this. */
+    uint64_t *fetched_row_numbers;
+    struct vtabi_plan plan;
+    struct vtabi_request request;
+    size_t next_part; /* index of the next part whose read is to be opened */
+    struct vtabi_filter *filters;
+    struct model_filter *index_filters; /* storage for cmd.filters: those that an index serves */
+    const struct vtabi_filter *indexed_list; /* an IN that is read value by value, or NULL */
+    struct vtabi_row row;
+    int consistency;
+    sqlite3_value *consistency_value; /* the level that the query specified, for xColumn */
+    uint64_t expected_rows;     /* rows SQLite will probably still fetch; UINT64_MAX for all */
+    uint64_t visited_rows;      /* rows that the current read has yielded, before filtering */
+    uint64_t visited_rows_max;  /* the scan fails beyond this; UINT64_MAX if there is no bound */
+    struct base_buf resume_key; /* if not empty, skip rows up to and including this key */
+    struct base_buf image;      /* storage for result_row_image() */
+    int64_t now_s;              /* 0 until the clock is first read */
+    bool eof;
+    bool is_standalone;    /* of the store, when xFilter began */
+    bool notes_values;     /* see vtabi_txn_must_note_values() */
+    bool accepts_batches;  /* batches provide all that the statement reads */
+    uint64_t filter_calls; /* xFilter calls since the cursor was opened */
+    /* Since the cursor was opened, a read has yielded a row, or one has been empty. */
+    bool has_hit, has_miss;
+    bool is_miss_unconfirmed; /* confirm_misses() has not run since the last empty read */
+};
+
+static inline struct vtabi_table *get_table(const struct cursor *c)
+{
+    return (struct vtabi_table *)c->base.pVtab;
+}
+
+/* Tells the session that a write to a cluster may depend on this user column of the current row.
+ * Returns an error of node_txn_note_values(). */
+BASE_MUST int vtabi_cursor_note_value(struct cursor *c, int column, struct base_err *err);
+
+#endif

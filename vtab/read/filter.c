@@ -1,0 +1,512 @@
+/* Operands of comparisons, and filters: terms on columns that are not part of the key lookup, which
+ * the cursor evaluates on each decoded row. A NULL never matches.
+ *
+ * A declared index is a column's position in the table as it is declared to SQLite. */
+#include "model/row/index_terms.h"
+#include "model/schema/schema.h"
+#include "vtab/read/read.h"
+#include "vtab/sqlite/collation.h"
+
+#include <math.h>
+
+#define PUSHED_LIST_BYTES_MAX ((size_t)4 << 20) /* a longer IN list is evaluated by a scan */
+
+int vtabi_wrap_column_error(const struct vtabi_table *table, const struct model_column *column,
+                            int rc, struct base_err *err)
+{
+    return base_err_wrap(err, rc, "%s.%.*s", table->name, BASE_SLICE_ARG(column->name));
+}
+
+bool vtabi_is_zero(const struct model_type *type, struct base_slice value)
+{
+    return (type->kind == MODEL_TYPE_DOUBLE && value.len == 8 &&
+            base_get_be64(value.data) << 1 == 0) ||
+           (type->kind == MODEL_TYPE_FLOAT && value.len == 4 &&
+            (uint32_t)(base_get_be32(value.data) << 1) == 0);
+}
+
+void vtabi_set_zero_sign(struct base_buf *buf, size_t at, bool negative)
+{
+    BASE_ASSERT(at < buf->len);
+    buf->data[at] = negative ? 0x80 : 0;
+}
+
+/* Returns the serialized 0.0 or -0.0 of a float or double. */
+static struct base_slice get_zero(const struct model_type *type, bool negative)
+{
+    static const uint8_t zeros[2][8] = {{0}, {0x80}};
+    return base_slice(zeros[negative], type->kind == MODEL_TYPE_FLOAT ? 4 : 8);
+}
+
+static enum model_filter_op convert_op(char op)
+{
+    switch (op) {
+    case '=':
+        return MODEL_FILTER_EQ;
+    case '~':
+        return MODEL_FILTER_IN;
+    case '<':
+        return MODEL_FILTER_LT;
+    case 'l':
+        return MODEL_FILTER_LE;
+    case '>':
+        return MODEL_FILTER_GT;
+    case 'g':
+        return MODEL_FILTER_GE;
+    default:
+        return MODEL_FILTER_NE;
+    }
+}
+
+const struct model_index *vtabi_find_index(const struct vtabi_table *table,
+                                           const struct vtabi_binding *binding,
+                                           const struct model_column *column, char op)
+{
+    const struct model_filter filter = {.column = column->id, .op = convert_op(op)};
+    return node_find_index(table->link->node, binding->table, &filter);
+}
+
+bool vtabi_is_valid_text(const struct model_type *type, sqlite3_value *in)
+{
+    return sqlite3_value_type(in) == SQLITE_TEXT &&
+           model_value_validate(type, vtabi_value_get_text(in), NULL) == BASE_OK;
+}
+
+static bool is_number_for_text(const struct model_column *column, sqlite3_value *in)
+{
+    if (!model_type_is_textual(column->type))
+        return false;
+    const int kind = sqlite3_value_type(in);
+    return kind == SQLITE_INTEGER || kind == SQLITE_FLOAT;
+}
+
+/* SQLite compares numerically if the number has numeric affinity, which it does not report. Even a
+ * parameter has that affinity where SQLite substitutes it for a column, as in `t.a = l.b AND l.b =
+ * ?`. */
+int vtabi_check_text_operand(const struct vtabi_table *table, const struct model_column *column,
+                             sqlite3_value *in, bool is_literal, struct base_err *err)
+{
+    if (is_literal || !is_number_for_text(column, in))
+        return BASE_OK;
+    return base_err_set(err, BASE_E_INVALID,
+                        "%s.%.*s: cannot look up a TEXT column by a number, which may equal many "
+                        "texts (5 = '05'): bind text, or write CAST(... AS TEXT)",
+                        table->name, BASE_SLICE_ARG(column->name));
+}
+
+bool vtabi_is_unusable_bound(const struct model_column *column, sqlite3_value *in, bool is_literal)
+{
+    return (!is_literal && is_number_for_text(column, in)) ||
+           (model_type_is_textual(column->type) && sqlite3_value_type(in) == SQLITE_TEXT &&
+            !vtabi_is_valid_text(column->type, in));
+}
+
+static enum vtabi_format get_format(const struct vtabi_table *table,
+                                    const struct model_column *column)
+{
+    return column->type->kind == MODEL_TYPE_TIMESTAMP || column->type->kind == MODEL_TYPE_DECIMAL
+               ? vtabi_get_declaration(table, column)->format
+               : VTABI_FORMAT_STANDARD;
+}
+
+/* Returns the storage class of a second SQL form that the type accepts for its values, such as TEXT
+ * 'true' for a boolean or a BLOB for a UUID. Returns 0 if there is none. */
+int vtabi_alternative_storage_class(const struct vtabi_table *table,
+                                    const struct model_column *column)
+{
+    const struct model_type *type = column->type;
+    if (get_format(table, column) == VTABI_FORMAT_DATETIME)
+        return SQLITE_INTEGER; /* without TEXT affinity, milliseconds never reach the collation */
+    if (type->kind == MODEL_TYPE_UUID || type->kind == MODEL_TYPE_TIMEUUID)
+        return SQLITE_BLOB;
+    return type->kind == MODEL_TYPE_BOOLEAN || type->kind == MODEL_TYPE_BLOB ? SQLITE_TEXT : 0;
+}
+
+/* Converts the operand as SQLite does before it compares it with a column of this type. */
+static void apply_affinity(const struct model_type *type, sqlite3_value *in,
+                           struct model_sql_value *out)
+{
+    const enum model_sql_kind affinity = model_type_traits[type->kind]->sql;
+    if (affinity == MODEL_SQL_INTEGER || affinity == MODEL_SQL_REAL)
+        (void)sqlite3_value_numeric_type(in);
+    vtabi_value_get(in, out);
+    if (model_type_is_textual(type) &&
+        (out->kind == MODEL_SQL_INTEGER || out->kind == MODEL_SQL_REAL))
+        *out = (struct model_sql_value){.kind = MODEL_SQL_TEXT, .bytes = vtabi_value_get_text(in)};
+}
+
+int vtabi_convert_operand(const struct vtabi_table *table, const struct model_column *column,
+                          sqlite3_value *in, enum vtabi_comparison comparison,
+                          enum model_operand *operand, struct base_buf *out, struct base_err *err)
+{
+    struct model_sql_value sql;
+    const enum vtabi_format format = get_format(table, column);
+    if (format == VTABI_FORMAT_NUMBER)
+        vtabi_value_get_numeric(in, &sql);
+    else
+        apply_affinity(column->type, in, &sql);
+    const int rc = vtabi_locate_operand(column->type, format == VTABI_FORMAT_DATETIME, &sql,
+                                        comparison, operand, out, err);
+    return rc == BASE_OK ? rc : vtabi_wrap_column_error(table, column, rc, err);
+}
+
+int vtabi_convert_equality_operand(const struct vtabi_table *table,
+                                   const struct model_column *column, sqlite3_value *in,
+                                   struct base_buf *out, bool *none, struct base_err *err)
+{
+    enum model_operand operand;
+    size_t from = out->len;
+    int rc = vtabi_convert_operand(table, column, in, VTABI_EQUALITY, &operand, out, err);
+    *none = operand != MODEL_OPERAND_EXACT;
+    if (*none)
+        out->len = from;
+    return rc;
+}
+
+/* Sets the filter's operands from an IN list, skipping those that equal no value of the column's
+ * type. A zero stands for both signs. */
+static int set_in_operands(const struct vtabi_table *table, struct vtabi_filter *filter,
+                           const struct model_column *column, sqlite3_value *list,
+                           struct base_err *err)
+{
+    sqlite3_value *value;
+    size_t cap = 0, count = 0;
+    size_t *ends = NULL;
+    int sqlite_rc, rc = BASE_OK;
+    for (sqlite_rc = sqlite3_vtab_in_first(list, &value);
+         rc == BASE_OK && sqlite_rc == SQLITE_OK && value;
+         sqlite_rc = sqlite3_vtab_in_next(list, &value)) {
+        bool none;
+        rc = vtabi_check_text_operand(table, column, value, false, err);
+        if (rc == BASE_OK)
+            rc = vtabi_convert_equality_operand(table, column, value, &filter->values, &none, err);
+        if (rc != BASE_OK || none)
+            continue;
+        if (base_array_reserve((void **)&ends, &cap, count + 1, sizeof *ends) != BASE_OK) {
+            rc = base_err_no_memory(err, NULL);
+            break;
+        }
+        ends[count++] = filter->values.len;
+    }
+    if (rc == BASE_OK && sqlite_rc != SQLITE_OK && sqlite_rc != SQLITE_DONE)
+        rc = base_err_no_memory(err, NULL);
+    filter->operands =
+        rc == BASE_OK ? sqlite3_malloc64((count + 2) * sizeof filter->operands[0]) : NULL;
+    if (rc == BASE_OK && !filter->operands)
+        rc = base_err_no_memory(err, NULL);
+    bool has_zero = false;
+    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
+        size_t from = i ? ends[i - 1] : 0;
+        filter->operands[i] = base_slice(filter->values.data + from, ends[i] - from);
+        has_zero |= vtabi_is_zero(column->type, filter->operands[i]);
+    }
+    for (int negative = 0; has_zero && negative < 2; negative++)
+        filter->operands[count++] = get_zero(column->type, negative);
+    if (rc == BASE_OK)
+        filter->operand_count = model_values_sort(column->type, filter->operands, count);
+    free(ends);
+    return rc;
+}
+
+/* Adjusts a filter whose operand is not a value of the column's type. The filter either becomes
+ * constant or compares with the next lower value. */
+static void adjust_filter(struct vtabi_filter *filter, enum model_operand operand)
+{
+    bool less = filter->op == '<' || filter->op == 'l',
+         greater = filter->op == '>' || filter->op == 'g';
+    switch (operand) {
+    case MODEL_OPERAND_EXACT:
+        return;
+    case MODEL_OPERAND_ROUNDED_DOWN:
+        if (less || greater)
+            filter->op = less ? 'l' : '>';
+        else
+            filter->never = true;
+        return;
+    case MODEL_OPERAND_BELOW_ALL:
+        filter->always = greater;
+        break;
+    case MODEL_OPERAND_ABOVE_ALL:
+        filter->always = less;
+        break;
+    case MODEL_OPERAND_NONE:
+        break;
+    }
+    filter->never = !filter->always;
+}
+
+/* Sets the filter's only operand. A <> filter is left to SQLite, unless the operand is an
+ * alternative form of a value, such as 'true' for a boolean. SQLite would find that unequal to
+ * every value, so the cursor must evaluate it. */
+static int set_single_operand(const struct vtabi_table *table, struct vtabi_filter *filter,
+                              const struct model_column *column, sqlite3_value *in,
+                              struct base_err *err)
+{
+    enum model_operand operand;
+    const enum vtabi_comparison comparison =
+        filter->op == '<' || filter->op == 'g'   ? VTABI_CUT_BEFORE
+        : filter->op == 'l' || filter->op == '>' ? VTABI_CUT_AFTER
+                                                 : VTABI_EQUALITY;
+    int rc = vtabi_convert_operand(table, column, in, comparison, &operand, &filter->values, err);
+    if (rc != BASE_OK)
+        return rc;
+    if (filter->op == '!')
+        filter->ignored = operand != MODEL_OPERAND_EXACT ||
+                          sqlite3_value_type(in) != vtabi_alternative_storage_class(table, column);
+    else
+        adjust_filter(filter, operand);
+    filter->operands = sqlite3_malloc64(sizeof filter->operands[0]);
+    if (!filter->operands)
+        return base_err_no_memory(err, NULL);
+    filter->operands[0] = base_buf_view(&filter->values);
+    filter->operand_count = 1;
+    return BASE_OK;
+}
+
+int vtabi_filters_build(const struct vtabi_table *table, const struct vtabi_binding *binding,
+                        const struct vtabi_plan *plan, sqlite3_value **argv, size_t first,
+                        struct vtabi_filter **filters, struct base_err *err)
+{
+    const size_t count = plan->filter_count;
+    int rc = BASE_OK;
+    *filters = sqlite3_malloc64((count + 1) * sizeof **filters);
+    if (!*filters)
+        return base_err_no_memory(err, NULL);
+    memset(*filters, 0, (count + 1) * sizeof **filters);
+    for (size_t i = 0; i < count; i++) {
+        base_buf_init(&(*filters)[i].values, VTABI_BUF_MAX);
+        base_buf_init(&(*filters)[i].list, PUSHED_LIST_BYTES_MAX);
+    }
+    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
+        struct vtabi_filter *filter = &(*filters)[i];
+        sqlite3_value *in = argv[first + i];
+        filter->column = plan->filters[i].column;
+        filter->op = plan->filters[i].op;
+        const struct model_column *column =
+            binding->columns[filter->column - table->first_user_column];
+        if (!column) {
+            filter->never = true; /* the column was dropped after planning, so it is NULL */
+        } else if (filter->op == '~') {
+            rc = set_in_operands(table, filter, column, in, err);
+        } else if (filter->op == '=' && is_number_for_text(column, in)) {
+            /* CAST(5 AS INTEGER) looks like a literal but has an affinity, so none is trusted. */
+            filter->ignored = true;
+            rc = vtabi_check_text_operand(table, column, in, vtabi_plan_is_literal(plan, first + i),
+                                          err);
+        } else if (filter->op != '=' && vtabi_is_unusable_bound(column, in, false)) {
+            filter->ignored = true;
+        } else {
+            rc = set_single_operand(table, filter, column, in, err);
+        }
+    }
+    if (rc != BASE_OK) {
+        vtabi_filters_free(*filters, count);
+        *filters = NULL;
+    }
+    return rc;
+}
+
+void vtabi_filters_free(struct vtabi_filter *filters, size_t count)
+{
+    for (size_t i = 0; filters && i < count; i++) {
+        base_buf_fini(&filters[i].values);
+        base_buf_fini(&filters[i].list);
+        sqlite3_free(filters[i].operands);
+    }
+    sqlite3_free(filters);
+}
+
+/* Appends the equivalent of one filter to out[*count]. The store orders -0.0 before 0.0, whereas
+ * they are equal in SQL, so a zero gets the sign that includes or excludes both. */
+static int push_down_filter(struct vtabi_filter *filter, const struct model_column *column,
+                            struct model_filter *out, size_t *count)
+{
+    struct model_filter pushed = {.column = column->id, .op = convert_op(filter->op)};
+    if (filter->op == '~') {
+        int rc = BASE_OK;
+        for (size_t i = 0; rc == BASE_OK && i < filter->operand_count; i++)
+            rc = base_buf_put_bytes(&filter->list, filter->operands[i]);
+        if (rc != BASE_OK)
+            return rc == BASE_E_LIMIT ? BASE_OK : rc;
+        pushed.operand = base_buf_view(&filter->list);
+    } else if (!vtabi_is_zero(column->type, filter->operands[0])) {
+        pushed.operand = filter->operands[0];
+    } else if (filter->op == '=') {
+        out[(*count)++] = (struct model_filter){
+            .column = column->id, .op = MODEL_FILTER_GE, .operand = get_zero(column->type, true)};
+        pushed.op = MODEL_FILTER_LE;
+        pushed.operand = get_zero(column->type, false);
+    } else {
+        pushed.operand = get_zero(column->type, filter->op == '<' || filter->op == 'g');
+    }
+    out[(*count)++] = pushed;
+    return BASE_OK;
+}
+
+int vtabi_filters_push_down(const struct vtabi_table *table, const struct vtabi_binding *binding,
+                            struct vtabi_filter *filters, size_t count, struct model_filter *out,
+                            size_t *out_count)
+{
+    int rc = BASE_OK;
+    *out_count = 0;
+    for (struct vtabi_filter *filter = filters; rc == BASE_OK && filter < filters + count;
+         filter++) {
+        const struct model_column *column =
+            binding->columns[filter->column - table->first_user_column];
+        if (column && !filter->ignored && !filter->always && !filter->never &&
+            vtabi_find_index(table, binding, column, filter->op))
+            rc = push_down_filter(filter, column, out, out_count);
+    }
+    return rc;
+}
+
+const struct vtabi_filter *vtabi_filters_find_indexed_list(const struct vtabi_table *table,
+                                                           const struct vtabi_binding *binding,
+                                                           const struct vtabi_filter *filters,
+                                                           size_t count)
+{
+    for (const struct vtabi_filter *filter = filters; filter < filters + count; filter++) {
+        const struct model_column *column =
+            binding->columns[filter->column - table->first_user_column];
+        if (column && filter->op == '~' && !filter->ignored &&
+            !vtabi_find_index(table, binding, column, '~') &&
+            vtabi_find_index(table, binding, column, '='))
+            return filter;
+    }
+    return NULL;
+}
+
+const struct model_index *vtabi_find_unusable_index(const struct vtabi_table *table,
+                                                    const struct vtabi_binding *binding,
+                                                    const struct vtabi_plan *plan)
+{
+    for (size_t i = 0; i < plan->filter_count; i++) {
+        const char op = plan->filters[i].op;
+        const struct model_column *column =
+            binding->columns[plan->filters[i].column - table->first_user_column];
+        if (!column || vtabi_find_index(table, binding, column, op))
+            continue;
+        const struct model_filter filter = {.column = column->id, .op = convert_op(op)};
+        const struct model_index *index = model_index_find(binding->table, &filter);
+        if (index)
+            return index;
+    }
+    return NULL;
+}
+
+/* Compares as the type does, except that -0.0 equals 0.0 as in SQL. */
+static int compare_values(const struct model_type *type, struct base_slice a, struct base_slice b)
+{
+    if (vtabi_has_signed_zeros(type) && vtabi_is_zero(type, a) && vtabi_is_zero(type, b))
+        return 0;
+    return model_value_compare(type, a, b);
+}
+
+static bool value_passes_filter(const struct vtabi_filter *filter, const struct model_type *type,
+                                struct base_slice value)
+{
+    if (vtabi_reads_as_null(type, value))
+        return false;
+    if (filter->always || filter->never)
+        return filter->always;
+    if (filter->op == '~')
+        return model_values_contain(type, filter->operands, filter->operand_count, value);
+    int c = compare_values(type, value, filter->operands[0]);
+    switch (filter->op) {
+    case '=':
+        return c == 0;
+    case '!':
+        return c != 0;
+    case '<':
+        return c < 0;
+    case 'l':
+        return c <= 0;
+    case '>':
+        return c > 0;
+    default:
+        return c >= 0;
+    }
+}
+
+int vtabi_filters_match(const struct vtabi_table *table, const struct vtabi_filter *filters,
+                        size_t count, struct vtabi_row *row, bool *match, struct base_err *err)
+{
+    *match = true;
+    for (size_t i = 0; i < count && *match; i++) {
+        const struct model_column *column =
+            row->binding->columns[filters[i].column - table->first_user_column];
+        struct base_slice value;
+        bool present;
+        if (filters[i].ignored)
+            continue;
+        int rc = vtabi_row_get_value(row, column, &value, &present, err);
+        if (rc != BASE_OK)
+            return rc;
+        *match = present && value_passes_filter(&filters[i], column->type, value);
+    }
+    return BASE_OK;
+}
+
+struct typed_filter {
+    const struct vtabi_filter *filter;
+    const struct model_type *type;
+};
+
+static int test_value(const void *ctx, struct base_slice value, bool *holds)
+{
+    const struct typed_filter *typed = ctx;
+    *holds = value_passes_filter(typed->filter, typed->type, value);
+    return BASE_OK;
+}
+
+static int select_in_vector(const struct vtabi_filter *filter, const struct model_column *column,
+                            struct model_vectors *vectors, struct base_err *err)
+{
+    const char op = filter->op;
+    const bool compares = op != '~' && !filter->always && !filter->never;
+    const struct model_predicate predicate = {
+        .column = column,
+        .test = test_value,
+        .ctx = &(struct typed_filter){filter, column->type},
+        .operand = compares ? filter->operands[0] : (struct base_slice){0},
+        .holds_below = op == '<' || op == 'l' || op == '!',
+        .holds_above = op == '>' || op == 'g' || op == '!',
+    };
+    return model_vectors_select(vectors, &predicate, err);
+}
+
+int vtabi_filters_select(const struct vtabi_table *table, const struct vtabi_filter *filters,
+                         size_t count, struct vtabi_row *row, struct base_err *err)
+{
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < count && row->vectors.count; i++) {
+        const struct model_column *column =
+            row->binding->columns[filters[i].column - table->first_user_column];
+        bool match = true;
+        if (!column || column->kind == MODEL_COLUMN_PARTITION_KEY ||
+            column->kind == MODEL_COLUMN_STATIC)
+            rc = vtabi_filters_match(table, &filters[i], 1, row, &match, err);
+        else if (!filters[i].ignored)
+            rc = select_in_vector(&filters[i], column, &row->vectors, err);
+        if (!match)
+            row->vectors.count = 0;
+    }
+    return rc;
+}
+
+#define PRESENT_S (5 * 365 * 86400.0) /* a time that is this close counts as the present */
+
+int vtabi_check_time_unit(const struct vtabi_table *table, enum vtabi_hidden_column kind,
+                          sqlite3_value *value, struct base_err *err)
+{
+    const int type = sqlite3_value_numeric_type(value);
+    const double n = sqlite3_value_double(value), now_s = (double)node_now_s(table->link->node);
+    if (type != SQLITE_TEXT && type != SQLITE_BLOB && fabs(n - now_s) > PRESENT_S &&
+        fabs(n / 1000 - now_s) > PRESENT_S)
+        return BASE_OK;
+    return base_err_set(
+        err, BASE_E_INVALID, "%s.%s", table->name,
+        kind == VTABI_TTL
+            ? "ttl: counts the seconds from now: write unixepoch(t) - unixepoch()"
+            : "writetime: counts microseconds since 1970: write unixepoch(t) * 1000000");
+}

@@ -1,0 +1,901 @@
+/* The planner (xBestIndex). A plan may change how fast a query runs, never what it returns.
+ *
+ * A binding maps a virtual table's columns to one snapshot of the CQL schema. ringlet_key is the
+ * hidden column that holds a row's encoded partition key and clustering key. A plan is a guarded
+ * scan if the query has neither a usable key, an indexed term nor allow_filtering.
+ *
+ * 1. Planning rejects no query. SQLite also calls xBestIndex with subsets of the terms, such as
+ *    each arm of an OR, so a call that lacks the key does not mean that the final plan will. Such a
+ *    call gets a guarded scan that costs 1e50. If SQLite chooses it nevertheless, xFilter decides
+ *    whether it may run. No plan depends on ringlet_allow_filtering(), so that setting also applies
+ *    to statements that are already prepared.
+ * 2. A term is used only if SQLite would compare as the column's type does. A <> term is normally
+ *    left to SQLite, which does not report its collation and, in version 3.40, offers it even from
+ *    the ON clause of an outer join. The cursor evaluates it only for operands that SQLite would
+ *    not understand, such as 'true' for a boolean (filter.c).
+ * 3. A used term is omitted from SQLite's own tests only if the cursor evaluates it exactly. On a
+ *    text column that depends on the affinity of the other operand, which is not reported, so only
+ *    terms with a text literal are omitted there. SQLite also retests terms past the 16th. An
+ *    equality selects one text at most, because xFilter refuses a number that could equal several.
+ * 4. LIMIT and OFFSET are hints for the size of the first read. SQLite always applies them itself:
+ *    it offers them even when it still has to filter rows, as for (c, d) > (?, ?), and version 3.40
+ *    offers them to each arm of a compound.
+ * 5. ORDER BY is consumed only within one partition, and only on columns that SQLite sorts as the
+ *    store does. IN lists are taken whole, and their slices are sorted.
+ * 6. GROUP BY and DISTINCT are consumed for the partition key and a prefix of the clustering key,
+ *    if values of these columns are equal in SQL only when they are the same key. */
+#include "vtab/read/plan.h"
+#include "admin/admin.h"
+#include "model/row/index_terms.h"
+#include "model/schema/schema.h"
+#include "vtab/read/read.h"
+#include "vtab/sqlite/collation.h"
+
+#include <stdio.h>
+
+#define TOKEN_COLUMNS_MAX 8
+/* An index is assumed to find more rows than a partition has, even after other filters, because an
+ * indexed column may have few distinct values. */
+#define INDEX_ROWS_MIN 4400
+#define TABLE_ROWS 1e6 /* the assumed size of a table, as in SQLite without statistics */
+
+void vtabi_plan_load(const char *idx_str, struct vtabi_plan *plan)
+{
+    memcpy(plan, idx_str + strlen(idx_str) + 1, sizeof *plan);
+}
+
+struct vtabi_plan_history *vtabi_plan_get_history(struct vtabi_host *host,
+                                                  const struct vtabi_plan *plan)
+{
+    struct vtabi_plan_history *history = &host->histories[plan->id % BASE_COUNT(host->histories)];
+    if (history->plan_id != plan->id)
+        *history = (struct vtabi_plan_history){.plan_id = plan->id};
+    return history;
+}
+
+/* The state of one xBestIndex call. */
+struct planner {
+    struct vtabi_table *table;
+    const struct vtabi_binding
+        *binding;           /* NULL if the table is unavailable or has not been opened */
+    bool by_index;          /* the scan uses a secondary index */
+    int indexed_list;       /* the IN constraint that the scan looks up value by value, or -1 */
+    bool has_other_filters; /* some filter is not reflected in `row_count` */
+    sqlite3_index_info *info;
+    struct vtabi_plan plan;
+    int argc; /* number of xFilter arguments assigned so far */
+    /* the plan may read several partitions, because of an IN or of signed zeros */
+    bool reads_many_partitions;
+    double row_count;     /* estimated */
+    struct base_buf text; /* the plan's description, which becomes idxStr */
+    int rc;               /* the first error from building `text` */
+};
+
+/* Appends text to the plan's description, which becomes idxStr. */
+static void append_text(struct planner *p, const char *text)
+{
+    if (p->rc == BASE_OK)
+        p->rc = base_buf_put_str(&p->text, text);
+}
+
+/* Appends a column's name and `op` to the description. */
+static void append_column(struct planner *p, int column, const char *op)
+{
+    const struct base_slice name = vtabi_column_name(p->table, column);
+    for (size_t i = 0; p->rc == BASE_OK && i < name.len; i++)
+        p->rc = base_buf_put_u8(&p->text, name.data[i] ? name.data[i] : '?'); /* NUL would end it */
+    append_text(p, op);
+}
+
+static bool is_equality(unsigned char op)
+{
+    return op == SQLITE_INDEX_CONSTRAINT_EQ || op == SQLITE_INDEX_CONSTRAINT_IS;
+}
+
+/* Returns the column that constraint i restricts, or NULL if it is hidden or was dropped. */
+static const struct model_column *constrained_column(const struct planner *p, int i)
+{
+    const int index = p->info->aConstraint[i].iColumn - p->table->first_user_column;
+    return index >= 0 && index < p->table->column_count ? p->binding->columns[index] : NULL;
+}
+
+/* Returns the operand of constraint i if it is a literal, else NULL. */
+static sqlite3_value *literal_operand(const struct planner *p, int i)
+{
+    sqlite3_value *value;
+    return sqlite3_vtab_rhs_value(p->info, i, &value) == SQLITE_OK ? value : NULL;
+}
+
+/* Returns true if SQLite sorts the type's values as the store does. It sorts collections as their
+ * JSON text, and text in a UTF-16 database by its UTF-16 bytes. */
+static bool sorts_as_stored(const struct planner *p, const struct model_type *type)
+{
+    if (model_type_is_textual(type))
+        return vtabi_host_is_utf8(p->table->host);
+    return model_type_traits[type->kind]->sql != MODEL_SQL_TEXT ? type->kind < MODEL_TYPE_LIST
+                                                                : vtabi_has_collation(type);
+}
+
+/* For every column of (a, b) IN (SELECT ...), SQLite reports the collation of the first. Returns
+ * true if that explains why constraint i has the collation of another type. */
+static bool has_collation_of_row_value(const struct planner *p, int i, const char *collation)
+{
+    if (p->info->aConstraint[i].op != SQLITE_INDEX_CONSTRAINT_EQ ||
+        sqlite3_vtab_in(p->info, i, -1) || literal_operand(p, i))
+        return false;
+    for (int k = 0; k < i; k++) {
+        const struct model_column *first = constrained_column(p, k);
+        if (first && p->info->aConstraint[k].op == SQLITE_INDEX_CONSTRAINT_EQ &&
+            sqlite3_stricmp(vtabi_get_declaration(p->table, first)->collation, collation) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Returns true if SQLite compares the operands of constraint i as the column's type does. */
+static bool compares_by_type(const struct planner *p, int i)
+{
+    const struct model_column *column = constrained_column(p, i);
+    if (p->info->aConstraint[i].iColumn == p->table->hex_key_column)
+        return sqlite3_stricmp(sqlite3_vtab_collation(p->info, i), "BINARY") == 0;
+    if (!column)
+        return true;
+    if (!is_equality(p->info->aConstraint[i].op) && !sorts_as_stored(p, column->type))
+        return false;
+    const char *collation = sqlite3_vtab_collation(p->info, i);
+    if (strcmp(vtabi_sql_type(column->type), "TEXT") != 0 &&
+        !is_equality(p->info->aConstraint[i].op))
+        /* SQLite derives a range of texts from LIKE, which xFilter would refuse. */
+        return sqlite3_stricmp(collation, "BINARY") == 0;
+    if (strcmp(vtabi_sql_type(column->type), "TEXT") != 0 ||
+        sqlite3_stricmp(collation, vtabi_get_declaration(p->table, column)->collation) == 0)
+        return true;
+    /* The column's type has its own collation, yet SQLite reports BINARY. That usually comes from
+     * another table's column on the left of a join condition. Such an equality is still compared by
+     * type (docs/sql.md), so that the join can look the key up. The other possible cause is an
+     * explicit COLLATE BINARY, which xFilter finds in the statement's text and refuses. */
+    if (sqlite3_stricmp(collation, "BINARY") == 0)
+        return is_equality(p->info->aConstraint[i].op) && !literal_operand(p, i);
+    return has_collation_of_row_value(p, i, collation);
+}
+
+/* Returns true if the cursor evaluates constraint i exactly, whatever its operand turns out to
+ * be. */
+static bool is_evaluated_exactly(const struct planner *p, int i)
+{
+    const struct model_column *column = constrained_column(p, i);
+    if (p->info->aConstraint[i].op == SQLITE_INDEX_CONSTRAINT_NE)
+        return false;
+    if (!column || !model_type_is_textual(column->type))
+        return true;
+    sqlite3_value *literal = literal_operand(p, i);
+    return literal && vtabi_is_valid_text(column->type, literal);
+}
+
+/* Returns true if constraint i is usable, has not been used yet, and compares as the column's type
+ * does. */
+static bool can_use_constraint(const struct planner *p, int i)
+{
+    return p->info->aConstraint[i].usable && p->info->aConstraintUsage[i].argvIndex == 0 &&
+           compares_by_type(p, i);
+}
+
+/* Returns the index of a usable equality constraint on the column, or -1. A single value is
+ * preferred to an IN list. IS qualifies only if key columns cannot be NULL, which excludes tables
+ * with static columns: a partition that has only static values yields a row with NULL clustering
+ * columns. */
+static int find_equality(const struct planner *p, int column)
+{
+    int found = -1;
+    for (int i = 0; i < p->info->nConstraint; i++) {
+        const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
+        if (c->iColumn != column || !is_equality(c->op) || !can_use_constraint(p, i))
+            continue;
+        if (c->op == SQLITE_INDEX_CONSTRAINT_IS && p->binding->has_static)
+            continue;
+        if (!sqlite3_vtab_in(p->info, i, -1))
+            return i;
+        found = i;
+    }
+    return found;
+}
+
+/* Returns the index of a usable constraint on the column with one of the two operators, or -1. */
+static int find_bound(const struct planner *p, int column, int op_strict, int op_inclusive)
+{
+    for (int i = 0; i < p->info->nConstraint; i++) {
+        const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
+        if (c->iColumn == column && (c->op == op_strict || c->op == op_inclusive) &&
+            can_use_constraint(p, i))
+            return i;
+    }
+    return -1;
+}
+
+/* Passes the operand of constraint i to xFilter as the next argument. */
+static void pass_operand(struct planner *p, int i)
+{
+    if (p->argc < 64 && literal_operand(p, i))
+        p->plan.literal_arguments |= (uint64_t)1 << p->argc;
+    p->info->aConstraintUsage[i].argvIndex = ++p->argc;
+}
+
+/* Makes the cursor evaluate constraint i. Returns true if its operand is a whole IN list. */
+static bool use_constraint(struct planner *p, int i)
+{
+    const bool in = i < VTABI_PLAN_FILTERS_MAX && sqlite3_vtab_in(p->info, i, 1);
+    const struct model_column *column = constrained_column(p, i);
+    if (p->argc < 64 && column && vtabi_has_collation(column->type) &&
+        is_equality(p->info->aConstraint[i].op) &&
+        sqlite3_stricmp(sqlite3_vtab_collation(p->info, i), "BINARY") == 0)
+        p->plan.binary_arguments |= (uint64_t)1 << p->argc;
+    if (column && strcmp(vtabi_sql_type(column->type), "TEXT") == 0) {
+        const char *collation = sqlite3_vtab_collation(p->info, i);
+        p->plan.assumes_row_value |=
+            sqlite3_stricmp(collation, "BINARY") != 0 &&
+            sqlite3_stricmp(collation, vtabi_get_declaration(p->table, column)->collation) != 0;
+    }
+    pass_operand(p, i);
+    p->info->aConstraintUsage[i].omit = is_evaluated_exactly(p, i);
+    p->plan.in |= in;
+    return in;
+}
+
+/* Key lookups. */
+
+/* Chooses a KEY plan for = or IN on ringlet_key or ringlet_key_hex. Returns false otherwise. */
+static bool try_row_key_plan(struct planner *p)
+{
+    int i = find_equality(p, p->table->row_key_column);
+    if (i < 0 && p->table->hex_key_column >= 0)
+        i = find_equality(p, p->table->hex_key_column);
+    if (i < 0)
+        return false;
+    p->plan.hex_key = p->info->aConstraint[i].iColumn == p->table->hex_key_column;
+    p->plan.kind = VTABI_PLAN_KEY;
+    bool in = use_constraint(p, i);
+    p->row_count = in ? 25 : 1;
+    append_text(p, in ? "rows ringlet_key=in" : "row ringlet_key=");
+    if (!in)
+        p->info->idxFlags |= SQLITE_INDEX_SCAN_UNIQUE;
+    return true;
+}
+
+/* Adds the lower and upper bounds on a clustering column to the plan, if the query has any. */
+static void use_range_bounds(struct planner *p, int column)
+{
+    int lower = find_bound(p, column, SQLITE_INDEX_CONSTRAINT_GT, SQLITE_INDEX_CONSTRAINT_GE);
+    int upper = find_bound(p, column, SQLITE_INDEX_CONSTRAINT_LT, SQLITE_INDEX_CONSTRAINT_LE);
+    if (lower < 0 && upper < 0)
+        return;
+    append_text(p, " slice");
+    if (lower >= 0) {
+        bool strict = p->info->aConstraint[lower].op == SQLITE_INDEX_CONSTRAINT_GT;
+        p->plan.lower = strict ? VTABI_BOUND_STRICT : VTABI_BOUND_INCLUSIVE;
+        (void)use_constraint(p, lower);
+        append_text(p, " ");
+        append_column(p, column, strict ? ">" : ">=");
+        p->row_count /= 4;
+    }
+    if (upper >= 0) {
+        bool strict = p->info->aConstraint[upper].op == SQLITE_INDEX_CONSTRAINT_LT;
+        p->plan.upper = strict ? VTABI_BOUND_STRICT : VTABI_BOUND_INCLUSIVE;
+        (void)use_constraint(p, upper);
+        append_text(p, " ");
+        append_column(p, column, strict ? "<" : "<=");
+        p->row_count /= 4;
+    }
+}
+
+/* Chooses a PARTITION plan if every partition key column has = or IN, and returns false otherwise.
+ * The plan also uses the equalities on a prefix of the clustering columns, and the bounds on the
+ * next one. */
+static bool try_partition_plan(struct planner *p)
+{
+    const struct model_table *schema = p->binding->table;
+    for (size_t i = 0; i < schema->partition_key_count; i++)
+        if (find_equality(p, p->binding->partition[i]) < 0)
+            return false;
+    bool is_single_row = true;
+    p->plan.kind = VTABI_PLAN_PARTITION;
+    p->row_count = 1000;
+    append_text(p, "partition ");
+    for (size_t i = 0; i < schema->partition_key_count; i++) {
+        int column = p->binding->partition[i];
+        bool in = use_constraint(p, find_equality(p, column));
+        p->reads_many_partitions |= in || vtabi_has_signed_zeros(schema->columns[i].type);
+        p->row_count *= in ? 4 : 1;
+        append_text(p, i ? "," : "");
+        append_column(p, column, in ? "=in" : "=");
+    }
+    is_single_row = !p->reads_many_partitions;
+    while (p->plan.prefix_count < schema->clustering_count) {
+        int column = p->binding->clustering[p->plan.prefix_count];
+        int i = find_equality(p, column);
+        if (i < 0) {
+            use_range_bounds(p, column);
+            break;
+        }
+        bool in = use_constraint(p, i);
+        const struct model_type *type =
+            schema->columns[schema->partition_key_count + p->plan.prefix_count].type;
+        is_single_row &= !in && !vtabi_has_signed_zeros(type);
+        append_text(p, p->plan.prefix_count ? "," : " rows ");
+        append_column(p, column, in ? "=in" : "=");
+        p->row_count /= in ? 3 : 12;
+        p->plan.prefix_count++;
+    }
+    if (is_single_row && p->plan.prefix_count == schema->clustering_count) {
+        p->plan.unique = true;
+        p->info->idxFlags |= SQLITE_INDEX_SCAN_UNIQUE;
+        p->row_count = 1;
+    }
+    if (p->row_count < 1)
+        p->row_count = 1;
+    return true;
+}
+
+/* Full scans and filters. */
+
+/* Returns true if the statement enables filtering through this hidden column, either in a
+ * comparison or as a bare column name. The bare name appears only in colUsed. An UPDATE sets all
+ * bits of colUsed, so that value does not count. */
+static bool column_allows_filtering(struct planner *p, int column)
+{
+    bool allowed = false;
+    for (int i = 0; column >= 0 && i < p->info->nConstraint; i++) {
+        const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
+        if (c->iColumn != column || !c->usable)
+            continue;
+        if (is_equality(c->op) && !p->plan.has_allow_filtering) {
+            pass_operand(p, i);
+            p->info->aConstraintUsage[i].omit = 1;
+            p->plan.has_allow_filtering = true;
+        }
+        allowed |= is_equality(c->op) || c->op == SQLITE_INDEX_CONSTRAINT_NE ||
+                   c->op == SQLITE_INDEX_CONSTRAINT_GT || c->op == SQLITE_INDEX_CONSTRAINT_GE;
+    }
+    sqlite3_uint64 used = p->info->colUsed;
+    return allowed ||
+           (column >= 0 && column < 63 && used != ~(sqlite3_uint64)0 && (used >> column & 1));
+}
+
+/* Returns true if the statement enables allow_filtering under either name of that column. */
+static bool allows_filtering(struct planner *p)
+{
+    const int *columns = p->table->hidden[VTABI_ALLOW_FILTERING];
+    bool by_long = column_allows_filtering(p, columns[0]);
+    return column_allows_filtering(p, columns[1]) || by_long;
+}
+
+/* Returns the operator of struct vtabi_filter for one of SQLite's, or 0 if there is none. */
+static char filter_op(unsigned char op, bool in)
+{
+    switch (op) {
+    case SQLITE_INDEX_CONSTRAINT_EQ:
+        return in ? '~' : '=';
+    case SQLITE_INDEX_CONSTRAINT_NE:
+        return '!';
+    case SQLITE_INDEX_CONSTRAINT_GT:
+        return '>';
+    case SQLITE_INDEX_CONSTRAINT_GE:
+        return 'g';
+    case SQLITE_INDEX_CONSTRAINT_LT:
+        return '<';
+    case SQLITE_INDEX_CONSTRAINT_LE:
+        return 'l';
+    default:
+        return 0;
+    }
+}
+
+/* Returns true if using constraint i as a filter could duplicate rows, because it may be a column
+ * of a row-value IN that SQLite has already tested.
+ *
+ * Given a = 1 AND (a, b) IN (SELECT ...), SQLite substitutes the constant for a and may test the IN
+ * in an outer loop. It still offers the IN as a second equality on a. If we use that, version 3.40
+ * calls xFilter once for each row of the subquery instead of once for each distinct value, which
+ * duplicates rows. The term a = 1 always comes first, so any later equality on the same column is
+ * suspect. A key lookup takes the first, and is not affected. */
+static bool may_repeat_rows(const struct planner *p, int i)
+{
+    const struct sqlite3_index_constraint *all = p->info->aConstraint;
+    if (all[i].op != SQLITE_INDEX_CONSTRAINT_EQ || sqlite3_vtab_in(p->info, i, -1) ||
+        literal_operand(p, i))
+        return false;
+    for (int k = 0; k < i; k++)
+        if (all[k].iColumn == all[i].iColumn && all[k].op == SQLITE_INDEX_CONSTRAINT_EQ &&
+            all[k].usable && !sqlite3_vtab_in(p->info, k, -1) && compares_by_type(p, k))
+            return true;
+    return false;
+}
+
+/* Returns the secondary index that serves constraint i with the operator `op`, or NULL. */
+static const struct model_index *find_index(const struct planner *p, int i, char op)
+{
+    if (!op || p->binding->table->index_count == 0)
+        return NULL;
+    return vtabi_find_index(p->table, p->binding, constrained_column(p, i),
+                            i == p->indexed_list ? '=' : op);
+}
+
+/* Returns the operator with which the cursor can evaluate constraint i as a filter, or 0 if the
+ * term is left to SQLite. */
+static char choose_filter_op(const struct planner *p, int i)
+{
+    const unsigned char op = p->info->aConstraint[i].op;
+    const struct model_column *column = filter_op(op, false) ? constrained_column(p, i) : NULL;
+    if (i >= VTABI_PLAN_FILTERS_MAX || !column || column->type->kind >= MODEL_TYPE_LIST ||
+        column->type->kind == MODEL_TYPE_DURATION || !p->info->aConstraint[i].usable)
+        return 0;
+    if (op == SQLITE_INDEX_CONSTRAINT_NE) {
+        const int other = vtabi_alternative_storage_class(p->table, column);
+        sqlite3_value *literal = literal_operand(p, i);
+        if (column->type->kind == MODEL_TYPE_TIMEUUID)
+            return '!'; /* xFilter refuses a time */
+        return other && (!literal || sqlite3_value_type(literal) == other) ? '!' : 0;
+    }
+    if (!can_use_constraint(p, i) || may_repeat_rows(p, i))
+        return 0;
+    const bool in = sqlite3_vtab_in(p->info, i, -1);
+    /* Outside a scan, leave an IN list to SQLite unless the type has a collation. SQLite looks each
+     * value up in the list, whereas we would convert the whole list again in every xFilter call. */
+    if (in && p->plan.kind != VTABI_PLAN_SCAN && !vtabi_has_collation(column->type))
+        return 0;
+    /* If the cursor cannot evaluate the term exactly, SQLite tests it again anyway. A filter is
+     * then worthwhile only if a secondary index can serve it. */
+    char chosen = filter_op(op, in);
+    return is_evaluated_exactly(p, i) || find_index(p, i, chosen) ? chosen : 0;
+}
+
+/* Returns true if a secondary index serves one of the terms. The query then needs neither the
+ * partition key nor allow_filtering. */
+static bool has_indexed_term(const struct planner *p)
+{
+    for (int i = 0; i < p->info->nConstraint && p->binding->table->index_count; i++)
+        if (find_index(p, i, choose_filter_op(p, i)))
+            return true;
+    return false;
+}
+
+/* Looks for an IN whose column has an index that serves only equalities, as those of a server
+ * behind cassandra:// do. Returns true and sets p->indexed_list if there is one. */
+static bool choose_indexed_list(struct planner *p)
+{
+    for (int i = 0; i < p->info->nConstraint && p->binding->table->index_count; i++) {
+        p->indexed_list = i;
+        if (sqlite3_vtab_in(p->info, i, -1) && find_index(p, i, choose_filter_op(p, i)))
+            return true;
+    }
+    p->indexed_list = -1;
+    return false;
+}
+
+/* Returns true if there is an equality on a column whose index a server behind cassandra:// cannot
+ * be trusted with. It permits a scan, so that such an equality never needs allow_filtering. */
+static bool has_equality_on_unusable_index(const struct planner *p)
+{
+    for (int i = 0; i < p->info->nConstraint && p->binding->table->index_count; i++) {
+        const struct model_column *column = constrained_column(p, i);
+        if (column && p->info->aConstraint[i].op == SQLITE_INDEX_CONSTRAINT_EQ &&
+            can_use_constraint(p, i) && !sqlite3_vtab_in(p->info, i, -1) &&
+            column->type->kind < MODEL_TYPE_LIST && !find_index(p, i, '=') &&
+            model_index_find(p->binding->table,
+                             &(struct model_filter){.column = column->id, .op = MODEL_FILTER_EQ}))
+            return true;
+    }
+    return false;
+}
+
+/* Returns the share of the rows that a filter is assumed to select. */
+static double estimate_selectivity(char op)
+{
+    return op == '=' ? 1.0 / 200 : op == '~' ? 1.0 / 160 : 1.0 / 12;
+}
+
+/* Appends the names of the distinct indexes to the description, as in " using by_score". */
+static void append_index_names(struct planner *p, const struct model_index *const *indexes,
+                               size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        size_t first = 0;
+        while (indexes[first] != indexes[i])
+            first++;
+        if (first < i)
+            continue;
+        append_text(p, i ? "," : " using ");
+        if (p->rc == BASE_OK)
+            p->rc = base_buf_put_slice(&p->text, indexes[i]->name);
+    }
+}
+
+static bool is_over_cassandra(const struct vtabi_link *link)
+{
+    return link->location && link->location->protocol == NODE_PROTOCOL_NATIVE;
+}
+
+/* Turns every constraint that the cursor can evaluate into a filter. The description shows the
+ * column, the operator and the declared index, as in " filter celsius>[3]". */
+static void use_filters(struct planner *p)
+{
+    const struct model_index *indexes[VTABI_PLAN_FILTERS_MAX];
+    size_t index_count = 0;
+    for (int i = 0; i < p->info->nConstraint; i++) {
+        const char op = choose_filter_op(p, i);
+        if (!op)
+            continue;
+        int column = p->info->aConstraint[i].iColumn;
+        char number[32];
+        snprintf(number, sizeof number, "[%d]", column);
+        (void)use_constraint(p, i);
+        append_text(p, p->plan.filter_count ? " " : " filter ");
+        append_column(p, column, op == 'l' ? "<=" : op == 'g' ? ">=" : (char[]){op, 0});
+        append_text(p, number);
+        p->plan.filters[p->plan.filter_count++] = (struct vtabi_plan_filter){(int16_t)column, op};
+        if ((indexes[index_count] = find_index(p, i, op)) == NULL)
+            continue;
+        index_count++;
+        if (p->by_index)
+            p->row_count *= estimate_selectivity(op);
+    }
+    p->has_other_filters = p->plan.filter_count > (p->by_index ? index_count : 0);
+    /* Over cassandra://, a read of a partition often cannot send its filters. */
+    if (index_count && (p->by_index || !is_over_cassandra(p->table->link)))
+        append_index_names(p, indexes, index_count);
+}
+
+/* ORDER BY and LIMIT. */
+
+/* Returns true if the column has the same value in all rows of this plan, because the plan uses a
+ * single equality on it. */
+static bool is_constant_column(const struct planner *p, int column)
+{
+    for (int i = 0; i < p->info->nConstraint; i++) {
+        const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
+        const int argument = p->info->aConstraintUsage[i].argvIndex;
+        const bool is_key =
+            (size_t)argument <= p->binding->table->partition_key_count + p->plan.prefix_count;
+        if (c->iColumn == column && is_equality(c->op) && argument > 0 &&
+            !sqlite3_vtab_in(p->info, i, -1) && (is_key || is_evaluated_exactly(p, i)))
+            return true;
+    }
+    return false;
+}
+
+/* Consumes an ORDER BY that matches the clustering order or its exact reverse, if the plan reads a
+ * single partition. */
+static void consume_order_by(struct planner *p)
+{
+    const struct vtabi_binding *binding = p->binding;
+    bool has_direction = false, reversed = false;
+    size_t next = 0; /* clustering columns consumed */
+    if (p->info->nOrderBy == 0 || p->plan.kind != VTABI_PLAN_PARTITION || p->reads_many_partitions)
+        return;
+    for (int i = 0; i < p->info->nOrderBy; i++) {
+        const struct sqlite3_index_orderby *by = &p->info->aOrderBy[i];
+        if (is_constant_column(p, by->iColumn))
+            continue;
+        while (next < binding->table->clustering_count &&
+               binding->clustering[next] != by->iColumn &&
+               is_constant_column(p, binding->clustering[next]))
+            next++;
+        if (next == binding->table->clustering_count)
+            break; /* the preceding terms make rows unique, so the rest have no effect */
+        int column = binding->clustering[next];
+        const struct model_column *stored = binding->columns[column - p->table->first_user_column];
+        if (column != by->iColumn || !sorts_as_stored(p, stored->type))
+            return;
+        bool opposes_stored_order = stored->descending != (by->desc != 0);
+        if (has_direction && opposes_stored_order != reversed)
+            return;
+        has_direction = true;
+        reversed = opposes_stored_order;
+        next++;
+    }
+    p->info->orderByConsumed = 1;
+    p->plan.ordered = true;
+    p->plan.reversed = reversed;
+    append_text(p, reversed ? " order reversed" : " order");
+}
+
+/* Returns true if different keys always have different SQL values in this column. That excludes
+ * types with several encodings of one value, such as 0.0 and -0.0, or the decimals 1.0 and 1.00. */
+static bool has_distinct_values(const struct planner *p, const struct model_column *column)
+{
+    switch (column->type->kind) {
+    case MODEL_TYPE_ASCII:
+    case MODEL_TYPE_TEXT:
+    case MODEL_TYPE_BLOB:
+    case MODEL_TYPE_TINYINT:
+    case MODEL_TYPE_SMALLINT:
+    case MODEL_TYPE_INT:
+    case MODEL_TYPE_BIGINT:
+    case MODEL_TYPE_DATE:
+    case MODEL_TYPE_TIME:
+    case MODEL_TYPE_TIMESTAMP:
+    case MODEL_TYPE_UUID:
+    case MODEL_TYPE_TIMEUUID:
+        return sorts_as_stored(p, column->type) &&
+               (vtabi_has_collation(column->type) ||
+                sqlite3_stricmp(vtabi_get_declaration(p->table, column)->collation, "BINARY") == 0);
+    default:
+        return false;
+    }
+}
+
+/* Returns true if the cursor evaluates an equality with a single value on the column exactly. */
+static bool has_exact_equality(const struct planner *p, int column)
+{
+    for (int i = 0; i < p->info->nConstraint; i++)
+        if (p->info->aConstraint[i].iColumn == column && is_equality(p->info->aConstraint[i].op) &&
+            p->info->aConstraintUsage[i].argvIndex && !sqlite3_vtab_in(p->info, i, -1) &&
+            is_evaluated_exactly(p, i))
+            return true;
+    return false;
+}
+
+/* Consumes the terms of a GROUP BY or DISTINCT if the order of the keys keeps each group together,
+ * so that SQLite needs no sorter. An index lookup may return the rows value by value. */
+static void consume_grouping(struct planner *p)
+{
+    const struct vtabi_binding *binding = p->binding;
+    if (!binding || p->info->nOrderBy == 0 || p->info->orderByConsumed || p->by_index ||
+        p->plan.kind == VTABI_PLAN_KEY)
+        return;
+    const size_t partition_count = binding->table->partition_key_count;
+    size_t prefix = 0; /* key columns that are grouped or constant */
+    int terms = 0;     /* terms on those columns */
+    for (; prefix < partition_count + binding->table->clustering_count; prefix++) {
+        const int column = prefix < partition_count ? binding->partition[prefix]
+                                                    : binding->clustering[prefix - partition_count];
+        int count = 0;
+        for (int i = 0; i < p->info->nOrderBy; i++)
+            count += p->info->aOrderBy[i].iColumn == column;
+        if ((count == 0 && !has_exact_equality(p, column)) ||
+            !has_distinct_values(p, &binding->table->columns[prefix]))
+            break;
+        terms += count;
+    }
+    if (prefix < partition_count || terms < p->info->nOrderBy ||
+        !vtabi_needs_only_grouping(&p->table->host->grouping, p->info))
+        return;
+    p->info->orderByConsumed = 1;
+    p->plan.grouped = true;
+    append_text(p, " grouped");
+}
+
+/* Returns true if the statement reads the hidden column under either of its names. */
+static bool is_hidden_column_used(const struct planner *p, enum vtabi_hidden_column kind)
+{
+    bool used = false;
+    for (int i = 0; i < VTABI_HIDDEN_NAMES; i++) {
+        int column = p->table->hidden[kind][i];
+        used |= column >= 0 && p->info->colUsed >> (column < 63 ? column : 63) & 1;
+    }
+    return used;
+}
+
+/* Passes the bounds of all ranges on a hidden column to xFilter, and returns their number. */
+static int pass_bounds(struct planner *p, enum vtabi_hidden_column kind)
+{
+    const int first = p->argc, *columns = p->table->hidden[kind];
+    for (int i = 0; i < p->info->nConstraint; i++) {
+        const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
+        const char op = filter_op(c->op, false);
+        if (c->usable && op && op != '=' && op != '!' && c->iColumn >= 0 &&
+            (c->iColumn == columns[0] || c->iColumn == columns[1]))
+            pass_operand(p, i);
+    }
+    return p->argc - first;
+}
+
+/* Adds what any plan may have: the use of TTL or write time, the consistency level, LIMIT and
+ * OFFSET. */
+static void plan_query_options(struct planner *p)
+{
+    p->plan.times =
+        is_hidden_column_used(p, VTABI_TTL) || is_hidden_column_used(p, VTABI_WRITETIME);
+    p->plan.ttl_bound_count = pass_bounds(p, VTABI_TTL);
+    p->plan.writetime_bound_count = pass_bounds(p, VTABI_WRITETIME);
+    int limit = -1, offset = -1;
+    const int *columns = p->table->hidden[VTABI_CONSISTENCY];
+    int i = find_equality(p, columns[0]);
+    if (i < 0 && columns[1] >= 0)
+        i = find_equality(p, columns[1]);
+    if (i >= 0 && !sqlite3_vtab_in(p->info, i, -1)) {
+        (void)use_constraint(p, i);
+        p->plan.consistency = true;
+        append_text(p, " consistency");
+    }
+    for (i = 0; i < p->info->nConstraint; i++) {
+        const struct sqlite3_index_constraint *c = &p->info->aConstraint[i];
+        /* An unusable LIMIT counts too. SQLite may discard a plan that takes the LIMIT, for example
+         * if a term is left for it to test, and ask again with the LIMIT marked unusable. */
+        p->plan.has_limit |= c->op == SQLITE_INDEX_CONSTRAINT_LIMIT;
+        if (c->usable && c->op == SQLITE_INDEX_CONSTRAINT_LIMIT)
+            limit = i;
+        if (c->usable && c->op == SQLITE_INDEX_CONSTRAINT_OFFSET)
+            offset = i;
+    }
+    if (limit < 0 || (p->info->nOrderBy && !p->info->orderByConsumed))
+        return;
+    pass_operand(p, limit);
+    p->plan.limit = true;
+    append_text(p, " limit");
+    if (offset >= 0) {
+        pass_operand(p, offset);
+        p->plan.offset = true;
+        append_text(p, " offset");
+    }
+}
+
+/* Returns true if there is an equality on the rowid, which this table lacks. SQLite 3.40 produces
+ * one for a DELETE or UPDATE with LIMIT that it compiled before it connected the table. A scan must
+ * not serve such a statement, because all rows would appear to have the same rowid. */
+static bool has_rowid_equality(const struct planner *p)
+{
+    for (int i = 0; i < p->info->nConstraint; i++)
+        if (p->info->aConstraint[i].iColumn < 0 && is_equality(p->info->aConstraint[i].op))
+            return true;
+    return false;
+}
+
+/* Lists the partition key columns that have no equality, as in " (missing: sensor, day)". It also
+ * records the others for xFilter's error message. */
+static void append_missing_columns(struct planner *p)
+{
+    const char *separator = " (missing: ";
+    for (size_t i = 0; i < p->binding->table->partition_key_count; i++) {
+        if (find_equality(p, p->binding->partition[i]) >= 0) {
+            p->plan.restricted_keys |= i < 64 ? (uint64_t)1 << i : 0;
+            continue;
+        }
+        append_text(p, separator);
+        append_column(p, p->binding->partition[i], "");
+        separator = ", ";
+    }
+    append_text(p, ")");
+}
+
+/* Chooses a key lookup, an index lookup or a full scan. Without a binding the query must have no
+ * terms. */
+static void choose_access_path(struct planner *p)
+{
+    const bool keyed = p->binding && (try_row_key_plan(p) || try_partition_plan(p));
+    const bool may_scan = allows_filtering(p) || p->table->allows_filtering;
+    if (keyed)
+        return;
+    p->plan.kind = VTABI_PLAN_SCAN;
+    p->row_count = TABLE_ROWS;
+    p->by_index = p->binding && (has_indexed_term(p) || choose_indexed_list(p));
+    p->plan.is_guarded =
+        !p->by_index && !may_scan && !(p->binding && has_equality_on_unusable_index(p));
+    append_text(p, p->by_index ? "index" : p->plan.is_guarded ? "guarded scan" : "scan");
+    if (p->plan.is_guarded && p->binding)
+        append_missing_columns(p);
+}
+
+/* Replicas and costs. */
+
+/* Computes the partition's token. Returns false unless the statement gives the whole partition key
+ * as literals. */
+static bool compute_literal_token(const struct planner *p, int64_t *token)
+{
+    const struct model_table *schema = p->binding->table;
+    sqlite3_value *values[TOKEN_COLUMNS_MAX];
+    size_t count = schema->partition_key_count;
+    if (p->plan.kind != VTABI_PLAN_PARTITION || count > TOKEN_COLUMNS_MAX)
+        return false;
+    for (int i = 0; i < p->info->nConstraint; i++) {
+        int argument_index =
+            p->info->aConstraintUsage[i].argvIndex - 1; /* key arguments come first */
+        if (argument_index >= 0 && (size_t)argument_index < count &&
+            (sqlite3_vtab_in(p->info, i, -1) ||
+             sqlite3_vtab_rhs_value(p->info, i, &values[argument_index]) != SQLITE_OK))
+            return false;
+    }
+    return vtabi_compute_partition_token(schema, (int)count, values, token, NULL) == BASE_OK;
+}
+
+/* Appends the replicas to the description, for EXPLAIN QUERY PLAN. xBestIndex cannot tell whether
+ * the statement is an EXPLAIN, so every statement pays for this: one request to the node per schema
+ * version and, in a cluster, one replica lookup per plan. Nothing is appended if the statement
+ * specifies a consistency level, because its value is not known yet. */
+static void append_replicas(struct planner *p)
+{
+    struct vtabi_binding *binding = p->table->binding;
+    int64_t token;
+    if (!binding->replicas_requested) {
+        const struct model_keyspace *keyspace =
+            model_schema_keyspace(binding->schema, binding->table->keyspace);
+        binding->replicas_requested = true;
+        if (admin_replicas_open(p->table->link->node, keyspace, &binding->replicas, NULL) !=
+            BASE_OK)
+            return;
+    }
+    if (p->rc == BASE_OK && binding->replicas && !p->plan.consistency)
+        p->rc = admin_replicas_describe(binding->replicas, p->table->host->consistency,
+                                        compute_literal_token(p, &token) ? &token : NULL, &p->text);
+}
+
+static void estimate_cost(struct planner *p)
+{
+    sqlite3_index_info *info = p->info;
+    if (p->plan.kind == VTABI_PLAN_REFUSED || p->plan.is_guarded) {
+        info->estimatedCost = 1e50;
+        info->estimatedRows = (sqlite3_int64)TABLE_ROWS;
+    } else if (p->by_index) {
+        /* An index lookup asks every token range and reads each row by its key. Inside BEGIN, it is
+         * refused on a transactional table, so any plan that uses keys must win there. */
+        const double rows = INDEX_ROWS_MIN + p->row_count;
+        info->estimatedCost = p->binding->table->options.transactional ? 1e40 : 8 * rows;
+        info->estimatedRows = (sqlite3_int64)rows;
+    } else if (p->plan.kind == VTABI_PLAN_SCAN) {
+        info->estimatedCost = 3 * TABLE_ROWS;
+        info->estimatedRows = (sqlite3_int64)TABLE_ROWS;
+    } else {
+        info->estimatedCost = 4 + 1.5 * p->row_count;
+        info->estimatedRows = (sqlite3_int64)p->row_count;
+    }
+    if (p->has_other_filters)
+        info->estimatedRows = info->estimatedRows / 4 + 1;
+}
+
+/* Sets p->binding if the table is available. Otherwise xFilter reports the cause, because SQLite
+ * turns every error of xBestIndex into SQLITE_ERROR. Only an interrupt ends the statement here.
+ * A query without terms, such as the one that PRAGMA table_list prepares, opens nothing. */
+static int bind_for_planning(struct planner *p)
+{
+    struct vtabi_table *table = p->table;
+    struct base_err err;
+    base_err_clear(&err);
+    p->plan.is_unconstrained = p->info->nConstraint == 0;
+    if (p->plan.is_unconstrained && !(table->link && table->link->node))
+        return SQLITE_OK;
+    const int rc = vtabi_table_bind_for_plan(table, &err);
+    if (rc == BASE_OK)
+        p->binding = table->binding;
+    else
+        table->host->has_stale_plans = true;
+    return rc == BASE_E_INTERRUPTED ? vtabi_report_status(&table->base, rc, &err) : SQLITE_OK;
+}
+
+int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct planner p = {
+        .table = table, .info = info, .indexed_list = -1, .plan.columns_used = info->colUsed};
+    const int rc = bind_for_planning(&p);
+    if (rc != SQLITE_OK)
+        return rc;
+    base_buf_init(&p.text, VTABI_BUF_MAX);
+    p.plan.id = ++table->host->plan_count;
+    p.plan.statement_number = table->host->filter_count;
+    p.plan.key_layout = p.binding ? p.binding->key_layout : 0;
+    if (has_rowid_equality(&p)) {
+        append_text(&p, "refused: rowid");
+    } else if (!p.binding && !p.plan.is_unconstrained) {
+        append_text(&p, "refused: not open");
+    } else {
+        choose_access_path(&p);
+        use_filters(&p);
+        consume_order_by(&p);
+        consume_grouping(&p);
+        plan_query_options(&p);
+        if (p.binding)
+            append_replicas(&p);
+    }
+    estimate_cost(&p);
+    if (p.rc == BASE_OK)
+        p.rc = base_buf_put_u8(&p.text, 0);
+    if (p.rc == BASE_OK)
+        p.rc = base_buf_put(&p.text, &p.plan, sizeof p.plan);
+    if (p.rc == BASE_OK) {
+        info->idxStr = sqlite3_malloc64(p.text.len);
+        info->needToFreeIdxStr = 1;
+    }
+    if (p.rc == BASE_OK && info->idxStr)
+        memcpy(info->idxStr, p.text.data, p.text.len);
+    base_buf_fini(&p.text);
+    return p.rc == BASE_OK && info->idxStr ? SQLITE_OK : SQLITE_NOMEM;
+}

@@ -1,0 +1,102 @@
+/* Query plans, which xBestIndex chooses and xFilter executes. idxStr holds a description for
+ * EXPLAIN QUERY PLAN, which nothing parses, then a NUL, and then a struct vtabi_plan. A plan never
+ * changes after xBestIndex has returned it.
+ *
+ * xFilter receives these arguments in this order, each only if the plan uses it:
+ *  - KEY plans: ringlet_key.
+ *  - PARTITION plans: every partition key column, the clustering prefix, the lower bound and the
+ *    upper bound.
+ *  - All plans: allow_filtering, the filters, the bounds of ttl and then of writetime, consistency,
+ *    limit and offset. */
+#ifndef VTAB_READ_PLAN_H
+#define VTAB_READ_PLAN_H
+
+#include <sqlite3ext.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+enum vtabi_plan_kind {
+    /* The statement cannot run. Either the table was not available, or SQLite has compiled the
+     * statement as if the table had a rowid. SQLite 3.40 does that for a DELETE or UPDATE with
+     * LIMIT that is the connection's first statement on the table. */
+    VTABI_PLAN_REFUSED,
+    VTABI_PLAN_SCAN,      /* full scan, or a secondary index lookup */
+    VTABI_PLAN_PARTITION, /* partitions by key, and slices of their rows */
+    /* single rows by ringlet_key, the hidden column that holds the encoded primary key */
+    VTABI_PLAN_KEY,
+};
+/* Whether a range has a bound at one end, and whether the bound itself is in the range. */
+enum vtabi_bound { VTABI_BOUND_NONE, VTABI_BOUND_INCLUSIVE, VTABI_BOUND_STRICT };
+
+/* SQLite ignores `omit` from this constraint on, so no later one becomes a filter. */
+#define VTABI_PLAN_FILTERS_MAX 16
+
+/* A term outside the key lookup that the cursor tests on each row. */
+struct vtabi_plan_filter {
+    int16_t column; /* declared index */
+    char op;        /* as in struct vtabi_filter */
+};
+
+struct vtabi_plan {
+    uint64_t id; /* unique on the connection, and never 0 */
+    enum vtabi_plan_kind kind;
+    bool reversed; /* rows are returned in reverse clustering order */
+    bool hex_key;  /* a KEY plan receives ringlet_key_hex instead of ringlet_key */
+    bool in;       /* some key argument is a whole IN list */
+    /* Each flag means that xFilter receives the value of allow_filtering, the consistency level,
+     * LIMIT or OFFSET as an argument. LIMIT and OFFSET are only hints. */
+    bool has_allow_filtering, consistency, limit, offset;
+    enum vtabi_bound lower, upper; /* on the clustering column after the prefix */
+    unsigned prefix_count;         /* clustering columns with = or IN */
+    unsigned filter_count;
+    struct vtabi_plan_filter filters[VTABI_PLAN_FILTERS_MAX];
+    bool times; /* the statement reads write timestamps or TTLs */
+    /* The numbers of bounds on these hidden columns. xFilter only checks that they are valid. */
+    int ttl_bound_count, writetime_bound_count;
+    /* Identifies the primary key that the table had during planning, so that xFilter can refuse the
+     * plan if the table has been recreated with another. It is 0 if the table's schema was not
+     * available. */
+    uint64_t key_layout;
+    /* Equal for the plans of one statement, and for those of statements that were prepared with no
+     * xFilter between them. */
+    uint64_t statement_number;
+    uint64_t columns_used;      /* the statement's colUsed */
+    uint64_t literal_arguments; /* bit i is set if argument i is a literal in the statement */
+    /* Bit i is set if SQLite reported the collation BINARY for argument i, although the column's
+     * type has its own collation. The plan compares by type, which is wrong if the statement says
+     * COLLATE BINARY explicitly, so xFilter checks the statement's text for that. */
+    uint64_t binary_arguments;
+    /* In a guarded scan, bit i is set if the query has an equality on partition key column i. */
+    uint64_t restricted_keys;
+    bool is_unconstrained; /* there are no terms, so the plan is a scan whatever the key is */
+    /* The plan is a full scan that neither the statement nor the table's definition permits.
+     * xFilter decides whether it may run. */
+    bool is_guarded;
+    bool has_limit;       /* SQLite offered a LIMIT, whether or not xFilter receives its value */
+    bool ordered, unique; /* the plan guarantees a row order, or at most one row */
+    bool grouped;         /* the plan guarantees that the rows of a partition are adjacent */
+    /* The plan uses a term for which SQLite reported the collation of another type. For every
+     * column of a row-value IN, (a, b) IN (SELECT ...), SQLite reports the collation of the first,
+     * so the planner assumed that this is the cause. xFilter verifies that the statement has such
+     * an IN. */
+    bool assumes_row_value;
+};
+
+struct vtabi_plan_history;
+
+static inline bool vtabi_plan_is_literal(const struct vtabi_plan *plan, size_t argument)
+{
+    return argument < 64 && plan->literal_arguments >> argument & 1;
+}
+/* Copies the plan from `idx_str`, which must come from vtabi_best_index(). */
+void vtabi_plan_load(const char *idx_str, struct vtabi_plan *plan);
+struct vtabi_host;
+/* Returns the connection's entry for the plan. The next call may reuse it for another plan. */
+struct vtabi_plan_history *vtabi_plan_get_history(struct vtabi_host *host,
+                                                  const struct vtabi_plan *plan);
+/* Implements xBestIndex. It rejects no valid query: if key columns are missing, it returns a
+ * guarded scan with a very high cost. */
+int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info);
+
+#endif

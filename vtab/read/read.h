@@ -1,0 +1,306 @@
+/* Reading: filters, requests, cursors and rows. */
+#ifndef VTAB_READ_READ_H
+#define VTAB_READ_READ_H
+
+#include "model/columnar/vectors.h"
+#include "vtab/read/plan.h"
+#include "vtab/table/table.h"
+
+/* filter.c: terms that are not part of the key lookup and that the cursor evaluates on each row. */
+
+struct vtabi_filter {
+    int column;                  /* declared index */
+    char op;                     /* '=', '!', '~' (IN), '<', '>', and 'l', 'g' for <= and >= */
+    bool always, never;          /* the filter matches every non-NULL value, or none */
+    bool ignored;                /* with this operand, the term is left to SQLite */
+    struct base_buf values;      /* the serialized operands, concatenated */
+    struct base_slice *operands; /* point into `values`; those of IN are sorted and distinct */
+    size_t operand_count;
+    struct base_buf list; /* the operand of an IN that is pushed down */
+};
+/* Builds the plan's filters from xFilter's arguments, starting at argv[first]. The caller frees
+ * *filters with vtabi_filters_free(). */
+BASE_MUST int vtabi_filters_build(const struct vtabi_table *table,
+                                  const struct vtabi_binding *binding,
+                                  const struct vtabi_plan *plan, sqlite3_value **argv, size_t first,
+                                  struct vtabi_filter **filters, struct base_err *err);
+void vtabi_filters_free(struct vtabi_filter *filters, size_t count);
+/* Stores the equivalents of the filters that an index serves in `out`, and sets *out_count. `out`
+ * must have room for 2 * count of them, which borrow from `filters`. The node evaluates them as the
+ * cursor does, and omits the rows that do not match. Fails with NOMEM. */
+BASE_MUST int vtabi_filters_push_down(const struct vtabi_table *table,
+                                      const struct vtabi_binding *binding,
+                                      struct vtabi_filter *filters, size_t count,
+                                      struct model_filter *out, size_t *out_count);
+/* Returns the first IN filter whose column has an index that serves = but not IN, or NULL. Only a
+ * server behind cassandra:// has such indexes. */
+const struct vtabi_filter *vtabi_filters_find_indexed_list(const struct vtabi_table *table,
+                                                           const struct vtabi_binding *binding,
+                                                           const struct vtabi_filter *filters,
+                                                           size_t count);
+/* Returns an index that would serve a filter of the plan if it belonged to a Ringlet node, but does
+ * not serve it over cassandra://. Returns NULL if there is none. */
+const struct model_index *vtabi_find_unusable_index(const struct vtabi_table *table,
+                                                    const struct vtabi_binding *binding,
+                                                    const struct vtabi_plan *plan);
+/* Sets *match to whether the row satisfies all filters. Fails if a value cannot be decoded. */
+BASE_MUST int vtabi_filters_match(const struct vtabi_table *table,
+                                  const struct vtabi_filter *filters, size_t count,
+                                  struct vtabi_row *row, bool *match, struct base_err *err);
+/* Deselects the rows of row->vectors for which vtabi_filters_match() would not match. */
+BASE_MUST int vtabi_filters_select(const struct vtabi_table *table,
+                                   const struct vtabi_filter *filters, size_t count,
+                                   struct vtabi_row *row, struct base_err *err);
+/* Prefixes the error's text with "table.column: " and returns `rc`. */
+int vtabi_wrap_column_error(const struct vtabi_table *table, const struct model_column *column,
+                            int rc, struct base_err *err);
+/* Returns true if the value is a float or double zero of either sign. SQL has a single zero,
+ * whereas CQL sorts -0.0 before 0.0. */
+bool vtabi_is_zero(const struct model_type *type, struct base_slice value);
+/* Returns true if the type has signed zeros, so that one equality may match two keys. */
+static inline bool vtabi_has_signed_zeros(const struct model_type *type)
+{
+    return type->kind == MODEL_TYPE_DOUBLE || type->kind == MODEL_TYPE_FLOAT;
+}
+/* Sets the sign of the serialized zero that starts at offset `at` in the buffer. */
+void vtabi_set_zero_sign(struct base_buf *buf, size_t at, bool negative);
+/* Returns the secondary index that serves a filter with the operator `op` (struct vtabi_filter) on
+ * the column, or NULL. */
+const struct model_index *vtabi_find_index(const struct vtabi_table *table,
+                                           const struct vtabi_binding *binding,
+                                           const struct model_column *column, char op);
+/* Returns true if a bound on a text column cannot be placed in the stored order: SQLite may compare
+ * it as a number, or it is not valid text for the type. Such a bound is left to SQLite. */
+bool vtabi_is_unusable_bound(const struct model_column *column, sqlite3_value *in, bool is_literal);
+/* Returns true if `in` is TEXT that a column of this textual type can hold. */
+bool vtabi_is_valid_text(const struct model_type *type, sqlite3_value *in);
+/* Returns INVALID if a text column is to be looked up by a number that is not a literal. SQLite may
+ * compare such a number numerically, so that 5 equals '05' (docs/decisions/0086). */
+BASE_MUST int vtabi_check_text_operand(const struct vtabi_table *table,
+                                       const struct model_column *column, sqlite3_value *in,
+                                       bool is_literal, struct base_err *err);
+/* Some types accept a second SQL form of their values, such as TEXT 'true' for a boolean, which is
+ * normally INTEGER 1. SQLite's own comparison never finds the two forms equal. Returns the storage
+ * class (SQLITE_*) of that second form, or 0 if the type has none. */
+int vtabi_alternative_storage_class(const struct vtabi_table *table,
+                                    const struct model_column *column);
+/* Applies the column's affinity to `in`, and then calls vtabi_locate_operand(). */
+BASE_MUST int vtabi_convert_operand(const struct vtabi_table *table,
+                                    const struct model_column *column, sqlite3_value *in,
+                                    enum vtabi_comparison comparison, enum model_operand *operand,
+                                    struct base_buf *out, struct base_err *err);
+/* Appends the serialized operand of an equality to `out`. If no value of the column's type equals
+ * the operand, it sets *none and appends nothing. */
+BASE_MUST int vtabi_convert_equality_operand(const struct vtabi_table *table,
+                                             const struct model_column *column, sqlite3_value *in,
+                                             struct base_buf *out, bool *none,
+                                             struct base_err *err);
+
+/* Returns INVALID if a value for the hidden column ttl or writetime is neither NULL nor a number,
+ * or if it looks like the present time in seconds or milliseconds. */
+BASE_MUST int vtabi_check_time_unit(const struct vtabi_table *table, enum vtabi_hidden_column kind,
+                                    sqlite3_value *value, struct base_err *err);
+
+/* request.c: converts a plan and its arguments to keys and slices. */
+
+struct vtabi_key_span {
+    /* `at` and `len` locate a key in `keys`. Its first `pkey_len` bytes are the partition key. */
+    size_t at, len, pkey_len;
+};
+/* The keys and clustering ranges that one xFilter call reads. */
+struct vtabi_request {
+    const struct vtabi_table *table;
+    const struct vtabi_plan *plan;
+    /* Storage for the serialized operands, for the keys of `parts` and for the bounds of
+     * `ranges`. */
+    struct base_buf values, keys, bounds;
+    struct base_buf key_lists;    /* the results of vtabi_request_list_partitions() */
+    struct vtabi_key_span *parts; /* partition keys (row keys in a KEY plan), ascending */
+    size_t part_count, part_cap;
+    struct model_range *ranges; /* PARTITION plan: the slices of every partition */
+    size_t range_count, range_cap;
+    bool whole_partitions; /* PARTITION plan: read whole partitions, without slices */
+};
+void vtabi_request_init(struct vtabi_request *request);
+void vtabi_request_fini(struct vtabi_request *request);
+/* Builds the keys and slices from xFilter's arguments, and sets *used to the number of arguments
+ * consumed. No row matches if part_count is 0, or if a PARTITION plan is not `whole_partitions` and
+ * range_count is 0. A SCAN plan has no keys. */
+BASE_MUST int vtabi_request_build(struct vtabi_request *request, const struct vtabi_table *table,
+                                  const struct vtabi_binding *binding,
+                                  const struct vtabi_plan *plan, sqlite3_value **argv, int *used,
+                                  struct base_err *err);
+/* Sets *out to `count` of the request's partitions from `first` on, in the format of
+ * model_read.row_keys. Each partition may be listed once. The list is valid until the request is
+ * built again. Returns NOMEM or LIMIT on failure. */
+BASE_MUST int vtabi_request_list_partitions(struct vtabi_request *request, size_t first,
+                                            size_t count, struct base_slice *out);
+/* Returns the error for a scan that is not permitted, or that has visited too many rows. It names
+ * the columns that the planner found missing, or else the whole partition key. */
+BASE_MUST int vtabi_fail_missing_key(const struct vtabi_table *table,
+                                     const struct vtabi_binding *binding,
+                                     const struct vtabi_plan *plan, struct base_err *err);
+/* Returns INVALID if the statement may compare this operand under a collation that SQLite has not
+ * reported, so that the plan could return the wrong rows. `in` is NULL for a whole IN list, and
+ * `argument` is its index in xFilter's arguments. The request must have been built. */
+BASE_MUST int vtabi_request_check_collation(const struct vtabi_request *request,
+                                            const struct model_column *column, sqlite3_value *in,
+                                            size_t argument, struct base_err *err);
+
+/* cursor.c, column.c: the cursor methods of the module. They return SQLite result codes. */
+
+int vtabi_cursor_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out);
+int vtabi_cursor_close(sqlite3_vtab_cursor *cursor);
+int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *idx_str, int argc,
+                        sqlite3_value **argv);
+int vtabi_cursor_next(sqlite3_vtab_cursor *cursor);
+int vtabi_cursor_eof(sqlite3_vtab_cursor *cursor);
+int vtabi_cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, int column);
+void vtabi_cursor_free(struct cursor *cursor); /* frees a spare cursor; accepts NULL */
+int vtabi_cursor_rowid(sqlite3_vtab_cursor *cursor, sqlite3_int64 *rowid);
+
+/* row.c: one live row, decoded column by column. A slot locates one column's cells in the row. */
+
+struct vtabi_cell_slot {
+    uint64_t number;         /* number of the row for which this slot is valid */
+    struct base_slice value; /* a plain cell's value */
+    const uint8_t *at;       /* the first cell of a multi-cell column */
+    uint32_t column_before;  /* column id of the cell before `at` */
+};
+/* How xColumn produces a user column for the rows of a batch. */
+struct vtabi_batch_column {
+    uint64_t number;                 /* of the batch for which this is valid */
+    enum model_type_kind kind;       /* of `values` */
+    const struct base_slice *values; /* by row; NULL if all rows have the value `constant` */
+    struct model_sql_value constant; /* its bytes are in `bytes` */
+    struct base_buf bytes;
+};
+/* The stored columns that a statement uses. */
+struct vtabi_projection {
+    uint64_t columns_used; /* SQLite's colUsed; UINT64_MAX until the projection is first set */
+    uint32_t *ids;         /* ascending */
+    uint32_t count;
+    bool supports_batches; /* batches provide all these columns */
+};
+struct vtabi_row {
+    const struct vtabi_binding *binding;
+    struct vtabi_projection projection; /* kept, because a join repeats its reads */
+    struct model_live_row live;         /* the current row in encoded form */
+    uint64_t number; /* row sequence number; data decoded under another number is stale */
+    /* If vectors.count is not 0, the current row is batch_row = vectors.rows[batch_at], and `live`
+     * has only its partition key and static row. */
+    struct model_vectors vectors;
+    uint32_t batch_at, batch_row;
+    struct vtabi_batch_column *batch_columns; /* by declared index; NULL until one is needed */
+    int batch_column_count;
+    /* Partition key values, decoded once per partition. `pkey` is a copy of the encoded key, `pk`
+     * is its serialized form, and `pk_values` point into `pk`. */
+    struct base_buf pkey, pk;
+    struct base_slice *pk_values;
+    bool is_pk_decoded; /* `pk_values` are valid for `pkey` */
+    /* Clustering values, decoded up to the last one requested. */
+    struct base_buf ck;
+    size_t *ck_ends;              /* value i occupies [ck_ends[i], ck_ends[i + 1]) of `ck` */
+    size_t ck_decoded_count;      /* number of values decoded so far */
+    struct base_reader ck_reader; /* the values that remain to be decoded */
+    /* `ck_reader` reads the values as written from the row, because the key is lossy */
+    bool ck_reads_originals;
+    uint64_t ck_number; /* number of the row for which they are valid */
+    /* Progress of indexing the cells, up to the last one requested: [0] regular, [1] static. */
+    struct vtabi_cells {
+        struct model_cells it;
+        uint32_t upto;   /* columns with an id up to this are indexed */
+        uint64_t number; /* number of the row for which this is valid */
+    } cells[2];
+    struct vtabi_cell_slot *slots; /* by column id */
+    /* `scratch` holds temporary conversions, and `value` an assembled collection or a counter's
+     * sum. */
+    struct base_buf scratch, value;
+};
+/* Initializes a row decoder. It borrows `binding`. Returns NOMEM on failure. */
+BASE_MUST int vtabi_row_init(struct vtabi_row *row, const struct vtabi_binding *binding);
+void vtabi_row_fini(struct vtabi_row *row);
+/* Invalidates the decoded values. Call it for each new row in row->live. */
+static inline void vtabi_row_invalidate(struct vtabi_row *row)
+{
+    row->number++;
+}
+/* Returns a column's serialized value, which is valid until the next call. *present is false if the
+ * value is NULL, or if `column` is NULL because the column was dropped. */
+BASE_MUST int vtabi_row_get_value(struct vtabi_row *row, const struct model_column *column,
+                                  struct base_slice *value, bool *present, struct base_err *err);
+/* Works like vtabi_row_get_value(), but converts the value to an SQL value in `format`. */
+BASE_MUST int vtabi_row_get_sql_value(struct vtabi_row *row, const struct model_column *column,
+                                      enum vtabi_format format, struct model_sql_value *out,
+                                      struct base_err *err);
+/* Sets SQLite's result directly for the most common kinds of column. Returns false, with nothing
+ * set, if the caller must use vtabi_row_get_sql_value() instead. */
+bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct model_column *column,
+                               sqlite3_context *context);
+/* Sets row->projection for SQLite's mask of the used columns. */
+void vtabi_row_set_projection(struct vtabi_row *row, const struct vtabi_table *table,
+                              uint64_t columns_used);
+/* Makes row->batch_columns[declared] valid for the current batch. It must be a user column. */
+BASE_MUST int vtabi_row_prepare_batch_column(struct vtabi_row *row, const struct vtabi_table *table,
+                                             int declared, struct base_err *err);
+/* Implements xColumn for a prepared column of the current batch, as vtabi_row_try_fast_result()
+ * does. It handles only constants, NULL and common numbers, which need few registers. */
+static inline bool vtabi_row_try_batch_result(const struct vtabi_row *row,
+                                              const struct vtabi_batch_column *column,
+                                              sqlite3_context *context)
+{
+    if (!column->values) {
+        const struct model_sql_value *constant = &column->constant;
+        if (constant->kind == MODEL_SQL_TEXT && constant->bytes.len)
+            sqlite3_result_text(context, (const char *)constant->bytes.data,
+                                (int)constant->bytes.len, SQLITE_TRANSIENT);
+        else
+            vtabi_set_result(context, constant);
+        return true;
+    }
+    const struct base_slice value = column->values[row->batch_row];
+    const enum model_type_kind kind = column->kind;
+    if (kind == MODEL_TYPE_DOUBLE && value.len == sizeof(double)) {
+        const union {
+            uint64_t bits;
+            double real;
+        } number = {base_get_be64(value.data)};
+        if (__builtin_isnan(number.real))
+            return false;
+        sqlite3_result_double(context, number.real);
+    } else if (kind == MODEL_TYPE_BIGINT && value.len == sizeof(int64_t)) {
+        sqlite3_result_int64(context, (int64_t)base_get_be64(value.data));
+    } else if (kind == MODEL_TYPE_INT && value.len == sizeof(int32_t)) {
+        sqlite3_result_int64(context, (int32_t)base_get_be32(value.data));
+    } else {
+        return !value.data; /* SQLite's result is NULL by default */
+    }
+    return true;
+}
+/* Appends the row's encoded partition key and clustering key (ringlet_key) to `out`. */
+BASE_MUST int vtabi_row_put_key(struct vtabi_row *row, struct base_buf *out, struct base_err *err);
+/* Sets *is_new if the row comes after `key`, a result of vtabi_row_put_key(), in the direction of
+ * the read. */
+BASE_MUST int vtabi_row_check_past_key(struct vtabi_row *row, struct base_slice key, bool reversed,
+                                       bool *is_new, struct base_err *err);
+/* Sets SQLite's result to the row's ringlet_key or ringlet_key_hex. */
+BASE_MUST int vtabi_row_result_key(struct vtabi_row *row, sqlite3_context *context, bool as_hex,
+                                   struct base_err *err);
+
+/* An expiry time is in seconds since 1970, or one of these. */
+#define VTABI_EXPIRY_NEVER INT64_MAX
+#define VTABI_EXPIRY_UNKNOWN 0
+/* Sets *expires_s to the time at which the last live part of an encoded row expires, and
+ * *writetime_us to the latest timestamp among those parts. They are VTABI_EXPIRY_UNKNOWN and
+ * MODEL_TS_UNKNOWN if `encoded` is empty or was read without any times, as a row without values is
+ * over cassandra://. Returns false if the row is corrupt. */
+BASE_MUST bool vtabi_get_row_times(struct base_slice encoded, int64_t *expires_s,
+                                   int64_t *writetime_us);
+/* Appends the row's state, which is what an UPDATE needs to know about the row that its scan found:
+ * the value of each counter (0 for NULL) in the order of binding->cells, or in other tables the
+ * expiry times of the row and of the static row. Each is a big-endian 64-bit integer. The state
+ * reaches xUpdate at the start of ringlet_row_image. Returns CORRUPT or NOMEM on failure. */
+BASE_MUST int vtabi_row_put_state(struct vtabi_row *row, const struct vtabi_table *table,
+                                  struct base_buf *out, struct base_err *err);
+
+#endif

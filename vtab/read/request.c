@@ -1,0 +1,643 @@
+/* Converts a plan and its xFilter arguments to partition keys and clustering slices.
+ *
+ * ringlet_key is the hidden column that holds a row's encoded partition key and clustering key.
+ *
+ * 1. Operands are converted exactly. An operand that equals no value of the column's type matches
+ *    nothing, and neither does NULL. A range bound moves to the nearest value of the type (c < 7.5
+ *    becomes c <= 7).
+ * 2. IN lists are expanded to their Cartesian product. Partitions and slices are sorted and
+ *    deduplicated, so that rows arrive in the order that the plan claims.
+ * 3. A bound is a position before or after a value. For a descending column, the lower and upper
+ *    bounds are swapped.
+ * 4. On a text column the result may include too many rows, because SQLite tests the term again
+ *    (plan.c). A lookup that could include too few is refused. */
+#include "vtab/read/read.h"
+
+#include <stdio.h>
+
+#include "model/schema/schema.h"
+#include "model/type/key.h"
+#include "vtab/sqlite/collation.h"
+#include "vtab/sqlite/statement.h"
+
+#define PRODUCT_MAX 1000000u /* most keys or slices that a query's IN lists may produce */
+
+/* Values that one key column may have. */
+struct list {
+    size_t first, count; /* range of `spans` */
+};
+/* The possible values of all key columns, and an iterator over their combinations. */
+struct lists {
+    struct list *lists; /* one per key column */
+    struct value_span {
+        size_t at, len;
+    } * spans; /* in request->values */
+    size_t span_count, span_cap;
+    size_t *value_indexes;    /* by key column: the index of its current value in its list */
+    struct base_slice *tuple; /* by key column: its current value */
+};
+
+void vtabi_request_init(struct vtabi_request *request)
+{
+    *request = (struct vtabi_request){0};
+    base_buf_init(&request->values, VTABI_BUF_MAX);
+    base_buf_init(&request->keys, VTABI_BUF_MAX);
+    base_buf_init(&request->bounds, VTABI_BUF_MAX);
+    base_buf_init(&request->key_lists, VTABI_BUF_MAX);
+}
+
+void vtabi_request_fini(struct vtabi_request *request)
+{
+    base_buf_fini(&request->values);
+    base_buf_fini(&request->keys);
+    base_buf_fini(&request->bounds);
+    base_buf_fini(&request->key_lists);
+    free(request->parts);
+    free(request->ranges);
+    *request = (struct vtabi_request){0};
+}
+
+/* Adds the key that occupies request->keys from offset `at` to the end to the keys to read. */
+static int add_part(struct vtabi_request *request, size_t at, size_t pkey_len)
+{
+    int rc = base_array_reserve((void **)&request->parts, &request->part_cap,
+                                request->part_count + 1, sizeof *request->parts);
+    if (rc == BASE_OK)
+        request->parts[request->part_count++] =
+            (struct vtabi_key_span){at, request->keys.len - at, pkey_len};
+    return rc;
+}
+
+/* Row lookups by ringlet_key. */
+
+/* Adds a ringlet_key or ringlet_key_hex value to the request. A value that is not a valid key
+ * matches nothing and is skipped. */
+static int add_row_key(struct vtabi_request *request, bool is_hex, sqlite3_value *in)
+{
+    struct base_slice key = {0};
+    if (is_hex) {
+        base_buf_reset(&request->values);
+        const int rc = vtabi_value_decode_hex(in, &request->values);
+        if (rc != BASE_OK)
+            return rc == BASE_E_INVALID ? BASE_OK : rc;
+        key = base_buf_view(&request->values);
+    } else if (sqlite3_value_type(in) == SQLITE_BLOB) {
+        key = base_slice(sqlite3_value_blob(in), (size_t)sqlite3_value_bytes(in));
+    }
+    size_t pkey_len = key.len ? model_pkey_len(key) : 0;
+    if (pkey_len == 0 || (pkey_len < key.len && key.data[key.len - 1] != MODEL_KEY_AT))
+        return BASE_OK;
+    size_t at = request->keys.len;
+    int rc = base_buf_put_slice(&request->keys, key);
+    return rc == BASE_OK ? add_part(request, at, pkey_len) : rc;
+}
+
+static int build_row_keys(struct vtabi_request *request, const struct vtabi_plan *plan,
+                          sqlite3_value *in, struct base_err *err)
+{
+    int rc = BASE_OK;
+    if (!plan->in) {
+        rc = add_row_key(request, plan->hex_key, in);
+    } else {
+        sqlite3_value *value;
+        for (int sqlite_rc = sqlite3_vtab_in_first(in, &value);
+             rc == BASE_OK && sqlite_rc == SQLITE_OK && value;
+             sqlite_rc = sqlite3_vtab_in_next(in, &value))
+            rc = add_row_key(request, plan->hex_key, value);
+    }
+    return rc == BASE_OK ? rc : base_err_no_memory(err, NULL);
+}
+
+/* Values of key columns. */
+
+/* Adds the value that occupies request->values from offset `at` to the end to the list. */
+static int add_span(struct vtabi_request *request, struct lists *lists, struct list *list,
+                    size_t at, struct base_err *err)
+{
+    if (base_array_reserve((void **)&lists->spans, &lists->span_cap, lists->span_count + 1,
+                           sizeof *lists->spans) != BASE_OK)
+        return base_err_no_memory(err, NULL);
+    lists->spans[lists->span_count++] = (struct value_span){at, request->values.len - at};
+    list->count++;
+    return BASE_OK;
+}
+
+/* Adds an equality's operand to the list, unless it equals no value of the column's type. A
+ * floating-point zero adds both 0.0 and -0.0. */
+static int add_operand(struct vtabi_request *request, struct lists *lists, struct list *list,
+                       const struct model_column *column, sqlite3_value *in, bool is_literal,
+                       struct base_err *err)
+{
+    bool none = true;
+    size_t at = request->values.len;
+    int rc = vtabi_check_text_operand(request->table, column, in, is_literal, err);
+    if (rc == BASE_OK)
+        rc = vtabi_convert_equality_operand(request->table, column, in, &request->values, &none,
+                                            err);
+    if (rc == BASE_OK && !none)
+        rc = add_span(request, lists, list, at, err);
+    size_t len = request->values.len - at;
+    if (rc != BASE_OK || none || !vtabi_has_signed_zeros(column->type) ||
+        !vtabi_is_zero(column->type, base_slice(request->values.data + at, len)))
+        return rc;
+    vtabi_set_zero_sign(&request->values, at, false);
+    static const uint8_t zeros[8];
+    size_t other = request->values.len;
+    if (base_buf_put(&request->values, zeros, len) != BASE_OK)
+        return base_err_no_memory(err, NULL);
+    vtabi_set_zero_sign(&request->values, other, true);
+    return add_span(request, lists, list, other, err);
+}
+
+/* Sets *has_any if the statement's text has one of the `constructs` (vtab/sqlite/statement.h). The
+ * plan's history spares later executions the search, unless this one is about to be refused. */
+static int find_constructs(const struct vtabi_request *request, unsigned constructs,
+                           bool is_refused_if_found, bool *has_any, struct base_err *err)
+{
+    struct vtabi_host *host = request->table->host;
+    struct vtabi_plan_history history = *vtabi_plan_get_history(host, request->plan);
+    if (!history.is_text_searched &&
+        vtabi_find_constructs(host->db, request->table->name, &history.constructs) != BASE_OK)
+        return base_err_no_memory(err, NULL);
+    *has_any = (history.constructs & constructs) != 0;
+    history.is_text_searched |= *has_any != is_refused_if_found;
+    *vtabi_plan_get_history(host, request->plan) = history;
+    return BASE_OK;
+}
+
+int vtabi_request_check_collation(const struct vtabi_request *request,
+                                  const struct model_column *column, sqlite3_value *in,
+                                  size_t argument, struct base_err *err)
+{
+    unsigned constructs = 0;
+    bool is_hidden = false;
+    if (vtabi_plan_is_literal(request->plan, argument) ||
+        !(model_type_is_textual(column->type) || vtabi_has_collation(column->type)))
+        return BASE_OK;
+    if (!in)
+        constructs = VTABI_COLLATED_SUBQUERY;
+    else if (!sqlite3_value_frombind(in))
+        constructs = VTABI_COLLATED_ROW_VALUE;
+    if (argument < 64 && request->plan->binary_arguments >> argument & 1)
+        constructs |= VTABI_COLLATED_BINARY;
+    const int rc =
+        constructs ? find_constructs(request, constructs, true, &is_hidden, err) : BASE_OK;
+    if (!is_hidden)
+        return rc;
+    return base_err_set(err, BASE_E_INVALID,
+                        "%s.%.*s: SQLite does not report to a virtual table whether the "
+                        "statement's COLLATE applies to this column; remove it, or write +%.*s in "
+                        "the comparison so that SQLite evaluates it",
+                        request->table->name, BASE_SLICE_ARG(column->name),
+                        BASE_SLICE_ARG(column->name));
+}
+
+/* Verifies the plan's `assumes_row_value`. Returns INVALID if the statement has no row-value IN,
+ * because a term then really compares under another type's collation, which the cursor does not. */
+static int check_assumed_row_value(const struct vtabi_request *request, struct base_err *err)
+{
+    bool has_row_value;
+    const int rc = find_constructs(request, VTABI_ROW_VALUE_IN, false, &has_row_value, err);
+    if (rc != BASE_OK || has_row_value)
+        return rc;
+    return base_err_set(
+        err, BASE_E_INVALID,
+        "%s: SQLite does not report to a virtual table why a column is compared using another "
+        "type's collation; put this table's column on the left of =, or prefix it with +",
+        request->table->name);
+}
+
+/* Fills the list of key column `index` from its argument, which is a value or an IN list. */
+static int fill_value_list(struct vtabi_request *request, struct lists *lists,
+                           const struct model_table *schema, size_t index, sqlite3_value *in,
+                           struct base_err *err)
+{
+    struct list *list = &lists->lists[index];
+    const struct model_column *column = &schema->columns[index];
+    sqlite3_value *value = NULL;
+    *list = (struct list){.first = lists->span_count};
+    int sqlite_rc = request->plan->in ? sqlite3_vtab_in_first(in, &value) : SQLITE_ERROR;
+    const bool is_list = sqlite_rc == SQLITE_OK || sqlite_rc == SQLITE_DONE;
+    int rc = vtabi_request_check_collation(request, column, is_list ? NULL : in, index, err);
+    if (rc == BASE_OK && !is_list)
+        return add_operand(request, lists, list, column, in,
+                           vtabi_plan_is_literal(request->plan, index), err);
+    for (; rc == BASE_OK && sqlite_rc == SQLITE_OK && value;
+         sqlite_rc = sqlite3_vtab_in_next(in, &value))
+        rc = add_operand(request, lists, list, column, value, false, err);
+    return rc;
+}
+
+static int lists_init(struct lists *lists, size_t count)
+{
+    *lists = (struct lists){0};
+    uint8_t *block =
+        sqlite3_malloc64((count + 1) * (sizeof lists->lists[0] + sizeof lists->value_indexes[0] +
+                                        sizeof lists->tuple[0]));
+    if (!block)
+        return BASE_E_NOMEM;
+    lists->lists = (struct list *)(void *)block;
+    lists->tuple = (struct base_slice *)(void *)(lists->lists + count + 1);
+    lists->value_indexes = (size_t *)(void *)(lists->tuple + count + 1);
+    return BASE_OK;
+}
+
+static void lists_fini(struct lists *lists)
+{
+    sqlite3_free(lists->lists);
+    free(lists->spans);
+}
+
+/* tuple_first() and tuple_next() iterate over the Cartesian product of the lists [first, first +
+ * n), storing each combination in lists->tuple. They return false when none remains. */
+static bool tuple_first(const struct vtabi_request *request, struct lists *lists, size_t first,
+                        size_t n)
+{
+    for (size_t i = first; i < first + n; i++) {
+        if (lists->lists[i].count == 0)
+            return false;
+        lists->value_indexes[i] = 0;
+        struct value_span span = lists->spans[lists->lists[i].first];
+        lists->tuple[i] = base_slice(request->values.data + span.at, span.len);
+    }
+    return true;
+}
+
+static bool tuple_next(const struct vtabi_request *request, struct lists *lists, size_t first,
+                       size_t n)
+{
+    for (size_t i = first + n; i-- > first;) {
+        bool carry = ++lists->value_indexes[i] == lists->lists[i].count;
+        if (carry)
+            lists->value_indexes[i] = 0;
+        struct value_span span = lists->spans[lists->lists[i].first + lists->value_indexes[i]];
+        lists->tuple[i] = base_slice(request->values.data + span.at, span.len);
+        if (!carry)
+            return true;
+    }
+    return false;
+}
+
+static int fail_too_many_keys(struct base_err *err)
+{
+    return base_err_set(err, BASE_E_LIMIT, "the query's IN lists produce more than %u combinations",
+                        PRODUCT_MAX);
+}
+
+/* Partitions. */
+
+/* Adds a partition key to the request for each combination of the first `n` lists. */
+static int build_partition_keys(struct vtabi_request *request, struct lists *lists, size_t n,
+                                struct base_err *err)
+{
+    struct base_buf pk;
+    int rc = BASE_OK;
+    base_buf_init(&pk, MODEL_PKEY_LEN_MAX);
+    for (bool more = tuple_first(request, lists, 0, n); more && rc == BASE_OK;
+         more = tuple_next(request, lists, 0, n)) {
+        size_t at = request->keys.len;
+        base_buf_reset(&pk);
+        rc = model_pk_compose(lists->tuple, n, &pk, err);
+        if (rc == BASE_E_INVALID || rc == BASE_E_LIMIT) { /* no partition can have this key */
+            rc = BASE_OK;
+            continue;
+        }
+        if (rc == BASE_OK)
+            rc = model_pkey_put(base_buf_view(&pk), &request->keys);
+        if (rc == BASE_OK)
+            rc = add_part(request, at, request->keys.len - at);
+        if (rc == BASE_OK && request->part_count > PRODUCT_MAX)
+            rc = fail_too_many_keys(err);
+    }
+    base_buf_fini(&pk);
+    return rc;
+}
+
+static int compare_parts(const void *a, const void *b, void *keys)
+{
+    const struct vtabi_key_span *x = a, *y = b;
+    const uint8_t *data = ((struct base_buf *)keys)->data;
+    return base_slice_compare(base_slice(data + x->at, x->len), base_slice(data + y->at, y->len));
+}
+
+/* Sorts the request's keys and removes duplicates. */
+static void sort_parts(struct vtabi_request *request)
+{
+    size_t kept = 0;
+    if (request->part_count < 2)
+        return;
+    qsort_r(request->parts, request->part_count, sizeof request->parts[0], compare_parts,
+            &request->keys);
+    for (size_t i = 0; i < request->part_count; i++)
+        if (kept == 0 ||
+            compare_parts(&request->parts[kept - 1], &request->parts[i], &request->keys) != 0)
+            request->parts[kept++] = request->parts[i];
+    request->part_count = kept;
+}
+
+int vtabi_request_list_partitions(struct vtabi_request *request, size_t first, size_t count,
+                                  struct base_slice *out)
+{
+    enum { ENTRY_OVERHEAD_MAX = 4 }; /* the key's length as a varint, and an empty clustering key */
+    struct base_buf *lists = &request->key_lists;
+    const size_t at = lists->len;
+    /* The first call reserves room for all keys, so that no list moves while it is being read. */
+    int rc =
+        at ? BASE_OK
+           : base_buf_reserve(lists, request->keys.len + ENTRY_OVERHEAD_MAX * request->part_count);
+    for (size_t i = first; rc == BASE_OK && i < first + count; i++) {
+        const struct vtabi_key_span *span = &request->parts[i];
+        rc = base_buf_put_bytes(lists, base_slice(request->keys.data + span->at, span->len));
+        if (rc == BASE_OK)
+            rc = base_buf_put_u8(lists, 0);
+    }
+    if (rc == BASE_OK)
+        *out = base_slice(lists->data + at, lists->len - at);
+    return rc;
+}
+
+/* Slices. */
+
+/* One encoded end of a range on the clustering column after the prefix. */
+struct bound {
+    bool is_bounded; /* false if this end is unbounded after conversion */
+    bool strict;
+    struct base_buf bytes; /* in clustering key encoding */
+};
+
+/* Converts argv[argument] to *bound. Sets *matches_nothing if no value satisfies the bound. */
+static int convert_bound(const struct vtabi_request *request, struct bound *bound, bool is_lower,
+                         bool strict, const struct model_column *column, sqlite3_value **argv,
+                         size_t argument, bool *matches_nothing, struct base_err *err)
+{
+    struct base_buf value;
+    enum model_operand operand;
+    if (vtabi_is_unusable_bound(column, argv[argument],
+                                vtabi_plan_is_literal(request->plan, argument)))
+        return BASE_OK;
+    base_buf_init(&value, VTABI_BUF_MAX);
+    int rc = vtabi_convert_operand(request->table, column, argv[argument],
+                                   is_lower == strict ? VTABI_CUT_AFTER : VTABI_CUT_BEFORE,
+                                   &operand, &value, err);
+    switch (rc == BASE_OK ? operand : MODEL_OPERAND_BELOW_ALL) {
+    case MODEL_OPERAND_NONE:
+        *matches_nothing = true;
+        break;
+    case MODEL_OPERAND_BELOW_ALL:
+        *matches_nothing |= !is_lower;
+        break;
+    case MODEL_OPERAND_ABOVE_ALL:
+        *matches_nothing |= is_lower;
+        break;
+    case MODEL_OPERAND_ROUNDED_DOWN:
+    case MODEL_OPERAND_EXACT:
+        bound->is_bounded = true;
+        bound->strict = operand == MODEL_OPERAND_EXACT ? strict : is_lower;
+        if (operand == MODEL_OPERAND_EXACT && vtabi_is_zero(column->type, base_buf_view(&value)))
+            vtabi_set_zero_sign(&value, 0, is_lower != strict); /* include or exclude both zeros */
+        rc = model_ckey_put_bound(column->type, column->descending, base_buf_view(&value), 0,
+                                  &bound->bytes, err);
+        break;
+    }
+    base_buf_fini(&value);
+    return rc;
+}
+
+/* Appends a copy of the prefix, the bound's component if there is a bound, and a position byte. */
+static int put_position(struct base_buf *out, size_t prefix_at, size_t prefix_len,
+                        const struct bound *bound, enum model_key_byte position)
+{
+    int rc = base_buf_reserve(out, prefix_len);
+    if (rc == BASE_OK && prefix_len) {
+        memcpy(out->data + out->len, out->data + prefix_at, prefix_len);
+        out->len += prefix_len;
+    }
+    if (rc == BASE_OK && bound)
+        rc = base_buf_put_slice(out, base_buf_view(&bound->bytes));
+    return rc == BASE_OK ? model_ckey_end(position, out) : rc;
+}
+
+/* The slice for one clustering prefix, as offsets and lengths in request->bounds, which may be
+ * reallocated while the slices are built. */
+struct range_span {
+    size_t lo, lo_len, hi, hi_len;
+};
+
+/* Completes the slice for the clustering prefix that occupies `out` from offset `at`, and stores
+ * its location in *span. If `is_full_key` is set, the prefix is a whole clustering key and selects
+ * one row. `descending` is the order of the bounded column. */
+static int put_range(struct base_buf *out, size_t at, bool is_full_key, bool descending,
+                     const struct bound *lower, const struct bound *upper, struct range_span *span)
+{
+    size_t prefix_len = out->len - at;
+    if (is_full_key) {
+        *span = (struct range_span){at, prefix_len + 1, at, prefix_len + 1};
+        return model_ckey_end(MODEL_KEY_AT, out);
+    }
+    const struct bound *lo = descending ? upper : lower, *hi = descending ? lower : upper;
+    lo = lo->is_bounded ? lo : NULL;
+    hi = hi->is_bounded ? hi : NULL;
+    span->lo = out->len;
+    int rc = put_position(out, at, prefix_len, lo,
+                          lo && lo->strict ? MODEL_KEY_AFTER : MODEL_KEY_BEFORE);
+    span->lo_len = out->len - span->lo;
+    span->hi = out->len;
+    if (rc == BASE_OK)
+        rc = put_position(out, at, prefix_len, hi,
+                          hi && hi->strict ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER);
+    span->hi_len = out->len - span->hi;
+    return rc;
+}
+
+static int compare_ranges(const void *a, const void *b)
+{
+    return base_slice_compare(((const struct model_range *)a)->lo,
+                              ((const struct model_range *)b)->lo);
+}
+
+/* Converts the offsets to request->ranges, dropping empty ranges, sorting the rest and removing
+ * duplicates. */
+static int finish_ranges(struct vtabi_request *request, const struct range_span *spans,
+                         size_t count)
+{
+    const uint8_t *data = request->bounds.data;
+    if (base_array_reserve((void **)&request->ranges, &request->range_cap, count,
+                           sizeof *request->ranges) != BASE_OK)
+        return BASE_E_NOMEM;
+    size_t n = 0, kept = 0;
+    for (size_t i = 0; i < count; i++) {
+        struct model_range range = {{data + spans[i].lo, spans[i].lo_len},
+                                    {data + spans[i].hi, spans[i].hi_len}};
+        if (base_slice_compare(range.lo, range.hi) <= 0)
+            request->ranges[n++] = range;
+    }
+    if (n > 1)
+        qsort(request->ranges, n, sizeof request->ranges[0], compare_ranges);
+    for (size_t i = 0; i < n; i++)
+        if (kept == 0 || compare_ranges(&request->ranges[kept - 1], &request->ranges[i]) != 0)
+            request->ranges[kept++] = request->ranges[i];
+    request->range_count = kept;
+    return BASE_OK;
+}
+
+/* Appends the encoding of the first `n` clustering values to request->bounds. */
+static int put_prefix(struct vtabi_request *request, const struct model_table *schema,
+                      const struct base_slice *values, size_t n, struct base_err *err)
+{
+    const struct model_column *columns = schema->columns + schema->partition_key_count;
+    size_t from = request->bounds.len;
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < n; i++)
+        rc = model_ckey_put_bound(columns[i].type, columns[i].descending, values[i], from,
+                                  &request->bounds, err);
+    return rc;
+}
+
+/* Builds one slice between the bounds for each combination of the clustering prefix's values. */
+static int build_slices(struct vtabi_request *request, struct lists *lists,
+                        const struct model_table *schema, const struct vtabi_plan *plan,
+                        const struct bound *lower, const struct bound *upper, struct base_err *err)
+{
+    size_t first = schema->partition_key_count, n = plan->prefix_count, count = 0, cap = 0;
+    bool is_full_key = n == schema->clustering_count;
+    bool descending = !is_full_key && schema->columns[first + n].descending;
+    struct range_span one, *spans = &one;
+    int rc = BASE_OK;
+    void *heap_spans = NULL;
+    for (bool more = tuple_first(request, lists, first, n); more && rc == BASE_OK;
+         more = tuple_next(request, lists, first, n)) {
+        size_t at = request->bounds.len;
+        if (count > 0 && count >= cap) { /* a second slice moves the array to the heap */
+            rc = base_array_reserve(&heap_spans, &cap, count + 1, sizeof *spans);
+            if (rc != BASE_OK)
+                break;
+            if (spans == &one)
+                *(struct range_span *)heap_spans = one;
+            spans = heap_spans;
+        }
+        rc = put_prefix(request, schema, lists->tuple + first, n, err);
+        if (rc == BASE_OK)
+            rc = put_range(&request->bounds, at, is_full_key, descending, lower, upper,
+                           &spans[count]);
+        if (rc == BASE_E_LIMIT) { /* longer than any valid key, so no row matches */
+            request->bounds.len = at;
+            rc = BASE_OK;
+            continue;
+        }
+        if (rc == BASE_OK && ++count > PRODUCT_MAX)
+            rc = fail_too_many_keys(err);
+    }
+    if (rc == BASE_OK)
+        rc = finish_ranges(request, spans, count);
+    free(heap_spans);
+    return rc;
+}
+
+/* Building the request. */
+
+static int convert_bounds(const struct vtabi_request *request, const struct vtabi_plan *plan,
+                          const struct model_table *schema, sqlite3_value **argv, int *used,
+                          struct bound *lower, struct bound *upper, bool *matches_nothing,
+                          struct base_err *err)
+{
+    int rc = BASE_OK;
+    if (!plan->lower && !plan->upper)
+        return rc;
+    const struct model_column *column =
+        &schema->columns[schema->partition_key_count + plan->prefix_count];
+    if (plan->lower)
+        rc = convert_bound(request, lower, true, plan->lower == VTABI_BOUND_STRICT, column, argv,
+                           (size_t)(*used)++, matches_nothing, err);
+    if (rc == BASE_OK && plan->upper)
+        rc = convert_bound(request, upper, false, plan->upper == VTABI_BOUND_STRICT, column, argv,
+                           (size_t)(*used)++, matches_nothing, err);
+    /* NaN is stored after infinity, but is in no range. */
+    if (rc == BASE_OK && !upper->is_bounded && vtabi_has_signed_zeros(column->type)) {
+        upper->is_bounded = true;
+        rc = model_ckey_put_bound(column->type, column->descending,
+                                  column->type->kind == MODEL_TYPE_FLOAT
+                                      ? BASE_SLICE_LIT("\x7f\x80\0\0")
+                                      : BASE_SLICE_LIT("\x7f\xf0\0\0\0\0\0\0"),
+                                  0, &upper->bytes, err);
+    }
+    return rc;
+}
+
+/* Builds the partition keys and slices of a PARTITION plan. */
+static int build_partition_request(struct vtabi_request *request, const struct model_table *schema,
+                                   const struct vtabi_plan *plan, sqlite3_value **argv, int *used,
+                                   struct base_err *err)
+{
+    struct lists lists;
+    struct bound lower = {0}, upper = {0};
+    size_t keys = schema->partition_key_count + plan->prefix_count;
+    bool matches_nothing = false;
+    int rc = lists_init(&lists, keys);
+    if (rc != BASE_OK)
+        return base_err_no_memory(err, NULL);
+    base_buf_init(&lower.bytes, VTABI_BUF_MAX);
+    base_buf_init(&upper.bytes, VTABI_BUF_MAX);
+    *used = (int)keys;
+    rc = convert_bounds(request, plan, schema, argv, used, &lower, &upper, &matches_nothing, err);
+    for (size_t i = 0; rc == BASE_OK && i < keys && !matches_nothing; i++)
+        rc = fill_value_list(request, &lists, schema, i, argv[i], err);
+    if (rc == BASE_OK && !matches_nothing)
+        rc = build_partition_keys(request, &lists, schema->partition_key_count, err);
+    request->whole_partitions = plan->prefix_count == 0 && !plan->lower && !plan->upper;
+    if (rc == BASE_OK && !matches_nothing && !request->whole_partitions)
+        rc = build_slices(request, &lists, schema, plan, &lower, &upper, err);
+    base_buf_fini(&lower.bytes);
+    base_buf_fini(&upper.bytes);
+    lists_fini(&lists);
+    return rc;
+}
+
+int vtabi_request_build(struct vtabi_request *request, const struct vtabi_table *table,
+                        const struct vtabi_binding *binding, const struct vtabi_plan *plan,
+                        sqlite3_value **argv, int *used, struct base_err *err)
+{
+    int rc = BASE_OK;
+    base_buf_reset(&request->values);
+    base_buf_reset(&request->keys);
+    base_buf_reset(&request->bounds);
+    base_buf_reset(&request->key_lists);
+    request->table = table;
+    request->plan = plan;
+    request->part_count = request->range_count = 0;
+    request->whole_partitions = false;
+    *used = 0;
+    if (plan->assumes_row_value && (rc = check_assumed_row_value(request, err)) != BASE_OK)
+        return rc;
+    if (plan->kind == VTABI_PLAN_KEY)
+        rc = build_row_keys(request, plan, argv[(*used)++], err);
+    else if (plan->kind == VTABI_PLAN_PARTITION)
+        rc = build_partition_request(request, binding->table, plan, argv, used, err);
+    if (rc == BASE_OK)
+        sort_parts(request);
+    return rc;
+}
+
+int vtabi_fail_missing_key(const struct vtabi_table *table, const struct vtabi_binding *binding,
+                           const struct vtabi_plan *plan, struct base_err *err)
+{
+    char names[512] = "";
+    for (size_t i = 0, at = 0; i < binding->table->partition_key_count && at < sizeof names; i++)
+        if (i >= 64 || !(plan->restricted_keys >> i & 1))
+            at += (size_t)snprintf(names + at, sizeof names - at, "%s%.*s", at ? ", " : "",
+                                   BASE_SLICE_ARG(vtabi_column_name(table, binding->partition[i])));
+    const struct model_index *index = vtabi_find_unusable_index(table, binding, plan);
+    if (index)
+        return base_err_set(err, BASE_E_INVALID,
+                            "%s: the server's index %.*s cannot answer this query (a range "
+                            "requires an index USING 'sai' on a number or a time), and the "
+                            "partition key is missing: %s. To scan the whole table instead, add: "
+                            "AND %.*s = 1, or run SELECT ringlet_allow_filtering(1)",
+                            table->name, BASE_SLICE_ARG(index->name), names,
+                            BASE_SLICE_ARG(table->allow_filtering_name));
+    return base_err_set(err, BASE_E_INVALID,
+                        "%s: a query requires = or IN on the whole partition key; missing: %s. To "
+                        "scan the whole table instead, add: AND %.*s = 1, or run SELECT "
+                        "ringlet_allow_filtering(1). A simple query with a LIMIT may scan %u rows",
+                        table->name, names, BASE_SLICE_ARG(table->allow_filtering_name),
+                        VTABI_SCAN_ROWS_MAX);
+}

@@ -1,0 +1,630 @@
+/* Lazy row decoding. A live row is decoded column by column, as SQLite requests the values.
+ *
+ * 1. Only what is requested is decoded. The partition key is decoded once per partition. Clustering
+ *    values and cells are decoded in order, up to the requested column.
+ * 2. Decoded data is tagged with the row number, so moving to the next row only increments that
+ *    number.
+ * 3. Static and regular columns share the slot array, because no column is both.
+ * 4. If the row belongs to a batch, its clustering and regular values come from the batch's
+ *    vectors. */
+#include "vtab/read/read.h"
+#include "vtab/sqlite/time.h"
+
+#include "model/row/multicell.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
+
+int vtabi_row_init(struct vtabi_row *row, const struct vtabi_binding *binding)
+{
+    const struct model_table *schema = binding->table;
+    *row =
+        (struct vtabi_row){.binding = binding, .projection.columns_used = UINT64_MAX, .number = 1};
+    model_vectors_init(&row->vectors, schema);
+    base_buf_init(&row->pkey, VTABI_BUF_MAX);
+    base_buf_init(&row->pk, VTABI_BUF_MAX);
+    base_buf_init(&row->ck, VTABI_BUF_MAX);
+    base_buf_init(&row->scratch, VTABI_BUF_MAX);
+    base_buf_init(&row->value, VTABI_BUF_MAX);
+    /* One allocation holds the partition key values, the clustering end offsets, the slots and the
+     * ids of the projection. */
+    size_t keys = schema->partition_key_count * sizeof row->pk_values[0];
+    size_t ends = (schema->clustering_count + 1) * sizeof row->ck_ends[0];
+    size_t slots = binding->id_count * sizeof row->slots[0];
+    uint8_t *block = sqlite3_malloc64(keys + ends + slots + binding->id_count * sizeof(uint32_t));
+    if (!block)
+        return BASE_E_NOMEM;
+    row->pk_values = (struct base_slice *)(void *)block;
+    row->ck_ends = (size_t *)(void *)(block + keys);
+    row->slots = (struct vtabi_cell_slot *)(void *)(block + keys + ends);
+    row->projection.ids = (uint32_t *)(void *)(block + keys + ends + slots);
+    memset(row->slots, 0, slots);
+    return BASE_OK;
+}
+
+void vtabi_row_fini(struct vtabi_row *row)
+{
+    for (int i = 0; i < row->batch_column_count; i++)
+        base_buf_fini(&row->batch_columns[i].bytes);
+    sqlite3_free(row->batch_columns);
+    model_vectors_fini(&row->vectors);
+    sqlite3_free(row->pk_values);
+    base_buf_fini(&row->pkey);
+    base_buf_fini(&row->pk);
+    base_buf_fini(&row->ck);
+    base_buf_fini(&row->scratch);
+    base_buf_fini(&row->value);
+    *row = (struct vtabi_row){0};
+}
+
+static int fail_corrupt(const struct vtabi_row *row, const char *what, struct base_err *err)
+{
+    return base_err_set(err, BASE_E_CORRUPT, "%.*s.%.*s: corrupt %s",
+                        BASE_SLICE_ARG(row->binding->table->keyspace),
+                        BASE_SLICE_ARG(row->binding->table->name), what);
+}
+
+/* Returns the value of the partition key column at `position`, decoding the key if the partition
+ * has changed. */
+static int get_partition_key_value(struct vtabi_row *row, uint32_t position,
+                                   struct base_slice *value, struct base_err *err)
+{
+    const struct model_table *schema = row->binding->table;
+    if (!row->is_pk_decoded || !base_slice_equal(base_buf_view(&row->pkey), row->live.pkey)) {
+        row->is_pk_decoded = false;
+        base_buf_reset(&row->pkey);
+        base_buf_reset(&row->pk);
+        int rc = base_buf_put_slice(&row->pkey, row->live.pkey);
+        if (rc == BASE_OK)
+            rc = model_pkey_decode(row->live.pkey, &row->pk, err);
+        if (rc == BASE_OK)
+            rc = model_pk_split(base_buf_view(&row->pk), row->pk_values,
+                                schema->partition_key_count, err);
+        if (rc != BASE_OK)
+            return rc;
+        row->is_pk_decoded = true;
+    }
+    *value = row->pk_values[position];
+    return BASE_OK;
+}
+
+/* Decodes the next clustering value and appends it to row->ck. If the key encoding is lossy
+ * (decimal 1.00), the value comes from the row, which then stores the values as written (its
+ * `originals`). */
+static int decode_next_clustering_value(struct vtabi_row *row, struct base_err *err)
+{
+    const struct model_table *schema = row->binding->table;
+    const struct model_column *column =
+        &schema->columns[schema->partition_key_count + row->ck_decoded_count];
+    int rc;
+    if (row->ck_reads_originals) {
+        struct base_slice bytes;
+        rc = base_get_bytes(&row->ck_reader, &bytes)
+                 ? base_buf_put_slice(&row->ck, bytes)
+                 : fail_corrupt(row, "original clustering values", err);
+    } else {
+        uint8_t position;
+        bool empty;
+        rc = model_ckey_get(column->type, column->descending, &row->ck_reader, &row->ck, &empty,
+                            &position, err);
+        if (rc == BASE_OK && position)
+            rc = fail_corrupt(row, "clustering key", err);
+    }
+    if (rc == BASE_OK)
+        row->ck_ends[++row->ck_decoded_count] = row->ck.len;
+    return rc;
+}
+
+/* Starts decoding the clustering values of the current row. */
+static int begin_clustering_decode(struct vtabi_row *row, struct base_err *err)
+{
+    row->ck_number = row->number;
+    row->ck_decoded_count = 0;
+    row->ck_ends[0] = 0;
+    base_buf_reset(&row->ck);
+    row->ck_reads_originals = row->live.row.len && (row->live.row.data[0] & MODEL_ROW_ORIGINALS);
+    row->ck_reader = base_reader(row->live.ckey);
+    if (row->ck_reads_originals) {
+        struct model_row head;
+        if (!model_row_decode(row->live.row, &head))
+            return fail_corrupt(row, "row", err);
+        row->ck_reader = base_reader(head.originals);
+    }
+    return BASE_OK;
+}
+
+static int get_clustering_value(struct vtabi_row *row, uint32_t position, struct base_slice *value,
+                                struct base_err *err)
+{
+    if (row->ck_number != row->number) {
+        int rc = begin_clustering_decode(row, err);
+        if (rc != BASE_OK)
+            return rc;
+    }
+    while (row->ck_decoded_count <= position) {
+        int rc = decode_next_clustering_value(row, err);
+        if (rc != BASE_OK)
+            return rc;
+    }
+    size_t from = row->ck_ends[position];
+    *value = base_slice(row->ck.data + from, row->ck_ends[position + 1] - from);
+    return BASE_OK;
+}
+
+/* Cells. */
+
+/* Fills the slots, which locate each column's cells, until column `id` is reached or passed, and
+ * sets *found to its slot or to NULL. The loop uses a local iterator that stays in registers.
+ * Copying a struct that was just written field by field would stall on the store buffer, which
+ * costs a third of a scan's time. */
+static int find_cell_slot(struct vtabi_row *row, bool is_static, uint32_t id,
+                          struct vtabi_cell_slot **found, struct base_err *err)
+{
+    struct vtabi_cells *cells = &row->cells[is_static];
+    struct model_cells it = {.column = 0};
+    uint32_t upto = 0;
+    *found = NULL;
+    if (cells->number != row->number) {
+        struct base_slice encoded = is_static ? row->live.static_row : row->live.row;
+        struct model_row head;
+        if (encoded.len == 0)
+            upto = UINT32_MAX;
+        else if (!model_row_decode(encoded, &head))
+            return fail_corrupt(row, "row", err);
+        else
+            it = model_cells_begin(&head);
+    } else {
+        it = cells->it;
+        upto = cells->upto;
+    }
+    while (upto < id) {
+        const uint8_t *at = it.reader.p;
+        uint32_t column_before = it.column;
+        struct model_cell cell;
+        int n = model_cells_next(&it, &cell);
+        if (n < 0)
+            return fail_corrupt(row, "cells", err);
+        if (n == 0) {
+            upto = UINT32_MAX;
+            break;
+        }
+        upto = cell.column;
+        if (cell.column >= row->binding->id_count ||
+            (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)))
+            continue;
+        struct vtabi_cell_slot *slot = &row->slots[cell.column];
+        if (slot->number != row->number) {
+            slot->number = row->number;
+            slot->value = cell.value;
+            slot->at = at;
+            slot->column_before = column_before;
+        }
+    }
+    cells->number = row->number;
+    cells->it = it;
+    cells->upto = upto;
+    if (row->slots[id].number == row->number)
+        *found = &row->slots[id];
+    return BASE_OK;
+}
+
+/* Assembles the cells of a multi-cell column into its serialized value. */
+static int assemble_multicell_value(struct vtabi_row *row, const struct vtabi_cell_slot *slot,
+                                    const struct model_column *column, struct base_slice *value,
+                                    bool *present, struct base_err *err)
+{
+    struct model_cells it = row->cells[column->kind == MODEL_COLUMN_STATIC].it;
+    struct model_cell_assembler assembler;
+    struct model_cell cell;
+    bool is_null = true;
+    int n = 0;
+    it.reader.p = slot->at;
+    it.column = slot->column_before;
+    base_buf_reset(&row->value);
+    int rc = model_cell_assembler_begin(&assembler, column->type, &row->value, err);
+    while (rc == BASE_OK && (n = model_cells_next(&it, &cell)) > 0 && cell.column == column->id)
+        rc = model_cell_assembler_add(&assembler, &cell, err);
+    if (n < 0)
+        return fail_corrupt(row, "cells", err);
+    if (rc == BASE_OK)
+        rc = model_cell_assembler_end(&assembler, &is_null, err);
+    *present = !is_null;
+    *value = base_buf_view(&row->value);
+    return rc;
+}
+
+/* Replaces *value, which holds a counter's shards, with their sum as a big-endian 64-bit
+ * integer. */
+static int sum_counter_shards(struct vtabi_row *row, struct base_slice *value, struct base_err *err)
+{
+    uint8_t bytes[8];
+    int64_t sum;
+    if (!model_counter_total(*value, &sum))
+        return fail_corrupt(row, "counter", err);
+    base_put_be64(bytes, (uint64_t)sum);
+    base_buf_reset(&row->value);
+    int rc = base_buf_put(&row->value, bytes, sizeof bytes);
+    *value = base_buf_view(&row->value);
+    return rc;
+}
+
+static int get_cell_value(struct vtabi_row *row, const struct model_column *column,
+                          struct base_slice *value, bool *present, struct base_err *err)
+{
+    struct vtabi_cell_slot *slot;
+    int rc = find_cell_slot(row, column->kind == MODEL_COLUMN_STATIC, column->id, &slot, err);
+    if (rc != BASE_OK || !slot)
+        return rc;
+    if (BASE_UNLIKELY(model_type_is_multicell(column->type)))
+        return assemble_multicell_value(row, slot, column, value, present, err);
+    *present = true;
+    *value = slot->value;
+    return BASE_LIKELY(column->type->kind != MODEL_TYPE_COUNTER)
+               ? BASE_OK
+               : sum_counter_shards(row, value, err);
+}
+
+/* Values. */
+
+static bool is_in_vectors(const struct vtabi_row *row, const struct model_column *column)
+{
+    return row->vectors.count &&
+           (column->kind == MODEL_COLUMN_REGULAR || column->kind == MODEL_COLUMN_CLUSTERING);
+}
+
+int vtabi_row_get_value(struct vtabi_row *row, const struct model_column *column,
+                        struct base_slice *value, bool *present, struct base_err *err)
+{
+    *value = (struct base_slice){0};
+    *present = false;
+    if (!column)
+        return BASE_OK; /* dropped */
+    if (row->live.values) {
+        *value = row->live.values[column->id];
+        *present = value->data != NULL;
+        return BASE_OK;
+    }
+    if (is_in_vectors(row, column)) {
+        const struct base_slice *values;
+        const int rc = model_vectors_get_column(&row->vectors, column, &values, err);
+        if (rc == BASE_OK)
+            *value = values[row->batch_row];
+        *present = value->data != NULL;
+        return rc;
+    }
+    switch (column->kind) {
+    case MODEL_COLUMN_PARTITION_KEY:
+        *present = true;
+        return get_partition_key_value(row, column->position, value, err);
+    case MODEL_COLUMN_CLUSTERING:
+        *present = row->live.ckey.len > 0;
+        return *present ? get_clustering_value(row, column->position, value, err) : BASE_OK;
+    case MODEL_COLUMN_STATIC:
+    case MODEL_COLUMN_REGULAR:
+        break;
+    }
+    return get_cell_value(row, column, value, present, err);
+}
+
+/* The result of find_cell_fast(), a fast path for a value among the first FAST_CELLS_MAX cells of a
+ * row that has only a row marker and cells. Most scans need no more, and filling the slots would
+ * cost them more than it saves. FAST_UNKNOWN means that the caller must use find_cell_slot(). */
+enum fast_result { FAST_UNKNOWN, FAST_NULL, FAST_FOUND };
+#define FAST_CELLS_MAX 6
+static inline enum fast_result find_cell_fast(const struct vtabi_row *row, uint32_t id,
+                                              struct base_slice *value)
+{
+    struct model_cells it;
+    struct model_cell cell;
+    *value = (struct base_slice){0};
+    if (row->cells[0].number == row->number || !model_cells_begin_plain(row->live.row, &it))
+        return FAST_UNKNOWN;
+    for (int i = 0; i < FAST_CELLS_MAX; i++) {
+        int n = model_cells_next(&it, &cell);
+        if (n == 0 || (n > 0 && cell.column > id))
+            return FAST_NULL;
+        if (n < 0 || (cell.column == id && cell.flags))
+            return FAST_UNKNOWN;
+        if (cell.column == id) {
+            *value = cell.value;
+            return FAST_FOUND;
+        }
+    }
+    return FAST_UNKNOWN;
+}
+
+bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct model_column *column,
+                               sqlite3_context *context)
+{
+    struct model_sql_value value;
+    struct base_slice bytes;
+    if (!column)
+        return false;
+    if (row->live.values) {
+        bytes = row->live.values[column->id];
+        if (!bytes.data)
+            return true;
+        base_buf_reset(&row->scratch);
+        if (!model_value_to_sql_quick(column->type, bytes, &value) &&
+            (model_value_to_sql(column->type, bytes, &value, &row->scratch, NULL) != BASE_OK ||
+             value.kind == MODEL_SQL_NULL))
+            return false;
+        vtabi_set_result(context, &value);
+        return true;
+    }
+    if (column->kind == MODEL_COLUMN_CLUSTERING) {
+        if (column->position || !model_ckey_first_integer(column->type, column->descending,
+                                                          row->live.ckey, &value.integer))
+            return false;
+        sqlite3_result_int64(context, value.integer);
+        return true;
+    }
+    /* This case is common: SQLite retests a term on a text key for each row, and so fetches the key
+     * each time. */
+    if (column->kind == MODEL_COLUMN_PARTITION_KEY) {
+        if (get_partition_key_value(row, column->position, &bytes, NULL) != BASE_OK ||
+            !model_value_to_sql_quick(column->type, bytes, &value))
+            return false;
+        vtabi_set_result(context, &value);
+        return true;
+    }
+    if (column->kind != MODEL_COLUMN_REGULAR)
+        return false;
+    enum fast_result fast_result = find_cell_fast(row, column->id, &bytes);
+    if (fast_result == FAST_UNKNOWN) {
+        struct vtabi_cell_slot *slot;
+        if (column->type->kind == MODEL_TYPE_COUNTER)
+            return false;
+        if (find_cell_slot(row, false, column->id, &slot, NULL) != BASE_OK)
+            return false;
+        fast_result = slot ? FAST_FOUND : FAST_NULL;
+        bytes = slot ? slot->value : bytes;
+    }
+    if (fast_result == FAST_NULL)
+        return true; /* SQLite's result is NULL by default */
+    if (!model_value_to_sql_quick(column->type, bytes, &value))
+        return false;
+    if (value.kind == MODEL_SQL_INTEGER)
+        sqlite3_result_int64(context, value.integer);
+    else
+        vtabi_set_result(context, &value);
+    return true;
+}
+
+static int get_standard_value(struct vtabi_row *row, const struct model_column *column,
+                              struct model_sql_value *out, struct base_err *err)
+{
+    struct base_slice value;
+    bool present;
+    out->kind = MODEL_SQL_NULL;
+    int rc = vtabi_row_get_value(row, column, &value, &present, err);
+    if (rc != BASE_OK || !present)
+        return rc;
+    if (BASE_LIKELY(model_value_to_sql_quick(column->type, value, out)))
+        return BASE_OK;
+    base_buf_reset(&row->scratch);
+    rc = model_value_to_sql(column->type, value, out, &row->scratch, err);
+    /* As NULL, a NaN in the key would be out of order and could not identify its row. */
+    if (rc == BASE_OK && out->kind == MODEL_SQL_NULL && value.len &&
+        (column->kind == MODEL_COLUMN_PARTITION_KEY || column->kind == MODEL_COLUMN_CLUSTERING))
+        rc = base_err_set(err, BASE_E_INVALID,
+                          "a key is NaN, which SQLite lacks: exclude the row with a range such as "
+                          "<= 9e999, or read or delete it with ringlet_cql");
+    if (rc != BASE_OK)
+        rc = base_err_wrap(err, rc, "%.*s.%.*s", BASE_SLICE_ARG(row->binding->table->name),
+                           BASE_SLICE_ARG(column->name));
+    return rc;
+}
+
+/* Replaces *value, a REAL or the text of a decimal, with the INTEGER that equals it or else with
+ * the nearest REAL. */
+static int convert_to_number(struct vtabi_row *row, struct model_sql_value *value,
+                             struct base_err *err)
+{
+    const struct model_type *type = model_type_scalar(MODEL_TYPE_BIGINT);
+    enum model_operand operand;
+    base_buf_reset(&row->value);
+    int rc = model_operand_from_sql(type, value, &operand, &row->value, err);
+    if (rc == BASE_OK && operand != MODEL_OPERAND_EXACT) {
+        type = model_type_scalar(MODEL_TYPE_DOUBLE);
+        base_buf_reset(&row->value);
+        rc = model_value_from_sql(type, value, &row->value, err);
+    }
+    return rc == BASE_OK
+               ? model_value_to_sql(type, base_buf_view(&row->value), value, &row->scratch, err)
+               : rc;
+}
+
+int vtabi_row_get_sql_value(struct vtabi_row *row, const struct model_column *column,
+                            enum vtabi_format format, struct model_sql_value *out,
+                            struct base_err *err)
+{
+    const int rc = get_standard_value(row, column, out, err);
+    if (rc != BASE_OK || out->kind == MODEL_SQL_NULL || format == VTABI_FORMAT_STANDARD)
+        return rc;
+    if (format == VTABI_FORMAT_NUMBER)
+        return convert_to_number(row, out, err);
+    BASE_ASSERT(column->type->kind == MODEL_TYPE_TIMESTAMP && out->bytes.data == row->scratch.data);
+    out->bytes.len = vtabi_rewrite_as_datetime(row->scratch.data, out->bytes.len);
+    return BASE_OK;
+}
+
+void vtabi_row_set_projection(struct vtabi_row *row, const struct vtabi_table *table,
+                              uint64_t columns_used)
+{
+    const struct vtabi_binding *binding = row->binding;
+    struct vtabi_projection *p = &row->projection;
+    *p = (struct vtabi_projection){
+        .columns_used = columns_used, .ids = p->ids, .supports_batches = true};
+    for (uint32_t id = 0; id < binding->id_count; id++) {
+        const int column = binding->declared_by_id[id];
+        if (column < 0 || !(columns_used >> (column < 63 ? column : 63) & 1))
+            continue;
+        p->ids[p->count++] = id;
+        p->supports_batches &=
+            model_vectors_supports(binding->columns[column - table->first_user_column]);
+    }
+}
+
+/* Converts a column that has the same value throughout a partition, once for the whole batch. */
+static int prepare_constant(struct vtabi_row *row, const struct model_column *column,
+                            enum vtabi_format format, struct vtabi_batch_column *out,
+                            struct base_err *err)
+{
+    struct model_sql_value *value = &out->constant;
+    const int rc = vtabi_row_get_sql_value(row, column, format, value, err);
+    out->values = NULL;
+    if (rc != BASE_OK || value->kind == MODEL_SQL_NULL || value->kind == MODEL_SQL_INTEGER ||
+        value->kind == MODEL_SQL_REAL)
+        return rc;
+    base_buf_reset(&out->bytes);
+    if (base_buf_put_slice(&out->bytes, value->bytes) != BASE_OK)
+        return base_err_no_memory(err, NULL);
+    value->bytes = base_buf_view(&out->bytes);
+    return BASE_OK;
+}
+
+int vtabi_row_prepare_batch_column(struct vtabi_row *row, const struct vtabi_table *table,
+                                   int declared, struct base_err *err)
+{
+    const int index = declared - table->first_user_column;
+    const int count = table->first_user_column + table->column_count;
+    if (!row->batch_columns) {
+        row->batch_columns = sqlite3_malloc64((size_t)count * sizeof *row->batch_columns);
+        if (!row->batch_columns)
+            return base_err_no_memory(err, NULL);
+        row->batch_column_count = count;
+        for (int i = 0; i < count; i++) {
+            row->batch_columns[i] = (struct vtabi_batch_column){0};
+            base_buf_init(&row->batch_columns[i].bytes, VTABI_BUF_MAX);
+        }
+    }
+    const struct model_column *column = row->binding->columns[index];
+    struct vtabi_batch_column *out = &row->batch_columns[declared];
+    const int rc = column && is_in_vectors(row, column)
+                       ? model_vectors_get_column(&row->vectors, column, &out->values, err)
+                       : prepare_constant(row, column, table->declared[index].format, out, err);
+    if (column) /* NUMERIC must not take the fast path of doubles */
+        out->kind = table->declared[index].format == VTABI_FORMAT_NUMBER ? MODEL_TYPE_DECIMAL
+                                                                         : column->type->kind;
+    out->number = rc == BASE_OK ? row->vectors.number : 0;
+    return rc;
+}
+
+int vtabi_row_put_key(struct vtabi_row *row, struct base_buf *out, struct base_err *err)
+{
+    const struct model_table *table = row->binding->table;
+    const struct base_slice ckey =
+        row->vectors.count ? model_vectors_get_ckey(&row->vectors, row->batch_row) : row->live.ckey;
+    int rc = base_buf_put_slice(out, row->live.pkey);
+    for (size_t i = 0; rc == BASE_OK && row->live.values && i < table->clustering_count; i++) {
+        const struct model_column *column = &table->columns[table->partition_key_count + i];
+        bool exact;
+        rc = model_ckey_put(column->type, column->descending, row->live.values[column->id], out,
+                            &exact, err);
+    }
+    if (rc == BASE_OK)
+        rc = row->live.values ? model_ckey_end(MODEL_KEY_AT, out) : base_buf_put_slice(out, ckey);
+    return rc;
+}
+
+int vtabi_row_check_past_key(struct vtabi_row *row, struct base_slice key, bool reversed,
+                             bool *is_new, struct base_err *err)
+{
+    const struct base_slice pkey = row->live.pkey;
+    int order = base_slice_compare(pkey, base_slice(key.data, model_pkey_len(key)));
+    int rc = BASE_OK;
+    if (order == 0) {
+        base_buf_reset(&row->scratch);
+        rc = vtabi_row_put_key(row, &row->scratch, err);
+        order = base_slice_compare(base_buf_view(&row->scratch), key);
+        order = reversed ? -order : order;
+    }
+    *is_new = order > 0;
+    return rc;
+}
+
+int vtabi_row_result_key(struct vtabi_row *row, sqlite3_context *context, bool as_hex,
+                         struct base_err *err)
+{
+    struct model_live_row *live = &row->live;
+    struct base_slice key;
+    if (live->ckey.len && live->pkey.data + live->pkey.len == live->ckey.data) {
+        key = base_slice(live->pkey.data, live->pkey.len + live->ckey.len); /* already contiguous */
+    } else {
+        base_buf_reset(&row->scratch);
+        const int rc = vtabi_row_put_key(row, &row->scratch, err);
+        if (rc != BASE_OK)
+            return rc;
+        key = base_buf_view(&row->scratch);
+    }
+    if (as_hex)
+        vtabi_set_hex_result(context, key);
+    else
+        sqlite3_result_blob64(context, key.data, key.len, SQLITE_TRANSIENT);
+    return BASE_OK;
+}
+
+bool vtabi_get_row_times(struct base_slice encoded, int64_t *expires_s, int64_t *writetime_us)
+{
+    struct model_row head;
+    struct model_cell cell;
+    int n;
+    *expires_s = VTABI_EXPIRY_UNKNOWN;
+    *writetime_us = MODEL_TS_UNKNOWN;
+    if (encoded.len == 0 || !model_row_decode(encoded, &head))
+        return encoded.len == 0;
+    if (model_row_liveness_ts(&head) > MODEL_TS_UNKNOWN) {
+        *expires_s = head.flags & MODEL_ROW_LIVENESS_TTL ? head.expires_s : VTABI_EXPIRY_NEVER;
+        *writetime_us = head.row_ts;
+        if (head.flags == MODEL_ROW_LIVENESS)
+            return true; /* no cell expires or has another timestamp */
+    }
+    /* Over cassandra://, an inherited expiry can come out a second late. The next UPDATE must not
+     * inherit that second. */
+    const int64_t error_s = model_row_liveness_ts(&head) == MODEL_TS_UNKNOWN;
+    struct model_cells it = model_cells_begin(&head);
+    while ((n = model_cells_next(&it, &cell)) > 0) {
+        if (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION) ||
+            cell.ts == MODEL_TS_UNKNOWN)
+            continue;
+        const int64_t until_s =
+            cell.flags & MODEL_CELL_EXPIRING ? cell.local_s : VTABI_EXPIRY_NEVER;
+        if (until_s - error_s > *expires_s || until_s == *expires_s - error_s)
+            *expires_s = until_s;
+        *writetime_us = cell.ts > *writetime_us ? cell.ts : *writetime_us;
+    }
+    return n == 0;
+}
+
+static int put_counter_values(struct vtabi_row *row, const struct vtabi_table *table,
+                              struct base_buf *out, struct base_err *err)
+{
+    static const uint8_t zero[sizeof(int64_t)];
+    const struct vtabi_binding *binding = row->binding;
+    int rc = BASE_OK;
+    for (int i = 0; rc == BASE_OK && i < binding->cell_count; i++) {
+        struct base_slice value;
+        bool present;
+        rc =
+            vtabi_row_get_value(row, binding->columns[binding->cells[i] - table->first_user_column],
+                                &value, &present, err);
+        if (rc == BASE_OK)
+            rc = base_buf_put(out, value.len == sizeof zero ? value.data : zero, sizeof zero);
+    }
+    return rc;
+}
+
+int vtabi_row_put_state(struct vtabi_row *row, const struct vtabi_table *table,
+                        struct base_buf *out, struct base_err *err)
+{
+    uint8_t state[2 * sizeof(int64_t)];
+    int64_t expires_s, static_expires_s, writetime_us;
+    if (model_table_has_counters(row->binding->table))
+        return put_counter_values(row, table, out, err);
+    if (!vtabi_get_row_times(row->live.row, &expires_s, &writetime_us) ||
+        !vtabi_get_row_times(row->live.static_row, &static_expires_s, &writetime_us))
+        return fail_corrupt(row, "row", err);
+    base_put_be64(state, (uint64_t)expires_s);
+    base_put_be64(state + sizeof(int64_t), (uint64_t)static_expires_s);
+    return base_buf_put(out, state, sizeof state);
+}

@@ -1,0 +1,659 @@
+/* Declares a table's columns to SQLite, applies and stores the definition that its CQL table keeps
+ * (docs/decisions/0084), and keeps the shadow table of the attach form. vtab/definition/ parses
+ * definitions.
+ *
+ * NOT NULL and DEFAULT are not declared. SQLite enforces neither for a virtual table, but it would
+ * take `x IS NULL` to be false, although CQL and expiry can leave such a column NULL. */
+#include "model/schema/sql_definition.h"
+#include "node/query/create_table.h"
+#include "vtab/sqlite/collation.h"
+#include "vtab/table/table.h"
+
+#include <stdio.h>
+
+/* Reconciling the definition with the schema. */
+
+bool vtabi_can_be_sql_key(const struct model_table *schema, const struct model_column *column)
+{
+    return column && column->kind == MODEL_COLUMN_PARTITION_KEY &&
+           schema->partition_key_count + schema->clustering_count == 1 &&
+           !model_table_has_counters(schema) && vtabi_can_identify_row(column->type);
+}
+
+bool vtabi_is_declared_as(const struct vtabi_declared_column *declared,
+                          const struct model_type *type)
+{
+    if (declared->format == VTABI_FORMAT_DATETIME)
+        return type->kind == MODEL_TYPE_TIMESTAMP;
+    return strcmp(declared->sql_type, vtabi_sql_type(type)) == 0 &&
+           strcmp(declared->collation, vtabi_collation_name(type)) == 0;
+}
+
+/* Returns the declaration for a column of the schema. If `definition` lists the column, it supplies
+ * the properties that fit the schema. If `keeps_type` is set, a listed type is kept although the
+ * column has another scalar type. The result borrows from `column` and `definition`. */
+static struct vtabi_declared_column describe_column(const struct model_table *schema,
+                                                    const struct model_column *column,
+                                                    const struct vtabi_definition *definition,
+                                                    bool keeps_type)
+{
+    const size_t key_position = vtabi_get_key_position(schema, column);
+    const struct vtabi_declared_column *listed =
+        vtabi_definition_find_column(definition, column->name, key_position);
+    struct vtabi_declared_column declared = listed ? *listed : (struct vtabi_declared_column){0};
+    if (!base_slice_equal(declared.name, column->name))
+        declared.written_name.len = 0;
+    declared.name = column->name;
+    declared.key_position = key_position;
+    /* A definition is parsed without the user types, so only its scalar types are certain. */
+    if (!listed || !(vtabi_is_declared_as(listed, column->type) ||
+                     (keeps_type && column->type->kind < MODEL_TYPE_LIST))) {
+        declared.sql_type = vtabi_sql_type(column->type);
+        declared.collation = vtabi_collation_name(column->type);
+        declared.written_type.len = declared.source_type.len = 0;
+        declared.format = VTABI_FORMAT_STANDARD;
+    }
+    declared.is_sql_key &= vtabi_can_be_sql_key(schema, column);
+    return declared;
+}
+
+/* The stored definition. */
+
+int vtabi_check_definition(const struct vtabi_table *table,
+                           const struct vtabi_definition *definition,
+                           const struct model_schema *schema, const struct model_table *found,
+                           struct base_err *err)
+{
+    const struct node_definition cql = {.columns = definition->columns, .with = definition->with};
+    struct vtabi_definition stored;
+    struct base_arena arena;
+    base_arena_init(&arena);
+    int rc = vtabi_definition_parse_stored(&arena, found, &stored, err);
+    unsigned ignored = 0;
+    if (stored.column_count)
+        ignored = NODE_IGNORE_COLUMN_NAMES |
+                  (base_slice_equal(stored.with, definition->with) ? NODE_IGNORE_OPTIONS : 0);
+    if (rc == BASE_OK)
+        rc = node_compare_table(table->link->session, schema, found, &cql, ignored, err);
+    if (rc == BASE_OK && stored.column_count)
+        rc = vtabi_definition_compare(definition, &stored, found, err);
+    base_arena_fini(&arena);
+    return rc;
+}
+
+int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding *binding,
+                           struct base_err *err)
+{
+    struct vtabi_definition stored;
+    base_arena_reset(&table->constraint_arena);
+    const int rc =
+        vtabi_definition_parse_stored(&table->constraint_arena, binding->table, &stored, err);
+    table->rejects_duplicates =
+        stored.rejects_duplicates && !model_table_has_counters(binding->table);
+    table->has_not_null = false;
+    for (int i = 0; i < table->column_count; i++) {
+        const struct model_column *column = binding->columns[i];
+        const struct vtabi_declared_column *listed =
+            column ? vtabi_definition_find_column(&stored, column->name,
+                                                  vtabi_get_key_position(binding->table, column))
+                   : NULL;
+        table->declared[i].is_not_null = listed && listed->is_not_null;
+        table->declared[i].default_value =
+            listed ? listed->default_value : (struct vtabi_default){0};
+        table->has_not_null |= table->declared[i].is_not_null;
+    }
+    return rc;
+}
+
+bool vtabi_store_definition(struct vtabi_table *table)
+{
+    const struct base_slice text = table->definition_to_store;
+    struct base_err err = {0};
+    /* A schema change could disturb the transaction or a running scan. */
+    if (table->link->joined_count || table->link->cursor_count)
+        return false;
+    table->definition_to_store.len = 0;
+    if (vtabi_table_bind_for_plan(table, &err) != BASE_OK ||
+        model_table_get_sql_definition(table->binding->table).len ||
+        vtabi_check_writable(table->link, NULL) != BASE_OK)
+        return false;
+    const int rc = node_store_definition(table->link->session, table->binding->table, text, &err);
+    if (rc != BASE_OK)
+        sqlite3_log(SQLITE_WARNING,
+                    "ringlet: the constraints and declared types of %s apply only to this "
+                    "database, because its definition was not stored: %s",
+                    table->name, base_err_message(&err, rc));
+    return rc == BASE_OK;
+}
+
+void vtabi_store_definitions(const struct vtabi_link *link, const char *schema)
+{
+    /* This statement makes SQLite connect the tables that the application does not use. */
+    (void)!vtabi_exec(link->host->db, NULL,
+                      "SELECT count(*) FROM \"%w\".sqlite_schema s, pragma_table_info(s.name, %Q) "
+                      "WHERE s.rootpage = 0 AND instr(lower(s.sql), 'ringlet(')",
+                      schema, schema);
+    for (struct vtabi_table *table = link->host->tables; table; table = table->next)
+        if (table->definition_to_store.len && table->link == link && table->may_use_link)
+            vtabi_store_definition(table);
+}
+
+/* The declaration. */
+
+/* Appends `name`, prefixed with "ringlet_" as often as needed to differ from every user column. */
+static int put_unique_name(const struct vtabi_declared_column *columns, int count, const char *name,
+                           struct base_buf *out)
+{
+    size_t start = out->len, name_len = strlen(name);
+    int rc = BASE_OK;
+    for (bool taken = true; rc == BASE_OK && taken;) {
+        struct base_slice free_name;
+        taken = false;
+        rc = base_buf_put(out, name, name_len);
+        free_name = base_slice(out->data + start, out->len - start);
+        for (int i = 0; rc == BASE_OK && i < count && !taken; i++)
+            taken = base_slice_equal_nocase(vtabi_get_sql_name(&columns[i]), free_name);
+        if (taken) {
+            out->len -= name_len;
+            rc = base_buf_put(out, "ringlet_", 8);
+        }
+    }
+    return rc;
+}
+
+const char *const vtabi_hidden_names[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES] = {
+    [VTABI_ALLOW_FILTERING] = {"ringlet_allow_filtering", "allow_filtering"},
+    [VTABI_CONSISTENCY] = {"ringlet_consistency", "consistency"},
+    [VTABI_TTL] = {"ringlet_ttl", "ttl"},
+    [VTABI_WRITETIME] = {"ringlet_writetime", "writetime"},
+};
+
+/* Returns true if a user column has this name in SQL, ignoring case. */
+static bool has_column_named(const struct vtabi_declared_column *columns, int count,
+                             struct base_slice name)
+{
+    int i = 0;
+    while (i < count && !base_slice_equal_nocase(vtabi_get_sql_name(&columns[i]), name))
+        i++;
+    return i < count;
+}
+
+/* Returns true if the column must yield its name, because SQL ignores case and CQL does not. A name
+ * that the definition lists takes precedence, and otherwise the earlier column does. */
+static bool needs_alias(const struct vtabi_declared_column *columns, int count, int index)
+{
+    for (int i = 0; i < count && !columns[index].written_name.len; i++)
+        if ((i < index || columns[i].written_name.len) &&
+            base_slice_equal_nocase(vtabi_get_sql_name(&columns[i]), columns[index].name))
+            return true;
+    return false;
+}
+
+/* Gives a column the first unused SQL name from NAME_2 to NAME_9. */
+static int assign_alias(struct vtabi_table *table, struct vtabi_declared_column *columns, int count,
+                        int index, struct base_err *err)
+{
+    const struct base_slice name = columns[index].name;
+    uint8_t *text = base_arena_zalloc(&table->arena, name.len + sizeof "_2");
+    if (!text)
+        return base_err_no_memory(err, NULL);
+    const struct base_slice alias = base_slice(text, name.len + 2);
+    memcpy(text, name.data, name.len);
+    text[name.len] = '_';
+    for (uint8_t digit = '2'; digit <= '9'; digit++) {
+        text[name.len + 1] = digit;
+        if (!has_column_named(columns, count, alias)) {
+            columns[index].written_name = alias;
+            return BASE_OK;
+        }
+    }
+    return base_err_set(err, BASE_E_INVALID,
+                        "cannot declare table %s: too many columns differ from %.*s only in case, "
+                        "which SQL ignores; drop or rename some with ringlet_cql('ALTER TABLE …')",
+                        table->name, BASE_SLICE_ARG(name));
+}
+
+/* Appends the hidden columns to the declaration, numbering them from *next and advancing it. */
+static int declare_hidden_columns(struct vtabi_table *table,
+                                  const struct vtabi_declared_column *columns, int count, int *next,
+                                  struct base_buf *sql)
+{
+    int rc = BASE_OK;
+    for (int i = 0; rc == BASE_OK && i < VTABI_HIDDEN_KINDS; i++) {
+        const char *long_name = vtabi_hidden_names[i][0], *short_name = vtabi_hidden_names[i][1];
+        rc = put_unique_name(columns, count, long_name, sql);
+        if (rc == BASE_OK)
+            rc = base_buf_printf(sql, " HIDDEN, ");
+        table->hidden[i][0] = (*next)++;
+        table->hidden[i][1] = -1;
+        if (table->long_names_only ||
+            has_column_named(columns, count, base_slice_str(short_name)) || rc != BASE_OK)
+            continue;
+        rc = base_buf_printf(sql, "%s HIDDEN, ", short_name);
+        table->hidden[i][1] = (*next)++;
+    }
+    return rc;
+}
+
+/* Sets table->allow_filtering_name, the name of the allow_filtering column that error messages
+ * use. */
+static int set_allow_filtering_name(struct vtabi_table *table,
+                                    const struct vtabi_declared_column *columns, int count,
+                                    struct base_err *err)
+{
+    struct base_buf name;
+    base_buf_init(&name, VTABI_BUF_MAX);
+    const bool has_short_name = table->hidden[VTABI_ALLOW_FILTERING][1] >= 0;
+    int rc = put_unique_name(columns, count,
+                             vtabi_hidden_names[VTABI_ALLOW_FILTERING][has_short_name], &name);
+    uint8_t *copy = rc == BASE_OK ? base_arena_alloc(&table->arena, name.len) : NULL;
+    if (copy) {
+        memcpy(copy, name.data, name.len);
+        table->allow_filtering_name = base_slice(copy, name.len);
+    }
+    base_buf_fini(&name);
+    return copy ? BASE_OK : base_err_no_memory(err, NULL);
+}
+
+static int declare_user_column(const struct vtabi_declared_column *column, struct base_buf *sql)
+{
+    const struct base_slice type =
+        column->written_type.len ? column->written_type : base_slice_str(column->sql_type);
+    const int rc = model_put_quoted(sql, vtabi_get_sql_name(column));
+    /* The type is quoted, because SQLite's grammar allows only numbers in its parentheses. */
+    return rc == BASE_OK
+               ? base_buf_printf(sql, " \"%.*s\" COLLATE %s%s, ", BASE_SLICE_ARG(type),
+                                 column->collation, column->is_sql_key ? " PRIMARY KEY" : "")
+               : rc;
+}
+
+/* With more user columns than this, the hidden columns are declared first. The planner detects a
+ * use of allow_filtering in SQLite's colUsed mask, which has separate bits only for the first 63
+ * columns. */
+#define WIDE_COLUMNS (60 - VTABI_HIDDEN_KINDS * VTABI_HIDDEN_NAMES)
+
+int vtabi_declare_table(struct vtabi_table *table, struct vtabi_declared_column *columns, int count,
+                        struct base_err *err)
+{
+    for (int i = 0; i < count; i++) {
+        const int rc =
+            needs_alias(columns, count, i) ? assign_alias(table, columns, count, i, err) : BASE_OK;
+        if (rc != BASE_OK)
+            return rc;
+    }
+    struct base_buf sql;
+    bool wide = count > WIDE_COLUMNS;
+    int next = 0;
+    base_buf_init(&sql, VTABI_BUF_MAX);
+    int rc = base_buf_printf(&sql, "CREATE TABLE x(");
+    if (rc == BASE_OK && wide)
+        rc = declare_hidden_columns(table, columns, count, &next, &sql);
+    table->column_count = count;
+    table->first_user_column = next;
+    next += count;
+    table->sql_key_column = -1;
+    for (int i = 0; rc == BASE_OK && i < count; i++) {
+        rc = declare_user_column(&columns[i], &sql);
+        table->has_not_null |= columns[i].is_not_null;
+        if (columns[i].is_sql_key)
+            table->sql_key_column = table->first_user_column + i;
+    }
+    if (rc == BASE_OK && !wide)
+        rc = declare_hidden_columns(table, columns, count, &next, &sql);
+    table->row_image_column = next++;
+    if (rc == BASE_OK)
+        rc = put_unique_name(columns, count, "ringlet_row_image", &sql);
+    if (rc == BASE_OK)
+        rc = base_buf_printf(&sql, " BLOB HIDDEN, ");
+    /* A table without a key of one column gets a primary key that is text, because hosts such as
+     * Datasette put it in their links and cannot convert it back to a blob. */
+    table->hex_key_column = table->sql_key_column < 0 ? next++ : -1;
+    if (rc == BASE_OK && table->hex_key_column >= 0)
+        rc = put_unique_name(columns, count, "ringlet_key_hex", &sql);
+    if (rc == BASE_OK && table->hex_key_column >= 0)
+        rc = base_buf_printf(&sql, " TEXT HIDDEN PRIMARY KEY, ");
+    table->row_key_column = next;
+    if (rc == BASE_OK)
+        rc = put_unique_name(columns, count, "ringlet_key", &sql);
+    if (rc == BASE_OK)
+        rc = base_buf_printf(&sql, " BLOB HIDDEN) WITHOUT ROWID%c", 0);
+    if (rc == BASE_OK && sqlite3_declare_vtab(table->host->db, (const char *)sql.data) != SQLITE_OK)
+        rc = base_err_set(err, BASE_E_INVALID, "%s", sqlite3_errmsg(table->host->db));
+    else if (rc != BASE_OK)
+        rc = base_err_set(err, rc, "cannot build the table declaration: %s", base_err_describe(rc));
+    base_buf_fini(&sql);
+    return rc == BASE_OK ? set_allow_filtering_name(table, columns, count, err) : rc;
+}
+
+/* The shadow table NAME_columns, which records the declared columns of a table that was created in
+ * the attach form, ringlet(keyspace.table), in a database file. It lets xConnect declare the table
+ * when the store or the cluster is not available.
+ *
+ * Invariants:
+ *  1. A table counts as the shadow table only if its CREATE statement is the one that
+ *     vtabi_shadow_create writes. Any other object of that name is the user's and is never read,
+ *     changed or dropped.
+ *  2. The module has no xShadowName. That method sees only the suffix, so SQLite would also treat a
+ *     user's NAME_columns beside a table in the definition form as ours and, in defensive mode,
+ *     refuse to create or write it. The rows are therefore untrusted: they are validated here, and
+ *     vtabi_table_bind compares the declaration with the real schema before any row is read.
+ *  3. The `type` of a TEXT column includes its collation ("TEXT COLLATE ringlet_decimal"). Release
+ *     0.2.0 wrote a bare "TEXT", and reads every type that it does not know as TEXT.
+ *  4. If the stored definition lists the column, its `type` is a definition of that column alone,
+ *     which starts with its quoted name. Constraints are not recorded, because a write needs the
+ *     store anyway. */
+
+#define SHADOW_DEFINITION "(position INTEGER PRIMARY KEY, name TEXT NOT NULL, type TEXT NOT NULL)"
+#define TEXT_COLLATE "TEXT COLLATE "
+#define COLUMNS_MAX 32767 /* the hard limit of SQLite */
+
+/* What has the name NAME_columns: nothing, our shadow table, or an object of the user. */
+enum occupant { OCCUPANT_NONE, OCCUPANT_SHADOW, OCCUPANT_USER };
+
+/* Returns true if the table should have a shadow table. */
+static bool needs_shadow_table(const struct vtabi_table *table)
+{
+    const char *file = sqlite3_db_filename(table->host->db, table->schema);
+    return table->attached && file && file[0];
+}
+
+/* Determines what kind of object is named NAME_columns. Tables, views and indexes share one
+ * case-insensitive namespace; triggers have their own. */
+static int find_occupant(const struct vtabi_table *table, const char *name, enum occupant *out,
+                         struct base_err *err)
+{
+    sqlite3 *db = table->host->db;
+    sqlite3_stmt *statement;
+    *out = OCCUPANT_NONE;
+    int rc = vtabi_prepare(db, &statement, err,
+                           "SELECT type = 'table' AND sql = 'CREATE TABLE \"' || replace(name, "
+                           "'\"', '\"\"') || '\"" SHADOW_DEFINITION
+                           "' FROM \"%w\".sqlite_schema WHERE type <> 'trigger' AND name = "
+                           "'%q_columns' COLLATE NOCASE",
+                           table->schema, name);
+    if (rc != BASE_OK)
+        return rc;
+    if (sqlite3_step(statement) == SQLITE_ROW)
+        *out = sqlite3_column_int(statement, 0) ? OCCUPANT_SHADOW : OCCUPANT_USER;
+    return vtabi_finalize(db, statement, err);
+}
+
+static int fail_collision(const char *operation, const struct vtabi_table *table, const char *name,
+                          struct base_err *err)
+{
+    return base_err_set(err, BASE_E_EXISTS,
+                        "cannot %s table %s: the name %s_columns is needed for its shadow table, "
+                        "but another object in database %s has it; rename or drop that object",
+                        operation, table->name, name, table->schema);
+}
+
+/* Returns the `type` of a column, which the caller frees, or NULL if memory is exhausted. */
+static char *format_type(const struct vtabi_declared_column *column)
+{
+    const struct base_slice name = vtabi_get_sql_name(column);
+    if (column->source_type.len)
+        return sqlite3_mprintf("\"%.*w\" %.*s%s", BASE_SLICE_ARG(name),
+                               BASE_SLICE_ARG(column->source_type),
+                               column->is_sql_key ? " PRIMARY KEY" : "");
+    return strcmp(column->sql_type, "TEXT") == 0
+               ? sqlite3_mprintf(TEXT_COLLATE "%s", column->collation)
+               : sqlite3_mprintf("%s", column->sql_type);
+}
+
+int vtabi_shadow_create(const struct vtabi_table *table,
+                        const struct vtabi_declared_column *columns, int count,
+                        struct base_err *err)
+{
+    sqlite3 *db = table->host->db;
+    enum occupant occupant;
+    if (!needs_shadow_table(table))
+        return BASE_OK;
+    int rc = find_occupant(table, table->name, &occupant, err);
+    if (rc == BASE_OK && occupant != OCCUPANT_NONE)
+        rc = fail_collision("create", table, table->name, err);
+    if (rc == BASE_OK)
+        rc = vtabi_exec(db, err, "CREATE TABLE \"%w\".\"%w_columns\"" SHADOW_DEFINITION,
+                        table->schema, table->name);
+    const sqlite3_int64 last_rowid = sqlite3_last_insert_rowid(db);
+    for (int i = 0; rc == BASE_OK && i < count; i++) {
+        char *type = format_type(&columns[i]);
+        rc = type ? vtabi_exec(db, err, "INSERT INTO \"%w\".\"%w_columns\" VALUES(%d, '%.*q', %Q)",
+                               table->schema, table->name, i, BASE_SLICE_ARG(columns[i].name), type)
+                  : base_err_no_memory(err, NULL);
+        sqlite3_free(type);
+    }
+    sqlite3_set_last_insert_rowid(db, last_rowid);
+    return rc;
+}
+
+/* Sets the declaration of a column from its `type`, whatever that holds. Returns false if the text
+ * does not determine the collation. */
+static bool parse_type(struct base_arena *arena, const char *text,
+                       struct vtabi_declared_column *column)
+{
+    static const char *const types[] = {"INTEGER", "REAL", "BLOB"};
+    struct vtabi_definition definition;
+    if (text[0] == '"' &&
+        vtabi_definition_parse_columns(arena, base_slice_str(text), &definition, NULL) == BASE_OK) {
+        definition.declared->name = column->name;
+        definition.declared->key_position = 0;
+        *column = *definition.declared;
+        return true;
+    }
+    column->collation = "BINARY";
+    for (size_t i = 0; i < BASE_COUNT(types); i++) {
+        column->sql_type = types[i];
+        if (strcmp(text, types[i]) == 0)
+            return true;
+    }
+    column->sql_type = "TEXT";
+    if (strncmp(text, TEXT_COLLATE, strlen(TEXT_COLLATE)) != 0)
+        return false;
+    for (enum model_type_kind kind = 0; kind < MODEL_TYPE_LIST; kind++) {
+        const struct model_type *type = model_type_scalar(kind);
+        if (type && strcmp(text + strlen(TEXT_COLLATE), vtabi_collation_name(type)) == 0) {
+            column->collation = vtabi_collation_name(type);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Reads and validates the rows of the shadow table. */
+static int read_shadow_columns(struct vtabi_table *table, struct vtabi_shadow *out,
+                               struct base_err *err)
+{
+    sqlite3 *db = table->host->db;
+    sqlite3_stmt *statement;
+    int rc = vtabi_prepare(db, &statement, err,
+                           "SELECT name, type, (SELECT count(*) FROM \"%w\".\"%w_columns\") FROM "
+                           "\"%w\".\"%w_columns\" ORDER BY position",
+                           table->schema, table->name, table->schema, table->name);
+    if (rc != BASE_OK)
+        return rc;
+    sqlite3_int64 total = 0;
+    while (rc == BASE_OK && sqlite3_step(statement) == SQLITE_ROW) {
+        const char *name = (const char *)sqlite3_column_text(statement, 0);
+        const char *type = (const char *)sqlite3_column_text(statement, 1);
+        if (!out->columns) {
+            total = sqlite3_column_int64(statement, 2);
+            if (total > 0 && total <= COLUMNS_MAX)
+                out->columns =
+                    base_arena_zalloc(&table->arena, (size_t)total * sizeof *out->columns);
+        }
+        if (!name || !type || total > COLUMNS_MAX || out->count >= total) {
+            rc = base_err_set(err, BASE_E_CORRUPT, "shadow table %s_columns is corrupt",
+                              table->name);
+        } else if (!out->columns || base_arena_copy(&table->arena, base_slice_str(name),
+                                                    &out->columns[out->count].name) != BASE_OK) {
+            rc = base_err_no_memory(err, NULL);
+        } else {
+            out->lacks_collations |= !parse_type(&table->arena, type, &out->columns[out->count]);
+            out->has_definition |= out->columns[out->count++].source_type.len > 0;
+        }
+    }
+    if (rc == BASE_OK)
+        return vtabi_finalize(db, statement, err);
+    sqlite3_finalize(statement);
+    return rc;
+}
+
+int vtabi_shadow_read(struct vtabi_table *table, struct vtabi_shadow *out, struct base_err *err)
+{
+    enum occupant occupant = OCCUPANT_NONE;
+    *out = (struct vtabi_shadow){0};
+    int rc =
+        needs_shadow_table(table) ? find_occupant(table, table->name, &occupant, err) : BASE_OK;
+    if (rc == BASE_OK && occupant == OCCUPANT_SHADOW)
+        rc = read_shadow_columns(table, out, err);
+    if (rc != BASE_OK)
+        *out = (struct vtabi_shadow){0};
+    return rc;
+}
+
+int vtabi_shadow_rename(const struct vtabi_table *table, const char *name, struct base_err *err)
+{
+    enum occupant before, after;
+    if (!needs_shadow_table(table))
+        return BASE_OK;
+    int rc = find_occupant(table, table->name, &before, err);
+    if (rc == BASE_OK)
+        rc = find_occupant(table, name, &after, err);
+    if (rc != BASE_OK)
+        return rc;
+    if (before == OCCUPANT_USER || after != OCCUPANT_NONE)
+        return fail_collision("rename", table, before == OCCUPANT_USER ? table->name : name, err);
+    if (before == OCCUPANT_NONE)
+        return BASE_OK;
+    return vtabi_exec(table->host->db, err,
+                      "ALTER TABLE \"%w\".\"%w_columns\" RENAME TO \"%w_columns\"", table->schema,
+                      table->name, name);
+}
+
+int vtabi_shadow_drop(const struct vtabi_table *table, struct base_err *err)
+{
+    enum occupant occupant = OCCUPANT_NONE;
+    int rc =
+        needs_shadow_table(table) ? find_occupant(table, table->name, &occupant, err) : BASE_OK;
+    if (rc != BASE_OK || occupant == OCCUPANT_NONE)
+        return rc;
+    if (occupant == OCCUPANT_USER)
+        return fail_collision("drop", table, table->name, err);
+    return vtabi_exec(table->host->db, err, "DROP TABLE \"%w\".\"%w_columns\"", table->schema,
+                      table->name);
+}
+
+/* The columns and their order. */
+
+/* Orders columns of one table as DESCRIBE does: by kind, with multi-cell columns last in each.
+ * Their addresses give the remaining order, because model_table.columns is sorted. */
+static int compare_as_described(const void *a, const void *b)
+{
+    const struct model_column *x = *(const struct model_column *const *)a;
+    const struct model_column *y = *(const struct model_column *const *)b;
+    if (x->kind == y->kind && model_type_is_multicell(x->type) != model_type_is_multicell(y->type))
+        return model_type_is_multicell(x->type) ? 1 : -1;
+    return (x > y) - (x < y);
+}
+
+/* Returns the columns in their default order, or NULL if memory is exhausted. The order is that of
+ * their ids, except for a table without a stored definition over cassandra://, whose ids depend on
+ * the schemas that this process has seen. */
+static const struct model_column **sort_columns(struct vtabi_table *table,
+                                                const struct model_table *found)
+{
+    const struct model_column **sorted =
+        base_arena_alloc(&table->arena, found->column_count * sizeof *sorted);
+    if (!sorted)
+        return NULL;
+    for (size_t i = 0; i < found->column_count; i++)
+        sorted[i] = &found->columns[found->columns_by_id[i]];
+    if (node_is_foreign(table->link->node) && !model_table_get_sql_definition(found).len)
+        qsort(sorted, found->column_count, sizeof *sorted, compare_as_described);
+    return sorted;
+}
+
+/* Returns the place of the column among the recorded ones, or -1. */
+static int find_recorded(const struct vtabi_shadow *recorded,
+                         const struct vtabi_declared_column *column)
+{
+    int by_name = -1;
+    for (int i = 0; i < recorded->count; i++) {
+        if (column->key_position && column->key_position == recorded->columns[i].key_position)
+            return i;
+        if (!recorded->columns[i].key_position &&
+            base_slice_equal(column->name, recorded->columns[i].name))
+            by_name = i;
+    }
+    return by_name;
+}
+
+/* Sorts the columns into their recorded order, followed by those that were added. The default order
+ * is not enough, because Apache Cassandra lists columns by name. A shadow table does not identify a
+ * key column that has been renamed, so that column stays behind its predecessor. */
+static int order_as_recorded(struct vtabi_table *table, const struct vtabi_shadow *recorded,
+                             struct vtabi_declared_column *columns, int count)
+{
+    int *places = base_arena_alloc(&table->arena, (size_t)count * sizeof *places);
+    if (!places)
+        return BASE_E_NOMEM;
+    for (int i = 0, previous = -1; i < count; i++) {
+        const struct vtabi_declared_column column = columns[i];
+        int place = find_recorded(recorded, &column), at = i;
+        if (place < 0)
+            place = column.key_position ? previous : recorded->count;
+        for (; at > 0 && places[at - 1] > place; at--) {
+            places[at] = places[at - 1];
+            columns[at] = columns[at - 1];
+        }
+        places[at] = previous = place;
+        columns[at] = column;
+    }
+    return BASE_OK;
+}
+
+/* Returns true if the recorded primary key has other columns than that of `found`. A key column
+ * that `found` lacks may have been renamed. */
+static bool is_other_key(const struct vtabi_shadow *recorded, const struct model_table *found)
+{
+    size_t key_count = 0;
+    bool has_moved_column = false;
+    for (int i = 0; i < recorded->count; i++) {
+        const struct model_column *column = model_table_column(found, recorded->columns[i].name);
+        const bool was_key = recorded->columns[i].key_position > 0;
+        key_count += was_key;
+        has_moved_column |= column && was_key != (column->kind == MODEL_COLUMN_PARTITION_KEY ||
+                                                  column->kind == MODEL_COLUMN_CLUSTERING);
+    }
+    return key_count > 0 &&
+           (has_moved_column || key_count != found->partition_key_count + found->clustering_count);
+}
+
+struct vtabi_declared_column *vtabi_list_columns(struct vtabi_table *table,
+                                                 const struct model_table *found,
+                                                 struct vtabi_definition definition,
+                                                 const struct vtabi_shadow *recorded,
+                                                 bool may_be_replaced)
+{
+    const struct model_column **sorted = sort_columns(table, found);
+    struct vtabi_declared_column *columns =
+        base_arena_alloc(&table->arena, found->column_count * sizeof *columns);
+    if (!sorted || !columns)
+        return NULL;
+    /* The attach form uses the stored definition, unless its shadow table was made without one. Its
+     * declaration must not depend on whether the store is available. */
+    if (table->attached && (!recorded->count || recorded->has_definition) &&
+        vtabi_definition_parse_stored(&table->arena, found, &definition, NULL) == BASE_E_NOMEM)
+        return NULL;
+    if (definition.column_count)
+        table->definition_declared = definition.arguments;
+    table->has_other_key = may_be_replaced && is_other_key(recorded, found);
+    for (size_t i = 0; i < found->column_count; i++) {
+        columns[i] = describe_column(found, sorted[i], &definition, may_be_replaced);
+        if (base_arena_copy(&table->arena, sorted[i]->name, &columns[i].name) != BASE_OK)
+            return NULL;
+    }
+    return order_as_recorded(table, recorded, columns, (int)found->column_count) == BASE_OK
+               ? columns
+               : NULL;
+}

@@ -1,0 +1,592 @@
+/* SQL transactions. All tables of a link share one transaction of its session.
+ *
+ * A link is a data directory or cluster as one SQLite connection uses it. A table "joins" when it
+ * becomes a participant of the transaction. The session buffers the transaction's writes as one
+ * batch. It also records reads of transactional tables, to validate them at COMMIT.
+ *
+ * The code relies on these facts about SQLite, which tests/sql/cases/transactions.sql and
+ * late_busy.sql demonstrate:
+ * 1. xSync may fail but xCommit may not, so the batch is applied at the last xSync. SQLite waits
+ *    for the readers of its own files only afterwards, so xSync does that first.
+ * 2. If a COMMIT fails with SQLITE_BUSY, the next COMMIT calls xSync again for every table. A new
+ *    round of counting therefore starts when a table that was already counted is synced again.
+ *    Applying the batch a second time does nothing.
+ * 3. A newly created table takes part without xBegin, and receives no xRollbackTo until it has
+ *    received an xSavepoint.
+ * 4. A savepoint is announced to each table separately, when it is opened or when the table joins,
+ *    and a joining table is notified only of the innermost one. A level at or below a known one
+ *    must not be set again. xRollbackTo may name a level that was never announced; the session then
+ *    undoes everything since the next lower savepoint.
+ * 5. No table is notified of a read-only transaction, but its recorded reads must be discarded when
+ *    it ends. A marker detects that: a lock on a private database, which SQLite releases at the end
+ *    (vtab/sqlite/boundary.h). */
+#include "vtab/table/table.h"
+
+#include <unistd.h>
+
+#include "model/schema/schema.h"
+#include "vtab/sqlite/statement.h"
+
+/* Discards the reads that the session has recorded for validation. */
+static void discard_reads(struct vtabi_link *link)
+{
+    if (link->session && !node_is_forked(link->node))
+        node_txn_discard_reads(link->session);
+    link->recorded_scope = NODE_READS_SEPARATE;
+}
+
+void vtabi_txn_end_statement(struct vtabi_link *link)
+{
+    if (link->recorded_scope == NODE_READS_STATEMENT && !link->joined_count)
+        discard_reads(link);
+}
+
+/* Discards the reads of a read-only transaction if it has ended since they were made. */
+static void discard_ended_reads(struct vtabi_host *host)
+{
+    if (!host->marker.is_set ||
+        (!sqlite3_get_autocommit(host->db) && !vtabi_txn_marker_has_ended(&host->marker, host->db)))
+        return;
+    host->marker.is_set = false;
+    for (struct vtabi_link *link = host->links; link; link = link->next)
+        if (!link->joined_count)
+            discard_reads(link);
+}
+
+bool vtabi_txn_has_reads(struct vtabi_link *link)
+{
+    discard_ended_reads(link->host);
+    return link->recorded_scope >= NODE_READS_TRANSACTION;
+}
+
+int vtabi_txn_check_unread(const struct vtabi_table *table, struct base_err *err)
+{
+    discard_ended_reads(table->host);
+    if (!node_txn_has_read(table->link->session, table->binding->table->id))
+        return BASE_OK;
+    return base_err_set(err, BASE_E_CONFLICT,
+                        "%s was restored or created again after this transaction had read it: "
+                        "ROLLBACK, and run the transaction again",
+                        table->name);
+}
+
+/* Returns INVALID if the transaction would span two stores while it uses transactional tables,
+ * because one commit cannot atomically validate reads in one store and write to another. The
+ * transaction is about to use a transactional table of `link` if `is_transactional` is set, and
+ * otherwise to write to `link`. */
+static int check_single_store(const struct vtabi_link *link, bool is_transactional,
+                              struct base_err *err)
+{
+    for (const struct vtabi_link *other = link->host->links; other; other = other->next) {
+        const bool is_used = other->joined_count || other->recorded_scope >= NODE_READS_TRANSACTION;
+        if (other != link &&
+            (is_transactional ? is_used : other->recorded_scope == NODE_READS_TRANSACTION))
+            return base_err_set(err, BASE_E_INVALID,
+                                "a transaction that uses transactional tables cannot span both %s "
+                                "and %s: split it, or if they are the same cluster, spell its "
+                                "address the same way",
+                                other->dir, link->dir);
+    }
+    return BASE_OK;
+}
+
+/* Returns INVALID if the open transaction has written the same CQL table through another URL of the
+ * cluster. Each URL has its own link, which buffers its own writes, so this table would not see
+ * them. */
+int vtabi_txn_check_cluster_alias(const struct vtabi_table *table, struct base_err *err)
+{
+    if (!table->link->location || sqlite3_get_autocommit(table->host->db))
+        return BASE_OK;
+    for (const struct vtabi_table *other = table->host->tables; other; other = other->next)
+        if (other->wrote && other->link != table->link && other->link->location && other->binding &&
+            base_uuid_equal(other->binding->table->id, table->binding->table->id))
+            return base_err_set(err, BASE_E_INVALID,
+                                "%s: the transaction has written this table through %s: commit "
+                                "first, or spell the cluster's address the same way",
+                                table->name, other->link->dir);
+    return BASE_OK;
+}
+
+int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
+{
+    struct vtabi_link *link = table->link;
+    if (table->joined)
+        return BASE_OK;
+    vtabi_txn_end_statement(link);
+    int rc = check_single_store(link, vtabi_txn_has_reads(link), err);
+    if (rc == BASE_OK)
+        rc = node_txn_begin(link->session, err);
+    if (rc != BASE_OK)
+        return rc;
+    if (link->joined_count++ == 0) {
+        link->synced_count = 0;
+        link->sync_round = 1;
+        link->savepoint_count = 0;
+        link->has_updated = link->has_cql_write = link->has_guarded_insert = false;
+        node_txn_set_read_scope(link->session, sqlite3_get_autocommit(link->host->db)
+                                                   ? NODE_READS_SEPARATE
+                                                   : NODE_READS_TRANSACTION);
+    }
+    table->joined = true;
+    table->wrote = false;
+    table->sync_round = 0;
+    return BASE_OK;
+}
+
+void vtabi_txn_leave(struct vtabi_table *table)
+{
+    struct vtabi_link *link = table->link;
+    if (!table->joined)
+        return;
+    BASE_ASSERT(link && link->joined_count > 0);
+    table->joined = false;
+    table->wrote = false;
+    if (table->sync_round == link->sync_round && link->synced_count)
+        link->synced_count--;
+    if (--link->joined_count == 0 && link->session && !node_is_forked(link->node)) {
+        node_txn_end(link->session);
+        link->recorded_scope = NODE_READS_SEPARATE;
+    }
+}
+
+static bool is_enlisted(const struct vtabi_link *link)
+{
+    return link->participant && link->participant->joined;
+}
+
+static int join_participant(struct vtabi_link *link, struct base_err *err)
+{
+    if (!link->participant) {
+        link->participant = sqlite3_malloc64(sizeof *link->participant);
+        if (!link->participant)
+            return base_err_no_memory(err, NULL);
+        *link->participant = (struct vtabi_table){.host = link->host, .link = link};
+    }
+    return vtabi_txn_join(link->participant, err);
+}
+
+/* An INSERT of no rows brings the internal table ringlet_enlist into SQLite's transaction. That
+ * table passes SQLite's calls on to the participant of every enlisted link. */
+int vtabi_txn_enlist(struct vtabi_link *link, struct base_err *err)
+{
+    for (const struct vtabi_link *other = link->host->links; other; other = other->next)
+        if (is_enlisted(other))
+            return join_participant(link, err);
+    link->host->enlisting_link = link;
+    int rc = vtabi_exec(link->host->db, err, "INSERT INTO main.ringlet_enlist SELECT 0 WHERE 0");
+    link->host->enlisting_link = NULL;
+    if (rc == BASE_OK && !is_enlisted(link))
+        rc = base_err_set(
+            err, BASE_E_EXISTS,
+            "a table named ringlet_enlist hides Ringlet's internal table of that name; rename it");
+    return rc == BASE_OK ? rc : base_err_wrap(err, rc, "join the SQL transaction");
+}
+
+/* A cluster commits guarded inserts one by one, before the other writes. If the transaction then
+ * lost a conflict, they would remain, so it would not be serializable. */
+static int refuse_guards_with_transactional(struct base_err *err)
+{
+    return base_err_set(
+        err, BASE_E_INVALID,
+        "a transaction that uses a transactional table cannot also insert into an "
+        "ordinary table with ON CONFLICT ABORT, or in a cluster with OR IGNORE; give that table "
+        "transactional_mode='full', or commit in between");
+}
+
+int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table,
+                                         enum node_insert_scope *scope, struct base_err *err)
+{
+    struct vtabi_link *link = table->link;
+    sqlite3 *db = table->host->db;
+    *scope = NODE_INSERT_GUARDED;
+    if (sqlite3_get_autocommit(db)) {
+        if (!link->has_updated && vtabi_is_single_row_insert(db, table->schema, table->name))
+            *scope = NODE_INSERT_ONLY_ROW;
+    } else if (table->binding->table->options.transactional ||
+               (!table->rejects_duplicates &&
+                (node_is_standalone(link->node) || table->host->last_write_wins))) {
+        *scope = NODE_INSERT_UNGUARDED;
+    } else if (vtabi_txn_has_reads(link)) {
+        return refuse_guards_with_transactional(err);
+    } else {
+        link->has_guarded_insert = true;
+    }
+    return BASE_OK;
+}
+
+/* Ensures that the end of the explicit transaction, which the link has not joined, is noticed. */
+static void watch_for_end(struct vtabi_link *link)
+{
+    struct vtabi_host *host = link->host;
+    /* After BEGIN IMMEDIATE, SQLite locks every database, so a marker cannot tell this transaction
+     * from the next. Join instead. If that fails, an inexact marker is used. */
+    if (vtabi_txn_marker_is_ambiguous(host->db))
+        (void)!vtabi_txn_enlist(link, NULL);
+    if (!link->joined_count)
+        vtabi_txn_marker_set(&host->marker, host->db);
+}
+
+/* The session calls this before it reads or, if `writes` is set, writes a transactional table. It
+ * chooses which reads the session records for validation. An autocommit SELECT records only its
+ * lookups by whole primary key. An explicit transaction records all reads, so its end must be
+ * detected: by xCommit or xRollback if the link has joined, and otherwise by a marker (fact 5). */
+int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
+{
+    struct vtabi_link *link = arg;
+    struct vtabi_host *host = link->host;
+    const bool autocommit = sqlite3_get_autocommit(host->db);
+    discard_ended_reads(host);
+    if (autocommit && !link->joined_count) {
+        const bool is_lookup = link->is_looking_up_rows;
+        link->recorded_scope = is_lookup ? NODE_READS_STATEMENT : link->recorded_scope;
+        node_txn_set_read_scope(link->session,
+                                is_lookup ? NODE_READS_STATEMENT : NODE_READS_SEPARATE);
+        return BASE_OK;
+    }
+    if (link->joined_count && link->has_guarded_insert)
+        return refuse_guards_with_transactional(err);
+    vtabi_txn_end_statement(link);
+    int rc = check_single_store(link, true, err);
+    if (rc == BASE_OK && !link->joined_count && writes)
+        rc = vtabi_txn_enlist(link, err); /* a write by ringlet_cql must wait for COMMIT */
+    if (rc != BASE_OK)
+        return rc;
+    if (!link->joined_count)
+        watch_for_end(link);
+    link->recorded_scope = link->joined_count || host->marker.is_exact ? NODE_READS_TRANSACTION
+                                                                       : NODE_READS_UNKNOWN_START;
+    node_txn_set_read_scope(link->session, autocommit ? NODE_READS_SEPARATE : link->recorded_scope);
+    return BASE_OK;
+}
+
+/* Returns true if a table that takes part in the transaction stands for `schema`, or for the base
+ * table of that view. */
+static bool is_written(const struct vtabi_link *link, const struct model_table *schema)
+{
+    const struct base_uuid id = schema->view ? schema->view->table_id : schema->id;
+    for (const struct vtabi_table *table = link->host->tables; table; table = table->next)
+        if (table->joined && table->link == link && table->binding &&
+            base_uuid_equal(table->binding->table->id, id))
+            return true;
+    return false;
+}
+
+/* SQLite calls xBegin for all tables that a statement and its triggers write before it reads any.
+ * An autocommit statement cannot be run again from here, so it locks what it reads from them. In an
+ * explicit transaction any read may be followed by a write. */
+static enum node_tracking choose_tracking(void *arg, const struct model_table *schema)
+{
+    struct vtabi_link *link = arg;
+    struct vtabi_host *host = link->host;
+    if (sqlite3_get_autocommit(host->db))
+        return link->joined_count && is_written(link, schema) ? NODE_TRACK_LOCKED : NODE_TRACK_NONE;
+    discard_ended_reads(host);
+    if (!link->joined_count && !host->marker.is_set)
+        watch_for_end(link);
+    return NODE_TRACK_RECORDED;
+}
+
+bool vtabi_txn_must_note_values(struct vtabi_link *link, const struct model_table *schema)
+{
+    return !node_is_standalone(link->node) && !link->host->last_write_wins &&
+           !schema->options.transactional && !schema->view && !model_table_has_counters(schema) &&
+           choose_tracking(link, schema) != NODE_TRACK_NONE;
+}
+
+static uint64_t get_busy_timeout_ns(void *arg)
+{
+    const struct vtabi_link *link = arg;
+    return (uint64_t)vtabi_get_busy_timeout_ms(link->host->db) * 1000000;
+}
+
+const struct node_tracker vtabi_txn_tracker = {choose_tracking, get_busy_timeout_ns};
+
+int vtabi_txn_prepare_cql_write(struct vtabi_link *link, struct base_err *err)
+{
+    const bool must_join = !link->joined_count && !sqlite3_get_autocommit(link->host->db);
+    const int rc = must_join ? vtabi_txn_enlist(link, err) : BASE_OK;
+    link->has_cql_write = true;
+    return rc;
+}
+
+/* Keeps the link in the transaction if `table`, which is about to be dropped, is its only
+ * participant and the session holds reads or ringlet_cql writes. SQLite sends no xSync to a dropped
+ * table, so they would otherwise never be committed. */
+int vtabi_txn_prepare_drop(const struct vtabi_table *table, struct base_err *err)
+{
+    struct vtabi_link *link = table->link;
+    if (!table->joined || link->joined_count > 1 ||
+        !(link->has_cql_write || vtabi_txn_has_reads(link)))
+        return BASE_OK;
+    return vtabi_txn_enlist(link, err);
+}
+
+int vtabi_txn_begin(sqlite3_vtab *vtab)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct base_err err = {0};
+    int rc = vtabi_table_bind(table, &err);
+    if (rc == BASE_OK)
+        rc = vtabi_txn_join(table, &err);
+    return vtabi_report_status(vtab, rc, &err);
+}
+
+int vtabi_txn_begin_created(sqlite3_vtab *vtab)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct base_err err = {0};
+    if (sqlite3_get_autocommit(table->host->db))
+        return SQLITE_OK;
+    /* SQLite sends a table that this transaction has created no xRollbackTo until it has had an
+     * xSavepoint (fact 3). An INSERT ... SELECT of no rows opens a statement savepoint, and so
+     * causes that call. */
+    return vtabi_report_status(
+        vtab,
+        vtabi_exec(table->host->db, &err, "INSERT INTO \"%w\".\"%w\"(\"%.*w\") SELECT NULL WHERE 0",
+                   table->schema, table->name, BASE_SLICE_ARG(table->columns[0])),
+        &err);
+}
+
+/* Takes the exclusive locks that SQLite is about to need for the files that the transaction has
+ * reserved in rollback-journal mode. Otherwise a reader could make the commit fail with SQLITE_BUSY
+ * after our writes have been applied. SQLite releases the locks when the transaction ends. */
+static int lock_database_files(void *db, struct base_err *err)
+{
+    const char *schema;
+    for (int i = 0; (schema = vtabi_get_schema_name(db, i)) != NULL; i++) {
+        sqlite3_file *file = NULL;
+        int lock = SQLITE_LOCK_NONE;
+        if (sqlite3_txn_state(db, schema) != SQLITE_TXN_WRITE ||
+            sqlite3_file_control(db, schema, SQLITE_FCNTL_LOCKSTATE, &lock) != SQLITE_OK ||
+            lock < SQLITE_LOCK_RESERVED ||
+            sqlite3_file_control(db, schema, SQLITE_FCNTL_FILE_POINTER, &file) != SQLITE_OK)
+            continue;
+        const int code = file->pMethods->xLock(file, SQLITE_LOCK_EXCLUSIVE);
+        if (code != SQLITE_OK)
+            return base_err_set(err, code == SQLITE_BUSY ? BASE_E_BUSY : BASE_E_IO, "%s",
+                                sqlite3_errstr(code));
+    }
+    return BASE_OK;
+}
+
+int vtabi_txn_sync(sqlite3_vtab *vtab)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct vtabi_link *link = table->link;
+    struct base_err err = {0};
+    if (!table->joined)
+        return SQLITE_OK;
+    if (table->sync_round == link->sync_round) { /* already counted, so COMMIT is being retried */
+        link->sync_round++;
+        link->synced_count = 0;
+    }
+    table->sync_round = link->sync_round;
+    if (++link->synced_count < link->joined_count)
+        return SQLITE_OK;
+    if (node_is_forked(link->node))
+        return vtabi_report_status(
+            vtab, base_err_set(&err, BASE_E_CLOSED, "this connection was opened before fork()"),
+            &err);
+    int rc = vtabi_owned_prepare_commit(link, &err);
+    if (rc == BASE_OK)
+        rc = vtabi_host_retry_while_busy(link->host, lock_database_files, link->host->db, &err);
+    if (rc == BASE_OK)
+        rc = node_txn_apply(link->session, &err);
+    return vtabi_report_status(vtab, rc, &err);
+}
+
+/* Removes the table from a transaction that has ended. The last table completes its DDL. */
+static void leave_ended_transaction(struct vtabi_table *table, bool is_committed)
+{
+    const bool is_last = table->joined && table->link->joined_count == 1;
+    vtabi_txn_leave(table);
+    if (is_last)
+        vtabi_owned_end_transaction(table->link, is_committed);
+}
+
+int vtabi_txn_commit(sqlite3_vtab *vtab)
+{
+    leave_ended_transaction((struct vtabi_table *)vtab, true);
+    return SQLITE_OK;
+}
+
+/* Implements xRollback. SQLite calls it for every table of the transaction. The first call undoes
+ * the writes of all of them, because a statement may read another table before that table's
+ * call. */
+int vtabi_txn_rollback(sqlite3_vtab *vtab)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct vtabi_link *link = table->link;
+    if (table->joined && link->session && !node_is_forked(link->node))
+        node_txn_end(link->session);
+    leave_ended_transaction(table, false);
+    return SQLITE_OK;
+}
+
+int vtabi_txn_savepoint(sqlite3_vtab *vtab, int level)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct vtabi_link *link = table->link;
+    struct base_err err = {0};
+    if (!table->joined || level < link->savepoint_count)
+        return SQLITE_OK;
+    int rc = node_txn_savepoint(link->session, level, &err);
+    if (rc == BASE_OK)
+        link->savepoint_count = level + 1;
+    return vtabi_report_status(vtab, rc, &err);
+}
+
+int vtabi_txn_release(sqlite3_vtab *vtab, int level)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct vtabi_link *link = table->link;
+    if (!table->joined)
+        return SQLITE_OK;
+    if (link->savepoint_count > level)
+        link->savepoint_count = level;
+    node_txn_savepoint_release(link->session, level);
+    return SQLITE_OK;
+}
+
+int vtabi_txn_rollback_to(sqlite3_vtab *vtab, int level)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct vtabi_link *link = table->link;
+    if (!table->joined)
+        return SQLITE_OK;
+    if (link->savepoint_count > level + 1)
+        link->savepoint_count = level + 1;
+    node_txn_rollback_to(link->session, level);
+    return SQLITE_OK;
+}
+
+/* ringlet_enlist: an empty eponymous table. A write to it joins host->enlisting_link to the
+ * transaction. A link's participant uses only the transaction fields of struct vtabi_table. */
+
+struct enlist_table {
+    sqlite3_vtab base; /* must be first */
+    struct vtabi_host *host;
+};
+
+static int enlist_connect(sqlite3 *db, void *host, int argc, const char *const *argv,
+                          sqlite3_vtab **out, char **message)
+{
+    (void)argc, (void)argv, (void)message;
+    int rc = sqlite3_declare_vtab(db, "CREATE TABLE x(unused)");
+    if (rc == SQLITE_OK)
+        rc = sqlite3_vtab_config(db, SQLITE_VTAB_DIRECTONLY);
+    struct enlist_table *table = rc == SQLITE_OK ? sqlite3_malloc64(sizeof *table) : NULL;
+    if (!table)
+        return rc == SQLITE_OK ? SQLITE_NOMEM : rc;
+    *table = (struct enlist_table){.host = host};
+    vtabi_host_acquire(host);
+    *out = &table->base;
+    return SQLITE_OK;
+}
+
+/* Calls `end`, or `mark` with `level`, for each enlisted link, until one call fails. */
+static int call_participants(sqlite3_vtab *vtab, int (*end)(sqlite3_vtab *),
+                             int (*mark)(sqlite3_vtab *, int), int level)
+{
+    const struct vtabi_host *host = ((struct enlist_table *)vtab)->host;
+    for (struct vtabi_link *link = host->links; link; link = link->next) {
+        if (!is_enlisted(link))
+            continue;
+        sqlite3_vtab *participant = &link->participant->base;
+        const int rc = end ? end(participant) : mark(participant, level);
+        if (rc != SQLITE_OK) {
+            sqlite3_free(vtab->zErrMsg);
+            vtab->zErrMsg = participant->zErrMsg;
+            participant->zErrMsg = NULL;
+            return rc;
+        }
+    }
+    return SQLITE_OK;
+}
+
+static int enlist_sync(sqlite3_vtab *vtab)
+{
+    return call_participants(vtab, vtabi_txn_sync, NULL, 0);
+}
+
+static int enlist_commit(sqlite3_vtab *vtab)
+{
+    return call_participants(vtab, vtabi_txn_commit, NULL, 0);
+}
+
+static int enlist_rollback(sqlite3_vtab *vtab)
+{
+    return call_participants(vtab, vtabi_txn_rollback, NULL, 0);
+}
+
+static int enlist_savepoint(sqlite3_vtab *vtab, int level)
+{
+    return call_participants(vtab, NULL, vtabi_txn_savepoint, level);
+}
+
+static int enlist_release(sqlite3_vtab *vtab, int level)
+{
+    return call_participants(vtab, NULL, vtabi_txn_release, level);
+}
+
+static int enlist_rollback_to(sqlite3_vtab *vtab, int level)
+{
+    return call_participants(vtab, NULL, vtabi_txn_rollback_to, level);
+}
+
+static int enlist_disconnect(sqlite3_vtab *vtab)
+{
+    (void)enlist_rollback(vtab);
+    vtabi_host_release(((struct enlist_table *)vtab)->host);
+    sqlite3_free(vtab);
+    return SQLITE_OK;
+}
+
+static int enlist_begin(sqlite3_vtab *vtab)
+{
+    struct vtabi_link *link = ((struct enlist_table *)vtab)->host->enlisting_link;
+    struct base_err err = {0};
+    int rc = link ? join_participant(link, &err)
+                  : base_err_set(&err, BASE_E_INVALID, "ringlet_enlist is for internal use only");
+    return vtabi_report_status(vtab, rc, &err);
+}
+
+static int enlist_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
+{
+    (void)vtab, (void)info;
+    return SQLITE_OK;
+}
+
+/* The statement in vtabi_txn_enlist() reads and changes no row, and no other is supported. */
+static int enlist_open(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
+{
+    (void)vtab, (void)out;
+    return SQLITE_MISUSE;
+}
+
+static int enlist_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int64 *rowid)
+{
+    (void)vtab, (void)argc, (void)argv, (void)rowid;
+    return SQLITE_MISUSE;
+}
+
+int vtabi_txn_register_enlist_table(struct vtabi_host *host)
+{
+    static const sqlite3_module module = {
+        .iVersion = 2,
+        .xConnect = enlist_connect,
+        .xBestIndex = enlist_best_index,
+        .xDisconnect = enlist_disconnect,
+        .xOpen = enlist_open,
+        .xUpdate = enlist_update,
+        .xBegin = enlist_begin,
+        .xSync = enlist_sync,
+        .xCommit = enlist_commit,
+        .xRollback = enlist_rollback,
+        .xSavepoint = enlist_savepoint,
+        .xRelease = enlist_release,
+        .xRollbackTo = enlist_rollback_to,
+    };
+    vtabi_host_acquire(host);
+    return sqlite3_create_module_v2(host->db, "ringlet_enlist", &module, host, vtabi_host_release);
+}

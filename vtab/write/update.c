@@ -1,0 +1,929 @@
+/* INSERT, UPDATE and DELETE (xUpdate). Each call writes one row as one mutation, or as two if the
+ * row's key changes.
+ *
+ * ringlet_key is the hidden column that holds a row's encoded partition key and clustering key. A
+ * row "moves" when an UPDATE changes its primary key.
+ *
+ * 1. Everything is converted and built before anything is written, so a row that fails has no
+ *    effect. This is necessary because SQLite opens no savepoint around single-row statements.
+ * 2. INSERT writes the row marker and the non-NULL values. UPDATE writes only the cells that SET
+ *    names, with the expiry time of the row that the scan found. An UPDATE that sets ttl reads the
+ *    row again and writes all of it. So does an UPDATE of the key, which also deletes the old row
+ *    (docs/decisions/0082).
+ * 3. UPDATE ... FROM is recognized by the new key argument, which a plain UPDATE leaves unchanged.
+ *    It needs the help of vtab/sqlite/update_from.h, and a savepoint of our own, because SQLite
+ *    opens none for it. If SQLite knows a user column as the primary key, a plain UPDATE of that
+ *    column looks the same, and the same treatment does it no harm.
+ * 4. Each row takes its own timestamp, in order, so that the last of two writes to one key wins. */
+#include "vtab/write/write.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/consistency.h"
+#include "model/row/mutation.h"
+#include "model/schema/schema.h"
+#include "model/type/key.h"
+#include "vtab/sqlite/statement.h"
+
+#define STATEMENT_SAVEPOINT (INT_MAX - 1) /* above all of SQLite's levels */
+
+static int fail_column(const struct vtabi_write *w, int column, const char *text)
+{
+    return base_err_set(w->err, BASE_E_INVALID, "%s.%.*s: %s", w->table->name,
+                        BASE_SLICE_ARG(vtabi_column_name(w->table, column)), text);
+}
+
+/* Marks the error as a constraint violation, to which a conflict clause such as OR IGNORE applies.
+ * `sqlite_rc` is SQLITE_CONSTRAINT or one of its extended codes. Returns `rc`. */
+static int fail_constraint(struct vtabi_write *w, int sqlite_rc, int rc)
+{
+    w->sqlite_rc = sqlite_rc;
+    return rc;
+}
+
+/* Returns a constraint error, with SQLite's message, if the statement would write NULL to a NOT
+ * NULL column. */
+static int check_not_null(struct vtabi_write *w)
+{
+    for (int i = 0; w->table->has_not_null && i < w->table->column_count; i++) {
+        const int column = i + w->table->first_user_column;
+        if (w->table->declared[i].is_not_null && w->binding->columns[i] &&
+            vtabi_is_assigned(w, column) && vtabi_is_new_value_null(w, column))
+            return fail_constraint(
+                w, SQLITE_CONSTRAINT_NOTNULL,
+                base_err_set(w->err, BASE_E_INVALID, "NOT NULL constraint failed: %s.%.*s",
+                             w->table->name, BASE_SLICE_ARG(vtabi_column_name(w->table, column))));
+    }
+    return BASE_OK;
+}
+
+/* Consistency levels. */
+
+static bool is_serial(int consistency)
+{
+    return consistency == BASE_CL_SERIAL || consistency == BASE_CL_LOCAL_SERIAL;
+}
+
+/* Returns true for INSERT OR IGNORE, OR FAIL and OR ROLLBACK, and for a plain INSERT if the primary
+ * key has ON CONFLICT ABORT. */
+static bool is_conditional_insert(const struct vtabi_write *w)
+{
+    return w->insert && w->conflict != SQLITE_REPLACE &&
+           (w->conflict != SQLITE_ABORT || w->table->rejects_duplicates);
+}
+
+/* Sets the write's consistency level from the value of the hidden column. */
+static int set_explicit_consistency(struct vtabi_write *w, sqlite3_value *value)
+{
+    const char *text = (const char *)sqlite3_value_text(value);
+    int code = text ? base_consistency_parse(base_slice_str(text)) : -1;
+    if (code < 0 || (is_serial(code) && !is_conditional_insert(w)))
+        return base_err_set(w->err, BASE_E_INVALID,
+                            "%s.consistency: '%s' is not a valid consistency level for writes",
+                            w->table->name, text ? text : "");
+    w->consistency = code;
+    return BASE_OK;
+}
+
+/* Chooses the write's consistency level. In order of precedence, it is the hidden column's value,
+ * the level of the scan that found the row (except for INSERT), or the connection's default. */
+static int set_consistency(struct vtabi_write *w)
+{
+    int scan = w->insert ? -1 : w->table->scan_consistency;
+    w->consistency = scan >= 0 ? scan : w->table->host->consistency;
+    w->local_serial = w->table->host->serial_consistency == BASE_CL_LOCAL_SERIAL;
+    sqlite3_value *value = vtabi_get_hidden_value(w, VTABI_CONSISTENCY);
+    const int rc = value && sqlite3_value_type(value) != SQLITE_NULL
+                       ? set_explicit_consistency(w, value)
+                       : BASE_OK;
+    /* A serial level chooses the Paxos quorum, and the row is committed to the same quorum. */
+    if (is_serial(w->consistency) && is_conditional_insert(w)) {
+        w->local_serial = w->consistency == BASE_CL_LOCAL_SERIAL;
+        w->consistency = w->local_serial ? BASE_CL_LOCAL_QUORUM : BASE_CL_QUORUM;
+    }
+    return rc;
+}
+
+/* Reading the existing row. */
+
+/* Reads the live row with this key, or the partition's static row if `ckey` is empty, and sets
+ * *found. Expiry is evaluated at `now_s`, or at the current time if that is 0. The caller must call
+ * close_probe_read() when it has finished with the row. */
+static int probe(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey,
+                 int64_t now_s, struct model_live_row *live, bool *found)
+{
+    struct vtabi_link *link = w->table->link;
+    struct model_read *cmd = &link->probe_cmd; /* the command and range must outlive this call */
+    link->probe_range = (struct model_range){ckey, ckey};
+    *cmd = MODEL_READ_INIT;
+    cmd->times = true; /* if the row moves, its cells keep their expiry times */
+    cmd->prefers_own_writes = vtabi_txn_must_note_values(link, w->schema);
+    cmd->now_s = now_s;
+    cmd->table_id = w->schema->id;
+    cmd->epoch = w->binding->schema->epoch;
+    cmd->pkey = pkey;
+    cmd->slices = ckey.len ? (struct model_slices){&link->probe_range, 1} : model_slices_all;
+    cmd->row_limit = 1;
+    int rc = node_read_open(link->session, w->schema, cmd,
+                            w->consistency == BASE_CL_ANY ? BASE_CL_ONE : w->consistency,
+                            &link->probe, w->err);
+    link->is_probe_open = rc == BASE_OK;
+    if (rc == BASE_OK)
+        rc = node_read_next(link->probe, live, w->err);
+    *found = rc == BASE_OK && live->pkey.len && (ckey.len || live->static_row.len);
+    return rc; /* the read stays open until close_probe_read() */
+}
+
+static void close_probe_read(struct vtabi_write *w)
+{
+    if (w->table->link->is_probe_open)
+        node_read_close(w->table->link->probe);
+    w->table->link->is_probe_open = false;
+}
+
+/* Keys. */
+
+/* Appends the value of a key column of the new row to the writer's `value` buffer. If the statement
+ * does not assign the column, the value comes from the old row. */
+static int put_key_value(struct vtabi_write *w, int column)
+{
+    const struct model_column *c = vtabi_write_get_column(w, column);
+    struct model_sql_value sql;
+    struct base_slice value;
+    uint8_t scratch[sizeof(uint64_t)];
+    if (w->old && !vtabi_is_assigned(w, column)) {
+        bool present;
+        int rc = vtabi_row_get_value(w->old, c, &value, &present, w->err);
+        return rc == BASE_OK ? base_buf_put_slice(&w->w->value, value) : rc;
+    }
+    if (vtabi_value_serialize_quick(w->argv[column], c->type, scratch, &value))
+        return base_buf_put_slice(&w->w->value, value);
+    vtabi_get_new_value(w, column, &sql);
+    if (sql.kind == MODEL_SQL_NULL)
+        return fail_constraint(w, SQLITE_CONSTRAINT_NOTNULL,
+                               fail_column(w, column,
+                                           c->kind == MODEL_COLUMN_PARTITION_KEY
+                                               ? "a partition key column cannot be NULL"
+                                               : "a clustering column cannot be NULL"));
+    int rc = vtabi_serialize_new_value(w, column, &sql);
+    return rc == BASE_OK ? rc : vtabi_wrap_write_error(w, column, rc);
+}
+
+/* Builds the new row's partition key in the writer: serialized in `pk`, and with its token in
+ * `pkey`. */
+static int build_pkey(struct vtabi_write *w)
+{
+    struct vtabi_writer *b = w->w;
+    size_t n = w->schema->partition_key_count;
+    struct base_slice inline_values[8], *values = inline_values;
+    size_t inline_ends[8], *ends = inline_ends;
+    int rc = BASE_OK;
+    if (n > BASE_COUNT(inline_values)) {
+        values = sqlite3_malloc64(n * (sizeof values[0] + sizeof ends[0]));
+        if (!values)
+            return BASE_E_NOMEM;
+        ends = (size_t *)(void *)(values + n);
+    }
+    base_buf_reset(&b->value);
+    for (size_t i = 0; rc == BASE_OK && i < n; i++) {
+        rc = put_key_value(w, w->binding->partition[i]);
+        ends[i] = b->value.len;
+    }
+    for (size_t i = 0, from = 0; rc == BASE_OK && i < n; from = ends[i++])
+        values[i] = base_slice(b->value.data + from, ends[i] - from);
+    base_buf_reset(&b->pk);
+    base_buf_reset(&b->pkey);
+    if (rc == BASE_OK) {
+        rc = model_pk_compose(values, n, &b->pk, w->err);
+        rc = rc == BASE_OK ? model_pkey_put(base_buf_view(&b->pk), &b->pkey)
+                           : base_err_wrap(w->err, rc, "%s", w->table->name);
+    }
+    if (values != inline_values)
+        sqlite3_free(values);
+    return rc;
+}
+
+/* Builds the new row's clustering key. If its encoding is lossy, as for the decimal 1.50, also
+ * keeps the values as written in `originals`. */
+static int build_ckey(struct vtabi_write *w)
+{
+    struct vtabi_writer *b = w->w;
+    bool exact = true;
+    size_t len = 0;
+    int rc = BASE_OK;
+    base_buf_reset(&b->ckey);
+    base_buf_reset(&b->originals);
+    for (size_t i = 0; rc == BASE_OK && i < w->schema->clustering_count; i++) {
+        int column = w->binding->clustering[i];
+        const struct model_column *c = vtabi_write_get_column(w, column);
+        base_buf_reset(&b->value);
+        rc = put_key_value(w, column);
+        len += b->value.len;
+        if (rc == BASE_OK)
+            rc = model_key_check_length(len, w->err);
+        if (rc == BASE_OK) {
+            rc = model_ckey_put(c->type, c->descending, base_buf_view(&b->value), &b->ckey, &exact,
+                                w->err);
+            rc = rc == BASE_OK ? base_buf_put_bytes(&b->originals, base_buf_view(&b->value))
+                               : vtabi_wrap_write_error(w, column, rc);
+        }
+    }
+    if (rc == BASE_OK && exact)
+        base_buf_reset(&b->originals);
+    return rc == BASE_OK ? model_ckey_end(MODEL_KEY_AT, &b->ckey) : rc;
+}
+
+/* Appends a mutation for the row and static row that have been built. */
+static int put_mutation(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey)
+{
+    struct vtabi_writer *b = w->w;
+    if (b->static_row.len == 0)
+        return model_mutation_put_row(&b->mutation, w->schema->id, pkey, ckey,
+                                      base_buf_view(&b->row));
+    struct model_mutation_row_part part = {ckey, base_buf_view(&b->row)};
+    return model_mutation_put(&b->mutation, w->schema->id, pkey, MODEL_DELETION_NONE,
+                              base_buf_view(&b->static_row), NULL, 0, &part, b->row.len ? 1 : 0);
+}
+
+/* Submits the `count` mutations that have been built. The first write of an autocommit statement
+ * shares its buffer with the session to avoid a copy. Other writes are copied into the transaction,
+ * so the buffer is reused. */
+static int submit_mutations(struct vtabi_write *w, size_t count)
+{
+    struct node_session *session = w->table->link->session;
+    const bool standalone = !w->table->wrote && sqlite3_get_autocommit(w->table->host->db);
+    w->table->wrote = true;
+    struct model_write spec = {.mutations = base_buf_view(&w->w->mutation),
+                               .mutation_count = count,
+                               .consistency = w->consistency,
+                               .local_serial = w->local_serial,
+                               .logged = count > 1};
+    if (standalone)
+        spec.bytes = base_buf_share(&w->w->mutation);
+    unsigned flags = w->guards | (w->has_writetime ? NODE_WRITE_GIVEN_TIMESTAMP : 0);
+    /* A conditional write would not keep the timestamp that the statement has chosen. */
+    if (w->has_writetime || w->table->host->last_write_wins)
+        flags |= NODE_WRITE_UNGUARDED;
+    int rc = node_write_rows(session, w->schema, &spec, flags, w->err);
+    base_shared_release(spec.bytes);
+    return rc;
+}
+
+/* INSERT. */
+
+/* Returns a constraint error with the message that SQLite uses for a UNIQUE violation. */
+static int fail_unique_constraint(struct vtabi_write *w)
+{
+    char names[512];
+    size_t at = 0;
+    names[0] = 0;
+    for (size_t i = 0; i < w->schema->partition_key_count + w->schema->clustering_count; i++) {
+        const struct base_slice name =
+            vtabi_get_sql_name(vtabi_get_declaration(w->table, &w->schema->columns[i]));
+        int n = snprintf(names + at, sizeof names - at, "%s%s.%.*s", i ? ", " : "", w->table->name,
+                         BASE_SLICE_ARG(name));
+        at += n > 0 && (size_t)n < sizeof names - at ? (size_t)n : 0;
+    }
+    return fail_constraint(
+        w, SQLITE_CONSTRAINT_PRIMARYKEY,
+        base_err_set(w->err, BASE_E_CONDITION, "UNIQUE constraint failed: %s", names));
+}
+
+/* Returns a constraint error if the row exists. */
+static int check_absent(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey)
+{
+    struct model_live_row live;
+    bool found = false;
+    int rc = probe(w, pkey, ckey, 0, &live, &found);
+    close_probe_read(w);
+    return rc == BASE_OK && found ? fail_unique_constraint(w) : rc;
+}
+
+/* Writes the mutation of a conditional INSERT. */
+static int submit_if_absent(struct vtabi_write *w)
+{
+    struct vtabi_table *table = w->table;
+    const struct model_write spec = {.mutations = base_buf_view(&w->w->mutation),
+                                     .mutation_count = 1,
+                                     .consistency = w->consistency,
+                                     .local_serial = w->local_serial};
+    enum node_insert_scope scope;
+    int rc = vtabi_txn_prepare_conditional_insert(table, &scope, w->err);
+    if (rc != BASE_OK)
+        return rc;
+    table->wrote = true;
+    rc = node_insert_if_absent(table->link->session, w->schema, &spec, scope, w->err);
+    return rc == BASE_E_CONDITION ? fail_unique_constraint(w) : rc;
+}
+
+/* Returns true if the INSERT writes only the static row: the table has static columns, and all
+ * clustering and regular columns are NULL. */
+static bool is_static_insert(struct vtabi_write *w)
+{
+    if (!w->binding->has_static)
+        return false;
+    for (size_t i = 0; i < w->schema->clustering_count; i++)
+        if (!vtabi_is_new_value_null(w, w->binding->clustering[i]))
+            return false;
+    for (int i = 0; i < w->binding->cell_count; i++)
+        if (vtabi_write_get_column(w, w->binding->cells[i])->kind == MODEL_COLUMN_REGULAR &&
+            !vtabi_is_new_value_null(w, w->binding->cells[i]))
+            return false;
+    return true;
+}
+
+/* Returns INVALID if the statement assigns a non-NULL value to a dropped column. */
+static int check_no_dropped_column_assigned(const struct vtabi_write *w)
+{
+    for (int i = 0; i < w->table->column_count; i++) {
+        int column = i + w->table->first_user_column;
+        if (!w->binding->columns[i] && vtabi_is_assigned(w, column) &&
+            sqlite3_value_type(w->argv[column]) != SQLITE_NULL)
+            return fail_column(w, column, "the column was dropped");
+    }
+    return BASE_OK;
+}
+
+/* Returns INVALID if INSERT OR REPLACE would erase the value of a column that was added after the
+ * connection declared the table. Even `REPLACE ... SELECT *` cannot supply such a value. */
+static int check_replaceable(struct vtabi_write *w)
+{
+    struct model_live_row live;
+    struct model_row head;
+    struct model_cell cell;
+    bool found;
+    int rc = probe(w, base_buf_view(&w->w->pkey), base_buf_view(&w->w->ckey), 0, &live, &found);
+    if (found && model_row_decode(live.row, &head))
+        for (struct model_cells it = model_cells_begin(&head);
+             rc == BASE_OK && model_cells_next(&it, &cell) > 0;) {
+            const struct model_column *c = model_table_column_by_id(w->schema, cell.column);
+            if (c && w->binding->declared_by_id[c->id] < 0 &&
+                !(cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)))
+                rc = base_err_set(w->err, BASE_E_INVALID,
+                                  "%s: INSERT OR REPLACE would erase the column %.*s, which was "
+                                  "added after this connection opened the table; open the database "
+                                  "again",
+                                  w->table->name, BASE_SLICE_ARG(c->name));
+        }
+    close_probe_read(w);
+    return rc;
+}
+
+/* Returns the extent of a row that an INSERT writes, or an UPDATE under a new key. */
+static enum vtabi_extent get_new_row_extent(const struct vtabi_write *w)
+{
+    return w->conflict == SQLITE_REPLACE ? VTABI_REPLACING_ROW : VTABI_WHOLE_ROW;
+}
+
+static int insert(struct vtabi_write *w)
+{
+    struct vtabi_writer *b = w->w;
+    bool wrote = true, wrote_static;
+    bool standalone = is_static_insert(w);
+    const int hex_key = w->table->hex_key_column;
+    if (sqlite3_value_type(w->argv[w->table->row_key_column]) != SQLITE_NULL ||
+        (hex_key >= 0 && sqlite3_value_type(w->argv[hex_key]) != SQLITE_NULL))
+        return base_err_set(
+            w->err, BASE_E_INVALID,
+            "%s: cannot insert into ringlet_key: it is derived from the primary key",
+            w->table->name);
+    int rc = check_no_dropped_column_assigned(w);
+    if (rc == BASE_OK)
+        rc = vtabi_check_counter_insert(w);
+    if (rc == BASE_OK)
+        rc = check_not_null(w);
+    if (rc == BASE_OK)
+        rc = set_consistency(w);
+    if (rc == BASE_OK)
+        rc = vtabi_set_write_times(w);
+    if (rc == BASE_OK)
+        rc = build_pkey(w);
+    base_buf_reset(&b->ckey);
+    base_buf_reset(&b->row);
+    base_buf_reset(&b->originals);
+    if (rc == BASE_OK && !standalone)
+        rc = build_ckey(w);
+    if (rc == BASE_OK)
+        rc = vtabi_build_static_row(w, &wrote_static);
+    if (rc == BASE_OK && !standalone)
+        rc = vtabi_build_row(w, get_new_row_extent(w), &wrote);
+    if (rc == BASE_OK && w->binding->has_undeclared && w->conflict == SQLITE_REPLACE && !standalone)
+        rc = check_replaceable(w);
+    if (rc != BASE_OK)
+        return rc;
+    if (standalone && !wrote_static)
+        return fail_constraint(
+            w, SQLITE_CONSTRAINT_NOTNULL,
+            base_err_set(w->err, BASE_E_INVALID,
+                         "%s: INSERT requires the clustering columns or a static column",
+                         w->table->name));
+    bool condition = is_conditional_insert(w);
+    if (condition && w->has_writetime)
+        return base_err_set(w->err, BASE_E_INVALID,
+                            "%s: a conditional INSERT chooses its own write time: remove writetime "
+                            "or %s",
+                            w->table->name,
+                            w->table->rejects_duplicates ? "use INSERT OR REPLACE"
+                                                         : "the OR clause");
+    rc = put_mutation(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey));
+    if (rc != BASE_OK)
+        return rc;
+    return condition ? submit_if_absent(w) : submit_mutations(w, 1);
+}
+
+/* Turns an error `rc` that OR IGNORE would suppress into a real error if the INSERT has a RETURNING
+ * clause. SQLite evaluates RETURNING even for a row that a virtual table has ignored, which would
+ * wrongly report the row as inserted. */
+static int refuse_ignored_returning(struct vtabi_write *w, int rc)
+{
+    if (!w->sqlite_rc || w->conflict != SQLITE_IGNORE ||
+        vtabi_get_returning_clause(w->table->host->db, w->table->name).len == 0)
+        return rc;
+    w->sqlite_rc = SQLITE_ERROR;
+    return base_err_wrap(w->err, rc,
+                         "INSERT OR IGNORE cannot skip a row, because SQLite would still return it "
+                         "(remove RETURNING and check changes())");
+}
+
+/* Returns INVALID if the INSERT stores a default in a column that its RETURNING clause uses. SQLite
+ * evaluates that clause on the values as supplied, and would return NULL. */
+static int check_no_returned_default(const struct vtabi_write *w)
+{
+    const struct vtabi_table *table = w->table;
+    struct base_slice clause = {0};
+    for (int i = 0; i < table->column_count; i++) {
+        const int column = table->first_user_column + i;
+        if (table->declared[i].default_value.kind == VTABI_DEFAULT_NONE ||
+            sqlite3_value_type(w->argv[column]) != SQLITE_NULL)
+            continue;
+        if (clause.len == 0)
+            clause = vtabi_get_returning_clause(table->host->db, table->name);
+        if (clause.len == 0)
+            break;
+        const struct base_slice name = vtabi_column_name(table, column);
+        if (vtabi_may_return_column(clause, name))
+            return base_err_set(w->err, BASE_E_INVALID,
+                                "%s.%.*s: RETURNING cannot show the default of a virtual table's "
+                                "column: supply the value, or SELECT it after the INSERT",
+                                table->name, BASE_SLICE_ARG(name));
+    }
+    return BASE_OK;
+}
+
+/* DELETE. */
+
+static int fail_invalid_key(const struct vtabi_write *w)
+{
+    return base_err_set(w->err, BASE_E_INVALID, "%s: invalid row key", w->table->name);
+}
+
+/* Builds ringlet_key in the writer's `old_key` from the value of the table's only key column. */
+static int encode_sql_key(struct vtabi_write *w, sqlite3_value *key_argument)
+{
+    struct vtabi_writer *b = w->w;
+    struct model_sql_value sql;
+    vtabi_value_get(key_argument, &sql);
+    base_buf_reset(&b->value);
+    int rc = model_value_from_sql(w->schema->columns[0].type, &sql, &b->value, w->err);
+    if (rc == BASE_OK)
+        rc = model_pkey_put(base_buf_view(&b->value), &b->old_key);
+    return rc == BASE_OK ? model_ckey_end(MODEL_KEY_AT, &b->old_key) : rc;
+}
+
+/* Returns the ringlet_key of the row that xUpdate's first argument identifies. */
+static int get_old_key(struct vtabi_write *w, sqlite3_value *key_argument, struct base_slice *key)
+{
+    base_buf_reset(&w->w->old_key);
+    const int rc = w->table->sql_key_column >= 0
+                       ? encode_sql_key(w, key_argument)
+                       : vtabi_value_decode_hex(key_argument, &w->w->old_key);
+    *key = base_buf_view(&w->w->old_key);
+    return rc == BASE_E_INVALID ? fail_invalid_key(w) : rc;
+}
+
+/* Splits the key of the row to change into the partition key and the clustering key, which are
+ * contiguous. Returns INVALID if it is malformed. */
+static int split_key(struct vtabi_write *w, sqlite3_value *key_argument, struct base_slice *pkey,
+                     struct base_slice *ckey)
+{
+    struct base_slice key;
+    const int rc = get_old_key(w, key_argument, &key);
+    if (rc != BASE_OK)
+        return rc;
+    size_t len = key.len ? model_pkey_len(key) : 0;
+    if (len == 0)
+        return fail_invalid_key(w);
+    *pkey = base_slice(key.data, len);
+    *ckey = base_slice(key.data + len, key.len - len);
+    return BASE_OK;
+}
+
+static int delete_row(struct vtabi_write *w, sqlite3_value *key_argument)
+{
+    struct base_slice pkey, ckey;
+    if (model_table_has_counters(w->schema))
+        return base_err_set(w->err, BASE_E_INVALID,
+                            "%s: cannot delete counters, because later increments would give wrong "
+                            "totals: set them to 0, or use ringlet_cql('DELETE …') for keys that "
+                            "will never be used again",
+                            w->table->name);
+    int rc = split_key(w, key_argument, &pkey, &ckey);
+    if (rc == BASE_OK)
+        rc = set_consistency(w);
+    if (rc != BASE_OK)
+        return rc;
+    w->ts = node_timestamp(w->table->link->node);
+    rc = ckey.len ? vtabi_build_row_deletion(w) : vtabi_build_static_deletion(w);
+    if (rc == BASE_OK)
+        rc = put_mutation(w, pkey, ckey);
+    return rc == BASE_OK ? submit_mutations(w, 1) : rc;
+}
+
+/* UPDATE. */
+
+/* Returns true if the statement assigns a primary key column. */
+static bool assigns_key_column(const struct vtabi_write *w)
+{
+    for (size_t i = 0; i < w->schema->partition_key_count; i++)
+        if (vtabi_is_assigned(w, w->binding->partition[i]))
+            return true;
+    for (size_t i = 0; i < w->schema->clustering_count; i++)
+        if (vtabi_is_assigned(w, w->binding->clustering[i]))
+            return true;
+    return false;
+}
+
+/* Returns true if the clustering key does not preserve the values as written: 1.50 and 1.5 have the
+ * same key. Every write must then repeat the original values, or the row would lose them. */
+static bool has_lossy_clustering(const struct model_table *schema)
+{
+    for (size_t i = 0; i < schema->clustering_count; i++)
+        if (model_key_contains_decimal(schema->columns[schema->partition_key_count + i].type))
+            return true;
+    return false;
+}
+
+/* Returns INVALID if the row cannot move to the new key in the writer without losing something. */
+static int check_movable(const struct vtabi_write *w, struct base_slice old_pkey)
+{
+    const char *reason = NULL;
+    if (model_table_has_counters(w->schema))
+        reason = "cannot change the key of a row with counters";
+    else if (w->has_writetime)
+        reason = "an UPDATE of the primary key cannot set writetime";
+    else if (w->old->live.static_row.len && !base_slice_equal(base_buf_view(&w->w->pkey), old_pkey))
+        reason = "cannot move the row to another partition, because its static values belong to "
+                 "the partition";
+    return reason ? base_err_set(w->err, BASE_E_INVALID,
+                                 "%s: %s; INSERT the new row and DELETE the old one",
+                                 w->table->name, reason)
+                  : BASE_OK;
+}
+
+/* Records the new key in the writer as one to which UPDATE OR REPLACE has moved a row. */
+static int remember_replaced(struct vtabi_write *w)
+{
+    struct base_buf *key = &w->w->value;
+    bool is_new;
+    base_buf_reset(key);
+    int rc = base_buf_put_slice(key, base_buf_view(&w->w->pkey));
+    if (rc == BASE_OK)
+        rc = base_buf_put_slice(key, base_buf_view(&w->w->ckey));
+    return rc == BASE_OK ? vtabi_key_set_add(&w->table->replaced_keys, base_buf_view(key), &is_new)
+                         : rc;
+}
+
+/* Returns INVALID if this UPDATE OR REPLACE has already moved another row to `key`, replacing the
+ * row that it is now about to update. SQLite computed the new values from the replaced row, so
+ * applying them would mix the two rows. */
+static int check_not_replaced(struct vtabi_write *w, struct base_slice key)
+{
+    bool is_new = true;
+    int rc = w->table->replaced_keys.count
+                 ? vtabi_key_set_add(&w->table->replaced_keys, key, &is_new)
+                 : BASE_OK;
+    return is_new ? rc
+                  : base_err_set(w->err, BASE_E_INVALID,
+                                 "%s: UPDATE OR REPLACE moves a row onto one that it has yet to "
+                                 "update: change the keys one at a time",
+                                 w->table->name);
+}
+
+/* Makes the write depend on every column of w->old. A standalone store does so for any row. */
+static int depend_on_old_row(struct vtabi_write *w)
+{
+    struct vtabi_link *link = w->table->link;
+    w->guards |= NODE_WRITE_WHOLE_ROW;
+    return vtabi_txn_must_note_values(link, w->schema)
+               ? node_txn_note_values(link->session, w->schema, &w->old->live, NULL, w->err)
+               : BASE_OK;
+}
+
+/* Executes an UPDATE that changes the primary key, by writing a complete new row and deleting the
+ * old one. */
+static int move_row(struct vtabi_write *w, struct base_slice old_pkey, struct base_slice old_ckey)
+{
+    struct vtabi_writer *b = w->w;
+    bool wrote;
+    if (w->conflict != SQLITE_REPLACE &&
+        (w->table->rejects_duplicates || !w->table->host->last_write_wins))
+        w->guards = NODE_WRITE_NEW_ROW;
+    int rc = check_movable(w, old_pkey);
+    if (rc == BASE_OK)
+        rc = depend_on_old_row(w);
+    if (rc == BASE_OK)
+        rc = vtabi_build_static_row(w, &wrote);
+    if (rc == BASE_OK)
+        rc = vtabi_build_row(w, get_new_row_extent(w), &wrote);
+    if (rc == BASE_OK)
+        rc = put_mutation(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey));
+    close_probe_read(w); /* the old row is no longer needed */
+    if (rc == BASE_OK)
+        rc = w->conflict == SQLITE_REPLACE
+                 ? remember_replaced(w)
+                 : check_absent(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey));
+    if (rc == BASE_OK)
+        rc = vtabi_build_row_deletion(w);
+    if (rc == BASE_OK)
+        rc = put_mutation(w, old_pkey, old_ckey);
+    return rc == BASE_OK ? submit_mutations(w, 2) : rc;
+}
+
+/* Executes an UPDATE that keeps the primary key. */
+static int update_in_place(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey,
+                           enum vtabi_extent extent)
+{
+    bool wrote_static = false, wrote = false;
+    if (!ckey.len)
+        w->expires_s = w->static_expires_s;
+    int rc = w->has_ttl || extent == VTABI_WHOLE_ROW ? depend_on_old_row(w) : BASE_OK;
+    if (rc == BASE_OK)
+        rc = vtabi_build_static_row(w, &wrote_static);
+    if (rc == BASE_OK)
+        rc = vtabi_build_row(w, extent, &wrote);
+    if (rc == BASE_OK && wrote && !ckey.len)
+        rc = base_err_set(w->err, BASE_E_INVALID,
+                          "%s: cannot set regular columns of a row that has only static values",
+                          w->table->name);
+    if (rc == BASE_OK && w->has_writetime && (w->has_ttl || !(wrote || wrote_static)))
+        rc = base_err_set(w->err, BASE_E_INVALID,
+                          "%s: an UPDATE can set writetime only for the values that it changes, "
+                          "and not together with ttl; use INSERT",
+                          w->table->name);
+    if (rc == BASE_OK && (wrote || wrote_static)) {
+        rc = put_mutation(w, pkey, ckey);
+        if (rc == BASE_OK)
+            rc = submit_mutations(w, 1);
+    }
+    return rc;
+}
+
+/* Returns INVALID if the statement changes the key of a row that has only static values. */
+static int check_static_row_keeps_key(struct vtabi_write *w, struct base_slice pkey)
+{
+    int rc = build_pkey(w);
+    bool moves = !base_slice_equal(base_buf_view(&w->w->pkey), pkey);
+    for (size_t i = 0; i < w->schema->clustering_count; i++)
+        moves |= sqlite3_value_type(w->argv[w->binding->clustering[i]]) != SQLITE_NULL;
+    if (rc != BASE_OK || !moves)
+        return rc;
+    return base_err_set(w->err, BASE_E_INVALID,
+                        "%s: cannot change the key of a row that has only static values; INSERT "
+                        "the new row instead",
+                        w->table->name);
+}
+
+/* Executes an UPDATE of w->old, which has this key. */
+static int update_old_row(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey)
+{
+    struct vtabi_writer *b = w->w;
+    struct model_row head;
+    int rc = vtabi_set_write_times(w);
+    if (rc == BASE_OK && !ckey.len) {
+        rc = check_static_row_keeps_key(w, pkey);
+        return rc == BASE_OK ? update_in_place(w, pkey, ckey, VTABI_ASSIGNED_COLUMNS) : rc;
+    }
+    if (rc == BASE_OK)
+        rc = build_pkey(w);
+    if (rc == BASE_OK)
+        rc = build_ckey(w);
+    if (rc != BASE_OK)
+        return rc;
+    if (!base_slice_equal(base_buf_view(&b->pkey), pkey) ||
+        !base_slice_equal(base_buf_view(&b->ckey), ckey))
+        return move_row(w, pkey, ckey);
+    /* A row has the scale of its latest write, so a decimal key that goes from 1.5 to 1.50 needs a
+     * write even if nothing else changes. */
+    const bool changes_scale = model_row_decode(w->old->live.row, &head) &&
+                               !base_slice_equal(head.originals, base_buf_view(&b->originals));
+    if (changes_scale && node_is_foreign(w->table->link->node))
+        return base_err_set(w->err, BASE_E_INVALID,
+                            "%s: Cassandra cannot change only the scale of a decimal key; assign "
+                            "the key as it is stored",
+                            w->table->name);
+    const bool is_whole = (w->has_ttl || changes_scale) && !model_table_has_counters(w->schema);
+    return update_in_place(w, pkey, ckey, is_whole ? VTABI_WHOLE_ROW : VTABI_ASSIGNED_COLUMNS);
+}
+
+/* Returns the current time, or the last second of the row that the scan found if it has expired
+ * since. The statement still updates such a row, as it would have a moment earlier. */
+static int64_t get_last_live_s(struct vtabi_write *w, struct base_slice ckey)
+{
+    if (model_table_has_counters(w->schema))
+        return 0;
+    const int64_t expires_s =
+        (int64_t)base_get_be64(w->state.data + (ckey.len ? 0 : sizeof(int64_t)));
+    const int64_t now_s = vtabi_write_get_now_s(w);
+    return expires_s == VTABI_EXPIRY_UNKNOWN || expires_s > now_s ? now_s : expires_s - 1;
+}
+
+/* Executes an UPDATE that must first read the existing row, either to write all of it again or to
+ * preserve its original clustering values. */
+static int update_after_read(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey)
+{
+    struct vtabi_row old;
+    bool found;
+    int rc = vtabi_row_init(&old, w->binding);
+    if (rc != BASE_OK)
+        return rc;
+    rc = probe(w, pkey, ckey, get_last_live_s(w, ckey), &old.live, &found);
+    w->old = &old;
+    if (rc == BASE_OK && found)
+        rc = update_old_row(w, pkey, ckey);
+    else if (rc == BASE_OK && w->has_ttl)
+        rc = base_err_set(w->err, BASE_E_CONFLICT,
+                          "%s: a row was deleted or has expired since the statement read it; run "
+                          "the statement again",
+                          w->table->name);
+    close_probe_read(w);
+    w->old = NULL;
+    vtabi_row_fini(&old);
+    return rc;
+}
+
+/* Splits ringlet_row_image into w->state and w->image. Returns INVALID if it is malformed. */
+static int split_row_image(struct vtabi_write *w)
+{
+    /* VTABI_EXPIRY_NEVER for the row, and VTABI_EXPIRY_UNKNOWN for its static values */
+    static const uint8_t default_state[2 * sizeof(int64_t)] = {0x7f, 0xff, 0xff, 0xff,
+                                                               0xff, 0xff, 0xff, 0xff};
+    sqlite3_value *value = w->argv[w->table->row_image_column];
+    const bool has_counters = model_table_has_counters(w->schema);
+    if (sqlite3_value_nochange(value) && !has_counters) {
+        w->state = base_slice(default_state, sizeof default_state);
+        return BASE_OK;
+    }
+    const size_t state_len = (has_counters ? (size_t)w->binding->cell_count : 2) * sizeof(int64_t);
+    const uint8_t *data = sqlite3_value_blob(value);
+    const size_t len = (size_t)sqlite3_value_bytes(value);
+    bool is_valid = len == state_len ||
+                    len == state_len + (size_t)w->table->row_image_column * VTABI_IMAGE_ENTRY_LEN;
+    for (size_t at = 0; is_valid && !has_counters && at < state_len; at += sizeof(int64_t)) {
+        const uint64_t expires_s = base_get_be64(data + at);
+        is_valid = expires_s <= MODEL_EXPIRES_MAX || expires_s == VTABI_EXPIRY_NEVER;
+    }
+    if (!is_valid)
+        return base_err_set(w->err, BASE_E_INVALID, "%s: cannot update ringlet_row_image",
+                            w->table->name);
+    w->state = base_slice(data, state_len);
+    w->image = base_slice(len ? data + state_len : NULL, len - state_len);
+    return BASE_OK;
+}
+
+/* Returns true if the statement gives ringlet_key or ringlet_key_hex another value than `key`. */
+static bool changes_hidden_key(struct vtabi_write *w, struct base_slice key)
+{
+    sqlite3_value *bytes = w->argv[w->table->row_key_column];
+    const int hex_key = w->table->hex_key_column;
+    if (!sqlite3_value_nochange(bytes) &&
+        (sqlite3_value_type(bytes) != SQLITE_BLOB ||
+         (size_t)sqlite3_value_bytes(bytes) != key.len ||
+         memcmp(sqlite3_value_blob(bytes), key.data, key.len) != 0))
+        return true;
+    if (hex_key < 0 || sqlite3_value_nochange(w->argv[hex_key]))
+        return false;
+    base_buf_reset(&w->w->value);
+    return vtabi_value_decode_hex(w->argv[hex_key], &w->w->value) != BASE_OK ||
+           !base_slice_equal(base_buf_view(&w->w->value), key);
+}
+
+/* Prepares one row of an UPDATE ... FROM, and opens the statement's savepoint at the first row.
+ * SQLite passes a row once for each row that it joins with. Incrementing its counters or changing
+ * its key twice would be wrong, so in those cases *is_repeated is set if the row has been passed
+ * before. */
+static int prepare_update_from(struct vtabi_write *w, struct base_slice key, bool *is_repeated)
+{
+    struct vtabi_table *table = w->table;
+    bool is_new = true;
+    int rc = BASE_OK;
+    if (changes_hidden_key(w, base_buf_view(&w->w->old_key)))
+        return base_err_set(w->err, BASE_E_INVALID,
+                            "%s: cannot update ringlet_key: it is derived from the primary key; "
+                            "set the primary key columns instead",
+                            table->name);
+    if (!table->in_update_from) {
+        vtabi_key_set_clear(&table->updated_keys);
+        rc = node_txn_savepoint(table->link->session, STATEMENT_SAVEPOINT, w->err);
+        table->in_update_from = rc == BASE_OK;
+    }
+    if (rc == BASE_OK && (model_table_has_counters(w->schema) || assigns_key_column(w)))
+        rc = vtabi_key_set_add(&table->updated_keys, key, &is_new);
+    *is_repeated = !is_new;
+    return rc;
+}
+
+static int update_row(struct vtabi_write *w, sqlite3_value *old_key, sqlite3_value *new_key)
+{
+    struct base_slice pkey, ckey;
+    bool is_repeated = false;
+    int rc = split_key(w, old_key, &pkey, &ckey);
+    if (rc == BASE_OK) {
+        w->old_pkey = pkey;
+        rc = split_row_image(w);
+    }
+    if (rc == BASE_OK && (!sqlite3_value_nochange(new_key) ||
+                          !sqlite3_value_nochange(w->argv[w->table->row_key_column])))
+        rc = prepare_update_from(w, base_slice(pkey.data, pkey.len + ckey.len), &is_repeated);
+    if (rc == BASE_OK && !is_repeated)
+        rc = check_not_replaced(w, base_slice(pkey.data, pkey.len + ckey.len));
+    if (rc == BASE_OK)
+        rc = check_no_dropped_column_assigned(w);
+    if (rc == BASE_OK && !is_repeated)
+        rc = check_not_null(w);
+    if (rc == BASE_OK)
+        rc = set_consistency(w);
+    base_buf_reset(&w->w->originals);
+    if (rc != BASE_OK || is_repeated)
+        return rc;
+    w->has_ttl = vtabi_get_hidden_value(w, VTABI_TTL) != NULL;
+    if (w->has_ttl || assigns_key_column(w) || has_lossy_clustering(w->schema))
+        return update_after_read(w, pkey, ckey);
+    rc = vtabi_set_write_times(w);
+    return rc == BASE_OK ? update_in_place(w, pkey, ckey, VTABI_ASSIGNED_COLUMNS) : rc;
+}
+
+/* Undoes the earlier rows of an UPDATE ... FROM that has failed, unless its conflict clause keeps
+ * them. */
+static void undo_update_from(const struct vtabi_write *w)
+{
+    const bool keeps_earlier_rows =
+        w->sqlite_rc && (w->conflict == SQLITE_IGNORE || w->conflict == SQLITE_FAIL);
+    if (w->table->in_update_from && !keeps_earlier_rows)
+        node_txn_rollback_to(w->table->link->session, STATEMENT_SAVEPOINT);
+}
+
+/* xUpdate. */
+
+/* Returns INVALID if a DELETE or an UPDATE may depend on the NULL of a dropped column, as in
+ * `WHERE x IS NULL`. An UPDATE ... FROM is exempt, because it reads every column. */
+static int check_no_dropped_column_read(const struct vtabi_write *w)
+{
+    const struct base_slice *name = w->table->dropped_column_read;
+    if (BASE_LIKELY(!name) || w->insert ||
+        (w->argv && !sqlite3_value_nochange(w->argv[w->table->row_key_column])))
+        return BASE_OK;
+    return base_err_set(w->err, BASE_E_INVALID,
+                        "%s.%.*s: the column was dropped; remove it from the statement",
+                        w->table->name, BASE_SLICE_ARG(*name));
+}
+
+int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int64 *rowid)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    struct base_err err;
+    /* SQLite stores this as last_insert_rowid() after an INSERT, so keep the old value. */
+    *rowid = sqlite3_last_insert_rowid(table->host->db);
+    base_err_clear(&err);
+    int rc = vtabi_table_bind(table, &err);
+    if (rc == BASE_OK && !table->wrote)
+        rc = vtabi_txn_check_cluster_alias(table, &err);
+    if (rc != BASE_OK)
+        return vtabi_report_status(vtab, rc, &err);
+    struct vtabi_write w = {
+        .table = table,
+        .binding = table->binding,
+        .schema = table->binding->table,
+        .w = &table->writer,
+        .argv = argc > 1 ? argv + 2 : NULL,
+        .insert = argc > 1 && sqlite3_value_type(argv[0]) == SQLITE_NULL,
+        .conflict = argc > 1 ? sqlite3_vtab_on_conflict(table->host->db) : SQLITE_ABORT,
+        .err = &err,
+    };
+    if ((rc = check_no_dropped_column_read(&w)) != BASE_OK ||
+        (w.insert && (rc = check_no_returned_default(&w)) != BASE_OK))
+        return vtabi_report_status(vtab, rc, &err);
+    base_buf_reset(&w.w->mutation);
+    if (argc == 1)
+        rc = delete_row(&w, argv[0]);
+    else if (w.insert)
+        rc = refuse_ignored_returning(&w, insert(&w));
+    else if ((rc = update_row(&w, argv[0], argv[1])) != BASE_OK)
+        undo_update_from(&w);
+    table->link->has_updated = true;
+    if (rc == BASE_OK)
+        return SQLITE_OK;
+    int sqlite_rc = vtabi_report_status(vtab, rc, &err);
+    return w.sqlite_rc ? w.sqlite_rc : sqlite_rc;
+}

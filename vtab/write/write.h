@@ -1,0 +1,91 @@
+/* Writing: xUpdate, and the rows and cells that it builds. */
+#ifndef VTAB_WRITE_WRITE_H
+#define VTAB_WRITE_WRITE_H
+
+#include "vtab/read/read.h"
+
+/* cells.c. */
+
+/* The state of one xUpdate call. */
+struct vtabi_write {
+    struct vtabi_table *table;
+    const struct vtabi_binding *binding;
+    const struct model_table *schema;
+    struct vtabi_writer *w; /* the table's scratch buffers */
+    sqlite3_value **argv;   /* the new row's values by declared column; NULL for DELETE */
+    bool insert;
+    struct base_slice image; /* UPDATE ... FROM: the row as the statement read it, or empty */
+    bool has_ttl;            /* an UPDATE assigns the hidden column */
+    bool has_writetime;      /* the statement gives the hidden column a value */
+    int conflict;            /* SQLite's conflict mode, such as SQLITE_REPLACE */
+    int64_t ts;              /* the write timestamp, in microseconds */
+    int64_t now_s;           /* the current time in seconds, or 0 until a cell needs it */
+    /* the expiry times of the regular and the static values that are written */
+    int64_t expires_s, static_expires_s;
+    int consistency;
+    bool local_serial;                      /* a conditional insert (LWT) uses LOCAL_SERIAL */
+    struct vtabi_row *old;                  /* the existing row, if it was read */
+    unsigned guards;                        /* NODE_WRITE_WHOLE_ROW and NODE_WRITE_NEW_ROW */
+    struct base_slice old_pkey;             /* UPDATE: the partition of the row */
+    struct base_slice state;                /* UPDATE: see vtabi_row_put_state() */
+    struct vtabi_current_time current_time; /* for DEFAULT CURRENT_TIMESTAMP */
+    struct base_err *err;
+    int sqlite_rc; /* if not 0, overrides the SQLite result code derived from the error */
+};
+
+/* Returns the schema column for a declared index, or NULL if it was dropped. */
+static inline const struct model_column *vtabi_write_get_column(const struct vtabi_write *w,
+                                                                int column)
+{
+    return w->binding->columns[column - w->table->first_user_column];
+}
+
+/* Returns true if the statement gives the declared column a value. */
+bool vtabi_is_assigned(const struct vtabi_write *w, int column);
+/* Returns the value to write to an assigned user column that has not been dropped. This is the
+ * statement's value, except that an INSERT treats empty text for a non-text type as NULL, and that
+ * the column's default replaces NULL in an INSERT, and in UPDATE OR REPLACE if it is NOT NULL. */
+void vtabi_get_new_value(struct vtabi_write *w, int column, struct model_sql_value *out);
+/* Returns true if that value is NULL. */
+bool vtabi_is_new_value_null(struct vtabi_write *w, int column);
+/* Appends a result of vtabi_get_new_value() other than NULL to the writer's `value`. Returns
+ * INVALID if the column cannot hold it. */
+BASE_MUST int vtabi_serialize_new_value(struct vtabi_write *w, int column,
+                                        const struct model_sql_value *value);
+/* Prefixes the error's text with "table.column: " and returns rc. */
+int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc);
+/* Returns the write's current time in seconds. The clock is read at the first call. */
+int64_t vtabi_write_get_now_s(struct vtabi_write *w);
+/* How much of a row a write contains. A whole row has a row marker (its primary key liveness), and
+ * in an UPDATE also the unassigned values of w->old. */
+enum vtabi_extent {
+    VTABI_ASSIGNED_COLUMNS,
+    VTABI_WHOLE_ROW,
+    VTABI_REPLACING_ROW, /* a whole row, with a tombstone for the one that has its key */
+};
+/* These build w->w->row or w->w->static_row. They set *wrote, and leave the buffer empty if there
+ * is nothing to write. They return INVALID if a value is invalid or its expiry time is unknown. */
+BASE_MUST int vtabi_build_row(struct vtabi_write *w, enum vtabi_extent extent, bool *wrote);
+BASE_MUST int vtabi_build_static_row(struct vtabi_write *w, bool *wrote);
+/* These build the tombstones for a row, and for a partition's static values. */
+BASE_MUST int vtabi_build_row_deletion(struct vtabi_write *w);
+BASE_MUST int vtabi_build_static_deletion(struct vtabi_write *w);
+
+/* Checks an INSERT into a counter table. Returns INVALID if its conflict mode is not ABORT or if
+ * all its counters are NULL. Other tables always pass. */
+BASE_MUST int vtabi_check_counter_insert(struct vtabi_write *w);
+
+/* write_times.c. */
+
+/* Returns the value that the statement assigns to a hidden column, or NULL if it assigns none. In
+ * an INSERT, SQL's NULL counts as none. If both names are assigned, the short one wins. */
+sqlite3_value *vtabi_get_hidden_value(const struct vtabi_write *w, enum vtabi_hidden_column kind);
+/* Sets the write's timestamp and expiry times. If w->has_ttl is set, w->old must be too. Returns
+ * INVALID if the statement gives ttl or writetime a value that is not allowed. */
+BASE_MUST int vtabi_set_write_times(struct vtabi_write *w);
+
+/* update.c: implements xUpdate. */
+
+int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int64 *rowid);
+
+#endif
