@@ -544,14 +544,19 @@ static bool looks_up_whole_keys(const struct cursor *c)
            c->plan.prefix_count == c->binding->table->clustering_count;
 }
 
-/* Notes the columns that the statement uses as NULL in the rows that a lookup has not found. An
- * INSERT that follows it is then guarded like an UPDATE of a row that exists. */
+/* Notes the columns that the statement uses as NULL in the rows that a lookup has not found, and
+ * the static ones if it has found a whole partition empty. An INSERT that follows it is then
+ * guarded like an UPDATE of a row that exists. */
 static int note_absence(struct cursor *c, const struct base_read *cmd, struct base_err *err)
 {
     static const uint8_t only_row = BASE_KEY_AT;
     const struct base_table *schema = c->binding->table;
+    const bool is_whole_partition = c->plan.kind == VTABI_PLAN_PARTITION && !c->plan.prefix_count &&
+                                    !c->plan.lower && !c->plan.upper;
+    const enum base_column_kind kind =
+        looks_up_whole_keys(c) ? BASE_COLUMN_REGULAR : BASE_COLUMN_STATIC;
     int rc = BASE_OK;
-    if (!looks_up_whole_keys(c) || !cmd->pkey.len || cmd->filter_count)
+    if ((kind == BASE_COLUMN_STATIC && !is_whole_partition) || !cmd->pkey.len || cmd->filter_count)
         return BASE_OK;
     for (size_t i = 0; i < cmd->slices.count; i++) {
         const struct base_live_row row = {
@@ -561,8 +566,7 @@ static int note_absence(struct cursor *c, const struct base_read *cmd, struct ba
             const int column = c->binding->cells[k];
             const struct base_column *stored =
                 c->binding->columns[column - get_table(c)->first_user_column];
-            if (stored->kind == BASE_COLUMN_REGULAR &&
-                c->plan.columns_used >> (column < 63 ? column : 63) & 1)
+            if (stored->kind == kind && c->plan.columns_used >> (column < 63 ? column : 63) & 1)
                 rc = node_txn_note_values(c->link->session, schema, &row, stored, err);
         }
     }

@@ -104,6 +104,7 @@ struct cql_read {
 struct cql_write {
     struct base_write spec;
     const struct base_table *table; /* the table of the first mutation */
+    bool has_using_timestamp;
     void (*ready)(struct cql_write *write);
     /* Valid after DONE: */
     int rc;

@@ -443,8 +443,11 @@ static enum cql_progress start(struct cqli_run *run, struct cql_exec *exec,
     run->kind = kind;
     run->now_us = exec->ports->ops->now_us(exec->ports);
     run->now_s = exec->now_s ? exec->now_s : run->now_us / 1000000;
-    for (size_t i = 0; i < count; i++)
+    run->write.has_using_timestamp = timestamp != NULL;
+    for (size_t i = 0; i < count; i++) {
         run->conditional = run->conditional || items[i].m->if_kind != CQLI_IF_NONE;
+        run->write.has_using_timestamp |= items[i].m->timestamp != NULL;
+    }
     run->is_counter = count > 0 && base_table_has_counters(items[0].m->table);
     run->mutations = (struct cqli_mutations){.arena = exec->arena,
                                              .partitions.arena = exec->arena,

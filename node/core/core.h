@@ -412,6 +412,7 @@ struct nodei_txn {
     size_t guard_count, guard_cap;
     bool guards_are_local;     /* every guarded write requested LOCAL_SERIAL */
     bool has_given_timestamps; /* a write may have a timestamp that is not from the clock */
+    bool sets_writetime;       /* the application has chosen one */
     struct nodei_write_totals tally;
     /* Nonzero only while a read is being opened (node/session/overwrite.c). The read adds it to the
      * timestamps of the buffered writes, so that they supersede the stored data. */

@@ -160,6 +160,7 @@ static enum cql_progress session_write(struct cql_ports *ports, struct cql_write
      * checks of node/session/write_checks.h. Clear it, so that the write is copied and checked. */
     if (session->txn.open)
         spec.bytes = NULL;
+    session->txn.sets_writetime |= session->txn.open && write->has_using_timestamp;
     write->rc = node_write(session, write->table, &spec, &write->current, &write->err);
     return CQL_DONE;
 }

@@ -237,7 +237,8 @@ static int guard_rows(struct node_session *session, const struct base_table *tab
 int node_write_rows(struct node_session *session, const struct base_table *table,
                     const struct base_write *spec, unsigned flags, struct base_err *err)
 {
-    session->txn.has_given_timestamps |= (flags & NODE_WRITE_GIVEN_TIMESTAMP) != 0;
+    if (flags & NODE_WRITE_GIVEN_TIMESTAMP)
+        session->txn.has_given_timestamps = session->txn.sets_writetime = true;
     const bool may_need_guard =
         session->values || (flags & NODE_WRITE_NEW_ROW && !node_is_standalone(session->node));
     return BASE_UNLIKELY(may_need_guard) && !table->options.transactional
@@ -531,6 +532,12 @@ int nodei_write_guarded(struct node_session *session, const struct base_write *s
         if (rc != BASE_E_INVALID)
             return rc;
     }
+    if (txn->sets_writetime)
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "in a cluster, a transaction with a conditional insert, or with a change "
+            "of a value that it has read, cannot keep a given writetime; nothing "
+            "was written: commit the statements that set one separately");
     /* The store may have become standalone again, and must not take these writes for blind ones. */
     session->txn.has_given_timestamps = true;
     guarded.local_serial = txn->guards_are_local;

@@ -521,7 +521,7 @@ void node_txn_end(struct node_session *session)
     struct nodei_txn *txn = &session->txn;
     txn->savepoint_count = 0;
     discard_writes(session);
-    txn->open = txn->aborted = txn->has_given_timestamps = false;
+    txn->open = txn->aborted = txn->has_given_timestamps = txn->sets_writetime = false;
     node_txn_discard_reads(session);
 }
 
