@@ -275,8 +275,8 @@ BASE_MUST int node_write(struct node_session *session, const struct base_table *
 BASE_MUST int node_write_rows(struct node_session *session, const struct base_table *table,
                               const struct base_write *spec, unsigned flags, struct base_err *err);
 /* Notes that the transaction has read a column of a cluster's row, or all columns if `column` is
- * NULL. Ignores key columns, and those that it has read or written before. `row` must be encoded
- * (not `values`), and is copied. If it has only keys, it is absent and its columns are NULL.
+ * NULL. Ignores key columns, and those that it has read or written before. `row` needs encoded
+ * keys, and is copied. If it has only keys, it is absent and its columns are NULL.
  * Returns NOMEM, CORRUPT, or an error from reading the transaction's
  * own writes. */
 struct base_column;

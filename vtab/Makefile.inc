@@ -28,6 +28,7 @@ libvtab_la_SOURCES = \
 	vtab/filter.c \
 	vtab/functions.c \
 	vtab/host.c \
+	vtab/noted.c \
 	vtab/owned.c \
 	vtab/owned/ownership.c \
 	vtab/owned/ownership.h \

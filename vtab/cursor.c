@@ -375,6 +375,8 @@ static bool select_next_partitions(struct cursor *c, struct part_read *part)
     if (request->part_count == 1 || request->range_count > 1 || c->cmd.filter_count ||
         c->expected_rows != UINT64_MAX)
         return false;
+    if (c->notes_values && !sqlite3_get_autocommit(get_table(c)->host->db))
+        return false; /* the transaction must learn which rows are absent */
     const size_t left = request->part_count - c->next_part;
     size_t count = node_keys_per_read(c->link->session, c->binding->table, request->part_count);
     count = count < left ? count : left;
@@ -455,6 +457,7 @@ static int open_parts(struct cursor *c, unsigned ahead, struct base_err *err)
         if (!build_next_read_command(c, part))
             break;
         part->is_unread = true;
+        part->passed_count = 0;
         part->read = vtabi_link_take_read(link);
         rc = node_read_open(link->session, c->binding->table, &part->cmd, c->consistency,
                             &part->read, err);
@@ -538,41 +541,6 @@ static int check_other_cursors(struct cursor *c, struct base_err *err)
     return rc;
 }
 
-static bool looks_up_whole_keys(const struct cursor *c)
-{
-    return c->plan.kind == VTABI_PLAN_PARTITION &&
-           c->plan.prefix_count == c->binding->table->clustering_count;
-}
-
-/* Notes the columns that the statement uses as NULL in the rows that a lookup has not found, and
- * the static ones if it has found a whole partition empty. An INSERT that follows it is then
- * guarded like an UPDATE of a row that exists. */
-static int note_absence(struct cursor *c, const struct base_read *cmd, struct base_err *err)
-{
-    static const uint8_t only_row = BASE_KEY_AT;
-    const struct base_table *schema = c->binding->table;
-    const bool is_whole_partition = c->plan.kind == VTABI_PLAN_PARTITION && !c->plan.prefix_count &&
-                                    !c->plan.lower && !c->plan.upper;
-    const enum base_column_kind kind =
-        looks_up_whole_keys(c) ? BASE_COLUMN_REGULAR : BASE_COLUMN_STATIC;
-    int rc = BASE_OK;
-    if ((kind == BASE_COLUMN_STATIC && !is_whole_partition) || !cmd->pkey.len || cmd->filter_count)
-        return BASE_OK;
-    for (size_t i = 0; i < cmd->slices.count; i++) {
-        const struct base_live_row row = {
-            .pkey = cmd->pkey,
-            .ckey = schema->clustering_count ? cmd->slices.ranges[i].lo : base_slice(&only_row, 1)};
-        for (int k = 0; rc == BASE_OK && k < c->binding->cell_count; k++) {
-            const int column = c->binding->cells[k];
-            const struct base_column *stored =
-                c->binding->columns[column - get_table(c)->first_user_column];
-            if (stored->kind == kind && c->plan.columns_used >> (column < 63 ? column : 63) & 1)
-                rc = node_txn_note_values(c->link->session, schema, &row, stored, err);
-        }
-    }
-    return rc;
-}
-
 /* Records whether a part has any row, and checks that it fits the statement's earlier reads. */
 static int check_first_result(struct cursor *c, struct part_read *part, bool is_hit,
                               struct base_err *err)
@@ -586,8 +554,7 @@ static int check_first_result(struct cursor *c, struct part_read *part, bool is_
         vtabi_txn_must_note_values(c->link, c->binding->table))
         return base_err_set(err, BASE_E_CONFLICT,
                             "a node has taken over the store during the statement; run it again");
-    const int rc = is_first_read ? check_other_cursors(c, err) : check_table_intact(c, err);
-    return rc == BASE_OK && !is_hit && c->notes_values ? note_absence(c, &part->cmd, err) : rc;
+    return is_first_read ? check_other_cursors(c, err) : check_table_intact(c, err);
 }
 
 /* Over cassandra://, an empty read can arrive before the news of the TRUNCATE that caused it. If
@@ -616,6 +583,8 @@ static int next_row(struct cursor *c, struct base_live_row *live, struct base_er
                                      err);
         if (BASE_UNLIKELY(part->is_unread) && rc == BASE_OK)
             rc = check_first_result(c, part, live->pkey.len > 0, err);
+        if (BASE_UNLIKELY(c->notes_values) && rc == BASE_OK)
+            rc = vtabi_cursor_note_absences(c, part, live, err);
         if (rc != BASE_OK || (live->pkey.len && is_requested_row(c, part, live)))
             return rc;
         if (live->pkey.len)
@@ -679,15 +648,6 @@ static int check_past_resume_key(struct cursor *c, bool *is_new, struct base_err
     return rc;
 }
 
-int vtabi_cursor_note_value(struct cursor *c, int column, struct base_err *err)
-{
-    const struct base_column *stored =
-        c->binding->columns[column - get_table(c)->first_user_column];
-    return stored ? node_txn_note_values(c->link->session, c->binding->table, &c->row.live, stored,
-                                         err)
-                  : BASE_OK;
-}
-
 /* Moves past the current row or batch to the next row that passes the filters, or to the end. */
 static int advance(struct cursor *c, struct base_err *err)
 {
@@ -709,7 +669,7 @@ static int advance(struct cursor *c, struct base_err *err)
         else if (BASE_UNLIKELY(c->resume_key.len))
             rc = check_past_resume_key(c, &match, err);
         /* The rows that a scan rejects would exceed the limit on noted values. */
-        if (BASE_UNLIKELY(c->notes_values) && (match || looks_up_whole_keys(c)))
+        if (BASE_UNLIKELY(c->notes_values) && (match || vtabi_cursor_looks_up_rows(c)))
             for (size_t i = 0; rc == BASE_OK && i < c->plan.filter_count; i++)
                 rc = vtabi_cursor_note_value(c, c->filters[i].column, err);
     }

@@ -13,6 +13,7 @@ struct part_read {
     struct base_range row_range; /* KEY plan: the range that selects the row */
     struct base_filter equality; /* SCAN plan: selects one value of cursor.indexed_list */
     bool is_unread;              /* nothing has been fetched from it yet */
+    size_t passed_count; /* of the slices that vtabi_cursor_note_absences() has dealt with */
 };
 
 struct cursor {
@@ -61,5 +62,11 @@ static inline struct vtabi_table *get_table(const struct cursor *c)
 /* Tells the session that a write to a cluster may depend on this user column of the current row.
  * Returns an error of node_txn_note_values(). */
 BASE_MUST int vtabi_cursor_note_value(struct cursor *c, int column, struct base_err *err);
+/* Notes the rows that `part` has looked up and passed over before `live`, its next row or its end.
+ * An INSERT of such a row is then guarded like an UPDATE. Returns the same errors. */
+BASE_MUST int vtabi_cursor_note_absences(struct cursor *c, struct part_read *part,
+                                         const struct base_live_row *live, struct base_err *err);
+/* Returns true if the plan names whole primary keys. */
+bool vtabi_cursor_looks_up_rows(const struct cursor *c);
 
 #endif

@@ -289,7 +289,7 @@ static enum node_tracking choose_tracking(void *arg, const struct base_table *sc
 bool vtabi_txn_must_note_values(struct vtabi_link *link, const struct base_table *schema)
 {
     return !node_is_standalone(link->node) && !link->host->last_write_wins &&
-           !schema->options.transactional && !schema->view && !base_table_has_counters(schema) &&
+           !schema->options.transactional && !base_table_has_counters(schema) &&
            choose_tracking(link, schema) != NODE_TRACK_NONE;
 }
 

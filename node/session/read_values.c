@@ -193,7 +193,7 @@ static uint32_t find_live_column(struct base_slice encoded)
 }
 
 static int add_value(struct nodei_read_values *all, struct noted_row *row,
-                     const struct base_column *column, struct base_slice encoded,
+                     const struct base_column *column, const struct base_live_row *live,
                      struct base_err *err)
 {
     struct noted_value *value = base_arena_zalloc(&all->arena, sizeof *value);
@@ -202,8 +202,13 @@ static int add_value(struct nodei_read_values *all, struct noted_row *row,
         return base_err_no_memory(err, "read");
     struct base_condition_operand *operand = &value->operand;
     base_buf_init(&scratch, SIZE_MAX / 2);
-    int rc = base_row_get_column(encoded, column->id, column->type, &scratch, &operand->value,
-                                 &operand->is_null, err);
+    int rc = BASE_OK;
+    if (live->values)
+        *operand = (struct base_condition_operand){.value = live->values[column->id],
+                                                   .is_null = !live->values[column->id].data};
+    else
+        rc = base_row_get_column(row->ckey.len ? live->row : live->static_row, column->id,
+                                 column->type, &scratch, &operand->value, &operand->is_null, err);
     if (rc == BASE_OK && base_arena_copy(&all->arena, operand->value, &operand->value) != BASE_OK)
         rc = base_err_no_memory(err, "read");
     base_buf_fini(&scratch);
@@ -249,8 +254,7 @@ static int note_column(struct node_session *session, const struct base_table *ta
         row->exists = true;
         row->live_column = row->live_column ? row->live_column : find_live_column(live->row);
     }
-    return column ? add_value(all, row, column, is_static ? live->static_row : live->row, err)
-                  : BASE_OK;
+    return column ? add_value(all, row, column, live, err) : BASE_OK;
 }
 
 int node_txn_note_values(struct node_session *session, const struct base_table *table,

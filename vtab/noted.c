@@ -1,0 +1,130 @@
+/* Tells the session what a cursor has read from a cluster, so that it can guard the writes that
+ * depend on it (docs/decisions/0081). */
+#include "vtab/cursor.h"
+
+#include "base/schema/schema.h"
+#include "base/type/key.h"
+
+bool vtabi_cursor_looks_up_rows(const struct cursor *c)
+{
+    return c->plan.kind == VTABI_PLAN_PARTITION &&
+           c->plan.prefix_count == c->binding->table->clustering_count;
+}
+
+/* Notes the columns of `kind` that the statement uses as NULL in an absent row. */
+static int note_nulls(struct cursor *c, const struct base_live_row *row, enum base_column_kind kind,
+                      struct base_err *err)
+{
+    int rc = BASE_OK;
+    for (int i = 0; rc == BASE_OK && i < c->binding->cell_count; i++) {
+        const int column = c->binding->cells[i];
+        const struct base_column *stored =
+            c->binding->columns[column - get_table(c)->first_user_column];
+        if (stored->kind == kind && c->plan.columns_used >> (column < 63 ? column : 63) & 1)
+            rc = node_txn_note_values(c->link->session, c->binding->table, row, stored, err);
+    }
+    return rc;
+}
+
+int vtabi_cursor_note_absences(struct cursor *c, struct part_read *part,
+                               const struct base_live_row *live, struct base_err *err)
+{
+    static const uint8_t only_row = BASE_KEY_AT;
+    const struct base_read *cmd = &part->cmd;
+    const bool is_end = !live->pkey.len;
+    struct base_live_row row = {.pkey = cmd->pkey, .ckey = base_slice(&only_row, 1)};
+    if (c->plan.kind != VTABI_PLAN_PARTITION || !cmd->pkey.len || cmd->filter_count)
+        return BASE_OK;
+    if (!c->plan.prefix_count && !c->plan.lower && !c->plan.upper)
+        return part->passed_count++ == 0 && is_end
+                   ? note_nulls(c, &row,
+                                vtabi_cursor_looks_up_rows(c) ? BASE_COLUMN_REGULAR
+                                                              : BASE_COLUMN_STATIC,
+                                err)
+                   : BASE_OK;
+    int rc = BASE_OK;
+    /* A read that reaches its limit is repeated without one, so an end is a real one. */
+    while (rc == BASE_OK && vtabi_cursor_looks_up_rows(c) &&
+           part->passed_count < cmd->slices.count) {
+        const size_t i = part->passed_count++;
+        row.ckey = cmd->slices.ranges[cmd->reversed ? cmd->slices.count - 1 - i : i].lo;
+        if (!is_end && base_slice_equal(row.ckey, live->ckey))
+            break;
+        rc = note_nulls(c, &row, BASE_COLUMN_REGULAR, err);
+    }
+    return rc;
+}
+
+/* Sets the keys of *row, a row of `table`, from its `values`. They are allocated in `arena`. */
+static int encode_keys(const struct base_table *table, struct base_live_row *row,
+                       struct base_arena *arena, struct base_err *err)
+{
+    const size_t count = table->partition_key_count;
+    struct base_slice *parts = base_arena_alloc(arena, count * sizeof *parts);
+    struct base_buf pk, pkey, ckey;
+    bool is_exact;
+    if (!parts)
+        return base_err_no_memory(err, "read");
+    base_buf_init_in_arena(&pk, arena, BASE_KEY_LEN_MAX);
+    base_buf_init_in_arena(&pkey, arena, BASE_PKEY_LEN_MAX);
+    base_buf_init_in_arena(&ckey, arena, BASE_CKEY_LEN_MAX);
+    for (size_t i = 0; i < count; i++)
+        parts[i] = row->values[table->columns[i].id];
+    int rc = base_pk_compose(parts, count, &pk, err);
+    for (size_t i = 0; rc == BASE_OK && i < table->clustering_count; i++) {
+        const struct base_column *column = &table->columns[count + i];
+        rc = base_ckey_put(column->type, column->descending, row->values[column->id], &ckey,
+                           &is_exact, err);
+    }
+    if (rc == BASE_OK && (base_pkey_put(base_buf_view(&pk), &pkey) != BASE_OK ||
+                          base_ckey_end(BASE_KEY_AT, &ckey) != BASE_OK))
+        rc = base_err_no_memory(err, "read");
+    row->pkey = base_buf_view(&pkey);
+    row->ckey = base_buf_view(&ckey);
+    return rc;
+}
+
+/* Notes a column of a materialized view, and the view's key, as values of its base table's row. */
+static int note_in_base_row(struct cursor *c, const struct base_column *read,
+                            struct base_arena *arena, struct base_err *err)
+{
+    const struct base_table *view = c->binding->table;
+    const struct base_table *table =
+        base_schema_table_by_id(c->binding->schema, view->view->table_id);
+    const size_t key_count = view->partition_key_count + view->clustering_count;
+    const struct base_column **columns = base_arena_alloc(arena, (key_count + 1) * sizeof *columns);
+    struct base_slice *values = base_arena_zalloc(arena, table->next_column_id * sizeof *values);
+    struct base_live_row row = {.values = values};
+    int rc = columns && values ? BASE_OK : base_err_no_memory(err, "read");
+    for (size_t i = 0; rc == BASE_OK && i <= key_count; i++) {
+        const struct base_column *column = i < key_count ? &view->columns[i] : read;
+        struct base_slice value;
+        bool is_present;
+        if (!(columns[i] = base_table_column(table, column->name)))
+            return base_err_set(err, BASE_E_STALE, "a column was changed concurrently");
+        rc = vtabi_row_get_value(&c->row, column, &value, &is_present, err);
+        if (rc == BASE_OK && is_present &&
+            base_arena_copy(arena, value, &values[columns[i]->id]) != BASE_OK)
+            rc = base_err_no_memory(err, "read");
+    }
+    if (rc == BASE_OK)
+        rc = encode_keys(table, &row, arena, err);
+    for (size_t i = 0; rc == BASE_OK && i <= key_count; i++)
+        rc = node_txn_note_values(c->link->session, table, &row, columns[i], err);
+    return rc;
+}
+
+int vtabi_cursor_note_value(struct cursor *c, int column, struct base_err *err)
+{
+    const struct base_column *stored =
+        c->binding->columns[column - get_table(c)->first_user_column];
+    struct base_arena arena;
+    if (!stored)
+        return BASE_OK;
+    if (!c->binding->table->view)
+        return node_txn_note_values(c->link->session, c->binding->table, &c->row.live, stored, err);
+    base_arena_init(&arena);
+    const int rc = note_in_base_row(c, stored, &arena, err);
+    base_arena_fini(&arena);
+    return rc;
+}
