@@ -35,6 +35,7 @@ libvtab_la_SOURCES = \
 	vtab/read/cursor.c \
 	vtab/read/cursor.h \
 	vtab/read/filter.c \
+	vtab/read/noted.c \
 	vtab/read/plan.c \
 	vtab/read/plan.h \
 	vtab/read/read.h \
