@@ -101,26 +101,42 @@ int base_buf_put_bytes(struct base_buf *buf, struct base_slice s)
     return base_buf_put(buf, s.data, s.len);
 }
 
-int base_buf_printf(struct base_buf *buf, const char *fmt, ...)
+int base_buf_vprintf(struct base_buf *buf, const char *fmt, va_list ap)
 {
-    va_list ap;
-    va_start(ap, fmt);
-    int need = vsnprintf(NULL, 0, fmt, ap);
-    va_end(ap);
+    va_list copy;
+    va_copy(copy, ap);
+    int need = vsnprintf(NULL, 0, fmt, copy);
+    va_end(copy);
     if (need < 0)
         return BASE_E_INTERNAL;
     int rc = base_buf_reserve(buf, (size_t)need + 1);
     if (rc != BASE_OK)
         return rc;
-    va_start(ap, fmt);
     vsnprintf((char *)buf->data + buf->len, (size_t)need + 1, fmt, ap);
-    va_end(ap);
     buf->len += (size_t)need;
     return BASE_OK;
 }
 
+int base_buf_printf(struct base_buf *buf, const char *fmt, ...)
+{
+    va_list ap;
+    va_start(ap, fmt);
+    const int rc = base_buf_vprintf(buf, fmt, ap);
+    va_end(ap);
+    return rc;
+}
+
+void base_buf_addf(struct base_buf *buf, const char *fmt, ...)
+{
+    va_list ap;
+    va_start(ap, fmt);
+    base_buf_record(buf, base_buf_vprintf(buf, fmt, ap));
+    va_end(ap);
+}
+
 void base_buf_take(struct base_buf *buf, uint8_t **data, size_t *len)
 {
+    BASE_ASSERT(buf->failure == BASE_OK);
     *data = buf->data;
     *len = buf->len;
     base_buf_init(buf, buf->len_max);
@@ -142,6 +158,7 @@ void base_buf_init_shared(struct base_buf *buf, size_t len_max)
 struct base_shared *base_buf_share(struct base_buf *buf)
 {
     BASE_ASSERT(buf->head == sizeof(struct base_shared));
+    BASE_ASSERT(buf->failure == BASE_OK);
     if (!buf->data)
         return NULL;
     struct base_shared *shared = (struct base_shared *)(void *)(buf->data - buf->head);

@@ -44,7 +44,10 @@ bool base_slice_equal_nocase(struct base_slice a, struct base_slice b); /* ASCII
 #define BASE_SLICE_ARG(s) (int)(s).len, (const char *)(s).data
 
 /* A growable buffer. Its capacity doubles up to `len_max`; growing beyond that fails with
- * BASE_E_LIMIT. The caller provides the struct. */
+ * BASE_E_LIMIT. The caller provides the struct.
+ *
+ * A put returns NOMEM or LIMIT and then leaves the buffer unchanged, so its caller may continue. An
+ * encoder with several fields uses base_buf_add() and its variants instead, and checks once. */
 struct base_arena;
 struct base_buf {
     uint8_t *data;
@@ -52,7 +55,8 @@ struct base_buf {
     size_t cap;
     size_t len_max;
     struct base_arena *arena; /* allocator of the data; NULL for the heap */
-    size_t head;              /* bytes allocated before `data`, for a shared buffer's header */
+    uint32_t head;            /* bytes allocated before `data`, for a shared buffer's header */
+    int failure;              /* the first failure that base_buf_end() has yet to report */
 };
 
 void base_buf_init(struct base_buf *buf, size_t len_max);
@@ -70,6 +74,7 @@ static inline int base_buf_reserve(struct base_buf *buf, size_t extra)
 static inline void base_buf_reset(struct base_buf *buf)
 {
     buf->len = 0;
+    buf->failure = BASE_OK;
 }
 static inline struct base_slice base_buf_view(const struct base_buf *buf)
 {
@@ -100,6 +105,7 @@ BASE_MUST static inline int base_buf_put_u8(struct base_buf *buf, uint8_t v)
     return rc;
 }
 BASE_MUST int base_buf_printf(struct base_buf *buf, const char *fmt, ...) BASE_PRINTF(2, 3);
+BASE_MUST int base_buf_vprintf(struct base_buf *buf, const char *fmt, va_list ap) BASE_PRINTF(2, 0);
 /* Transfers the data to the caller, which must free() it. The buffer is left empty. */
 void base_buf_take(struct base_buf *buf, uint8_t **data, size_t *len);
 
@@ -250,6 +256,72 @@ BASE_MUST static inline int base_buf_put_le32(struct base_buf *buf, uint32_t v)
 BASE_MUST static inline int base_buf_put_le64(struct base_buf *buf, uint64_t v)
 {
     return base_buf_put(buf, &v, 8);
+}
+
+/* Appends whose failure the buffer remembers, as sqlite3_str does. Each add writes the same bytes
+ * as the put of the same name.
+ *
+ * 1. A series of adds ends with base_buf_end() on every path. A function that adds either calls it,
+ *    or returns void and leaves that to its caller. A failure therefore never outlives its series,
+ *    and a buffer can be reused, or rolled back by assigning `len`.
+ * 2. An add may succeed after an earlier one failed. Do not read, patch, store or send the bytes of
+ *    a series until base_buf_end() has returned BASE_OK.
+ * 3. An encoder that is called during a series may report the failure of that series as its own.
+ *    Pass its result to base_buf_record(). */
+
+/* Remembers `rc`, unless it is BASE_OK or the buffer already has a failure. */
+static inline void base_buf_record(struct base_buf *buf, int rc)
+{
+    if (BASE_UNLIKELY(rc != BASE_OK) && buf->failure == BASE_OK)
+        buf->failure = rc;
+}
+static inline void base_buf_add(struct base_buf *buf, const void *data, size_t len)
+{
+    base_buf_record(buf, base_buf_put(buf, data, len));
+}
+static inline void base_buf_add_slice(struct base_buf *buf, struct base_slice s)
+{
+    base_buf_record(buf, base_buf_put_slice(buf, s));
+}
+static inline void base_buf_add_str(struct base_buf *buf, const char *text)
+{
+    base_buf_record(buf, base_buf_put_str(buf, text));
+}
+static inline void base_buf_add_u8(struct base_buf *buf, uint8_t v)
+{
+    base_buf_record(buf, base_buf_put_u8(buf, v));
+}
+static inline void base_buf_add_varint(struct base_buf *buf, uint64_t v)
+{
+    base_buf_record(buf, base_buf_put_varint(buf, v));
+}
+static inline void base_buf_add_bytes(struct base_buf *buf, struct base_slice s)
+{
+    base_buf_record(buf, base_buf_put_bytes(buf, s));
+}
+static inline void base_buf_add_le32(struct base_buf *buf, uint32_t v)
+{
+    base_buf_record(buf, base_buf_put_le32(buf, v));
+}
+static inline void base_buf_add_le64(struct base_buf *buf, uint64_t v)
+{
+    base_buf_record(buf, base_buf_put_le64(buf, v));
+}
+void base_buf_addf(struct base_buf *buf, const char *fmt, ...) BASE_PRINTF(2, 3);
+/* Ends a series of adds. Returns its first failure, which the buffer then forgets, or BASE_OK. */
+BASE_MUST static inline int base_buf_end(struct base_buf *buf)
+{
+    const int rc = buf->failure;
+    if (BASE_UNLIKELY(rc != BASE_OK))
+        buf->failure = BASE_OK;
+    return rc;
+}
+/* Like base_buf_end(), but also truncates the buffer to `start` bytes if the series failed. */
+BASE_MUST static inline int base_buf_end_or_undo(struct base_buf *buf, size_t start)
+{
+    if (BASE_UNLIKELY(buf->failure != BASE_OK))
+        buf->len = start;
+    return base_buf_end(buf);
 }
 
 /* A read cursor over untrusted bytes. A getter that runs past the end or finds an overlong varint
