@@ -29,14 +29,13 @@ static const char *const permission_columns[] = {"role", "username", "resource",
 
 static int put_row(struct cql_result *result, const struct base_slice *cells)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < result->column_count; i++) {
+    for (size_t i = 0; i < result->column_count; i++) {
         uint8_t len[4];
         base_put_be32(len, (uint32_t)cells[i].len);
-        rc = base_buf_put(&result->rows, len, sizeof len);
-        if (rc == BASE_OK)
-            rc = base_buf_put_slice(&result->rows, cells[i]);
+        base_buf_add(&result->rows, len, sizeof len);
+        base_buf_add_slice(&result->rows, cells[i]);
     }
+    int rc = base_buf_end(&result->rows);
     result->row_count += rc == BASE_OK;
     return rc;
 }

@@ -264,8 +264,9 @@ BASE_MUST static inline int base_buf_put_le64(struct base_buf *buf, uint64_t v)
  * 1. A series of adds ends with base_buf_end() on every path. A function that adds either calls it,
  *    or returns void and leaves that to its caller. A failure therefore never outlives its series,
  *    and a buffer can be reused, or rolled back by assigning `len`.
- * 2. An add may succeed after an earlier one failed. Do not read, patch, store or send the bytes of
- *    a series until base_buf_end() has returned BASE_OK.
+ * 2. An add may succeed after an earlier one failed. Do not store or send the bytes of a series
+ *    until base_buf_end() has returned BASE_OK. Test `failure` before patching them, and in a
+ *    loop that only the buffer's limit would end.
  * 3. An encoder that is called during a series may report the failure of that series as its own.
  *    Pass its result to base_buf_record(). */
 

@@ -85,15 +85,12 @@ int cat_identity_put(struct cat_catalog *cat, const struct cat_identity *identit
     base_buf_init(&value, 4096);
     size_t name_len = strnlen(identity->cluster_name, sizeof identity->cluster_name);
     BASE_ASSERT(name_len < sizeof identity->cluster_name);
-    int rc = base_buf_put_u8(&value, IDENTITY_VERSION);
-    if (rc == BASE_OK)
-        rc = base_buf_put(&value, identity->host_id.b, sizeof identity->host_id.b);
-    if (rc == BASE_OK)
-        rc = base_buf_put_le32(&value, identity->generation);
-    if (rc == BASE_OK)
-        rc = base_buf_put_le32(&value, identity->format_version);
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(&value, base_slice(identity->cluster_name, name_len));
+    base_buf_add_u8(&value, IDENTITY_VERSION);
+    base_buf_add(&value, identity->host_id.b, sizeof identity->host_id.b);
+    base_buf_add_le32(&value, identity->generation);
+    base_buf_add_le32(&value, identity->format_version);
+    base_buf_add_bytes(&value, base_slice(identity->cluster_name, name_len));
+    int rc = base_buf_end(&value);
     if (rc != BASE_OK)
         rc = base_err_set(err, rc, "catalog: identity: %s", base_err_describe(rc));
     else

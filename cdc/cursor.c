@@ -88,18 +88,17 @@ static int put_fields(const struct cdci_cursor *c, struct base_uuid table_id, st
         c->lost_log_count,  c->recovery_position, c->unlisted_count, c->partial_events,
         c->definition_hash, c->skipped_position,  c->raised_epoch,   c->placement_hash,
     };
-    int rc = base_buf_put(out, head, sizeof head);
-    if (rc == BASE_OK)
-        rc = base_buf_put_le32(out, hash_table_id(table_id));
-    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(numbers); i++)
-        rc = base_buf_put_varint(out, numbers[i]);
-    if (rc == BASE_OK && c->partial_events)
-        rc = base_buf_put(out, c->partial_id.b, sizeof c->partial_id.b);
-    for (size_t i = 0; rc == BASE_OK && i < c->log_count; i++) {
-        rc = base_buf_put_le64(out, c->logs[i].key);
-        if (rc == BASE_OK)
-            rc = base_buf_put_le64(out, c->logs[i].position << 1 | c->logs[i].is_finished);
+    base_buf_add(out, head, sizeof head);
+    base_buf_add_le32(out, hash_table_id(table_id));
+    for (size_t i = 0; i < BASE_COUNT(numbers); i++)
+        base_buf_add_varint(out, numbers[i]);
+    if (c->partial_events)
+        base_buf_add(out, c->partial_id.b, sizeof c->partial_id.b);
+    for (size_t i = 0; i < c->log_count; i++) {
+        base_buf_add_le64(out, c->logs[i].key);
+        base_buf_add_le64(out, c->logs[i].position << 1 | c->logs[i].is_finished);
     }
+    int rc = base_buf_end(out);
     return rc == BASE_OK ? base_buf_put_le32(out, (uint32_t)base_checksum(out->data, out->len))
                          : rc;
 }

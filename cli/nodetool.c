@@ -27,33 +27,29 @@ enum {
 
 /* Appends one argument of ?args=a,b. Commas and backslashes are escaped with a backslash, and the
  * result is percent-encoded. */
-static int put_argument(struct base_buf *url, const char *text)
+static void put_argument(struct base_buf *url, const char *text)
 {
-    int rc = BASE_OK;
-    for (; rc == BASE_OK && *text; text++) {
+    for (; *text; text++) {
         if (*text == ',' || *text == '\\')
-            rc = base_buf_printf(url, "%%5C");
-        if (rc == BASE_OK &&
-            strchr("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-~", *text))
-            rc = base_buf_put_u8(url, (uint8_t)*text);
-        else if (rc == BASE_OK)
-            rc = base_buf_printf(url, "%%%02X", (unsigned char)*text);
+            base_buf_addf(url, "%%5C");
+        if (strchr("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-~", *text))
+            base_buf_add_u8(url, (uint8_t)*text);
+        else
+            base_buf_addf(url, "%%%02X", (unsigned char)*text);
     }
-    return rc;
 }
 
 static int make_url(const struct cli_options *options, const char *name, int argc, char **argv,
                     struct base_buf *url)
 {
-    int rc = cli_put_url(options, url);
-    if (rc == BASE_OK)
-        rc = base_buf_printf(url, "/api/v1/%s", name);
-    for (int i = 0; rc == BASE_OK && i < argc; i++) {
-        rc = base_buf_printf(url, "%s", i ? "," : "?args=");
-        if (rc == BASE_OK)
-            rc = put_argument(url, argv[i]);
+    base_buf_record(url, cli_put_url(options, url));
+    base_buf_addf(url, "/api/v1/%s", name);
+    for (int i = 0; i < argc; i++) {
+        base_buf_addf(url, "%s", i ? "," : "?args=");
+        put_argument(url, argv[i]);
     }
-    return rc == BASE_OK ? base_buf_put_u8(url, 0) : rc;
+    base_buf_add_u8(url, 0);
+    return base_buf_end(url);
 }
 
 int cli_nodetool_show(const struct cli_options *options, const char *name, struct base_slice json,

@@ -135,12 +135,11 @@ static bool decode_cursor(const struct lsmi_export *export, struct base_slice by
 
 static int encode_cursor(uint64_t file, const struct lsmi_run_position *place, struct base_buf *out)
 {
-    int rc = base_buf_put_varint(out, file);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, place->span);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, place->upto);
-    return rc == BASE_OK ? base_buf_put_slice(out, base_buf_view(place->key)) : rc;
+    base_buf_add_varint(out, file);
+    base_buf_add_varint(out, place->span);
+    base_buf_add_varint(out, place->upto);
+    base_buf_add_slice(out, base_buf_view(place->key));
+    return base_buf_end(out);
 }
 
 int lsm_export_read(struct lsm_store *store, uint64_t number, struct base_slice at, size_t size_max,

@@ -912,13 +912,12 @@ void net_http_respond_error(struct net_http_request *request, const struct base_
 {
     struct base_buf body;
     base_buf_init(&body, 16384);
-    int rc = base_buf_printf(&body, "{\"error\": ");
-    if (rc == BASE_OK)
-        rc = base_json_put_string(&body, base_slice_str(base_err_text(err)));
-    if (rc == BASE_OK)
-        rc = base_buf_printf(&body, "}\n");
-    struct base_slice text =
-        rc == BASE_OK ? base_buf_view(&body) : BASE_SLICE_LIT("{\"error\": \"out of memory\"}\n");
+    base_buf_addf(&body, "{\"error\": ");
+    base_buf_record(&body, base_json_put_string(&body, base_slice_str(base_err_text(err))));
+    base_buf_addf(&body, "}\n");
+    struct base_slice text = base_buf_end(&body) == BASE_OK
+                                 ? base_buf_view(&body)
+                                 : BASE_SLICE_LIT("{\"error\": \"out of memory\"}\n");
     net_http_respond(request, http_status(base_err_code(err)), "application/json", text);
     base_buf_fini(&body);
 }

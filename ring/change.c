@@ -92,66 +92,56 @@ static const char *validate_change(const struct ring_change *c)
 /* Encoding and decoding. */
 
 /* Encodes the spans. A keyspace name is written only with its first span, and is empty after. */
-static int put_spans(const struct ring_change *c, struct base_buf *out)
+static void put_spans(const struct ring_change *c, struct base_buf *out)
 {
-    int rc = base_buf_put_varint(out, c->span_count);
-    for (size_t i = 0; i < c->span_count && rc == BASE_OK; i++) {
+    base_buf_add_varint(out, c->span_count);
+    for (size_t i = 0; i < c->span_count; i++) {
         const struct ring_span *span = &c->spans[i];
         bool same_keyspace = i && base_slice_equal(span[-1].keyspace, span->keyspace);
-        rc = base_buf_put_bytes(out, same_keyspace ? (struct base_slice){0} : span->keyspace);
-        if (rc == BASE_OK)
-            rc = base_buf_put_le64(out, (uint64_t)span->after);
-        if (rc == BASE_OK)
-            rc = base_buf_put_le64(out, (uint64_t)span->upto);
+        base_buf_add_bytes(out, same_keyspace ? (struct base_slice){0} : span->keyspace);
+        base_buf_add_le64(out, (uint64_t)span->after);
+        base_buf_add_le64(out, (uint64_t)span->upto);
     }
-    return rc;
 }
 
-static int put_change(const struct ring_change *c, struct base_buf *out)
+static void put_change(const struct ring_change *c, struct base_buf *out)
 {
     unsigned field_mask = fields_by_kind[c->kind];
-    int rc = base_buf_put_u8(out, FORMAT_VERSION);
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(out, (uint8_t)c->kind);
-    if (rc == BASE_OK)
-        rc = base_buf_put(out, c->host_id.b, sizeof c->host_id.b);
-    if (rc == BASE_OK && field_mask & HAS_CLUSTER) {
-        rc = base_buf_put(out, c->cluster_id.b, sizeof c->cluster_id.b);
-        if (rc == BASE_OK)
-            rc = base_buf_put_bytes(out, c->cluster_name);
+    base_buf_add_u8(out, FORMAT_VERSION);
+    base_buf_add_u8(out, (uint8_t)c->kind);
+    base_buf_add(out, c->host_id.b, sizeof c->host_id.b);
+    if (field_mask & HAS_CLUSTER) {
+        base_buf_add(out, c->cluster_id.b, sizeof c->cluster_id.b);
+        base_buf_add_bytes(out, c->cluster_name);
     }
-    if (rc == BASE_OK && field_mask & HAS_LOCATION) {
-        rc = base_buf_put_bytes(out, c->address);
-        if (rc == BASE_OK)
-            rc = base_buf_put_bytes(out, c->dc);
-        if (rc == BASE_OK)
-            rc = base_buf_put_bytes(out, c->rack);
-        if (rc == BASE_OK)
-            rc = base_buf_put_u8(out, c->version);
+    if (field_mask & HAS_LOCATION) {
+        base_buf_add_bytes(out, c->address);
+        base_buf_add_bytes(out, c->dc);
+        base_buf_add_bytes(out, c->rack);
+        base_buf_add_u8(out, c->version);
     }
-    if (rc == BASE_OK && field_mask & HAS_TOKENS)
-        rc = ringi_put_tokens(out, c->tokens, c->token_count);
-    if (rc == BASE_OK && field_mask & HAS_OTHER_HOST)
-        rc = base_buf_put(out, c->other.b, sizeof c->other.b);
-    if (rc == BASE_OK && field_mask & HAS_REPAIR)
-        rc = base_buf_put_le64(out, (uint64_t)c->repaired_s);
-    if (rc == BASE_OK && field_mask & HAS_REPAIR)
-        rc = base_buf_put_varint(out, c->since);
-    if (rc == BASE_OK && field_mask & HAS_LOST_HOSTS)
-        rc = ringi_put_recovery(c, out);
-    if (rc == BASE_OK && c->kind == RING_CHANGE_REMOVE && c->since)
-        rc = base_buf_put_varint(out, c->since);
-    return rc == BASE_OK && field_mask & HAS_SPANS ? put_spans(c, out) : rc;
+    if (field_mask & HAS_TOKENS)
+        ringi_add_tokens(out, c->tokens, c->token_count);
+    if (field_mask & HAS_OTHER_HOST)
+        base_buf_add(out, c->other.b, sizeof c->other.b);
+    if (field_mask & HAS_REPAIR) {
+        base_buf_add_le64(out, (uint64_t)c->repaired_s);
+        base_buf_add_varint(out, c->since);
+    }
+    if (field_mask & HAS_LOST_HOSTS)
+        ringi_add_recovery(c, out);
+    if (c->kind == RING_CHANGE_REMOVE && c->since)
+        base_buf_add_varint(out, c->since);
+    if (field_mask & HAS_SPANS)
+        put_spans(c, out);
 }
 
 int ring_change_encode(const struct ring_change *change, struct base_buf *out)
 {
     size_t before = out->len;
     BASE_ASSERT(is_valid_kind(change->kind));
-    int rc = put_change(change, out);
-    if (rc != BASE_OK)
-        out->len = before;
-    return rc;
+    put_change(change, out);
+    return base_buf_end_or_undo(out, before);
 }
 
 static int get_spans(struct base_reader *in, struct base_arena *arena, struct ring_change *c)

@@ -25,14 +25,12 @@ bool ringi_is_recovery_valid(const struct ring_change *c)
     return true;
 }
 
-int ringi_put_recovery(const struct ring_change *c, struct base_buf *out)
+void ringi_add_recovery(const struct ring_change *c, struct base_buf *out)
 {
-    int rc = base_buf_put_varint(out, c->since);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, c->host_count);
-    for (size_t i = 0; rc == BASE_OK && i < c->host_count; i++)
-        rc = base_buf_put(out, c->hosts[i].b, sizeof c->hosts[i].b);
-    return rc;
+    base_buf_add_varint(out, c->since);
+    base_buf_add_varint(out, c->host_count);
+    for (size_t i = 0; i < c->host_count; i++)
+        base_buf_add(out, c->hosts[i].b, sizeof c->hosts[i].b);
 }
 
 int ringi_get_recovery(struct base_reader *in, struct base_arena *arena, struct ring_change *c)

@@ -39,7 +39,7 @@ BASE_MUST bool ringi_get_uuid(struct base_reader *in, struct base_uuid *id);
 BASE_MUST int ringi_get_tokens(struct base_reader *in, struct base_arena *arena,
                                const int64_t **tokens, size_t *count);
 /* Appends the count and the tokens to `out`. */
-BASE_MUST int ringi_put_tokens(struct base_buf *out, const int64_t *tokens, size_t count);
+void ringi_add_tokens(struct base_buf *out, const int64_t *tokens, size_t count);
 
 /* Quorum recovery (recover.c). RING_CHANGE_RECOVER removes the permanently lost members listed in
  * `hosts`, and the survivors continue the metadata log at the epoch `since`.
@@ -53,7 +53,7 @@ BASE_MUST int ringi_put_tokens(struct base_buf *out, const int64_t *tokens, size
  * ids, none of which is zero or the proposer's (`host_id`), and the group of `since` is not 0. */
 bool ringi_is_recovery_valid(const struct ring_change *change);
 /* Encode and decode `since` and `hosts`. Decoding returns CORRUPT or NOMEM on failure. */
-BASE_MUST int ringi_put_recovery(const struct ring_change *change, struct base_buf *out);
+void ringi_add_recovery(const struct ring_change *change, struct base_buf *out);
 BASE_MUST int ringi_get_recovery(struct base_reader *in, struct base_arena *arena,
                                  struct ring_change *change);
 /* Returns NOTFOUND if the change names a host that is not a member, or INVALID unless the group

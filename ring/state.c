@@ -374,12 +374,11 @@ bool ringi_get_uuid(struct base_reader *in, struct base_uuid *id)
     return true;
 }
 
-int ringi_put_tokens(struct base_buf *out, const int64_t *tokens, size_t count)
+void ringi_add_tokens(struct base_buf *out, const int64_t *tokens, size_t count)
 {
-    int rc = base_buf_put_varint(out, count);
-    for (size_t i = 0; i < count && rc == BASE_OK; i++)
-        rc = base_buf_put_le64(out, (uint64_t)tokens[i]);
-    return rc;
+    base_buf_add_varint(out, count);
+    for (size_t i = 0; i < count; i++)
+        base_buf_add_le64(out, (uint64_t)tokens[i]);
 }
 
 int ringi_get_tokens(struct base_reader *in, struct base_arena *arena, const int64_t **tokens,
@@ -405,63 +404,49 @@ int ringi_get_tokens(struct base_reader *in, struct base_arena *arena, const int
     return BASE_OK;
 }
 
-static int put_member(struct base_buf *out, const struct ring_member *m)
+static void put_member(struct base_buf *out, const struct ring_member *m)
 {
-    int rc = base_buf_put(out, m->host_id.b, sizeof m->host_id.b);
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(out, (uint8_t)m->state);
-    if (rc == BASE_OK)
-        rc =
-            base_buf_put_u8(out, (uint8_t)((m->voter ? FLAG_VOTER : 0) | (m->gone ? FLAG_GONE : 0) |
-                                           (m->excluded ? FLAG_EXCLUDED : 0)));
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(out, m->address);
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(out, m->dc);
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(out, m->rack);
-    if (rc == BASE_OK)
-        rc = ringi_put_tokens(out, m->tokens, m->token_count);
-    if (rc == BASE_OK)
-        rc = base_buf_put_le64(out, (uint64_t)m->repaired_s);
-    return rc == BASE_OK ? base_buf_put_u8(out, m->version) : rc;
+    base_buf_add(out, m->host_id.b, sizeof m->host_id.b);
+    base_buf_add_u8(out, (uint8_t)m->state);
+    base_buf_add_u8(out, (uint8_t)((m->voter ? FLAG_VOTER : 0) | (m->gone ? FLAG_GONE : 0) |
+                                   (m->excluded ? FLAG_EXCLUDED : 0)));
+    base_buf_add_bytes(out, m->address);
+    base_buf_add_bytes(out, m->dc);
+    base_buf_add_bytes(out, m->rack);
+    ringi_add_tokens(out, m->tokens, m->token_count);
+    base_buf_add_le64(out, (uint64_t)m->repaired_s);
+    base_buf_add_u8(out, m->version);
 }
 
-static int put_set(struct base_buf *out, const struct ring_set *set)
+static void put_set(struct base_buf *out, const struct ring_set *set)
 {
-    int rc = base_buf_put_varint(out, set->count);
-    for (uint16_t i = 0; i < set->count && rc == BASE_OK; i++)
-        rc = base_buf_put_varint(out, set->members[i]);
-    return rc;
+    base_buf_add_varint(out, set->count);
+    for (uint16_t i = 0; i < set->count; i++)
+        base_buf_add_varint(out, set->members[i]);
 }
 
-static int put_move_group(struct base_buf *out, const struct ring_moves *moves)
+static void put_move_group(struct base_buf *out, const struct ring_moves *moves)
 {
-    int rc = base_buf_put_varint(out, moves->keyspace_count);
-    for (size_t i = 0; i < moves->keyspace_count && rc == BASE_OK; i++)
-        rc = base_buf_put_bytes(out, moves->keyspaces[i]);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, moves->count);
-    for (size_t i = 0; i < moves->count && rc == BASE_OK; i++) {
+    base_buf_add_varint(out, moves->keyspace_count);
+    for (size_t i = 0; i < moves->keyspace_count; i++)
+        base_buf_add_bytes(out, moves->keyspaces[i]);
+    base_buf_add_varint(out, moves->count);
+    for (size_t i = 0; i < moves->count; i++) {
         const struct ring_move *move = &moves->moves[i];
         const struct ring_set *sets[] = {&move->from, &move->to, &move->lacking};
-        rc = base_buf_put_le64(out, (uint64_t)move->after);
-        if (rc == BASE_OK)
-            rc = base_buf_put_le64(out, (uint64_t)move->upto);
-        if (rc == BASE_OK)
-            rc = base_buf_put_varint(out, move->since);
-        for (size_t k = 0; k < BASE_COUNT(sets) && rc == BASE_OK; k++)
-            rc = put_set(out, sets[k]);
+        base_buf_add_le64(out, (uint64_t)move->after);
+        base_buf_add_le64(out, (uint64_t)move->upto);
+        base_buf_add_varint(out, move->since);
+        for (size_t k = 0; k < BASE_COUNT(sets); k++)
+            put_set(out, sets[k]);
     }
-    return rc;
 }
 
-static int put_history(struct base_buf *out, const struct ring_state *state)
+static void put_history(struct base_buf *out, const struct ring_state *state)
 {
-    int rc = base_buf_put_varint(out, state->history_count);
-    for (size_t i = 0; i < state->history_count && rc == BASE_OK; i++)
-        rc = base_buf_put_le32(out, state->history[i]);
-    return rc;
+    base_buf_add_varint(out, state->history_count);
+    for (size_t i = 0; i < state->history_count; i++)
+        base_buf_add_le32(out, state->history[i]);
 }
 
 int ring_state_encode(const struct ring_state *state, struct base_buf *out)
@@ -470,30 +455,22 @@ int ring_state_encode(const struct ring_state *state, struct base_buf *out)
     const uint8_t version = !state->history_is_shared    ? VERSION_WITHOUT_HISTORY
                             : state->former_member_count ? VERSION
                                                          : VERSION_WITHOUT_LOSSES;
-    int rc = base_buf_put_u8(out, version);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, state->epoch);
-    if (rc == BASE_OK)
-        rc = base_buf_put(out, state->cluster_id.b, sizeof state->cluster_id.b);
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(out, state->cluster_name);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, state->member_count);
-    for (size_t i = 0; i < state->member_count && rc == BASE_OK; i++)
-        rc = put_member(out, &state->members[i]);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, state->fence);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, state->moves_count);
-    for (size_t i = 0; i < state->moves_count && rc == BASE_OK; i++)
-        rc = put_move_group(out, &state->moves[i]);
-    if (rc == BASE_OK && state->history_is_shared)
-        rc = put_history(out, state);
-    if (rc == BASE_OK && version > VERSION_WITHOUT_LOSSES)
-        rc = base_buf_put_varint(out, state->former_member_count);
-    if (rc != BASE_OK)
-        out->len = before;
-    return rc;
+    base_buf_add_u8(out, version);
+    base_buf_add_varint(out, state->epoch);
+    base_buf_add(out, state->cluster_id.b, sizeof state->cluster_id.b);
+    base_buf_add_bytes(out, state->cluster_name);
+    base_buf_add_varint(out, state->member_count);
+    for (size_t i = 0; i < state->member_count; i++)
+        put_member(out, &state->members[i]);
+    base_buf_add_varint(out, state->fence);
+    base_buf_add_varint(out, state->moves_count);
+    for (size_t i = 0; i < state->moves_count; i++)
+        put_move_group(out, &state->moves[i]);
+    if (state->history_is_shared)
+        put_history(out, state);
+    if (version > VERSION_WITHOUT_LOSSES)
+        base_buf_add_varint(out, state->former_member_count);
+    return base_buf_end_or_undo(out, before);
 }
 
 static int get_member(struct base_reader *in, uint8_t version, struct base_arena *arena,

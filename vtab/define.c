@@ -140,27 +140,6 @@ void vtabi_store_definitions(const struct vtabi_link *link, const char *schema)
 
 /* The declaration. */
 
-/* Appends `name`, prefixed with "ringlet_" as often as needed to differ from every user column. */
-static int put_unique_name(const struct vtabi_declared_column *columns, int count, const char *name,
-                           struct base_buf *out)
-{
-    size_t start = out->len, name_len = strlen(name);
-    int rc = BASE_OK;
-    for (bool taken = true; rc == BASE_OK && taken;) {
-        struct base_slice free_name;
-        taken = false;
-        rc = base_buf_put(out, name, name_len);
-        free_name = base_slice(out->data + start, out->len - start);
-        for (int i = 0; rc == BASE_OK && i < count && !taken; i++)
-            taken = base_slice_equal_nocase(vtabi_get_sql_name(&columns[i]), free_name);
-        if (taken) {
-            out->len -= name_len;
-            rc = base_buf_put(out, "ringlet_", 8);
-        }
-    }
-    return rc;
-}
-
 const char *const vtabi_hidden_names[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES] = {
     [VTABI_ALLOW_FILTERING] = {"ringlet_allow_filtering", "allow_filtering"},
     [VTABI_CONSISTENCY] = {"ringlet_consistency", "consistency"},
@@ -176,6 +155,19 @@ static bool has_column_named(const struct vtabi_declared_column *columns, int co
     while (i < count && !base_slice_equal_nocase(vtabi_get_sql_name(&columns[i]), name))
         i++;
     return i < count;
+}
+
+/* Appends `name`, prefixed with "ringlet_" as often as needed to differ from every user column. */
+static void put_unique_name(const struct vtabi_declared_column *columns, int count,
+                            const char *name, struct base_buf *out)
+{
+    const size_t start = out->len;
+    base_buf_add_str(out, name);
+    while (!out->failure &&
+           has_column_named(columns, count, base_slice(out->data + start, out->len - start))) {
+        out->len -= strlen(name);
+        base_buf_addf(out, "ringlet_%s", name);
+    }
 }
 
 /* Returns true if the column must yield its name, because SQL ignores case and CQL does not. A name
@@ -214,25 +206,21 @@ static int assign_alias(struct vtabi_table *table, struct vtabi_declared_column 
 }
 
 /* Appends the hidden columns to the declaration, numbering them from *next and advancing it. */
-static int declare_hidden_columns(struct vtabi_table *table,
-                                  const struct vtabi_declared_column *columns, int count, int *next,
-                                  struct base_buf *sql)
+static void declare_hidden_columns(struct vtabi_table *table,
+                                   const struct vtabi_declared_column *columns, int count,
+                                   int *next, struct base_buf *sql)
 {
-    int rc = BASE_OK;
-    for (int i = 0; rc == BASE_OK && i < VTABI_HIDDEN_KINDS; i++) {
+    for (int i = 0; i < VTABI_HIDDEN_KINDS; i++) {
         const char *long_name = vtabi_hidden_names[i][0], *short_name = vtabi_hidden_names[i][1];
-        rc = put_unique_name(columns, count, long_name, sql);
-        if (rc == BASE_OK)
-            rc = base_buf_printf(sql, " HIDDEN, ");
+        put_unique_name(columns, count, long_name, sql);
+        base_buf_addf(sql, " HIDDEN, ");
         table->hidden[i][0] = (*next)++;
         table->hidden[i][1] = -1;
-        if (table->long_names_only ||
-            has_column_named(columns, count, base_slice_str(short_name)) || rc != BASE_OK)
+        if (table->long_names_only || has_column_named(columns, count, base_slice_str(short_name)))
             continue;
-        rc = base_buf_printf(sql, "%s HIDDEN, ", short_name);
+        base_buf_addf(sql, "%s HIDDEN, ", short_name);
         table->hidden[i][1] = (*next)++;
     }
-    return rc;
 }
 
 /* Sets table->allow_filtering_name, the name of the allow_filtering column that error messages
@@ -244,9 +232,10 @@ static int set_allow_filtering_name(struct vtabi_table *table,
     struct base_buf name;
     base_buf_init(&name, VTABI_BUF_MAX);
     const bool has_short_name = table->hidden[VTABI_ALLOW_FILTERING][1] >= 0;
-    int rc = put_unique_name(columns, count,
-                             vtabi_hidden_names[VTABI_ALLOW_FILTERING][has_short_name], &name);
-    uint8_t *copy = rc == BASE_OK ? base_arena_alloc(&table->arena, name.len) : NULL;
+    put_unique_name(columns, count, vtabi_hidden_names[VTABI_ALLOW_FILTERING][has_short_name],
+                    &name);
+    uint8_t *copy =
+        base_buf_end(&name) == BASE_OK ? base_arena_alloc(&table->arena, name.len) : NULL;
     if (copy) {
         memcpy(copy, name.data, name.len);
         table->allow_filtering_name = base_slice(copy, name.len);
@@ -255,16 +244,14 @@ static int set_allow_filtering_name(struct vtabi_table *table,
     return copy ? BASE_OK : base_err_no_memory(err, NULL);
 }
 
-static int declare_user_column(const struct vtabi_declared_column *column, struct base_buf *sql)
+static void declare_user_column(const struct vtabi_declared_column *column, struct base_buf *sql)
 {
     const struct base_slice type =
         column->written_type.len ? column->written_type : base_slice_str(column->sql_type);
-    const int rc = model_put_quoted(sql, vtabi_get_sql_name(column));
+    base_buf_record(sql, model_put_quoted(sql, vtabi_get_sql_name(column)));
     /* The type is quoted, because SQLite's grammar allows only numbers in its parentheses. */
-    return rc == BASE_OK
-               ? base_buf_printf(sql, " \"%.*s\" COLLATE %s%s, ", BASE_SLICE_ARG(type),
-                                 column->collation, column->is_sql_key ? " PRIMARY KEY" : "")
-               : rc;
+    base_buf_addf(sql, " \"%.*s\" COLLATE %s%s, ", BASE_SLICE_ARG(type), column->collation,
+                  column->is_sql_key ? " PRIMARY KEY" : "");
 }
 
 /* With more user columns than this, the hidden columns are declared first. The planner detects a
@@ -285,38 +272,35 @@ int vtabi_declare_table(struct vtabi_table *table, struct vtabi_declared_column 
     bool wide = count > WIDE_COLUMNS;
     int next = 0;
     base_buf_init(&sql, VTABI_BUF_MAX);
-    int rc = base_buf_printf(&sql, "CREATE TABLE x(");
-    if (rc == BASE_OK && wide)
-        rc = declare_hidden_columns(table, columns, count, &next, &sql);
+    base_buf_addf(&sql, "CREATE TABLE x(");
+    if (wide)
+        declare_hidden_columns(table, columns, count, &next, &sql);
     table->column_count = count;
     table->first_user_column = next;
     next += count;
     table->sql_key_column = -1;
-    for (int i = 0; rc == BASE_OK && i < count; i++) {
-        rc = declare_user_column(&columns[i], &sql);
+    for (int i = 0; i < count; i++) {
+        declare_user_column(&columns[i], &sql);
         table->has_not_null |= columns[i].is_not_null;
         if (columns[i].is_sql_key)
             table->sql_key_column = table->first_user_column + i;
     }
-    if (rc == BASE_OK && !wide)
-        rc = declare_hidden_columns(table, columns, count, &next, &sql);
+    if (!wide)
+        declare_hidden_columns(table, columns, count, &next, &sql);
     table->row_image_column = next++;
-    if (rc == BASE_OK)
-        rc = put_unique_name(columns, count, "ringlet_row_image", &sql);
-    if (rc == BASE_OK)
-        rc = base_buf_printf(&sql, " BLOB HIDDEN, ");
+    put_unique_name(columns, count, "ringlet_row_image", &sql);
+    base_buf_addf(&sql, " BLOB HIDDEN, ");
     /* A table without a key of one column gets a primary key that is text, because hosts such as
      * Datasette put it in their links and cannot convert it back to a blob. */
     table->hex_key_column = table->sql_key_column < 0 ? next++ : -1;
-    if (rc == BASE_OK && table->hex_key_column >= 0)
-        rc = put_unique_name(columns, count, "ringlet_key_hex", &sql);
-    if (rc == BASE_OK && table->hex_key_column >= 0)
-        rc = base_buf_printf(&sql, " TEXT HIDDEN PRIMARY KEY, ");
+    if (table->hex_key_column >= 0) {
+        put_unique_name(columns, count, "ringlet_key_hex", &sql);
+        base_buf_addf(&sql, " TEXT HIDDEN PRIMARY KEY, ");
+    }
     table->row_key_column = next;
-    if (rc == BASE_OK)
-        rc = put_unique_name(columns, count, "ringlet_key", &sql);
-    if (rc == BASE_OK)
-        rc = base_buf_printf(&sql, " BLOB HIDDEN) WITHOUT ROWID%c", 0);
+    put_unique_name(columns, count, "ringlet_key", &sql);
+    base_buf_addf(&sql, " BLOB HIDDEN) WITHOUT ROWID%c", 0);
+    int rc = base_buf_end(&sql);
     if (rc == BASE_OK && sqlite3_declare_vtab(table->host->db, (const char *)sql.data) != SQLITE_OK)
         rc = base_err_set(err, BASE_E_INVALID, "%s", sqlite3_errmsg(table->host->db));
     else if (rc != BASE_OK)

@@ -35,16 +35,16 @@ struct listing_cursor {
     size_t at; /* offset of the current row in `rows` */
 };
 
-static int put_text(struct base_buf *rows, struct base_slice text)
+static void put_text(struct base_buf *rows, struct base_slice text)
 {
-    int rc = base_buf_put_u8(rows, MODEL_SQL_TEXT);
-    return rc == BASE_OK ? base_buf_put_bytes(rows, text) : rc;
+    base_buf_add_u8(rows, MODEL_SQL_TEXT);
+    base_buf_add_bytes(rows, text);
 }
 
-static int put_real(struct base_buf *rows, double real)
+static void put_real(struct base_buf *rows, double real)
 {
-    int rc = base_buf_put_u8(rows, MODEL_SQL_REAL);
-    return rc == BASE_OK ? base_buf_put(rows, &real, sizeof real) : rc;
+    base_buf_add_u8(rows, MODEL_SQL_REAL);
+    base_buf_add(rows, &real, sizeof real);
 }
 
 static bool get_cell(struct base_reader *reader, struct model_sql_value *out)
@@ -68,35 +68,31 @@ static bool get_cell(struct base_reader *reader, struct model_sql_value *out)
 /* ringlet_tables. */
 
 /* Appends one cell with the columns' names, separated by commas. */
-static int put_column_names(struct base_buf *rows, const struct model_column *columns, size_t n)
+static void put_column_names(struct base_buf *rows, const struct model_column *columns, size_t n)
 {
     struct base_buf names;
-    int rc = BASE_OK;
     base_buf_init(&names, VTABI_BUF_MAX);
-    for (size_t i = 0; rc == BASE_OK && i < n; i++)
-        rc = base_buf_printf(&names, "%s%.*s%s", i ? ", " : "", BASE_SLICE_ARG(columns[i].name),
-                             columns[i].descending ? " DESC" : "");
-    if (rc == BASE_OK)
-        rc = put_text(rows, base_buf_view(&names));
+    for (size_t i = 0; i < n; i++)
+        base_buf_addf(&names, "%s%.*s%s", i ? ", " : "", BASE_SLICE_ARG(columns[i].name),
+                      columns[i].descending ? " DESC" : "");
+    base_buf_record(rows, base_buf_end(&names));
+    put_text(rows, base_buf_view(&names));
     base_buf_fini(&names);
-    return rc;
 }
 
-static int put_definition(struct base_buf *rows, const struct model_table *table)
+static void put_definition(struct base_buf *rows, const struct model_table *table)
 {
     struct base_buf text;
     base_buf_init(&text, VTABI_BUF_MAX);
-    int rc = cql_describe_table(table, &text);
-    if (rc == BASE_OK)
-        rc = put_text(rows, base_buf_view(&text));
+    base_buf_record(rows, cql_describe_table(table, &text));
+    put_text(rows, base_buf_view(&text));
     base_buf_fini(&text);
-    return rc;
 }
 
-static int put_integer(struct base_buf *rows, int64_t integer)
+static void put_integer(struct base_buf *rows, int64_t integer)
 {
-    int rc = base_buf_put_u8(rows, MODEL_SQL_INTEGER);
-    return rc == BASE_OK ? base_buf_put(rows, &integer, sizeof integer) : rc;
+    base_buf_add_u8(rows, MODEL_SQL_INTEGER);
+    base_buf_add(rows, &integer, sizeof integer);
 }
 
 /* Returns the sum of all numeric members named `a` or `b`, at any depth of the document. `b` may be
@@ -123,8 +119,8 @@ static int64_t sum_json_members(struct base_slice json, const char *a, const cha
 }
 
 /* Appends the store's estimates of the table's row count and bytes on disk. */
-static int put_sizes(struct base_buf *rows, struct vtabi_link *link,
-                     const struct model_table *table)
+static void put_sizes(struct base_buf *rows, struct vtabi_link *link,
+                      const struct model_table *table)
 {
     struct base_buf json;
     const char *arg = NULL;
@@ -136,60 +132,52 @@ static int put_sizes(struct base_buf *rows, struct vtabi_link *link,
     arg = name;
     rc = name ? admin_run(link->node, NULL, "tablestats", &arg, 1, &json, NULL) : BASE_E_NOMEM;
     struct base_slice stats = base_buf_view(&json);
+    if (rc == BASE_E_NOMEM)
+        base_buf_record(rows, rc);
     if (rc == BASE_OK) {
-        rc = put_integer(rows,
-                         sum_json_members(stats, "number_of_rows_estimate", "memtable_row_count"));
-        if (rc == BASE_OK)
-            rc = put_integer(rows, sum_json_members(stats, "space_used_live", NULL));
-    } else if (rc != BASE_E_NOMEM) { /* coordinator-only node, or table just dropped */
-        rc = base_buf_put_u8(rows, MODEL_SQL_NULL);
-        if (rc == BASE_OK)
-            rc = base_buf_put_u8(rows, MODEL_SQL_NULL);
+        put_integer(rows, sum_json_members(stats, "number_of_rows_estimate", "memtable_row_count"));
+        put_integer(rows, sum_json_members(stats, "space_used_live", NULL));
+    } else { /* coordinator-only node, or table just dropped */
+        base_buf_add_u8(rows, MODEL_SQL_NULL);
+        base_buf_add_u8(rows, MODEL_SQL_NULL);
     }
     sqlite3_free(name);
     base_buf_fini(&json);
-    return rc;
 }
 
 /* Appends the row of ringlet_tables that describes `table`. */
-static int put_table_row(struct base_buf *rows, struct vtabi_link *link,
-                         const struct model_table *table)
+static void put_table_row(struct base_buf *rows, struct vtabi_link *link,
+                          const struct model_table *table)
 {
     char id[37];
     size_t keys = table->partition_key_count;
     base_uuid_print(table->id, id);
-    int rc = put_text(rows, table->keyspace);
-    if (rc == BASE_OK)
-        rc = put_text(rows, table->name);
-    if (rc == BASE_OK)
-        rc = put_column_names(rows, table->columns, keys);
-    if (rc == BASE_OK)
-        rc = put_column_names(rows, table->columns + keys, table->clustering_count);
-    if (rc == BASE_OK)
-        rc = put_column_names(rows, table->columns + keys + table->clustering_count,
-                              table->column_count - keys - table->clustering_count);
-    if (rc == BASE_OK)
-        rc = put_text(rows, base_slice_str(id));
-    if (rc == BASE_OK)
-        rc = put_sizes(rows, link, table);
-    return rc == BASE_OK ? put_definition(rows, table) : rc;
+    put_text(rows, table->keyspace);
+    put_text(rows, table->name);
+    put_column_names(rows, table->columns, keys);
+    put_column_names(rows, table->columns + keys, table->clustering_count);
+    put_column_names(rows, table->columns + keys + table->clustering_count,
+                     table->column_count - keys - table->clustering_count);
+    put_text(rows, base_slice_str(id));
+    put_sizes(rows, link, table);
+    put_definition(rows, table);
 }
 
 static int fill_tables(struct vtabi_link *link, struct base_buf *rows, size_t *count,
                        struct base_err *err)
 {
     struct model_schema *schema = node_schema(link->node);
-    int rc = BASE_OK;
     for (size_t k = 0; k < schema->keyspace_count; k++) {
         struct base_slice name = schema->keyspaces[k].name;
         if (name.len > 7 && memcmp(name.data, "system_", 7) == 0)
             continue; /* Internal tables are hidden, like sqlite_schema. tablestats reports them. */
-        for (size_t t = 0; rc == BASE_OK && t < schema->keyspaces[k].table_count; t++) {
-            rc = put_table_row(rows, link, schema->keyspaces[k].tables[t]);
+        for (size_t t = 0; t < schema->keyspaces[k].table_count; t++) {
+            put_table_row(rows, link, schema->keyspaces[k].tables[t]);
             (*count)++;
         }
     }
     model_schema_release(schema);
+    const int rc = base_buf_end(rows);
     return rc == BASE_OK ? rc : base_err_set(err, rc, "ringlet_tables: %s", base_err_describe(rc));
 }
 
@@ -203,13 +191,11 @@ struct metrics {
 static int put_metric_row(void *ctx, const char *name, const char *labels, double value)
 {
     struct metrics *m = ctx;
-    int rc = put_text(m->rows, base_slice_str(name));
-    if (rc == BASE_OK)
-        rc = put_text(m->rows, base_slice_str(labels ? labels : ""));
-    if (rc == BASE_OK)
-        rc = put_real(m->rows, value);
+    put_text(m->rows, base_slice_str(name));
+    put_text(m->rows, base_slice_str(labels ? labels : ""));
+    put_real(m->rows, value);
     (*m->count)++;
-    return rc;
+    return base_buf_end(m->rows);
 }
 
 static int fill_metrics(struct vtabi_link *link, struct base_buf *rows, size_t *count,
@@ -243,25 +229,23 @@ static int put_json(struct base_buf *rows, struct base_slice value)
     base_json_begin(&reader, value);
     if (value.len == 0 || base_json_next(&reader, &token, NULL) != BASE_OK)
         return base_buf_put_u8(rows, MODEL_SQL_NULL);
-    switch (token.kind) {
-    case BASE_JSON_TRUE:
-        return put_integer(rows, 1);
-    case BASE_JSON_FALSE:
-        return put_integer(rows, 0);
-    case BASE_JSON_NUMBER:
+    if (token.kind == BASE_JSON_TRUE || token.kind == BASE_JSON_FALSE) {
+        put_integer(rows, token.kind == BASE_JSON_TRUE);
+    } else if (token.kind == BASE_JSON_NUMBER) {
         snprintf(number, sizeof number, "%.*s", BASE_SLICE_ARG(token.text));
-        return strpbrk(number, ".eE") ? put_real(rows, strtod(number, NULL))
-                                      : put_integer(rows, strtoll(number, NULL, 10));
-    case BASE_JSON_STRING:
+        if (strpbrk(number, ".eE"))
+            put_real(rows, strtod(number, NULL));
+        else
+            put_integer(rows, strtoll(number, NULL, 10));
+    } else if (token.kind == BASE_JSON_STRING) {
         base_buf_init(&text, VTABI_BUF_MAX);
-        int rc = base_json_unescape(&token, &text);
-        if (rc == BASE_OK)
-            rc = put_text(rows, base_buf_view(&text));
+        base_buf_record(rows, base_json_unescape(&token, &text));
+        put_text(rows, base_buf_view(&text));
         base_buf_fini(&text);
-        return rc;
-    default:
-        return base_buf_put_u8(rows, MODEL_SQL_NULL);
+    } else {
+        base_buf_add_u8(rows, MODEL_SQL_NULL);
     }
+    return base_buf_end(rows);
 }
 
 /* Runs a nodetool command and appends a row for each element of its JSON result, or of the result's

@@ -68,22 +68,20 @@ struct planner {
     bool reads_many_partitions;
     double row_count;     /* estimated */
     struct base_buf text; /* the plan's description, which becomes idxStr */
-    int rc;               /* the first error from building `text` */
 };
 
 /* Appends text to the plan's description, which becomes idxStr. */
 static void append_text(struct planner *p, const char *text)
 {
-    if (p->rc == BASE_OK)
-        p->rc = base_buf_put_str(&p->text, text);
+    base_buf_add_str(&p->text, text);
 }
 
 /* Appends a column's name and `op` to the description. */
 static void append_column(struct planner *p, int column, const char *op)
 {
     const struct base_slice name = vtabi_column_name(p->table, column);
-    for (size_t i = 0; p->rc == BASE_OK && i < name.len; i++)
-        p->rc = base_buf_put_u8(&p->text, name.data[i] ? name.data[i] : '?'); /* NUL would end it */
+    for (size_t i = 0; i < name.len; i++)
+        base_buf_add_u8(&p->text, name.data[i] ? name.data[i] : '?'); /* NUL would end it */
     append_text(p, op);
 }
 
@@ -504,8 +502,7 @@ static void append_index_names(struct planner *p, const struct model_index *cons
         if (first < i)
             continue;
         append_text(p, i ? "," : " using ");
-        if (p->rc == BASE_OK)
-            p->rc = base_buf_put_slice(&p->text, indexes[i]->name);
+        base_buf_add_slice(&p->text, indexes[i]->name);
     }
 }
 
@@ -813,9 +810,10 @@ static void append_replicas(struct planner *p)
             BASE_OK)
             return;
     }
-    if (p->rc == BASE_OK && binding->replicas && !p->plan.consistency)
-        p->rc = admin_replicas_describe(binding->replicas, p->table->host->consistency,
-                                        compute_literal_token(p, &token) ? &token : NULL, &p->text);
+    if (binding->replicas && !p->plan.consistency)
+        base_buf_record(&p->text, admin_replicas_describe(
+                                      binding->replicas, p->table->host->consistency,
+                                      compute_literal_token(p, &token) ? &token : NULL, &p->text));
 }
 
 static void estimate_cost(struct planner *p)
@@ -886,16 +884,15 @@ int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info)
             append_replicas(&p);
     }
     estimate_cost(&p);
-    if (p.rc == BASE_OK)
-        p.rc = base_buf_put_u8(&p.text, 0);
-    if (p.rc == BASE_OK)
-        p.rc = base_buf_put(&p.text, &p.plan, sizeof p.plan);
-    if (p.rc == BASE_OK) {
+    base_buf_add_u8(&p.text, 0);
+    base_buf_add(&p.text, &p.plan, sizeof p.plan);
+    const bool is_complete = base_buf_end(&p.text) == BASE_OK;
+    if (is_complete) {
         info->idxStr = sqlite3_malloc64(p.text.len);
         info->needToFreeIdxStr = 1;
     }
-    if (p.rc == BASE_OK && info->idxStr)
+    if (is_complete && info->idxStr)
         memcpy(info->idxStr, p.text.data, p.text.len);
     base_buf_fini(&p.text);
-    return p.rc == BASE_OK && info->idxStr ? SQLITE_OK : SQLITE_NOMEM;
+    return is_complete && info->idxStr ? SQLITE_OK : SQLITE_NOMEM;
 }

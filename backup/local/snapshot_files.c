@@ -163,15 +163,12 @@ static int encode_schema(const struct backupi_snapshot_origin *origin,
                          const struct model_keyspace *keyspace, const struct model_table *table,
                          struct base_slice files, struct base_buf *out)
 {
-    int rc = base_buf_put_u8(out, SCHEMA_FORMAT);
-    if (rc == BASE_OK)
-        rc = base_buf_put(out, table->id.b, sizeof table->id.b);
-    if (rc == BASE_OK)
-        rc = encode_owned_ranges(origin, keyspace, out);
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(out, files);
-    if (rc == BASE_OK)
-        rc = encode_definition(origin->schema, keyspace, table, out);
+    base_buf_add_u8(out, SCHEMA_FORMAT);
+    base_buf_add(out, table->id.b, sizeof table->id.b);
+    base_buf_record(out, encode_owned_ranges(origin, keyspace, out));
+    base_buf_add_bytes(out, files);
+    base_buf_record(out, encode_definition(origin->schema, keyspace, table, out));
+    const int rc = base_buf_end(out);
     return rc == BASE_OK ? base_buf_put_le64(out, base_checksum(out->data, out->len)) : rc;
 }
 

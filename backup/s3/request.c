@@ -90,36 +90,39 @@ int backupi_s3_wrap_error(const struct backup_s3 *s3, int rc, const char *operat
 /* Building the request. */
 
 /* Appends `text` with percent-encoding of all but the unreserved characters and those in `kept`. */
-static int put_encoded(struct base_buf *out, const char *text, const char *kept)
+static void put_encoded(struct base_buf *out, const char *text, const char *kept)
 {
-    int rc = BASE_OK;
-    for (; rc == BASE_OK && *text; text++) {
+    for (; *text; text++) {
         const uint8_t c = (uint8_t)*text;
         const bool is_plain = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
                               (c >= '0' && c <= '9') || strchr("-._~", c) || strchr(kept, c);
-        rc = is_plain ? base_buf_put_u8(out, c) : base_buf_printf(out, "%%%02X", c);
+        if (is_plain)
+            base_buf_add_u8(out, c);
+        else
+            base_buf_addf(out, "%%%02X", c);
     }
-    return rc;
 }
 
 static int build_url(struct exchange *x)
 {
     const struct backupi_s3_request *request = x->request;
-    int rc = base_buf_printf(&x->url, "%s/", x->s3->bucket_url);
-    if (rc == BASE_OK && request->key && (rc = put_encoded(&x->url, x->s3->prefix, "/")) == BASE_OK)
-        rc = put_encoded(&x->url, request->key, "/");
+    base_buf_addf(&x->url, "%s/", x->s3->bucket_url);
+    if (request->key) {
+        put_encoded(&x->url, x->s3->prefix, "/");
+        put_encoded(&x->url, request->key, "/");
+    }
     char separator = '?';
-    for (size_t i = 0; rc == BASE_OK && i < BACKUPI_S3_PARAMETERS_MAX; i++) {
+    for (size_t i = 0; i < BACKUPI_S3_PARAMETERS_MAX; i++) {
         const struct backupi_s3_parameter *p = &request->query[i];
         if (!p->value)
             continue;
         BASE_ASSERT(i == 0 || strcmp(p[-1].name, p->name) < 0);
-        if ((rc = base_buf_printf(&x->url, "%c%s=", separator, p->name)) == BASE_OK)
-            rc = put_encoded(&x->url, p->value, "");
+        base_buf_addf(&x->url, "%c%s=", separator, p->name);
+        put_encoded(&x->url, p->value, "");
         separator = '&';
     }
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(&x->url, 0);
+    base_buf_add_u8(&x->url, 0);
+    const int rc = base_buf_end(&x->url);
     return rc == BASE_OK ? rc
                          : base_err_set(x->err, rc, "build the URL: %s", base_err_describe(rc));
 }

@@ -66,19 +66,19 @@ uint64_t base_histogram_percentile(const struct base_histogram *h, double p)
     return h->max;
 }
 
-static int put_pair(struct base_buf *out, uint64_t first, uint64_t second)
+static void put_pair(struct base_buf *out, uint64_t first, uint64_t second)
 {
-    const int rc = base_buf_put_varint(out, first);
-    return rc == BASE_OK ? base_buf_put_varint(out, second) : rc;
+    base_buf_add_varint(out, first);
+    base_buf_add_varint(out, second);
 }
 
 int base_histogram_encode(const struct base_histogram *h, struct base_buf *out)
 {
-    int rc = put_pair(out, h->max, h->sum);
-    for (size_t i = 0; i < BASE_HISTOGRAM_BUCKETS && rc == BASE_OK; i++)
+    put_pair(out, h->max, h->sum);
+    for (size_t i = 0; i < BASE_HISTOGRAM_BUCKETS; i++)
         if (h->counts[i])
-            rc = put_pair(out, i, h->counts[i]);
-    return rc;
+            put_pair(out, i, h->counts[i]);
+    return base_buf_end(out);
 }
 
 bool base_histogram_add_encoded(struct base_histogram *h, struct base_slice encoded)

@@ -559,14 +559,11 @@ static int authenticate(struct cass_connection *c, struct base_arena *arena, str
         return base_err_set(err, BASE_E_UNAUTHORIZED, "%s:%u requires a user name and password",
                             c->config.host, c->config.port);
     base_buf_init(&token, 4096);
-    int rc = base_buf_put_u8(&token, 0);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&token, base_slice_str(c->config.user));
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(&token, 0);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&token,
-                                base_slice_str(c->config.password ? c->config.password : ""));
+    base_buf_add_u8(&token, 0);
+    base_buf_add_slice(&token, base_slice_str(c->config.user));
+    base_buf_add_u8(&token, 0);
+    base_buf_add_slice(&token, base_slice_str(c->config.password ? c->config.password : ""));
+    int rc = base_buf_end(&token);
     if (rc == BASE_OK)
         rc = begin_request(c, CQL_OPCODE_AUTH_RESPONSE, 0);
     if (rc == BASE_OK) {

@@ -364,21 +364,21 @@ static int put_permissions(const struct cql_value *set, const struct cql_resourc
                                         [CQL_RESOURCE_ROLE] = "ROLE "};
     struct base_reader in = open_set(set);
     const char *separator = "";
-    int rc = BASE_OK;
-    for (struct cql_value name; rc == BASE_OK && (name = take_value(&in)).state == CQL_VALUE_SET;) {
+    for (struct cql_value name; (name = take_value(&in)).state == CQL_VALUE_SET;) {
         const unsigned permission = cql_permission_find(name.bytes);
         if (permission) {
-            rc = base_buf_printf(out, "%s%s", separator, cql_permission_get_name(permission));
+            base_buf_addf(out, "%s%s", separator, cql_permission_get_name(permission));
             separator = ", ";
         }
     }
-    if (rc == BASE_OK)
-        rc = base_buf_printf(out, " ON %s", kinds[resource->kind]);
-    if (rc == BASE_OK && resource->keyspace.len)
-        rc = cql_put_identifier(resource->keyspace, out);
-    if (rc == BASE_OK && resource->kind == CQL_RESOURCE_TABLE)
-        rc = base_buf_printf(out, ".");
-    return rc == BASE_OK && resource->name.len ? cql_put_identifier(resource->name, out) : rc;
+    base_buf_addf(out, " ON %s", kinds[resource->kind]);
+    if (resource->keyspace.len)
+        base_buf_record(out, cql_put_identifier(resource->keyspace, out));
+    if (resource->kind == CQL_RESOURCE_TABLE)
+        base_buf_addf(out, ".");
+    if (resource->name.len)
+        base_buf_record(out, cql_put_identifier(resource->name, out));
+    return base_buf_end(out);
 }
 
 /* Warns that `holder` does not get `permissions` on `resource`, or if they are NULL, the membership

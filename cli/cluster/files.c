@@ -307,23 +307,21 @@ void cli_cluster_unlock(struct cli_cluster *cluster)
 /* Appends the seeds option. Initially the only seed is the first node, which forms the cluster
  * because it finds its own address there. A node that is added later gets up to SEEDS_MAX other
  * nodes, so that it can join while one of them is down. */
-static int put_seeds(const struct cli_cluster *cluster, const struct cli_cluster_node *node,
-                     struct base_buf *text)
+static void put_seeds(const struct cli_cluster *cluster, const struct cli_cluster_node *node,
+                      struct base_buf *text)
 {
     bool joins_existing_cluster = cluster->nodes[0].address[0] && node != &cluster->nodes[0] &&
                                   cli_cluster_has_data(cluster, &cluster->nodes[0]);
-    int rc = base_buf_printf(text, "seeds: \"");
+    base_buf_addf(text, "seeds: \"");
     size_t count = 0;
-    for (size_t i = 0; rc == BASE_OK && i < cluster->node_count &&
-                       count < (joins_existing_cluster ? SEEDS_MAX : 1u);
+    for (size_t i = 0; i < cluster->node_count && count < (joins_existing_cluster ? SEEDS_MAX : 1u);
          i++) {
         if (joins_existing_cluster && node == &cluster->nodes[i])
             continue;
-        rc = base_buf_printf(text, "%s%s:%u", count ? "," : "", cluster->nodes[i].address,
-                             cluster->port);
+        base_buf_addf(text, "%s%s:%u", count ? "," : "", cluster->nodes[i].address, cluster->port);
         count++;
     }
-    return rc == BASE_OK ? base_buf_printf(text, "\"\n") : rc;
+    base_buf_addf(text, "\"\n");
 }
 
 /* Writes the node's ringlet.yaml. */
@@ -334,30 +332,26 @@ static int make_configuration(const struct cli_cluster *cluster,
     struct base_buf text;
     base_buf_init(&text, FILE_SIZE_MAX);
     cli_cluster_node_path(cluster, node, "ringlet.yaml", path);
-    int rc = base_buf_printf(
+    base_buf_addf(
         &text,
         "# %s, made by ringlet cluster. Options: docs/operations.md\ncluster_name: ", node->name);
-    if (rc == BASE_OK) /* a JSON string is a YAML string */
-        rc = base_json_put_string(&text, base_slice_str(cluster->name));
-    if (rc == BASE_OK)
-        rc = base_buf_printf(&text,
-                             "\nlisten_address: %s\nstorage_port: %u\nrpc_address: "
-                             "%s\nnative_transport_port: %u\ndc: %s\nrack: %s\n"
-                             "num_tokens: 16\n",
-                             node->address, cluster->port, node->address,
-                             cli_cluster_cql_port(cluster), node->dc, node->rack);
-    if (rc == BASE_OK)
-        rc = put_seeds(cluster, node, &text);
-    if (rc == BASE_OK)
-        rc = base_buf_printf(&text, "cluster_secret_file: ");
+    /* A JSON string is a YAML string. */
+    base_buf_record(&text, base_json_put_string(&text, base_slice_str(cluster->name)));
+    base_buf_addf(&text,
+                  "\nlisten_address: %s\nstorage_port: %u\nrpc_address: "
+                  "%s\nnative_transport_port: %u\ndc: %s\nrack: %s\n"
+                  "num_tokens: 16\n",
+                  node->address, cluster->port, node->address, cli_cluster_cql_port(cluster),
+                  node->dc, node->rack);
+    put_seeds(cluster, node, &text);
+    base_buf_addf(&text, "cluster_secret_file: ");
     char secret[CLI_CLUSTER_PATH_MAX];
     make_cluster_path(cluster, "secret", secret);
-    if (rc == BASE_OK)
-        rc = base_json_put_string(&text, base_slice_str(secret));
-    if (rc == BASE_OK && !strstr(cluster->settings, "auto_snapshot:"))
-        rc = base_buf_printf(&text, "\nauto_snapshot: false");
-    if (rc == BASE_OK)
-        rc = base_buf_printf(&text, "\n%s", cluster->settings);
+    base_buf_record(&text, base_json_put_string(&text, base_slice_str(secret)));
+    if (!strstr(cluster->settings, "auto_snapshot:"))
+        base_buf_addf(&text, "\nauto_snapshot: false");
+    base_buf_addf(&text, "\n%s", cluster->settings);
+    int rc = base_buf_end(&text);
     if (rc != BASE_OK)
         base_err_set(err, rc, "write %s: %s", path, base_err_describe(rc));
     else

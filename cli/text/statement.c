@@ -109,19 +109,18 @@ bool cli_token_is(const struct cli_token *token, const char *word)
 int cli_token_unquote(const struct cli_token *token, struct base_buf *out)
 {
     struct base_slice s = token->text;
-    int rc = BASE_OK;
     if (token->kind == CLI_TOKEN_STRING && s.len >= 4 && s.data[0] == '$') {
-        rc = base_buf_put(out, s.data + 2, s.len - 4);
+        base_buf_add(out, s.data + 2, s.len - 4);
     } else if (token->kind == CLI_TOKEN_STRING || token->kind == CLI_TOKEN_QUOTED_NAME) {
-        for (size_t i = 1; rc == BASE_OK && i + 1 < s.len; i++) {
-            rc = base_buf_put_u8(out, s.data[i]);
+        for (size_t i = 1; i + 1 < s.len; i++) {
+            base_buf_add_u8(out, s.data[i]);
             i += s.data[i] == s.data[0]; /* skip the second of a doubled quote */
         }
     } else {
-        rc = base_buf_put_slice(out, s);
+        base_buf_add_slice(out, s);
     }
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(out, 0);
+    base_buf_add_u8(out, 0);
+    const int rc = base_buf_end(out);
     if (rc == BASE_OK)
         out->len--;
     return rc;

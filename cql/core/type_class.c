@@ -20,41 +20,38 @@ enum { PACKAGE_LEN = sizeof package - 1, FIELDS_MAX = 4096 };
 
 /* Formatting. */
 
-static int put_hex(struct base_buf *buf, struct base_slice s)
+static void put_hex(struct base_buf *buf, struct base_slice s)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; i < s.len && rc == BASE_OK; i++)
-        rc = base_buf_printf(buf, "%02x", s.data[i]);
-    return rc;
+    for (size_t i = 0; i < s.len; i++)
+        base_buf_addf(buf, "%02x", s.data[i]);
 }
 
 /* Appends the class name of a type nested `depth` levels deep. A nested frozen collection or UDT is
  * wrapped in FrozenType(...). */
 static int put_class(struct base_buf *buf, const struct model_type *type, unsigned depth);
 
-static int put_parameters(struct base_buf *buf, const struct model_type *type, unsigned depth)
+static void put_parameters(struct base_buf *buf, const struct model_type *type, unsigned depth)
 {
-    int rc = base_buf_put_str(buf, "(");
+    base_buf_add_str(buf, "(");
     bool is_udt = type->kind == MODEL_TYPE_UDT;
-    if (rc == BASE_OK && is_udt) {
-        rc = base_buf_put_slice(buf, type->keyspace);
-        if (rc == BASE_OK)
-            rc = base_buf_put_str(buf, ",");
-        if (rc == BASE_OK)
-            rc = put_hex(buf, type->name);
+    if (is_udt) {
+        base_buf_add_slice(buf, type->keyspace);
+        base_buf_add_str(buf, ",");
+        put_hex(buf, type->name);
     }
-    for (uint32_t i = 0; i < type->param_count && rc == BASE_OK; i++) {
-        rc = i > 0 || is_udt ? base_buf_put_str(buf, ",") : BASE_OK;
-        if (rc == BASE_OK && is_udt)
-            rc = put_hex(buf, type->field_names[i]);
-        if (rc == BASE_OK && is_udt)
-            rc = base_buf_put_str(buf, ":");
-        if (rc == BASE_OK)
-            rc = put_class(buf, type->params[i], depth + 1);
+    /* Nested user types can expand exponentially, so the loop stops at the limit. */
+    for (uint32_t i = 0; i < type->param_count && !buf->failure; i++) {
+        if (i > 0 || is_udt)
+            base_buf_add_str(buf, ",");
+        if (is_udt) {
+            put_hex(buf, type->field_names[i]);
+            base_buf_add_str(buf, ":");
+        }
+        base_buf_record(buf, put_class(buf, type->params[i], depth + 1));
     }
-    if (rc == BASE_OK && type->kind == MODEL_TYPE_VECTOR)
-        rc = base_buf_printf(buf, " , %u", type->dimension);
-    return rc == BASE_OK ? base_buf_put_str(buf, ")") : rc;
+    if (type->kind == MODEL_TYPE_VECTOR)
+        base_buf_addf(buf, " , %u", type->dimension);
+    base_buf_add_str(buf, ")");
 }
 
 static int put_class(struct base_buf *buf, const struct model_type *type, unsigned depth)
@@ -63,12 +60,14 @@ static int put_class(struct base_buf *buf, const struct model_type *type, unsign
                    (model_type_is_collection(type) || type->kind == MODEL_TYPE_UDT);
     if (type->kind == MODEL_TYPE_CUSTOM)
         return base_buf_put_slice(buf, type->name);
-    int rc = wrapped ? base_buf_printf(buf, "%sFrozenType(", package) : BASE_OK;
-    if (rc == BASE_OK)
-        rc = base_buf_printf(buf, "%s%s", package, model_type_traits[type->kind]->class_name);
-    if (rc == BASE_OK && type->param_count)
-        rc = put_parameters(buf, type, depth);
-    return rc == BASE_OK && wrapped ? base_buf_put_str(buf, ")") : rc;
+    if (wrapped)
+        base_buf_addf(buf, "%sFrozenType(", package);
+    base_buf_addf(buf, "%s%s", package, model_type_traits[type->kind]->class_name);
+    if (type->param_count)
+        put_parameters(buf, type, depth);
+    if (wrapped)
+        base_buf_add_str(buf, ")");
+    return base_buf_end(buf);
 }
 
 int cql_wire_put_class(struct base_buf *buf, const struct model_type *type)

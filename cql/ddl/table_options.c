@@ -170,14 +170,12 @@ static int put_policy(struct base_slice s, struct base_buf *out)
         x = y;
         y = other;
     }
-    int rc = base_buf_put_slice(out, min ? LIT("MIN(") : LIT("MAX("));
-    if (rc == BASE_OK)
-        rc = put_threshold(x, out);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(out, LIT(","));
-    if (rc == BASE_OK)
-        rc = put_threshold(y, out);
-    return rc == BASE_OK ? base_buf_put_slice(out, LIT(")")) : rc;
+    base_buf_add_str(out, min ? "MIN(" : "MAX(");
+    base_buf_record(out, put_threshold(x, out));
+    base_buf_add_str(out, ",");
+    base_buf_record(out, put_threshold(y, out));
+    base_buf_add_str(out, ")");
+    return base_buf_end(out);
 }
 
 static int set_retry_policy(const struct option *o, union model_table_option_ref at)

@@ -21,19 +21,19 @@ static int put_items(const struct cql_term *term, const char *open, const char *
                      struct cqli_prepare *column, struct base_buf *out)
 {
     uint32_t i = 0;
-    int rc = base_buf_put_str(out, open);
-    for (const struct cql_term *item = term->items; item && rc == BASE_OK; item = item->next, i++) {
+    base_buf_add_str(out, open);
+    for (const struct cql_term *item = term->items; item; item = item->next, i++) {
         const bool is_value = term->kind == CQL_TERM_MAP && i % 2;
         if (i)
-            rc = base_buf_put_str(out, is_value ? ": " : ", ");
-        if (rc == BASE_OK && term->kind == CQL_TERM_UDT)
-            rc = cql_put_identifier(item->field, out);
-        if (rc == BASE_OK && term->kind == CQL_TERM_UDT)
-            rc = base_buf_put_str(out, ": ");
-        if (rc == BASE_OK)
-            rc = cqli_term_put(item, column, out);
+            base_buf_add_str(out, is_value ? ": " : ", ");
+        if (term->kind == CQL_TERM_UDT) {
+            base_buf_record(out, cql_put_identifier(item->field, out));
+            base_buf_add_str(out, ": ");
+        }
+        base_buf_record(out, cqli_term_put(item, column, out));
     }
-    return rc == BASE_OK ? base_buf_put_str(out, close) : rc;
+    base_buf_add_str(out, close);
+    return base_buf_end(out);
 }
 
 /* Returns true for the cell metadata selectors, whose names take no "system." prefix. */
@@ -63,14 +63,13 @@ static int put_around(const char *before, const struct cql_term *first, const ch
                       const struct cql_term *second, const char *after, struct cqli_prepare *column,
                       struct base_buf *out)
 {
-    int rc = base_buf_put_str(out, before);
-    if (rc == BASE_OK)
-        rc = cqli_term_put(first, column, out);
-    if (rc == BASE_OK)
-        rc = base_buf_put_str(out, between);
-    if (rc == BASE_OK && second)
-        rc = cqli_term_put(second, column, out);
-    return rc == BASE_OK ? base_buf_put_str(out, after) : rc;
+    base_buf_add_str(out, before);
+    base_buf_record(out, cqli_term_put(first, column, out));
+    base_buf_add_str(out, between);
+    if (second)
+        base_buf_record(out, cqli_term_put(second, column, out));
+    base_buf_add_str(out, after);
+    return base_buf_end(out);
 }
 
 static int put_slice(const struct cql_term *term, struct cqli_prepare *column, struct base_buf *out)
@@ -89,17 +88,18 @@ static int put_type(const char *before, struct base_slice type, const char *afte
                     struct base_buf *out)
 {
     bool quoted = false;
-    int rc = base_buf_put_str(out, before);
-    for (size_t i = 0; rc == BASE_OK && i < type.len; i++) {
+    base_buf_add_str(out, before);
+    for (size_t i = 0; i < type.len; i++) {
         const uint8_t c = type.data[i];
         quoted = quoted != (c == '"');
         if (!quoted && c <= ' ')
             continue;
-        rc = base_buf_put_u8(out, !quoted && c >= 'A' && c <= 'Z' ? (uint8_t)(c + 32) : c);
-        if (rc == BASE_OK && !quoted && c == ',')
-            rc = base_buf_put_u8(out, ' ');
+        base_buf_add_u8(out, !quoted && c >= 'A' && c <= 'Z' ? (uint8_t)(c + 32) : c);
+        if (!quoted && c == ',')
+            base_buf_add_u8(out, ' ');
     }
-    return rc == BASE_OK ? base_buf_put_str(out, after) : rc;
+    base_buf_add_str(out, after);
+    return base_buf_end(out);
 }
 
 /* Returns true if a cast's operand already has the target type. Such a cast is omitted from the

@@ -31,14 +31,13 @@ static int format_tuple_marker_name(struct cqli_prepare *p, const char *before, 
 {
     struct base_buf text;
     base_buf_init_in_arena(&text, p->arena, 1 << 20);
-    int rc = base_buf_printf(&text, "%s", before);
-    for (uint32_t i = 0; rc == BASE_OK && i < count; i++)
-        rc = base_buf_printf(&text, i ? ",%.*s" : "%.*s",
-                             BASE_SLICE_ARG(p->table->columns[first + i].name));
-    if (rc == BASE_OK)
-        rc = base_buf_printf(&text, "%s", after);
+    base_buf_addf(&text, "%s", before);
+    for (uint32_t i = 0; i < count; i++)
+        base_buf_addf(&text, i ? ",%.*s" : "%.*s",
+                      BASE_SLICE_ARG(p->table->columns[first + i].name));
+    base_buf_addf(&text, "%s", after);
     *out = base_buf_view(&text);
-    return rc == BASE_OK ? BASE_OK : cqli_prepare_no_memory(p);
+    return base_buf_end(&text) == BASE_OK ? BASE_OK : cqli_prepare_no_memory(p);
 }
 
 /* Operands. */

@@ -47,35 +47,32 @@ static int print_term(const struct cql_term *term, struct base_buf *out)
     }
 }
 
-static int print_columns(const struct cql_name_item *item, struct base_buf *out)
+static void print_columns(const struct cql_name_item *item, struct base_buf *out)
 {
-    int rc = base_buf_put_u8(out, '(');
-    for (; rc == BASE_OK && item; item = item->next)
-        rc = base_buf_printf(out, item->next ? "%.*s, " : "%.*s)", BASE_SLICE_ARG(item->name));
-    return rc;
+    base_buf_add_u8(out, '(');
+    for (; item; item = item->next)
+        base_buf_addf(out, item->next ? "%.*s, " : "%.*s)", BASE_SLICE_ARG(item->name));
 }
 
 static int print_relation(const struct cql_relation *relation, struct base_buf *out)
 {
-    int rc = BASE_OK;
     if (relation->left == CQL_LEFT_TOKEN)
-        rc = base_buf_printf(out, "token");
-    if (rc == BASE_OK)
-        rc = relation->left == CQL_LEFT_TOKEN || relation->left == CQL_LEFT_TUPLE
-                 ? print_columns(relation->columns, out)
-                 : base_buf_put_slice(out, relation->columns->name);
-    if (rc == BASE_OK && relation->left == CQL_LEFT_ELEMENT) {
-        rc = base_buf_put_u8(out, '[');
-        if (rc == BASE_OK)
-            rc = print_term(relation->element, out);
-        if (rc == BASE_OK)
-            rc = base_buf_put_u8(out, ']');
+        base_buf_addf(out, "token");
+    if (relation->left == CQL_LEFT_TOKEN || relation->left == CQL_LEFT_TUPLE)
+        print_columns(relation->columns, out);
+    else
+        base_buf_add_slice(out, relation->columns->name);
+    if (relation->left == CQL_LEFT_ELEMENT) {
+        base_buf_add_u8(out, '[');
+        base_buf_record(out, print_term(relation->element, out));
+        base_buf_add_u8(out, ']');
     }
-    if (rc == BASE_OK)
-        rc = base_buf_printf(out, " %s ", op_texts[relation->op]);
-    if (rc != BASE_OK)
-        return rc;
-    return relation->value ? print_term(relation->value, out) : base_buf_printf(out, "NULL");
+    base_buf_addf(out, " %s ", op_texts[relation->op]);
+    if (relation->value)
+        base_buf_record(out, print_term(relation->value, out));
+    else
+        base_buf_addf(out, "NULL");
+    return base_buf_end(out);
 }
 
 const char *cqli_relation_text(struct cqli_prepare *p, const struct cql_relation *relation)

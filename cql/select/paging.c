@@ -37,18 +37,15 @@ int cqli_paging_encode(const struct cqli_paging *paging, struct base_buf *out)
 {
     size_t start = out->len;
     BASE_ASSERT(paging->pkey.len && paging->rows_left > 0);
-    int rc = base_buf_put_u8(out, paging->stamp ? VERSION_STAMPED : VERSION_PLAIN);
-    if (rc == BASE_OK && paging->stamp)
-        rc = base_buf_put_varint(out, paging->stamp);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, paging->rows_left == UINT64_MAX ? 0 : paging->rows_left + 1);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(
-            out, paging->partition_rows_left == UINT64_MAX ? 0 : paging->partition_rows_left + 1);
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(out, paging->pkey);
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(out, paging->ckey);
+    base_buf_add_u8(out, paging->stamp ? VERSION_STAMPED : VERSION_PLAIN);
+    if (paging->stamp)
+        base_buf_add_varint(out, paging->stamp);
+    base_buf_add_varint(out, paging->rows_left == UINT64_MAX ? 0 : paging->rows_left + 1);
+    base_buf_add_varint(
+        out, paging->partition_rows_left == UINT64_MAX ? 0 : paging->partition_rows_left + 1);
+    base_buf_add_bytes(out, paging->pkey);
+    base_buf_add_bytes(out, paging->ckey);
+    int rc = base_buf_end(out);
     if (rc == BASE_OK)
         rc = base_buf_put_le32(out, checksum_of(base_slice(out->data + start, out->len - start)));
     if (rc != BASE_OK)

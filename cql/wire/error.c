@@ -130,75 +130,79 @@ static int32_t downgrade_code(uint8_t version, int32_t code)
 /* Encoding. */
 
 /* Appends the consistency level and two replica counts, whose meaning depends on the error code. */
-static int put_counts(struct base_buf *buf, const struct cql_outcome *o, unsigned first,
-                      unsigned second)
+static void put_counts(struct base_buf *buf, const struct cql_outcome *o, unsigned first,
+                       unsigned second)
 {
-    int rc = cql_wire_put_short(buf, (uint16_t)o->consistency);
-    if (rc == BASE_OK)
-        rc = cql_wire_put_int(buf, (int32_t)first);
-    return rc == BASE_OK ? cql_wire_put_int(buf, (int32_t)second) : rc;
+    cql_wire_add_short(buf, (uint16_t)o->consistency);
+    cql_wire_add_int(buf, (int32_t)first);
+    cql_wire_add_int(buf, (int32_t)second);
 }
 
-static int put_failures(struct base_buf *buf, uint8_t version, const struct cql_error *error)
+static void put_failures(struct base_buf *buf, uint8_t version, const struct cql_error *error)
 {
-    if (version < 5)
-        return cql_wire_put_int(buf, (int32_t)error->outcome.failures);
-    const struct cql_outcome *o = &error->outcome;
-    int rc = cql_wire_put_int(buf, (int32_t)o->failed_count);
-    for (size_t i = 0; i < o->failed_count && rc == BASE_OK; i++) {
-        const struct cql_failed_replica *f = &o->failed[i];
-        rc = cql_wire_put_inetaddr(buf, base_slice(f->address, f->address_len));
-        if (rc == BASE_OK)
-            rc = cql_wire_put_short(buf, f->reason);
+    if (version < 5) {
+        cql_wire_add_int(buf, (int32_t)error->outcome.failures);
+        return;
     }
-    return rc;
+    const struct cql_outcome *o = &error->outcome;
+    cql_wire_add_int(buf, (int32_t)o->failed_count);
+    for (size_t i = 0; i < o->failed_count; i++) {
+        const struct cql_failed_replica *f = &o->failed[i];
+        cql_wire_add_inetaddr(buf, base_slice(f->address, f->address_len));
+        cql_wire_add_short(buf, f->reason);
+    }
 }
 
-static int put_write_type(struct base_buf *buf, uint8_t version, const struct cql_error *error)
+static void put_write_type(struct base_buf *buf, uint8_t version, const struct cql_error *error)
 {
     const struct cql_outcome *o = &error->outcome;
     int write_type = error->code == CQL_ERROR_CAS_WRITE_UNKNOWN ? WRITE_TYPE_CAS : o->write_type;
-    int rc = cql_wire_put_string(buf, base_slice_str(cql_write_type_name(write_type)));
+    cql_wire_add_string(buf, base_slice_str(cql_write_type_name(write_type)));
     bool has_contentions =
         version >= 5 && error->code == CQL_ERROR_WRITE_TIMEOUT && write_type == WRITE_TYPE_CAS;
-    return rc == BASE_OK && has_contentions ? cql_wire_put_short(buf, error->contentions) : rc;
+    if (has_contentions)
+        cql_wire_add_short(buf, error->contentions);
 }
 
 /* Appends the fields that follow the message for error `code`. */
-static int put_details(struct base_buf *buf, uint8_t version, int32_t code,
-                       const struct cql_error *error)
+static void put_details(struct base_buf *buf, uint8_t version, int32_t code,
+                        const struct cql_error *error)
 {
     const struct cql_outcome *o = &error->outcome;
-    int rc;
     switch (code) {
     case CQL_ERROR_UNAVAILABLE:
-        return put_counts(buf, o, o->required, o->alive);
+        put_counts(buf, o, o->required, o->alive);
+        break;
     case CQL_ERROR_CAS_WRITE_UNKNOWN:
-        return put_counts(buf, o, o->received, o->required);
+        put_counts(buf, o, o->received, o->required);
+        break;
     case CQL_ERROR_WRITE_TIMEOUT:
     case CQL_ERROR_WRITE_FAILURE:
-        rc = put_counts(buf, o, o->received, o->required);
-        if (rc == BASE_OK && code == CQL_ERROR_WRITE_FAILURE)
-            rc = put_failures(buf, version, error);
-        return rc == BASE_OK ? put_write_type(buf, version, error) : rc;
+        put_counts(buf, o, o->received, o->required);
+        if (code == CQL_ERROR_WRITE_FAILURE)
+            put_failures(buf, version, error);
+        put_write_type(buf, version, error);
+        break;
     case CQL_ERROR_READ_TIMEOUT:
     case CQL_ERROR_READ_FAILURE:
-        rc = put_counts(buf, o, o->received, o->required);
-        if (rc == BASE_OK && code == CQL_ERROR_READ_FAILURE)
-            rc = put_failures(buf, version, error);
-        return rc == BASE_OK ? cql_wire_put_byte(buf, o->data_present) : rc;
+        put_counts(buf, o, o->received, o->required);
+        if (code == CQL_ERROR_READ_FAILURE)
+            put_failures(buf, version, error);
+        base_buf_add_u8(buf, o->data_present);
+        break;
     case CQL_ERROR_FUNCTION_FAILURE:
     case CQL_ERROR_ALREADY_EXISTS:
-        rc = cql_wire_put_string(buf, error->keyspace);
-        if (rc == BASE_OK)
-            rc = cql_wire_put_string(buf, error->name);
-        return rc == BASE_OK && code == CQL_ERROR_FUNCTION_FAILURE
-                   ? cql_wire_put_string_list(buf, error->arg_types, error->arg_type_count)
-                   : rc;
+        cql_wire_add_string(buf, error->keyspace);
+        cql_wire_add_string(buf, error->name);
+        if (code == CQL_ERROR_FUNCTION_FAILURE)
+            base_buf_record(buf,
+                            cql_wire_put_string_list(buf, error->arg_types, error->arg_type_count));
+        break;
     case CQL_ERROR_UNPREPARED:
-        return cql_wire_put_short_bytes(buf, error->id);
+        cql_wire_add_short_bytes(buf, error->id);
+        break;
     default: /* the other errors have only a message */
-        return BASE_OK;
+        break;
     }
 }
 
@@ -208,10 +212,10 @@ int cql_put_error(struct base_buf *buf, uint8_t version, const struct cql_error 
     int32_t code = downgrade_code(version, error->code);
     if (text.len > UINT16_MAX)
         text.len = UINT16_MAX;
-    int rc = cql_wire_put_int(buf, code);
-    if (rc == BASE_OK)
-        rc = cql_wire_put_string(buf, text);
-    return rc == BASE_OK ? put_details(buf, version, code, error) : rc;
+    cql_wire_add_int(buf, code);
+    cql_wire_add_string(buf, text);
+    put_details(buf, version, code, error);
+    return base_buf_end(buf);
 }
 
 /* Decoding. */

@@ -36,91 +36,92 @@ static uint32_t flags_of(const struct cql_query_options *o, uint8_t version)
     return flags;
 }
 
-static int put_values(struct base_buf *buf, const struct cql_value *values,
-                      const struct base_slice *names, size_t count)
+static void put_values(struct base_buf *buf, const struct cql_value *values,
+                       const struct base_slice *names, size_t count)
 {
-    int rc = count > UINT16_MAX ? BASE_E_LIMIT : cql_wire_put_short(buf, (uint16_t)count);
-    for (size_t i = 0; i < count && rc == BASE_OK; i++) {
-        rc = names ? cql_wire_put_string(buf, names[i]) : BASE_OK;
-        if (rc == BASE_OK)
-            rc = cql_wire_put_value(buf, &values[i]);
+    cql_wire_add_count(buf, count);
+    for (size_t i = 0; i < count; i++) {
+        if (names)
+            cql_wire_add_string(buf, names[i]);
+        cql_wire_add_value(buf, &values[i]);
     }
-    return rc;
 }
 
 /* Appends the optional fields that `flags` selects. `flags` may be those of a BATCH. */
-static int put_optional_fields(struct base_buf *buf, const struct cql_query_options *o,
-                               uint32_t flags)
+static void put_optional_fields(struct base_buf *buf, const struct cql_query_options *o,
+                                uint32_t flags)
 {
-    int rc = flags & HAS_VALUES ? put_values(buf, o->values, o->names, o->value_count) : BASE_OK;
-    if (rc == BASE_OK && (flags & HAS_PAGE_SIZE))
-        rc = cql_wire_put_int(buf, o->page_size);
-    if (rc == BASE_OK && (flags & HAS_PAGING_STATE))
-        rc = cql_wire_put_bytes(buf, &o->paging_state);
-    if (rc == BASE_OK && (flags & HAS_SERIAL))
-        rc = cql_wire_put_short(buf, o->serial_consistency);
-    if (rc == BASE_OK && (flags & HAS_TIMESTAMP))
-        rc = cql_wire_put_long(buf, o->timestamp_us);
-    if (rc == BASE_OK && (flags & HAS_KEYSPACE))
-        rc = cql_wire_put_string(buf, o->keyspace);
-    if (rc == BASE_OK && (flags & HAS_NOW))
-        rc = cql_wire_put_int(buf, o->now_s);
-    return rc;
+    if (flags & HAS_VALUES)
+        put_values(buf, o->values, o->names, o->value_count);
+    if (flags & HAS_PAGE_SIZE)
+        cql_wire_add_int(buf, o->page_size);
+    if (flags & HAS_PAGING_STATE)
+        base_buf_record(buf, cql_wire_put_bytes(buf, &o->paging_state));
+    if (flags & HAS_SERIAL)
+        cql_wire_add_short(buf, o->serial_consistency);
+    if (flags & HAS_TIMESTAMP)
+        cql_wire_add_long(buf, o->timestamp_us);
+    if (flags & HAS_KEYSPACE)
+        cql_wire_add_string(buf, o->keyspace);
+    if (flags & HAS_NOW)
+        cql_wire_add_int(buf, o->now_s);
 }
 
-static int put_options(struct base_buf *buf, uint8_t version, const struct cql_query_options *o,
-                       uint32_t mask)
+static void put_options(struct base_buf *buf, uint8_t version, const struct cql_query_options *o,
+                        uint32_t mask)
 {
     uint32_t flags = flags_of(o, version) & mask;
-    int rc = cql_wire_put_short(buf, o->consistency);
-    if (rc == BASE_OK)
-        rc = version >= 5 ? cql_wire_put_int(buf, (int32_t)flags)
-                          : cql_wire_put_byte(buf, (uint8_t)flags);
-    return rc == BASE_OK ? put_optional_fields(buf, o, flags) : rc;
+    cql_wire_add_short(buf, o->consistency);
+    if (version >= 5)
+        cql_wire_add_int(buf, (int32_t)flags);
+    else
+        base_buf_add_u8(buf, (uint8_t)flags);
+    put_optional_fields(buf, o, flags);
 }
 
 int cql_put_query(struct base_buf *buf, uint8_t version, const struct cql_query *query)
 {
-    int rc = cql_wire_put_long_string(buf, query->text);
-    return rc == BASE_OK ? put_options(buf, version, &query->options, UINT32_MAX) : rc;
+    cql_wire_add_long_string(buf, query->text);
+    put_options(buf, version, &query->options, UINT32_MAX);
+    return base_buf_end(buf);
 }
 
 int cql_put_prepare(struct base_buf *buf, uint8_t version,
                     const struct cql_prepare_request *prepare)
 {
-    int rc = cql_wire_put_long_string(buf, prepare->text);
-    if (rc != BASE_OK || version < 5)
-        return rc;
-    rc = cql_wire_put_int(buf, prepare->keyspace.data ? PREPARE_HAS_KEYSPACE : 0);
-    return rc == BASE_OK && prepare->keyspace.data ? cql_wire_put_string(buf, prepare->keyspace)
-                                                   : rc;
+    cql_wire_add_long_string(buf, prepare->text);
+    if (version < 5)
+        return base_buf_end(buf);
+    cql_wire_add_int(buf, prepare->keyspace.data ? PREPARE_HAS_KEYSPACE : 0);
+    if (prepare->keyspace.data)
+        cql_wire_add_string(buf, prepare->keyspace);
+    return base_buf_end(buf);
 }
 
 int cql_put_execute(struct base_buf *buf, uint8_t version, const struct cql_execute *execute)
 {
-    int rc = cql_wire_put_short_bytes(buf, execute->id);
-    if (rc == BASE_OK && version >= 5)
-        rc = cql_wire_put_short_bytes(buf, execute->result_metadata_id);
-    return rc == BASE_OK ? put_options(buf, version, &execute->options, UINT32_MAX) : rc;
+    cql_wire_add_short_bytes(buf, execute->id);
+    if (version >= 5)
+        cql_wire_add_short_bytes(buf, execute->result_metadata_id);
+    put_options(buf, version, &execute->options, UINT32_MAX);
+    return base_buf_end(buf);
 }
 
 int cql_put_batch(struct base_buf *buf, uint8_t version, const struct cql_batch_request *batch)
 {
-    int rc = cql_wire_put_byte(buf, (uint8_t)batch->kind);
-    if (rc == BASE_OK)
-        rc = batch->statement_count > UINT16_MAX
-                 ? BASE_E_LIMIT
-                 : cql_wire_put_short(buf, (uint16_t)batch->statement_count);
-    for (size_t i = 0; i < batch->statement_count && rc == BASE_OK; i++) {
+    base_buf_add_u8(buf, (uint8_t)batch->kind);
+    cql_wire_add_count(buf, batch->statement_count);
+    for (size_t i = 0; i < batch->statement_count; i++) {
         const struct cql_batch_statement *s = &batch->statements[i];
-        rc = cql_wire_put_byte(buf, s->text.data ? 0 : 1);
-        if (rc == BASE_OK)
-            rc = s->text.data ? cql_wire_put_long_string(buf, s->text)
-                              : cql_wire_put_short_bytes(buf, s->id);
-        if (rc == BASE_OK)
-            rc = put_values(buf, s->values, NULL, s->value_count);
+        base_buf_add_u8(buf, s->text.data ? 0 : 1);
+        if (s->text.data)
+            cql_wire_add_long_string(buf, s->text);
+        else
+            cql_wire_add_short_bytes(buf, s->id);
+        put_values(buf, s->values, NULL, s->value_count);
     }
-    return rc == BASE_OK ? put_options(buf, version, &batch->options, BATCH_FLAGS) : rc;
+    put_options(buf, version, &batch->options, BATCH_FLAGS);
+    return base_buf_end(buf);
 }
 
 /* Decoding. */

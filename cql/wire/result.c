@@ -26,28 +26,27 @@ static bool is_single_table(const struct cql_column_spec *columns, size_t count)
     return count > 0;
 }
 
-static int put_table(struct base_buf *buf, const struct cql_column_spec *column)
+static void put_table(struct base_buf *buf, const struct cql_column_spec *column)
 {
-    int rc = cql_wire_put_string(buf, column->keyspace);
-    return rc == BASE_OK ? cql_wire_put_string(buf, column->table) : rc;
+    cql_wire_add_string(buf, column->keyspace);
+    cql_wire_add_string(buf, column->table);
 }
 
-static int put_columns(struct base_buf *buf, uint8_t version, const struct cql_column_spec *columns,
-                       size_t count, bool global)
+static void put_columns(struct base_buf *buf, uint8_t version,
+                        const struct cql_column_spec *columns, size_t count, bool global)
 {
-    int rc = global ? put_table(buf, &columns[0]) : BASE_OK;
-    for (size_t i = 0; i < count && rc == BASE_OK; i++) {
-        rc = global ? BASE_OK : put_table(buf, &columns[i]);
-        if (rc == BASE_OK)
-            rc = cql_wire_put_string(buf, columns[i].name);
-        if (rc == BASE_OK)
-            rc = cql_wire_put_type(buf, version, columns[i].type);
+    if (global)
+        put_table(buf, &columns[0]);
+    for (size_t i = 0; i < count; i++) {
+        if (!global)
+            put_table(buf, &columns[i]);
+        cql_wire_add_string(buf, columns[i].name);
+        base_buf_record(buf, cql_wire_put_type(buf, version, columns[i].type));
     }
-    return rc;
 }
 
-static int put_rows(struct base_buf *buf, uint8_t version, const struct cql_result *result,
-                    const struct cql_rows_options *options)
+static void put_rows(struct base_buf *buf, uint8_t version, const struct cql_result *result,
+                     const struct cql_rows_options *options)
 {
     bool skip = options->skip_metadata && !options->new_metadata_id.data;
     bool global = !skip && is_single_table(result->columns, result->column_count);
@@ -55,86 +54,73 @@ static int put_rows(struct base_buf *buf, uint8_t version, const struct cql_resu
                     (skip ? NO_METADATA : 0) |
                     (options->new_metadata_id.data ? METADATA_CHANGED : 0);
     struct base_slice paging_state = base_buf_view(&result->paging_state);
-    int rc = cql_wire_put_int(buf, flags);
-    if (rc == BASE_OK)
-        rc = cql_wire_put_int(buf, (int32_t)result->column_count);
-    if (rc == BASE_OK && result->has_more)
-        rc = cql_wire_put_bytes(buf, &paging_state);
-    if (rc == BASE_OK && options->new_metadata_id.data)
-        rc = cql_wire_put_short_bytes(buf, options->new_metadata_id);
-    if (rc == BASE_OK && !skip)
-        rc = put_columns(buf, version, result->columns, result->column_count, global);
-    if (rc == BASE_OK)
-        rc = cql_wire_put_int(buf, (int32_t)result->row_count);
-    return rc == BASE_OK ? base_buf_put_slice(buf, base_buf_view(&result->rows)) : rc;
+    cql_wire_add_int(buf, flags);
+    cql_wire_add_int(buf, (int32_t)result->column_count);
+    if (result->has_more)
+        base_buf_record(buf, cql_wire_put_bytes(buf, &paging_state));
+    if (options->new_metadata_id.data)
+        cql_wire_add_short_bytes(buf, options->new_metadata_id);
+    if (!skip)
+        put_columns(buf, version, result->columns, result->column_count, global);
+    cql_wire_add_int(buf, (int32_t)result->row_count);
+    base_buf_add_slice(buf, base_buf_view(&result->rows));
 }
 
 /* Appends a schema change. Every target except KEYSPACE has a name after the keyspace. */
-static int put_schema_change(struct base_buf *buf, struct base_slice change,
-                             struct base_slice target, struct base_slice keyspace,
-                             struct base_slice name)
+static void put_schema_change(struct base_buf *buf, struct base_slice change,
+                              struct base_slice target, struct base_slice keyspace,
+                              struct base_slice name)
 {
-    int rc = cql_wire_put_string(buf, change);
-    if (rc == BASE_OK)
-        rc = cql_wire_put_string(buf, target);
-    if (rc == BASE_OK)
-        rc = cql_wire_put_string(buf, keyspace);
-    if (rc == BASE_OK && !base_slice_equal(target, BASE_SLICE_LIT("KEYSPACE")))
-        rc = cql_wire_put_string(buf, name);
-    return rc;
+    cql_wire_add_string(buf, change);
+    cql_wire_add_string(buf, target);
+    cql_wire_add_string(buf, keyspace);
+    if (!base_slice_equal(target, BASE_SLICE_LIT("KEYSPACE")))
+        cql_wire_add_string(buf, name);
 }
 
 int cql_put_result(struct base_buf *buf, uint8_t version, const struct cql_result *result,
                    const struct cql_rows_options *options)
 {
     static const struct cql_rows_options none;
-    int rc = cql_wire_put_int(buf, (int32_t)result->kind);
-    if (rc != BASE_OK)
-        return rc;
+    cql_wire_add_int(buf, (int32_t)result->kind);
     switch (result->kind) {
     case CQL_RESULT_VOID:
-        return BASE_OK;
-    case CQL_RESULT_ROWS:
-        return put_rows(buf, version, result, options ? options : &none);
-    case CQL_RESULT_SET_KEYSPACE:
-        return cql_wire_put_string(buf, result->keyspace);
-    case CQL_RESULT_SCHEMA_CHANGE:
-        return put_schema_change(buf, base_slice_str(result->change),
-                                 base_slice_str(result->target), result->keyspace, result->name);
-    case CQL_RESULT_PREPARED:
         break;
+    case CQL_RESULT_ROWS:
+        put_rows(buf, version, result, options ? options : &none);
+        break;
+    case CQL_RESULT_SET_KEYSPACE:
+        cql_wire_add_string(buf, result->keyspace);
+        break;
+    case CQL_RESULT_SCHEMA_CHANGE:
+        put_schema_change(buf, base_slice_str(result->change), base_slice_str(result->target),
+                          result->keyspace, result->name);
+        break;
+    case CQL_RESULT_PREPARED: /* encoded by cql_put_prepared() */
+        base_buf_record(buf, BASE_E_INTERNAL);
     }
-    return BASE_E_INTERNAL; /* PREPARED is encoded by cql_put_prepared() */
+    return base_buf_end(buf);
 }
 
 int cql_put_prepared(struct base_buf *buf, uint8_t version, const struct cql_prepared_info *info)
 {
     bool global = is_single_table(info->binds, info->bind_count),
          result_global = is_single_table(info->columns, info->column_count);
-    int rc = cql_wire_put_int(buf, CQL_RESULT_PREPARED);
-    if (rc == BASE_OK)
-        rc = cql_wire_put_short_bytes(buf, info->id);
-    if (rc == BASE_OK && version >= 5)
-        rc = cql_wire_put_short_bytes(buf, info->result_metadata_id);
-    if (rc == BASE_OK)
-        rc = cql_wire_put_int(buf, global ? GLOBAL_TABLE : 0);
-    if (rc == BASE_OK)
-        rc = cql_wire_put_int(buf, (int32_t)info->bind_count);
-    if (rc == BASE_OK && version >= 4)
-        rc = cql_wire_put_int(buf, (int32_t)info->pk_count);
-    for (size_t i = 0; i < info->pk_count && rc == BASE_OK && version >= 4; i++)
-        rc = cql_wire_put_short(buf, info->pk_indexes[i]);
-    if (rc == BASE_OK)
-        rc = put_columns(buf, version, info->binds, info->bind_count, global);
-    if (rc == BASE_OK)
-        rc = cql_wire_put_int(buf, info->column_count == 0 ? NO_METADATA
-                                   : result_global         ? GLOBAL_TABLE
-                                                           : 0);
-    if (rc == BASE_OK)
-        rc = cql_wire_put_int(buf, (int32_t)info->column_count);
-    return rc == BASE_OK
-               ? put_columns(buf, version, info->columns, info->column_count, result_global)
-               : rc;
+    cql_wire_add_int(buf, CQL_RESULT_PREPARED);
+    cql_wire_add_short_bytes(buf, info->id);
+    if (version >= 5)
+        cql_wire_add_short_bytes(buf, info->result_metadata_id);
+    cql_wire_add_int(buf, global ? GLOBAL_TABLE : 0);
+    cql_wire_add_int(buf, (int32_t)info->bind_count);
+    if (version >= 4)
+        cql_wire_add_int(buf, (int32_t)info->pk_count);
+    for (size_t i = 0; i < info->pk_count && version >= 4; i++)
+        cql_wire_add_short(buf, info->pk_indexes[i]);
+    put_columns(buf, version, info->binds, info->bind_count, global);
+    cql_wire_add_int(buf, info->column_count == 0 ? NO_METADATA : result_global ? GLOBAL_TABLE : 0);
+    cql_wire_add_int(buf, (int32_t)info->column_count);
+    put_columns(buf, version, info->columns, info->column_count, result_global);
+    return base_buf_end(buf);
 }
 
 int cql_metadata_id(const struct cql_column_spec *columns, size_t count,
@@ -142,7 +128,8 @@ int cql_metadata_id(const struct cql_column_spec *columns, size_t count,
 {
     struct base_buf buf;
     base_buf_init(&buf, 64u << 20);
-    int rc = put_columns(&buf, CQL_WIRE_VERSION_MAX, columns, count, false);
+    put_columns(&buf, CQL_WIRE_VERSION_MAX, columns, count, false);
+    int rc = base_buf_end(&buf);
     if (rc == BASE_OK)
         base_digest(buf.data, buf.len, out);
     base_buf_fini(&buf);
@@ -346,13 +333,14 @@ int cql_event_by_name(struct base_slice name)
 
 int cql_put_event(struct base_buf *buf, const struct cql_event *event)
 {
-    int rc = cql_wire_put_string(buf, base_slice_str(cql_event_name(event->kind)));
-    if (rc != BASE_OK)
-        return rc;
-    if (event->kind == CQL_EVENT_SCHEMA_CHANGE)
-        return put_schema_change(buf, event->change, event->target, event->keyspace, event->name);
-    rc = cql_wire_put_string(buf, event->change);
-    return rc == BASE_OK ? cql_wire_put_inet(buf, event->address, event->port) : rc;
+    cql_wire_add_string(buf, base_slice_str(cql_event_name(event->kind)));
+    if (event->kind == CQL_EVENT_SCHEMA_CHANGE) {
+        put_schema_change(buf, event->change, event->target, event->keyspace, event->name);
+    } else {
+        cql_wire_add_string(buf, event->change);
+        cql_wire_add_inet(buf, event->address, event->port);
+    }
+    return base_buf_end(buf);
 }
 
 int cql_get_event(struct base_slice body, struct cql_event *out, struct base_err *err)

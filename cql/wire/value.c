@@ -10,86 +10,88 @@
 
 /* Encoding. */
 
-int cql_wire_put_string(struct base_buf *buf, struct base_slice s)
+void cql_wire_add_count(struct base_buf *buf, size_t count)
 {
-    if (s.len > UINT16_MAX)
-        return BASE_E_LIMIT;
-    int rc = cql_wire_put_short(buf, (uint16_t)s.len);
-    return rc == BASE_OK ? base_buf_put_slice(buf, s) : rc;
+    if (count > UINT16_MAX)
+        base_buf_record(buf, BASE_E_LIMIT);
+    cql_wire_add_short(buf, (uint16_t)count);
 }
 
-int cql_wire_put_long_string(struct base_buf *buf, struct base_slice s)
+void cql_wire_add_string(struct base_buf *buf, struct base_slice s)
 {
-    if (s.len > INT32_MAX)
-        return BASE_E_LIMIT;
-    int rc = cql_wire_put_int(buf, (int32_t)s.len);
-    return rc == BASE_OK ? base_buf_put_slice(buf, s) : rc;
+    cql_wire_add_count(buf, s.len);
+    if (s.len <= UINT16_MAX)
+        base_buf_add_slice(buf, s);
+}
+
+void cql_wire_add_long_string(struct base_buf *buf, struct base_slice s)
+{
+    cql_wire_add_int(buf, (int32_t)s.len);
+    base_buf_record(buf, s.len > INT32_MAX ? BASE_E_LIMIT : base_buf_put_slice(buf, s));
 }
 
 int cql_wire_put_bytes(struct base_buf *buf, const struct base_slice *s)
 {
-    return s ? cql_wire_put_long_string(buf, *s) : cql_wire_put_int(buf, -1);
+    if (s)
+        cql_wire_add_long_string(buf, *s);
+    else
+        cql_wire_add_int(buf, -1);
+    return base_buf_end(buf);
 }
 
-int cql_wire_put_short_bytes(struct base_buf *buf, struct base_slice s)
+void cql_wire_add_short_bytes(struct base_buf *buf, struct base_slice s)
 {
-    return cql_wire_put_string(buf, s);
+    cql_wire_add_string(buf, s);
 }
 
-int cql_wire_put_value(struct base_buf *buf, const struct cql_value *value)
+void cql_wire_add_value(struct base_buf *buf, const struct cql_value *value)
 {
-    switch (value->state) {
-    case CQL_VALUE_SET:
-        return cql_wire_put_long_string(buf, value->bytes);
-    case CQL_VALUE_NULL:
-        return cql_wire_put_int(buf, -1);
-    case CQL_VALUE_UNSET:
-        return cql_wire_put_int(buf, -2);
-    }
-    return BASE_E_INTERNAL;
+    if (value->state == CQL_VALUE_SET)
+        cql_wire_add_long_string(buf, value->bytes);
+    else
+        cql_wire_add_int(buf, value->state == CQL_VALUE_NULL ? -1 : -2);
 }
 
 int cql_wire_put_string_list(struct base_buf *buf, const struct base_slice *items, size_t count)
 {
-    int rc = count > UINT16_MAX ? BASE_E_LIMIT : cql_wire_put_short(buf, (uint16_t)count);
-    for (size_t i = 0; i < count && rc == BASE_OK; i++)
-        rc = cql_wire_put_string(buf, items[i]);
-    return rc;
+    cql_wire_add_count(buf, count);
+    for (size_t i = 0; i < count; i++)
+        cql_wire_add_string(buf, items[i]);
+    return base_buf_end(buf);
 }
 
-int cql_wire_put_inetaddr(struct base_buf *buf, struct base_slice address)
+void cql_wire_add_inetaddr(struct base_buf *buf, struct base_slice address)
 {
     BASE_ASSERT(address.len == 4 || address.len == 16);
-    int rc = cql_wire_put_byte(buf, (uint8_t)address.len);
-    return rc == BASE_OK ? base_buf_put_slice(buf, address) : rc;
+    base_buf_add_u8(buf, (uint8_t)address.len);
+    base_buf_add_slice(buf, address);
 }
 
-int cql_wire_put_inet(struct base_buf *buf, struct base_slice address, int32_t port)
+void cql_wire_add_inet(struct base_buf *buf, struct base_slice address, int32_t port)
 {
-    int rc = cql_wire_put_inetaddr(buf, address);
-    return rc == BASE_OK ? cql_wire_put_int(buf, port) : rc;
+    cql_wire_add_inetaddr(buf, address);
+    cql_wire_add_int(buf, port);
 }
 
 int cql_wire_put_string_map(struct base_buf *buf, const struct cql_wire_pair *pairs, size_t count)
 {
-    int rc = count > UINT16_MAX ? BASE_E_LIMIT : cql_wire_put_short(buf, (uint16_t)count);
-    for (size_t i = 0; i < count && rc == BASE_OK; i++) {
-        rc = cql_wire_put_string(buf, pairs[i].key);
-        if (rc == BASE_OK)
-            rc = cql_wire_put_string(buf, pairs[i].value);
+    cql_wire_add_count(buf, count);
+    for (size_t i = 0; i < count; i++) {
+        cql_wire_add_string(buf, pairs[i].key);
+        cql_wire_add_string(buf, pairs[i].value);
     }
-    return rc;
+    return base_buf_end(buf);
 }
 
 int cql_wire_put_multimap(struct base_buf *buf, const struct cql_wire_entry *entries, size_t count)
 {
-    int rc = count > UINT16_MAX ? BASE_E_LIMIT : cql_wire_put_short(buf, (uint16_t)count);
-    for (size_t i = 0; i < count && rc == BASE_OK; i++) {
-        rc = cql_wire_put_string(buf, entries[i].key);
-        if (rc == BASE_OK)
-            rc = cql_wire_put_string_list(buf, entries[i].values, entries[i].value_count);
+    cql_wire_add_count(buf, count);
+    for (size_t i = 0; i < count; i++) {
+        cql_wire_add_string(buf, entries[i].key);
+        base_buf_record(buf,
+                        cql_wire_put_string_list(buf, entries[i].values, entries[i].value_count));
     }
-    return rc;
+    return base_buf_end(buf);
 }
 
 /* Decoding. */
@@ -284,16 +286,13 @@ int cql_put_prefix(struct base_buf *buf, const struct cql_prefix *prefix)
         rc = cql_wire_put_string_list(buf, prefix->warnings, prefix->warning_count);
     if (rc != BASE_OK || !prefix->payload_count)
         return rc;
-    rc = prefix->payload_count > UINT16_MAX
-             ? BASE_E_LIMIT
-             : cql_wire_put_short(buf, (uint16_t)prefix->payload_count);
-    for (size_t i = 0; i < prefix->payload_count && rc == BASE_OK; i++) {
+    cql_wire_add_count(buf, prefix->payload_count);
+    for (size_t i = 0; i < prefix->payload_count; i++) {
         const struct cql_wire_pair *pair = &prefix->payload[i];
-        rc = cql_wire_put_string(buf, pair->key);
-        if (rc == BASE_OK)
-            rc = cql_wire_put_bytes(buf, pair->value.data ? &pair->value : NULL);
+        cql_wire_add_string(buf, pair->key);
+        base_buf_record(buf, cql_wire_put_bytes(buf, pair->value.data ? &pair->value : NULL));
     }
-    return rc;
+    return base_buf_end(buf);
 }
 
 static bool get_payload(struct base_reader *r, struct base_arena *arena, struct cql_prefix *out)
@@ -352,9 +351,9 @@ static int put_class_option(struct base_buf *buf, const struct model_type *type)
 {
     size_t at = buf->len;
     /* Append the code of a custom type (0) and a placeholder for the string's length. */
-    int rc = cql_wire_put_int(buf, 0);
-    if (rc == BASE_OK)
-        rc = cql_wire_put_class(buf, type);
+    cql_wire_add_int(buf, 0);
+    base_buf_record(buf, cql_wire_put_class(buf, type));
+    int rc = base_buf_end(buf);
     if (rc == BASE_OK && buf->len - at - 4 > UINT16_MAX)
         rc = BASE_E_LIMIT;
     if (rc == BASE_OK)
@@ -366,22 +365,21 @@ int cql_wire_put_type(struct base_buf *buf, uint8_t version, const struct model_
 {
     if (version < model_type_traits[type->kind]->protocol_version) /* send its class name */
         return put_class_option(buf, type);
-    int rc = cql_wire_put_short(buf, (uint16_t)type->kind);
+    cql_wire_add_short(buf, (uint16_t)type->kind);
     bool is_udt = type->kind == MODEL_TYPE_UDT;
-    if (rc == BASE_OK && is_udt)
-        rc = cql_wire_put_string(buf, type->keyspace);
-    if (rc == BASE_OK && is_udt)
-        rc = cql_wire_put_string(buf, type->name);
-    if (rc == BASE_OK && (is_udt || type->kind == MODEL_TYPE_TUPLE))
-        rc = type->param_count > UINT16_MAX ? BASE_E_LIMIT
-                                            : cql_wire_put_short(buf, (uint16_t)type->param_count);
-    for (uint32_t i = 0; i < type->param_count && rc == BASE_OK; i++) {
-        if (is_udt)
-            rc = cql_wire_put_string(buf, type->field_names[i]);
-        if (rc == BASE_OK)
-            rc = cql_wire_put_type(buf, version, type->params[i]);
+    if (is_udt) {
+        cql_wire_add_string(buf, type->keyspace);
+        cql_wire_add_string(buf, type->name);
     }
-    return rc;
+    if (is_udt || type->kind == MODEL_TYPE_TUPLE)
+        cql_wire_add_count(buf, type->param_count);
+    /* Nested user types can expand exponentially, so the loop stops at the limit. */
+    for (uint32_t i = 0; i < type->param_count && !buf->failure; i++) {
+        if (is_udt)
+            cql_wire_add_string(buf, type->field_names[i]);
+        base_buf_record(buf, cql_wire_put_type(buf, version, type->params[i]));
+    }
+    return base_buf_end(buf);
 }
 
 static int malformed_type_error(struct base_err *err)

@@ -5,7 +5,7 @@
  * Each layer can be used independently:
  *   cql_wire_in, cql_wire_out   framing: envelopes (a 9-byte header and a body), v3/v4 body
  *                               compression, v5 segments with checksums and compression
- *   cql_wire_put_*, _get_*      notations ([string], [bytes], [option] …)
+ *   cql_wire_{add,put,get}_*    notations ([string], [bytes], [option] …)
  *   cql_put_*, cql_get_*        message bodies
  *
  * Invariants:
@@ -164,42 +164,40 @@ uint32_t cql_wire_crc24(const uint8_t *data, size_t len); /* for a header of 3 o
 /* Returns the CRC-32 of a segment payload, initialized with the protocol's seed bytes. */
 uint32_t cql_wire_crc32(const uint8_t *data, size_t len);
 
-/* Notations. */
+/* Notations. An add leaves its failure in the buffer for base_buf_end(), and a put returns it. */
 
-BASE_MUST static inline int cql_wire_put_byte(struct base_buf *buf, uint8_t v)
-{
-    return base_buf_put_u8(buf, v);
-}
-BASE_MUST static inline int cql_wire_put_short(struct base_buf *buf, uint16_t v)
+static inline void cql_wire_add_short(struct base_buf *buf, uint16_t v)
 {
     uint8_t b[2];
     base_put_be16(b, v);
-    return base_buf_put(buf, b, sizeof b);
+    base_buf_add(buf, b, sizeof b);
 }
-BASE_MUST static inline int cql_wire_put_int(struct base_buf *buf, int32_t v)
+static inline void cql_wire_add_int(struct base_buf *buf, int32_t v)
 {
     uint8_t b[4];
     base_put_be32(b, (uint32_t)v);
-    return base_buf_put(buf, b, sizeof b);
+    base_buf_add(buf, b, sizeof b);
 }
-BASE_MUST static inline int cql_wire_put_long(struct base_buf *buf, int64_t v)
+static inline void cql_wire_add_long(struct base_buf *buf, int64_t v)
 {
     uint8_t b[8];
     base_put_be64(b, (uint64_t)v);
-    return base_buf_put(buf, b, sizeof b);
+    base_buf_add(buf, b, sizeof b);
 }
+/* Appends a count as a [short]. Fails with LIMIT if it exceeds 65535. */
+void cql_wire_add_count(struct base_buf *buf, size_t count);
 /* Appends a [string]. Fails with LIMIT if it is longer than 65535 bytes. */
-BASE_MUST int cql_wire_put_string(struct base_buf *buf, struct base_slice s);
-BASE_MUST int cql_wire_put_long_string(struct base_buf *buf, struct base_slice s);
+void cql_wire_add_string(struct base_buf *buf, struct base_slice s);
+void cql_wire_add_long_string(struct base_buf *buf, struct base_slice s);
 /* Appends [bytes], or a null value if `s` is NULL. */
 BASE_MUST int cql_wire_put_bytes(struct base_buf *buf, const struct base_slice *s);
-BASE_MUST int cql_wire_put_short_bytes(struct base_buf *buf, struct base_slice s);
-BASE_MUST int cql_wire_put_value(struct base_buf *buf, const struct cql_value *value);
+void cql_wire_add_short_bytes(struct base_buf *buf, struct base_slice s);
+void cql_wire_add_value(struct base_buf *buf, const struct cql_value *value);
 BASE_MUST int cql_wire_put_string_list(struct base_buf *buf, const struct base_slice *items,
                                        size_t count);
 /* Appends an [inetaddr]. `address` must have 4 or 16 bytes. */
-BASE_MUST int cql_wire_put_inetaddr(struct base_buf *buf, struct base_slice address);
-BASE_MUST int cql_wire_put_inet(struct base_buf *buf, struct base_slice address, int32_t port);
+void cql_wire_add_inetaddr(struct base_buf *buf, struct base_slice address);
+void cql_wire_add_inet(struct base_buf *buf, struct base_slice address, int32_t port);
 /* Appends a type as an [option]. A type that `version` lacks is encoded as a custom class. */
 BASE_MUST int cql_wire_put_type(struct base_buf *buf, uint8_t version,
                                 const struct model_type *type);

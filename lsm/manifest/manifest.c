@@ -40,37 +40,35 @@ enum {
 
 /* Edits. */
 
-static int put_uuid(struct base_buf *edit, struct base_uuid id)
+static void put_uuid(struct base_buf *edit, struct base_uuid id)
 {
-    return base_buf_put(edit, id.b, sizeof id.b);
+    base_buf_add(edit, id.b, sizeof id.b);
 }
 
 /* Appends the start of a change: its lsm_edit_kind and a number. */
-static int put_tagged(struct base_buf *edit, uint8_t tag, uint64_t value)
+static void put_tagged(struct base_buf *edit, uint8_t tag, uint64_t value)
 {
-    int rc = base_buf_put_u8(edit, tag);
-    return rc == BASE_OK ? base_buf_put_varint(edit, value) : rc;
+    base_buf_add_u8(edit, tag);
+    base_buf_add_varint(edit, value);
 }
 
-static int put_tokens(struct base_buf *edit, int64_t first, int64_t last)
+static void put_tokens(struct base_buf *edit, int64_t first, int64_t last)
 {
-    int rc = base_buf_put_le64(edit, (uint64_t)first);
-    return rc == BASE_OK ? base_buf_put_le64(edit, (uint64_t)last) : rc;
+    base_buf_add_le64(edit, (uint64_t)first);
+    base_buf_add_le64(edit, (uint64_t)last);
 }
 
 int lsmi_edit_add(struct base_buf *edit, const struct lsmi_manifest_sstable *sstable)
 {
-    int rc = put_tagged(edit, LSM_EDIT_ADD, sstable->id);
-    if (rc == BASE_OK)
-        rc = put_uuid(edit, sstable->table_id);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(edit, sstable->file_size);
-    if (rc != BASE_OK || !sstable->has_bounds)
-        return rc;
-    rc = put_tagged(edit, LSM_EDIT_BOUNDS, sstable->id);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(edit, 2 * sizeof(int64_t));
-    return rc == BASE_OK ? put_tokens(edit, sstable->token_min, sstable->token_max) : rc;
+    put_tagged(edit, LSM_EDIT_ADD, sstable->id);
+    put_uuid(edit, sstable->table_id);
+    base_buf_add_varint(edit, sstable->file_size);
+    if (!sstable->has_bounds)
+        return base_buf_end(edit);
+    put_tagged(edit, LSM_EDIT_BOUNDS, sstable->id);
+    base_buf_add_varint(edit, 2 * sizeof(int64_t));
+    put_tokens(edit, sstable->token_min, sstable->token_max);
+    return base_buf_end(edit);
 }
 
 int lsmi_edit_add_file(struct base_buf *edit, const struct lsm_sstable_info *info)
@@ -85,25 +83,22 @@ int lsmi_edit_add_file(struct base_buf *edit, const struct lsm_sstable_info *inf
 }
 
 /* Appends the bytes of a bound that follow its token, without the `padding` at their end. */
-static int put_bound(struct base_buf *edit, const struct model_key_bound *bound, uint8_t padding)
+static void put_bound(struct base_buf *edit, const struct model_key_bound *bound, uint8_t padding)
 {
     size_t end = MODEL_KEY_BOUND_LEN;
     while (end > sizeof(int64_t) && bound->bytes[end - 1] == padding)
         end--;
-    return base_buf_put_bytes(edit,
-                              base_slice(bound->bytes + sizeof(int64_t), end - sizeof(int64_t)));
+    base_buf_add_bytes(edit, base_slice(bound->bytes + sizeof(int64_t), end - sizeof(int64_t)));
 }
 
 int lsmi_edit_fence(struct base_buf *edit, const struct lsm_fence *fence)
 {
-    int rc = put_tagged(edit, LSM_EDIT_FENCE, fence->sstable_id);
-    if (rc == BASE_OK)
-        rc = put_uuid(edit, fence->table_id);
-    if (rc == BASE_OK)
-        rc = put_tokens(edit, fence->first, fence->last);
-    if (rc == BASE_OK)
-        rc = put_bound(edit, &fence->keys.first, 0);
-    return rc == BASE_OK ? put_bound(edit, &fence->keys.last, UINT8_MAX) : rc;
+    put_tagged(edit, LSM_EDIT_FENCE, fence->sstable_id);
+    put_uuid(edit, fence->table_id);
+    put_tokens(edit, fence->first, fence->last);
+    put_bound(edit, &fence->keys.first, 0);
+    put_bound(edit, &fence->keys.last, UINT8_MAX);
+    return base_buf_end(edit);
 }
 
 int lsmi_edit_unfence(struct base_buf *edit, const struct lsmi_manifest *m, struct base_uuid table)
@@ -111,33 +106,38 @@ int lsmi_edit_unfence(struct base_buf *edit, const struct lsmi_manifest *m, stru
     for (size_t i = 0; i < m->fence_count; i++) {
         if (!base_uuid_equal(m->fences[i].table_id, table))
             continue;
-        int rc = put_tagged(edit, LSM_EDIT_UNFENCE, 0);
-        return rc == BASE_OK ? put_uuid(edit, table) : rc;
+        put_tagged(edit, LSM_EDIT_UNFENCE, 0);
+        put_uuid(edit, table);
+        return base_buf_end(edit);
     }
     return BASE_OK;
 }
 
 int lsmi_edit_remove(struct base_buf *edit, uint64_t id)
 {
-    return put_tagged(edit, LSM_EDIT_REMOVE, id);
+    put_tagged(edit, LSM_EDIT_REMOVE, id);
+    return base_buf_end(edit);
 }
 
 int lsmi_edit_flushed(struct base_buf *edit, struct base_uuid table, uint64_t upto)
 {
-    int rc = put_tagged(edit, LSM_EDIT_FLUSHED, upto);
-    return rc == BASE_OK ? put_uuid(edit, table) : rc;
+    put_tagged(edit, LSM_EDIT_FLUSHED, upto);
+    put_uuid(edit, table);
+    return base_buf_end(edit);
 }
 
 int lsmi_edit_drop(struct base_buf *edit, struct base_uuid table)
 {
-    int rc = base_buf_put_u8(edit, LSM_EDIT_DROP);
-    return rc == BASE_OK ? put_uuid(edit, table) : rc;
+    base_buf_add_u8(edit, LSM_EDIT_DROP);
+    put_uuid(edit, table);
+    return base_buf_end(edit);
 }
 
 /* Appends a change that raises `log_low`, the lowest commit log position that is still needed. */
 int lsmi_edit_log_low(struct base_buf *edit, uint64_t low)
 {
-    return put_tagged(edit, LSM_EDIT_LOG_LOW, low);
+    put_tagged(edit, LSM_EDIT_LOG_LOW, low);
+    return base_buf_end(edit);
 }
 
 int lsmi_edit_repaired(struct base_buf *edit, uint64_t id, int64_t at_s,
@@ -145,18 +145,14 @@ int lsmi_edit_repaired(struct base_buf *edit, uint64_t id, int64_t at_s,
 {
     struct base_buf more;
     base_buf_init(&more, edit->len_max);
-    int rc = base_buf_put_varint(&more, base_zigzag(at_s));
-    for (size_t i = 0; i < count && rc == BASE_OK; i++) {
-        rc = base_buf_put_le64(&more, (uint64_t)tokens[i].after);
-        if (rc == BASE_OK)
-            rc = base_buf_put_le64(&more, (uint64_t)tokens[i].upto);
-    }
-    if (rc == BASE_OK)
-        rc = put_tagged(edit, LSM_EDIT_REPAIRED, id);
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(edit, base_buf_view(&more));
+    base_buf_add_varint(&more, base_zigzag(at_s));
+    for (size_t i = 0; i < count; i++)
+        put_tokens(&more, tokens[i].after, tokens[i].upto);
+    base_buf_record(edit, base_buf_end(&more));
+    put_tagged(edit, LSM_EDIT_REPAIRED, id);
+    base_buf_add_bytes(edit, base_buf_view(&more));
     base_buf_fini(&more);
-    return rc;
+    return base_buf_end(edit);
 }
 
 static bool get_uuid(struct base_reader *in, struct base_uuid *id)
@@ -462,7 +458,8 @@ static int record_append(struct lsmi_manifest *m, uint32_t kind, struct base_sli
 /* Encodes the whole state as one edit. */
 static int encode_snapshot(const struct lsmi_manifest *m, struct base_buf *out)
 {
-    int rc = put_tagged(out, LSM_EDIT_NEXT_ID, m->next_id);
+    put_tagged(out, LSM_EDIT_NEXT_ID, m->next_id);
+    int rc = base_buf_end(out);
     if (rc == BASE_OK)
         rc = lsmi_edit_log_low(out, m->log_low);
     for (size_t i = 0; i < m->table_count && rc == BASE_OK; i++)

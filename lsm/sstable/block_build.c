@@ -432,15 +432,13 @@ int lsmi_put_columnar_block(struct base_buf *out, const struct lsmi_block_partit
     const uint8_t *end = base_put_varint(header + 2, expanded_size);
     struct base_buf extras;
     base_buf_init(&extras, BLOCK_LEN_MAX);
-    int rc = put_extras(&extras, p, p->static_row);
-    if (!rc)
-        rc = base_buf_put(out, header, (size_t)(end - header));
-    if (!rc)
-        rc = base_buf_put_bytes(out, p->pkey);
-    if (!rc)
-        rc = base_buf_put_bytes(out, base_buf_view(&extras));
+    base_buf_record(out, put_extras(&extras, p, p->static_row));
+    base_buf_add(out, header, (size_t)(end - header));
+    base_buf_add_bytes(out, p->pkey);
+    base_buf_add_bytes(out, base_buf_view(&extras));
+    base_buf_add_slice(out, columnar);
     base_buf_fini(&extras);
-    return rc ? rc : base_buf_put_slice(out, columnar);
+    return base_buf_end(out);
 }
 
 /* Index. */

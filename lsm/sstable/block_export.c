@@ -98,21 +98,15 @@ static int collect_blocks(struct lsmi_sst_cursor *c, const struct lsm_token_rang
 static int put_run(struct lsm_sstable *sst, uint64_t file, const struct block_run *run,
                    struct base_buf *out, struct base_err *err)
 {
-    int rc = base_buf_put_varint(out, file);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, sst->info.format_version);
-    if (rc == BASE_OK)
-        rc = base_buf_put_le64(out, sst->footer.salt);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, run->offset);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, run->count);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, run->lens.len);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(out, base_buf_view(&run->lens));
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, run->len);
+    base_buf_add_varint(out, file);
+    base_buf_add_varint(out, sst->info.format_version);
+    base_buf_add_le64(out, sst->footer.salt);
+    base_buf_add_varint(out, run->offset);
+    base_buf_add_varint(out, run->count);
+    base_buf_add_varint(out, run->lens.len);
+    base_buf_add_slice(out, base_buf_view(&run->lens));
+    base_buf_add_varint(out, run->len);
+    int rc = base_buf_end(out);
     if (rc == BASE_OK)
         rc = base_buf_reserve(out, run->len);
     if (rc != BASE_OK)

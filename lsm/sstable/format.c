@@ -336,36 +336,35 @@ static bool decode_field(const struct field *f, struct lsm_sstable_info *info,
     return true;
 }
 
-static int put_tagged(struct base_buf *out, uint64_t tag, struct base_slice value)
+static void put_tagged(struct base_buf *out, uint64_t tag, struct base_slice value)
 {
-    int rc = base_buf_put_varint(out, tag);
-    return rc ? rc : base_buf_put_bytes(out, value);
+    base_buf_add_varint(out, tag);
+    base_buf_add_bytes(out, value);
 }
 
 int lsmi_metadata_encode(const struct lsmi_metadata *m, struct base_buf *out)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; i < BASE_COUNT(metadata_fields) && !rc; i++) {
+    for (size_t i = 0; i < BASE_COUNT(metadata_fields); i++) {
         uint8_t scratch[16];
         const struct base_slice value = encode_field(&metadata_fields[i], &m->info, scratch);
         if (metadata_fields[i].tag < TAG_OPTIONAL_MIN || value.data[0] != 0)
-            rc = put_tagged(out, metadata_fields[i].tag, value);
+            put_tagged(out, metadata_fields[i].tag, value);
     }
-    if (!rc && m->partition_sizes.len)
-        rc = put_tagged(out, TAG_PARTITION_SIZES, m->partition_sizes);
-    if (!rc && m->cell_counts.len)
-        rc = put_tagged(out, TAG_CELL_COUNTS, m->cell_counts);
+    if (m->partition_sizes.len)
+        put_tagged(out, TAG_PARTITION_SIZES, m->partition_sizes);
+    if (m->cell_counts.len)
+        put_tagged(out, TAG_CELL_COUNTS, m->cell_counts);
     uint8_t expiry[LSMI_EXPIRY_STATS_LEN_MAX];
-    if (!rc && m->info.expiry.is_known)
-        rc = put_tagged(out, TAG_EXPIRY, lsmi_expiry_stats_encode(&m->info.expiry, expiry));
-    if (!rc)
-        rc = put_tagged(out, TAG_PKEY_MIN, m->pkey_min);
+    if (m->info.expiry.is_known)
+        put_tagged(out, TAG_EXPIRY, lsmi_expiry_stats_encode(&m->info.expiry, expiry));
+    put_tagged(out, TAG_PKEY_MIN, m->pkey_min);
     uint8_t bounds[LSMI_BOUNDS_ENCODED_MAX];
-    if (!rc && m->bounds.below.len)
-        rc = put_tagged(out, TAG_BOUNDS, lsmi_bounds_encode(&m->bounds, bounds));
-    if (!rc && m->needs.len)
-        rc = put_tagged(out, TAG_NEEDS, m->needs);
-    return rc ? rc : put_tagged(out, TAG_PKEY_MAX, m->pkey_max);
+    if (m->bounds.below.len)
+        put_tagged(out, TAG_BOUNDS, lsmi_bounds_encode(&m->bounds, bounds));
+    if (m->needs.len)
+        put_tagged(out, TAG_NEEDS, m->needs);
+    put_tagged(out, TAG_PKEY_MAX, m->pkey_max);
+    return base_buf_end(out);
 }
 
 static const struct field *field_by_tag(uint64_t tag)

@@ -60,81 +60,73 @@ static uint64_t decode_limit(uint64_t v)
     return v - 1;
 }
 
-static int put_key_range(const struct model_command *r, struct base_buf *out)
+static void put_key_range(const struct model_command *r, struct base_buf *out)
 {
-    int rc;
-    if (r->cmd.pkey.len)
-        return base_buf_put_bytes(out, r->cmd.pkey);
-    if ((rc = base_buf_put_le64(out, (uint64_t)r->cmd.token_after)) != BASE_OK ||
-        (rc = base_buf_put_le64(out, (uint64_t)r->cmd.token_upto)) != BASE_OK)
-        return rc;
-    return base_buf_put_bytes(out, r->cmd.start_pkey);
+    if (r->cmd.pkey.len) {
+        base_buf_add_bytes(out, r->cmd.pkey);
+        return;
+    }
+    base_buf_add_le64(out, (uint64_t)r->cmd.token_after);
+    base_buf_add_le64(out, (uint64_t)r->cmd.token_upto);
+    base_buf_add_bytes(out, r->cmd.start_pkey);
 }
 
-static int put_slices(const struct model_slices *slices, struct base_buf *out)
+static void put_slices(const struct model_slices *slices, struct base_buf *out)
 {
-    int rc = base_buf_put_varint(out, slices->count);
-    for (size_t i = 0; rc == BASE_OK && i < slices->count; i++) {
-        rc = base_buf_put_bytes(out, slices->ranges[i].lo);
-        if (rc == BASE_OK)
-            rc = base_buf_put_bytes(out, slices->ranges[i].hi);
+    base_buf_add_varint(out, slices->count);
+    for (size_t i = 0; i < slices->count; i++) {
+        base_buf_add_bytes(out, slices->ranges[i].lo);
+        base_buf_add_bytes(out, slices->ranges[i].hi);
     }
-    return rc;
 }
 
 /* A filter's operator is in the low bits of a byte, and its analysis in the others. */
 enum { FILTER_OP_BITS = 4 };
 
-static int put_filter(const struct model_filter *filter, struct base_buf *out)
+static void put_filter(const struct model_filter *filter, struct base_buf *out)
 {
-    int rc = base_buf_put_varint(out, filter->column);
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(out, (uint8_t)(filter->op | filter->analysis << FILTER_OP_BITS));
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(out, filter->operand);
-    return rc == BASE_OK && filter->op == MODEL_FILTER_ENTRY
-               ? base_buf_put_bytes(out, filter->element)
-               : rc;
+    base_buf_add_varint(out, filter->column);
+    base_buf_add_u8(out, (uint8_t)(filter->op | filter->analysis << FILTER_OP_BITS));
+    base_buf_add_bytes(out, filter->operand);
+    if (filter->op == MODEL_FILTER_ENTRY)
+        base_buf_add_bytes(out, filter->element);
 }
 
-static int put_filters(const struct model_command *r, struct base_buf *out)
+static void put_filters(const struct model_command *r, struct base_buf *out)
 {
-    int rc = base_buf_put_varint(out, r->index_count);
-    for (size_t i = 0; rc == BASE_OK && i < r->index_count; i++)
-        rc = put_filter(&r->index[i], out);
-    return rc;
+    base_buf_add_varint(out, r->index_count);
+    for (size_t i = 0; i < r->index_count; i++)
+        put_filter(&r->index[i], out);
 }
 
-static int put_position(const struct model_command *r, struct base_buf *out)
+static void put_position(const struct model_command *r, struct base_buf *out)
 {
-    int rc = base_buf_put_bytes(out, r->after_pkey);
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(out, r->after_ckey);
-    return rc == BASE_OK ? base_buf_put_varint(out, r->rows_before) : rc;
+    base_buf_add_bytes(out, r->after_pkey);
+    base_buf_add_bytes(out, r->after_ckey);
+    base_buf_add_varint(out, r->rows_before);
 }
 
-static int put_columns(const struct model_read *cmd, struct base_buf *out)
+static void put_columns(const struct model_read *cmd, struct base_buf *out)
 {
-    int rc = base_buf_put_varint(out, cmd->column_count);
-    for (size_t i = 0; rc == BASE_OK && i < cmd->column_count; i++)
-        rc = base_buf_put_varint(out, cmd->columns[i]);
-    return rc;
+    base_buf_add_varint(out, cmd->column_count);
+    for (size_t i = 0; i < cmd->column_count; i++)
+        base_buf_add_varint(out, cmd->columns[i]);
 }
 
 /* Appends the optional fields, which earlier versions of the protocol do not have. */
-static int put_options(const struct model_command *r, struct base_buf *out)
+static void put_options(const struct model_command *r, struct base_buf *out)
 {
     const int options = (r->cmd.live_only ? OPTION_LIVE_ONLY : 0) |
                         (r->is_projected ? OPTION_COLUMNS : 0) |
                         (int)r->blocks << OPTION_BLOCKS_SHIFT;
     if (!r->cmd.unrepaired_s && !r->skip_paxos_wait && !options)
-        return BASE_OK;
-    int rc = base_buf_put_varint(out, base_zigzag(r->cmd.unrepaired_s));
-    if (rc != BASE_OK || !options)
-        return rc;
-    rc = base_buf_put_u8(out,
-                         (uint8_t)(options | (r->skip_paxos_wait ? OPTION_SKIP_PAXOS_WAIT : 0)));
-    return rc == BASE_OK && r->is_projected ? put_columns(&r->cmd, out) : rc;
+        return;
+    base_buf_add_varint(out, base_zigzag(r->cmd.unrepaired_s));
+    if (!options)
+        return;
+    base_buf_add_u8(out, (uint8_t)(options | (r->skip_paxos_wait ? OPTION_SKIP_PAXOS_WAIT : 0)));
+    if (r->is_projected)
+        put_columns(&r->cmd, out);
 }
 
 int model_command_encode(const struct model_command *r, struct base_buf *out)
@@ -150,22 +142,20 @@ int model_command_encode(const struct model_command *r, struct base_buf *out)
         encode_limit(r->limits.rows_max),  encode_limit(r->limits.partition_rows_max),
         encode_limit(r->limits.bytes_max), base_zigzag(r->gc_before_s),
     };
-    int rc = base_buf_put_u8(out, flags);
-    if (rc == BASE_OK)
-        rc = base_buf_put(out, r->cmd.table_id.b, sizeof r->cmd.table_id.b);
-    if (rc == BASE_OK)
-        rc = put_key_range(r, out);
-    if (rc == BASE_OK)
-        rc = put_slices(&r->cmd.slices, out);
-    for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(numbers); i++)
-        rc = base_buf_put_varint(out, numbers[i]);
-    if (rc == BASE_OK && r->by_index)
-        rc = put_filters(r, out);
-    if (rc == BASE_OK && r->cmd.row_keys.len)
-        rc = base_buf_put_bytes(out, r->cmd.row_keys);
-    if (rc == BASE_OK && r->after_pkey.len)
-        rc = put_position(r, out);
-    return rc == BASE_OK ? put_options(r, out) : rc;
+    base_buf_add_u8(out, flags);
+    base_buf_add(out, r->cmd.table_id.b, sizeof r->cmd.table_id.b);
+    put_key_range(r, out);
+    put_slices(&r->cmd.slices, out);
+    for (size_t i = 0; i < BASE_COUNT(numbers); i++)
+        base_buf_add_varint(out, numbers[i]);
+    if (r->by_index)
+        put_filters(r, out);
+    if (r->cmd.row_keys.len)
+        base_buf_add_bytes(out, r->cmd.row_keys);
+    if (r->after_pkey.len)
+        put_position(r, out);
+    put_options(r, out);
+    return base_buf_end(out);
 }
 
 /* Decoding of untrusted input. */

@@ -27,10 +27,11 @@ int model_condition_put_row(struct base_buf *out, enum model_condition_kind kind
     return rc == BASE_OK ? base_buf_put_bytes(out, ckey) : rc;
 }
 
-static int put_operand(struct base_buf *out, const struct model_condition_operand *operand)
+static void put_operand(struct base_buf *out, const struct model_condition_operand *operand)
 {
-    int rc = base_buf_put_u8(out, !operand->is_null);
-    return rc == BASE_OK && !operand->is_null ? base_buf_put_bytes(out, operand->value) : rc;
+    base_buf_add_u8(out, !operand->is_null);
+    if (!operand->is_null)
+        base_buf_add_bytes(out, operand->value);
 }
 
 int model_condition_put_column(struct base_buf *out, struct base_slice ckey, uint32_t column,
@@ -38,22 +39,18 @@ int model_condition_put_column(struct base_buf *out, struct base_slice ckey, uin
                                struct base_slice path, uint32_t index,
                                const struct model_condition_operand *operands, size_t operand_count)
 {
-    int rc = model_condition_put_row(out, MODEL_CONDITION_COLUMN, ckey);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, column);
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(out, (uint8_t)op);
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(out, (uint8_t)element);
-    if (rc == BASE_OK && element == MODEL_CONDITION_PATH)
-        rc = base_buf_put_bytes(out, path);
-    if (rc == BASE_OK && element == MODEL_CONDITION_INDEX)
-        rc = base_buf_put_le32(out, index);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, operand_count);
-    for (size_t i = 0; rc == BASE_OK && i < operand_count; i++)
-        rc = put_operand(out, &operands[i]);
-    return rc;
+    base_buf_record(out, model_condition_put_row(out, MODEL_CONDITION_COLUMN, ckey));
+    base_buf_add_varint(out, column);
+    base_buf_add_u8(out, (uint8_t)op);
+    base_buf_add_u8(out, (uint8_t)element);
+    if (element == MODEL_CONDITION_PATH)
+        base_buf_add_bytes(out, path);
+    if (element == MODEL_CONDITION_INDEX)
+        base_buf_add_le32(out, index);
+    base_buf_add_varint(out, operand_count);
+    for (size_t i = 0; i < operand_count; i++)
+        put_operand(out, &operands[i]);
+    return base_buf_end(out);
 }
 
 /* Decoding. */
@@ -502,15 +499,14 @@ static int put_current_rows(struct base_slice conditions, const struct model_con
     size_t count = 0;
     for (size_t i = 0; i < row_count; i++)
         count += rows[i].row.len && is_referenced(conditions, rows[i].ckey);
-    int rc = base_buf_put_varint(out, count);
-    for (size_t i = 0; rc == BASE_OK && i < row_count; i++) {
+    base_buf_add_varint(out, count);
+    for (size_t i = 0; i < row_count; i++) {
         if (!rows[i].row.len || !is_referenced(conditions, rows[i].ckey))
             continue;
-        rc = base_buf_put_bytes(out, rows[i].ckey);
-        if (rc == BASE_OK)
-            rc = base_buf_put_bytes(out, rows[i].row);
+        base_buf_add_bytes(out, rows[i].ckey);
+        base_buf_add_bytes(out, rows[i].row);
     }
-    return rc;
+    return base_buf_end(out);
 }
 
 int model_conditions_evaluate(struct base_slice conditions, const struct model_table *table,

@@ -38,84 +38,59 @@ static const struct model_table_option *find_option_at(unsigned slot)
     return NULL;
 }
 
-/* Encoder state. `rc` keeps the first error, after which nothing more is written. */
+/* Encoding. */
 
-struct writer {
-    struct base_buf *out;
-    int rc;
-};
-
-static void put_u8(struct writer *w, unsigned v)
+static void put_uuid(struct base_buf *out, struct base_uuid id)
 {
-    if (w->rc == BASE_OK)
-        w->rc = base_buf_put_u8(w->out, (uint8_t)v);
+    base_buf_add(out, id.b, sizeof id.b);
 }
 
-static void put_varint(struct writer *w, uint64_t v)
-{
-    if (w->rc == BASE_OK)
-        w->rc = base_buf_put_varint(w->out, v);
-}
-
-static void put_bytes(struct writer *w, struct base_slice s)
-{
-    if (w->rc == BASE_OK)
-        w->rc = base_buf_put_bytes(w->out, s);
-}
-
-static void put_uuid(struct writer *w, struct base_uuid id)
-{
-    if (w->rc == BASE_OK)
-        w->rc = base_buf_put(w->out, id.b, sizeof id.b);
-}
-
-static void put_double(struct writer *w, double v)
+static void put_double(struct base_buf *out, double v)
 {
     uint64_t bits;
     memcpy(&bits, &v, sizeof bits);
-    if (w->rc == BASE_OK)
-        w->rc = base_buf_put_le64(w->out, bits);
+    base_buf_add_le64(out, bits);
 }
 
-static void put_options(struct writer *w, const struct model_options *options)
+static void put_options(struct base_buf *out, const struct model_options *options)
 {
-    put_varint(w, options->count);
+    base_buf_add_varint(out, options->count);
     for (size_t i = 0; i < options->count; i++) {
-        put_bytes(w, options->items[i].key);
-        put_bytes(w, options->items[i].value);
+        base_buf_add_bytes(out, options->items[i].key);
+        base_buf_add_bytes(out, options->items[i].value);
     }
 }
 
-static void put_type(struct writer *w, const struct model_type *type)
+static void put_type(struct base_buf *out, const struct model_type *type)
 {
-    put_u8(w, type->kind);
+    base_buf_add_u8(out, (uint8_t)type->kind);
     if (model_type_scalar(type->kind))
         return;
-    put_u8(w, type->frozen ? TYPE_FROZEN : 0);
+    base_buf_add_u8(out, type->frozen ? TYPE_FROZEN : 0);
     if (type->kind == MODEL_TYPE_UDT) {
-        put_bytes(w, type->keyspace);
-        put_bytes(w, type->name);
+        base_buf_add_bytes(out, type->keyspace);
+        base_buf_add_bytes(out, type->name);
         return;
     }
     if (type->kind == MODEL_TYPE_VECTOR)
-        put_varint(w, type->dimension);
+        base_buf_add_varint(out, type->dimension);
     if (type->kind == MODEL_TYPE_TUPLE)
-        put_varint(w, type->param_count);
+        base_buf_add_varint(out, type->param_count);
     for (uint32_t i = 0; i < type->param_count; i++)
-        put_type(w, type->params[i]);
+        put_type(out, type->params[i]);
 }
 
 /* Encodes the definition of a user type, which is its list of fields. */
-static void put_fields(struct writer *w, const struct model_type *type)
+static void put_fields(struct base_buf *out, const struct model_type *type)
 {
-    put_varint(w, type->param_count);
+    base_buf_add_varint(out, type->param_count);
     for (uint32_t i = 0; i < type->param_count; i++) {
-        put_bytes(w, type->field_names[i]);
-        put_type(w, type->params[i]);
+        base_buf_add_bytes(out, type->field_names[i]);
+        put_type(out, type->params[i]);
     }
 }
 
-static void put_option_flags(struct writer *w, const struct model_table_options *o)
+static void put_option_flags(struct base_buf *out, const struct model_table_options *o)
 {
     unsigned flags = o->compact ? OPTION_COMPACT : 0;
     for (size_t i = 0; i < model_table_option_count; i++) {
@@ -123,24 +98,24 @@ static void put_option_flags(struct writer *w, const struct model_table_options 
         if (option->kind == MODEL_OPTION_BOOL && *model_table_option_get_ref(o, option).flag)
             flags |= option->stored;
     }
-    put_u8(w, flags);
+    base_buf_add_u8(out, (uint8_t)flags);
 }
 
-static void put_table_options(struct writer *w, const struct model_table_options *o)
+static void put_table_options(struct base_buf *out, const struct model_table_options *o)
 {
     const struct model_table_option *option;
     for (unsigned slot = 1; (option = find_option_at(slot)); slot++) {
         union model_table_option_ref at = model_table_option_get_ref(o, option);
         if (option->kind == MODEL_OPTION_I32)
-            put_varint(w, base_zigzag(*at.i32));
+            base_buf_add_varint(out, base_zigzag(*at.i32));
         else if (option->kind == MODEL_OPTION_DOUBLE)
-            put_double(w, *at.number);
+            put_double(out, *at.number);
         else if (option->kind == MODEL_OPTION_TEXT)
-            put_bytes(w, *at.text);
+            base_buf_add_bytes(out, *at.text);
         else
-            put_options(w, at.map);
+            put_options(out, at.map);
         if (slot == OPTION_FLAGS_AFTER)
-            put_option_flags(w, o);
+            put_option_flags(out, o);
     }
 }
 
@@ -149,19 +124,19 @@ static bool had_index(const struct model_table *table)
     return table->next_index_id > 1;
 }
 
-static void put_indexes(struct writer *w, const struct model_table *table, enum format format)
+static void put_indexes(struct base_buf *out, const struct model_table *table, enum format format)
 {
-    put_varint(w, table->next_index_id ? table->next_index_id : 1);
-    put_varint(w, table->index_count);
+    base_buf_add_varint(out, table->next_index_id ? table->next_index_id : 1);
+    base_buf_add_varint(out, table->index_count);
     for (size_t i = 0; i < table->index_count; i++) {
-        put_varint(w, table->indexes[i].id);
-        put_bytes(w, table->indexes[i].name);
-        put_varint(w, table->indexes[i].column);
-        put_u8(w, (unsigned)table->indexes[i].target);
-        put_bytes(w, table->indexes[i].index_class);
+        base_buf_add_varint(out, table->indexes[i].id);
+        base_buf_add_bytes(out, table->indexes[i].name);
+        base_buf_add_varint(out, table->indexes[i].column);
+        base_buf_add_u8(out, (uint8_t)table->indexes[i].target);
+        base_buf_add_bytes(out, table->indexes[i].index_class);
         if (format >= FORMAT_INDEX_OPTIONS) {
-            put_u8(w, table->indexes[i].named_options);
-            put_u8(w, table->indexes[i].analysis);
+            base_buf_add_u8(out, table->indexes[i].named_options);
+            base_buf_add_u8(out, table->indexes[i].analysis);
         }
     }
 }
@@ -180,78 +155,79 @@ static enum format format_of_table(const struct model_table *table)
 }
 
 /* Encodes a view definition, or a single 0 byte if `view` is NULL. */
-static void put_view(struct writer *w, const struct model_view *view, enum format format)
+static void put_view(struct base_buf *out, const struct model_view *view, enum format format)
 {
-    put_u8(w, view != NULL);
+    base_buf_add_u8(out, view != NULL);
     if (!view)
         return;
-    put_uuid(w, view->table_id);
-    put_u8(w, view->all_columns);
-    put_varint(w, view->condition_count);
+    put_uuid(out, view->table_id);
+    base_buf_add_u8(out, view->all_columns);
+    base_buf_add_varint(out, view->condition_count);
     for (size_t i = 0; i < view->condition_count; i++) {
-        put_varint(w, view->conditions[i].column);
+        base_buf_add_varint(out, view->conditions[i].column);
         if (format >= FORMAT_VIEW_CONDITIONS)
-            put_varint(w, view->conditions[i].extra_column_count);
-        put_u8(w, view->conditions[i].test);
-        put_bytes(w, view->conditions[i].value);
+            base_buf_add_varint(out, view->conditions[i].extra_column_count);
+        base_buf_add_u8(out, (uint8_t)view->conditions[i].test);
+        base_buf_add_bytes(out, view->conditions[i].value);
     }
 }
 
-static void put_table(struct writer *w, const struct model_table *table, enum format format)
+static void put_table(struct base_buf *out, const struct model_table *table, enum format format)
 {
-    put_uuid(w, table->id);
-    put_bytes(w, table->keyspace);
-    put_bytes(w, table->name);
-    put_varint(w, table->next_column_id);
-    put_varint(w, base_zigzag(table->truncated_us));
-    put_varint(w, table->partition_key_count);
-    put_varint(w, table->clustering_count);
-    put_varint(w, table->static_count);
-    put_varint(w, table->column_count);
+    put_uuid(out, table->id);
+    base_buf_add_bytes(out, table->keyspace);
+    base_buf_add_bytes(out, table->name);
+    base_buf_add_varint(out, table->next_column_id);
+    base_buf_add_varint(out, base_zigzag(table->truncated_us));
+    base_buf_add_varint(out, table->partition_key_count);
+    base_buf_add_varint(out, table->clustering_count);
+    base_buf_add_varint(out, table->static_count);
+    base_buf_add_varint(out, table->column_count);
     for (size_t i = 0; i < table->column_count; i++) {
-        put_varint(w, table->columns[i].id);
-        put_u8(w, table->columns[i].descending ? COLUMN_DESCENDING : 0u);
-        put_bytes(w, table->columns[i].name);
-        put_type(w, table->columns[i].type);
+        base_buf_add_varint(out, table->columns[i].id);
+        base_buf_add_u8(out, table->columns[i].descending ? COLUMN_DESCENDING : 0u);
+        base_buf_add_bytes(out, table->columns[i].name);
+        put_type(out, table->columns[i].type);
     }
-    put_varint(w, table->dropped_count);
+    base_buf_add_varint(out, table->dropped_count);
     for (size_t i = 0; i < table->dropped_count; i++) {
-        put_varint(w, table->dropped[i].id);
-        put_u8(w, table->dropped[i].is_static);
-        put_varint(w, base_zigzag(table->dropped[i].dropped_us));
-        put_bytes(w, table->dropped[i].name);
-        put_type(w, table->dropped[i].type);
+        base_buf_add_varint(out, table->dropped[i].id);
+        base_buf_add_u8(out, table->dropped[i].is_static);
+        base_buf_add_varint(out, base_zigzag(table->dropped[i].dropped_us));
+        base_buf_add_bytes(out, table->dropped[i].name);
+        put_type(out, table->dropped[i].type);
     }
-    put_table_options(w, &table->options);
+    put_table_options(out, &table->options);
     if (format >= FORMAT_INDEXED)
-        put_indexes(w, table, format);
+        put_indexes(out, table, format);
     if (format >= FORMAT_VIEWS)
-        put_view(w, table->view, format);
+        put_view(out, table->view, format);
     if (format >= FORMAT_TRUNCATED_EPOCH)
-        put_varint(w, table->truncated_epoch);
+        base_buf_add_varint(out, table->truncated_epoch);
 }
 
-static void put_keyspace_options(struct writer *w, const struct model_keyspace *ks)
+static void put_keyspace_options(struct base_buf *out, const struct model_keyspace *ks)
 {
     const bool has_id = !model_uuid_is_zero(ks->id);
-    put_u8(w, (ks->durable_writes ? KEYSPACE_DURABLE : 0u) | (ks->grows ? KEYSPACE_GROWS : 0u) |
-                  (has_id ? KEYSPACE_HAS_ID : 0u));
+    base_buf_add_u8(out,
+                    (uint8_t)((ks->durable_writes ? KEYSPACE_DURABLE : 0u) |
+                              (ks->grows ? KEYSPACE_GROWS : 0u) | (has_id ? KEYSPACE_HAS_ID : 0u)));
     if (has_id)
-        put_uuid(w, ks->id);
-    put_options(w, &ks->replication);
+        put_uuid(out, ks->id);
+    put_options(out, &ks->replication);
 }
 
-static void put_parts(struct writer *w, const struct model_change *change)
+static void put_parts(struct base_buf *out, const struct model_change *change)
 {
     struct base_buf part;
     base_buf_init(&part, SIZE_MAX / 2);
-    if (w->rc == BASE_OK && change->part_count > MODEL_CHANGE_PARTS_MAX)
-        w->rc = BASE_E_LIMIT;
-    put_varint(w, change->part_count);
-    for (size_t i = 0; w->rc == BASE_OK && i < change->part_count; i++) {
+    if (change->part_count > MODEL_CHANGE_PARTS_MAX)
+        base_buf_record(out, BASE_E_LIMIT);
+    base_buf_add_varint(out, change->part_count);
+    for (size_t i = 0; !out->failure && i < change->part_count; i++) {
         base_buf_reset(&part);
-        w->rc = model_change_encode(&change->parts[i], &part);
-        put_bytes(w, base_buf_view(&part));
+        base_buf_record(out, model_change_encode(&change->parts[i], &part));
+        base_buf_add_bytes(out, base_buf_view(&part));
     }
     base_buf_fini(&part);
 }
@@ -259,82 +235,76 @@ static void put_parts(struct writer *w, const struct model_change *change)
 int model_change_encode(const struct model_change *change, struct base_buf *out)
 {
     size_t start = out->len;
-    struct writer w = {out, BASE_OK};
     static const struct base_uuid zero_id;
     bool has_proposal_id = !base_uuid_equal(change->proposal, zero_id);
     enum format format =
         change->kind == MODEL_CHANGE_TABLE_CREATE || change->kind == MODEL_CHANGE_TABLE_ALTER
             ? format_of_table(change->table_new)
             : FORMAT_PLAIN;
-    put_u8(&w, 2 * (unsigned)format - !has_proposal_id);
+    base_buf_add_u8(out, (uint8_t)(2 * (unsigned)format - !has_proposal_id));
     if (has_proposal_id)
-        put_uuid(&w, change->proposal);
-    put_u8(&w, change->kind);
-    put_varint(&w, change->expected_epoch);
-    put_bytes(&w, change->keyspace);
-    put_bytes(&w, change->name);
+        put_uuid(out, change->proposal);
+    base_buf_add_u8(out, (uint8_t)change->kind);
+    base_buf_add_varint(out, change->expected_epoch);
+    base_buf_add_bytes(out, change->keyspace);
+    base_buf_add_bytes(out, change->name);
     switch (change->kind) {
     case MODEL_CHANGE_KEYSPACE_CREATE:
     case MODEL_CHANGE_KEYSPACE_ALTER:
-        put_keyspace_options(&w, change->keyspace_new);
+        put_keyspace_options(out, change->keyspace_new);
         break;
     case MODEL_CHANGE_TYPE_CREATE:
     case MODEL_CHANGE_TYPE_ALTER:
-        put_fields(&w, change->type_new);
+        put_fields(out, change->type_new);
         break;
     case MODEL_CHANGE_TABLE_CREATE:
     case MODEL_CHANGE_TABLE_ALTER:
-        put_table(&w, change->table_new, format);
+        put_table(out, change->table_new, format);
         break;
     case MODEL_CHANGE_TABLE_TRUNCATE:
-        put_uuid(&w, change->table_id);
-        put_varint(&w, base_zigzag(change->time_us));
+        put_uuid(out, change->table_id);
+        base_buf_add_varint(out, base_zigzag(change->time_us));
         break;
     case MODEL_CHANGE_TABLE_DROP:
-        put_uuid(&w, change->table_id);
+        put_uuid(out, change->table_id);
         break;
     case MODEL_CHANGE_TOPOLOGY:
-        put_bytes(&w, change->topology);
+        base_buf_add_bytes(out, change->topology);
         break;
     case MODEL_CHANGE_TABLES_REPLACE:
-        put_parts(&w, change);
+        put_parts(out, change);
         break;
     case MODEL_CHANGE_KEYSPACE_DROP:
     case MODEL_CHANGE_TYPE_DROP:
         break;
     }
-    if (w.rc != BASE_OK)
-        out->len = start;
-    return w.rc;
+    return base_buf_end_or_undo(out, start);
 }
 
 int model_schema_encode(const struct model_schema *schema, struct base_buf *out)
 {
     size_t start = out->len;
-    struct writer w = {out, BASE_OK};
     enum format format = FORMAT_PLAIN;
     for (size_t i = 0; i < schema->table_count; i++)
         if (format_of_table(schema->tables_by_id[i]) > format)
             format = format_of_table(schema->tables_by_id[i]);
-    put_u8(&w, format);
-    put_varint(&w, schema->epoch);
-    put_varint(&w, schema->keyspace_count);
+    base_buf_add_u8(out, (uint8_t)format);
+    base_buf_add_varint(out, schema->epoch);
+    base_buf_add_varint(out, schema->keyspace_count);
     for (size_t i = 0; i < schema->keyspace_count; i++) {
         const struct model_keyspace *ks = &schema->keyspaces[i];
-        put_bytes(&w, ks->name);
-        put_keyspace_options(&w, ks);
-        put_varint(&w, ks->type_count);
+        base_buf_add_bytes(out, ks->name);
+        put_keyspace_options(out, ks);
+        base_buf_add_varint(out, ks->type_count);
         for (size_t k = 0; k < ks->type_count; k++) {
-            put_bytes(&w, ks->types[k].name);
-            put_fields(&w, ks->types[k].type);
+            base_buf_add_bytes(out, ks->types[k].name);
+            put_fields(out, ks->types[k].type);
         }
-        put_varint(&w, ks->table_count);
+        base_buf_add_varint(out, ks->table_count);
         for (size_t k = 0; k < ks->table_count; k++)
-            put_table(&w, ks->tables[k], format);
+            put_table(out, ks->tables[k], format);
     }
-    if (w.rc != BASE_OK)
-        out->len = start;
-    return w.rc;
+    return base_buf_end_or_undo(out, start);
 }
 
 /* Decoder state. A failed read yields zero, and `rc` keeps the first error. */

@@ -103,12 +103,9 @@ static int number_put(struct number *n, struct base_buf *out)
     if (n->scale < INT32_MIN || n->scale > INT32_MAX)
         return BASE_E_LIMIT;
     base_put_be32(scale, (uint32_t)(int32_t)n->scale);
-    int rc = base_buf_put(out, scale, 4);
-    if (rc == BASE_OK)
-        rc = modeli_mpz_put(out, n->unscaled);
-    if (rc != BASE_OK)
-        out->len = start;
-    return rc;
+    base_buf_add(out, scale, 4);
+    base_buf_record(out, modeli_mpz_put(out, n->unscaled));
+    return base_buf_end_or_undo(out, start);
 }
 
 /* Returns the exact number of decimal digits of `z`, which is 1 for zero. */
@@ -309,12 +306,9 @@ int model_decimal_average(struct base_slice sum, uint64_t count, struct base_buf
 int model_decimal_from_varint(struct base_slice varint, struct base_buf *out)
 {
     size_t start = out->len;
-    int rc = base_buf_put(out, "\0\0\0\0", 4);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(out, modeli_varint_minimal(varint));
-    if (rc != BASE_OK)
-        out->len = start;
-    return rc;
+    base_buf_add(out, "\0\0\0\0", 4);
+    base_buf_add_slice(out, modeli_varint_minimal(varint));
+    return base_buf_end_or_undo(out, start);
 }
 
 int model_decimal_to_varint(struct base_slice value, struct base_buf *out)

@@ -79,16 +79,13 @@ int modeli_decimal_put_number(struct base_buf *out, const struct modeli_number *
         return BASE_E_INVALID;
     uint8_t bytes[4];
     base_put_be32(bytes, (uint32_t)(int32_t)scale);
-    int rc = base_buf_put(out, bytes, 4);
+    base_buf_add(out, bytes, 4);
     /* The unscaled value consists of all the digits without the decimal point. */
     struct modeli_number unscaled = *number;
     bool exact;
     unscaled.exponent = (int64_t)number->fraction.len;
-    if (rc == BASE_OK)
-        rc = modeli_varint_put_number(out, &unscaled, &exact);
-    if (rc != BASE_OK)
-        out->len = start;
-    return rc;
+    base_buf_record(out, modeli_varint_put_number(out, &unscaled, &exact));
+    return base_buf_end_or_undo(out, start);
 }
 
 /* Appends the value like Java's BigDecimal.toString(), which uses scientific notation if the scale

@@ -37,9 +37,9 @@ bool modeli_uvint_get(struct base_reader *r, uint64_t *value)
     return true;
 }
 
-static int put_vint(struct base_buf *out, int64_t value)
+static void put_vint(struct base_buf *out, int64_t value)
 {
-    return modeli_uvint_put(out, base_zigzag(value));
+    base_buf_record(out, modeli_uvint_put(out, base_zigzag(value)));
 }
 
 static bool get_vint(struct base_reader *r, int64_t *value)
@@ -69,14 +69,10 @@ bool model_duration_decode(struct base_slice value, struct model_duration *out)
 int model_duration_encode(const struct model_duration *duration, struct base_buf *out)
 {
     size_t start = out->len;
-    int rc = put_vint(out, duration->months);
-    if (rc == BASE_OK)
-        rc = put_vint(out, duration->days);
-    if (rc == BASE_OK)
-        rc = put_vint(out, duration->ns);
-    if (rc != BASE_OK)
-        out->len = start;
-    return rc;
+    put_vint(out, duration->months);
+    put_vint(out, duration->days);
+    put_vint(out, duration->ns);
+    return base_buf_end_or_undo(out, start);
 }
 
 /* Text. */

@@ -111,27 +111,24 @@ static int print(const struct model_type *type, bool in_schema, struct base_buf 
     size_t start = out->len;
     bool frozen = type->kind == MODEL_TYPE_TUPLE ? in_schema
                                                  : type->frozen && type->kind != MODEL_TYPE_VECTOR;
-    int rc = frozen ? base_buf_put_str(out, "frozen<") : BASE_OK;
-    if (rc == BASE_OK)
-        rc = type->kind == MODEL_TYPE_UDT
-                 ? modeli_put_identifier(out, type->name)
-                 : base_buf_put_str(out, model_type_traits[type->kind]->name);
+    if (frozen)
+        base_buf_add_str(out, "frozen<");
+    if (type->kind == MODEL_TYPE_UDT)
+        base_buf_record(out, modeli_put_identifier(out, type->name));
+    else
+        base_buf_add_str(out, model_type_traits[type->kind]->name);
     if (type->kind != MODEL_TYPE_UDT && type->param_count) {
-        for (uint32_t i = 0; rc == BASE_OK && i < type->param_count; i++) {
-            rc = base_buf_put_str(out, i ? ", " : "<");
-            if (rc == BASE_OK)
-                rc = print(type->params[i], in_schema, out);
+        for (uint32_t i = 0; i < type->param_count; i++) {
+            base_buf_add_str(out, i ? ", " : "<");
+            base_buf_record(out, print(type->params[i], in_schema, out));
         }
-        if (rc == BASE_OK && type->kind == MODEL_TYPE_VECTOR)
-            rc = base_buf_printf(out, ", %u", type->dimension);
-        if (rc == BASE_OK)
-            rc = base_buf_put_str(out, ">");
+        if (type->kind == MODEL_TYPE_VECTOR)
+            base_buf_addf(out, ", %u", type->dimension);
+        base_buf_add_str(out, ">");
     }
-    if (rc == BASE_OK && frozen)
-        rc = base_buf_put_str(out, ">");
-    if (rc != BASE_OK)
-        out->len = start;
-    return rc;
+    if (frozen)
+        base_buf_add_str(out, ">");
+    return base_buf_end_or_undo(out, start);
 }
 
 int model_type_print(const struct model_type *type, struct base_buf *out)

@@ -36,18 +36,15 @@ struct nodei_client_addresses {
 static int encode(const struct nodei_client_addresses *n, struct base_buf *out)
 {
     base_buf_reset(out);
-    int rc = base_buf_put_u8(out, VERSION);
-    for (size_t i = 0; rc == BASE_OK && i < n->count; i++) {
+    base_buf_add_u8(out, VERSION);
+    for (size_t i = 0; i < n->count; i++) {
         const struct repl_native *at = &n->known[i].native;
-        rc = base_buf_put(out, n->known[i].host_id.b, sizeof n->known[i].host_id.b);
-        if (rc == BASE_OK)
-            rc = base_buf_put_bytes(out, base_slice(at->address, at->address_len));
-        if (rc == BASE_OK)
-            rc = base_buf_put_varint(out, at->port);
-        if (rc == BASE_OK)
-            rc = base_buf_put_bytes(out, base_slice_str(at->release));
+        base_buf_add(out, n->known[i].host_id.b, sizeof n->known[i].host_id.b);
+        base_buf_add_bytes(out, base_slice(at->address, at->address_len));
+        base_buf_add_varint(out, at->port);
+        base_buf_add_bytes(out, base_slice_str(at->release));
     }
-    return rc;
+    return base_buf_end(out);
 }
 
 /* Decodes one entry. Returns false if it is malformed. */

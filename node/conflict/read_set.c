@@ -176,20 +176,19 @@ void nodei_end_guarded_commit(struct node_session *session)
 
 int nodei_read_set_encode(const struct nodei_read_set *reads, struct base_buf *out)
 {
-    int rc = base_buf_put_u8(
+    base_buf_add_u8(
         out, (uint8_t)((reads->is_locked ? IS_LOCKED : 0) | (reads->is_guarded ? IS_GUARDED : 0)));
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, reads->count);
-    for (size_t i = 0; rc == BASE_OK && i < reads->count; i++) {
+    base_buf_add_varint(out, reads->count);
+    for (size_t i = 0; i < reads->count; i++) {
         const struct nodei_first_read *read = &reads->all[i];
         uint8_t bytes[ENCODED_READ_LEN];
         base_put_le64(bytes, read->id.table);
         base_put_le64(bytes + 8, read->id.partition);
         base_put_le64(bytes + 16, read->id.row);
         base_put_le64(bytes + 24, (uint64_t)read->at_us);
-        rc = base_buf_put(out, bytes, sizeof bytes);
+        base_buf_add(out, bytes, sizeof bytes);
     }
-    return rc;
+    return base_buf_end(out);
 }
 
 int nodei_read_set_decode(struct base_reader *in, struct base_arena *arena,

@@ -52,15 +52,13 @@ int nodei_handle_log_calls(struct nodei_handler *handler, struct base_reader *in
 
 static int put_calls(const struct nodei_log_call *calls, size_t count, struct base_buf *out)
 {
-    int rc = base_buf_put_u8(out, NODEI_REQUEST_CHANGE_LOGS);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, count);
-    for (size_t i = 0; rc == BASE_OK && i < count; i++) {
-        rc = base_buf_put(out, calls[i].host_id.b, sizeof calls[i].host_id.b);
-        if (rc == BASE_OK)
-            rc = base_buf_put_bytes(out, calls[i].request);
+    base_buf_add_u8(out, NODEI_REQUEST_CHANGE_LOGS);
+    base_buf_add_varint(out, count);
+    for (size_t i = 0; i < count; i++) {
+        base_buf_add(out, calls[i].host_id.b, sizeof calls[i].host_id.b);
+        base_buf_add_bytes(out, calls[i].request);
     }
-    return rc;
+    return base_buf_end(out);
 }
 
 static int get_results(struct base_slice body, struct nodei_log_call *calls, size_t count,

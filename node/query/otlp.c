@@ -49,17 +49,17 @@ static int put_envelope(struct nodei_spans *s)
     char host_id[37];
     base_uuid_print(s->cluster->node->identity.host_id, host_id);
     base_buf_reset(&s->body);
-    int rc = base_buf_printf(
+    base_buf_addf(
         &s->body,
         "{\"resourceSpans\":[{\"resource\":{\"attributes\":["
         "{\"key\":\"service.name\",\"value\":{\"stringValue\":\"ringlet\"}},"
         "{\"key\":\"service.instance.id\",\"value\":{\"stringValue\":\"%s\"}}]},"
         "\"scopeSpans\":[{\"scope\":{\"name\":\"ringlet\",\"version\":\"%s\"},\"spans\":[",
         host_id, PACKAGE_VERSION);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&s->body, base_buf_view(&s->queued));
+    base_buf_add_slice(&s->body, base_buf_view(&s->queued));
     base_buf_reset(&s->queued);
-    return rc == BASE_OK ? base_buf_printf(&s->body, "]}]}]}") : rc;
+    base_buf_addf(&s->body, "]}]}]}");
+    return base_buf_end(&s->body);
 }
 
 static void on_sent(struct net_http_call *call)

@@ -256,25 +256,20 @@ static int build_range_statement(struct node_scan *scan, const struct model_tabl
 {
     const struct node_scan_options *o = &scan->options;
     struct base_buf *text = &scan->text;
-    int rc = base_buf_printf(text, "SELECT %.*s FROM ", BASE_SLICE_ARG(o->selected));
-    if (rc == BASE_OK)
-        rc = cql_put_identifier(table->keyspace, text);
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(text, '.');
-    if (rc == BASE_OK)
-        rc = cql_put_identifier(table->name, text);
+    base_buf_addf(text, "SELECT %.*s FROM ", BASE_SLICE_ARG(o->selected));
+    base_buf_record(text, cql_put_identifier(table->keyspace, text));
+    base_buf_add_u8(text, '.');
+    base_buf_record(text, cql_put_identifier(table->name, text));
     for (int end = 0; end < 2; end++) {
-        for (size_t i = 0; rc == BASE_OK && i < table->partition_key_count; i++) {
-            rc = base_buf_put_str(text, i ? ", " : end ? " AND token(" : " WHERE token(");
-            if (rc == BASE_OK)
-                rc = cql_put_identifier(table->columns[i].name, text);
+        for (size_t i = 0; i < table->partition_key_count; i++) {
+            base_buf_add_str(text, i ? ", " : end ? " AND token(" : " WHERE token(");
+            base_buf_record(text, cql_put_identifier(table->columns[i].name, text));
         }
-        if (rc == BASE_OK)
-            rc = base_buf_put_str(text, end ? ") <= ?" : ") > ?");
+        base_buf_add_str(text, end ? ") <= ?" : ") > ?");
     }
-    return rc == BASE_OK && o->condition.len
-               ? base_buf_printf(text, " AND %.*s ALLOW FILTERING", BASE_SLICE_ARG(o->condition))
-               : rc;
+    if (o->condition.len)
+        base_buf_addf(text, " AND %.*s ALLOW FILTERING", BASE_SLICE_ARG(o->condition));
+    return base_buf_end(text);
 }
 
 /* Resolves the table and validates the statement before the workers start. */

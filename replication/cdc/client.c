@@ -161,19 +161,18 @@ static int put_members(const struct ring_state *ring, struct base_buf *out)
  * the number of its logs. */
 static int put_replica_sets(const struct ring_placement *placement, struct base_buf *out)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < placement->range_count; i++) {
+    for (size_t i = 0; i < placement->range_count; i++) {
         const struct ring_range *range = &placement->ranges[i];
         const struct ring_move *move = range->move;
         const struct ring_set *set = !move                               ? &range->read
                                      : move->to.count > move->from.count ? &move->to
                                                                          : &move->from;
         if (set->count)
-            rc = base_buf_put_varint(out, set->count);
-        for (uint16_t k = 0; rc == BASE_OK && k < set->count; k++)
-            rc = base_buf_put_varint(out, set->members[k]);
+            base_buf_add_varint(out, set->count);
+        for (uint16_t k = 0; k < set->count; k++)
+            base_buf_add_varint(out, set->members[k]);
     }
-    return rc;
+    return base_buf_end(out);
 }
 
 static int describe_members(struct repl *repl, struct base_uuid table_id,

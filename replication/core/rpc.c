@@ -348,12 +348,10 @@ void repli_reply_failure(struct repl *repl, struct repl_inbound *in, int code,
     struct base_buf body;
     base_buf_init(&body, 65536);
     BASE_ASSERT(code > 0 && code < 256);
-    int rc = base_buf_put_u8(&body, (uint8_t)code);
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(&body, detail);
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(&body, base_slice_str(text ? text : ""));
-    if (rc == BASE_OK)
+    base_buf_add_u8(&body, (uint8_t)code);
+    base_buf_add_bytes(&body, detail);
+    base_buf_add_bytes(&body, base_slice_str(text ? text : ""));
+    if (base_buf_end(&body) == BASE_OK)
         repli_reply_as(repl, in, (enum repl_verb)in->message.verb, BASE_MESSAGE_FAILED,
                        base_buf_view(&body));
     else

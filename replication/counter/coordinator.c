@@ -365,11 +365,10 @@ static void send_to_leader(struct repl *repl, struct repli_counter_task *task, i
 {
     struct base_buf body;
     base_buf_init(&body, SIZE_MAX / 2);
-    int rc = base_buf_put_varint(&body, get_cached_generation(repl, task->leader));
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(&body, (uint8_t)task->request->consistency);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&body, task->mutation);
+    base_buf_add_varint(&body, get_cached_generation(repl, task->leader));
+    base_buf_add_u8(&body, (uint8_t)task->request->consistency);
+    base_buf_add_slice(&body, task->mutation);
+    int rc = base_buf_end(&body);
     if (rc == BASE_OK) {
         task->call.done = call_done;
         repli_call_start(repl, &task->call, repli_member_peer(repl, (size_t)leader),

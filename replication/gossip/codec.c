@@ -62,15 +62,16 @@ bool repli_gossip_get_header(const struct repli_gossip *gossip, struct base_read
 
 /* Appends the identity of peers[at]: its host ID, or the number of members skipped since the
  * previous entry. */
-static int put_member_ref(struct repli_gossip *gossip, struct base_buf *body,
-                          struct repli_gossip_cursor *cursor, size_t at)
+static void put_member_ref(struct repli_gossip *gossip, struct base_buf *body,
+                           struct repli_gossip_cursor *cursor, size_t at)
 {
     BASE_ASSERT(at >= cursor->next && at < gossip->count);
     size_t gap = at - cursor->next;
     cursor->next = at + 1;
-    return cursor->form == REPLI_GOSSIP_BY_ID ? base_buf_put(body, gossip->peers[at]->host_id.b,
-                                                             sizeof gossip->peers[at]->host_id.b)
-                                              : base_buf_put_varint(body, gap);
+    if (cursor->form == REPLI_GOSSIP_BY_ID)
+        base_buf_add(body, gossip->peers[at]->host_id.b, sizeof gossip->peers[at]->host_id.b);
+    else
+        base_buf_add_varint(body, gap);
 }
 
 /* Decodes a member's identity into its index *at, which is `gossip->count` for an unknown host ID.
@@ -96,10 +97,10 @@ static bool get_member_ref(const struct repli_gossip *gossip, struct base_reader
     return true;
 }
 
-static int put_version(struct base_buf *body, const struct repli_gossip_state *state)
+static void put_version(struct base_buf *body, const struct repli_gossip_state *state)
 {
-    int rc = base_buf_put_varint(body, state->generation);
-    return rc ? rc : base_buf_put_varint(body, state->version);
+    base_buf_add_varint(body, state->generation);
+    base_buf_add_varint(body, state->version);
 }
 
 static bool get_version(struct base_reader *in, struct repli_gossip_state *state)
@@ -113,12 +114,11 @@ static bool get_version(struct base_reader *in, struct repli_gossip_state *state
     return true;
 }
 
-static int put_native(struct base_buf *body, const struct repl_native *native)
+static void put_native(struct base_buf *body, const struct repl_native *native)
 {
-    int rc = base_buf_put_bytes(body, base_slice(native->address, native->address_len));
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(body, native->port);
-    return rc == BASE_OK ? base_buf_put_bytes(body, base_slice_str(native->release)) : rc;
+    base_buf_add_bytes(body, base_slice(native->address, native->address_len));
+    base_buf_add_varint(body, native->port);
+    base_buf_add_bytes(body, base_slice_str(native->release));
 }
 
 static bool get_native(struct base_reader *in, struct repl_native *native)
@@ -150,29 +150,28 @@ int repli_gossip_put_state(struct repli_gossip *gossip, struct base_buf *body,
                      (detail && native ? REPLI_GOSSIP_NATIVE : 0u) |
                      (detail && state->degraded ? REPLI_GOSSIP_DEGRADED : 0u) |
                      (state->shutdown ? REPLI_GOSSIP_SHUTDOWN : 0u);
-    int rc = put_member_ref(gossip, body, cursor, at);
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(body, (uint8_t)flags);
-    if (rc == BASE_OK)
-        rc = put_version(body, state);
-    if (rc == BASE_OK && detail)
-        rc = base_buf_put_varint(body, state->version - state->detail_version);
-    if (rc == BASE_OK && detail)
-        rc = base_buf_put_varint(body, state->epoch);
-    if (rc == BASE_OK && detail)
-        rc = base_buf_put_varint(body, state->load_bytes);
-    if (rc == BASE_OK && (flags & REPLI_GOSSIP_DEGRADED))
-        rc = base_buf_put_varint(body, state->degraded);
-    return rc == BASE_OK && detail && native ? put_native(body, &state->native) : rc;
+    put_member_ref(gossip, body, cursor, at);
+    base_buf_add_u8(body, (uint8_t)flags);
+    put_version(body, state);
+    if (detail) {
+        base_buf_add_varint(body, state->version - state->detail_version);
+        base_buf_add_varint(body, state->epoch);
+        base_buf_add_varint(body, state->load_bytes);
+    }
+    if (flags & REPLI_GOSSIP_DEGRADED)
+        base_buf_add_varint(body, state->degraded);
+    if (detail && native)
+        put_native(body, &state->native);
+    return base_buf_end(body);
 }
 
 int repli_gossip_put_request(struct repli_gossip *gossip, struct base_buf *body,
                              struct repli_gossip_cursor *cursor, size_t at)
 {
-    int rc = put_member_ref(gossip, body, cursor, at);
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(body, REPLI_GOSSIP_WANTED);
-    return rc ? rc : put_version(body, repli_gossip_state_at(gossip, at));
+    put_member_ref(gossip, body, cursor, at);
+    base_buf_add_u8(body, REPLI_GOSSIP_WANTED);
+    put_version(body, repli_gossip_state_at(gossip, at));
+    return base_buf_end(body);
 }
 
 bool repli_gossip_get_entry(struct repli_gossip *gossip, struct base_reader *in,
@@ -212,15 +211,12 @@ bool repli_gossip_get_entry(struct repli_gossip *gossip, struct base_reader *in,
 int repli_gossip_put_digests(struct repli_gossip *gossip, struct base_buf *body,
                              const struct repli_gossip_cursor *cursor)
 {
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < gossip->count; i++) {
+    for (size_t i = 0; i < gossip->count; i++) {
         if (cursor->form == REPLI_GOSSIP_BY_ID)
-            rc =
-                base_buf_put(body, gossip->peers[i]->host_id.b, sizeof gossip->peers[i]->host_id.b);
-        if (rc == BASE_OK)
-            rc = put_version(body, repli_gossip_state_at(gossip, i));
+            base_buf_add(body, gossip->peers[i]->host_id.b, sizeof gossip->peers[i]->host_id.b);
+        put_version(body, repli_gossip_state_at(gossip, i));
     }
-    return rc;
+    return base_buf_end(body);
 }
 
 bool repli_gossip_get_digest(const struct repli_gossip *gossip, struct base_reader *in,
@@ -237,17 +233,14 @@ bool repli_gossip_get_digest(const struct repli_gossip *gossip, struct base_read
 int repli_gossip_put_liveness(const struct repl *repl, struct base_buf *body)
 {
     const struct repli_gossip *gossip = repl->gossip;
-    int rc = base_buf_put_varint(body, gossip->count);
-    for (size_t i = 0; rc == BASE_OK && i < gossip->count; i++) {
+    base_buf_add_varint(body, gossip->count);
+    for (size_t i = 0; i < gossip->count; i++) {
         const struct repli_gossip_peer *peer = gossip->peers[i];
-        rc = base_buf_put(body, peer->host_id.b, sizeof peer->host_id.b);
-        if (rc == BASE_OK)
-            rc = base_buf_put_u8(body, repli_gossip_is_alive(repl, peer->host_id));
-        if (rc == BASE_OK)
-            rc = base_buf_put_varint(
-                body, (uint64_t)(repli_snitch_latency_ms(repl, peer->host_id) * 1000));
+        base_buf_add(body, peer->host_id.b, sizeof peer->host_id.b);
+        base_buf_add_u8(body, repli_gossip_is_alive(repl, peer->host_id));
+        base_buf_add_varint(body, (uint64_t)(repli_snitch_latency_ms(repl, peer->host_id) * 1000));
     }
-    return rc;
+    return base_buf_end(body);
 }
 
 bool repli_liveness_begin(struct base_slice body, struct base_reader *in, size_t *count)

@@ -38,10 +38,10 @@ int repli_ballot_compare(const struct repli_ballot *a, const struct repli_ballot
 
 int repli_ballot_put(struct base_buf *out, const struct repli_ballot *ballot)
 {
-    int rc = base_buf_put_varint(out, ballot->round);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, ballot->generation);
-    return rc == BASE_OK ? base_buf_put(out, ballot->host_id.b, sizeof ballot->host_id.b) : rc;
+    base_buf_add_varint(out, ballot->round);
+    base_buf_add_varint(out, ballot->generation);
+    base_buf_add(out, ballot->host_id.b, sizeof ballot->host_id.b);
+    return base_buf_end(out);
 }
 
 bool repli_ballot_get(struct base_reader *in, struct repli_ballot *ballot)
@@ -62,16 +62,13 @@ bool repli_ballot_get(struct base_reader *in, struct repli_ballot *ballot)
 static int record_encode(const struct repli_acceptor_record *record, struct base_buf *out)
 {
     base_buf_reset(out);
-    int rc = base_buf_put_u8(out, RECORD_VERSION);
-    if (rc == BASE_OK)
-        rc = base_buf_put(out, record->cluster_id.b, sizeof record->cluster_id.b);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, record->epoch);
-    if (rc == BASE_OK)
-        rc = repli_ballot_put(out, &record->promised);
-    if (rc == BASE_OK)
-        rc = repli_ballot_put(out, &record->accepted);
-    return rc == BASE_OK ? base_buf_put_bytes(out, base_buf_view(&record->value)) : rc;
+    base_buf_add_u8(out, RECORD_VERSION);
+    base_buf_add(out, record->cluster_id.b, sizeof record->cluster_id.b);
+    base_buf_add_varint(out, record->epoch);
+    base_buf_record(out, repli_ballot_put(out, &record->promised));
+    base_buf_record(out, repli_ballot_put(out, &record->accepted));
+    base_buf_add_bytes(out, base_buf_view(&record->value));
+    return base_buf_end(out);
 }
 
 static int record_decode(struct base_slice bytes, struct repli_acceptor_record *record)

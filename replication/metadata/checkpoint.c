@@ -97,15 +97,12 @@ int repli_checkpoint_put(struct repl *repl, struct repli_checkpoint *checkpoint,
     if (len > bytes_max)
         len = bytes_max ? (size_t)bytes_max : 1;
     repli_timer_arm_after(repl, &checkpoint->expiry, EXPIRY_NS);
-    rc = base_buf_put_varint(body, checkpoint->epoch);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(body, total);
-    if (rc == BASE_OK)
-        rc = base_buf_put_le64(body, checkpoint->digest);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(body, from);
-    return rc == BASE_OK ? base_buf_put_bytes(body, base_slice(checkpoint->bytes.data + from, len))
-                         : rc;
+    base_buf_add_varint(body, checkpoint->epoch);
+    base_buf_add_varint(body, total);
+    base_buf_add_le64(body, checkpoint->digest);
+    base_buf_add_varint(body, from);
+    base_buf_add_bytes(body, base_slice(checkpoint->bytes.data + from, len));
+    return base_buf_end(body);
 }
 
 /* Receiving. */

@@ -64,12 +64,11 @@ struct base_slice repli_seed_address(const struct repl *repl, size_t index)
 
 int repli_seed_card_put(struct base_buf *out, const struct repli_seed_card *card)
 {
-    int rc = base_buf_put(out, card->cluster_id.b, sizeof card->cluster_id.b);
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(out, card->cluster_name);
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(out, card->address);
-    return rc == BASE_OK ? base_buf_put_u8(out, card->may_form) : rc;
+    base_buf_add(out, card->cluster_id.b, sizeof card->cluster_id.b);
+    base_buf_add_bytes(out, card->cluster_name);
+    base_buf_add_bytes(out, card->address);
+    base_buf_add_u8(out, card->may_form);
+    return base_buf_end(out);
 }
 
 bool repli_seed_card_get(struct base_slice body, struct repli_seed_card *card)

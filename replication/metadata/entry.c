@@ -5,12 +5,9 @@
 int repl_entry_put(struct base_buf *out, uint64_t epoch, struct base_slice entry)
 {
     size_t start = out->len;
-    int rc = base_buf_put_varint(out, epoch);
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(out, entry);
-    if (rc != BASE_OK)
-        out->len = start;
-    return rc;
+    base_buf_add_varint(out, epoch);
+    base_buf_add_bytes(out, entry);
+    return base_buf_end_or_undo(out, start);
 }
 
 bool repl_entry_get(struct base_reader *in, uint64_t *epoch, struct base_slice *entry)

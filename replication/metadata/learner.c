@@ -438,16 +438,15 @@ static bool choose_source(struct repl *repl)
 int repli_fetch_request_put(struct base_buf *out, struct base_uuid cluster_id, uint64_t after,
                             const struct repli_incoming_checkpoint *incoming)
 {
-    int rc = base_buf_put(out, cluster_id.b, sizeof cluster_id.b);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, after);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, PAGE_BYTES);
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(out, incoming ? REPLI_FETCH_PIECE : 0);
-    if (rc == BASE_OK && incoming)
-        rc = base_buf_put_varint(out, incoming->epoch);
-    return rc == BASE_OK && incoming ? base_buf_put_varint(out, incoming->bytes.len) : rc;
+    base_buf_add(out, cluster_id.b, sizeof cluster_id.b);
+    base_buf_add_varint(out, after);
+    base_buf_add_varint(out, PAGE_BYTES);
+    base_buf_add_u8(out, incoming ? REPLI_FETCH_PIECE : 0);
+    if (incoming) {
+        base_buf_add_varint(out, incoming->epoch);
+        base_buf_add_varint(out, incoming->bytes.len);
+    }
+    return base_buf_end(out);
 }
 
 /* Queues the entries of a META_FETCH response. Returns the number of new ones, or -1 if the

@@ -82,13 +82,12 @@ static void schedule_round(struct repl *repl)
 
 /* Message bodies. Requests and responses have the same format. */
 
-static int put_route(struct base_buf *body, struct base_uuid host_id, uint32_t generation,
-                     struct base_slice address)
+static void put_route(struct base_buf *body, struct base_uuid host_id, uint32_t generation,
+                      struct base_slice address)
 {
-    int rc = base_buf_put(body, host_id.b, sizeof host_id.b);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(body, generation);
-    return rc == BASE_OK ? base_buf_put_bytes(body, address) : rc;
+    base_buf_add(body, host_id.b, sizeof host_id.b);
+    base_buf_add_varint(body, generation);
+    base_buf_add_bytes(body, address);
 }
 
 /* Appends a LOCATE body: this node's seed card (its cluster and address), then the routes that it
@@ -98,16 +97,15 @@ static int put_body(const struct repl *repl, struct base_buf *body)
     struct repli_seed_card own = repli_seed_card_get_own(repl);
     struct base_buf card;
     base_buf_init(&card, 1024);
-    int rc = repli_seed_card_put(&card, &own);
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(body, base_buf_view(&card));
+    base_buf_record(body, repli_seed_card_put(&card, &own));
+    base_buf_add_bytes(body, base_buf_view(&card));
     base_buf_fini(&card);
-    if (rc == BASE_OK && repli_join_owns_host_id(repl))
-        rc = put_route(body, repl->config.host_id, repl->config.generation, repl->own_address);
-    for (size_t i = 0; rc == BASE_OK && i < repl->route_count; i++)
-        rc = put_route(body, repl->routes[i].host_id, repl->routes[i].generation,
-                       base_slice_str(repl->routes[i].address));
-    return rc;
+    if (repli_join_owns_host_id(repl))
+        put_route(body, repl->config.host_id, repl->config.generation, repl->own_address);
+    for (size_t i = 0; i < repl->route_count; i++)
+        put_route(body, repl->routes[i].host_id, repl->routes[i].generation,
+                  base_slice_str(repl->routes[i].address));
+    return base_buf_end(body);
 }
 
 /* Records that `member` is now at `address`, subject to invariants 1 and 2, and contacts it

@@ -294,14 +294,12 @@ static void send_phase_to_self(struct repl *repl, struct repli_voter *voter)
 static int put_phase_request(struct repl *repl, struct base_buf *body)
 {
     struct repli_proposer *p = proposer_of(repl);
-    int rc = base_buf_put(body, repl->ring->cluster_id.b, sizeof repl->ring->cluster_id.b);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(body, repl_epoch(repl) + 1);
-    if (rc == BASE_OK)
-        rc = repli_ballot_put(body, &p->ballot);
-    if (rc == BASE_OK && p->round == REPLI_ROUND_ACCEPT)
-        rc = base_buf_put_bytes(body, base_buf_view(&p->value));
-    return rc;
+    base_buf_add(body, repl->ring->cluster_id.b, sizeof repl->ring->cluster_id.b);
+    base_buf_add_varint(body, repl_epoch(repl) + 1);
+    base_buf_record(body, repli_ballot_put(body, &p->ballot));
+    if (p->round == REPLI_ROUND_ACCEPT)
+        base_buf_add_bytes(body, base_buf_view(&p->value));
+    return base_buf_end(body);
 }
 
 /* Sends the current phase to all voters. The local one is last, because it may respond at once. */

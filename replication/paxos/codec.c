@@ -14,34 +14,24 @@ enum {
     PARTIAL = 0x40
 };
 
-static int put_rows(struct base_buf *out, const struct repli_promise *p)
-{
-    int rc = base_buf_put_le64(out, (uint64_t)p->newest_us);
-    return rc == BASE_OK ? base_buf_put_slice(out, p->page) : rc;
-}
-
 int repli_promise_put(struct base_buf *out, const struct repli_promise *p)
 {
-    int rc =
-        base_buf_put_u8(out, (uint8_t)((p->agreed ? AGREED : 0) | (p->accepted ? ACCEPTED : 0) |
-                                       (p->written ? WRITTEN : 0) | (p->rows_only ? ROWS_ONLY : 0) |
-                                       (p->has_pages ? PAGES : 0) | (p->summary.len ? SUMMARY : 0) |
-                                       (p->is_partial ? PARTIAL : 0)));
-    if (rc == BASE_OK && !p->agreed)
-        rc = base_buf_put_le64(out, p->ballot);
-    if (rc == BASE_OK && !p->agreed)
-        return p->rows_only ? put_rows(out, p) : rc;
-    if (rc == BASE_OK)
-        rc = base_buf_put_le64(out, p->done);
-    if (rc == BASE_OK)
-        rc = base_buf_put_le64(out, (uint64_t)p->newest_us);
-    if (rc == BASE_OK && p->accepted)
-        rc = base_buf_put_le64(out, p->accepted);
-    if (rc == BASE_OK && p->accepted)
-        rc = base_buf_put_bytes(out, p->value);
-    if (rc == BASE_OK && p->summary.len)
-        rc = base_buf_put_bytes(out, p->summary);
-    return rc == BASE_OK ? base_buf_put_slice(out, p->page) : rc;
+    base_buf_add_u8(out, (uint8_t)((p->agreed ? AGREED : 0) | (p->accepted ? ACCEPTED : 0) |
+                                   (p->written ? WRITTEN : 0) | (p->rows_only ? ROWS_ONLY : 0) |
+                                   (p->has_pages ? PAGES : 0) | (p->summary.len ? SUMMARY : 0) |
+                                   (p->is_partial ? PARTIAL : 0)));
+    base_buf_add_le64(out, p->agreed ? p->done : p->ballot);
+    if (!p->agreed && !p->rows_only)
+        return base_buf_end(out);
+    base_buf_add_le64(out, (uint64_t)p->newest_us);
+    if (p->agreed && p->accepted) {
+        base_buf_add_le64(out, p->accepted);
+        base_buf_add_bytes(out, p->value);
+    }
+    if (p->agreed && p->summary.len)
+        base_buf_add_bytes(out, p->summary);
+    base_buf_add_slice(out, p->page);
+    return base_buf_end(out);
 }
 
 static bool has_valid_pages(const struct repli_promise *p)

@@ -363,17 +363,14 @@ int repli_round_prepare(struct repl *repl, struct repli_round *r, struct base_ar
         flags &= ~(unsigned)REPLI_PREPARE_SUMMARY;
     r->has_summaries = flags & REPLI_PREPARE_SUMMARY;
     base_buf_init_in_arena(&body, arena, SIZE_MAX / 2);
-    int rc = base_buf_put_le64(&body, r->ballot);
-    if (rc == BASE_OK)
-        rc = base_buf_put_le64(&body, r->previous_ballot);
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(&body, (uint8_t)flags);
-    if (rc == BASE_OK && r->has_summaries)
-        rc = base_buf_put_le64(&body, (uint64_t)r->since_us);
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(&body, read_spec);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(&body, mutation);
+    base_buf_add_le64(&body, r->ballot);
+    base_buf_add_le64(&body, r->previous_ballot);
+    base_buf_add_u8(&body, (uint8_t)flags);
+    if (r->has_summaries)
+        base_buf_add_le64(&body, (uint64_t)r->since_us);
+    base_buf_add_bytes(&body, read_spec);
+    base_buf_add_slice(&body, mutation);
+    int rc = base_buf_end(&body);
     if (rc == BASE_OK)
         send_requests(repl, r, REPL_VERB_PAXOS_PREPARE, base_buf_view(&body), NULL);
     return rc;

@@ -165,10 +165,10 @@ static int append_live_row(struct base_buf *found, const struct model_item *item
     if (item->kind != MODEL_ITEM_ROW || item->ckey.len != CKEY_LEN ||
         !repli_internal_row_get(item->row, now_s, &value) || value.len < 8)
         return BASE_OK;
-    int rc = base_buf_put(found, item->ckey.data + 1, 16);
-    if (rc == BASE_OK)
-        rc = base_buf_put_bytes(found, pkey);
-    return rc == BASE_OK ? base_buf_put_bytes(found, value) : rc;
+    base_buf_add(found, item->ckey.data + 1, 16);
+    base_buf_add_bytes(found, pkey);
+    base_buf_add_bytes(found, value);
+    return base_buf_end(found);
 }
 
 int repli_paxos_collect_rows(struct model_source *source, struct base_slice pkey, int64_t now_s,

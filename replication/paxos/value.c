@@ -58,15 +58,12 @@ bool repli_value_get(struct base_slice bytes, struct repli_value *out)
 int repli_value_put_transaction(struct base_buf *out, struct base_uuid id, bool aborted,
                                 const struct model_transaction_partition *partitions, size_t count)
 {
-    int rc = base_buf_put(out, id.b, sizeof id.b);
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(out, aborted ? FLAG_ABORTED : 0);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, count);
-    for (size_t i = 0; i < count && rc == BASE_OK; i++) {
-        rc = base_buf_put(out, partitions[i].table_id.b, sizeof partitions[i].table_id.b);
-        if (rc == BASE_OK)
-            rc = base_buf_put_bytes(out, partitions[i].pkey);
+    base_buf_add(out, id.b, sizeof id.b);
+    base_buf_add_u8(out, aborted ? FLAG_ABORTED : 0);
+    base_buf_add_varint(out, count);
+    for (size_t i = 0; i < count; i++) {
+        base_buf_add(out, partitions[i].table_id.b, sizeof partitions[i].table_id.b);
+        base_buf_add_bytes(out, partitions[i].pkey);
     }
-    return rc;
+    return base_buf_end(out);
 }

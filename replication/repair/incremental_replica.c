@@ -26,27 +26,25 @@ struct replica_step {
 int repli_incremental_put_header(struct base_buf *out, enum repli_incremental_step step,
                                  int64_t at_s, int64_t since_s, struct model_repair_watermark mark)
 {
-    int rc = base_buf_put_u8(out, (uint8_t)step);
-    if (rc == BASE_OK && step != REPLI_INCREMENTAL_SYNC)
-        rc = base_buf_put_varint(out, base_zigzag(since_s));
-    if (rc != BASE_OK || step != REPLI_INCREMENTAL_END)
-        return rc;
-    rc = base_buf_put_varint(out, base_zigzag(at_s));
-    if (rc == BASE_OK)
-        rc = base_buf_put_le64(out, mark.store);
-    return rc == BASE_OK ? base_buf_put_varint(out, mark.place) : rc;
+    base_buf_add_u8(out, (uint8_t)step);
+    if (step != REPLI_INCREMENTAL_SYNC)
+        base_buf_add_varint(out, base_zigzag(since_s));
+    if (step != REPLI_INCREMENTAL_END)
+        return base_buf_end(out);
+    base_buf_add_varint(out, base_zigzag(at_s));
+    base_buf_add_le64(out, mark.store);
+    base_buf_add_varint(out, mark.place);
+    return base_buf_end(out);
 }
 
 int repli_incremental_put_repaired(struct base_buf *out, const struct model_repaired *r)
 {
-    int rc = base_buf_put_varint(out, r->table_count);
-    if (rc == BASE_OK)
-        rc = base_buf_put(out, r->tables, r->table_count * sizeof *r->tables);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, r->count);
-    for (size_t i = 0; i < 2 * r->count && rc == BASE_OK; i++)
-        rc = base_buf_put_le64(out, (uint64_t)r->bounds[i]);
-    return rc;
+    base_buf_add_varint(out, r->table_count);
+    base_buf_add(out, r->tables, r->table_count * sizeof *r->tables);
+    base_buf_add_varint(out, r->count);
+    for (size_t i = 0; i < 2 * r->count; i++)
+        base_buf_add_le64(out, (uint64_t)r->bounds[i]);
+    return base_buf_end(out);
 }
 
 /* Decodes `count` table IDs into an array in `arena`. */
@@ -160,15 +158,13 @@ static int put_response(const struct replica_step *m, struct base_buf *out)
     const struct repl_store_repair *r = &m->repair;
     if (m->op.kind != REPL_STORE_REPAIR_BEGIN)
         return BASE_OK;
-    int rc = base_buf_put_le64(out, r->mark.store);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, r->mark.place);
-    for (size_t i = 0; i < r->table_count && rc == BASE_OK; i++) {
-        rc = base_buf_put_varint(out, r->bytes[i].total);
-        if (rc == BASE_OK)
-            rc = base_buf_put_varint(out, r->bytes[i].left);
+    base_buf_add_le64(out, r->mark.store);
+    base_buf_add_varint(out, r->mark.place);
+    for (size_t i = 0; i < r->table_count; i++) {
+        base_buf_add_varint(out, r->bytes[i].total);
+        base_buf_add_varint(out, r->bytes[i].left);
     }
-    return rc;
+    return base_buf_end(out);
 }
 
 /* Passes the result to the requester and frees `m`. */

@@ -1,31 +1,29 @@
 /* Encoding and decoding of BLOCKS requests (docs/formats/messages.md). */
 #include "replication/streaming/blocks_format.h"
 
-static int put_open(const struct repli_blocks_request *r, struct base_buf *out)
+static void put_open(const struct repli_blocks_request *r, struct base_buf *out)
 {
-    int rc = base_buf_put(out, r->table_id.b, sizeof r->table_id.b);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, base_zigzag(r->truncated_us));
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, r->span_count);
-    for (size_t i = 0; i < r->span_count && rc == BASE_OK; i++) {
-        rc = base_buf_put_le64(out, (uint64_t)r->spans[i].after);
-        if (rc == BASE_OK)
-            rc = base_buf_put_le64(out, (uint64_t)r->spans[i].upto);
+    base_buf_add(out, r->table_id.b, sizeof r->table_id.b);
+    base_buf_add_varint(out, base_zigzag(r->truncated_us));
+    base_buf_add_varint(out, r->span_count);
+    for (size_t i = 0; i < r->span_count; i++) {
+        base_buf_add_le64(out, (uint64_t)r->spans[i].after);
+        base_buf_add_le64(out, (uint64_t)r->spans[i].upto);
     }
-    return rc;
 }
 
 int repli_blocks_request_put(const struct repli_blocks_request *r, struct base_buf *out)
 {
-    int rc = base_buf_put_u8(out, (uint8_t)r->kind);
-    if (rc == BASE_OK && r->kind == REPLI_BLOCKS_OPEN)
-        return put_open(r, out);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, r->number);
-    if (rc == BASE_OK && r->kind == REPLI_BLOCKS_READ)
-        rc = base_buf_put_varint(out, r->size_max);
-    return rc == BASE_OK ? base_buf_put_slice(out, r->place) : rc;
+    base_buf_add_u8(out, (uint8_t)r->kind);
+    if (r->kind == REPLI_BLOCKS_OPEN) {
+        put_open(r, out);
+        return base_buf_end(out);
+    }
+    base_buf_add_varint(out, r->number);
+    if (r->kind == REPLI_BLOCKS_READ)
+        base_buf_add_varint(out, r->size_max);
+    base_buf_add_slice(out, r->place);
+    return base_buf_end(out);
 }
 
 /* Decodes the spans. Returns false unless they are non-empty, ascending and disjoint. */

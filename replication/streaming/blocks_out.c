@@ -157,12 +157,10 @@ static int register_export(struct task *task)
         return base_err_set(&task->op.err, BASE_E_STALE,
                             "range ownership changed during the request");
     }
-    int rc = base_buf_put_varint(&task->body, blocks->number);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(&task->body, blocks->files);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(&task->body, blocks->size_bytes);
-    return rc;
+    base_buf_add_varint(&task->body, blocks->number);
+    base_buf_add_varint(&task->body, blocks->files);
+    base_buf_add_varint(&task->body, blocks->size_bytes);
+    return base_buf_end(&task->body);
 }
 
 /* Completes the reply to READ. The body already holds the piece, and this appends the next position

@@ -79,12 +79,11 @@ bool repl_view_progress_find_unbuilt(const struct repl_view_progress *p, const i
 
 static int put_value(const struct repl_view_progress *p, struct base_buf *out)
 {
-    int rc = base_buf_put_u8(out, p->done);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, p->rows);
-    for (size_t i = 0; rc == BASE_OK && i < 2 * p->count; i++)
-        rc = base_buf_put_le64(out, (uint64_t)p->bounds[i]);
-    return rc;
+    base_buf_add_u8(out, p->done);
+    base_buf_add_varint(out, p->rows);
+    for (size_t i = 0; i < 2 * p->count; i++)
+        base_buf_add_le64(out, (uint64_t)p->bounds[i]);
+    return base_buf_end(out);
 }
 
 static int put_pkey(struct base_uuid view_id, struct base_buf *out)

@@ -160,10 +160,8 @@ bool repli_deferred_value_get(struct base_slice value, int64_t *created_us,
 int repli_deferred_value_put(struct base_buf *out, int64_t created_us, size_t mutation_count,
                              struct base_slice mutations)
 {
-    int rc = base_buf_put_le64(out, (uint64_t)created_us);
-    if (rc == BASE_OK)
-        rc = base_buf_put_varint(out, mutation_count);
-    if (rc == BASE_OK)
-        rc = base_buf_put_slice(out, mutations);
-    return rc;
+    base_buf_add_le64(out, (uint64_t)created_us);
+    base_buf_add_varint(out, mutation_count);
+    base_buf_add_slice(out, mutations);
+    return base_buf_end(out);
 }

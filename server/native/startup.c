@@ -93,11 +93,14 @@ static void respond_to_startup(struct serveri_native_conn *conn, const struct cq
     /* The response itself is neither compressed nor framed in a segment. */
     enum cql_wire_compression compression = conn->out.compression;
     conn->out.compression = CQL_WIRE_PLAIN;
-    if (!nodei_auth_is_required(conn->native->node)) {
+    const bool needs_auth = nodei_auth_is_required(conn->native->node);
+    if (needs_auth)
+        cql_wire_add_string(&body, base_slice_str(authenticator_class));
+    if (!needs_auth) {
         conn->stage = SERVERI_NATIVE_READY;
         serveri_conn_update_message_limit(conn);
         serveri_conn_respond(conn, CQL_OPCODE_READY, m->stream, (struct base_slice){0});
-    } else if (cql_wire_put_string(&body, base_slice_str(authenticator_class)) == BASE_OK) {
+    } else if (base_buf_end(&body) == BASE_OK) {
         conn->stage = SERVERI_NATIVE_AUTHENTICATING;
         serveri_conn_respond(conn, CQL_OPCODE_AUTHENTICATE, m->stream, base_buf_view(&body));
     } else {

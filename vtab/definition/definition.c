@@ -15,13 +15,12 @@ static int join_arguments(struct base_arena *arena, int argc, const char *const 
 {
     struct base_buf joined;
     base_buf_init(&joined, VTABI_BUF_MAX);
-    int rc = BASE_OK;
-    for (int i = 3; i < argc && rc == BASE_OK; i++) {
+    for (int i = 3; i < argc; i++) {
         if (i > 3)
-            rc = base_buf_put_u8(&joined, ',');
-        if (rc == BASE_OK)
-            rc = base_buf_put_str(&joined, argv[i]);
+            base_buf_add_u8(&joined, ',');
+        base_buf_add_str(&joined, argv[i]);
     }
+    int rc = base_buf_end(&joined);
     if (rc == BASE_OK)
         rc = base_arena_copy(arena, base_buf_view(&joined), out);
     base_buf_fini(&joined);

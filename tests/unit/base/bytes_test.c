@@ -56,6 +56,60 @@ START_TEST(buffer_has_a_maximum)
 }
 END_TEST
 
+START_TEST(adds_encode_like_puts)
+{
+    struct base_buf buf;
+    base_buf_init(&buf, 100);
+    base_buf_add(&buf, "a", 1);
+    base_buf_add_slice(&buf, BASE_SLICE_LIT("b"));
+    base_buf_add_str(&buf, "c");
+    base_buf_add_u8(&buf, 'd');
+    base_buf_addf(&buf, "%d", 42);
+    base_buf_add_varint(&buf, 128);
+    base_buf_add_bytes(&buf, BASE_SLICE_LIT("e"));
+    base_buf_add_le32(&buf, 2);
+    base_buf_add_le64(&buf, 3);
+    ck_assert_int_eq(base_buf_end_or_undo(&buf, 0), BASE_OK);
+    ck_assert(base_slice_equal(base_buf_view(&buf),
+                               BASE_SLICE_LIT("abcd42\200\1\1e\2\0\0\0\3\0\0\0\0\0\0\0")));
+    base_buf_fini(&buf);
+}
+END_TEST
+
+/* Neither a later success, a rollback, a later failure nor a nested series hides a failure. */
+START_TEST(first_failed_add_is_reported_once)
+{
+    struct base_buf buf;
+    base_buf_init(&buf, 4);
+    base_buf_add_str(&buf, "ab");
+    base_buf_addf(&buf, "%s", "too long");
+    base_buf_add_str(&buf, "cd");
+    buf.len = 3;
+    base_buf_record(&buf, BASE_E_NOMEM);
+    base_buf_record(&buf, base_buf_end(&buf));
+    ck_assert_int_eq(base_buf_end_or_undo(&buf, 1), BASE_E_LIMIT);
+    base_buf_add_str(&buf, "xyz");
+    ck_assert_int_eq(base_buf_end(&buf), BASE_OK);
+    ck_assert(base_slice_equal(base_buf_view(&buf), BASE_SLICE_LIT("axyz")));
+    base_buf_fini(&buf);
+}
+END_TEST
+
+START_TEST(reused_buffer_has_no_failure)
+{
+    struct base_buf buf;
+    base_buf_init(&buf, 4);
+    ck_assert_int_eq(base_buf_put_str(&buf, "too long"), BASE_E_LIMIT);
+    ck_assert_int_eq(base_buf_end(&buf), BASE_OK);
+    base_buf_add_le64(&buf, 1);
+    base_buf_reset(&buf);
+    ck_assert_int_eq(base_buf_end(&buf), BASE_OK);
+    base_buf_add_le64(&buf, 1);
+    base_buf_fini(&buf);
+    ck_assert_int_eq(base_buf_end(&buf), BASE_OK);
+}
+END_TEST
+
 /* An arena-backed buffer preserves its contents as it grows, grows in place where possible, and
  * leaves nothing to free. */
 START_TEST(buffer_in_an_arena)
@@ -145,6 +199,9 @@ int main(void)
     tcase_add_test(tc, varint_refuses_overlong);
     tcase_add_test(tc, zigzag_round_trip);
     tcase_add_test(tc, buffer_has_a_maximum);
+    tcase_add_test(tc, adds_encode_like_puts);
+    tcase_add_test(tc, first_failed_add_is_reported_once);
+    tcase_add_test(tc, reused_buffer_has_no_failure);
     tcase_add_test(tc, buffer_in_an_arena);
     tcase_add_test(tc, shared_bytes);
     tcase_add_test(tc, uuid_text);

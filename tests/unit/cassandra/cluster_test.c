@@ -27,7 +27,7 @@ static struct base_slice one_text(struct base_arena *arena, const char *text)
     struct base_buf buf;
     struct base_slice item = base_slice_str(text);
     base_buf_init_in_arena(&buf, arena, 256);
-    ck_assert_int_eq(cql_wire_put_int(&buf, 1), BASE_OK);
+    cql_wire_add_int(&buf, 1);
     ck_assert_int_eq(cql_wire_put_bytes(&buf, &item), BASE_OK);
     return base_buf_view(&buf);
 }

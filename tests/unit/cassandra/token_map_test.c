@@ -14,7 +14,7 @@ static struct base_slice text_list(const char *const *items, size_t count)
 {
     struct base_buf buf;
     base_buf_init_in_arena(&buf, &arena, 65536);
-    ck_assert_int_eq(cql_wire_put_int(&buf, (int32_t)count), BASE_OK);
+    cql_wire_add_int(&buf, (int32_t)count);
     for (size_t i = 0; i < count; i++) {
         struct base_slice item = base_slice_str(items[i]);
         ck_assert_int_eq(cql_wire_put_bytes(&buf, &item), BASE_OK);

@@ -217,7 +217,8 @@ START_TEST(types_too_deep)
     struct base_buf buf;
     base_buf_init(&buf, 1 << 20);
     for (int i = 0; i < 20000; i++)
-        ck_assert_int_eq(cql_wire_put_short(&buf, MODEL_TYPE_LIST), BASE_OK);
+        cql_wire_add_short(&buf, MODEL_TYPE_LIST);
+    ck_assert_int_eq(base_buf_end(&buf), BASE_OK);
     struct base_reader r = base_reader(base_buf_view(&buf));
     ck_fails(cql_wire_get_type(&r, &arena, &type, &err), BASE_E_INVALID, err);
     base_buf_reset(&buf);
@@ -246,7 +247,8 @@ START_TEST(maps_and_prefixes)
     base_buf_init(&buf, 1 << 16);
     ck_assert_int_eq(cql_wire_put_multimap(&buf, entries, 2), BASE_OK);
     ck_assert_int_eq(cql_wire_put_string_map(&buf, pairs, 2), BASE_OK);
-    ck_assert_int_eq(cql_wire_put_inet(&buf, base_slice("\x7f\0\0\1", 4), 9042), BASE_OK);
+    cql_wire_add_inet(&buf, base_slice("\x7f\0\0\1", 4), 9042);
+    ck_assert_int_eq(base_buf_end(&buf), BASE_OK);
     struct base_reader r = base_reader(base_buf_view(&buf));
     ck_assert(cql_wire_get_multimap(&r, &arena, &back, &count));
     ck_assert_uint_eq(count, 2);
@@ -465,7 +467,8 @@ START_TEST(rows_round_trip)
         result.row_count = (uint32_t)rng_below(&rng, 10);
         struct cql_value *cells = random_values(result.row_count * result.column_count, 3), row[8];
         for (size_t i = 0; i < result.row_count * result.column_count; i++)
-            ck_assert_int_eq(cql_wire_put_value(&result.rows, &cells[i]), BASE_OK);
+            cql_wire_add_value(&result.rows, &cells[i]);
+        ck_assert_int_eq(base_buf_end(&result.rows), BASE_OK);
         result.has_more = rng_chance(&rng, 50);
         if (result.has_more)
             ck_assert_int_eq(base_buf_put(&result.paging_state, "more", 4), BASE_OK);
