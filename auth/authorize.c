@@ -10,7 +10,6 @@
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/query/administer.h"
-#include "replication/replication.h"
 
 /* The grants of one role. */
 
@@ -323,8 +322,7 @@ static enum cql_progress administer(struct nodei_client *client, struct cql_admi
 
 bool authi_grants_to_creator(const struct nodei_client *client)
 {
-    return client->principal && nodei_auth_has_permissions(client->node) &&
-           repl_has_feature(client->node->cluster->repl, REPL_FEATURE_PERMISSIONS);
+    return client->principal && nodei_auth_has_permissions(client->node);
 }
 
 static int begin_change(const struct nodei_client *client, const struct cql_statement *statement,

@@ -439,8 +439,6 @@ static void on_read_done(struct authi_directory_read *read)
 static enum cql_progress start_round(struct grant_op *op)
 {
     int rc = authi_check_running(op->node, &op->err);
-    if (rc == BASE_OK)
-        rc = repl_require_feature(op->node->cluster->repl, REPL_FEATURE_PERMISSIONS, &op->err);
     if (rc != BASE_OK)
         return finish_op(op, rc);
     if (++op->rounds > ROUNDS_MAX)

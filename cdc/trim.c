@@ -45,7 +45,7 @@ static bool has_failed_member(const struct cdci_survey *survey)
 {
     for (size_t i = 0; i < survey->cluster.member_count; i++) {
         const int rc = survey->members[i].rc;
-        if (rc != BASE_OK && rc != BASE_E_NOTFOUND && rc != BASE_E_CONFIG && rc != BASE_E_VERSION)
+        if (rc != BASE_OK && rc != BASE_E_NOTFOUND && rc != BASE_E_CONFIG)
             return true;
     }
     return false;

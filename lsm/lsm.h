@@ -5,7 +5,7 @@
  *  - commitlog/NNNN.log
  *  - MANIFEST-NNNN and CURRENT
  *  - sst/NNNN.sst
- *  - KEY_CACHE, ROW_CACHE and COUNTER_CACHE, which are optional
+ *  - ROW_CACHE and COUNTER_CACHE, which are optional
  *
  * The store accesses the system only through ports and starts no threads. Unless documented
  * otherwise, every function is thread-safe and may block on the disk. Only functions marked [loop]
@@ -73,12 +73,9 @@ struct lsm_options {
      * Default 16 MiB. */
     uint64_t index_build_size_max;
     /* By default, the key and counter caches may use all of cache_size_max, the row cache has 64
-     * MiB, and the keys are saved every four hours (those of the counter cache, every two). */
+     * MiB, and its keys are saved every four hours (those of the counter cache, every two). */
     struct lsm_cache_options caches[LSM_CACHE_COUNT];
-    /* Writes only files that the releases before directory version 4 can read, until
-     * lsm_allow_new_formats() is called. Files in the new formats can be read in any case. */
-    bool keeps_old_formats;
-    enum model_columnar_use columnar; /* with the new formats; default MODEL_COLUMNAR_IF_SMALLER */
+    enum model_columnar_use columnar; /* default MODEL_COLUMNAR_IF_SMALLER */
     /* Checks the partitions and collections of new SSTables (model/guardrail/size_watch.h). May be
      * NULL; must outlive the store. */
     const struct model_size_watch *size_watch;
@@ -98,8 +95,6 @@ struct lsm_table_desc lsm_table_desc(struct base_uuid id, const char *name);
  * or VERSION if the directory has a newer format. */
 BASE_MUST int lsm_open(const struct lsm_options *options, struct lsm_store **out,
                        struct base_err *err);
-/* Ends the effect of `keeps_old_formats` for the files that are begun from now on. [loop] */
-void lsm_allow_new_formats(struct lsm_store *store);
 /* Opens a table. Open all existing tables before lsm_replay, which treats unknown tables as dropped
  * and skips their records. *out is valid until lsm_close, or until the table has been dropped and
  * its last snapshot released. */

@@ -112,8 +112,7 @@ int lsmi_run_major(struct lsm_table *table, enum lsm_task_kind kind, const struc
 /* Returns whether a rewrite might store rows of the SSTable in columnar blocks. */
 static bool may_become_columnar(struct lsm_store *store, const struct lsm_sstable_info *info)
 {
-    return atomic_load(&store->allows_new_formats) &&
-           store->options.columnar != MODEL_COLUMNAR_NEVER && !info->is_columnar_checked &&
+    return store->options.columnar != MODEL_COLUMNAR_NEVER && !info->is_columnar_checked &&
            info->row_count >= MODEL_CUTTER_ROWS_MIN && info->row_count != info->partition_count;
 }
 

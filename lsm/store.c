@@ -35,7 +35,7 @@ void lsm_options_init(struct lsm_options *options)
         .compaction_rate_bytes_s = 64u << 20,
         .block_size = 4096,
         .index_build_size_max = 16u << 20,
-        .caches = {[LSM_CACHE_KEY] = {UINT64_MAX, 4 * HOUR_NS},
+        .caches = {[LSM_CACHE_KEY] = {UINT64_MAX, 0},
                    [LSM_CACHE_ROW] = {64u << 20, 4 * HOUR_NS},
                    [LSM_CACHE_COUNTER] = {UINT64_MAX, 2 * HOUR_NS}},
     };
@@ -65,11 +65,6 @@ void lsmi_sstable_path(const struct lsm_store *store, uint64_t id, char path[LSM
     snprintf(path, LSMI_PATH_MAX, "%s/sst/%010llu.sst", store->dir, (unsigned long long)id);
 }
 
-void lsm_allow_new_formats(struct lsm_store *store)
-{
-    atomic_store(&store->allows_new_formats, true);
-}
-
 struct lsmi_sst_params lsmi_sstable_params(struct lsm_table *table,
                                            const struct lsm_table_desc *desc,
                                            char path[LSMI_PATH_MAX])
@@ -89,9 +84,8 @@ struct lsmi_sst_params lsmi_sstable_params(struct lsm_table *table,
         .compressor = desc->compressor,
         .compression_level = desc->compression_level,
         .block_size = desc->block_size ? desc->block_size : store->options.block_size,
-        .columnar = atomic_load(&store->allows_new_formats) ? store->options.columnar
-                                                            : MODEL_COLUMNAR_NEVER,
-        .outlines = atomic_load(&store->allows_new_formats),
+        .columnar = store->options.columnar,
+        .outlines = true,
         .bloom_fp_chance = desc->bloom_fp_chance,
         .written_s = base_clock_wall_s(store->options.clock),
         .size_watch = store->options.size_watch,
@@ -250,7 +244,6 @@ static struct lsm_store *store_new(const struct lsm_options *options)
     if (!store)
         return NULL;
     store->options = *options;
-    atomic_init(&store->allows_new_formats, !options->keeps_old_formats);
     pthread_mutex_init(&store->manifest_lock, NULL);
     pthread_mutex_init(&store->choose_lock, NULL);
     lsmi_sampler_init(&store->sampler);

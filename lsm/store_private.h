@@ -298,7 +298,6 @@ struct lsm_table {
 struct lsm_store {
     struct lsm_options options;
     char *dir;
-    atomic_bool allows_new_formats; /* see lsm_options.keeps_old_formats; never cleared */
     struct lsm_sampler sampler;
     struct lsmi_log *log;
     struct lsmi_cache *cache; /* the block cache */

@@ -17,8 +17,6 @@ libnode_la_SOURCES = \
 	node/cluster/cluster.h \
 	node/cluster/fence_port.c \
 	node/cluster/fence_port.h \
-	node/cluster/log_history.c \
-	node/cluster/log_history.h \
 	node/cluster/offload.c \
 	node/cluster/offload.h \
 	node/cluster/owned_ranges.c \

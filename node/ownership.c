@@ -35,7 +35,6 @@
 #include "node/os/os.h"
 #include "node/session/backend.h"
 #include "node/session/session.h"
-#include "replication/core/ports.h"
 #include "ring/members.h"
 
 /* Replaying up to this much at the next start is cheaper than flushing it now. */
@@ -115,22 +114,6 @@ static int load_identity(struct node *node, struct base_err *err)
 
 /* Store. */
 
-/* Sets *keeps unless every program that may read the node's SSTables knows the new formats. Those
- * are the programs of all members, even while a member's directory is opened on its own. */
-static int must_keep_old_formats(struct node *node, bool *keeps, struct base_err *err)
-{
-    struct ring_state *ring;
-    const int rc = nodei_ring_load(node, &ring, err);
-    if (rc != BASE_OK)
-        return rc;
-    unsigned version = node->settings.is_cluster_member ? 0 : nodei_versions().greatest;
-    if (ring && ring->member_count > 0)
-        version = ring_cluster_version(ring);
-    ring_state_release(ring);
-    *keeps = version < repl_features[REPL_FEATURE_SSTABLE_FORMATS].version;
-    return BASE_OK;
-}
-
 static int open_store(struct node *node, struct base_err *err)
 {
     char path[NODEI_PATH_LEN_MAX];
@@ -150,8 +133,7 @@ static int open_store(struct node *node, struct base_err *err)
     options.size_watch = node->guardrails.size_watch.report ? &node->guardrails.size_watch : NULL;
     if (getenv("RINGLET_TEST_COLUMNAR")) /* the tests of SQL have few rows in a partition */
         options.columnar = MODEL_COLUMNAR_ALWAYS;
-    const int rc = must_keep_old_formats(node, &options.keeps_old_formats, err);
-    return rc == BASE_OK ? lsm_open(&options, &node->store, err) : rc;
+    return lsm_open(&options, &node->store, err);
 }
 
 static int open_catalog(struct node *node, struct base_err *err)

@@ -161,7 +161,7 @@ struct repl_read_requirement repl_read_requirement(const struct repl *repl,
                                                    const struct ring_placement *placement,
                                                    int consistency);
 
-/* Protocol versions (replication/core/features.c). */
+/* Protocol versions (replication/core/features.c and replication/metadata/apply.c). */
 
 /* Returns the version that all members support, or 0 if the node is not in a cluster yet. */
 unsigned repl_version(const struct repl *repl);

@@ -89,8 +89,8 @@ struct ring_state {
     const uint32_t *history;
     size_t history_count;
     /* True once the cluster version is high enough that all members record this same history, which
-     * is then part of the encoded snapshot. Otherwise the history comes from this node's own log
-     * only. */
+     * is then part of the encoded snapshot. Otherwise the history covers only the entries that this
+     * process has applied. */
     bool history_is_shared;
     int refs; /* atomic */
 };

@@ -14,6 +14,7 @@ enum { PATH_LEN_MAX = 4096 };
 bool lsmi_caches_init(struct lsmi_caches *caches,
                       const struct lsm_cache_options options[LSM_CACHE_COUNT], uint64_t now_ns)
 {
+    BASE_ASSERT(options[LSM_CACHE_KEY].save_period_ns == 0);
     base_buf_init(&caches->keys, LSMI_SAVED_KEYS_SIZE_MAX);
     caches->rows = lsmi_row_cache_new();
     for (enum lsm_cache which = 0; caches->rows && which < LSM_CACHE_COUNT; which++) {
@@ -102,8 +103,7 @@ static bool has_loaded_enough(struct lsmi_caches *caches)
 {
     if (caches->loading == LSM_CACHE_ROW)
         return caches->loaded_bytes >= lsmi_row_cache_get_capacity(caches->rows);
-    return caches->loaded_bytes >=
-           lsmi_cache_get_part_capacity(caches->blocks, lsmi_cache_get_part(caches->loading));
+    return caches->loaded_bytes >= lsmi_cache_get_part_capacity(caches->blocks, LSMI_PART_COUNTER);
 }
 
 bool lsmi_caches_next_key(struct lsmi_caches *caches, struct lsmi_saved_key *key)
@@ -135,9 +135,7 @@ void lsmi_caches_load_key(struct lsmi_caches *caches, const struct lsmi_saved_ke
     }
     for (size_t i = 0; i < count; i++)
         if (sstables[i]->info.id == key->sstable_id)
-            caches->loaded_bytes +=
-                lsmi_sst_warm_block(sstables[i], lsmi_cache_get_part(caches->loading), key->level,
-                                    key->offset, key->frame_len);
+            caches->loaded_bytes += lsmi_sst_warm_block(sstables[i], key->offset, key->frame_len);
 }
 
 /* Saving. */
@@ -167,7 +165,7 @@ static void save_cache(struct lsmi_caches *caches, enum lsm_cache which,
     if (state->save_period_ns > 0 && which == LSM_CACHE_ROW)
         lsmi_saved_keys_add_rows(&keys, caches->rows);
     else if (state->save_period_ns > 0)
-        lsmi_saved_keys_add_blocks(&keys, caches->blocks, which, sstables, count);
+        lsmi_saved_keys_add_blocks(&keys, caches->blocks, sstables, count);
     if (keys.len > 0 || atomic_load(&state->has_file)) {
         char path[PATH_LEN_MAX];
         struct base_err err = {0};

@@ -11,7 +11,7 @@ enum { HEADER_LEN = 16, MAGIC_LEN = 8, TOKEN_LEN = 8 };
 static const char magic[] = "RINGKEY1"; /* ends with the format version */
 
 const char *const lsmi_saved_keys_names[LSM_CACHE_COUNT] = {
-    [LSM_CACHE_KEY] = "KEY_CACHE",
+    [LSM_CACHE_KEY] = "KEY_CACHE", /* release 0.3.0 wrote it; it is only removed */
     [LSM_CACHE_ROW] = "ROW_CACHE",
     [LSM_CACHE_COUNTER] = "COUNTER_CACHE",
 };
@@ -60,13 +60,12 @@ static struct lsm_sstable *find_sstable(struct lsm_sstable *const *sstables, siz
 
 /* The blocks are saved in file order, so that loading them reads each file from start to end. */
 void lsmi_saved_keys_add_blocks(struct base_buf *keys, struct lsmi_cache *cache,
-                                enum lsm_cache which, struct lsm_sstable *const *sstables,
-                                size_t count)
+                                struct lsm_sstable *const *sstables, size_t count)
 {
     struct base_buf list;
     struct lsm_sstable *sst = NULL;
     base_buf_init(&list, LSMI_SAVED_KEYS_SIZE_MAX);
-    lsmi_cache_list_blocks(cache, lsmi_cache_get_part(which), &list);
+    lsmi_cache_list_blocks(cache, LSMI_PART_COUNTER, &list);
     struct lsmi_block_location *blocks = (struct lsmi_block_location *)(void *)list.data;
     const size_t block_count = list.len / sizeof *blocks;
     if (block_count > 0)
@@ -82,7 +81,7 @@ void lsmi_saved_keys_add_blocks(struct base_buf *keys, struct lsmi_cache *cache,
         at = base_put_varint(at, sst->info.id);
         at = base_put_varint(at, blocks[i].offset);
         at = base_put_varint(at, blocks[i].frame_len);
-        at = base_put_varint(at, blocks[i].level);
+        at = base_put_varint(at, 0); /* the level of a data block */
         keys->len = (size_t)(at - keys->data);
     }
     base_buf_fini(&list);
@@ -103,8 +102,7 @@ bool lsmi_saved_keys_next(struct base_reader *in, enum lsm_cache which, struct l
         !base_get_varint(in, &frame_len) || !base_get_varint(in, &level))
         return false;
     key->frame_len = (uint32_t)frame_len;
-    key->level = (uint32_t)level;
-    return frame_len <= UINT32_MAX && level <= UINT32_MAX;
+    return frame_len <= UINT32_MAX && level == 0;
 }
 
 static void encode_header(struct base_slice keys, uint8_t header[HEADER_LEN])

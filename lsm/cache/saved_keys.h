@@ -16,22 +16,21 @@ struct lsmi_row_cache;
 /* The names of the files in the store's directory, by enum lsm_cache. */
 extern const char *const lsmi_saved_keys_names[LSM_CACHE_COUNT];
 
-/* One key. The row cache uses `pkey`, and the other caches the location of a block. */
+/* One key. The row cache uses `pkey`, and the counter cache the location of a data block. */
 struct lsmi_saved_key {
     struct base_uuid table_id;
     struct base_slice pkey;
     uint64_t sstable_id, offset;
-    uint32_t frame_len, level;
+    uint32_t frame_len;
 };
 
 /* The next three functions take a buffer that the caller has initialized with
  * LSMI_SAVED_KEYS_SIZE_MAX. The first two append to it as many keys as it can hold. */
 
 void lsmi_saved_keys_add_rows(struct base_buf *keys, struct lsmi_row_cache *cache);
-/* Appends the keys of those blocks in the key or counter cache that belong to one of `sstables`. */
+/* Appends the keys of those blocks in the counter cache that belong to one of `sstables`. */
 void lsmi_saved_keys_add_blocks(struct base_buf *keys, struct lsmi_cache *cache,
-                                enum lsm_cache which, struct lsm_sstable *const *sstables,
-                                size_t count);
+                                struct lsm_sstable *const *sstables, size_t count);
 /* Reads a file's keys into the empty buffer `keys`. Returns CORRUPT unless the file has the right
  * size, version and checksum. */
 BASE_MUST int lsmi_saved_keys_read(struct base_fs *fs, const char *path, struct base_buf *keys,

@@ -18,7 +18,7 @@ struct lsm_cache_options {
      * counter caches. */
     uint64_t size_max;
     /* Minimum time between two background saves of the cache's keys. With 0, the keys are neither
-     * saved nor loaded. */
+     * saved nor loaded. It must be 0 for the key cache. */
     uint64_t save_period_ns;
 };
 

@@ -387,8 +387,7 @@ void lsmi_cache_list_blocks(struct lsmi_cache *cache, enum lsmi_cache_part part,
             const struct lsmi_block *b = slot_block(&s->slots[at]);
             if (!b || slot_part(&s->slots[at]) != part)
                 continue;
-            const struct lsmi_block_location location = {b->file, b->offset, b->frame_len,
-                                                         b->level};
+            const struct lsmi_block_location location = {b->file, b->offset, b->frame_len};
             rc = base_buf_put(list, &location, sizeof location);
         }
         pthread_mutex_unlock(&s->lock);

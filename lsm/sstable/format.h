@@ -189,7 +189,7 @@ void lsmi_cache_get_part_stats(struct lsmi_cache *cache, enum lsmi_cache_part pa
                                struct lsm_cache_stats *stats);
 struct lsmi_block_location {
     uint64_t file, offset;
-    uint32_t frame_len, level;
+    uint32_t frame_len;
 };
 /* Appends a struct lsmi_block_location for each block of a part, as many as `list` can hold. */
 void lsmi_cache_list_blocks(struct lsmi_cache *cache, enum lsmi_cache_part part,
@@ -264,10 +264,9 @@ static inline struct lsmi_cache *lsmi_sst_get_cache(const struct lsm_sstable *ss
 /* Applies the caching options of the SSTable's table to the blocks that are read from now on. */
 void lsmi_sst_set_caching(struct lsm_sstable *sst, const struct lsm_table_caching *caching);
 /* Reads a block into free space of the cache, and returns the number of bytes that it read. The
- * arguments are untrusted: unless they name an intact block that belongs in `part`, nothing is
+ * arguments are untrusted: unless they name an intact data block of a counter table, nothing is
  * cached, and no corruption is reported. */
-size_t lsmi_sst_warm_block(struct lsm_sstable *sst, enum lsmi_cache_part part, uint32_t level,
-                           uint64_t offset, uint32_t frame_len);
+size_t lsmi_sst_warm_block(struct lsm_sstable *sst, uint64_t offset, uint32_t frame_len);
 
 /* Opens a possibly corrupt SSTable for inspection. If the metadata or the index root is unreadable,
  * the error is stored in *metadata or *root, and the SSTable's `metadata_bytes` or `root` is

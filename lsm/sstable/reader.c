@@ -425,23 +425,19 @@ void lsmi_sst_set_caching(struct lsm_sstable *sst, const struct lsm_table_cachin
     atomic_store_explicit(&sst->has_counters, caching->has_counters, memory_order_relaxed);
 }
 
-size_t lsmi_sst_warm_block(struct lsm_sstable *sst, enum lsmi_cache_part part, uint32_t level,
-                           uint64_t offset, uint32_t frame_len)
+size_t lsmi_sst_warm_block(struct lsm_sstable *sst, uint64_t offset, uint32_t frame_len)
 {
-    const struct lsmi_footer *f = &sst->footer;
-    const uint64_t from = level ? f->index_offset : 0,
-                   upto = level ? f->root_offset : f->index_offset;
-    struct lsmi_cache *cache = lsmi_sst_get_cache(sst, level);
-    if (!cache || lsmi_sst_get_cache_part(sst, level) != part || level >= f->levels ||
-        offset < from || offset > upto || frame_len > upto - offset || frame_len == 0 ||
-        frame_len > WARM_FRAME_MAX)
+    const uint64_t upto = sst->footer.index_offset;
+    struct lsmi_cache *cache = lsmi_sst_get_cache(sst, 0);
+    if (!cache || lsmi_sst_get_cache_part(sst, 0) != LSMI_PART_COUNTER || offset > upto ||
+        frame_len > upto - offset || frame_len == 0 || frame_len > WARM_FRAME_MAX)
         return 0;
     struct lsmi_block *block;
     uint8_t *frame = malloc(frame_len);
     if (frame && lsmi_sst_read(sst, "block", offset, frame, frame_len, NULL) == BASE_OK &&
-        lsmi_sst_decode_block(sst, level, offset, base_slice(frame, frame_len), NULL, &block,
-                              NULL) == BASE_OK) {
-        lsmi_cache_offer(cache, part, block, true);
+        lsmi_sst_decode_block(sst, 0, offset, base_slice(frame, frame_len), NULL, &block, NULL) ==
+            BASE_OK) {
+        lsmi_cache_offer(cache, LSMI_PART_COUNTER, block, true);
         lsmi_block_unpin(block);
     }
     free(frame);

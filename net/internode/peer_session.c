@@ -51,9 +51,10 @@ static int negotiate_version(const struct net_internode_config *config, const ui
     base_uuid_print(config->host_id, own_id);
     return base_err_set(err, BASE_E_VERSION,
                         "handshake: node %s supports message versions %u to %u, but node %s "
-                        "supports %u to %u; upgrade %s",
+                        "supports %u to %u; upgrade %s%s",
                         id, peer.least, peer.greatest, own_id, own.least, own.greatest,
-                        peer.greatest < own.greatest ? id : own_id);
+                        peer.greatest < own.greatest ? id : own_id,
+                        peer.greatest < BASE_VERSION_LEAST ? ": " BASE_UPGRADE_REMEDY : "");
 }
 
 /* Keys. */

@@ -19,7 +19,6 @@
 #include "node/cluster/certificates.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/fence_port.h"
-#include "node/cluster/log_history.h"
 #include "node/cluster/owned_ranges.h"
 #include "node/cluster/seeds.h"
 #include "node/cluster/service.h"
@@ -279,8 +278,6 @@ static void on_changed(void *ctx)
         return; /* called from inside repl_open */
     if (cluster->node->coordinator_only)
         nodei_schema_publish(cluster->node, model_schema_acquire(repl_schema(cluster->repl)));
-    else if (repl_has_feature(cluster->repl, REPL_FEATURE_SSTABLE_FORMATS))
-        lsm_allow_new_formats(cluster->node->store);
     atomic_store(&cluster->has_paging_stamps,
                  repl_has_feature(cluster->repl, REPL_FEATURE_PAGING_STAMPS));
     nodei_client_addresses_refresh(cluster);
@@ -596,8 +593,6 @@ static int load_initial_state(struct node *node, struct repl_initial *initial,
 {
     *initial = (struct repl_initial){.schema = node_schema(node)};
     int rc = node->coordinator_only ? BASE_OK : nodei_ring_load(node, &initial->ring, err);
-    if (rc == BASE_OK && initial->ring)
-        rc = nodei_log_history_load(node->catalog, initial->ring, err);
     if (rc == BASE_OK && !initial->ring) {
         /* The node is in no cluster yet, so it starts with an empty ring. The ring must have the
          * schema's epoch, which is above 0 if the directory was used by a standalone node

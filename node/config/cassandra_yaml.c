@@ -198,7 +198,7 @@ static const struct rule {
          "internode_tcp_user_timeout internode_timeout "
          "invalid_legacy_protocol_magic_no_spam_enabled "
          "key_cache_invalidate_after_sstable_deletion key_cache_keys_to_save "
-         "key_cache_migrate_during_compaction "
+         "key_cache_migrate_during_compaction key_cache_save_period "
          "listen_interface_prefer_ipv6 listen_on_broadcast_address "
          "log_out_of_token_range_requests "
          "materialized_views_on_repair_enabled "

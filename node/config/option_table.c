@@ -289,10 +289,6 @@ const struct nodei_option nodei_options[] = {
     COUNT_GUARDRAIL("items_per_collection", MODEL_GUARD_ITEMS_PER_COLLECTION, INT32_MAX,
                     "Guardrail on the number of elements of a collection in a statement. A "
                     "collection that grows larger over several statements is only logged."),
-    {"key_cache_save_period", NULL, NODEI_KIND_DURATION,
-     FIELD(caches[LSM_CACHE_KEY].save_period_ns), 0, 365 * 86400 * SECOND, "4h", NULL,
-     "How often the keys of the key cache are saved; they are also saved at shutdown. `0` disables "
-     "saving and loading."},
     {"key_cache_size", NULL, NODEI_KIND_SIZE, FIELD(caches[LSM_CACHE_KEY].size_max), 0, 16 * TIB,
      "auto", auto_words,
      "How much of `file_cache_size` the indexes of SSTables may use. `auto` allows all of it."},
@@ -509,7 +505,6 @@ const struct nodei_safe_option nodei_safe_options[] = {
     {"drop_keyspace_enabled", 0},
     {"drop_truncate_table_enabled", 0},
     {"file_cache_size", 1 * GIB},
-    {"key_cache_save_period", 0},
     {"key_cache_size", 0},
     {"maximum_timestamp_fail_threshold", 0},
     {"maximum_timestamp_warn_threshold", 0},

@@ -54,7 +54,8 @@ BASE_MUST int nodei_ring_load(struct node *node, struct ring_state **ring, struc
  * with RINGLET_TEST_VERSIONS=LEAST-GREATEST. */
 struct base_versions nodei_versions(void);
 /* Returns VERSION if the directory contains, or may contain, data that only a later release
- * understands. Call it before writing to a directory that has an identity. */
+ * understands, or if its cluster has not been upgraded to the oldest supported release. Call it
+ * before writing to a directory that has an identity. */
 BASE_MUST int nodei_versions_check(struct node *node, struct base_err *err);
 
 /* Timestamps (timestamp.c). */

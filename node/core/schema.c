@@ -663,9 +663,8 @@ static int record_and_apply(struct node *node, const struct model_change *change
     bool drops = change->kind == MODEL_CHANGE_TABLE_DROP ||
                  change->kind == MODEL_CHANGE_KEYSPACE_DROP || replaces;
     bool new_view = after->view_count > before->view_count;
-    /* Release 0.2.1 cannot apply a rename, so no node may replay the log across one. Only a
-     * standalone store renames tables. Without the earlier entries, a node that joins it later
-     * starts from a checkpoint. */
+    /* Only a standalone store renames tables, and no member may replay the log across a rename.
+     * Without the earlier entries, a node that joins the store later starts from a checkpoint. */
     const bool renames = change->kind == MODEL_CHANGE_TABLE_ALTER &&
                          !model_schema_table(before, change->keyspace, change->name);
     /* Likewise, the entry of a standalone TRUNCATE does not show that it recorded its epoch, and

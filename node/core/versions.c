@@ -24,6 +24,15 @@ struct base_versions nodei_versions(void)
     return versions;
 }
 
+/* Returns whether `ring`, which may be NULL, lists the node among several members that have not all
+ * reached the oldest supported version. A sole member can upgrade itself. A node that is not listed
+ * yet may have stopped while it replayed old entries; it checks the members before it joins. */
+static bool is_in_old_cluster(const struct node *node, const struct ring_state *ring)
+{
+    return ring && ring->member_count > 1 && ring_member_find(ring, node->identity.host_id) >= 0 &&
+           ring_cluster_version(ring) < nodei_versions().least;
+}
+
 int nodei_versions_check(struct node *node, struct base_err *err)
 {
     const unsigned own = nodei_versions().greatest;
@@ -32,12 +41,20 @@ int nodei_versions_check(struct node *node, struct base_err *err)
     if (rc != BASE_OK && rc != BASE_E_VERSION)
         return rc;
     unsigned version = ring ? ring_cluster_version(ring) : 0; /* supported by all members */
+    const bool is_too_old = is_in_old_cluster(node, ring);
     ring_state_release(ring);
+    if (is_too_old)
+        return base_err_set(err, BASE_E_VERSION,
+                            "this data directory's cluster is too old for this release (message "
+                            "version %u); nothing was changed; " BASE_UPGRADE_REMEDY,
+                            version);
     if (node->identity.format_version > version)
         version = node->identity.format_version;
     if (rc == BASE_OK && version <= own) {
         if (!node->settings.is_cluster_member)
             node->identity.format_version = own;
+        else if (node->identity.format_version < BASE_VERSION_LEAST)
+            node->identity.format_version = BASE_VERSION_LEAST; /* its formats have no gate */
         return BASE_OK;
     }
     return base_err_set(

@@ -51,13 +51,8 @@ int nodei_check_available_at_owner(struct node_session *session, const struct mo
     int rc = nodei_call_owner(session->node, session, parts, BASE_COUNT(parts), true, &response,
                               &body, err);
     struct base_reader in = base_reader(body);
-    /* The owner runs an earlier release that does not know this request. The check is only
-     * advisory, so the write is accepted, and COMMIT reports any lack of replicas. */
-    if (rc == BASE_E_VERSION) {
-        base_err_clear(err);
-        rc = BASE_OK;
-    } else if (rc == BASE_OK && base_get_u8(&in, &all_partitions) &&
-               base_get_varint(&in, &out->cluster_size_max)) {
+    if (rc == BASE_OK && base_get_u8(&in, &all_partitions) &&
+        base_get_varint(&in, &out->cluster_size_max)) {
         out->all_partitions = all_partitions != 0;
     } else if (rc == BASE_OK) {
         rc = base_err_set(err, BASE_E_CORRUPT,

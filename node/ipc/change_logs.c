@@ -91,10 +91,6 @@ int nodei_call_logs_at_owner(struct node_session *session, struct nodei_log_call
     const struct base_slice part = base_buf_view(&request);
     if (rc == BASE_OK)
         rc = nodei_call_owner(session->node, session, &part, 1, true, &response, &body, err);
-    if (rc == BASE_E_VERSION)
-        base_err_set(err, rc,
-                     "the process that owns the data directory runs a release without change data "
-                     "capture; restart it with this release");
     if (rc == BASE_OK)
         rc = get_results(body, calls, count, err);
     base_buf_fini(&request);

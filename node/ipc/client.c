@@ -385,6 +385,11 @@ static int parse_response(const struct base_buf *response, struct base_slice *bo
         return base_err_set(err, BASE_E_CORRUPT,
                             "malformed response from the process that owns the data directory");
     *body = base_slice(in.p, base_reader_left(&in));
+    if (rc == BASE_E_VERSION)
+        return base_err_set(err, rc,
+                            "%.*s (if the process that owns the data directory runs a release "
+                            "before 0.3.0, restart it with a later one)",
+                            BASE_SLICE_ARG(text));
     return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%.*s", BASE_SLICE_ARG(text));
 }
 
@@ -660,8 +665,8 @@ static int commit_spill_at_owner(struct node_session *session, struct lsm_spill 
             rc = report_unknown_outcome(node, err);
         else if (rc == BASE_OK && (rc = parse_response(&response, &body, err)) == BASE_E_VERSION)
             rc = nodei_report_size_exceeded(node, err,
-                                            "the process that owns the data directory runs an "
-                                            "older release or is a member of a cluster");
+                                            "the process that owns the data directory is "
+                                            "a member of a cluster");
         base_buf_fini(&commit);
         base_buf_fini(&response);
         return rc;
@@ -715,16 +720,6 @@ static struct owner_pages *owner_pages_of(struct nodei_pages *pages)
     return BASE_CONTAINER(pages, struct owner_pages, pages);
 }
 
-/* Returns the type of the request for a page. An owner that runs an earlier release rejects the
- * types whose commands have options that it does not know. */
-static uint8_t get_page_request_type(const struct model_command *command)
-{
-    return command->is_projected || command->blocks != MODEL_PAGE_BLOCKS_NONE
-               ? NODEI_REQUEST_PROJECTED_PAGE
-           : command->cmd.live_only ? NODEI_REQUEST_LIVE_PAGE
-                                    : NODEI_REQUEST_PAGE;
-}
-
 /* Sends the request for the next page without waiting, unless take_page() has already sent it as a
  * prefetch. */
 static int request_page(struct nodei_pages *pages, struct base_err *err)
@@ -733,7 +728,7 @@ static int request_page(struct nodei_pages *pages, struct base_err *err)
     if (p->requested)
         return BASE_OK;
     base_buf_reset(&p->request);
-    int rc = base_buf_put_u8(&p->request, get_page_request_type(&p->command));
+    int rc = base_buf_put_u8(&p->request, NODEI_REQUEST_PROJECTED_PAGE);
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&p->request, (uint8_t)p->consistency);
     if (rc == BASE_OK)
@@ -783,15 +778,6 @@ static int take_page(struct nodei_pages *pages, struct base_slice *page, bool *m
     }
     if (rc == BASE_OK)
         rc = parse_response(response, page, err);
-    if (rc == BASE_E_VERSION && get_page_request_type(&p->command) != NODEI_REQUEST_PAGE) {
-        /* The owner runs an earlier release. */
-        p->command.cmd.live_only = p->command.is_projected = false;
-        p->command.blocks = MODEL_PAGE_BLOCKS_NONE;
-        base_err_clear(err);
-        p->at ^= 1;
-        rc = request_page(pages, err);
-        return rc == BASE_OK ? take_page(pages, page, more, err) : rc;
-    }
     if (rc != BASE_OK)
         return rc;
     rc = model_page_validate(*page, p->command.cmd.reversed,

@@ -40,8 +40,7 @@ enum nodei_ipc_request {
     /* Like WRITE, whose counters are always increments, for counter shards. It is a request of its
      * own so that an older owner rejects it. */
     NODEI_REQUEST_WRITE_SHARDS,
-    /* Like PAGE, for a command with `is_projected` or `blocks`, which may also have `live_only`. An
-     * older owner rejects it, and the client then asks for whole rows. */
+    /* Like PAGE, for any command. Only clients of release 0.3.0 still send PAGE and LIVE_PAGE. */
     NODEI_REQUEST_PROJECTED_PAGE,
     /* has_given_timestamps u8, read set (node/conflict/read_set.c), and a WRITE, TRANSACTION or
      * COMMIT_SPILL request that commits the transaction -> the response to that request */

@@ -6,8 +6,7 @@
  *
  * A request consists of:
  *  - NODEI_REQUEST_TRANSACTION
- *  - flags u8. Bit 0: a digest follows. Bits 4 to 7: the consistency level, or 0 for LOCAL_QUORUM,
- *    which an older owner also accepts.
+ *  - flags u8. Bit 0: a digest follows. Bits 4 to 7: the consistency level, or 0 for LOCAL_QUORUM.
  *  - optionally, the digest of the pages that the client has seen (16 bytes)
  *  - reads: count varint, then for each a varint length and an encoded model_command
  *  - mutations: count varint, bytes

@@ -111,9 +111,6 @@ static int send_call(struct repl *repl, struct repl_log_call *call,
     const int member = ring_member_find(repl->ring, call->host_id);
     if (member < 0)
         return base_err_set(&call->err, BASE_E_UNAVAILABLE, "the node has left the cluster");
-    if (repl->ring->members[member].version < repl_features[REPL_FEATURE_CHANGE_FEEDS].version)
-        return base_err_set(&call->err, BASE_E_VERSION,
-                            "the node runs a release without change data capture; upgrade it");
     if (!repl_is_alive(repl, call->host_id))
         return base_err_set(&call->err, BASE_E_UNAVAILABLE, "the node is down");
     struct repli_cdc_call *c = find_probe(repl, call->host_id);

@@ -421,17 +421,8 @@ BASE_MUST int repli_check_change_supported(const struct repl *repl,
                                            const struct model_change *change, struct base_err *err);
 /* Returns VERSION if the cluster uses a later version than this program supports. */
 BASE_MUST int repli_check_cluster_version(const struct repl *repl, struct base_err *err);
-
-/* Appends `mutations` to `out`, stamped with `epoch`, the metadata epoch under which they were
- * accepted (model_mutations_put_with_epoch). Every writer that stores mutations for later or
- * retries them must do this: if the table is truncated in between, the stamp tells the store that
- * the mutations predate the TRUNCATE and must be discarded. They are appended unchanged until all
- * members support stamps. Returns CORRUPT, NOMEM or LIMIT. */
-BASE_MUST int repli_put_with_epoch(const struct repl *repl, struct base_buf *out,
-                                   struct base_slice mutations, uint64_t epoch);
-/* Does the same in place. After a failure the contents of the buffer are undefined. */
-BASE_MUST int repli_stamp_epoch(const struct repl *repl, struct base_buf *mutations,
-                                uint64_t epoch);
+/* Returns VERSION if a member has an earlier version than this program supports. */
+BASE_MUST int repli_check_oldest_member(const struct repl *repl, struct base_err *err);
 
 /* Submits an operation to the store port. The operation counts as pending until it completes, and
  * the module must not be closed meanwhile. Wraps the operation's `done` so that it runs inside an

@@ -7,13 +7,14 @@
  *  2. The cluster version (ring_cluster_version()) never decreases, so an enabled feature stays
  *     enabled. A program that supports only earlier versions refuses to start. Any member may be
  *     downgraded until the last one has been upgraded.
+ *  3. The features up to BASE_VERSION_LEAST have no gate. A node neither joins nor serves a cluster
+ *     with a member below that version (see also node/core/versions.c). It may still replay older
+ *     entries of the metadata log, so the rules for applying entries keep their version tests.
  *
  * To add a feature, add a name to enum repl_feature and a row below with the version that
  * introduces it. BASE_VERSION_GREATEST is incremented once per release that adds features. Call
  * repl_has_feature() or repl_require_feature() wherever use of the feature begins. If a metadata
  * log change needs the feature, add it to required_feature(). */
-#include "model/row/mutation.h"
-#include "model/schema/index_options.h"
 #include "replication/core/core.h"
 #include "replication/replication.h"
 #include "ring/members.h"
@@ -21,27 +22,6 @@
 #include <stdio.h>
 
 const struct repl_feature_info repl_features[REPL_FEATURE_COUNT] = {
-    [REPL_FEATURE_REPAIR_EXCLUSION] = {"repairs without a member", 2},
-    [REPL_FEATURE_TRANSACTIONS] = {"transactions", 2},
-    [REPL_FEATURE_COUNTERS] = {"counters", 2},
-    [REPL_FEATURE_VIEWS] = {"materialized views", 2},
-    [REPL_FEATURE_VIEW_CONDITIONS] = {"views with multi-column or CONTAINS relations", 3},
-    [REPL_FEATURE_DEGRADED_GOSSIP] = {"degraded states of other members", 3},
-    [REPL_FEATURE_WRITE_EPOCHS] = {"epoch stamps on deferred writes", 3},
-    [REPL_FEATURE_FENCES] = {"fence and Paxos status requests", 3},
-    [REPL_FEATURE_CELL_TIMESTAMPS] = {"per-cell timestamps in Paxos", 3},
-    [REPL_FEATURE_PROPOSAL_IDS] = {"identifiers of Paxos proposals", 3},
-    [REPL_FEATURE_REBUILD] = {"rebuilds of several old copies at once", 3},
-    [REPL_FEATURE_LOG_HISTORY] = {"log histories in checkpoints", 3},
-    [REPL_FEATURE_DATED_HINTS] = {"forwarded hints with their age", 3},
-    [REPL_FEATURE_PAXOS_RECORDS] = {"streaming of completed Paxos rounds", 3},
-    [REPL_FEATURE_LIVE_PAGES] = {"pages without tombstones", 4},
-    [REPL_FEATURE_INDEX_OPTIONS] = {"indexes with options", 4},
-    [REPL_FEATURE_CHANGE_FEEDS] = {"change feeds", 4},
-    [REPL_FEATURE_SSTABLE_FORMATS] = {"new SSTable formats", 4},
-    [REPL_FEATURE_PROJECTED_PAGES] = {"pages with selected columns", 4},
-    [REPL_FEATURE_BLOCK_PAGES] = {"pages with columnar blocks", 4},
-    [REPL_FEATURE_PERMISSIONS] = {"permissions", 4},
     [REPL_FEATURE_REPLACED_TABLES] = {"restores that replace tables", 5},
     [REPL_FEATURE_PIECES] = {"messages of more than 16 MiB", 5},
     [REPL_FEATURE_PAGING_STAMPS] = {"paging states that detect a TRUNCATE", 5},
@@ -57,33 +37,6 @@ unsigned repl_version(const struct repl *repl)
 bool repl_has_feature(const struct repl *repl, enum repl_feature feature)
 {
     return repl->version >= repl_features[feature].version;
-}
-
-void repl_change_set_features(struct model_change *change, const struct ring_state *ring)
-{
-    change->records_epoch =
-        ring_cluster_version(ring) >= repl_features[REPL_FEATURE_WRITE_EPOCHS].version;
-}
-
-int repli_put_with_epoch(const struct repl *repl, struct base_buf *out, struct base_slice mutations,
-                         uint64_t epoch)
-{
-    return repl_has_feature(repl, REPL_FEATURE_WRITE_EPOCHS)
-               ? model_mutations_put_with_epoch(out, mutations, epoch)
-               : base_buf_put_slice(out, mutations);
-}
-
-int repli_stamp_epoch(const struct repl *repl, struct base_buf *mutations, uint64_t epoch)
-{
-    struct base_buf stamped;
-    base_buf_init(&stamped, SIZE_MAX);
-    int rc = repli_put_with_epoch(repl, &stamped, base_buf_view(mutations), epoch);
-    if (rc == BASE_OK) {
-        base_buf_reset(mutations);
-        rc = base_buf_put_slice(mutations, base_buf_view(&stamped));
-    }
-    base_buf_fini(&stamped);
-    return rc;
 }
 
 size_t repl_list_members_below_version(const struct ring_state *ring, unsigned version, char *text,
@@ -122,31 +75,13 @@ int repl_require_feature(const struct repl *repl, enum repl_feature feature, str
 /* Returns the feature needed to apply the change, or REPL_FEATURE_COUNT if it needs none. */
 static enum repl_feature required_feature(const struct model_change *change)
 {
-    if (change->kind == MODEL_CHANGE_TOPOLOGY &&
-        ring_change_kind(change->topology) == RING_CHANGE_EXCLUDE)
-        return REPL_FEATURE_REPAIR_EXCLUSION;
-    if (change->kind == MODEL_CHANGE_TOPOLOGY &&
-        ring_change_kind(change->topology) == RING_CHANGE_REBUILD)
-        return REPL_FEATURE_REBUILD;
     if (change->kind == MODEL_CHANGE_TABLES_REPLACE)
         return REPL_FEATURE_REPLACED_TABLES;
-    if (change->keyspace_new && !model_uuid_is_zero(change->keyspace_new->id))
-        return REPL_FEATURE_PERMISSIONS;
-    if (change->table_new && model_table_has_index_options(change->table_new))
-        return REPL_FEATURE_INDEX_OPTIONS;
-    if (change->table_new && change->table_new->options.transactional)
-        return REPL_FEATURE_TRANSACTIONS;
     const struct model_options *extensions =
         change->table_new ? &change->table_new->options.extensions : NULL;
-    if (change->table_new && change->table_new->view)
-        return model_view_has_extended_conditions(change->table_new->view)
-                   ? REPL_FEATURE_VIEW_CONDITIONS
-                   : REPL_FEATURE_VIEWS;
     for (size_t i = 0; extensions && i < extensions->count; i++)
         if (base_slice_equal(extensions->items[i].key, BASE_SLICE_LIT("made_up")))
             return REPL_FEATURE_TEST_ONLY;
-    if (change->table_new && model_table_has_counters(change->table_new))
-        return REPL_FEATURE_COUNTERS;
     return REPL_FEATURE_COUNT;
 }
 
@@ -171,4 +106,14 @@ int repli_check_cluster_version(const struct repl *repl, struct base_err *err)
                         "up to %u; upgrade it",
                         BASE_SLICE_ARG(repl->ring->cluster_name), repl->version,
                         repl->config.versions.greatest);
+}
+
+int repli_check_oldest_member(const struct repl *repl, struct base_err *err)
+{
+    char old[128];
+    if (!repl_list_members_below_version(repl->ring, repl->config.versions.least, old, sizeof old))
+        return BASE_OK;
+    return base_err_set(
+        err, BASE_E_VERSION,
+        "the cluster is too old for this release; " BASE_UPGRADE_REMEDY " (not upgraded: %s)", old);
 }

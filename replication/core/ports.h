@@ -262,30 +262,9 @@ struct repl_meta_ops {
     enum repl_progress (*submit)(struct repl_meta *meta, struct repl_meta_op *op);
 };
 
-/* Features added after the first release. Each may be used only once all members support it
- * (features.c). */
+/* Features added after the oldest supported release. Each may be used only once all members support
+ * it (features.c). */
 enum repl_feature {
-    REPL_FEATURE_REPAIR_EXCLUSION, /* repairs that exclude a member */
-    REPL_FEATURE_TRANSACTIONS,
-    REPL_FEATURE_COUNTERS,
-    REPL_FEATURE_VIEWS,
-    REPL_FEATURE_VIEW_CONDITIONS, /* views with multi-column or CONTAINS relations */
-    REPL_FEATURE_DEGRADED_GOSSIP, /* degraded states in gossip */
-    REPL_FEATURE_WRITE_EPOCHS,    /* epoch stamps on deferred writes */
-    REPL_FEATURE_FENCES,          /* the FENCES and PAXOS_STATUS requests */
-    REPL_FEATURE_CELL_TIMESTAMPS, /* per-cell timestamps in Paxos */
-    REPL_FEATURE_PROPOSAL_IDS,    /* identifiers of Paxos proposals */
-    REPL_FEATURE_REBUILD,         /* rebuilding several outdated replicas at once */
-    REPL_FEATURE_LOG_HISTORY,     /* metadata log history in checkpoints */
-    REPL_FEATURE_DATED_HINTS,     /* forwarded hints carry their age */
-    REPL_FEATURE_PAXOS_RECORDS,   /* streaming of completed Paxos rounds */
-    REPL_FEATURE_LIVE_PAGES,      /* pages without tombstones */
-    REPL_FEATURE_INDEX_OPTIONS,   /* text analysis options of indexes */
-    REPL_FEATURE_CHANGE_FEEDS,    /* the CHANGES request */
-    REPL_FEATURE_SSTABLE_FORMATS, /* see lsm_options.keeps_old_formats */
-    REPL_FEATURE_PROJECTED_PAGES, /* pages with the values of only some columns */
-    REPL_FEATURE_BLOCK_PAGES,     /* pages with columnar blocks */
-    REPL_FEATURE_PERMISSIONS,     /* grants, and the keyspace IDs that they refer to */
     REPL_FEATURE_REPLACED_TABLES, /* MODEL_CHANGE_TABLES_REPLACE */
     REPL_FEATURE_PIECES,          /* messages that travel in pieces */
     REPL_FEATURE_PAGING_STAMPS,   /* paging states that identify the table's contents */

@@ -290,7 +290,7 @@ static enum repl_progress submit_write(struct repl *repl, struct round *r)
 {
     store_op_init(r, REPL_STORE_WRITE);
     r->stage = STAGE_WRITING;
-    r->store_op.rc = repli_stamp_epoch(repl, &r->shards, r->epoch);
+    r->store_op.rc = repli_stamp_epoch(&r->shards, r->epoch);
     if (r->store_op.rc != BASE_OK) {
         (void)base_err_no_memory(&r->store_op.err, "update a counter");
         return REPL_DONE;

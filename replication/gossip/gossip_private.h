@@ -18,9 +18,7 @@ struct repli_gossip_state {
     uint32_t detail_version;
     bool shutdown; /* the member has announced its shutdown */
     uint64_t epoch, load_bytes;
-    /* Mask of degraded states (base/health/degraded.h). It stays 0 until all members support
-     * REPL_FEATURE_DEGRADED_GOSSIP. */
-    uint32_t degraded;
+    uint32_t degraded; /* mask of degraded states (base/health/degraded.h) */
     struct repl_native native;
 };
 /* What this node knows about one member. */

@@ -117,8 +117,6 @@ void repli_gossip_set_load(struct repl *repl, uint64_t bytes)
 void repli_gossip_refresh_degraded(struct repl *repl)
 {
     struct base_degraded report;
-    if (!repl_has_feature(repl, REPL_FEATURE_DEGRADED_GOSSIP))
-        return;
     repl_get_degraded(repl, &report);
     /* Omit ISOLATED, which says that this node reaches no other member. Whenever a member receives
      * the state, it is no longer true. */

@@ -3,12 +3,21 @@
 #include "replication/metadata/metadata_private.h"
 #include "replication/replication.h"
 
+/* The cluster versions that changed the effect of entries. A joining node replays entries from
+ * before them, and must compute the same state as the members did at the time. */
+enum { TRUNCATE_EPOCH_VERSION = 3, LOG_HISTORY_VERSION = 3 };
+
+void repl_change_set_features(struct model_change *change, const struct ring_state *ring)
+{
+    change->records_epoch = ring_cluster_version(ring) >= TRUNCATE_EPOCH_VERSION;
+}
+
 /* Sets the history of `after`, that is, the hashes of the latest entries by which nodes compare
  * their logs, to the history of `before` followed by `entry`. */
 int repl_entry_record(const struct ring_state *before, struct base_slice entry,
                       struct ring_state *after)
 {
-    bool shared = ring_cluster_version(after) >= repl_features[REPL_FEATURE_LOG_HISTORY].version;
+    bool shared = ring_cluster_version(after) >= LOG_HISTORY_VERSION;
     return ring_history_extend(before, entry, shared, after);
 }
 

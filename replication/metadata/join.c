@@ -492,6 +492,7 @@ static void step_as_non_member(struct repl *repl)
 {
     struct repli_join *j = repl->join;
     int other = ring_member_find_address(repl->ring, repl->own_address);
+    struct base_err err = {0};
     if (j->phase == REPLI_JOIN_LEAVING) {
         repli_join_set_phase(repl, REPLI_JOIN_LEFT, "this node has left cluster \"%.*s\"",
                              BASE_SLICE_ARG(repl->ring->cluster_name));
@@ -505,6 +506,12 @@ static void step_as_non_member(struct repl *repl)
             repl,
             "the cluster cancelled this node's join %u times because the members consider it down",
             j->joins);
+    } else if (repli_check_oldest_member(repl, &err) != BASE_OK) {
+        /* The refusal is not final, because this node may lack the entries of the upgrade. */
+        repli_join_set_phase(repl, REPLI_JOIN_PROPOSING, "waiting to join: %s", err.text);
+        poll_member_epoch(repl);
+        poll_seed_epoch(repl);
+        repli_join_step_after(repl, RETRY_NS);
     } else if (other >= 0 && !repl->config.replace.len) {
         wait_for_address(repl, &repl->ring->members[other]);
     } else {

@@ -105,9 +105,7 @@ static void on_call_back_response(struct repl *repl, struct repli_call *call, in
 {
     struct caller *c = BASE_CONTAINER(call, struct caller, call);
     struct base_slice detail, cause;
-    /* A member of an older release does not know CALL_BACK and returns VERSION. It counts as
-     * connected. */
-    if (reply && (rc == BASE_OK || rc == BASE_E_VERSION)) {
+    if (reply && rc == BASE_OK) {
         c->state = CALLER_CONNECTED;
     } else if (reply && rc == BASE_E_UNAVAILABLE) {
         (void)repli_failure_get(reply, &detail, &cause);

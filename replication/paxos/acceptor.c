@@ -344,9 +344,8 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
                                                   .accepted = i->accepted,
                                                   .written = i->written,
                                                   .newest_us = MODEL_TS_NONE};
-        request->promise.is_partial = BASE_UNLIKELY(repl->is_abstaining) &&
-                                      repl_has_feature(repl, REPL_FEATURE_FENCES) &&
-                                      !repli_paxos_may_vote(repl, i, false);
+        request->promise.is_partial =
+            BASE_UNLIKELY(repl->is_abstaining) && !repli_paxos_may_vote(repl, i, false);
         if (i->accepted)
             rc = base_arena_copy(&request->arena, i->value_bytes, &request->promise.value);
     }

@@ -181,7 +181,7 @@ enum {
     /* Used with REPLI_PREPARE_DEEP by a coordinator that resolves its own interrupted transaction.
      * A deep PREPARE normally waits while a part is recent, so that it does not abort a transaction
      * that is still running. This coordinator aborts no transaction but its own, so it need not
-     * wait. Older versions ignore this flag. */
+     * wait. */
     REPLI_PREPARE_OWN_TRANSACTION = 0x20,
 };
 
@@ -422,8 +422,8 @@ void repli_round_notify_acceptors(struct repl *repl, const struct repli_round *r
  * this to its own mutation. If the table is truncated and a recovery round completes the value
  * afterwards, the stamp shows that the mutation predates the TRUNCATE, so its rows do not come
  * back. */
-BASE_MUST int repli_round_stamp_epoch(const struct repl *repl, const struct repli_round *round,
-                                      struct base_arena *arena, struct base_slice *mutation);
+BASE_MUST int repli_round_stamp_epoch(const struct repli_round *round, struct base_arena *arena,
+                                      struct base_slice *mutation);
 /* Picks a ballot above all that this node has used and that the round has seen rejected with. */
 void repli_round_next_ballot(struct repl *repl, struct repli_round *round);
 /* These send PREPARE or ACCEPT to the live replicas. `flags` are REPLI_PREPARE_ flags, and

@@ -324,12 +324,10 @@ static void respond_with_result(struct repl *repl, struct repli_proposal *p, boo
 }
 
 /* Replaces *value, a mutation, with a copy that ends with the id of the proposal. */
-static int append_id(const struct repl *repl, struct repli_proposal *p, struct base_slice *value)
+static int append_id(struct repli_proposal *p, struct base_slice *value)
 {
     const uint64_t scope = p->round.serial.local_only ? REPLI_PROPOSAL_ID_LOCAL : 0;
     struct base_buf copy;
-    if (!repl_has_feature(repl, REPL_FEATURE_PROPOSAL_IDS))
-        return BASE_OK;
     base_buf_init_in_arena(&copy, &p->arena, SIZE_MAX / 2);
     int rc = base_buf_reserve(&copy, value->len + REPLI_PROPOSAL_ID_LEN);
     if (rc == BASE_OK)
@@ -342,15 +340,14 @@ static int append_id(const struct repl *repl, struct repli_proposal *p, struct b
 
 /* Sets *out to the value to propose: the mutation with its timestamps raised (invariant 3),
  * followed by the id of the proposal. */
-static int make_value(struct repl *repl, struct repli_proposal *p, struct base_slice *out,
-                      struct base_err *err)
+static int make_value(struct repli_proposal *p, struct base_slice *out, struct base_err *err)
 {
     const struct model_overwrite rule = {.time = MODEL_OVERWRITE_OWN_TIME,
                                          .floor_us = MODEL_TS_NONE};
     int rc = repli_round_raise_timestamps(&p->round, p->mutation, rule, &p->arena, out, err);
     if (rc == BASE_OK)
-        rc = repli_round_stamp_epoch(repl, &p->round, &p->arena, out);
-    return rc == BASE_OK ? append_id(repl, p, out) : rc;
+        rc = repli_round_stamp_epoch(&p->round, &p->arena, out);
+    return rc == BASE_OK ? append_id(p, out) : rc;
 }
 
 /* Returns a hash of the replicas' host ids, which shows whether two rounds had the same replicas.
@@ -413,7 +410,7 @@ static void finalize_unknown_outcome(struct repl *repl, struct repli_proposal *p
         release_promises(repl, p);
         fail_as_superseded(repl, p);
     } else if (make_empty_mutation(p, p->round.table_id, p->round.pkey, &empty) == BASE_OK &&
-               append_id(repl, p, &empty) == BASE_OK) {
+               append_id(p, &empty) == BASE_OK) {
         p->own = false;
         p->is_finalizing = true;
         propose(repl, p, empty);
@@ -453,7 +450,7 @@ static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, boo
                waits = proposes && !majority_promised && rc == BASE_OK;
     p->holds = evaluation.holds;
     if (rc == BASE_OK && proposes && majority_promised && !p->may_be_accepted)
-        rc = make_value(repl, p, &mutation, &err);
+        rc = make_value(p, &mutation, &err);
     if (rc != BASE_OK) {
         release_promises(repl, p);
         fail_proposal(repl, p, rc, err.text[0] ? err.text : base_err_describe(rc));
@@ -522,7 +519,7 @@ static void majority_promised(struct repl *repl, struct repli_proposal *p)
             /* A global round is completing a LOCAL_SERIAL value, so acceptors in other data centres
              * will hold it too. Replace its id with one that is not marked as local. */
             mutation.len = value.mutation.len;
-            rc = append_id(repl, p, &mutation);
+            rc = append_id(p, &mutation);
         }
         if (rc == BASE_OK)
             propose(repl, p, mutation);

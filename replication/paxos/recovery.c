@@ -30,9 +30,6 @@
 
 #define POLL_NS UINT64_C(250000000)
 #define STATUS_LEN (1 + 8 + 8)
-/* A member that runs an older version cannot report the rounds that it has not completed. It is
- * assumed to complete each within this time. */
-#define ASSUMED_AGE_NS (3 * REPLI_PAXOS_RECOVER_MAX_NS)
 
 /* What a recovering acceptor knows about another member. The steps are those listed above. */
 struct peer {
@@ -157,19 +154,10 @@ static void record_status(struct repl *repl, struct peer *peer, uint64_t request
     peer->is_recovered |= age_ns <= requested_ns - subsystem->recovery->quiet_ns;
 }
 
-/* Records a status for a member whose version cannot report one, with the current time as its
- * highest ballot. */
-static void assume_status(struct repl *repl, struct peer *peer, uint64_t requested_ns)
-{
-    record_status(repl, peer, requested_ns, (uint64_t)repli_now_us(repl), ASSUMED_AGE_NS);
-}
-
 static void on_status_response(struct repl *repl, struct repli_call *call, int rc,
                                const struct base_message *reply)
 {
     struct peer *peer = BASE_CONTAINER(call, struct peer, call);
-    if (rc == BASE_E_VERSION)
-        assume_status(repl, peer, call->sent_ns);
     if (rc != BASE_OK || reply->body.len != STATUS_LEN ||
         base_get_le64(reply->body.data + 1) >= INT64_MAX)
         return;
@@ -193,11 +181,8 @@ static bool poll_member(struct repl *repl, struct repli_paxos_recovery *r, size_
     }
     if (!peer || peer->call.pending || !repl_is_alive(repl, to.host_id))
         return peer && peer->is_recovered;
-    if (repl_has_feature(repl, REPL_FEATURE_FENCES))
-        repli_call_start(repl, &peer->call, to, REPL_LANE_POINT, REPL_VERB_PAXOS_STATUS,
-                         (struct base_slice){0}, repl->config.read_timeout_ns);
-    else
-        assume_status(repl, peer, repli_now(repl));
+    repli_call_start(repl, &peer->call, to, REPL_LANE_POINT, REPL_VERB_PAXOS_STATUS,
+                     (struct base_slice){0}, repl->config.read_timeout_ns);
     return peer->is_recovered;
 }
 

@@ -5,6 +5,7 @@
  * data centre. A pending range needs a majority of both the old and the new replicas. */
 #include "base/clock.h"
 #include "base/consistency.h"
+#include "model/row/mutation.h"
 #include "model/type/key.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
@@ -101,12 +102,12 @@ int repli_round_plan(struct repl *repl, struct repli_round *r, struct base_arena
     return BASE_OK;
 }
 
-int repli_round_stamp_epoch(const struct repl *repl, const struct repli_round *r,
-                            struct base_arena *arena, struct base_slice *mutation)
+int repli_round_stamp_epoch(const struct repli_round *r, struct base_arena *arena,
+                            struct base_slice *mutation)
 {
     struct base_buf stamped;
     base_buf_init_in_arena(&stamped, arena, SIZE_MAX / 2);
-    int rc = repli_put_with_epoch(repl, &stamped, *mutation, r->epoch);
+    int rc = model_mutations_put_with_epoch(&stamped, *mutation, r->epoch);
     *mutation = base_buf_view(&stamped);
     return rc;
 }
@@ -359,8 +360,6 @@ int repli_round_prepare(struct repl *repl, struct repli_round *r, struct base_ar
                         unsigned flags, struct base_slice read_spec, struct base_slice mutation)
 {
     struct base_buf body;
-    if (!repl_has_feature(repl, REPL_FEATURE_CELL_TIMESTAMPS))
-        flags &= ~(unsigned)REPLI_PREPARE_SUMMARY;
     r->has_summaries = flags & REPLI_PREPARE_SUMMARY;
     base_buf_init_in_arena(&body, arena, SIZE_MAX / 2);
     int rc = base_buf_put_le64(&body, r->ballot);

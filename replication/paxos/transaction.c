@@ -576,7 +576,7 @@ static int build_part_values(struct transaction *t, const struct model_transacti
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
         struct base_buf value;
         base_buf_init_in_arena(&value, &t->arena, SIZE_MAX / 2);
-        rc = repli_put_with_epoch(t->repl, &value, t->parts[i].value, t->parts[i].round.epoch);
+        rc = model_mutations_put_with_epoch(&value, t->parts[i].value, t->parts[i].round.epoch);
         if (rc == BASE_OK)
             rc = repli_value_put_transaction(&value, t->id, false, t->partitions, t->part_count);
         t->parts[i].value = base_buf_view(&value);
@@ -937,9 +937,7 @@ void repl_transaction_start(struct repl *repl, struct repl_transaction *client)
     BASE_ASSERT(client->done && client->spec->decide);
     repli_event_begin(repl);
     client->outcome = (struct repl_outcome){0};
-    int rc = repl_require_feature(repl, REPL_FEATURE_TRANSACTIONS, &client->outcome.err);
-    if (rc == BASE_OK)
-        rc = admit_client_transaction(repl, client, &t);
+    int rc = admit_client_transaction(repl, client, &t);
     if (rc == BASE_OK) {
         t->client = client;
         repl->client_requests++;

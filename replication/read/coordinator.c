@@ -300,8 +300,7 @@ static void start_partition_fetch(struct read_state *s)
         .rows_before = s->has_position ? s->rows_before : 0,
     };
     /* Pages of several replicas are merged, so they need their tombstones. */
-    f->request.cmd.live_only &=
-        f->required == 1 && repl_has_feature(s->repl, REPL_FEATURE_LIVE_PAGES);
+    f->request.cmd.live_only &= f->required == 1;
     repli_choose_page_form(f, s->rows_min);
     f->index_choice = s->index_choice;
     f->deadline_ns = s->deadline_ns;

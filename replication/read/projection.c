@@ -16,7 +16,6 @@ static void project_request(struct repli_fetch *f, uint64_t rows_min)
      * rows than a projected one, so the same difference would be found again for each of them. */
     const bool has_differed = rows_min > 1;
     f->request.is_projected = cmd->columns && !has_differed &&
-                              repl_has_feature(f->repl, REPL_FEATURE_PROJECTED_PAGES) &&
                               base_array_reserve((void **)&f->columns, &f->column_cap,
                                                  cmd->column_count + cmd->filter_count + 1,
                                                  sizeof *f->columns) == BASE_OK &&
@@ -25,7 +24,7 @@ static void project_request(struct repli_fetch *f, uint64_t rows_min)
 
 void repli_choose_page_form(struct repli_fetch *f, uint64_t rows_min)
 {
-    if (f->required == 1 && repl_has_feature(f->repl, REPL_FEATURE_BLOCK_PAGES))
+    if (f->required == 1)
         f->request.blocks = model_command_choose_blocks(&f->request, f->table);
     project_request(f, rows_min);
 }

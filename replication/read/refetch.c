@@ -498,8 +498,7 @@ static void on_fences_response(struct repl *repl, struct repli_call *call, int r
     struct repli_refetch *r = source->refetch;
     if (rc == BASE_OK)
         rc = decode_fences(r, source, reply->body);
-    /* A node that runs an older version has no fences. */
-    if (rc != BASE_OK && (rc != BASE_E_VERSION || r->is_fetched))
+    if (rc != BASE_OK)
         r->result.rc = base_err_set(&r->result.err, rc, "request fences from node %.*s: %s",
                                     BASE_SLICE_ARG(repli_member_address(repl, call->to)),
                                     base_err_describe(rc));
@@ -513,7 +512,7 @@ static void query_fences(struct repli_refetch *r)
     uint8_t body[FENCES_REQUEST_LEN];
     memcpy(body, r->table_id.b, 16);
     memcpy(body + 16, r->keys.first.bytes, MODEL_KEY_BOUND_LEN);
-    for (size_t i = 0; i < r->source_count && repl_has_feature(repl, REPL_FEATURE_FENCES); i++) {
+    for (size_t i = 0; i < r->source_count; i++) {
         struct source *source = &r->sources[i];
         source->call = (struct repli_call){.done = on_fences_response};
         r->unanswered++;

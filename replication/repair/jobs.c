@@ -444,7 +444,7 @@ static void on_page_compared(struct repli_keyspace_scan *scan)
 
 /* Returns whether all replicas of the range returned a watermark (the position of their store) when
  * the session began, and ownership has not changed since. Only then can they all restrict a read to
- * unrepaired data. A replica of an older version returns none. */
+ * unrepaired data. */
 static bool has_all_watermarks(const struct repli_repair_job *job,
                                const struct job_range *job_range)
 {

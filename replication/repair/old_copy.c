@@ -169,9 +169,7 @@ static void advance_recovery(struct repl *repl, struct repli_timer *timer)
         repl->is_too_old = false;
         advance_to_horizon(repl, &repl->ring->members[self]);
     } else {
-        const struct ring_change change = {.kind = repl_has_feature(repl, REPL_FEATURE_REBUILD)
-                                                       ? RING_CHANGE_REBUILD
-                                                       : RING_CHANGE_EXCLUDE,
+        const struct ring_change change = {.kind = RING_CHANGE_REBUILD,
                                            .host_id = repl->config.host_id};
         repli_topology_propose(repl, &subsystem->rebuild, &change);
     }

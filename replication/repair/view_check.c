@@ -243,7 +243,7 @@ static void write_deletions(struct repli_view_check *c)
 {
     /* Record in the deletions the epoch at which the view was read. If the table has been truncated
      * since, the replicas then discard them instead of applying them to newer rows. */
-    if (repli_stamp_epoch(c->repl, &c->deletions, c->scan.schema->epoch) != BASE_OK) {
+    if (repli_stamp_epoch(&c->deletions, c->scan.schema->epoch) != BASE_OK) {
         c->rc = base_err_no_memory(&c->err, "delete outdated rows");
         schedule(c, 0, take_step);
         return;

@@ -252,8 +252,6 @@ static struct repli_log_handover *new_handover(struct repl *repl)
 bool repli_hand_over_logs(struct repl *repl)
 {
     struct repli_log_handover *h = repl->streaming->log_handover;
-    if (!repl_has_feature(repl, REPL_FEATURE_CHANGE_FEEDS))
-        return true;
     if (!h && !(h = repl->streaming->log_handover = new_handover(repl)))
         return false;
     if (h->schema || repli_timer_is_armed(&h->timer) || repli_cdc_is_adopting(repl))

@@ -170,8 +170,7 @@ static void finish_rows(struct repl *repl, struct repli_copy *copy)
     copy->has_rows = true;
     copy->paused_ns = 0;
     copy->state = QUEUED;
-    if (!repl_has_feature(repl, REPL_FEATURE_PAXOS_RECORDS) ||
-        model_keyspace_is_diagnostic(copy->scan.keyspace))
+    if (model_keyspace_is_diagnostic(copy->scan.keyspace))
         set_ready(repl, copy);
 }
 
@@ -384,7 +383,7 @@ static bool fence_remaining_tokens(struct repli_copy *copy)
     struct repl *repl = scan->repl;
     const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, scan->keyspace);
     const struct ring_placement *placement = keyspace ? repl_placement(repl, keyspace) : NULL;
-    if (!placement || !scan->in_table || !repl_has_feature(repl, REPL_FEATURE_FENCES))
+    if (!placement || !scan->in_table)
         return false;
     const struct ring_range *range = ring_placement_find(placement, scan->table_after + 1);
     if (!repli_can_move_inherit_fences(range->move))

@@ -234,7 +234,7 @@ static void send_view_rows(struct repl *repl)
     if (repl->is_too_old)
         b->store_op.rc = BASE_E_UNAVAILABLE;
     if (b->store_op.rc == BASE_OK)
-        b->store_op.rc = repli_stamp_epoch(repl, &b->out, b->cmd.epoch);
+        b->store_op.rc = repli_stamp_epoch(&b->out, b->cmd.epoch);
     if (b->store_op.rc != BASE_OK || b->writer.count == 0) {
         finish_page(repl, b->store_op.rc == BASE_OK);
         return;

@@ -289,7 +289,7 @@ static enum repl_progress write_with_updates(struct repl *repl, struct view_writ
     if (w->updates.count == 0)
         return submit_group(repl, w, w->original->group);
     w->deferred_us = repli_get_view_updates_time(repl, base_buf_view(&w->updates_bytes));
-    int rc = repli_stamp_epoch(repl, &w->updates_bytes, w->original->accepted_epoch);
+    int rc = repli_stamp_epoch(&w->updates_bytes, w->original->accepted_epoch);
     if (rc == BASE_OK)
         rc = base_buf_reserve(&w->group, w->original->group.len + 2 * w->updates_bytes.len +
                                              REPLI_BATCH_RECORD_OVERHEAD);

@@ -347,7 +347,7 @@ int repli_batchlog_record(struct repl *repl, const uint8_t head[REPLI_BATCH_HEAD
     base_buf_init(&stamped, SIZE_MAX);
     *out = NULL;
     if (rc == BASE_OK)
-        rc = repli_put_with_epoch(repl, &stamped, mutations, accepted_epoch);
+        rc = model_mutations_put_with_epoch(&stamped, mutations, accepted_epoch);
     if (rc == BASE_OK)
         rc = repli_batchlog_put(repl, head, mutation_count, base_buf_view(&stamped), group, out);
     base_buf_fini(&stamped);

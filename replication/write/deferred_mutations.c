@@ -5,6 +5,7 @@
 #include "model/schema/tombstone_gc.h"
 #include "replication/gossip/gossip.h"
 #include "replication/replication.h"
+#include "replication/write/write.h"
 #include "replication/write/write_private.h"
 #include "ring/members.h"
 
@@ -23,6 +24,19 @@ bool repli_mutations_check(struct base_slice bytes, size_t *count)
     return *count > 0;
 }
 
+int repli_stamp_epoch(struct base_buf *mutations, uint64_t epoch)
+{
+    struct base_buf stamped;
+    base_buf_init(&stamped, SIZE_MAX);
+    int rc = model_mutations_put_with_epoch(&stamped, base_buf_view(mutations), epoch);
+    if (rc == BASE_OK) {
+        base_buf_reset(mutations);
+        rc = base_buf_put_slice(mutations, base_buf_view(&stamped));
+    }
+    base_buf_fini(&stamped);
+    return rc;
+}
+
 bool repli_is_truncated(const struct model_table *table, const struct model_mutation *m)
 {
     if (m->epoch)
@@ -31,8 +45,7 @@ bool repli_is_truncated(const struct model_table *table, const struct model_muta
      * mutations. This mutation has none, so it is older than the upgrade and the TRUNCATE. */
     if (table->truncated_epoch)
         return true;
-    /* Until all members record epochs in mutations, the timestamps of the cells are the only
-     * evidence. */
+    /* If both are older than that upgrade, the timestamps of the cells are the only evidence. */
     int64_t oldest, newest;
     return table->truncated_us != INT64_MIN &&
            model_mutation_get_timestamp_range(m, &oldest, &newest) &&

@@ -11,6 +11,7 @@
  *  4. No hints are delivered during the startup scan. Hints created meanwhile are above the scan's
  *     bound and are counted as they are stored. */
 #include "base/log.h"
+#include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "replication/core/fences.h"
 #include "replication/gossip/gossip.h"
@@ -428,7 +429,7 @@ static int forward_hint(struct repl *repl, struct base_uuid host_id, int64_t def
     hint->host_id = host_id;
     hint->mutation_count = mutation_count;
     hint->deferred_us = deferred_us;
-    const bool is_dated = deferred_us && repl_has_feature(repl, REPL_FEATURE_DATED_HINTS);
+    const bool is_dated = deferred_us != 0;
     hint->verb = is_dated ? REPL_VERB_HINT_DATED : REPL_VERB_HINT;
     int rc = is_dated ? base_buf_put_le64(&hint->body, (uint64_t)deferred_us) : BASE_OK;
     if (rc == BASE_OK)
@@ -455,7 +456,8 @@ static void store_or_forward_hint(struct repl *repl, struct base_uuid host_id, u
 {
     struct base_buf stamped;
     base_buf_init(&stamped, SIZE_MAX);
-    int rc = repl->closing ? BASE_E_CLOSED : repli_put_with_epoch(repl, &stamped, mutations, epoch);
+    int rc =
+        repl->closing ? BASE_E_CLOSED : model_mutations_put_with_epoch(&stamped, mutations, epoch);
     mutations = base_buf_view(&stamped);
     if (rc == BASE_OK)
         rc = repli_is_coordinator_only(repl) || repli_is_leaving(repl)

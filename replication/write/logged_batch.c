@@ -12,6 +12,7 @@
  *  3. BATCH_DONE is asynchronous and carries many ids in one message. Only node shutdown waits for
  *     it. If it is lost, the endpoint replays the batch, which is harmless. */
 #include "base/clock.h"
+#include "model/row/mutation.h"
 #include "replication/gossip/gossip.h"
 #include "replication/replication.h"
 #include "replication/write/write_private.h"
@@ -196,7 +197,7 @@ enum repl_progress repli_batch_store(struct repl *repl, struct repli_logged_batc
     batch->deadline_ns = deadline_ns;
     int rc = base_buf_put(&batch->body, batch->head, sizeof batch->head);
     if (rc == BASE_OK)
-        rc = repli_put_with_epoch(repl, &batch->body, mutations, repl_epoch(repl));
+        rc = model_mutations_put_with_epoch(&batch->body, mutations, repl_epoch(repl));
     if (rc != BASE_OK) {
         batch->rc = rc;
         return REPL_DONE;

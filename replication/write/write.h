@@ -74,4 +74,11 @@ extern const struct repli_subsystem repli_batchlog_subsystem;
 
 extern const struct repli_subsystem repli_writes_subsystem;
 
+/* Stamps `mutations` with `epoch`, the metadata epoch under which they were accepted. Every writer
+ * that stores mutations for later or retries them must call this or
+ * model_mutations_put_with_epoch(): if the table is truncated in between, the stamp tells the store
+ * that the mutations predate the TRUNCATE and must be discarded. Returns CORRUPT, NOMEM or LIMIT,
+ * after which the contents of the buffer are undefined. */
+BASE_MUST int repli_stamp_epoch(struct base_buf *mutations, uint64_t epoch);
+
 #endif

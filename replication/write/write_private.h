@@ -207,9 +207,7 @@ bool repli_deferred_is_valid(const struct model_table *table, const struct model
  * tombstones that shadow them may have been purged. Returns false if there are no more. */
 bool repli_deferred_next(struct repl *repl, struct base_reader *in, int64_t created_us,
                          int64_t now_s, struct model_mutation *m, struct base_slice *out);
-/* Stores a hint as repli_hint_put does, but its age counts from `deferred_us` unless that is 0. A
- * hint that another member stores for this node retains its age only if all members have
- * REPL_FEATURE_DATED_HINTS. */
+/* Stores a hint as repli_hint_put does, but its age counts from `deferred_us` unless that is 0. */
 void repli_hint_put_dated(struct repl *repl, struct base_uuid host_id, uint64_t epoch,
                           int64_t deferred_us, struct base_slice mutations, size_t mutation_count,
                           void (*done)(struct repl *repl, void *ctx, int rc), void *ctx);

@@ -18,6 +18,7 @@ static inline void draw_cache_options(struct rng *rng, struct lsm_cache_options 
         options[i].size_max = draw_cache_size(rng);
         options[i].save_period_ns = rng_one_in(rng, 8) ? 0 : 1000000;
     }
+    options[LSM_CACHE_KEY].save_period_ns = 0;
 }
 
 /* `has_counters` only selects the cache for a table's data blocks, so any table can have it. */

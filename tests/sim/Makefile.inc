@@ -76,7 +76,6 @@ tests_sim_libcluster_la_SOURCES = \
 	node/cluster/blocks_port.c \
 	node/core/changes_port.c \
 	node/cluster/fence_port.c \
-	node/cluster/log_history.c \
 	node/cluster/owned_ranges.c \
 	node/core/stale_data.c \
 	tests/sim/cluster_addresses.c \

@@ -19,7 +19,6 @@
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"
 #include "node/cluster/fence_port.h"
-#include "node/cluster/log_history.h"
 #include "node/core/core.h"
 #include "replication/replication.h"
 #include "ring/members.h"
@@ -434,8 +433,6 @@ static int open_process(struct cluster_node *node, struct base_err *err)
         rc = cat_schema_load(node->catalog, &initial.schema, err);
         if (rc == BASE_OK)
             rc = read_ring(node, initial.schema->epoch, &initial.ring, err);
-        if (rc == BASE_OK)
-            rc = nodei_log_history_load(node->catalog, initial.ring, err);
         if (rc == BASE_OK)
             rc = read_acceptor(node, &acceptor, err);
         if (rc == BASE_OK &&

@@ -210,6 +210,12 @@ END_TEST
 START_TEST(test_nothing_is_saved_needlessly)
 {
     store_tables_close(&w, UINT64_MAX);
+    ck_ok(lsmi_saved_keys_write(w.s.options.fs, "store/KEY_CACHE", BASE_SLICE_LIT("of 0.3.0"),
+                                &w.s.err),
+          w.s.err);
+    open_store();
+    read_all(LSM_CACHE_KEY);
+    store_tables_close(&w, UINT64_MAX);
     w.s.options.read_only = true;
     open_store();
     use_cache(LSM_CACHE_ROW);
@@ -270,10 +276,10 @@ int main(void)
     tcase_add_test(tc, test_tables_opt_out);
     tcase_add_test(tc, test_rows_follow_writes_and_flushes);
     tcase_add_test(tc, test_cached_row_does_not_block);
-    tcase_add_loop_test(tc, test_warm_after_restart, 0, LSM_CACHE_COUNT);
+    tcase_add_loop_test(tc, test_warm_after_restart, LSM_CACHE_ROW, LSM_CACHE_COUNT);
     tcase_add_test(tc, test_periodic_save_survives_a_kill);
     tcase_add_test(tc, test_nothing_is_saved_needlessly);
-    tcase_add_loop_test(tc, test_wrong_keys_are_ignored, 0, LSM_CACHE_COUNT);
+    tcase_add_loop_test(tc, test_wrong_keys_are_ignored, LSM_CACHE_ROW, LSM_CACHE_COUNT);
     suite_add_tcase(suite, tc);
     return ck_main(suite);
 }

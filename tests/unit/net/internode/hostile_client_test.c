@@ -349,11 +349,11 @@ START_TEST(hellos_of_other_versions)
     static const struct {
         struct base_versions versions;
         unsigned status, agreed;
-    } hellos[] = {{{1, 1}, 200, 1}, {{1, 9}, 200, 3}, {{3, 4}, 200, 3},
-                  {{2, 2}, 200, 2}, {{4, 9}, 400, 0}, {{0, 0}, 400, 0}};
+    } hellos[] = {{{1, 1}, 200, 1}, {{1, 9}, 200, 4}, {{4, 5}, 200, 4},
+                  {{2, 2}, 200, 2}, {{5, 9}, 400, 0}, {{0, 0}, 400, 0}};
     struct net_internode_config other = client;
     struct base_err err = {0};
-    b.config.versions = (struct base_versions){1, 3};
+    b.config.versions = (struct base_versions){1, 4};
     reopen();
     for (size_t i = 0; i < BASE_COUNT(hellos); i++) {
         struct neti_hello h = {0};
@@ -373,6 +373,8 @@ START_TEST(hellos_of_other_versions)
             ck_assert_int_eq(base_buf_put_u8(&response_body, 0), BASE_OK);
             ck_assert_msg(strstr((char *)response_body.data, "upgrade"), "%s",
                           (char *)response_body.data);
+            ck_assert_int_eq(strstr((char *)response_body.data, BASE_UPGRADE_REMEDY) != NULL,
+                             other.versions.greatest < BASE_VERSION_LEAST);
         }
     }
 }

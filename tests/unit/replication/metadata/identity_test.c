@@ -101,7 +101,7 @@ static void move_to(size_t node, size_t last_byte)
 /* With _i == 1 the nodes are upgraded at the same time. */
 START_TEST(all_nodes_move)
 {
-    begin_with(7, 1000, _i ? 2 : BASE_VERSION_GREATEST);
+    begin_with(7, 1000, _i ? BASE_VERSION_LEAST : BASE_VERSION_GREATEST);
     stop_range(0, 7);
     for (size_t i = 0; i < 7; i++) {
         move_to(i, 100 + i);
@@ -382,19 +382,6 @@ START_TEST(a_fork_is_detected_after_an_upgrade)
 }
 END_TEST
 
-START_TEST(a_fork_is_detected_during_an_upgrade)
-{
-    begin_with(3, 1000, 2);
-    fork_logs(1, 1);
-    for (size_t i = 0; i < 3; i++)
-        NODE(i)->versions = BASE_VERSIONS;
-    start_range(0, 2);
-    log_start(2);
-    expect_node_2_rejected();
-    log_world_end();
-}
-END_TEST
-
 static void quorum_recovery_done(struct repl_quorum_recovery *quorum_recovery)
 {
     free(quorum_recovery->lost);
@@ -485,7 +472,6 @@ int main(void)
     tcase_add_loop_test(t, an_unreachable_node_takes_no_ranges, 0, 2);
     tcase_add_loop_test(t, the_minority_of_a_fork_stops, 0, 6);
     tcase_add_test(t, a_fork_is_detected_after_an_upgrade);
-    tcase_add_test(t, a_fork_is_detected_during_an_upgrade);
     tcase_add_test(t, a_fork_is_detected_after_a_quorum_recovery);
     tcase_add_test(t, neither_side_serves_until_the_majority_is_known);
     tcase_add_loop_test(t, a_log_that_is_only_longer_is_followed, 0, 2);

@@ -77,118 +77,27 @@ START_TEST(rolling_upgrade_enables_features_last)
 }
 END_TEST
 
-static int make_transactional(size_t node)
-{
-    struct model_table *table = make_table(&lw.arena, "lab", "accounts", "p k int; r v text");
-    table->options.transactional = true;
-    struct model_change what = make_create_table(repl_schema(lw.w.nodes[node].repl), table);
-    struct log_change *c = log_change(node, &what);
-    log_run_until_done(c);
-    return c->change.outcome.rc;
-}
-
-/* Creates a view of lab.t whose WHERE clause restricts c, and `extra_column_count` after it, by IN
- * (). */
-static int make_view(size_t node, const char *name, uint32_t extra_column_count)
-{
-    const struct model_schema *schema = repl_schema(lw.w.nodes[node].repl);
-    const struct model_table *base =
-        model_schema_table(schema, BASE_SLICE_LIT("lab"), BASE_SLICE_LIT("t"));
-    struct model_table *table = make_table(&lw.arena, "lab", name, "p k int; c c int; c d int");
-    const struct model_view_condition condition = {.column = base->columns[1].id,
-                                                   .extra_column_count = extra_column_count,
-                                                   .test = MODEL_VIEW_IN};
-    const struct model_view view = {
-        .table_id = base->id, .conditions = &condition, .condition_count = 1};
-    table->view = &view;
-    struct model_change what = make_create_table(schema, table);
-    struct log_change *c = log_change(node, &what);
-    log_run_until_done(c);
-    return c->change.outcome.rc;
-}
-
-/* Starts three members, of which member 0 supports versions up to `greatest`, and creates lab. */
-static void begin_with_old_member(uint8_t greatest)
+/* A node does not join while a member is below the oldest supported version. It joins when that
+ * member has been upgraded, and replays the older entries. */
+START_TEST(joining_waits_for_an_unsupported_member)
 {
     struct cluster_options o;
     cluster_options_init(&o);
     o.nodes = 3;
     o.seeds = 1;
+    o.late = 1;
     log_world_begin(&o, false);
-    for (size_t i = 0; i < 3; i++) {
-        lw.w.nodes[i].versions = i ? first : (struct base_versions){1, greatest};
+    lw.w.nodes[0].versions = lw.w.nodes[1].versions = (struct base_versions){1, 2};
+    cluster_world_form(&lw.w);
+    lw.w.nodes[0].versions.greatest = BASE_VERSION_LEAST;
+    for (size_t i = 0; i < 3; i++)
         log_start(i);
-    }
-    log_run_until_all_serve(5 * CLUSTER_S);
-    log_run_until_even(5 * CLUSTER_S);
-    log_run_until_done(log_create(1, "lab"));
-}
-
-static int make_table_with_index_options(size_t node)
-{
-    struct model_table *table = make_table(&lw.arena, "lab", "t", "p k int; r v text");
-    const struct model_index index = {.id = 1,
-                                      .name = BASE_SLICE_LIT("i"),
-                                      .column = table->columns[1].id,
-                                      .index_class = BASE_SLICE_LIT("sai"),
-                                      .named_options = 1};
-    table->indexes = &index;
-    table->index_count = 1;
-    table->next_index_id = 2;
-    struct model_change what = make_create_table(repl_schema(lw.w.nodes[node].repl), table);
-    struct log_change *c = log_change(node, &what);
-    log_run_until_done(c);
-    return c->change.outcome.rc;
-}
-
-/* A member of version 3 cannot decode the options of an index. */
-START_TEST(index_options_wait)
-{
-    begin_with_old_member(3);
-    ck_assert_int_eq(make_table_with_index_options(1), BASE_E_INVALID);
-    restart_as(0, first);
-    ck_assert_int_eq(make_table_with_index_options(1), BASE_OK);
-    log_world_end();
-}
-END_TEST
-
-/* A member of version 2 has views, but cannot decode a multi-column relation. */
-START_TEST(multi_column_view_conditions_wait)
-{
-    begin_with_old_member(2);
-    struct model_change what =
-        make_create_table(repl_schema(lw.w.nodes[1].repl),
-                          make_table(&lw.arena, "lab", "t", "p k int; c c int; c d int"));
-    log_run_until_done(log_change(1, &what));
-    ck_assert_int_eq(make_view(1, "one_column", 0), BASE_OK);
-    ck_assert_int_eq(make_view(1, "two_columns", 1), BASE_E_INVALID);
-    restart_as(0, first);
-    ck_assert_int_eq(make_view(1, "two_columns", 1), BASE_OK);
-    log_world_end();
-}
-END_TEST
-
-/* Transactional tables need all members upgraded, because an older one would treat them as ordinary
- * tables. */
-START_TEST(transactional_tables_wait)
-{
-    static const struct base_versions oldest = {1, 1};
-    struct cluster_options o;
-    cluster_options_init(&o);
-    o.nodes = 3;
-    o.seeds = 1;
-    log_world_begin(&o, false);
-    for (size_t i = 0; i < 3; i++) {
-        lw.w.nodes[i].versions = i ? first : oldest;
-        log_start(i);
-    }
-    log_run_until_all_serve(5 * CLUSTER_S);
-    log_run_until_even(5 * CLUSTER_S);
-    struct log_change *c = log_create(1, "lab");
-    log_run_until_done(c);
-    ck_assert_int_eq(make_transactional(1), BASE_E_INVALID);
-    restart_as(0, first);
-    ck_assert_int_eq(make_transactional(1), BASE_OK);
+    cluster_run(&lw.w, 10 * CLUSTER_S);
+    const char *text = repl_stage_text(lw.w.nodes[2].repl);
+    ck_assert_msg(strstr(text, "release 0.3.0") && strstr(text, lw.w.nodes[1].address), "%s", text);
+    ck_assert_uint_eq(repl_ring(lw.w.nodes[0].repl)->member_count, 2);
+    restart_as(1, first);
+    ck_assert_int_eq(repl_stage(lw.w.nodes[2].repl), REPL_MEMBER);
     log_world_end();
 }
 END_TEST
@@ -248,9 +157,7 @@ int main(void)
     TCase *tc = tcase_create("versions");
     tcase_set_timeout(tc, 60);
     tcase_add_test(tc, rolling_upgrade_enables_features_last);
-    tcase_add_test(tc, transactional_tables_wait);
-    tcase_add_test(tc, index_options_wait);
-    tcase_add_test(tc, multi_column_view_conditions_wait);
+    tcase_add_test(tc, joining_waits_for_an_unsupported_member);
     tcase_add_test(tc, rollback_works_until_all_are_upgraded);
     tcase_add_test(tc, joining_nodes_need_a_compatible_version);
     suite_add_tcase(s, tc);

@@ -14,18 +14,6 @@ static struct rw_world world;
 static const struct rw_options three = {.nodes = 3, .rf = 3, .speculative_retry = "NONE"};
 static const uint32_t column_a[] = {4};
 
-static void start_cluster(const struct rw_options *options, uint64_t seed, unsigned version)
-{
-    rw_init(&world, options, seed);
-    for (size_t i = 0; i < world.count; i++)
-        world.nodes[i].repl->version = version;
-}
-
-static unsigned projection_version(void)
-{
-    return repl_features[REPL_FEATURE_PROJECTED_PAGES].version;
-}
-
 /* Returns a command that reads column a of partition 0, or of all partitions. */
 static struct model_read select_a(bool is_range)
 {
@@ -38,7 +26,7 @@ static struct model_read select_a(bool is_range)
 START_TEST(other_values_are_omitted_and_rows_stay_live)
 {
     struct rw_result r;
-    start_cluster(&three, 1, projection_version());
+    rw_init(&world, &three, 1);
     rw_put_row(&world, 7, 0, 0, "live@3 4=a@3 5=b@3");
     rw_put_row(&world, 7, 0, 1, "5=b@3");
     rw_put_row(&world, 7, 0, 2, "live@3 4=a@3 5=b@4");
@@ -50,27 +38,14 @@ START_TEST(other_values_are_omitted_and_rows_stay_live)
 }
 END_TEST
 
-START_TEST(older_clusters_send_all_columns)
+START_TEST(blocks_need_one_response)
 {
-    struct rw_result r;
-    start_cluster(&three, 1, projection_version() - 1);
-    rw_put_row(&world, 7, 0, 0, "live@3 4=a@3 5=b@3");
-    const struct model_read cmd = select_a(false);
-    rw_read(&world, 0, &cmd, BASE_CL_ALL, 100, &r);
-    rw_expect_text(&r, "0/a [] live@3 4=a@3 5=b@3\n");
-    rw_fini(&world);
-}
-END_TEST
-
-START_TEST(blocks_need_one_response_and_the_feature)
-{
-    const bool is_old = _i == 1;
-    start_cluster(&three, 1, repl_features[REPL_FEATURE_BLOCK_PAGES].version - is_old);
+    rw_init(&world, &three, 1);
     struct repli_fetch fetch = {
         .repl = world.nodes[0].repl,
         .request = {.cmd = rw_command(&world, 0), .limits = MODEL_PAGE_LIMITS_NONE},
         .table = world.table,
-        .required = _i == 2 ? 2 : 1};
+        .required = _i ? 2 : 1};
     fetch.request.cmd.takes_batches = true;
     repli_choose_page_form(&fetch, 1);
     ck_assert_int_eq(fetch.request.blocks,
@@ -86,7 +61,7 @@ START_TEST(read_repair_writes_complete_rows)
     struct rw_result r;
     struct base_buf text;
     base_buf_init(&text, 1 << 16);
-    start_cluster(&three, 2, projection_version());
+    rw_init(&world, &three, 2);
     rw_put_row(&world, 7, 0, 0, "live@3 4=a@3 5=old@3");
     rw_put_row(&world, _i / 2 ? 7 : 1, 0, 0, "5=new@4");
     rw_put_row(&world, _i / 2 ? 1 : 7, 0, 1, "live@3 4=a@3 5=b@3");
@@ -149,7 +124,7 @@ START_TEST(random_reads_match_the_complete_rows)
         const struct model_filter filter = {.column = 3 + below(&rng, 3),
                                             .operand = values[below(&rng, 3)]};
         struct rw_result r;
-        start_cluster(&options, rng_u64(&rng), projection_version());
+        rw_init(&world, &options, rng_u64(&rng));
         write_random_mutations(&rng, below(&rng, 2));
         struct model_read cmd =
             rw_command(&world, below(&rng, 2) ? below(&rng, LIB_PARTITIONS) : LIB_PARTITIONS);
@@ -256,8 +231,7 @@ int main(void)
     TCase *tc = tcase_create("all");
     tcase_set_timeout(tc, 300);
     tcase_add_loop_test(tc, other_values_are_omitted_and_rows_stay_live, 0, 4);
-    tcase_add_test(tc, older_clusters_send_all_columns);
-    tcase_add_loop_test(tc, blocks_need_one_response_and_the_feature, 0, 3);
+    tcase_add_loop_test(tc, blocks_need_one_response, 0, 2);
     tcase_add_loop_test(tc, read_repair_writes_complete_rows, 0, 4);
     tcase_add_test(tc, random_reads_match_the_complete_rows);
     tcase_add_test(tc, column_lists_are_validated);
