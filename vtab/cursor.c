@@ -275,7 +275,8 @@ static uint64_t read_limit(const struct vtabi_plan *plan, sqlite3_value **argv)
 static int push_down_filters(struct cursor *c, struct base_err *err)
 {
     const size_t count = c->plan.filter_count;
-    if (c->binding->table->index_count == 0)
+    /* With an index, a lookup could not tell an absent row from one that does not match. */
+    if (c->binding->table->index_count == 0 || (c->notes_values && vtabi_cursor_looks_up_rows(c)))
         return BASE_OK;
     c->cmd.filters = c->index_filters = sqlite3_malloc64(2 * count * sizeof *c->index_filters);
     if (!c->index_filters ||

@@ -283,7 +283,8 @@ int node_insert_if_absent(struct node_session *session, const struct base_table 
 static int report_race(struct base_err *err)
 {
     return base_err_set(err, BASE_E_CONFLICT,
-                        "another connection inserted or changed one of the rows first; nothing was "
+                        "another connection inserted or changed one of the rows first, or it has "
+                        "expired or was read from a view that lagged; nothing was "
                         "written: run the statement or the transaction again");
 }
 
