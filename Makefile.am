@@ -11,7 +11,6 @@ bin_PROGRAMS =
 noinst_PROGRAMS =
 check_PROGRAMS =
 dist_check_SCRIPTS =
-check_LTLIBRARIES =
 # The longest tests come first, so that no CPU is idle at the end.
 TESTS = tests/sim/cluster_sim
 XFAIL_TESTS =
@@ -24,9 +23,6 @@ DISTCLEANFILES =
 dist_man1_MANS =
 # `./runtests` runs slow_tests in addition to those of `make check`, and `./runtests extended` runs extended_tests.
 slow_tests =
-extended_tests =
-sanitized_tests_more =
-threaded_tests_more =
 SUFFIXES =
 noinst_HEADERS =
 
@@ -69,7 +65,7 @@ endif
 process_tests = $(filter tests/authorization/% tests/proc/% tests/upgrade/%,$(filter $(TESTS) $(slow_tests),$(dist_check_SCRIPTS)))
 unit_tests = $(filter-out $(process_tests),$(TESTS) $(filter-out $(TESTS),$(slow_tests)))
 # `./runtests extended` repeats all unit tests under ASan and UBSan, and the threaded ones under TSan.
-sanitized_tests = $(filter-out $(dist_check_SCRIPTS) %.sh,$(filter tests/unit/% tests/fuzz/%,$(TESTS))) $(sanitized_tests_more)
-threaded_tests = $(threaded_tests_more)
-print-TESTS print-unit_tests print-process_tests print-extended_tests print-sanitized_tests print-threaded_tests:
-	@echo $($(@:print-%=%))
+sanitized_tests = $(filter tests/unit/% tests/fuzz/%,$(c_tests) $(slow_c_tests)) $(sanitized_tests_more)
+all_tests = $(sort $(TESTS) $(slow_tests) $(extended_tests))
+print-%:
+	@echo $($*)

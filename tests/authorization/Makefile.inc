@@ -1,6 +1,8 @@
 # tests/authorization: permissions, compared with results recorded from Apache Cassandra
-dist_check_SCRIPTS += tests/authorization/leak_test tests/authorization/replay_test
-slow_tests += tests/authorization/leak_test tests/authorization/replay_test
+script_tests += tests/authorization/role_clients_test
+slow_script_tests += \
+	tests/authorization/leak_test \
+	tests/authorization/replay_test
 EXTRA_DIST += \
 	tests/authorization/README.md \
 	tests/authorization/clients.py \
@@ -9,8 +11,4 @@ EXTRA_DIST += \
 	tests/authorization/record \
 	tests/authorization/recording.py \
 	tests/authorization/scenarios.txt \
-	tests/authorization/ways.py \
-	tests/proc/native.py
-
-dist_check_SCRIPTS += tests/authorization/role_clients_test
-TESTS += tests/authorization/role_clients_test
+	tests/authorization/ways.py

@@ -1,7 +1,4 @@
-/* Disables checksums in fuzz targets that link this file with the CHECKSUM_OFF flags. Every
- * checksum, on both reads and writes, is the same constant (not 0, which sometimes means "none").
- * Mutated inputs therefore reach the code behind the checksums, as the output of a hostile or buggy
- * writer would. */
+/* Defines the wrappers that checksum_off.h requests. */
 #include "base/checksum.h"
 
 uint64_t __wrap_base_checksum(const void *data, size_t len);

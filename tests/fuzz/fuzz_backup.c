@@ -5,6 +5,7 @@
 
 #include "backup/repository/backup_private.h"
 #include "model/schema/schema.h"
+#include "tests/fuzz/checksum_off.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -2,6 +2,7 @@
  * and as one copy of a state file followed by a segment. A log that opens must return changes in
  * order or report corruption. It must also accept a trim and an append, and return that change. */
 #include "lsm/cdc/log.h"
+#include "tests/fuzz/checksum_off.h"
 #include "tests/fuzz/fuzz_lib.h"
 
 static int check_change(void *ctx, const struct lsm_change *change)

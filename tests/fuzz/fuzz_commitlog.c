@@ -5,6 +5,7 @@
 
 #include <math.h>
 
+#include "tests/fuzz/checksum_off.h"
 #include "tests/fuzz/fuzz_inspect.h"
 #include "tests/lib/sim_random.h"
 

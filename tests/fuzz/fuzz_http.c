@@ -4,6 +4,8 @@
 #include "tests/fuzz/fuzz_internode.h"
 
 #include "net/internode/internode_private.h"
+#include "tests/fuzz/checksum_off.h"
+#include "tests/fuzz/mac_off.h"
 
 static void fuzz_hello(struct base_slice bytes)
 {

@@ -2,6 +2,7 @@
  * and still contain it after reopening. */
 #include "base/fs.h"
 #include "lsm/manifest/manifest.h"
+#include "tests/fuzz/checksum_off.h"
 #include "tests/fuzz/fuzz_inspect.h"
 #include "tests/lib/sim_random.h"
 

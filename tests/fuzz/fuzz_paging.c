@@ -8,6 +8,7 @@
 #include "cql/cql.h"
 #include "cql/exec.h"
 #include "cql/select/select_private.h"
+#include "tests/fuzz/checksum_off.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

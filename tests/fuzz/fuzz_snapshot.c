@@ -2,6 +2,7 @@
  * serves as both. The seeds are real files with the checksum of checksum_off.c. */
 #include "backup/local/snapshot_files.h"
 #include "base/json.h"
+#include "tests/fuzz/checksum_off.h"
 #include "tests/fuzz/fuzz_lib.h"
 
 static void walk_files(struct base_slice files)

@@ -6,6 +6,7 @@
 #include "lsm/sstable/sstable.h"
 #include "model/row/read.h"
 #include "model/row/row.h"
+#include "tests/fuzz/checksum_off.h"
 #include "tests/fuzz/fuzz_inspect.h"
 
 static const struct model_range everything = {{NULL, 0}, {NULL, 0}};

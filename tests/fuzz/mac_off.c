@@ -1,6 +1,4 @@
-/* Makes every MAC verify in fuzz targets that link this file with the MAC_OFF flags. Mutated inputs
- * therefore reach the code behind the MAC check, as the output of a buggy peer with the key
- * would. */
+/* Defines the wrappers that mac_off.h requests. */
 #include <stddef.h>
 
 int __wrap_gnutls_memcmp(const void *a, const void *b, size_t len);

@@ -1,7 +1,8 @@
-/* Runs a fuzz target without a fuzzer, on every file of its corpus (CORPUS_DIR) and on
+/* Runs the fuzz target fuzz_NAME without a fuzzer, on every file in tests/fuzz/corpus/NAME and on
  * deterministic mutations of each. It is part of `make check`, which keeps the targets and corpora
  * working. */
 #include <dirent.h>
+#include <errno.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -49,21 +50,28 @@ static void replay(const char *path)
 
 int main(void)
 {
-    DIR *dir = opendir(CORPUS_DIR);
+    char corpus[2048];
+    const char *separator = strchr(program_invocation_short_name, '_');
+    if (!separator) {
+        fputs("the program must be named fuzz_NAME\n", stderr);
+        return 1;
+    }
+    snprintf(corpus, sizeof corpus, "%s/tests/fuzz/corpus/%s", SRCDIR, separator + 1);
+    DIR *dir = opendir(corpus);
     int files = 0;
     if (!dir) {
-        perror(CORPUS_DIR);
+        perror(corpus);
         return 1;
     }
     for (struct dirent *entry; (entry = readdir(dir));) {
         char path[4096];
         if (entry->d_name[0] == '.')
             continue;
-        snprintf(path, sizeof path, "%s/%s", CORPUS_DIR, entry->d_name);
+        snprintf(path, sizeof path, "%s/%s", corpus, entry->d_name);
         replay(path);
         files++;
     }
     closedir(dir);
-    printf("%s: %d files\n", CORPUS_DIR, files);
+    printf("%s: %d files\n", corpus, files);
     return files > 0 ? 0 : 1;
 }

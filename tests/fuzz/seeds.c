@@ -20,7 +20,9 @@
 #include "model/type/key.h"
 #include "net/internode/internode_private.h"
 #include "ring/members.h"
+#include "tests/fuzz/checksum_off.h"
 #include "tests/fuzz/fuzz_internode.h"
+#include "tests/lib/ck.h"
 #include "tests/lib/sim_fs.h"
 #include "tests/lib/sim_random.h"
 #include "tests/unit/lsm/sstable/sst_lib.h"
@@ -43,7 +45,7 @@ static void sstables(const char *folder)
 {
     static const struct {
         const char *name;
-        struct sim_model_shape shape;
+        struct sst_model_shape shape;
         int compressor;
         uint32_t block_size;
     } seeds[] = {
@@ -106,15 +108,15 @@ static void sstables(const char *folder)
         struct sim_fs *disk = sim_fs_new(1);
         struct model model;
         struct rng rng = rng_seeded(i + 1);
-        sim_model_make(&model, &rng, &seeds[i].shape);
+        sst_model_make(&model, &rng, &seeds[i].shape);
         struct lsmi_sst_params params = test_params(sim_fs_port(disk), "t.sst");
         params.compressor = seeds[i].compressor;
         params.block_size = seeds[i].block_size;
         params.columnar =
             seeds[i].shape.has_typed_values ? MODEL_COLUMNAR_ALWAYS : MODEL_COLUMNAR_NEVER;
-        sim_model_write(&model, &params, NULL);
+        sst_model_write(&model, &params, NULL);
         save(folder, seeds[i].name, (struct base_slice){0}, sim_fs_bytes(disk, "t.sst"));
-        sim_model_free(&model);
+        sst_model_free(&model);
         sim_fs_free(disk);
     }
 }
@@ -123,26 +125,26 @@ static void columnar_blocks(const char *folder)
 {
     static const struct {
         const char *name;
-        struct sim_model_shape shape;
+        struct sst_model_shape shape;
     } seeds[] = {
         {"columnar/one_row", {.items_max = 1, .value_max = 8}},
         {"columnar/plain", {.items_max = 12, .value_max = 8, .components = 2}},
         {"columnar/typed", {.items_max = 24, .components = 1, .has_typed_values = true}},
     };
     for (size_t i = 0; i < BASE_COUNT(seeds); i++) {
-        struct sim_model_shape shape = seeds[i].shape;
+        struct sst_model_shape shape = seeds[i].shape;
         struct rng rng = rng_seeded(i + 1);
         struct model model;
         struct base_buf block;
         shape.partitions = 1;
         shape.wide_first = true;
-        sim_model_make(&model, &rng, &shape);
+        sst_model_make(&model, &rng, &shape);
         base_buf_init(&block, 1 << 20);
         ck_assert(!model_columnar_build(model.partitions->items, model.partitions->item_count,
                                         SIZE_MAX, &block));
         save(folder, seeds[i].name, (struct base_slice){0}, base_buf_view(&block));
         base_buf_fini(&block);
-        sim_model_free(&model);
+        sst_model_free(&model);
     }
 }
 
@@ -546,8 +548,8 @@ static void paging(void)
         base_buf_fini(all[i]);
 }
 
-START_TEST(
-    write_all) /* A test case only because sst_lib uses Check's assertions, which need one. */
+/* A test case only because sst_lib uses Check's assertions, which need one. */
+TEST(write_all)
 {
     struct sim_random random;
     sim_random_init(&random, 1);
@@ -563,7 +565,6 @@ START_TEST(
     paging();
     sim_random_fini(&random);
 }
-END_TEST
 
 int main(int argc, char **argv)
 {
@@ -572,9 +573,5 @@ int main(int argc, char **argv)
         return 2;
     }
     corpus = argv[1];
-    Suite *suite = suite_create("seeds");
-    TCase *tc = tcase_create("seeds");
-    tcase_add_test(tc, write_all);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
+    return ck_main(NULL);
 }

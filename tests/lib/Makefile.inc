@@ -1,13 +1,20 @@
-# tests/lib: simulated implementations of the ports, and helpers. Link with tests/lib/libsim.la.
-check_LTLIBRARIES += tests/lib/libsim.la
-tests_lib_libsim_la_SOURCES = \
+# tests/lib: simulated implementations of the ports, and other helpers.
+test_helpers += \
+	tests/lib/alloc_fault.c \
+	tests/lib/alloc_fault.h \
 	tests/lib/bank.c \
 	tests/lib/bank.h \
+	tests/lib/ck.c \
 	tests/lib/ck.h \
+	tests/lib/ck_main.c \
 	tests/lib/columnar_census.c \
 	tests/lib/columnar_census.h \
 	tests/lib/draw_caches.h \
 	tests/lib/draw_strategy.h \
+	tests/lib/make_table.c \
+	tests/lib/make_table.h \
+	tests/lib/mem_catalog.c \
+	tests/lib/mem_catalog.h \
 	tests/lib/registers.c \
 	tests/lib/registers.h \
 	tests/lib/rng.h \
@@ -26,22 +33,7 @@ tests_lib_libsim_la_SOURCES = \
 	tests/lib/trace.h \
 	tests/lib/typed_values.h \
 	tests/lib/view_lib.c \
-	tests/lib/view_lib.h
-tests_lib_libsim_la_LIBADD = libmodel.la libbase.la
-WRAP_COLUMNAR = -Wl,--wrap=model_columnar_parse
-# A program that fails its k-th allocation adds tests/lib/liballoc_fault.la and these flags.
-check_LTLIBRARIES += tests/lib/liballoc_fault.la
-tests_lib_liballoc_fault_la_SOURCES = \
-	tests/lib/alloc_fault.c \
-	tests/lib/alloc_fault.h
-WRAP_ALLOC = -Wl,--wrap=malloc -Wl,--wrap=calloc -Wl,--wrap=realloc \
-	-Wl,--wrap=aligned_alloc -Wl,--wrap=posix_memalign -Wl,--wrap=strdup
-# Test fixtures: tables and schemas built from one line of text, and an in-memory catalog.
-check_LTLIBRARIES += tests/lib/libfixture.la
-tests_lib_libfixture_la_SOURCES = \
-	tests/lib/make_table.c \
-	tests/lib/make_table.h \
-	tests/lib/mem_catalog.c \
-	tests/lib/mem_catalog.h
-tests_lib_libfixture_la_LIBADD = libcatalog.la libmodel.la libbase.la
-EXTRA_DIST += tests/lib/console.py
+	tests/lib/view_lib.h \
+	tests/lib/wrap.h
+script_tests += tests/lib/symbols_test
+EXTRA_DIST += tests/lib/console.py tests/lib/link

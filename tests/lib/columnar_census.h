@@ -1,9 +1,13 @@
 /* Records what the columnar blocks that a test program has read contained, so that the program can
- * fail if it did not cover a part of the format. Link with $(WRAP_COLUMNAR). */
+ * fail if it did not cover a part of the format. Including this file turns the census on. */
 #ifndef TESTS_LIB_COLUMNAR_CENSUS_H
 #define TESTS_LIB_COLUMNAR_CENSUS_H
 
 #include <stdbool.h>
+
+#include "tests/lib/wrap.h"
+
+TEST_WRAP(model_columnar_parse);
 
 enum census_trait {
     /* Encodings of the values of a column, in the order of enum model_strings_encoding. */

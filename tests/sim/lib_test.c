@@ -25,7 +25,9 @@ static bool exists(struct sim_fs *fs, const char *path)
     return sim_fs_bytes(fs, path).data != NULL;
 }
 
-START_TEST(files_read_what_was_written)
+TEST_GROUP(.name = "disk");
+
+TEST(files_read_what_was_written)
 {
     struct sim_fs *sim = sim_fs_new(1);
     struct base_fs *fs = sim_fs_port(sim);
@@ -62,11 +64,10 @@ START_TEST(files_read_what_was_written)
     ck_assert_uint_eq(sim_fs_used_bytes(sim), 0);
     sim_fs_free(sim);
 }
-END_TEST
 
 /* After a crash, synced bytes always survive, and unsynced bytes sometimes survive in whole
  * sectors. A file's name is guaranteed to survive only after sync_dir. */
-START_TEST(crashes_keep_exactly_what_is_promised)
+TEST(crashes_keep_exactly_what_is_promised)
 {
     int named = 0, whole = 0, none = 0, torn = 0;
     for (uint64_t seed = 0; seed < 400; seed++) {
@@ -105,9 +106,8 @@ START_TEST(crashes_keep_exactly_what_is_promised)
     ck_assert_int_gt(none, 10);
     ck_assert_int_gt(torn, 5);
 }
-END_TEST
 
-START_TEST(rename_is_atomic_and_durable_only_after_sync_dir)
+TEST(rename_is_atomic_and_durable_only_after_sync_dir)
 {
     int olds = 0, news = 0;
     for (uint64_t seed = 0; seed < 200; seed++) {
@@ -138,9 +138,8 @@ START_TEST(rename_is_atomic_and_durable_only_after_sync_dir)
     ck_assert_int_gt(olds, 20);
     ck_assert_int_gt(news, 120);
 }
-END_TEST
 
-START_TEST(failed_sync_may_lose_data)
+TEST(failed_sync_may_lose_data)
 {
     /* After a failed fsync, the bytes may be lost even if a second fsync succeeds. */
     int lost = 0;
@@ -162,9 +161,8 @@ START_TEST(failed_sync_may_lose_data)
     ck_assert_int_gt(lost, 10);
     ck_assert_int_lt(lost, 60);
 }
-END_TEST
 
-START_TEST(faults_fire_at_the_kth_operation)
+TEST(faults_fire_at_the_kth_operation)
 {
     struct sim_fs *sim = sim_fs_new(7);
     struct base_fs *fs = sim_fs_port(sim);
@@ -189,9 +187,8 @@ START_TEST(faults_fire_at_the_kth_operation)
     base_file_close(f);
     sim_fs_free(sim);
 }
-END_TEST
 
-START_TEST(a_kill_loses_nothing)
+TEST(a_kill_loses_nothing)
 {
     struct sim_fs *sim = sim_fs_new(3);
     struct base_file *f = open_rw(sim_fs_port(sim), "a");
@@ -202,9 +199,8 @@ START_TEST(a_kill_loses_nothing)
     ck_assert_mem_eq(sim_fs_bytes(sim, "a").data, "abc", 3);
     sim_fs_free(sim);
 }
-END_TEST
 
-START_TEST(space_runs_out_and_comes_back)
+TEST(space_runs_out_and_comes_back)
 {
     struct sim_fs *sim = sim_fs_new(5);
     struct base_fs *fs = sim_fs_port(sim);
@@ -222,9 +218,8 @@ START_TEST(space_runs_out_and_comes_back)
     base_file_close(g);
     sim_fs_free(sim);
 }
-END_TEST
 
-START_TEST(bit_flip_in_clone_spares_original)
+TEST(bit_flip_in_clone_spares_original)
 {
     struct sim_fs *sim = sim_fs_new(5);
     struct base_file *f = open_rw(sim_fs_port(sim), "a");
@@ -240,7 +235,8 @@ START_TEST(bit_flip_in_clone_spares_original)
     sim_fs_free(copy);
     sim_fs_free(sim);
 }
-END_TEST
+
+TEST_GROUP(.name = "executor");
 
 /* Executor. */
 
@@ -295,14 +291,13 @@ static uint64_t run_jobs(uint64_t seed)
     return trace.hash;
 }
 
-START_TEST(seed_determines_executor_order)
+TEST(seed_determines_executor_order)
 {
     ck_assert(run_jobs(1) == run_jobs(1));
     ck_assert(run_jobs(1) != run_jobs(2));
 }
-END_TEST
 
-START_TEST(waiting_moves_time_when_idle)
+TEST(waiting_moves_time_when_idle)
 {
     struct sim_clock clock;
     struct sim_executor ex;
@@ -319,9 +314,8 @@ START_TEST(waiting_moves_time_when_idle)
     ck_assert_int_eq(base_clock_wall(&clock.base).us, wall + 5);
     ck_assert_uint_eq(base_clock_mono(&clock.base).ns, 1000005000u);
 }
-END_TEST
 
-START_TEST(seed_determines_random_numbers)
+TEST(seed_determines_random_numbers)
 {
     struct sim_random a, b;
     sim_random_init(&a, 9);
@@ -336,25 +330,4 @@ START_TEST(seed_determines_random_numbers)
         seen[rng_below(&r, 7)] = true;
     for (int i = 0; i < 7; i++)
         ck_assert(seen[i]);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("sim_lib");
-    TCase *disk = tcase_create("disk"), *rest = tcase_create("executor");
-    tcase_add_test(disk, files_read_what_was_written);
-    tcase_add_test(disk, crashes_keep_exactly_what_is_promised);
-    tcase_add_test(disk, rename_is_atomic_and_durable_only_after_sync_dir);
-    tcase_add_test(disk, failed_sync_may_lose_data);
-    tcase_add_test(disk, faults_fire_at_the_kth_operation);
-    tcase_add_test(disk, a_kill_loses_nothing);
-    tcase_add_test(disk, space_runs_out_and_comes_back);
-    tcase_add_test(disk, bit_flip_in_clone_spares_original);
-    tcase_add_test(rest, seed_determines_executor_order);
-    tcase_add_test(rest, waiting_moves_time_when_idle);
-    tcase_add_test(rest, seed_determines_random_numbers);
-    suite_add_tcase(suite, disk);
-    suite_add_tcase(suite, rest);
-    return ck_main(suite);
 }

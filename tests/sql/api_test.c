@@ -107,7 +107,9 @@ static void read_rest(sqlite3_stmt *scan, int from, int count)
     ck_assert_int_eq(sqlite3_step(scan), SQLITE_DONE);
 }
 
-START_TEST(test_cursor_survives_transactions)
+TEST_GROUP(.setup = set_up, .teardown = tear_down, .timeout_s = 60);
+
+TEST(test_cursor_survives_transactions)
 {
     sqlite3 *db = open_database();
     run(db, "BEGIN");
@@ -130,9 +132,8 @@ START_TEST(test_cursor_survives_transactions)
     ck_assert_int_eq(number(db, "SELECT count(*) FROM r WHERE a = 'x'"), 1001);
     ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
 }
-END_TEST
 
-START_TEST(test_cursor_survives_schema_changes)
+TEST(test_cursor_survives_schema_changes)
 {
     sqlite3 *db = open_database();
     sqlite3_stmt *scan = prepare(db, "SELECT c, v FROM r WHERE a = 'x'");
@@ -155,9 +156,8 @@ START_TEST(test_cursor_survives_schema_changes)
     sqlite3_finalize(scan);
     ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
 }
-END_TEST
 
-START_TEST(test_load_twice)
+TEST(test_load_twice)
 {
     sqlite3 *db = open_database();
     run(db, "BEGIN");
@@ -169,11 +169,10 @@ START_TEST(test_load_twice)
     ck_assert_int_eq(number(db, "SELECT count(*) FROM r WHERE a = 't'"), 1);
     ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
 }
-END_TEST
 
 /* Initialization with another SQLite's API table must fail, and must allocate the message through
  * that table. A stub table is enough for this. */
-START_TEST(test_second_sqlite_is_rejected)
+TEST(test_second_sqlite_is_rejected)
 {
     sqlite3 *db = open_database();
     void *library = dlopen(extension(), RTLD_NOW);
@@ -194,9 +193,8 @@ START_TEST(test_second_sqlite_is_rejected)
     ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
     dlclose(library);
 }
-END_TEST
 
-START_TEST(test_statement_runs_again)
+TEST(test_statement_runs_again)
 {
     sqlite3 *db = open_database();
     run(db, "INSERT INTO r VALUES ('other', 5, 'five')");
@@ -221,10 +219,9 @@ START_TEST(test_statement_runs_again)
     sqlite3_finalize(point);
     ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
 }
-END_TEST
 
 /* Tests many open cursors on one table, including several within one statement. */
-START_TEST(test_cursors_side_by_side)
+TEST(test_cursors_side_by_side)
 {
     sqlite3 *db = open_database();
     sqlite3_stmt *scans[8];
@@ -244,9 +241,8 @@ START_TEST(test_cursors_side_by_side)
                      998);
     ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
 }
-END_TEST
 
-START_TEST(test_close_with_open_statement)
+TEST(test_close_with_open_statement)
 {
     sqlite3 *db = open_database();
     sqlite3_stmt *scan = prepare(db, "SELECT c, v FROM r WHERE a = 'x'");
@@ -262,7 +258,6 @@ START_TEST(test_close_with_open_statement)
     ck_assert_int_eq(number(db, "SELECT count(*) FROM r WHERE a = 'x'"), 1000);
     ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
 }
-END_TEST
 
 static void *write_rows(void *arg)
 {
@@ -279,7 +274,7 @@ static void *write_rows(void *arg)
     return NULL;
 }
 
-START_TEST(test_concurrent_writers)
+TEST(test_concurrent_writers)
 {
     static char names[3][8] = {"t0", "t1", "t2"};
     pthread_t threads[3];
@@ -291,7 +286,6 @@ START_TEST(test_concurrent_writers)
     ck_assert_int_eq(number(db, "SELECT count(*) FROM r WHERE a IN ('t0', 't1', 't2')"), 300);
     ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
 }
-END_TEST
 
 /* SQL function that interrupts the connection. The test uses it in a filter that the extension
  * evaluates itself, so SQLite sees no row. Before 3.41, SQLite also has no call to check for an
@@ -305,7 +299,7 @@ static void interrupt_now(sqlite3_context *context, int argc, sqlite3_value **ar
     sqlite3_result_int(context, 0);
 }
 
-START_TEST(test_interrupt_in_a_scan)
+TEST(test_interrupt_in_a_scan)
 {
     sqlite3 *db = open_database();
     run(db, "WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 199999) "
@@ -329,24 +323,4 @@ START_TEST(test_interrupt_in_a_scan)
     ck_assert_msg(cut < whole / 2, "the scan went on: %ld of %ld", (long)cut, (long)whole);
     ck_assert_int_eq(number(db, "SELECT count(*) FROM r WHERE a = 'x'"), 1000);
     sqlite3_close(db);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("api");
-    TCase *tcase = tcase_create("api");
-    tcase_set_timeout(tcase, 60);
-    tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_add_test(tcase, test_cursor_survives_transactions);
-    tcase_add_test(tcase, test_cursor_survives_schema_changes);
-    tcase_add_test(tcase, test_load_twice);
-    tcase_add_test(tcase, test_second_sqlite_is_rejected);
-    tcase_add_test(tcase, test_statement_runs_again);
-    tcase_add_test(tcase, test_cursors_side_by_side);
-    tcase_add_test(tcase, test_close_with_open_statement);
-    tcase_add_test(tcase, test_concurrent_writers);
-    tcase_add_test(tcase, test_interrupt_in_a_scan);
-    suite_add_tcase(suite, tcase);
-    return ck_main(suite);
 }

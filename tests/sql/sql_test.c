@@ -321,7 +321,9 @@ static const char *case_folder(void)
     return folder;
 }
 
-START_TEST(test_output_matches_expected)
+TEST_GROUP(.timeout_s = 60);
+
+TEST_LOOP(test_output_matches_expected, 0, cases.gl_pathc)
 {
     const char *path = cases.gl_pathv[_i];
     char expected_path[1024];
@@ -340,7 +342,6 @@ START_TEST(test_output_matches_expected)
     free(got);
     free(expected);
 }
-END_TEST
 
 int main(int argc, char **argv)
 {
@@ -358,12 +359,7 @@ int main(int argc, char **argv)
         return 1;
     }
     in_check = true;
-    Suite *suite = suite_create("sql");
-    TCase *tcase = tcase_create("cases");
-    tcase_set_timeout(tcase, 60);
-    tcase_add_loop_test(tcase, test_output_matches_expected, 0, (int)cases.gl_pathc);
-    suite_add_tcase(suite, tcase);
-    int status = ck_main(suite);
+    int status = ck_main(NULL);
     globfree(&cases);
     return status;
 }

@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "admin/admin.h"
+#include "tests/lib/ck.h"
 #include "tests/unit/node/node_fixture.h"
 
 static struct base_buf json, text;
@@ -69,7 +70,9 @@ static void render(const char *command, const char *answer)
 
 /* Standalone node. */
 
-START_TEST(standalone_is_a_cluster_of_one)
+TEST_GROUP(.setup = setup, .teardown = teardown);
+
+TEST(standalone_is_a_cluster_of_one)
 {
     char id[37];
     base_uuid_print(fixture.node->identity.host_id, id);
@@ -98,9 +101,8 @@ START_TEST(standalone_is_a_cluster_of_one)
     OK(admin0("info"));
     TEXT_HAS("Gossip active          : false");
 }
-END_TEST
 
-START_TEST(standalone_has_no_peers)
+TEST(standalone_has_no_peers)
 {
     OK(admin0("tpstats"));
     TEXT_HAS("MemtableFlushWriter");
@@ -124,9 +126,8 @@ START_TEST(standalone_has_no_peers)
     ck_assert(!admin_changes_state("status", NULL, 0));
     ck_assert(!admin_changes_state("frobnicate", NULL, 0));
 }
-END_TEST
 
-START_TEST(endpoints_take_keys_as_people_write_them)
+TEST(endpoints_take_keys_as_people_write_them)
 {
     char before[256];
     fixture_cql("CREATE TABLE lab.pairs (a text, b int, v int, PRIMARY KEY ((a, b)))");
@@ -153,7 +154,6 @@ START_TEST(endpoints_take_keys_as_people_write_them)
     FAILS(BASE_E_SYNTAX, ADMIN("status", "lab", "lab"));
     FAILS(BASE_E_SYNTAX, ADMIN("gossipinfo", "x"));
 }
-END_TEST
 
 /* Output layouts. */
 
@@ -166,7 +166,7 @@ END_TEST
     "\"code\": \"DJ\", \"status\": \"Down\", \"state\": \"Joining\", \"load_bytes\": 0, "          \
     "\"tokens\": 0, \"owns\": null, \"host_id\": \"a\"}"
 
-START_TEST(status_layout)
+TEST(status_layout)
 {
     render("status", "{\"ownership\": \"effective\", \"nodes\": [" NODE_A ", " NODE_B "]}");
     TEXT_IS("Datacenter: dc1\n"
@@ -193,9 +193,8 @@ START_TEST(status_layout)
     ck_assert_int_ne(admin_render("status", BASE_SLICE_LIT("{\"nodes\": [1]}"), false, &text, NULL),
                      BASE_E_NOMEM);
 }
-END_TEST
 
-START_TEST(ring_layout)
+TEST(ring_layout)
 {
     render("ring", "{\"ownership\": \"tokens\", \"nodes\": [" NODE_A "], \"ring\": ["
                    "{\"token\": -5, \"node\": 0, \"datacenter\": \"dc1\"}, {\"token\": 9, "
@@ -209,9 +208,8 @@ START_TEST(ring_layout)
             "127.0.0.1  r1    Up      Normal   1.50 KiB  66.67%    9\n"
             "\n");
 }
-END_TEST
 
-START_TEST(other_layouts)
+TEST(other_layouts)
 {
     render("describecluster",
            "{\"name\": \"c\", \"snitch\": \"SimpleSnitch\", \"dynamic_snitch\": "
@@ -269,24 +267,4 @@ START_TEST(other_layouts)
                                "\"r\", \"datacenter\": \"d\", \"status\": \"DOWN\", "
                                "\"hints\": 5, \"hints_bytes\": 600}]");
     TEXT_HAS("DOWN             5          600\n");
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("node/admin_cluster");
-    TCase *tc = tcase_create("all");
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, standalone_is_a_cluster_of_one);
-    tcase_add_test(tc, standalone_has_no_peers);
-    tcase_add_test(tc, endpoints_take_keys_as_people_write_them);
-    tcase_add_test(tc, status_layout);
-    tcase_add_test(tc, ring_layout);
-    tcase_add_test(tc, other_layouts);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

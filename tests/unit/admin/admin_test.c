@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "base/log.h"
 #include "node/client.h"
+#include "tests/lib/ck.h"
 #include "tests/unit/node/node_fixture.h"
 
 static struct base_buf json, text;
@@ -56,7 +57,9 @@ static int admin(const char *command, const char *a, const char *b)
 #define TEXT_HAS(part)                                                                             \
     ck_assert_msg(strstr((char *)text.data, part), "no %s in %s", part, (char *)text.data)
 
-START_TEST(flush_compact_and_tablestats)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 30);
+
+TEST(flush_compact_and_tablestats)
 {
     for (int round = 0; round < 2; round++) {
         for (int i = 0; i < 10; i++)
@@ -78,9 +81,8 @@ START_TEST(flush_compact_and_tablestats)
     TEXT_HAS("SSTable count: 1");
     ck_assert_int_eq(fixture_count(fixture.session), 10);
 }
-END_TEST
 
-START_TEST(info_and_version)
+TEST(info_and_version)
 {
     char id[37];
     OK(admin("info", NULL, NULL));
@@ -92,14 +94,13 @@ START_TEST(info_and_version)
     OK(admin("version", NULL, NULL));
     TEXT_HAS("ReleaseVersion: ");
 }
-END_TEST
 
 static void silent(struct base_log *log, enum base_log_level level, const char *line)
 {
     (void)log, (void)level, (void)line;
 }
 
-START_TEST(logging_levels)
+TEST(logging_levels)
 {
     struct base_log log;
     FAILS(BASE_E_INVALID, admin("getlogginglevels", NULL, NULL));
@@ -116,9 +117,8 @@ START_TEST(logging_levels)
     FAILS(BASE_E_NOTFOUND, admin("setlogginglevel", "lsm.x", "INFO"));
     fixture.node->log = NULL;
 }
-END_TEST
 
-START_TEST(mistakes_are_explained)
+TEST(mistakes_are_explained)
 {
     FAILS(BASE_E_NOTFOUND, admin("flash", NULL, NULL));
     SAYS("flush");
@@ -134,7 +134,6 @@ START_TEST(mistakes_are_explained)
                      0);
     ck_assert_int_ne(admin_render("info", BASE_SLICE_LIT("{}"), false, &text, &fixture.err), 0);
 }
-END_TEST
 
 static int count_metric(void *ctx, const char *name, const char *labels, double value)
 {
@@ -148,30 +147,10 @@ static int count_metric(void *ctx, const char *name, const char *labels, double 
     return ++*seen % 1000 > 500;
 }
 
-START_TEST(metrics)
+TEST(metrics)
 {
     int seen = 0;
     OK(fixture_write(fixture.session, "s1", 1, 1));
     OK(admin_metrics(fixture.node, count_metric, &seen));
     ck_assert_int_gt(seen, 1020);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("admin");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 30);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, flush_compact_and_tablestats);
-    tcase_add_test(tc, info_and_version);
-    tcase_add_test(tc, logging_levels);
-    tcase_add_test(tc, mistakes_are_explained);
-    tcase_add_test(tc, metrics);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

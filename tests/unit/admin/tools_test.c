@@ -10,6 +10,7 @@
 #include "model/row/mutation.h"
 #include "node/client.h"
 #include "replication/replication.h"
+#include "tests/lib/ck.h"
 #include "tests/unit/node/node_fixture.h"
 
 static struct base_buf text;
@@ -60,7 +61,9 @@ static int count_lines(const char *with)
     return n;
 }
 
-START_TEST(sstables_offline)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 60);
+
+TEST(sstables_offline)
 {
     for (int i = 0; i < 10; i++)
         OK(fixture_write(fixture.session, "s1", i, i + 40));
@@ -90,9 +93,8 @@ START_TEST(sstables_offline)
     FAILS(BASE_E_NOTFOUND, tool("mend", fixture.dir, false));
     fixture_open();
 }
-END_TEST
 
-START_TEST(a_dump_shows_every_tombstone)
+TEST(a_dump_shows_every_tombstone)
 {
     for (int i = 0; i < 10; i++)
         OK(fixture_write(fixture.session, "s1", i, i + 40));
@@ -112,9 +114,8 @@ START_TEST(a_dump_shows_every_tombstone)
     ck_assert_int_eq(count_lines("\"type\": \"row\""), 7);
     fixture_open();
 }
-END_TEST
 
-START_TEST(verify_reports_corruption)
+TEST(verify_reports_corruption)
 {
     for (int i = 0; i < 10; i++)
         OK(fixture_write(fixture.session, "s1", i, i + 40));
@@ -135,7 +136,6 @@ START_TEST(verify_reports_corruption)
     ck_assert_int_eq(system(command), 0);
     fixture_open();
 }
-END_TEST
 
 /* ringlet inspect. */
 
@@ -163,7 +163,7 @@ static int inspect(const char *path, bool as_json)
     return rc;
 }
 
-START_TEST(every_file_beside_a_running_node)
+TEST(every_file_beside_a_running_node)
 {
     OK(fixture_write(fixture.session, "it's", 3, 40));
     fixture_delete_range(fixture.session, "s1", 3, 5);
@@ -200,10 +200,9 @@ START_TEST(every_file_beside_a_running_node)
     ck_assert_ptr_null(strstr((char *)text.data, "kind=unknown"));
     FAILS(BASE_E_NOTFOUND, inspect("/nonexistent", false));
 }
-END_TEST
 
 /* Builds a hint in the format that replication/write/hints.c stores (docs/formats/messages.md). */
-START_TEST(a_hint_is_shown_with_its_mutations)
+TEST(a_hint_is_shown_with_its_mutations)
 {
     struct base_uuid host = {{7}};
     struct base_buf pkey, row, mutation, hint;
@@ -240,9 +239,8 @@ START_TEST(a_hint_is_shown_with_its_mutations)
     for (size_t i = 0; i < BASE_COUNT(all); i++)
         base_buf_fini(all[i]);
 }
-END_TEST
 
-START_TEST(an_index_is_shown_by_its_values)
+TEST(an_index_is_shown_by_its_values)
 {
     fixture_cql("CREATE INDEX ON lab.readings (celsius)");
     OK(fixture_write(fixture.session, "s1", 3, 40));
@@ -251,7 +249,6 @@ START_TEST(an_index_is_shown_by_its_values)
     TEXT_HAS("index table=lab.readings ");
     TEXT_HAS("entry term=40 key=['s1'] token=");
 }
-END_TEST
 
 /* Corrupts the byte at offset `at`, inspects the file and restores the byte. Returns the result of
  * the inspection. */
@@ -273,7 +270,7 @@ static int inspect_flipped(const char *path, long at)
 
 /* A checksum covers every byte of an SSTable. In a commit log, intact records that follow a corrupt
  * one are still shown. */
-START_TEST(corruption_does_not_hide_intact_data)
+TEST(corruption_does_not_hide_intact_data)
 {
     for (int i = 0; i < 3; i++)
         OK(fixture_write(fixture.session, "s1", i, i + 40));
@@ -303,26 +300,4 @@ START_TEST(corruption_does_not_hide_intact_data)
     path = file_like("store/MANIFEST*");
     FAILS(BASE_E_CORRUPT, inspect_flipped(path, 97));
     fixture_open();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("tools");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 60);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, sstables_offline);
-    tcase_add_test(tc, a_dump_shows_every_tombstone);
-    tcase_add_test(tc, verify_reports_corruption);
-    tcase_add_test(tc, every_file_beside_a_running_node);
-    tcase_add_test(tc, a_hint_is_shown_with_its_mutations);
-    tcase_add_test(tc, an_index_is_shown_by_its_values);
-    tcase_add_test(tc, corruption_does_not_hide_intact_data);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

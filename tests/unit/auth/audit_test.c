@@ -151,7 +151,9 @@ static void expect_numbered(unsigned first, unsigned end)
     ck_assert_uint_eq(first, end);
 }
 
-START_TEST(a_record_has_its_fields)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 60);
+
+TEST(a_record_has_its_fields)
 {
     start();
     record("SELECT * FROM t");
@@ -175,9 +177,8 @@ START_TEST(a_record_has_its_fields)
     ck_assert_uint_eq(count("TRUNCATE"), 0);
     ck_assert_uint_eq(count("AUDIT_DISABLED"), 1);
 }
-END_TEST
 
-START_TEST(filters_select_records)
+TEST_LOOP(filters_select_records, 0, 9)
 {
     static const struct {
         const char *options[2][2];
@@ -216,9 +217,8 @@ START_TEST(filters_select_records)
     ck_assert_uint_eq(count("\"SQL\""), cases[_i].scripts);
     ck_assert_uint_eq(count("\"NODETOOL\""), 1);
 }
-END_TEST
 
-START_TEST(default_filters_keep_denials_and_grants_on_system_keyspaces)
+TEST(default_filters_keep_denials_and_grants_on_system_keyspaces)
 {
     static const char *const texts[] = {"SELECT * FROM system.prepared_statements",
                                         "DROP TABLE system_schema.tables",
@@ -234,9 +234,8 @@ START_TEST(default_filters_keep_denials_and_grants_on_system_keyspaces)
     ck_assert_uint_eq(count("\"GRANT\", \"keyspace\": \"system\""), 1);
     ck_assert_uint_eq(count("\"statement\""), BASE_COUNT(texts) + 1);
 }
-END_TEST
 
-START_TEST(grants_are_filtered_by_their_resource)
+TEST(grants_are_filtered_by_their_resource)
 {
     set_option("included_keyspaces", "a,current");
     start();
@@ -256,9 +255,8 @@ START_TEST(grants_are_filtered_by_their_resource)
     ck_assert_uint_eq(count("\"GRANT\", \"statement\": \"GRANT SELECT ON ALL KEYSPACES"), 1);
     ck_assert_uint_eq(count("left_out"), 0);
 }
-END_TEST
 
-START_TEST(no_password_is_recorded)
+TEST(no_password_is_recorded)
 {
     static const char *const texts[] = {
         "CREATE ROLE r WITH PASSWORD = '" SECRET "'",
@@ -281,9 +279,8 @@ START_TEST(no_password_is_recorded)
     ck_assert_uint_eq(count("\"CREATE ROLE r WITH PASSWORD \", \"redacted\": true"), 2);
     ck_assert_uint_eq(count("LOGIN_ERROR"), 1);
 }
-END_TEST
 
-START_TEST(any_bytes_make_a_bounded_line)
+TEST(any_bytes_make_a_bounded_line)
 {
     static uint8_t bytes[1 << 18];
     start();
@@ -297,9 +294,8 @@ START_TEST(any_bytes_make_a_bounded_line)
     ck_assert_uint_eq(count("\"truncated\": true"), count("\"SQL\""));
     ck_assert_uint_eq(count("\"SQL\""), 44);
 }
-END_TEST
 
-START_TEST(files_roll_with_the_cycle)
+TEST(files_roll_with_the_cycle)
 {
     set_option("roll_cycle", "MINUTELY");
     start();
@@ -314,9 +310,8 @@ START_TEST(files_roll_with_the_cycle)
         sim_fs_bytes(fs, DIR "/audit-00000000-0000000002-20260101T000100Z.jsonl").data);
     expect_numbered(0, 4);
 }
-END_TEST
 
-START_TEST(the_oldest_files_make_room)
+TEST(the_oldest_files_make_room)
 {
     static const char other[] = DIR "/audit-ffffffff-0000000001-20250101T000000Z.jsonl";
     struct base_file *file;
@@ -333,9 +328,8 @@ START_TEST(the_oldest_files_make_room)
     expect_numbered(10000 - (unsigned)count("k = "), 10000);
     ck_assert_uint_eq(sim_fs_bytes(fs, other).len, 3);
 }
-END_TEST
 
-START_TEST(a_torn_line_is_removed)
+TEST(a_torn_line_is_removed)
 {
     static const char torn[5000] = "{\"time\": ";
     static const char first[] = DIR "/audit-00000000-0000000001-20260101T000000Z.jsonl";
@@ -351,10 +345,9 @@ START_TEST(a_torn_line_is_removed)
     stop();
     expect_numbered(0, 4);
 }
-END_TEST
 
 /* Fails each operation of an append in turn, in a sequence that rolls the file. */
-START_TEST(a_failed_append_is_repeated_exactly)
+TEST(a_failed_append_is_repeated_exactly)
 {
     const struct base_slice lines = BASE_SLICE_LIT("\"k = 0\"\n\"k = 1\"\n\"k = 2\"\n\"k = 3\"\n");
     struct authi_audit_files files;
@@ -373,7 +366,6 @@ START_TEST(a_failed_append_is_repeated_exactly)
         expect_numbered(0, 4);
     }
 }
-END_TEST
 
 static void fill_disk(void)
 {
@@ -381,7 +373,7 @@ static void fill_disk(void)
     sim_fs_fail(fs, SIM_FS_WRITE, 0, UINT32_MAX, BASE_E_NOSPACE);
 }
 
-START_TEST(a_blocking_log_refuses_requests_and_loses_nothing)
+TEST(a_blocking_log_refuses_requests_and_loses_nothing)
 {
     set_option("max_queue_weight", "4KiB");
     start();
@@ -399,9 +391,8 @@ START_TEST(a_blocking_log_refuses_requests_and_loses_nothing)
     expect_numbered(0, 100);
     ck_assert_uint_eq(count("\"dropped\": 1, \"refused\": 1}"), 1);
 }
-END_TEST
 
-START_TEST(a_nonblocking_log_counts_what_it_drops)
+TEST(a_nonblocking_log_counts_what_it_drops)
 {
     char gap[64];
     set_option("max_queue_weight", "4KiB");
@@ -419,9 +410,8 @@ START_TEST(a_nonblocking_log_counts_what_it_drops)
     snprintf(gap, sizeof gap, "\"dropped\": %u, \"refused\": 0}", (unsigned)stats.dropped);
     ck_assert_uint_eq(count(gap), 1);
 }
-END_TEST
 
-START_TEST(a_failed_sync_is_recorded)
+TEST(a_failed_sync_is_recorded)
 {
     start();
     WAIT_UNTIL(get_stats().queued_bytes == 0);
@@ -433,38 +423,12 @@ START_TEST(a_failed_sync_is_recorded)
     stop();
     ck_assert_uint_eq(count("\"sync_failed\": true"), 1);
 }
-END_TEST
 
-START_TEST(a_failing_disk_does_not_prevent_the_stop)
+TEST(a_failing_disk_does_not_prevent_the_stop)
 {
     start();
     fill_disk();
     record_numbered(0, 10);
     stop();
     expect_numbered(0, 0);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("audit");
-    TCase *tcase = tcase_create("audit");
-    tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_set_timeout(tcase, 60);
-    tcase_add_test(tcase, a_record_has_its_fields);
-    tcase_add_loop_test(tcase, filters_select_records, 0, 9);
-    tcase_add_test(tcase, default_filters_keep_denials_and_grants_on_system_keyspaces);
-    tcase_add_test(tcase, grants_are_filtered_by_their_resource);
-    tcase_add_test(tcase, no_password_is_recorded);
-    tcase_add_test(tcase, any_bytes_make_a_bounded_line);
-    tcase_add_test(tcase, files_roll_with_the_cycle);
-    tcase_add_test(tcase, the_oldest_files_make_room);
-    tcase_add_test(tcase, a_torn_line_is_removed);
-    tcase_add_test(tcase, a_failed_append_is_repeated_exactly);
-    tcase_add_test(tcase, a_blocking_log_refuses_requests_and_loses_nothing);
-    tcase_add_test(tcase, a_nonblocking_log_counts_what_it_drops);
-    tcase_add_test(tcase, a_failed_sync_is_recorded);
-    tcase_add_test(tcase, a_failing_disk_does_not_prevent_the_stop);
-    suite_add_tcase(suite, tcase);
-    return ck_main(suite);
 }

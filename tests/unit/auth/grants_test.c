@@ -76,7 +76,9 @@ static int count_check(void *ctx, const struct cql_requirement *requirement, str
     return BASE_OK;
 }
 
-START_TEST(every_statement_declares_a_requirement)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 120);
+
+TEST(every_statement_declares_a_requirement)
 {
     struct model_schema *schema = node_schema(daemons[0].node);
     const struct cql_statement statement = {0};
@@ -92,9 +94,8 @@ START_TEST(every_statement_declares_a_requirement)
     }
     model_schema_release(schema);
 }
-END_TEST
 
-START_TEST(grant_and_revoke)
+TEST(grant_and_revoke)
 {
     static const char *const resources[] = {"lab.t", "ALL TABLES IN KEYSPACE lab", "KEYSPACE lab",
                                             "ALL KEYSPACES"};
@@ -125,9 +126,8 @@ START_TEST(grant_and_revoke)
     loop_run(&su, "GRANT SELECT ON system_views.settings TO ann");
     loop_run(&ann, "SELECT * FROM system_views.settings");
 }
-END_TEST
 
-START_TEST(compound_statements)
+TEST(compound_statements)
 {
     loop_run(&su, "CREATE TABLE lab.u" COLUMNS " WITH transactional_mode = 'full'");
     loop_run(&su, "GRANT MODIFY ON lab.t TO ann");
@@ -147,9 +147,8 @@ START_TEST(compound_statements)
     loop_run(&su, "REVOKE MODIFY ON lab.t FROM ann");
     is_denied(&ann, copy, "MODIFY permission on <table lab.t>");
 }
-END_TEST
 
-START_TEST(inheritance)
+TEST(inheritance)
 {
     loop_run(&su, "CREATE ROLE staff");
     loop_run(&su, "CREATE ROLE readers");
@@ -177,7 +176,6 @@ START_TEST(inheritance)
                  "SELECT member_of, member_of_ids FROM system_auth.roles WHERE role = 'staff'"),
         "|\n");
 }
-END_TEST
 
 /* Makes `member` a member of `role`, which must have an ID, without the checks of GRANT. */
 static void store_membership(const char *role, const char *member)
@@ -193,7 +191,7 @@ static void store_membership(const char *role, const char *member)
 }
 
 /* Concurrent grants can form a cycle, or a chain that is too long. */
-START_TEST(cycles_and_limits)
+TEST(cycles_and_limits)
 {
     char text[64], role[16], member[16] = "r0";
     loop_run(&su, "CREATE ROLE r0");
@@ -217,9 +215,8 @@ START_TEST(cycles_and_limits)
     loop_run(&su, "CREATE ROLE deeper");
     fails(&su, "GRANT ann TO deeper", BASE_E_INVALID, "more than 32 levels");
 }
-END_TEST
 
-START_TEST(creators)
+TEST(creators)
 {
     loop_run(&su, "GRANT CREATE ON ALL KEYSPACES TO ann");
     loop_run(&su, "GRANT CREATE ON ALL ROLES TO ann");
@@ -253,9 +250,8 @@ START_TEST(creators)
     is_denied(&admin, "DROP ROLE other", "sufficient privileges");
     ck_assert_str_eq(loop_run(&admin, "LIST ROLES"), "cassandra|false|true|{}|ALL\n");
 }
-END_TEST
 
-START_TEST(authorizer_needs_authenticator)
+TEST(authorizer_needs_authenticator)
 {
     struct nodei_settings *settings = &daemons[0].node->settings;
     OK(auth_service.check(daemons[0].node->cluster, &fixture.err));
@@ -263,10 +259,9 @@ START_TEST(authorizer_needs_authenticator)
     ck_assert_int_eq(auth_service.check(daemons[0].node->cluster, &fixture.err), BASE_E_CONFIG);
     SAYS("PasswordAuthenticator");
 }
-END_TEST
 
 /* daemon_cql() acts as a holder of the cluster secret, whose DROP removes no grants. */
-START_TEST(grants_do_not_apply_to_later_objects)
+TEST(grants_do_not_apply_to_later_objects)
 {
     loop_run(&su, "CREATE ROLE staff");
     loop_run(&su, "GRANT staff TO ann");
@@ -300,9 +295,8 @@ START_TEST(grants_do_not_apply_to_later_objects)
     loop_run(&su, "DROP ROLE staff"); /* Any DROP removes what the others have left. */
     ck_assert_str_eq(loop_run(&su, ALL_GRANTS), "");
 }
-END_TEST
 
-START_TEST(no_escalation)
+TEST(no_escalation)
 {
     loop_run(&su, "CREATE ROLE dba WITH SUPERUSER = true");
     loop_run(&su, "CREATE ROLE deputy");
@@ -338,9 +332,8 @@ START_TEST(no_escalation)
     loop_run(&su, "GRANT SELECT ON system_auth.role_permissions TO ann");
     loop_run(&ann, ALL_GRANTS);
 }
-END_TEST
 
-START_TEST(stored_future_timestamps)
+TEST(stored_future_timestamps)
 {
     char text[256];
     const long long future_us = (long long)node_timestamp(daemons[0].node) + 50000000;
@@ -358,7 +351,6 @@ START_TEST(stored_future_timestamps)
     loop_run(&su, "GRANT DROP ON lab.t TO ann");
     ck_assert_str_eq(loop_run(&su, ALL_GRANTS), "ann|data/lab/t|{'DROP'}\n");
 }
-END_TEST
 
 static atomic_bool stops;
 
@@ -374,7 +366,7 @@ static void *decide_repeatedly(void *ctx)
     return NULL;
 }
 
-START_TEST(other_threads_decide_while_grants_change)
+TEST(other_threads_decide_while_grants_change)
 {
     loop_run(&su, "GRANT SELECT ON lab.t TO ann");
     loop_run(&ann, "SELECT * FROM lab.t");
@@ -391,31 +383,4 @@ START_TEST(other_threads_decide_while_grants_change)
     ck_assert_int_eq(pthread_join(thread, &failure), 0);
     ck_assert_ptr_null(failure);
     model_schema_release(schema);
-}
-END_TEST
-
-static Suite *suite(void)
-{
-    Suite *s = suite_create("node/grants");
-    TCase *tc = tcase_create("grants");
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, every_statement_declares_a_requirement);
-    tcase_add_test(tc, grant_and_revoke);
-    tcase_add_test(tc, compound_statements);
-    tcase_add_test(tc, inheritance);
-    tcase_add_test(tc, cycles_and_limits);
-    tcase_add_test(tc, creators);
-    tcase_add_test(tc, authorizer_needs_authenticator);
-    tcase_add_test(tc, grants_do_not_apply_to_later_objects);
-    tcase_add_test(tc, no_escalation);
-    tcase_add_test(tc, stored_future_timestamps);
-    tcase_add_test(tc, other_threads_decide_while_grants_change);
-    suite_add_tcase(s, tc);
-    return s;
-}
-
-int main(void)
-{
-    return ck_main(suite());
 }

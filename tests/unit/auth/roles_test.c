@@ -71,7 +71,9 @@ static void does_not(const char *user, const char *password, const char *why)
 
 #define WRONG "and/or password are incorrect"
 
-START_TEST(default_superuser)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 120);
+
+TEST(default_superuser)
 {
     ck_assert(nodei_auth_is_required(daemons[0].node));
     su = client_of("cassandra", "cassandra"); /* This login outlasts the change of the password. */
@@ -92,10 +94,9 @@ START_TEST(default_superuser)
     ck_assert_ptr_nonnull(
         strstr(loop_run(&su, "SELECT salted_hash FROM system_auth.roles"), "$2a$10$"));
 }
-END_TEST
 
 /* Altering other attributes of the default superuser leaves its password unchanged. */
-START_TEST(default_superuser_altered)
+TEST(default_superuser_altered)
 {
     loop_run(&su, "CREATE ROLE dba WITH PASSWORD = 'x' AND LOGIN = true AND SUPERUSER = true");
     struct loop_client dba = client_of("dba", "x");
@@ -112,9 +113,8 @@ START_TEST(default_superuser_altered)
     loop_run(&dba, "CREATE ROLE cassandra WITH PASSWORD = 'again' AND LOGIN = true");
     logs_in("cassandra", "again", false);
 }
-END_TEST
 
-START_TEST(statements)
+TEST(statements)
 {
     loop_run(&su, "CREATE ROLE alice WITH PASSWORD = 'secret' AND LOGIN = true");
     loop_run(&su, "CREATE USER bob WITH PASSWORD 'geheim' SUPERUSER");
@@ -143,9 +143,8 @@ START_TEST(statements)
     logs_in("bob", "geheim", true);
     ck_assert_str_eq(loop_run(&su, "LIST USERS"), "bob|true|ALL\ncassandra|true|ALL\n");
 }
-END_TEST
 
-START_TEST(hashed_passwords)
+TEST(hashed_passwords)
 {
     loop_run(&su, "CREATE ROLE h WITH HASHED PASSWORD = '" HASH_OF_RINGLET "' AND LOGIN = true");
     logs_in("h", "ringlet", false);
@@ -170,9 +169,8 @@ START_TEST(hashed_passwords)
              "'$2a$31$abcdefghijklmnopqrstuuHoTJxgCf8blGfiONdixcCqfX7KabJKq')");
     does_not("odd", "ringlet", WRONG);
 }
-END_TEST
 
-START_TEST(refusals)
+TEST(refusals)
 {
     static const struct {
         const char *text;
@@ -204,11 +202,10 @@ START_TEST(refusals)
     }
     loop_run(&su, "CREATE ROLE a WITH ACCESS TO ALL DATACENTERS");
 }
-END_TEST
 
 /* An ordinary role may change only its own password, and cannot bypass this rule through the
  * system_auth tables. */
-START_TEST(ordinary_role_is_restricted)
+TEST(ordinary_role_is_restricted)
 {
     loop_run(&su, "CREATE ROLE eve WITH PASSWORD = 'e' AND LOGIN = true");
     loop_run(&su, "CREATE KEYSPACE lab WITH replication = {'class': 'SimpleStrategy', "
@@ -252,10 +249,9 @@ START_TEST(ordinary_role_is_restricted)
     does_not("eve", "e", WRONG);
     logs_in("cassandra", "cassandra", true);
 }
-END_TEST
 
 /* A demoted superuser loses its permissions on connections that were already open. */
-START_TEST(demotion_affects_open_connections)
+TEST(demotion_affects_open_connections)
 {
     loop_run(&su, "CREATE ROLE dba WITH PASSWORD = 'x' AND LOGIN = true AND SUPERUSER = true");
     struct loop_client dba = client_of("dba", "x");
@@ -269,11 +265,10 @@ START_TEST(demotion_affects_open_connections)
     ck_assert_int_eq(loop_try(&dba, "SELECT * FROM system.local"), BASE_E_UNAUTHORIZED);
     SAYS("the login of role dba has ended");
 }
-END_TEST
 
 /* ALTER ROLE writes only the columns that it changes. Otherwise a password change could write back
  * permissions that were revoked while it ran. */
-START_TEST(alter_writes_only_its_changes)
+TEST(alter_writes_only_its_changes)
 {
     static const char query[] =
         "SELECT WRITETIME(can_login), WRITETIME(is_superuser) FROM system_auth.roles";
@@ -283,9 +278,8 @@ START_TEST(alter_writes_only_its_changes)
     loop_run(&su, "ALTER ROLE dba WITH PASSWORD = 'y' AND LOGIN = true");
     ck_assert_str_eq(loop_run(&su, query), before);
 }
-END_TEST
 
-START_TEST(role_without_password)
+TEST(role_without_password)
 {
     static const char *const passwords[] = {"cassandra", "", AUTHI_DEFAULT_HASH};
     loop_run(&su, "DROP ROLE cassandra");
@@ -300,12 +294,11 @@ START_TEST(role_without_password)
         does_not("odd", passwords[i], WRONG);
     }
 }
-END_TEST
 
 #define BYTES_24 "abcdefghijklmnopqrstuvwx"
 #define BYTES_72 BYTES_24 BYTES_24 BYTES_24
 
-START_TEST(long_passwords)
+TEST(long_passwords)
 {
     loop_run(&su, "CREATE USER a WITH PASSWORD '" BYTES_72 "'");
     logs_in("a", BYTES_72, false);
@@ -318,11 +311,10 @@ START_TEST(long_passwords)
     logs_in("old", BYTES_72 BYTES_24, false);
     does_not("old", BYTES_24 BYTES_24, WRONG);
 }
-END_TEST
 
 /* A change made by another node takes effect after roles_validity. A direct UPDATE of the table
  * simulates that change. */
-START_TEST(cached_role_expires)
+TEST(cached_role_expires)
 {
     loop_run(&su, "CREATE ROLE v WITH PASSWORD = 'v' AND LOGIN = true");
     const struct auth_principal *v = log_in(0, "v", "v");
@@ -330,7 +322,6 @@ START_TEST(cached_role_expires)
     UNTIL(auth_principal_get_rights(v) == AUTH_RIGHTS_SUPERUSER, "no promotion");
     logs_in("v", "v", true);
 }
-END_TEST
 
 /* Returns the number of password computations. One is counted only after it has delivered its
  * result, so this waits until none is pending. */
@@ -345,7 +336,7 @@ static uint64_t count_computations(void)
 
 /* Every login attempt costs one bcrypt computation, whether or not the role exists. An assertion in
  * auth/password.c checks that the full computation runs for an unknown role. */
-START_TEST(every_login_costs_one_bcrypt)
+TEST(every_login_costs_one_bcrypt)
 {
     static const char *const users[] = {"known", "unknown", "cassandra", ""};
     loop_run(&su, "CREATE ROLE known WITH PASSWORD = 'k' AND LOGIN = true");
@@ -355,7 +346,6 @@ START_TEST(every_login_costs_one_bcrypt)
         ck_assert_uint_eq(count_computations() - before, 1);
     }
 }
-END_TEST
 
 /* Stores in `ctx` the host id of the replica of the default superuser's row that a quorum read
  * queries last. Leaves `ctx` unchanged while the range is still being streamed. */
@@ -404,7 +394,7 @@ static void store_role(struct node *node, int64_t ts_us)
 }
 
 /* Earlier releases accepted any timestamp in system_auth. */
-START_TEST(stored_future_timestamps)
+TEST(stored_future_timestamps)
 {
     loop_run(&su, "CREATE ROLE other");
     store_role(daemons[0].node, INT64_MAX - 1);
@@ -416,11 +406,10 @@ START_TEST(stored_future_timestamps)
     loop_run(&su, "ALTER ROLE cassandra WITH PASSWORD = 'new'");
     logs_in("cassandra", "new", true);
 }
-END_TEST
 
 /* Only one of three replicas has the changed default password. The absence of the row on the other
  * two must not make the default password valid again. */
-START_TEST(default_password_does_not_return)
+TEST(default_password_does_not_return)
 {
     static const struct base_uuid none;
     struct base_uuid last = none;
@@ -441,10 +430,9 @@ START_TEST(default_password_does_not_return)
         ck_assert_int_eq(loop_login(i, "cassandra", "ringlet", true, NULL), BASE_OK);
     }
 }
-END_TEST
 
 /* The default superuser exists even before the system_auth tables do, as in a new cluster. */
-START_TEST(default_superuser_without_tables)
+TEST(default_superuser_without_tables)
 {
     daemon_close(0);
     daemon_open(1, "seeds", with_port("127.0.0.2:@"), "start_native_transport", "false", NULL);
@@ -455,7 +443,6 @@ START_TEST(default_superuser_without_tables)
     ck_assert_str_eq(loop_run(&c, "LIST ROLES"), "cassandra|true|true|{}|ALL\n");
     ck_assert_int_ne(loop_try(&c, "CREATE ROLE a"), BASE_OK);
 }
-END_TEST
 
 struct many {
     struct auth_login logins[64];
@@ -476,7 +463,7 @@ static void start_many(void *ctx, struct repl *repl)
 }
 
 /* Every pending login completes when the node shuts down. */
-START_TEST(shutdown_completes_pending_logins)
+TEST(shutdown_completes_pending_logins)
 {
     static struct many many;
     many.done = 0;
@@ -486,36 +473,4 @@ START_TEST(shutdown_completes_pending_logins)
     OK(nodei_run_on_loop(daemons[0].node, start_many, &many, &fixture.err));
     daemon_close(0);
     ck_assert_int_eq(many.done, (int)BASE_COUNT(many.logins));
-}
-END_TEST
-
-static Suite *suite(void)
-{
-    Suite *s = suite_create("node/roles");
-    TCase *tc = tcase_create("roles");
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, default_superuser);
-    tcase_add_test(tc, default_superuser_altered);
-    tcase_add_test(tc, statements);
-    tcase_add_test(tc, hashed_passwords);
-    tcase_add_test(tc, refusals);
-    tcase_add_test(tc, ordinary_role_is_restricted);
-    tcase_add_test(tc, demotion_affects_open_connections);
-    tcase_add_test(tc, alter_writes_only_its_changes);
-    tcase_add_test(tc, role_without_password);
-    tcase_add_test(tc, long_passwords);
-    tcase_add_test(tc, cached_role_expires);
-    tcase_add_test(tc, every_login_costs_one_bcrypt);
-    tcase_add_test(tc, stored_future_timestamps);
-    tcase_add_test(tc, default_password_does_not_return);
-    tcase_add_test(tc, default_superuser_without_tables);
-    tcase_add_test(tc, shutdown_completes_pending_logins);
-    suite_add_tcase(s, tc);
-    return s;
-}
-
-int main(void)
-{
-    return ck_main(suite());
 }

@@ -258,7 +258,9 @@ static void check_cleanup(void)
 
 /* Faults. */
 
-START_TEST(create_can_be_killed_at_every_step)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 300);
+
+TEST(create_can_be_killed_at_every_step)
 {
     int step = 0;
     for (bool is_killed = true; is_killed; step++) {
@@ -274,9 +276,8 @@ START_TEST(create_can_be_killed_at_every_step)
     }
     ck_assert_int_gt(step, 8);
 }
-END_TEST
 
-START_TEST(prune_can_be_killed_at_every_step)
+TEST(prune_can_be_killed_at_every_step)
 {
     int step = 0;
     for (bool is_killed = true; is_killed; step++) {
@@ -289,9 +290,8 @@ START_TEST(prune_can_be_killed_at_every_step)
     }
     ck_assert_int_gt(step, 6);
 }
-END_TEST
 
-START_TEST(a_full_destination_keeps_its_backups_and_can_be_pruned)
+TEST(a_full_destination_keeps_its_backups_and_can_be_pruned)
 {
     fault = FILL;
     OK(create("/a", 1, false));
@@ -304,9 +304,8 @@ START_TEST(a_full_destination_keeps_its_backups_and_can_be_pruned)
         has_hit = false;
     }
 }
-END_TEST
 
-START_TEST(damage_is_named_and_healed)
+TEST(damage_is_named_and_healed)
 {
     char other[FILE_SIZE + 1] = "";
     memset(other, '?', FILE_SIZE);
@@ -329,11 +328,10 @@ START_TEST(damage_is_named_and_healed)
     EXPECT(BASE_E_CORRUPT, create("/a", 1, true));
     ck_assert_uint_eq(verify(0), 3);
 }
-END_TEST
 
 /* Pruning and locks. */
 
-START_TEST(prune_keeps_the_last_backup_of_each_source)
+TEST(prune_keeps_the_last_backup_of_each_source)
 {
     struct backup_set *backup;
     OK(create("/b", 5, false));
@@ -356,10 +354,9 @@ START_TEST(prune_keeps_the_last_backup_of_each_source)
     OK(PRUNE(.ids = &(const char *){"0"}, .id_count = 1));
     ck_assert_uint_eq(verify(0), 2);
 }
-END_TEST
 
 /* Release 0.3.0 could give the greatest ID to an older backup. */
-START_TEST(prune_keeps_the_backup_that_was_stored_last)
+TEST(prune_keeps_the_backup_that_was_stored_last)
 {
     char path[256];
     OK(create("/a", 1, false));
@@ -369,9 +366,8 @@ START_TEST(prune_keeps_the_backup_that_was_stored_last)
     OK(keep_one());
     ck_assert_uint_eq(verify(0), 2);
 }
-END_TEST
 
-START_TEST(prune_excludes_everything_else)
+TEST(prune_excludes_everything_else)
 {
     static const char remote[] = "locks/prune.0123456789abcdef.999999999.0";
     char path[128];
@@ -388,7 +384,6 @@ START_TEST(prune_excludes_everything_else)
     ck_assert_int_eq(utimensat(AT_FDCWD, path, (struct timespec[2]){{1, 0}, {1, 0}}, 0), 0);
     check_cleanup();
 }
-END_TEST
 
 /* Manifests. */
 
@@ -416,7 +411,7 @@ static int load_manifest(int format, const char *id, const char *file, uint64_t 
     return rc;
 }
 
-START_TEST(manifests_are_validated)
+TEST(manifests_are_validated)
 {
     static const char valid[] = "\"path\":\"store/a/b\",\"size\":1";
     static const char *const invalid[] = {"\"path\":\"../b\",\"size\":1",
@@ -436,7 +431,6 @@ START_TEST(manifests_are_validated)
     for (size_t i = 0; i < BASE_COUNT(invalid); i++)
         EXPECT(BASE_E_CORRUPT, load_manifest(1, "1", invalid[i], 0));
 }
-END_TEST
 
 /* Coverage. */
 
@@ -469,7 +463,7 @@ static void count_warning(void *count, const char *text)
     ++*(int *)count;
 }
 
-START_TEST(the_nodes_must_intersect_every_quorum)
+TEST(the_nodes_must_intersect_every_quorum)
 {
     static const struct {
         const char *dc1, *dc2, *present;
@@ -508,28 +502,4 @@ START_TEST(the_nodes_must_intersect_every_quorum)
         free(bounds);
     }
     ring_state_release(ring);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("backup");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 300);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, create_can_be_killed_at_every_step);
-    tcase_add_test(tc, prune_can_be_killed_at_every_step);
-    tcase_add_test(tc, a_full_destination_keeps_its_backups_and_can_be_pruned);
-    tcase_add_test(tc, damage_is_named_and_healed);
-    tcase_add_test(tc, prune_keeps_the_last_backup_of_each_source);
-    tcase_add_test(tc, prune_keeps_the_backup_that_was_stored_last);
-    tcase_add_test(tc, prune_excludes_everything_else);
-    tcase_add_test(tc, manifests_are_validated);
-    tcase_add_test(tc, the_nodes_must_intersect_every_quorum);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    const int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

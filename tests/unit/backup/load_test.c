@@ -10,6 +10,7 @@
 #include "model/row/read.h"
 #include "node/client.h"
 #include "node/config/location.h"
+#include "tests/lib/ck.h"
 #include "tests/lib/rng.h"
 #include "tests/unit/node/node_fixture.h"
 
@@ -157,7 +158,9 @@ static void change(struct rng *rng, const char *table, int step)
 #define KEY "k int, c int, PRIMARY KEY (k, c)) WITH CLUSTERING ORDER BY (c DESC)"
 #define COLUMNS "k, c, a, b, m, s, u.x, writetime(a), writetime(s), writetime(m)"
 
-START_TEST(loaded_table_equals_model)
+TEST_GROUP(.teardown = teardown, .timeout_s = 240);
+
+TEST_LOOP(loaded_table_equals_model, 0, 3 * MODE_COUNT)
 {
     const bool has_same_ids = _i / MODE_COUNT == 0, has_view = _i / MODE_COUNT == 2;
     struct rng rng = rng_seeded((uint64_t)_i);
@@ -190,9 +193,8 @@ START_TEST(loaded_table_equals_model)
     UNTIL(!has_view || have_same_rows("a, k, c, b", "target_by_a", "model_by_a", ""),
           "the views differ");
 }
-END_TEST
 
-START_TEST(counters_and_transactional_tables_are_copied_exactly)
+TEST_LOOP(counters_and_transactional_tables_are_copied_exactly, 0, MODE_COUNT)
 {
     open_node((enum mode)_i);
     run("CREATE TABLE hits (k int PRIMARY KEY, n counter)");
@@ -213,7 +215,25 @@ START_TEST(counters_and_transactional_tables_are_copied_exactly)
     ck_assert(have_same_rows("k, v, writetime(v)", "plain", "serial", ""));
     ck_assert_ptr_nonnull(strstr(fixture_cql("SELECT ttl(v) FROM serial WHERE k = 1"), ": 99"));
 }
-END_TEST
+
+static bool cancel(void *ctx, uint64_t rows, uint64_t bytes)
+{
+    (void)ctx;
+    return rows == 0 || bytes == 0;
+}
+
+TEST_LOOP(progress_callback_cancels, STANDALONE, MEMBER + 1)
+{
+    open_node((enum mode)_i);
+    run("CREATE TABLE saved (k int, c int, v text, PRIMARY KEY (k, c))");
+    run("CREATE TABLE target (k int, c int, v text, PRIMARY KEY (k, c))");
+    for (int c = 0; c < 500; c++)
+        run("INSERT INTO saved (k, c, v) VALUES (1, %d, '%03900d')", c, c);
+    FAILS(BASE_E_INTERRUPTED, load_with("saved", "target", cancel));
+    ck_assert(!have_same_rows("c", "saved", "target", ""));
+    OK(load("saved", "target"));
+    ck_assert(have_same_rows("c, v", "saved", "target", ""));
+}
 
 /* Returns a source of one row whose only cell, in `column`, is a counter shard with the count 7. */
 static struct model_source *open_shard(const struct model_table *table, uint32_t column,
@@ -251,7 +271,7 @@ static struct model_source *open_shard(const struct model_table *table, uint32_t
     return out;
 }
 
-START_TEST(attached_process_loads_shards)
+TEST(attached_process_loads_shards)
 {
     open_node(STANDALONE);
     run("CREATE TABLE hits (k int PRIMARY KEY, n counter)");
@@ -280,9 +300,8 @@ START_TEST(attached_process_loads_shards)
     source->ops->close(source);
     lsm_overlay_release(overlay);
 }
-END_TEST
 
-START_TEST(dropped_columns_are_left_out)
+TEST(dropped_columns_are_left_out)
 {
     open_node(STANDALONE);
     run("CREATE TABLE saved (k int PRIMARY KEY, gone int, back int)");
@@ -295,29 +314,8 @@ START_TEST(dropped_columns_are_left_out)
     ck_assert_str_eq(fixture_cql("SELECT gone, back FROM target"),
                      "[{\"gone\": null, \"back\": null},\n {\"gone\": null, \"back\": 2}]");
 }
-END_TEST
 
-static bool cancel(void *ctx, uint64_t rows, uint64_t bytes)
-{
-    (void)ctx;
-    return rows == 0 || bytes == 0;
-}
-
-START_TEST(progress_callback_cancels)
-{
-    open_node((enum mode)_i);
-    run("CREATE TABLE saved (k int, c int, v text, PRIMARY KEY (k, c))");
-    run("CREATE TABLE target (k int, c int, v text, PRIMARY KEY (k, c))");
-    for (int c = 0; c < 500; c++)
-        run("INSERT INTO saved (k, c, v) VALUES (1, %d, '%03900d')", c, c);
-    FAILS(BASE_E_INTERRUPTED, load_with("saved", "target", cancel));
-    ck_assert(!have_same_rows("c", "saved", "target", ""));
-    OK(load("saved", "target"));
-    ck_assert(have_same_rows("c, v", "saved", "target", ""));
-}
-END_TEST
-
-START_TEST(mismatches_are_refused)
+TEST(mismatches_are_refused)
 {
     static const char *const cases[][2] = {
         {"v float, u a, k int, c int, PRIMARY KEY (k, c))", "v has type int in the saved rows"},
@@ -350,21 +348,4 @@ START_TEST(mismatches_are_refused)
         "PRIMARY KEY (k, c)");
     FAILS(BASE_E_INVALID, load("saved", "mv"));
     SAYS("materialized view");
-}
-END_TEST
-
-int main(void)
-{
-    Suite *s = suite_create("node/load");
-    TCase *tc = tcase_create("load");
-    tcase_set_timeout(tc, 240);
-    tcase_add_checked_fixture(tc, NULL, teardown);
-    tcase_add_loop_test(tc, loaded_table_equals_model, 0, 3 * MODE_COUNT);
-    tcase_add_loop_test(tc, counters_and_transactional_tables_are_copied_exactly, 0, MODE_COUNT);
-    tcase_add_loop_test(tc, progress_callback_cancels, STANDALONE, MEMBER + 1);
-    tcase_add_test(tc, attached_process_loads_shards);
-    tcase_add_test(tc, dropped_columns_are_left_out);
-    tcase_add_test(tc, mismatches_are_refused);
-    suite_add_tcase(s, tc);
-    return ck_main(s);
 }

@@ -9,6 +9,7 @@
 #include "base/checksum.h"
 #include "base/fs.h"
 #include "node/client.h"
+#include "tests/lib/ck.h"
 #include "tests/unit/node/node_fixture.h"
 
 /* The file system of the node, but not of its store. */
@@ -111,7 +112,9 @@ static bool crash_during(const char *command, int operation)
     return WEXITSTATUS(status) == CRASH_STATUS;
 }
 
-START_TEST(crash_leaves_all_tables_or_none)
+TEST_GROUP(.setup = setup, .teardown = fixture_teardown, .timeout_s = 240);
+
+TEST(crash_leaves_all_tables_or_none)
 {
     char scratch[128];
     size_t outcomes[3] = {0};
@@ -128,9 +131,8 @@ START_TEST(crash_leaves_all_tables_or_none)
     }
     ck_assert_uint_eq(count_complete_snapshots(), 0);
 }
-END_TEST
 
-START_TEST(failed_snapshot_removes_no_rows)
+TEST_LOOP(failed_snapshot_removes_no_rows, 0, 2)
 {
     const char *const statements[] = {"TRUNCATE lab.readings", "DROP KEYSPACE lab"};
     fixture.node->settings.auto_snapshot = true;
@@ -153,7 +155,6 @@ START_TEST(failed_snapshot_removes_no_rows)
         ck_assert_int_eq(fixture_count(fixture.session), row_count);
     }
 }
-END_TEST
 
 static FILE *open_schema_file(const char *dir)
 {
@@ -167,7 +168,7 @@ static FILE *open_schema_file(const char *dir)
 }
 
 /* Every changed byte of the schema is detected, since it could put values in the wrong column. */
-START_TEST(corrupt_schema_is_refused)
+TEST(corrupt_schema_is_refused)
 {
     char dir[NODEI_PATH_LEN_MAX];
     OK(RUN("snapshot", "-kt", "lab.readings"));
@@ -186,10 +187,9 @@ START_TEST(corrupt_schema_is_refused)
     SAYS("/schema-");
     ck_assert_uint_eq(count_complete_snapshots(), 1);
 }
-END_TEST
 
 /* Runs the sweep's step directly, because its period is too long for a test. */
-START_TEST(sweep_removes_only_what_has_expired)
+TEST(sweep_removes_only_what_has_expired)
 {
     struct nodei_backups *b = fixture.node->backups;
     OK(RUN("snapshot", "-t", "kept", "-kt", "lab.other"));
@@ -206,10 +206,9 @@ START_TEST(sweep_removes_only_what_has_expired)
     ck_assert_uint_eq(count_complete_snapshots(), 2);
     ck_assert_int_eq(fixture_count(fixture.session), 0);
 }
-END_TEST
 
 /* Makes the saved range of a standalone store end at token 0. */
-START_TEST(rows_outside_the_owned_ranges_are_left_out)
+TEST(rows_outside_the_owned_ranges_are_left_out)
 {
     enum { UPTO_OFFSET = 1 + 16 + 1 + 8 };
     char dir[NODEI_PATH_LEN_MAX];
@@ -232,20 +231,4 @@ START_TEST(rows_outside_the_owned_ranges_are_left_out)
     ck_assert_int_gt(fixture_count(fixture.session), 0);
     ck_assert_int_lt(fixture_count(fixture.session), 26);
     free(expected);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *s = suite_create("node/snapshots");
-    TCase *tc = tcase_create("snapshots");
-    tcase_set_timeout(tc, 240);
-    tcase_add_checked_fixture(tc, setup, fixture_teardown);
-    tcase_add_test(tc, crash_leaves_all_tables_or_none);
-    tcase_add_loop_test(tc, failed_snapshot_removes_no_rows, 0, 2);
-    tcase_add_test(tc, corrupt_schema_is_refused);
-    tcase_add_test(tc, sweep_removes_only_what_has_expired);
-    tcase_add_test(tc, rows_outside_the_owned_ranges_are_left_out);
-    suite_add_tcase(s, tc);
-    return ck_main(s);
 }

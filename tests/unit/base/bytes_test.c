@@ -5,7 +5,7 @@
 #include "base/bytes.h"
 #include "tests/lib/ck.h"
 
-START_TEST(varint_round_trip)
+TEST(varint_round_trip)
 {
     static const uint64_t values[] = {0,     1,          127,       128,       16383,
                                       16384, UINT32_MAX, INT64_MAX, UINT64_MAX};
@@ -23,9 +23,8 @@ START_TEST(varint_round_trip)
         }
     }
 }
-END_TEST
 
-START_TEST(varint_refuses_overlong)
+TEST(varint_refuses_overlong)
 {
     uint8_t bytes[11];
     memset(bytes, 0xff, sizeof bytes);
@@ -34,17 +33,15 @@ START_TEST(varint_refuses_overlong)
     ck_assert(!base_get_varint(&r, &got));
     ck_assert(!base_get_varint(&r, &got));
 }
-END_TEST
 
-START_TEST(zigzag_round_trip)
+TEST(zigzag_round_trip)
 {
     static const int64_t values[] = {0, -1, 1, INT64_MIN, INT64_MAX};
     for (size_t i = 0; i < BASE_COUNT(values); i++)
         ck_assert_int_eq(base_unzigzag(base_zigzag(values[i])), values[i]);
 }
-END_TEST
 
-START_TEST(buffer_has_a_maximum)
+TEST(buffer_has_a_maximum)
 {
     struct base_buf buf;
     base_buf_init(&buf, 100);
@@ -54,11 +51,10 @@ START_TEST(buffer_has_a_maximum)
     ck_assert_uint_eq(buf.len, 100);
     base_buf_fini(&buf);
 }
-END_TEST
 
 /* An arena-backed buffer preserves its contents as it grows, grows in place where possible, and
  * leaves nothing to free. */
-START_TEST(buffer_in_an_arena)
+TEST(buffer_in_an_arena)
 {
     struct base_arena arena;
     struct base_buf buf, other;
@@ -85,10 +81,9 @@ START_TEST(buffer_in_an_arena)
     ck_assert_int_eq(base_buf_put_u8(&buf, 7), BASE_OK);
     base_arena_fini(&arena);
 }
-END_TEST
 
 /* Shared bytes stay valid while a reference is held, and the buffer restarts empty. */
-START_TEST(shared_bytes)
+TEST(shared_bytes)
 {
     struct base_buf buf;
     base_buf_init_shared(&buf, 100);
@@ -107,9 +102,8 @@ START_TEST(shared_bytes)
     base_buf_fini(&buf);
     base_shared_release(base_shared_acquire(NULL));
 }
-END_TEST
 
-START_TEST(uuid_text)
+TEST(uuid_text)
 {
     struct base_uuid id;
     char text[37];
@@ -119,9 +113,8 @@ START_TEST(uuid_text)
     ck_assert(!base_uuid_parse(base_slice_str("123e4567-e89b-12d3-a456-42661417400"), &id));
     ck_assert(!base_uuid_parse(base_slice_str("123e4567xe89b-12d3-a456-426614174000"), &id));
 }
-END_TEST
 
-START_TEST(arena_alignment_and_reset)
+TEST(arena_alignment_and_reset)
 {
     struct base_arena arena;
     base_arena_init(&arena);
@@ -134,25 +127,4 @@ START_TEST(arena_alignment_and_reset)
     base_arena_reset(&arena);
     ck_assert_ptr_nonnull(base_arena_alloc(&arena, 10));
     base_arena_fini(&arena);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("base/bytes");
-    TCase *tc = tcase_create("all");
-    tcase_add_test(tc, varint_round_trip);
-    tcase_add_test(tc, varint_refuses_overlong);
-    tcase_add_test(tc, zigzag_round_trip);
-    tcase_add_test(tc, buffer_has_a_maximum);
-    tcase_add_test(tc, buffer_in_an_arena);
-    tcase_add_test(tc, shared_bytes);
-    tcase_add_test(tc, uuid_text);
-    tcase_add_test(tc, arena_alignment_and_reset);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

@@ -5,7 +5,7 @@
 #include "tests/lib/ck.h"
 #include "tests/lib/rng.h"
 
-START_TEST(round_trips_and_refuses_damage)
+TEST_LOOP(round_trips_and_refuses_damage, 0, 5)
 {
     struct rng rng = rng_seeded(7);
     for (size_t size = 0; size < 20000; size = size * 3 + 1) {
@@ -35,9 +35,8 @@ START_TEST(round_trips_and_refuses_damage)
         free(back);
     }
 }
-END_TEST
 
-START_TEST(names_and_ids_are_fixed)
+TEST(names_and_ids_are_fixed)
 {
     ck_assert_int_eq(base_compressor_by_name(BASE_SLICE_LIT("LZ4Compressor")), 1);
     ck_assert_int_eq(
@@ -51,15 +50,4 @@ START_TEST(names_and_ids_are_fixed)
         ck_assert_int_eq(
             base_compressor_by_name(base_slice_str(base_compressor_name((enum base_compressor)i))),
             i);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("compress");
-    TCase *tc = tcase_create("all");
-    tcase_add_loop_test(tc, round_trips_and_refuses_damage, 0, 5);
-    tcase_add_test(tc, names_and_ids_are_fixed);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

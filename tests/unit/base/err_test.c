@@ -5,7 +5,7 @@
 #include "base/err.h"
 #include "tests/lib/ck.h"
 
-START_TEST(every_function_accepts_null)
+TEST(every_function_accepts_null)
 {
     struct base_err err = {0};
     ck_assert_int_eq(base_err_set(NULL, BASE_E_IO, "lost"), BASE_E_IO);
@@ -22,9 +22,8 @@ START_TEST(every_function_accepts_null)
     ck_assert_int_eq(err.code, BASE_OK);
     ck_assert_str_eq(base_err_message(&err, BASE_E_TIMEOUT), "timed out");
 }
-END_TEST
 
-START_TEST(arguments_may_point_into_the_text)
+TEST(arguments_may_point_into_the_text)
 {
     struct base_err err = {0};
     base_err_set(&err, BASE_E_IO, "cause");
@@ -34,9 +33,8 @@ START_TEST(arguments_may_point_into_the_text)
     ck_assert_str_eq(err.text, "in before: before cause after");
     ck_assert_int_eq(err.code, BASE_E_CORRUPT);
 }
-END_TEST
 
-START_TEST(long_texts_are_truncated)
+TEST(long_texts_are_truncated)
 {
     struct base_err err = {0};
     for (int width = BASE_ERR_TEXT_SIZE - 5; width < BASE_ERR_TEXT_SIZE + 5; width++) {
@@ -45,20 +43,4 @@ START_TEST(long_texts_are_truncated)
         base_err_wrap(&err, BASE_E_IO, "%*s", width, "context");
         ck_assert_uint_eq(strlen(err.text), BASE_ERR_TEXT_SIZE - 1);
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("base/err");
-    TCase *tc = tcase_create("all");
-    tcase_add_test(tc, every_function_accepts_null);
-    tcase_add_test(tc, arguments_may_point_into_the_text);
-    tcase_add_test(tc, long_texts_are_truncated);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

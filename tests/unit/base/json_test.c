@@ -24,7 +24,7 @@ static int parse_all(struct base_slice json, char *kinds, size_t size)
     }
 }
 
-START_TEST(tokens)
+TEST(tokens)
 {
     char kinds[100];
     ck_assert_int_eq(
@@ -37,9 +37,8 @@ START_TEST(tokens)
                      BASE_OK);
     ck_assert_str_eq(kinds, "#.");
 }
-END_TEST
 
-START_TEST(refusals)
+TEST(refusals)
 {
     static const char *const bad[] = {"",
                                       "{",
@@ -76,9 +75,8 @@ START_TEST(refusals)
     memset(deep, '[', sizeof deep);
     ck_assert_int_eq(parse_all(base_slice(deep, sizeof deep), kinds, sizeof kinds), BASE_E_LIMIT);
 }
-END_TEST
 
-START_TEST(strings)
+TEST(strings)
 {
     struct base_json_reader r;
     struct base_json_token token;
@@ -98,9 +96,8 @@ START_TEST(strings)
                                               "b\"")));
     base_buf_fini(&out);
 }
-END_TEST
 
-START_TEST(values_and_members)
+TEST(values_and_members)
 {
     struct base_json_reader r;
     struct base_json_token token;
@@ -120,9 +117,8 @@ START_TEST(values_and_members)
     ck_assert_int_eq(base_json_get_string(doc, "y", &out), BASE_E_NOTFOUND);
     base_buf_fini(&out);
 }
-END_TEST
 
-START_TEST(writer)
+TEST(writer)
 {
     struct base_buf out;
     struct base_json_writer w;
@@ -147,9 +143,8 @@ START_TEST(writer)
         BASE_SLICE_LIT("{\"a\": [-9223372036854775808, 0.1, {}], \"b\": true, \"c\": \"x\"}")));
     base_buf_fini(&out);
 }
-END_TEST
 
-START_TEST(walk)
+TEST(walk)
 {
     struct base_slice doc =
         BASE_SLICE_LIT(" {\"a\": [1, \"x\", {}, []], \"b\": {\"a\": 2}, \"c\": null}");
@@ -186,23 +181,4 @@ START_TEST(walk)
         ck_assert_int_ne(rc, BASE_OK);
         ck_assert(!more);
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("base/json");
-    TCase *tc = tcase_create("all");
-    tcase_add_test(tc, tokens);
-    tcase_add_test(tc, refusals);
-    tcase_add_test(tc, strings);
-    tcase_add_test(tc, values_and_members);
-    tcase_add_test(tc, writer);
-    tcase_add_test(tc, walk);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

@@ -41,7 +41,9 @@ static void setup(void)
     base_log_init(&sink, BASE_LOG_INFO, hear);
 }
 
-START_TEST(disabled_logger_skips_arguments)
+TEST_GROUP(.setup = setup);
+
+TEST(disabled_logger_skips_arguments)
 {
     base_trace(&sink, "%d", one());
     base_trace((struct base_log *)NULL, "%d", one());
@@ -52,9 +54,8 @@ START_TEST(disabled_logger_skips_arguments)
     base_trace(&sink, "said %d", one());
     ck_assert_str_eq(said, "2 said 1\n4 lsm.compaction: said 2\n");
 }
-END_TEST
 
-START_TEST(submodule_inherits_module_level)
+TEST(submodule_inherits_module_level)
 {
     char name[32];
     ck_ok(set("replication", "TRACE"), err);
@@ -74,9 +75,8 @@ START_TEST(submodule_inherits_module_level)
         ck_assert(!traces((enum base_logger)i) &&
                   base_log_is_on(&sink, (enum base_logger)i, BASE_LOG_INFO));
 }
-END_TEST
 
-START_TEST(old_names_control_moved_code)
+TEST(old_names_control_moved_code)
 {
     static const struct {
         const char *name;
@@ -102,9 +102,8 @@ START_TEST(old_names_control_moved_code)
     ck_ok(base_log_set_all(&sink, "replication.view=INFO,replication.write=TRACE", &err), err);
     ck_assert(traces(BASE_LOG_OF_replication_write) && !traces(BASE_LOG_OF_replication_view));
 }
-END_TEST
 
-START_TEST(mistakes_are_explained)
+TEST(mistakes_are_explained)
 {
     ck_fails(set("lsm.compactoin", "TRACE"), BASE_E_NOTFOUND, err);
     ck_assert_ptr_nonnull(strstr(err.text, "lsm.compaction"));
@@ -113,18 +112,4 @@ START_TEST(mistakes_are_explained)
     ck_fails(base_log_set_all(&sink, "lsm=DEBUG,net", &err), BASE_E_INVALID, err);
     ck_ok(base_log_set_all(&sink, "lsm=DEBUG,net=TRACE", &err), err);
     ck_assert(traces(BASE_LOG_OF_net_internode) && !traces(BASE_LOG_OF_lsm));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("base/log");
-    TCase *tc = tcase_create("all");
-    tcase_add_checked_fixture(tc, setup, NULL);
-    tcase_add_test(tc, disabled_logger_skips_arguments);
-    tcase_add_test(tc, submodule_inherits_module_level);
-    tcase_add_test(tc, old_names_control_moved_code);
-    tcase_add_test(tc, mistakes_are_explained);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

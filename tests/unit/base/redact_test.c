@@ -52,7 +52,7 @@ static const char *const cases[] = {
     "SELECT ringlet_connect('cassandra://r@host:9042', 'secret_file=a@b')",
 };
 
-START_TEST(a_statement_is_cut_at_its_first_secret)
+TEST_LOOP(a_statement_is_cut_at_its_first_secret, 0, BASE_COUNT(cases))
 {
     struct base_arena arena;
     char text[256], expected[256];
@@ -65,9 +65,8 @@ START_TEST(a_statement_is_cut_at_its_first_secret)
     ck_assert_int_eq(base_has_secret(base_slice_str(text)), c[len] != 0);
     base_arena_fini(&arena);
 }
-END_TEST
 
-START_TEST(errors_of_other_parsers_quote_nothing)
+TEST(errors_of_other_parsers_quote_nothing)
 {
     static const char *const messages[][2] = {
         {"near \"hunter2\": syntax error", "near " BASE_REDACTED},
@@ -85,9 +84,8 @@ START_TEST(errors_of_other_parsers_quote_nothing)
         ck_assert_ptr_null(strstr(err.text, "hunter2"));
     }
 }
-END_TEST
 
-START_TEST(no_error_holds_a_hash)
+TEST(no_error_holds_a_hash)
 {
     struct base_err err;
     base_err_set(&err, BASE_E_INVALID, "'%s' costs $2, as does $%s", "$2a$10$a./9", "$2b$04$Z");
@@ -95,26 +93,12 @@ START_TEST(no_error_holds_a_hash)
     base_err_wrap(&err, BASE_E_INVALID, "row %s", "$2y$12$b/8");
     ck_assert_str_eq(err.text, "row $2y$12$***: '$2a$10$****' costs $2, as does $$2b$04$*");
 }
-END_TEST
 
-START_TEST(a_url_loses_its_credentials)
+TEST(a_url_loses_its_credentials)
 {
     char out[32];
     ck_assert_str_eq(base_redact_url("http://u:p@/w@h:1/x", out, 32), "http://*******@h:1/x");
     ck_assert_str_eq(base_redact_url("http://token@h", out, 10), "http://**");
     ck_assert_str_eq(base_redact_url("http://h:1/x", out, 32), "http://h:1/x");
     ck_assert_str_eq(base_redact_url("/a@b", out, 32), "/a@b");
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("base/redact");
-    TCase *tc = tcase_create("all");
-    tcase_add_loop_test(tc, a_statement_is_cut_at_its_first_secret, 0, BASE_COUNT(cases));
-    tcase_add_test(tc, errors_of_other_parsers_quote_nothing);
-    tcase_add_test(tc, no_error_holds_a_hash);
-    tcase_add_test(tc, a_url_loses_its_credentials);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

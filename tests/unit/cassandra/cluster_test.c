@@ -101,7 +101,9 @@ static const char *route(struct cass_query_plan route, size_t replicas)
 static const struct cass_query_plan of_150 = {
     .keyspace = BASE_SLICE_LIT("k"), .token = 150, .has_token = true};
 
-START_TEST(a_request_goes_to_a_near_replica_then_to_its_neighbours)
+TEST_GROUP(.setup = begin, .teardown = end);
+
+TEST(a_request_goes_to_a_near_replica_then_to_its_neighbours)
 {
     ck_assert_str_eq(cluster.dc, "eu");
     for (int i = 0; i < 5; i++)
@@ -116,9 +118,8 @@ START_TEST(a_request_goes_to_a_near_replica_then_to_its_neighbours)
     other.has_first = true;
     ck_assert_str_eq(route(other, 1), "0, 2");
 }
-END_TEST
 
-START_TEST(replicas_are_used_round_robin)
+TEST(replicas_are_used_round_robin)
 {
     unsigned asked[6] = {0};
     for (int i = 0; i < 100; i++) {
@@ -128,9 +129,8 @@ START_TEST(replicas_are_used_round_robin)
     ck_assert_uint_eq(asked[1], 50);
     ck_assert_uint_eq(asked[2], 50);
 }
-END_TEST
 
-START_TEST(another_centre_is_asked_only_when_that_is_allowed)
+TEST(another_centre_is_asked_only_when_that_is_allowed)
 {
     struct cass_query_plan local = of_150;
     uint16_t down[8];
@@ -145,9 +145,8 @@ START_TEST(another_centre_is_asked_only_when_that_is_allowed)
     cluster.remote_max = 0;
     ck_assert_str_eq(route(of_150, 0), "");
 }
-END_TEST
 
-START_TEST(down_host_is_probed_with_backoff)
+TEST(down_host_is_probed_with_backoff)
 {
     struct cass_host *host = &cluster.hosts[4];
     uint64_t now = 5000, waits = 0;
@@ -172,9 +171,8 @@ START_TEST(down_host_is_probed_with_backoff)
     cluster.remote_max = 0;
     ck_assert_uint_eq(cass_cluster_next_host_to_probe(&cluster, now), CASS_NO_HOST);
 }
-END_TEST
 
-START_TEST(removed_host_keeps_its_index_and_is_unused)
+TEST(removed_host_keeps_its_index_and_is_unused)
 {
     static const struct place after[] = {
         {"10.0.0.2", "eu", "200"}, {"10.0.0.1", "eu", "100"}, {"10.0.0.9", "eu", "300"}};
@@ -188,9 +186,8 @@ START_TEST(removed_host_keeps_its_index_and_is_unused)
     cass_host_on_connected(&cluster.hosts[7]);
     ck_assert_str_eq(route(of_150, 2), "1 7");
 }
-END_TEST
 
-START_TEST(a_data_centre_that_is_not_there_is_refused_with_those_that_are)
+TEST(a_data_centre_that_is_not_there_is_refused_with_those_that_are)
 {
     struct cass_cluster other;
     cass_cluster_init(&other);
@@ -200,7 +197,6 @@ START_TEST(a_data_centre_that_is_not_there_is_refused_with_those_that_are)
     ck_assert_msg(strstr(err.text, "eu, us") != NULL, "%s", err.text);
     cass_cluster_fini(&other);
 }
-END_TEST
 
 static enum cass_retry after(int32_t code, struct cql_outcome outcome, bool is_idempotent,
                              unsigned retries)
@@ -209,7 +205,7 @@ static enum cass_retry after(int32_t code, struct cql_outcome outcome, bool is_i
     return cass_retry(&error, is_idempotent, retries);
 }
 
-START_TEST(errors_are_retried_as_the_drivers_do)
+TEST(errors_are_retried_as_the_drivers_do)
 {
     const struct cql_outcome none = {0}, digests = {.required = 2, .received = 2},
                              data = {.required = 2, .received = 2, .data_present = true},
@@ -231,11 +227,10 @@ START_TEST(errors_are_retried_as_the_drivers_do)
     ck_assert_int_eq(after(CQL_ERROR_INVALID, none, true, 0), CASS_RETRY_NONE);
     ck_assert_int_eq(after(0x7777, none, true, 0), CASS_RETRY_NONE);
 }
-END_TEST
 
 /* A host has two addresses, and only one responds. The other must not report the host as down when
  * its deadline passes. */
-START_TEST(one_responding_address_makes_a_host_reachable)
+TEST_LOOP(one_responding_address_makes_a_host_reachable, 0, 2)
 {
     struct cass_probes probes = {.count = 2};
     int servers[2], error;
@@ -253,22 +248,4 @@ START_TEST(one_responding_address_makes_a_host_reachable)
     ck_assert(!cass_probes_next(&probes, 200, 0, &host, &error));
     close(servers[0]);
     close(servers[1]);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *s = suite_create("cluster");
-    TCase *tc = tcase_create("cluster");
-    tcase_add_checked_fixture(tc, begin, end);
-    tcase_add_test(tc, a_request_goes_to_a_near_replica_then_to_its_neighbours);
-    tcase_add_test(tc, replicas_are_used_round_robin);
-    tcase_add_test(tc, another_centre_is_asked_only_when_that_is_allowed);
-    tcase_add_test(tc, down_host_is_probed_with_backoff);
-    tcase_add_test(tc, removed_host_keeps_its_index_and_is_unused);
-    tcase_add_test(tc, a_data_centre_that_is_not_there_is_refused_with_those_that_are);
-    tcase_add_test(tc, errors_are_retried_as_the_drivers_do);
-    tcase_add_loop_test(tc, one_responding_address_makes_a_host_reachable, 0, 2);
-    suite_add_tcase(s, tc);
-    return ck_main(s);
 }

@@ -34,20 +34,10 @@ static const struct {
     {"", CASS_ERROR_OTHER, NONE},
 };
 
-START_TEST(a_message_identifies_its_error_and_limit)
+TEST_LOOP(a_message_identifies_its_error_and_limit, 0, BASE_COUNT(cases))
 {
     uint32_t limit;
     ck_assert_int_eq(cass_classify_error(cases[_i].message, &limit), cases[_i].error);
     ck_assert_uint_eq(limit, cases[_i].limit);
     ck_assert_int_eq(cass_classify_error(cases[_i].message, NULL), cases[_i].error);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("server errors");
-    TCase *tc = tcase_create("messages");
-    tcase_add_loop_test(tc, a_message_identifies_its_error_and_limit, 0, (int)BASE_COUNT(cases));
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -78,7 +78,9 @@ static void end(void)
     base_arena_fini(&arena);
 }
 
-START_TEST(a_node_owns_up_to_its_token_and_the_next_ones_follow)
+TEST_GROUP(.setup = begin, .teardown = end);
+
+TEST(a_node_owns_up_to_its_token_and_the_next_ones_follow)
 {
     static const struct place places[] = {{"a", "r", {"-100", "100"}},
                                           {"a", "r", {"0", "-9223372036854775808"}},
@@ -102,9 +104,8 @@ START_TEST(a_node_owns_up_to_its_token_and_the_next_ones_follow)
     struct cass_ring none = make(&places[3], 1);
     expect(&none, simple, 0, "");
 }
-END_TEST
 
-START_TEST(a_data_centre_spreads_its_replicas_over_its_racks)
+TEST(a_data_centre_spreads_its_replicas_over_its_racks)
 {
     static const struct place places[] = {
         {"a", "r1", {"10"}}, {"a", "r1", {"20"}}, {"a", "r2", {"30"}}, {"b", "r1", {"15"}},
@@ -121,9 +122,8 @@ START_TEST(a_data_centre_spreads_its_replicas_over_its_racks)
            "5 3");
     expect(&ring, REPLICATION("class", "NetworkTopologyStrategy", "a", "3/1"), 35, "4 0 2");
 }
-END_TEST
 
-START_TEST(malformed_metadata_is_rejected)
+TEST(malformed_metadata_is_rejected)
 {
     struct cass_ring ring = {.node_count = 1};
     struct cass_ring_node node = {.host = "h"};
@@ -138,17 +138,4 @@ START_TEST(malformed_metadata_is_rejected)
     ck_fails(cass_ring_build(&ring, &arena, &err), BASE_E_INVALID, err);
     ck_fails(cass_replication_parse(base_slice("\0\0\0\1\0\0", 6), &replication, &err),
              BASE_E_INVALID, err);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("replicas");
-    TCase *tc = tcase_create("replicas");
-    tcase_add_checked_fixture(tc, begin, end);
-    tcase_add_test(tc, a_node_owns_up_to_its_token_and_the_next_ones_follow);
-    tcase_add_test(tc, a_data_centre_spreads_its_replicas_over_its_racks);
-    tcase_add_test(tc, malformed_metadata_is_rejected);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -116,7 +116,9 @@ static int stop_at_once(void *ctx, struct base_slice key, struct base_slice valu
     return 77;
 }
 
-START_TEST(the_port_keeps_pairs)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 60);
+
+TEST_LOOP(the_port_keeps_pairs, 0, 2)
 {
     in_memory = _i;
     reopen();
@@ -146,9 +148,8 @@ START_TEST(the_port_keeps_pairs)
     check_get("p/1", "one");
     ck_fails(cat->ops->write(cat, &(struct cat_pair){.value = S("x")}, 1, &err), BASE_E_LIMIT, err);
 }
-END_TEST
 
-START_TEST(identity_is_kept)
+TEST_LOOP(identity_is_kept, 0, 2)
 {
     in_memory = _i;
     reopen();
@@ -166,9 +167,8 @@ START_TEST(identity_is_kept)
     ck_assert_str_eq(got.cluster_name, "Test Cluster");
     ck_assert(base_uuid_equal(got.host_id, id.host_id));
 }
-END_TEST
 
-START_TEST(local_state)
+TEST_LOOP(local_state, 0, 2)
 {
     in_memory = _i;
     reopen();
@@ -181,7 +181,6 @@ START_TEST(local_state)
     ck_assert_int_eq(put("local/odd", "123"), BASE_OK);
     ck_fails(cat_local_get_i64(cat, "odd", &v, &err), BASE_E_CORRUPT, err);
 }
-END_TEST
 
 /* The metadata log. */
 
@@ -233,7 +232,7 @@ static uint64_t check_log(void)
     return epoch;
 }
 
-START_TEST(log_replays_to_stored_schema)
+TEST_LOOP(log_replays_to_stored_schema, 0, 2)
 {
     in_memory = _i;
     reopen();
@@ -251,10 +250,9 @@ START_TEST(log_replays_to_stored_schema)
     model_schema_release(schema);
     ck_assert_uint_eq(check_log(), 5);
 }
-END_TEST
 
 /* The log and the schema agree after a failed write, whether or not it took effect. */
-START_TEST(a_failed_append_is_all_or_nothing)
+TEST(a_failed_append_is_all_or_nothing)
 {
     in_memory = true;
     reopen();
@@ -280,7 +278,6 @@ START_TEST(a_failed_append_is_all_or_nothing)
     }
     model_schema_release(schema);
 }
-END_TEST
 
 static uint64_t first_kept(void)
 {
@@ -302,7 +299,7 @@ static void check_kept(uint64_t first, uint64_t last)
     base_buf_fini(&bytes);
 }
 
-START_TEST(log_is_truncated)
+TEST_LOOP(log_is_truncated, 0, 2)
 {
     in_memory = _i;
     reopen();
@@ -336,7 +333,6 @@ START_TEST(log_is_truncated)
     check_kept(16, 18);
     model_schema_release(schema);
 }
-END_TEST
 
 /* Returns a schema at this epoch with a different history, as another node would send it. */
 static struct model_schema *make_later(uint64_t epoch)
@@ -352,7 +348,7 @@ static struct model_schema *make_later(uint64_t epoch)
     return schema;
 }
 
-START_TEST(installed_snapshot_replaces_log)
+TEST_LOOP(installed_snapshot_replaces_log, 0, 2)
 {
     in_memory = _i;
     reopen();
@@ -386,9 +382,8 @@ START_TEST(installed_snapshot_replaces_log)
     ck_fails(cat_local_get(cat, "note", &none, &err), BASE_E_NOTFOUND, err);
     model_schema_release(later);
 }
-END_TEST
 
-START_TEST(a_failed_install_is_all_or_nothing)
+TEST(a_failed_install_is_all_or_nothing)
 {
     for (int fault = MEM_CATALOG_REFUSE; fault <= MEM_CATALOG_LOSE; fault++) {
         forget_all();
@@ -407,11 +402,10 @@ START_TEST(a_failed_install_is_all_or_nothing)
         model_schema_release(schema);
     }
 }
-END_TEST
 
 /* LMDB only. */
 
-START_TEST(the_map_grows)
+TEST(the_map_grows)
 {
     reopen();
     char key[16];
@@ -429,9 +423,8 @@ START_TEST(the_map_grows)
     }
     free(value);
 }
-END_TEST
 
-START_TEST(full_map_rejects_write_and_stays_usable)
+TEST(full_map_rejects_write_and_stays_usable)
 {
     ck_ok(cati_open_lmdb(dir, SMALL_MAP, 2 * SMALL_MAP, &cat, &err), err);
     char *value = malloc(40001);
@@ -449,10 +442,9 @@ START_TEST(full_map_rejects_write_and_stays_usable)
     ck_assert_int_eq(put("kept", "still"), BASE_OK);
     free(value);
 }
-END_TEST
 
 /* The file size limit falls inside the value's pages, so the write is short instead of failing. */
-START_TEST(a_short_write_is_reported_as_no_space)
+TEST(a_short_write_is_reported_as_no_space)
 {
     static char value[40001];
     struct rlimit before;
@@ -470,9 +462,8 @@ START_TEST(a_short_write_is_reported_as_no_space)
     ck_assert_msg(rc == BASE_E_NOSPACE, "%s", err.text);
     ck_assert_int_eq(put("large", value), BASE_OK);
 }
-END_TEST
 
-START_TEST(the_lock_file_has_no_holes)
+TEST(the_lock_file_has_no_holes)
 {
     struct stat st;
     char path[128];
@@ -486,7 +477,6 @@ START_TEST(the_lock_file_has_no_holes)
         ck_assert(truncate(path, 0) == 0 && truncate(path, st.st_size) == 0);
     }
 }
-END_TEST
 
 struct worker {
     pthread_t thread;
@@ -514,7 +504,7 @@ static void *write_and_read(void *arg)
     return NULL;
 }
 
-START_TEST(threads_write_read_and_grow_together)
+TEST(threads_write_read_and_grow_together)
 {
     reopen();
     struct worker workers[6] = {{0}};
@@ -527,7 +517,6 @@ START_TEST(threads_write_read_and_grow_together)
         ck_assert_int_eq(workers[i].failures, 0);
     }
 }
-END_TEST
 
 static int open_data(void)
 {
@@ -562,7 +551,7 @@ static void flip(int fd, off_t at, uint8_t mask)
     ck_assert_int_eq(pwrite(fd, &b, 1, at), 1);
 }
 
-START_TEST(a_flipped_bit_in_a_stored_value_names_its_key)
+TEST(a_flipped_bit_in_a_stored_value_names_its_key)
 {
     reopen();
     static const char value[] = "the quick brown fox jumps over the lazy dog";
@@ -585,10 +574,9 @@ START_TEST(a_flipped_bit_in_a_stored_value_names_its_key)
     }
     close(fd);
 }
-END_TEST
 
 /* The validator refuses the file before LMDB touches it again. */
-START_TEST(a_file_cut_while_open_is_an_error)
+TEST(a_file_cut_while_open_is_an_error)
 {
     reopen();
     ck_assert_int_eq(put("key", "value"), BASE_OK);
@@ -598,11 +586,10 @@ START_TEST(a_file_cut_while_open_is_an_error)
     ck_assert_int_eq(get_code("key"), BASE_E_CORRUPT);
     ck_assert_int_eq(put("key", "other"), BASE_E_CORRUPT);
 }
-END_TEST
 
 /* Truncating the file at any page boundary yields an error or committed data, never a signal, which
  * Check would report. */
-START_TEST(a_shortened_file_is_an_error_not_a_signal)
+TEST(a_shortened_file_is_an_error_not_a_signal)
 {
     reopen();
     char key[16];
@@ -630,9 +617,8 @@ START_TEST(a_shortened_file_is_an_error_not_a_signal)
     reopen();
     check_get("k42", "some value that takes a little room on its page");
 }
-END_TEST
 
-START_TEST(unknown_or_newer_format_is_rejected)
+TEST(unknown_or_newer_format_is_rejected)
 {
     reopen();
     uint8_t version[4];
@@ -652,9 +638,8 @@ START_TEST(unknown_or_newer_format_is_rejected)
     ck_assert_int_ne(cat_open_lmdb(dir, &cat, &err), BASE_OK);
     ck_assert_ptr_null(cat);
 }
-END_TEST
 
-START_TEST(files_are_private)
+TEST(files_are_private)
 {
     reopen();
     struct stat st;
@@ -665,12 +650,11 @@ START_TEST(files_are_private)
     ck_assert_int_eq(stat(path, &st), 0);
     ck_assert_uint_eq(st.st_mode & 077, 0);
 }
-END_TEST
 
 /* A child process appends entries and reports each epoch once it is durable, until it is killed.
  * The log must have all reported epochs and at most one more, and must replay to the stored
  * schema. */
-START_TEST(sigkill_loses_nothing_acknowledged)
+TEST(sigkill_loses_nothing_acknowledged)
 {
     uint64_t acknowledged = 0;
     for (int round = 0; round < 6; round++) {
@@ -711,34 +695,4 @@ START_TEST(sigkill_loses_nothing_acknowledged)
         cat = NULL;
     }
     ck_assert_uint_gt(acknowledged, 6);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("catalog");
-    TCase *tc = tcase_create("catalog");
-    tcase_set_timeout(tc, 60);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_loop_test(tc, the_port_keeps_pairs, 0, 2);
-    tcase_add_loop_test(tc, identity_is_kept, 0, 2);
-    tcase_add_loop_test(tc, local_state, 0, 2);
-    tcase_add_loop_test(tc, log_replays_to_stored_schema, 0, 2);
-    tcase_add_test(tc, a_failed_append_is_all_or_nothing);
-    tcase_add_loop_test(tc, log_is_truncated, 0, 2);
-    tcase_add_loop_test(tc, installed_snapshot_replaces_log, 0, 2);
-    tcase_add_test(tc, a_failed_install_is_all_or_nothing);
-    tcase_add_test(tc, the_map_grows);
-    tcase_add_test(tc, full_map_rejects_write_and_stays_usable);
-    tcase_add_test(tc, a_short_write_is_reported_as_no_space);
-    tcase_add_test(tc, the_lock_file_has_no_holes);
-    tcase_add_test(tc, threads_write_read_and_grow_together);
-    tcase_add_test(tc, a_flipped_bit_in_a_stored_value_names_its_key);
-    tcase_add_test(tc, a_file_cut_while_open_is_an_error);
-    tcase_add_test(tc, a_shortened_file_is_an_error_not_a_signal);
-    tcase_add_test(tc, unknown_or_newer_format_is_rejected);
-    tcase_add_test(tc, files_are_private);
-    tcase_add_test(tc, sigkill_loses_nothing_acknowledged);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -128,7 +128,9 @@ static struct seen visit(struct base_slice from, int *rc)
     return seen;
 }
 
-START_TEST(all_pairs_are_read)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 60);
+
+TEST(all_pairs_are_read)
 {
     int rc;
     struct seen seen = visit((struct base_slice){0}, &rc);
@@ -138,9 +140,8 @@ START_TEST(all_pairs_are_read)
     seen = visit(BASE_SLICE_LIT("k02990"), &rc);
     ck_assert_int_eq(seen.pairs, 10);
 }
-END_TEST
 
-START_TEST(file_opens_as_read_only_catalog)
+TEST(file_opens_as_read_only_catalog)
 {
     struct cat_catalog *file;
     struct base_buf value;
@@ -158,10 +159,9 @@ START_TEST(file_opens_as_read_only_catalog)
     base_buf_fini(&value);
     free(seen.value);
 }
-END_TEST
 
 /* Corruption is either reported or harmless, and the pairs that are still visited are correct. */
-START_TEST(corruption_is_reported_and_skipped)
+TEST(corruption_is_reported_and_skipped)
 {
     struct rng rng = rng_seeded(7);
     int reported = 0;
@@ -185,7 +185,6 @@ START_TEST(corruption_is_reported_and_skipped)
     ck_assert_int_eq(rc, BASE_OK);
     ck_assert(seen.faults > 0 && seen.pairs < PAIRS);
 }
-END_TEST
 
 /* Runs the validator on the first `len` bytes. Corrupt bytes go only to it, never to LMDB. */
 
@@ -194,7 +193,7 @@ static int validate(size_t len)
     return cat_file_validate(base_slice(bytes, len), "data", &err);
 }
 
-START_TEST(validator_accepts_what_lmdb_writes)
+TEST(validator_accepts_what_lmdb_writes)
 {
     struct rng rng = rng_seeded(3);
     enum { BATCH = 150 };
@@ -217,7 +216,6 @@ START_TEST(validator_accepts_what_lmdb_writes)
     }
     free(value);
 }
-END_TEST
 
 /* Returns the offset of the newer meta page's body. */
 static size_t find_meta(size_t *page_size)
@@ -237,7 +235,7 @@ static void check_flips_are_rejected(size_t from, size_t len)
     }
 }
 
-START_TEST(validator_rejects_corrupt_structure)
+TEST(validator_rejects_corrupt_structure)
 {
     size_t page_size, meta = find_meta(&page_size);
     size_t root = base_get_le64(bytes + meta + 112) * page_size;
@@ -263,10 +261,9 @@ START_TEST(validator_rejects_corrupt_structure)
     base_put_le64(list + 8, root / page_size);
     ck_fails(validate(size), BASE_E_CORRUPT, err);
 }
-END_TEST
 
 /* A file that the validator accepts still has every pair. */
-START_TEST(validator_survives_random_corruption)
+TEST(validator_survives_random_corruption)
 {
     struct rng rng = rng_seeded(11);
     size_t page_size;
@@ -287,21 +284,4 @@ START_TEST(validator_survives_random_corruption)
         bytes[at] = was;
     }
     ck_assert_int_gt(rejected, 300);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("catalog/lmdb_file");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 60);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, all_pairs_are_read);
-    tcase_add_test(tc, file_opens_as_read_only_catalog);
-    tcase_add_test(tc, corruption_is_reported_and_skipped);
-    tcase_add_test(tc, validator_accepts_what_lmdb_writes);
-    tcase_add_test(tc, validator_rejects_corrupt_structure);
-    tcase_add_test(tc, validator_survives_random_corruption);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -401,7 +401,9 @@ static void inject_fault(struct history *h)
         world.down = 1u << member;
 }
 
-START_TEST(random_histories_are_delivered_in_order)
+TEST_GROUP(.setup = set_up, .teardown = tear_down, .timeout_s = 120);
+
+TEST_LOOP(random_histories_are_delivered_in_order, 0, 60)
 {
     static struct history h;
     h = (struct history){.rng = rng_seeded((uint64_t)_i), .has_faults = _i % 2, .next_number = 1};
@@ -426,11 +428,10 @@ START_TEST(random_histories_are_delivered_in_order)
     consume(&h, UINT64_MAX);
     ck_assert_uint_eq(h.next_number, world.last_number + 1);
 }
-END_TEST
 
 /* Duplicates and order. */
 
-START_TEST(copy_from_much_later_hint_is_delivered_again)
+TEST(copy_from_much_later_hint_is_delivered_again)
 {
     const struct change first = write_to(A | B), second = write_to(A | B);
     expect_changes("1 2");
@@ -441,9 +442,8 @@ START_TEST(copy_from_much_later_hint_is_delivered_again)
     capture(second, C);
     expect_changes("2");
 }
-END_TEST
 
-START_TEST(truncate_is_ordered_by_epoch_despite_a_slow_clock)
+TEST(truncate_is_ordered_by_epoch_despite_a_slow_clock)
 {
     write_to(A | B);
     const struct change removed = write_to(A | B);
@@ -456,9 +456,8 @@ START_TEST(truncate_is_ordered_by_epoch_despite_a_slow_clock)
     capture(removed, D);
     expect_changes("");
 }
-END_TEST
 
-START_TEST(schema_change_logged_with_a_later_epoch_appears_once)
+TEST(schema_change_logged_with_a_later_epoch_appears_once)
 {
     struct change change = apply(LSM_CHANGE_SCHEMA, A | B | C);
     expect_changes("1");
@@ -466,9 +465,8 @@ START_TEST(schema_change_logged_with_a_later_epoch_appears_once)
     capture(change, D);
     expect_changes("");
 }
-END_TEST
 
-START_TEST(current_cursor_skips_only_what_a_quorum_has)
+TEST(current_cursor_skips_only_what_a_quorum_has)
 {
     const struct change truncate = apply(LSM_CHANGE_TRUNCATE, A | B | D);
     const struct change schema = apply(LSM_CHANGE_SCHEMA, A | B | D);
@@ -482,11 +480,10 @@ START_TEST(current_cursor_skips_only_what_a_quorum_has)
     write_to(A | B | C);
     expect_changes("4 5");
 }
-END_TEST
 
 /* Gaps. */
 
-START_TEST(trimmed_changes_are_a_gap)
+TEST(trimmed_changes_are_a_gap)
 {
     struct base_buf old;
     base_buf_init(&old, 1 << 20);
@@ -504,9 +501,8 @@ START_TEST(trimmed_changes_are_a_gap)
     base_buf_reset(&cursor);
     expect_changes("3");
 }
-END_TEST
 
-START_TEST(discarded_changes_of_an_unknown_log_are_a_gap)
+TEST(discarded_changes_of_an_unknown_log_are_a_gap)
 {
     skip_to_end();
     hand_over_logs(0, 1);
@@ -514,9 +510,8 @@ START_TEST(discarded_changes_of_an_unknown_log_are_a_gap)
     world.own[0]->floor = get_end(world.own[0]);
     expect_error(BASE_E_STALE, "discarded");
 }
-END_TEST
 
-START_TEST(unreachable_quorum_fails_until_it_returns)
+TEST(unreachable_quorum_fails_until_it_returns)
 {
     skip_to_end();
     write_to(A | B);
@@ -526,9 +521,8 @@ START_TEST(unreachable_quorum_fails_until_it_returns)
     world.down = A;
     expect_changes("1");
 }
-END_TEST
 
-START_TEST(full_disks_count_as_unreachable_once_they_are_read)
+TEST(full_disks_count_as_unreachable_once_they_are_read)
 {
     struct cdc_change change;
     skip_to_end();
@@ -547,9 +541,8 @@ START_TEST(full_disks_count_as_unreachable_once_they_are_read)
     write_to(A | B);
     expect_changes("3");
 }
-END_TEST
 
-START_TEST(malformed_pages_count_as_unreachable)
+TEST(malformed_pages_count_as_unreachable)
 {
     write_to(A | B);
     world.garbling = A | B;
@@ -557,10 +550,9 @@ START_TEST(malformed_pages_count_as_unreachable)
     world.garbling = A;
     expect_changes("1");
 }
-END_TEST
 
 /* The write is from a time when the replication factor was 1. */
-START_TEST(raised_replication_needs_all_logs_until_they_are_read)
+TEST_LOOP(raised_replication_needs_all_logs_until_they_are_read, 0, 2)
 {
     if (_i)
         skip_to_end();
@@ -583,9 +575,8 @@ START_TEST(raised_replication_needs_all_logs_until_they_are_read)
     replace_member(1);
     expect_error(BASE_E_STALE, "removed or replaced");
 }
-END_TEST
 
-START_TEST(losing_a_quorum_of_logs_is_a_gap)
+TEST(losing_a_quorum_of_logs_is_a_gap)
 {
     skip_to_end();
     write_to(A | B);
@@ -596,9 +587,8 @@ START_TEST(losing_a_quorum_of_logs_is_a_gap)
     replace_member(1);
     expect_error(BASE_E_STALE, "removed or replaced");
 }
-END_TEST
 
-START_TEST(losing_logs_that_the_cursor_has_never_seen_is_a_gap)
+TEST(losing_logs_that_the_cursor_has_never_seen_is_a_gap)
 {
     skip_to_end();
     hand_over_logs(0, 2);
@@ -608,10 +598,9 @@ START_TEST(losing_logs_that_the_cursor_has_never_seen_is_a_gap)
     replace_member(1);
     expect_error(BASE_E_STALE, "removed or replaced");
 }
-END_TEST
 
 /* _i selects no other loss, a member that the cursor has never seen, or such a log. */
-START_TEST(restart_without_a_log_is_one_loss)
+TEST_LOOP(restart_without_a_log_is_one_loss, 0, 3)
 {
     skip_to_end();
     hand_over_logs(1, 2);
@@ -624,7 +613,6 @@ START_TEST(restart_without_a_log_is_one_loss)
     (_i == 1 ? replace_member : lose_log)(1);
     expect_error(BASE_E_STALE, _i == 1 ? "removed or replaced" : "lost them");
 }
-END_TEST
 
 /* Leaves a write in two logs, both on the second member. The cursor has seen only one of them. */
 static void write_and_hand_over(int handover_count)
@@ -637,7 +625,7 @@ static void write_and_hand_over(int handover_count)
     hand_over_logs(handover_count > 1 ? 2 : 0, 1);
 }
 
-START_TEST(member_counts_with_the_logs_that_it_has_adopted)
+TEST_LOOP(member_counts_with_the_logs_that_it_has_adopted, 1, 3)
 {
     write_and_hand_over(_i);
     world.down = B;
@@ -649,10 +637,9 @@ START_TEST(member_counts_with_the_logs_that_it_has_adopted)
     world.down = C;
     expect_error(BASE_E_UNAVAILABLE, "node-c");
 }
-END_TEST
 
 /* A member without flushed rows begins its new log without a floor. */
-START_TEST(adopted_log_that_is_lost_with_a_directory_is_a_loss)
+TEST(adopted_log_that_is_lost_with_a_directory_is_a_loss)
 {
     skip_to_end();
     hand_over_logs(0, 3);
@@ -663,9 +650,8 @@ START_TEST(adopted_log_that_is_lost_with_a_directory_is_a_loss)
     world.logs[MEMBERS].holder = world.logs[MEMBERS + 1].holder = NO_MEMBER;
     expect_error(BASE_E_STALE, "change logs");
 }
-END_TEST
 
-START_TEST(adopted_logs_that_were_read_are_not_needed)
+TEST(adopted_logs_that_were_read_are_not_needed)
 {
     write_and_hand_over(2);
     expect_changes("1");
@@ -677,9 +663,8 @@ START_TEST(adopted_logs_that_were_read_are_not_needed)
     write_to(A | C);
     expect_changes("3");
 }
-END_TEST
 
-START_TEST(members_that_shared_a_range_count_together_until_their_logs_are_read)
+TEST(members_that_shared_a_range_count_together_until_their_logs_are_read)
 {
     skip_to_end();
     write_to(A | B);
@@ -692,9 +677,8 @@ START_TEST(members_that_shared_a_range_count_together_until_their_logs_are_read)
     world.down = A | B;
     expect_changes("2");
 }
-END_TEST
 
-START_TEST(consumer_that_keeps_up_survives_every_replacement)
+TEST(consumer_that_keeps_up_survives_every_replacement)
 {
     skip_to_end();
     for (int i = 0; i < MEMBERS; i++) {
@@ -704,9 +688,8 @@ START_TEST(consumer_that_keeps_up_survives_every_replacement)
         expect_changes(expected);
     }
 }
-END_TEST
 
-START_TEST(turning_capture_off_and_on_is_a_gap)
+TEST(turning_capture_off_and_on_is_a_gap)
 {
     skip_to_end();
     for (int i = 0; i < MEMBERS; i++)
@@ -714,9 +697,8 @@ START_TEST(turning_capture_off_and_on_is_a_gap)
     world.former_member_count = 0;
     expect_error(BASE_E_STALE, "cdc is turned off");
 }
-END_TEST
 
-START_TEST(logs_restored_from_older_copies_are_a_gap)
+TEST(logs_restored_from_older_copies_are_a_gap)
 {
     write_to(A | B);
     write_to(A | B);
@@ -724,11 +706,10 @@ START_TEST(logs_restored_from_older_copies_are_a_gap)
     world.own[0]->count = world.own[1]->count = 1;
     expect_error(BASE_E_STALE, "older copy");
 }
-END_TEST
 
 /* Untrusted cursors. */
 
-START_TEST(damaged_cursors_are_refused)
+TEST(damaged_cursors_are_refused)
 {
     struct cdci_cursor decoded;
     write_to(A | B);
@@ -747,10 +728,9 @@ START_TEST(damaged_cursors_are_refused)
         }
     }
 }
-END_TEST
 
 /* The cursor was written with a quorum of 2. */
-START_TEST(cursor_of_release_0_3_needs_all_logs)
+TEST(cursor_of_release_0_3_needs_all_logs)
 {
     struct cdci_cursor decoded;
     ck_ok(cdci_cursor_decode(
@@ -760,10 +740,9 @@ START_TEST(cursor_of_release_0_3_needs_all_logs)
     ck_assert(decoded.quorum == 1 && decoded.log_count == 1 && decoded.has_delivered);
     cdci_cursor_fini(&decoded);
 }
-END_TEST
 
 /* The checksum is not a signature, so any value can reach any field. */
-START_TEST(forged_cursors_end_in_an_error_or_a_pass)
+TEST(forged_cursors_end_in_an_error_or_a_pass)
 {
     struct rng rng = rng_seeded(1);
     for (int i = 0; i < 20; i++)
@@ -795,39 +774,4 @@ START_TEST(forged_cursors_end_in_an_error_or_a_pass)
         }
         ck_assert(rc == BASE_OK || rc == BASE_E_INVALID || rc == BASE_E_STALE);
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *s = suite_create("cdc/merge");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 120);
-    tcase_add_checked_fixture(tc, set_up, tear_down);
-    tcase_add_loop_test(tc, random_histories_are_delivered_in_order, 0, 60);
-    tcase_add_test(tc, copy_from_much_later_hint_is_delivered_again);
-    tcase_add_test(tc, truncate_is_ordered_by_epoch_despite_a_slow_clock);
-    tcase_add_test(tc, schema_change_logged_with_a_later_epoch_appears_once);
-    tcase_add_test(tc, current_cursor_skips_only_what_a_quorum_has);
-    tcase_add_test(tc, trimmed_changes_are_a_gap);
-    tcase_add_test(tc, discarded_changes_of_an_unknown_log_are_a_gap);
-    tcase_add_test(tc, unreachable_quorum_fails_until_it_returns);
-    tcase_add_test(tc, full_disks_count_as_unreachable_once_they_are_read);
-    tcase_add_test(tc, malformed_pages_count_as_unreachable);
-    tcase_add_loop_test(tc, raised_replication_needs_all_logs_until_they_are_read, 0, 2);
-    tcase_add_test(tc, losing_a_quorum_of_logs_is_a_gap);
-    tcase_add_test(tc, losing_logs_that_the_cursor_has_never_seen_is_a_gap);
-    tcase_add_loop_test(tc, restart_without_a_log_is_one_loss, 0, 3);
-    tcase_add_loop_test(tc, member_counts_with_the_logs_that_it_has_adopted, 1, 3);
-    tcase_add_test(tc, adopted_log_that_is_lost_with_a_directory_is_a_loss);
-    tcase_add_test(tc, adopted_logs_that_were_read_are_not_needed);
-    tcase_add_test(tc, members_that_shared_a_range_count_together_until_their_logs_are_read);
-    tcase_add_test(tc, consumer_that_keeps_up_survives_every_replacement);
-    tcase_add_test(tc, turning_capture_off_and_on_is_a_gap);
-    tcase_add_test(tc, logs_restored_from_older_copies_are_a_gap);
-    tcase_add_test(tc, damaged_cursors_are_refused);
-    tcase_add_test(tc, cursor_of_release_0_3_needs_all_logs);
-    tcase_add_test(tc, forged_cursors_end_in_an_error_or_a_pass);
-    suite_add_tcase(s, tc);
-    return ck_main(s);
 }

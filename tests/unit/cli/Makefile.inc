@@ -1,34 +1,6 @@
-# tests/unit/cli: the parts of the program that can be tested without a node
-check_PROGRAMS += tests/unit/cli/log_test
-TESTS += tests/unit/cli/log_test
-tests_unit_cli_log_test_SOURCES = tests/unit/cli/log_test.c cli/log.c cli/log.h
-tests_unit_cli_log_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cli_log_test_LDADD = libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/cli/stress/stress_test
-TESTS += tests/unit/cli/stress/stress_test
-tests_unit_cli_stress_stress_test_SOURCES = tests/unit/cli/stress/stress_test.c cli/stress/histogram.c cli/stress/histogram.h cli/stress/stress_private.h cli/stress/value.c
-tests_unit_cli_stress_stress_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cli_stress_stress_test_LDADD = libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/cli/text/format_test tests/unit/cli/text/statement_test
-TESTS += tests/unit/cli/text/format_test tests/unit/cli/text/statement_test
-tests_unit_cli_text_format_test_SOURCES = tests/unit/cli/text/format_test.c cli/text/csv.c cli/text/csv.h cli/text/csv_value.c cli/text/format.c cli/text/format.h
-tests_unit_cli_text_format_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cli_text_format_test_LDADD = libmodel.la libbase.la $(CHECK_LIBS) -lm
-tests_unit_cli_text_statement_test_SOURCES = tests/unit/cli/text/statement_test.c cli/text/statement.c cli/text/statement.h
-tests_unit_cli_text_statement_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cli_text_statement_test_LDADD = libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/cassandra/token_map_test
-TESTS += tests/unit/cassandra/token_map_test
-tests_unit_cassandra_token_map_test_SOURCES = tests/unit/cassandra/token_map_test.c cassandra/driver/token_map.c cassandra/driver/token_map.h
-tests_unit_cassandra_token_map_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cassandra_token_map_test_LDADD = libcql.la libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/cassandra/server_error_test
-TESTS += tests/unit/cassandra/server_error_test
-tests_unit_cassandra_server_error_test_SOURCES = tests/unit/cassandra/server_error_test.c cassandra/driver/server_error.c cassandra/driver/server_error.h
-tests_unit_cassandra_server_error_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cassandra_server_error_test_LDADD = libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/cassandra/cluster_test
-TESTS += tests/unit/cassandra/cluster_test
-tests_unit_cassandra_cluster_test_SOURCES = tests/unit/cassandra/cluster_test.c
-tests_unit_cassandra_cluster_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cassandra_cluster_test_LDADD = libcassandra.la libcql.la libnet.la libmodel.la libbase.la $(CHECK_LIBS)
+# The unit tests of cli/.
+c_tests += \
+	tests/unit/cli/log_test \
+	tests/unit/cli/stress/stress_test \
+	tests/unit/cli/text/format_test \
+	tests/unit/cli/text/statement_test

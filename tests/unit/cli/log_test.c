@@ -46,7 +46,7 @@ static void repeat(void)
     cli_log_flush();
 }
 
-START_TEST(repeated_messages_are_summarized)
+TEST(repeated_messages_are_summarized)
 {
     listen_to(repeat);
     ck_assert_uint_eq(count("WARN  peer "), 10);
@@ -54,7 +54,6 @@ START_TEST(repeated_messages_are_summarized)
     ck_assert_uint_eq(
         count("WARN  suppressed 990 similar lines in 60 s: peer 999 does not answer\n"), 1);
 }
-END_TEST
 
 static void trace(void)
 {
@@ -65,12 +64,11 @@ static void trace(void)
         base_log_of(BASE_LOG_OF_node, &log_, BASE_LOG_TRACE, "decision %d", i);
 }
 
-START_TEST(trace_messages_are_not_rate_limited)
+TEST(trace_messages_are_not_rate_limited)
 {
     listen_to(trace);
     ck_assert_uint_eq(count("decision "), 100);
 }
-END_TEST
 
 static void quote(void)
 {
@@ -78,7 +76,7 @@ static void quote(void)
     base_log_of(BASE_LOG_OF_node, &log_, BASE_LOG_WARN, "a \"name\"\n and \\ more");
 }
 
-START_TEST(json)
+TEST(json)
 {
     ck_assert(!cli_log_set_format("xml"));
     ck_assert(cli_log_set_format("json"));
@@ -92,16 +90,4 @@ START_TEST(json)
     ck_assert_mem_eq(text.data, "WARN", 4);
     ck_assert_uint_eq(count("\n"), 1);
     base_buf_fini(&text);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("cli/log");
-    TCase *tc = tcase_create("all");
-    tcase_add_test(tc, repeated_messages_are_summarized);
-    tcase_add_test(tc, trace_messages_are_not_rate_limited);
-    tcase_add_test(tc, json);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

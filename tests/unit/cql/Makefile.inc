@@ -1,102 +1,32 @@
-# tests/unit/cql: one Check program (or a few)
-check_PROGRAMS += tests/unit/cql/ddl/ddl_test tests/unit/cql/parse/parse_test
-TESTS += tests/unit/cql/ddl/ddl_test tests/unit/cql/parse/parse_test
-tests_unit_cql_ddl_ddl_test_SOURCES = tests/unit/cql/ddl/ddl_test.c
-tests_unit_cql_ddl_ddl_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cql_ddl_ddl_test_LDADD = libcql.la libmodel.la libbase.la $(CHECK_LIBS)
-tests_unit_cql_parse_parse_test_SOURCES = tests/unit/cql/parse/parse_test.c
-tests_unit_cql_parse_parse_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cql_parse_parse_test_LDADD = libcql.la libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/cql/ddl/view_test
-TESTS += tests/unit/cql/ddl/view_test
-tests_unit_cql_ddl_view_test_SOURCES = tests/unit/cql/ddl/view_test.c
-tests_unit_cql_ddl_view_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cql_ddl_view_test_LDADD = libcql.la libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/cql/ddl/index_test
-TESTS += tests/unit/cql/ddl/index_test
-tests_unit_cql_ddl_index_test_SOURCES = tests/unit/cql/ddl/index_test.c
-tests_unit_cql_ddl_index_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cql_ddl_index_test_LDADD = libcql.la libmodel.la libbase.la $(CHECK_LIBS)
-EXTRA_DIST += tests/unit/cql/parse/script.h
-check_PROGRAMS += tests/unit/cql/parse/grammar_test
-TESTS += tests/unit/cql/parse/grammar_test
-tests_unit_cql_parse_grammar_test_SOURCES = tests/unit/cql/parse/grammar_test.c tests/unit/cql/parse/sexpr.h
-tests_unit_cql_parse_grammar_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cql_parse_grammar_test_LDADD = libcql.la libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/cql/wire/wire_frame_test
-TESTS += tests/unit/cql/wire/wire_frame_test
-tests_unit_cql_wire_wire_frame_test_SOURCES = tests/unit/cql/wire/wire_frame_test.c tests/unit/cql/wire/wire_lib.h
-tests_unit_cql_wire_wire_frame_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cql_wire_wire_frame_test_LDADD = libcql.la libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/cql/wire/wire_test
-TESTS += tests/unit/cql/wire/wire_test
-tests_unit_cql_wire_wire_test_SOURCES = tests/unit/cql/wire/wire_test.c tests/unit/cql/wire/wire_lib.h
-tests_unit_cql_wire_wire_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cql_wire_wire_test_LDADD = libcql.la libmodel.la libbase.la $(CHECK_LIBS)
-# Expressions. The tests supply the row that they read.
-EXPR_ROW = -Wl,--wrap=cqli_row_value -Wl,--wrap=cqli_row_writetime -Wl,--wrap=cqli_row_ttl
-check_PROGRAMS += tests/unit/cql/expr/expr_test
-TESTS += tests/unit/cql/expr/expr_test
-tests_unit_cql_expr_expr_test_SOURCES = tests/unit/cql/expr/expr_test.c tests/unit/cql/expr/expr_lib.h tests/unit/cql/function/literal_lib.h tests/unit/model/type/value_random.c
-tests_unit_cql_expr_expr_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cql_expr_expr_test_LDFLAGS = $(AM_LDFLAGS) $(EXPR_ROW)
-tests_unit_cql_expr_expr_test_LDADD = libcql.la libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/cql/modify/modify_test
-TESTS += tests/unit/cql/modify/modify_test
-tests_unit_cql_modify_modify_test_SOURCES = tests/unit/cql/modify/modify_test.c tests/unit/cql/modify/modify_lib.c tests/unit/cql/modify/modify_lib.h tests/unit/cql/modify/modify_run.h
-tests_unit_cql_modify_modify_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cql_modify_modify_test_LDADD = libcql.la libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/cql/modify/guardrails_test
-TESTS += tests/unit/cql/modify/guardrails_test
-tests_unit_cql_modify_guardrails_test_SOURCES = tests/unit/cql/modify/guardrails_test.c tests/unit/cql/modify/modify_lib.c tests/unit/cql/modify/modify_lib.h tests/unit/cql/modify/modify_run.h
-tests_unit_cql_modify_guardrails_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cql_modify_guardrails_test_LDADD = libcql.la libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/cql/parse/admin_grammar_test
-TESTS += tests/unit/cql/parse/admin_grammar_test
-tests_unit_cql_parse_admin_grammar_test_SOURCES = tests/unit/cql/parse/admin_grammar_test.c tests/unit/cql/parse/sexpr.h
-tests_unit_cql_parse_admin_grammar_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cql_parse_admin_grammar_test_LDADD = libcql.la libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/cql/ddl/describe_test
-TESTS += tests/unit/cql/ddl/describe_test
-tests_unit_cql_ddl_describe_test_SOURCES = tests/unit/cql/ddl/describe_test.c
-tests_unit_cql_ddl_describe_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cql_ddl_describe_test_LDADD = libcql.la libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/cql/select/select_test tests/unit/cql/restrictions/restrictions_test
-TESTS += tests/unit/cql/select/select_test tests/unit/cql/restrictions/restrictions_test
-tests_unit_cql_select_select_test_SOURCES = tests/unit/cql/select/select_test.c tests/unit/cql/data_lib.h
-tests_unit_cql_select_select_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cql_select_select_test_LDADD = libcql.la libmodel.la libbase.la $(CHECK_LIBS)
-tests_unit_cql_restrictions_restrictions_test_SOURCES = tests/unit/cql/restrictions/restrictions_test.c tests/unit/cql/data_lib.h tests/lib/make_table.c
-tests_unit_cql_restrictions_restrictions_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cql_restrictions_restrictions_test_LDADD = libcql.la libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/cql/function/function_test
-TESTS += tests/unit/cql/function/function_test
-tests_unit_cql_function_function_test_SOURCES = tests/unit/cql/function/function_test.c tests/unit/cql/function/function_lib.h \
-	tests/unit/cql/expr/expr_lib.h
-tests_unit_cql_function_function_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cql_function_function_test_LDFLAGS = $(AM_LDFLAGS) $(EXPR_ROW)
-tests_unit_cql_function_function_test_LDADD = libcql.la libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/cql/function/aggregate_test
-TESTS += tests/unit/cql/function/aggregate_test
-tests_unit_cql_function_aggregate_test_SOURCES = tests/unit/cql/function/aggregate_test.c tests/unit/cql/function/function_lib.h \
-	tests/unit/cql/expr/expr_lib.h
-tests_unit_cql_function_aggregate_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cql_function_aggregate_test_LDFLAGS = $(AM_LDFLAGS) $(EXPR_ROW)
-tests_unit_cql_function_aggregate_test_LDADD = libcql.la libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/cql/expr/expr_alloc_test
-TESTS += tests/unit/cql/expr/expr_alloc_test
-tests_unit_cql_expr_expr_alloc_test_SOURCES = tests/unit/cql/expr/expr_alloc_test.c tests/unit/cql/expr/expr_lib.h
-tests_unit_cql_expr_expr_alloc_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cql_expr_expr_alloc_test_LDFLAGS = $(AM_LDFLAGS) $(EXPR_ROW) $(WRAP_ALLOC)
-tests_unit_cql_expr_expr_alloc_test_LDADD = libcql.la libmodel.la libbase.la tests/lib/liballoc_fault.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/cql/modify/condition_test
-TESTS += tests/unit/cql/modify/condition_test
-tests_unit_cql_modify_condition_test_SOURCES = tests/unit/cql/modify/condition_test.c tests/unit/cql/modify/modify_lib.c tests/unit/cql/modify/modify_lib.h tests/unit/cql/modify/modify_run.h
-tests_unit_cql_modify_condition_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cql_modify_condition_test_LDFLAGS = $(AM_LDFLAGS) $(WRAP_ALLOC)
-tests_unit_cql_modify_condition_test_LDADD = libcql.la libmodel.la libbase.la tests/lib/liballoc_fault.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/cql/transaction/transaction_test
-TESTS += tests/unit/cql/transaction/transaction_test
-tests_unit_cql_transaction_transaction_test_SOURCES = tests/unit/cql/transaction/transaction_test.c tests/unit/cql/data_lib.h tests/unit/cql/modify/modify_lib.c tests/unit/cql/modify/modify_lib.h
-tests_unit_cql_transaction_transaction_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_cql_transaction_transaction_test_LDADD = libcql.la libmodel.la libbase.la $(CHECK_LIBS)
+# The unit tests of cql/.
+c_tests += \
+	tests/unit/cql/ddl/ddl_test \
+	tests/unit/cql/ddl/describe_test \
+	tests/unit/cql/ddl/index_test \
+	tests/unit/cql/ddl/view_test \
+	tests/unit/cql/expr/expr_alloc_test \
+	tests/unit/cql/expr/expr_test \
+	tests/unit/cql/function/aggregate_test \
+	tests/unit/cql/function/function_test \
+	tests/unit/cql/modify/condition_test \
+	tests/unit/cql/modify/guardrails_test \
+	tests/unit/cql/modify/modify_test \
+	tests/unit/cql/parse/admin_grammar_test \
+	tests/unit/cql/parse/grammar_test \
+	tests/unit/cql/parse/parse_test \
+	tests/unit/cql/restrictions/restrictions_test \
+	tests/unit/cql/select/select_test \
+	tests/unit/cql/transaction/transaction_test \
+	tests/unit/cql/wire/wire_frame_test \
+	tests/unit/cql/wire/wire_test
+test_helpers += \
+	tests/unit/cql/data_lib.h \
+	tests/unit/cql/expr/expr_lib.h \
+	tests/unit/cql/function/function_lib.h \
+	tests/unit/cql/function/literal_lib.h \
+	tests/unit/cql/modify/modify_lib.c \
+	tests/unit/cql/modify/modify_lib.h \
+	tests/unit/cql/modify/modify_run.h \
+	tests/unit/cql/parse/script.h \
+	tests/unit/cql/parse/sexpr.h \
+	tests/unit/cql/wire/wire_lib.h

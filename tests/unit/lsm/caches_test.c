@@ -94,7 +94,9 @@ static bool has_file(const char *path)
     return exists;
 }
 
-START_TEST(test_hits_capacity_and_invalidation)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 120);
+
+TEST_LOOP(test_hits_capacity_and_invalidation, 0, LSM_CACHE_COUNT)
 {
     const enum lsm_cache which = (enum lsm_cache)_i;
     use_cache(which);
@@ -114,9 +116,8 @@ START_TEST(test_hits_capacity_and_invalidation)
     ck_assert_uint_eq(read_all(which), 0);
     ck_assert_uint_eq(get_stats(which).entries, 0);
 }
-END_TEST
 
-START_TEST(test_tables_opt_out)
+TEST(test_tables_opt_out)
 {
     caching.skips_key_cache = true;
     apply_caching();
@@ -125,9 +126,8 @@ START_TEST(test_tables_opt_out)
         ck_assert_uint_eq(get_stats(which).requests + get_stats(which).entries, 0);
     }
 }
-END_TEST
 
-START_TEST(test_rows_follow_writes_and_flushes)
+TEST(test_rows_follow_writes_and_flushes)
 {
     use_cache(LSM_CACHE_ROW);
     read_all(LSM_CACHE_ROW);
@@ -145,9 +145,8 @@ START_TEST(test_rows_follow_writes_and_flushes)
     ck_assert_uint_eq(get_stats(LSM_CACHE_ROW).entries, 0);
     ck_assert_str_eq(store_get(&w, 8), "");
 }
-END_TEST
 
-START_TEST(test_cached_row_does_not_block)
+TEST(test_cached_row_does_not_block)
 {
     static const uint8_t ckey[] = {MODEL_KEY_AT};
     const struct model_range row = {base_slice(ckey, 1), base_slice(ckey, 1)};
@@ -167,9 +166,8 @@ START_TEST(test_cached_row_does_not_block)
     ck_assert_uint_eq(get_stats(LSM_CACHE_ROW).requests, 2); /* a prediction is not a request */
     base_buf_fini(&pkey);
 }
-END_TEST
 
-START_TEST(test_warm_after_restart)
+TEST_LOOP(test_warm_after_restart, 0, LSM_CACHE_COUNT)
 {
     const enum lsm_cache which = (enum lsm_cache)_i;
     use_cache(which);
@@ -189,9 +187,8 @@ START_TEST(test_warm_after_restart)
     quiesce();
     ck_assert_uint_lt(read_all(which), KEYS);
 }
-END_TEST
 
-START_TEST(test_periodic_save_survives_a_kill)
+TEST(test_periodic_save_survives_a_kill)
 {
     use_cache(LSM_CACHE_ROW);
     read_all(LSM_CACHE_ROW);
@@ -205,9 +202,8 @@ START_TEST(test_periodic_save_survives_a_kill)
     quiesce();
     ck_assert_uint_eq(read_all(LSM_CACHE_ROW), KEYS);
 }
-END_TEST
 
-START_TEST(test_nothing_is_saved_needlessly)
+TEST(test_nothing_is_saved_needlessly)
 {
     store_tables_close(&w, UINT64_MAX);
     w.s.options.read_only = true;
@@ -221,10 +217,9 @@ START_TEST(test_nothing_is_saved_needlessly)
     w.s.options.read_only = false;
     open_store();
 }
-END_TEST
 
 /* Changes bytes of the saved keys, first with a valid checksum and then without. */
-START_TEST(test_wrong_keys_are_ignored)
+TEST_LOOP(test_wrong_keys_are_ignored, 0, LSM_CACHE_COUNT)
 {
     static const char *const paths[] = {"store/KEY_CACHE", "store/ROW_CACHE",
                                         "store/COUNTER_CACHE"};
@@ -257,23 +252,4 @@ START_TEST(test_wrong_keys_are_ignored)
     open_store();
     quiesce();
     ck_assert_uint_eq(get_stats(which).entries, 0);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("caches");
-    TCase *tc = tcase_create("caches");
-    tcase_set_timeout(tc, 120);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_loop_test(tc, test_hits_capacity_and_invalidation, 0, LSM_CACHE_COUNT);
-    tcase_add_test(tc, test_tables_opt_out);
-    tcase_add_test(tc, test_rows_follow_writes_and_flushes);
-    tcase_add_test(tc, test_cached_row_does_not_block);
-    tcase_add_loop_test(tc, test_warm_after_restart, 0, LSM_CACHE_COUNT);
-    tcase_add_test(tc, test_periodic_save_survives_a_kill);
-    tcase_add_test(tc, test_nothing_is_saved_needlessly);
-    tcase_add_loop_test(tc, test_wrong_keys_are_ignored, 0, LSM_CACHE_COUNT);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

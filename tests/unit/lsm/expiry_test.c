@@ -128,7 +128,9 @@ static struct lsm_table_stats get_table_stats(void)
 
 /* Expired SSTables. */
 
-START_TEST(test_expired_sstable_is_dropped_unread_and_the_timer_ends)
+TEST_GROUP(.setup = set_up, .teardown = tear_down, .timeout_s = 120);
+
+TEST_LOOP(test_expired_sstable_is_dropped_unread_and_the_timer_ends, 0, 2)
 {
     desc.gc_grace_s = 30;
     alter();
@@ -146,9 +148,8 @@ START_TEST(test_expired_sstable_is_dropped_unread_and_the_timer_ends)
     ck_assert_uint_eq(get_stats().compacted_bytes_read, 0);
     ck_assert_uint_eq(w.s.executor.job_count, 0);
 }
-END_TEST
 
-START_TEST(test_permanent_data_needs_no_timer)
+TEST(test_permanent_data_needs_no_timer)
 {
     put(0, 100, "x");
     idle(1);
@@ -157,10 +158,9 @@ START_TEST(test_permanent_data_needs_no_timer)
     idle(1);
     ck_assert_uint_eq(w.s.executor.job_count, 0);
 }
-END_TEST
 
 /* With _i == 1 the SSTable lacks the expiry statistics, like one of an older release. */
-START_TEST(test_one_permanent_row_prevents_the_drop)
+TEST_LOOP(test_one_permanent_row_prevents_the_drop, 0, 2)
 {
     put_expiring(0, 100, 10);
     put(100, 1, "x");
@@ -175,10 +175,9 @@ START_TEST(test_one_permanent_row_prevents_the_drop)
     ck_assert_uint_eq(get_table_stats().row_count_estimate, 1);
     ck_assert_str_eq(store_get(&w, 100), "x");
 }
-END_TEST
 
 /* The older row is in an SSTable, in the memtable, or only in the commit log at a restart. */
-START_TEST(test_expired_cell_keeps_shadowing_an_older_one)
+TEST_LOOP(test_expired_cell_keeps_shadowing_an_older_one, 0, 3)
 {
     if (_i == 0) {
         store_put(&w, 7, 1, "old");
@@ -201,10 +200,9 @@ START_TEST(test_expired_cell_keeps_shadowing_an_older_one)
     OK(lsm_collect_garbage(w.table, MODEL_OVERLAPPING_CELL, NULL, &w.s.err));
     ck_assert_uint_eq(store_sstables(&w), 0);
 }
-END_TEST
 
 /* A replay that has to flush also compacts, before it has seen the rest of the log. */
-START_TEST(test_nothing_is_purged_during_the_replay)
+TEST(test_nothing_is_purged_during_the_replay)
 {
     for (int i = 0; i < 3; i++) {
         put(7, 1, NULL);
@@ -223,9 +221,8 @@ START_TEST(test_nothing_is_purged_during_the_replay)
     ck_assert_uint_gt(store_merges(&w), 0);
     ck_assert_str_eq(store_get(&w, 7), "");
 }
-END_TEST
 
-START_TEST(test_older_rows_with_other_keys_do_not_block)
+TEST(test_older_rows_with_other_keys_do_not_block)
 {
     put(1000, 100, "x");
     flush();
@@ -234,9 +231,8 @@ START_TEST(test_older_rows_with_other_keys_do_not_block)
     idle(95);
     ck_assert_uint_eq(get_table_stats().row_count_estimate, 100);
 }
-END_TEST
 
-START_TEST(test_older_expiring_rows_in_the_memtable_do_not_block)
+TEST(test_older_expiring_rows_in_the_memtable_do_not_block)
 {
     put_expiring(0, 100, 10);
     flush();
@@ -245,10 +241,9 @@ START_TEST(test_older_expiring_rows_in_the_memtable_do_not_block)
     ck_assert_uint_eq(get_stats().expired_sstables, 2);
     ck_assert_uint_eq(get_table_stats().row_count_estimate, 0);
 }
-END_TEST
 
 /* The memtable blocks the drop, and cannot be flushed until the expired SSTable is gone. */
-START_TEST(test_late_write_does_not_keep_a_full_disk_full)
+TEST(test_late_write_does_not_keep_a_full_disk_full)
 {
     put_expiring(0, 3000, 10);
     flush();
@@ -259,9 +254,8 @@ START_TEST(test_late_write_does_not_keep_a_full_disk_full)
     ck_assert(!get_stats().disk_full);
     ck_assert_uint_eq(get_table_stats().row_count_estimate, 500);
 }
-END_TEST
 
-START_TEST(test_rewrite_reports_a_corrupt_sstable)
+TEST(test_rewrite_reports_a_corrupt_sstable)
 {
     struct lsm_verify_report report = {0};
     put(0, 1000, "x");
@@ -273,9 +267,8 @@ START_TEST(test_rewrite_reports_a_corrupt_sstable)
     ck_fails(lsm_upgrade_sstables(w.table, true, NULL, &w.s.err), BASE_E_CORRUPT, w.s.err);
     ck_assert_ptr_nonnull(strstr(w.s.err.text, "scrub"));
 }
-END_TEST
 
-START_TEST(test_expired_memtable_is_released)
+TEST(test_expired_memtable_is_released)
 {
     put_expiring(0, 100, 100);
     idle(95);
@@ -283,9 +276,8 @@ START_TEST(test_expired_memtable_is_released)
     idle(10);
     ck_assert_uint_eq(get_table_stats().row_count_estimate, 0);
 }
-END_TEST
 
-START_TEST(test_write_between_choice_and_commit_cancels_the_drop)
+TEST(test_write_between_choice_and_commit_cancels_the_drop)
 {
     lsm_table_set_auto_compaction(w.table, false);
     put_expiring(0, 100, 10);
@@ -298,9 +290,8 @@ START_TEST(test_write_between_choice_and_commit_cancels_the_drop)
     idle(100);
     ck_assert_str_eq(store_get(&w, 7), "");
 }
-END_TEST
 
-START_TEST(test_repair_horizon_and_fences_hold_expired_data)
+TEST_LOOP(test_repair_horizon_and_fences_hold_expired_data, 0, 2)
 {
     struct lsm_fence fence;
     put_expiring(0, 100, 10);
@@ -320,9 +311,8 @@ START_TEST(test_repair_horizon_and_fences_hold_expired_data)
     idle(1);
     ck_assert_uint_eq(get_stats().expired_sstables, 1);
 }
-END_TEST
 
-START_TEST(test_timer_survives_clock_steps)
+TEST(test_timer_survives_clock_steps)
 {
     const int64_t start_us = now_us();
     put_expiring(0, 100, 10 * DAY_S);
@@ -334,11 +324,10 @@ START_TEST(test_timer_survives_clock_steps)
     idle(601);
     ck_assert_uint_eq(store_sstables(&w), 0);
 }
-END_TEST
 
 /* Tombstone compaction and timed flushes. */
 
-START_TEST(test_tombstone_compaction_obeys_threshold_and_interval)
+TEST(test_tombstone_compaction_obeys_threshold_and_interval)
 {
     desc.compaction.tombstone_compaction_interval_s = 1000;
     desc.compaction.tombstone_threshold = 0.4;
@@ -359,10 +348,9 @@ START_TEST(test_tombstone_compaction_obeys_threshold_and_interval)
     idle(20);
     ck_assert_uint_eq(get_table_stats().row_count_estimate, 50);
 }
-END_TEST
 
 /* The tombstones shadow rows in an older SSTable, so no rewrite can purge them. */
-START_TEST(test_blocked_tombstones_are_tried_at_most_once)
+TEST_LOOP(test_blocked_tombstones_are_tried_at_most_once, 0, 2)
 {
     desc.compaction.tombstone_compaction_interval_s = 0;
     desc.compaction.unchecked_tombstone_compaction = _i;
@@ -380,9 +368,8 @@ START_TEST(test_blocked_tombstones_are_tried_at_most_once)
     ck_assert_uint_eq(store_merges(&w), 0);
     ck_assert_uint_eq(store_count(&w, w.table), 1);
 }
-END_TEST
 
-START_TEST(test_flush_period_counts_from_the_first_write)
+TEST(test_flush_period_counts_from_the_first_write)
 {
     desc.flush_period_ms = 5000;
     alter();
@@ -396,11 +383,10 @@ START_TEST(test_flush_period_counts_from_the_first_write)
     ck_assert_uint_eq(store_sstables(&w), 1);
     ck_assert_uint_eq(w.s.executor.job_count, 0);
 }
-END_TEST
 
 /* Commands. */
 
-START_TEST(test_garbage_collection_by_row_and_by_cell)
+TEST(test_garbage_collection_by_row_and_by_cell)
 {
     desc.gc_grace_s = DAY_S;
     alter();
@@ -415,9 +401,8 @@ START_TEST(test_garbage_collection_by_row_and_by_cell)
     ck_assert_uint_eq(store_sstables(&w), 2);
     ck_assert_uint_eq(store_count(&w, w.table), 70);
 }
-END_TEST
 
-START_TEST(test_upgrade_rewrites_outdated_sstables)
+TEST(test_upgrade_rewrites_outdated_sstables)
 {
     put(0, 100, "x");
     flush();
@@ -431,7 +416,6 @@ START_TEST(test_upgrade_rewrites_outdated_sstables)
     ck_assert_uint_eq(store_merges(&w), 3);
     ck_assert_uint_eq(store_count(&w, w.table), 200);
 }
-END_TEST
 
 /* Writes about 4 MB that take several steps to compact, and limits the rate to 100 kB/s. */
 static void put_slow_data(void)
@@ -455,7 +439,7 @@ static bool lift_limit_after_five_seconds(void *ctx, double fraction)
     return true;
 }
 
-START_TEST(test_rate_limit_applies_at_once)
+TEST(test_rate_limit_applies_at_once)
 {
     put_slow_data();
     int64_t start_us = now_us();
@@ -467,7 +451,6 @@ START_TEST(test_rate_limit_applies_at_once)
     ck_assert_int_gt(now_us() - start_us, 5000000);
     ck_assert_int_lt(now_us() - start_us, 5500000);
 }
-END_TEST
 
 static bool stop_when_running(void *ctx, double fraction)
 {
@@ -479,7 +462,7 @@ static bool stop_when_running(void *ctx, double fraction)
     return true;
 }
 
-START_TEST(test_stop_ends_only_the_named_kind)
+TEST_LOOP(test_stop_ends_only_the_named_kind, 0, 4)
 {
     enum lsm_task_kind kind =
         (const enum lsm_task_kind[]){LSM_TASK_MAJOR_COMPACTION, LSM_TASK_CLEANUP,
@@ -502,9 +485,8 @@ START_TEST(test_stop_ends_only_the_named_kind)
     OK(lsm_compact(w.s.store, w.table, NULL, &w.s.err));
     ck_assert_uint_eq(store_merges(&w), merges + 1);
 }
-END_TEST
 
-START_TEST(test_compaction_that_purges_everything_can_be_stopped)
+TEST(test_compaction_that_purges_everything_can_be_stopped)
 {
     enum lsm_task_kind kind = LSM_TASK_MAJOR_COMPACTION;
     lsm_table_set_auto_compaction(w.table, false);
@@ -518,9 +500,8 @@ START_TEST(test_compaction_that_purges_everything_can_be_stopped)
     OK(lsm_compact(w.s.store, w.table, NULL, &w.s.err));
     ck_assert_uint_eq(store_sstables(&w), 0);
 }
-END_TEST
 
-START_TEST(test_stopped_automatic_compaction_resumes_after_a_minute)
+TEST(test_stopped_automatic_compaction_resumes_after_a_minute)
 {
     put_slow_data();
     for (uint64_t i = 0; i < 3; i++) {
@@ -537,9 +518,8 @@ START_TEST(test_stopped_automatic_compaction_resumes_after_a_minute)
     idle(3);
     ck_assert_uint_eq(store_sstables(&w), 1);
 }
-END_TEST
 
-START_TEST(test_statistics_survive_encoding)
+TEST(test_statistics_survive_encoding)
 {
     struct lsmi_expiry_sample sample = {0};
     struct lsm_expiry_stats in = {.is_known = true,
@@ -560,38 +540,4 @@ START_TEST(test_statistics_survive_encoding)
     ck_assert_int_eq(out.purged_before_s, INT64_MIN);
     while (bytes.len-- > 0)
         ck_assert(!lsmi_expiry_stats_decode(bytes, &out));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("expiry");
-    TCase *tc = tcase_create("expiry");
-    tcase_add_checked_fixture(tc, set_up, tear_down);
-    tcase_set_timeout(tc, 120);
-    tcase_add_loop_test(tc, test_expired_sstable_is_dropped_unread_and_the_timer_ends, 0, 2);
-    tcase_add_test(tc, test_permanent_data_needs_no_timer);
-    tcase_add_loop_test(tc, test_one_permanent_row_prevents_the_drop, 0, 2);
-    tcase_add_loop_test(tc, test_expired_cell_keeps_shadowing_an_older_one, 0, 3);
-    tcase_add_test(tc, test_nothing_is_purged_during_the_replay);
-    tcase_add_test(tc, test_older_rows_with_other_keys_do_not_block);
-    tcase_add_test(tc, test_older_expiring_rows_in_the_memtable_do_not_block);
-    tcase_add_test(tc, test_late_write_does_not_keep_a_full_disk_full);
-    tcase_add_test(tc, test_rewrite_reports_a_corrupt_sstable);
-    tcase_add_test(tc, test_expired_memtable_is_released);
-    tcase_add_test(tc, test_write_between_choice_and_commit_cancels_the_drop);
-    tcase_add_loop_test(tc, test_repair_horizon_and_fences_hold_expired_data, 0, 2);
-    tcase_add_test(tc, test_timer_survives_clock_steps);
-    tcase_add_test(tc, test_tombstone_compaction_obeys_threshold_and_interval);
-    tcase_add_loop_test(tc, test_blocked_tombstones_are_tried_at_most_once, 0, 2);
-    tcase_add_test(tc, test_flush_period_counts_from_the_first_write);
-    tcase_add_test(tc, test_garbage_collection_by_row_and_by_cell);
-    tcase_add_test(tc, test_upgrade_rewrites_outdated_sstables);
-    tcase_add_test(tc, test_rate_limit_applies_at_once);
-    tcase_add_loop_test(tc, test_stop_ends_only_the_named_kind, 0, 4);
-    tcase_add_test(tc, test_compaction_that_purges_everything_can_be_stopped);
-    tcase_add_test(tc, test_stopped_automatic_compaction_resumes_after_a_minute);
-    tcase_add_test(tc, test_statistics_survive_encoding);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

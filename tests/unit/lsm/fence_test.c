@@ -138,7 +138,9 @@ static size_t scrub(void)
     return lost;
 }
 
-START_TEST(bad_block_fences_only_its_keys)
+TEST_GROUP(.timeout_s = 120);
+
+TEST(bad_block_fences_only_its_keys)
 {
     build_store(BASE_COMPRESS_LZ4);
     flip(DATA, 50);
@@ -162,9 +164,8 @@ START_TEST(bad_block_fences_only_its_keys)
     ck_assert_uint_eq(store_count(&w, w.table), readable);
     finish();
 }
-END_TEST
 
-START_TEST(file_is_untouched_and_can_be_restored)
+TEST(file_is_untouched_and_can_be_restored)
 {
     build_store(BASE_COMPRESS_LZ4);
     flip(DATA, 50);
@@ -181,9 +182,8 @@ START_TEST(file_is_untouched_and_can_be_restored)
     ck_assert_uint_eq(store_count(&w, w.table), ROWS + 2);
     finish();
 }
-END_TEST
 
-START_TEST(healing_clears_only_the_loss_it_knew)
+TEST(healing_clears_only_the_loss_it_knew)
 {
     size_t left;
     build_store(BASE_COMPRESS_LZ4);
@@ -207,7 +207,202 @@ START_TEST(healing_clears_only_the_loss_it_knew)
     ck_assert_uint_eq(store_count(&w, w.table), ROWS);
     finish();
 }
-END_TEST
+
+TEST_LOOP(fault_outside_the_data_loses_nothing, 0, 12)
+{
+    struct lsm_verify_report report = {0};
+    static const int places[][2] = {{INDEX, 1},   {INDEX, 50},    {INDEX, 99},
+                                    {FILTER, 50}, {METADATA, 50}, {FOOTER, 50}};
+    build_store(_i % 2 ? BASE_COMPRESS_LZ4 : BASE_COMPRESS_NONE);
+    flip(places[_i / 2][0], (uint64_t)places[_i / 2][1]);
+    reopen();
+    OK(lsm_verify(w.s.store, STORE_T1, NULL, &report, &w.s.err));
+    ck_assert_uint_eq(report.corrupt_sstables, 1);
+    settle();
+    ck_assert_ptr_null(sim_fs_bytes(w.s.fs, path).data);
+    ck_assert_uint_eq(store_count(&w, w.table), ROWS);
+    finish();
+}
+
+TEST_LOOP(truncated_file_is_salvaged_without_its_index, 0, 2)
+{
+    struct base_file *file;
+    build_store(_i ? BASE_COMPRESS_LZ4 : BASE_COMPRESS_NONE);
+    flip(DATA, 20);
+    OK(base_fs_open(sim_fs_port(w.s.fs), path, BASE_OPEN_WRITE, &file, &w.s.err));
+    OK(base_file_truncate(file, sections[DATA].len / 2, &w.s.err));
+    base_file_close(file);
+    reopen();
+    settle();
+    check_scan_is_fenced();
+    ck_assert_uint_eq(scrub(), 2);
+    ck_assert_uint_ge(store_count(&w, w.table), ROWS / 2 - 5 * BLOCK_ROWS_MAX);
+    finish();
+}
+
+/* A read that fails for lack of descriptors must not make the salvage skip intact blocks. */
+TEST(transient_error_during_salvage_loses_nothing)
+{
+    for (uint64_t k = 0, hits = 1; hits > 0; k++) {
+        store_tables_init(&w, 1);
+        store_tables_open(&w);
+        store_put(&w, 1, 10, "value");
+        store_tables_close(&w, 0);
+        sim_fs_walk(w.s.fs, note_path, ".sst");
+        ck_assert(sim_fs_flip(w.s.fs, path, sim_fs_bytes(w.s.fs, path).len - 10, 3));
+        store_tables_open(&w);
+        sim_fs_fail(w.s.fs, SIM_FS_READ, k, 2, BASE_E_OVERLOADED);
+        (void)!lsm_scrub(w.s.store, STORE_T1, NULL, &(struct lsm_verify_report){0}, count_loss,
+                         &(size_t){0}, NULL);
+        hits = sim_fs_clear_faults(w.s.fs);
+        scrub();
+        ck_assert_uint_eq(store_count(&w, w.table), 1);
+        finish();
+    }
+}
+
+TEST(missing_file_fences_its_bounds)
+{
+    build_store(BASE_COMPRESS_LZ4);
+    store_put(&w, ROWS, 10, "the only row of its file");
+    store_tables_close(&w, 0);
+    sim_fs_walk(w.s.fs, note_path, ".sst");
+    OK(base_fs_remove(sim_fs_port(w.s.fs), path, &w.s.err));
+    w.s.options.read_only = true;
+    store_tables_open(&w);
+    check_scan_is_fenced();
+    w.s.options.read_only = false;
+    reopen();
+    struct lsm_fence fence = get_fence();
+    ck_assert_int_eq(fence.first, model_token(base_slice(&(uint64_t){ROWS}, 8)));
+    ck_assert_int_eq(fence.last, fence.first);
+    ck_assert_uint_eq(scrub(), 1);
+    ck_assert_uint_eq(store_count(&w, w.table), ROWS);
+    finish();
+}
+
+TEST(io_error_fences_until_the_block_is_readable)
+{
+    build_store(BASE_COMPRESS_LZ4);
+    sim_fs_fail(w.s.fs, SIM_FS_READ, 3, UINT64_MAX / 2, BASE_E_IO);
+    check_scan_is_fenced();
+    ck_assert_uint_eq(count_fences(), 1);
+    sim_fs_clear_faults(w.s.fs);
+    settle();
+    ck_assert_uint_eq(store_count(&w, w.table), ROWS);
+    finish();
+}
+
+TEST(discard_does_not_wait_for_healing)
+{
+    static const struct lsm_token_range all = {INT64_MIN, INT64_MAX};
+    size_t left;
+    build_store(BASE_COMPRESS_LZ4);
+    flip(DATA, 50);
+    check_scan_is_fenced();
+    lsm_fences_salvage(w.s.store, STORE_T1, false);
+    settle();
+    OK(lsm_table_discard(w.table, &all, 1, &w.s.err));
+    OK(scan(true, &left));
+    ck_assert_uint_eq(left, 0);
+    finish();
+}
+
+/* The corrupt block is known beforehand or not, and lies inside or outside the discarded range. */
+TEST_LOOP(discard_sets_a_corrupt_file_aside, 0, 4)
+{
+    static const struct lsm_token_range upper = {0, INT64_MAX};
+    size_t left;
+    build_store(BASE_COMPRESS_LZ4);
+    const size_t size = sim_fs_bytes(w.s.fs, path).len;
+    flip(DATA, _i % 2 ? 25 : 75);
+    if (_i / 2)
+        check_scan_is_fenced();
+    OK(lsm_table_discard(w.table, &upper, 1, &w.s.err));
+    reopen();
+    OK(scan(true, &left));
+    ck_assert(left > ROWS * 2 / 5 && left < ROWS * 3 / 5);
+    ck_assert_uint_eq(get_fence().sstable_id, 0);
+    path[0] = 0;
+    sim_fs_walk(w.s.fs, note_path, LSM_SET_ASIDE_DIR);
+    ck_assert(path[0] && sim_fs_bytes(w.s.fs, path).len == size);
+    finish();
+}
+
+TEST(missing_file_is_skipped_by_set_aside_and_discard)
+{
+    static const struct lsm_token_range all = {INT64_MIN, INT64_MAX};
+    bool linked;
+    build_store(BASE_COMPRESS_LZ4);
+    store_put(&w, ROWS, 10, "the only row of its file");
+    OK(base_fs_remove(sim_fs_port(w.s.fs), path, &w.s.err));
+    reopen();
+    OK(lsm_table_set_aside(w.table, &all, 1, &linked, &w.s.err));
+    ck_assert(linked);
+    OK(lsm_table_discard(w.table, &all, 1, &w.s.err));
+    ck_assert_uint_eq(get_fence().sstable_id, 0);
+    finish();
+}
+
+static bool manifest_has_token(int64_t token)
+{
+    uint8_t encoded[8];
+    base_put_le64(encoded, (uint64_t)token);
+    sim_fs_walk(w.s.fs, note_path, "MANIFEST");
+    const struct base_slice bytes = sim_fs_bytes(w.s.fs, path);
+    return memmem(bytes.data, bytes.len, encoded, sizeof encoded) != NULL;
+}
+
+/* Earlier releases refuse a manifest that mentions a fence, even a cleared one. */
+TEST(clean_close_removes_cleared_fences_from_the_manifest)
+{
+    const int64_t token = INT64_C(0x1234567812345678);
+    build_store(BASE_COMPRESS_LZ4);
+    OK(lsm_fence_add(w.s.store, STORE_T1, token, token, &w.s.err));
+    ck_assert(manifest_has_token(token));
+    OK(lsm_fence_clear(w.s.store, STORE_T1, get_fence().id, NULL, &w.s.err));
+    reopen();
+    ck_assert(!manifest_has_token(token));
+    finish();
+}
+
+TEST(export_finds_corruption_and_is_refused)
+{
+    static const struct lsm_token_range all = {INT64_MIN, INT64_MAX};
+    struct lsm_export_info info;
+    struct base_buf piece, next;
+    build_store(BASE_COMPRESS_LZ4);
+    flip(DATA, 70);
+    base_buf_init(&piece, 1 << 24);
+    base_buf_init(&next, 1 << 24);
+    OK(lsm_export_open(w.s.store, STORE_T1, &all, 1, NULL, &info, &w.s.err));
+    ck_assert_int_eq(
+        lsm_export_read(w.s.store, info.number, base_slice(NULL, 0), 1 << 23, &piece, &next, NULL),
+        BASE_E_CORRUPT);
+    ck_assert_uint_eq(count_fences(), 1);
+    ck_assert_int_eq(lsm_export_open(w.s.store, STORE_T1, &all, 1, NULL, &info, NULL),
+                     BASE_E_CORRUPT);
+    base_buf_fini(&piece);
+    base_buf_fini(&next);
+    finish();
+}
+
+TEST(fenced_tombstones_are_not_purged)
+{
+    size_t count;
+    store_tables_init(&w, 1);
+    store_tables_open(&w);
+    store_put(&w, 1, 20, NULL); /* deleted in 1970, so far beyond gc_grace_seconds */
+    OK(lsm_flush(w.s.store, NULL, NULL, &w.s.err));
+    OK(lsm_fence_add(w.s.store, STORE_T1, INT64_MIN, INT64_MAX, &w.s.err));
+    OK(lsm_compact(w.s.store, w.table, NULL, &w.s.err));
+    OK(scan(true, &count));
+    ck_assert_uint_eq(count, 1);
+    OK(lsm_fence_clear(w.s.store, STORE_T1, get_fence().id, NULL, &w.s.err));
+    OK(lsm_compact(w.s.store, w.table, NULL, &w.s.err));
+    ck_assert_uint_eq(store_sstables(&w), 0);
+    finish();
+}
 
 /* Returns the salvaged fence of one partition of many blocks, with a flipped bit in each of the
  * `count` bytes from `offset` on. With `is_deleted`, an older range tombstone spans all rows. */
@@ -255,7 +450,7 @@ static struct lsm_fence lose_wide_blocks(bool is_deleted, bool is_columnar, uint
 
 /* Adjacent blocks share no key. If a range tombstone spans both, the fence must also cover the keys
  * between their rows, whichever block is unreadable. */
-START_TEST(fence_records_the_lost_keys)
+TEST_LOOP(fence_records_the_lost_keys, 0, 4)
 {
     const bool is_deleted = _i % 2, is_columnar = _i / 2;
     const struct lsm_fence one = lose_wide_blocks(is_deleted, is_columnar, 400, 1);
@@ -270,9 +465,8 @@ START_TEST(fence_records_the_lost_keys)
     ck_assert_mem_eq(&both.keys.first, &one.keys.first, sizeof both.keys.first);
     ck_assert_mem_eq(&both.keys.last, &next.keys.last, sizeof both.keys.last);
 }
-END_TEST
 
-START_TEST(part_of_a_fence_is_cleared)
+TEST(part_of_a_fence_is_cleared)
 {
     const struct model_key_range middle = model_key_range_from_tokens(20, 29);
     store_tables_init(&w, 1);
@@ -285,216 +479,8 @@ START_TEST(part_of_a_fence_is_cleared)
         ck_assert_int_eq(lsm_is_fenced(w.s.store, STORE_T1, token, token), token / 10 % 2);
     finish();
 }
-END_TEST
 
-START_TEST(fault_outside_the_data_loses_nothing)
-{
-    struct lsm_verify_report report = {0};
-    static const int places[][2] = {{INDEX, 1},   {INDEX, 50},    {INDEX, 99},
-                                    {FILTER, 50}, {METADATA, 50}, {FOOTER, 50}};
-    build_store(_i % 2 ? BASE_COMPRESS_LZ4 : BASE_COMPRESS_NONE);
-    flip(places[_i / 2][0], (uint64_t)places[_i / 2][1]);
-    reopen();
-    OK(lsm_verify(w.s.store, STORE_T1, NULL, &report, &w.s.err));
-    ck_assert_uint_eq(report.corrupt_sstables, 1);
-    settle();
-    ck_assert_ptr_null(sim_fs_bytes(w.s.fs, path).data);
-    ck_assert_uint_eq(store_count(&w, w.table), ROWS);
-    finish();
-}
-END_TEST
-
-START_TEST(truncated_file_is_salvaged_without_its_index)
-{
-    struct base_file *file;
-    build_store(_i ? BASE_COMPRESS_LZ4 : BASE_COMPRESS_NONE);
-    flip(DATA, 20);
-    OK(base_fs_open(sim_fs_port(w.s.fs), path, BASE_OPEN_WRITE, &file, &w.s.err));
-    OK(base_file_truncate(file, sections[DATA].len / 2, &w.s.err));
-    base_file_close(file);
-    reopen();
-    settle();
-    check_scan_is_fenced();
-    ck_assert_uint_eq(scrub(), 2);
-    ck_assert_uint_ge(store_count(&w, w.table), ROWS / 2 - 5 * BLOCK_ROWS_MAX);
-    finish();
-}
-END_TEST
-
-/* A read that fails for lack of descriptors must not make the salvage skip intact blocks. */
-START_TEST(transient_error_during_salvage_loses_nothing)
-{
-    for (uint64_t k = 0, hits = 1; hits > 0; k++) {
-        store_tables_init(&w, 1);
-        store_tables_open(&w);
-        store_put(&w, 1, 10, "value");
-        store_tables_close(&w, 0);
-        sim_fs_walk(w.s.fs, note_path, ".sst");
-        ck_assert(sim_fs_flip(w.s.fs, path, sim_fs_bytes(w.s.fs, path).len - 10, 3));
-        store_tables_open(&w);
-        sim_fs_fail(w.s.fs, SIM_FS_READ, k, 2, BASE_E_OVERLOADED);
-        (void)!lsm_scrub(w.s.store, STORE_T1, NULL, &(struct lsm_verify_report){0}, count_loss,
-                         &(size_t){0}, NULL);
-        hits = sim_fs_clear_faults(w.s.fs);
-        scrub();
-        ck_assert_uint_eq(store_count(&w, w.table), 1);
-        finish();
-    }
-}
-END_TEST
-
-START_TEST(missing_file_fences_its_bounds)
-{
-    build_store(BASE_COMPRESS_LZ4);
-    store_put(&w, ROWS, 10, "the only row of its file");
-    store_tables_close(&w, 0);
-    sim_fs_walk(w.s.fs, note_path, ".sst");
-    OK(base_fs_remove(sim_fs_port(w.s.fs), path, &w.s.err));
-    w.s.options.read_only = true;
-    store_tables_open(&w);
-    check_scan_is_fenced();
-    w.s.options.read_only = false;
-    reopen();
-    struct lsm_fence fence = get_fence();
-    ck_assert_int_eq(fence.first, model_token(base_slice(&(uint64_t){ROWS}, 8)));
-    ck_assert_int_eq(fence.last, fence.first);
-    ck_assert_uint_eq(scrub(), 1);
-    ck_assert_uint_eq(store_count(&w, w.table), ROWS);
-    finish();
-}
-END_TEST
-
-START_TEST(io_error_fences_until_the_block_is_readable)
-{
-    build_store(BASE_COMPRESS_LZ4);
-    sim_fs_fail(w.s.fs, SIM_FS_READ, 3, UINT64_MAX / 2, BASE_E_IO);
-    check_scan_is_fenced();
-    ck_assert_uint_eq(count_fences(), 1);
-    sim_fs_clear_faults(w.s.fs);
-    settle();
-    ck_assert_uint_eq(store_count(&w, w.table), ROWS);
-    finish();
-}
-END_TEST
-
-START_TEST(discard_does_not_wait_for_healing)
-{
-    static const struct lsm_token_range all = {INT64_MIN, INT64_MAX};
-    size_t left;
-    build_store(BASE_COMPRESS_LZ4);
-    flip(DATA, 50);
-    check_scan_is_fenced();
-    lsm_fences_salvage(w.s.store, STORE_T1, false);
-    settle();
-    OK(lsm_table_discard(w.table, &all, 1, &w.s.err));
-    OK(scan(true, &left));
-    ck_assert_uint_eq(left, 0);
-    finish();
-}
-END_TEST
-
-START_TEST(missing_file_is_skipped_by_set_aside_and_discard)
-{
-    static const struct lsm_token_range all = {INT64_MIN, INT64_MAX};
-    bool linked;
-    build_store(BASE_COMPRESS_LZ4);
-    store_put(&w, ROWS, 10, "the only row of its file");
-    OK(base_fs_remove(sim_fs_port(w.s.fs), path, &w.s.err));
-    reopen();
-    OK(lsm_table_set_aside(w.table, &all, 1, &linked, &w.s.err));
-    ck_assert(linked);
-    OK(lsm_table_discard(w.table, &all, 1, &w.s.err));
-    ck_assert_uint_eq(get_fence().sstable_id, 0);
-    finish();
-}
-END_TEST
-
-/* The corrupt block is known beforehand or not, and lies inside or outside the discarded range. */
-START_TEST(discard_sets_a_corrupt_file_aside)
-{
-    static const struct lsm_token_range upper = {0, INT64_MAX};
-    size_t left;
-    build_store(BASE_COMPRESS_LZ4);
-    const size_t size = sim_fs_bytes(w.s.fs, path).len;
-    flip(DATA, _i % 2 ? 25 : 75);
-    if (_i / 2)
-        check_scan_is_fenced();
-    OK(lsm_table_discard(w.table, &upper, 1, &w.s.err));
-    reopen();
-    OK(scan(true, &left));
-    ck_assert(left > ROWS * 2 / 5 && left < ROWS * 3 / 5);
-    ck_assert_uint_eq(get_fence().sstable_id, 0);
-    path[0] = 0;
-    sim_fs_walk(w.s.fs, note_path, LSM_SET_ASIDE_DIR);
-    ck_assert(path[0] && sim_fs_bytes(w.s.fs, path).len == size);
-    finish();
-}
-END_TEST
-
-static bool manifest_has_token(int64_t token)
-{
-    uint8_t encoded[8];
-    base_put_le64(encoded, (uint64_t)token);
-    sim_fs_walk(w.s.fs, note_path, "MANIFEST");
-    const struct base_slice bytes = sim_fs_bytes(w.s.fs, path);
-    return memmem(bytes.data, bytes.len, encoded, sizeof encoded) != NULL;
-}
-
-/* Earlier releases refuse a manifest that mentions a fence, even a cleared one. */
-START_TEST(clean_close_removes_cleared_fences_from_the_manifest)
-{
-    const int64_t token = INT64_C(0x1234567812345678);
-    build_store(BASE_COMPRESS_LZ4);
-    OK(lsm_fence_add(w.s.store, STORE_T1, token, token, &w.s.err));
-    ck_assert(manifest_has_token(token));
-    OK(lsm_fence_clear(w.s.store, STORE_T1, get_fence().id, NULL, &w.s.err));
-    reopen();
-    ck_assert(!manifest_has_token(token));
-    finish();
-}
-END_TEST
-
-START_TEST(export_finds_corruption_and_is_refused)
-{
-    static const struct lsm_token_range all = {INT64_MIN, INT64_MAX};
-    struct lsm_export_info info;
-    struct base_buf piece, next;
-    build_store(BASE_COMPRESS_LZ4);
-    flip(DATA, 70);
-    base_buf_init(&piece, 1 << 24);
-    base_buf_init(&next, 1 << 24);
-    OK(lsm_export_open(w.s.store, STORE_T1, &all, 1, NULL, &info, &w.s.err));
-    ck_assert_int_eq(
-        lsm_export_read(w.s.store, info.number, base_slice(NULL, 0), 1 << 23, &piece, &next, NULL),
-        BASE_E_CORRUPT);
-    ck_assert_uint_eq(count_fences(), 1);
-    ck_assert_int_eq(lsm_export_open(w.s.store, STORE_T1, &all, 1, NULL, &info, NULL),
-                     BASE_E_CORRUPT);
-    base_buf_fini(&piece);
-    base_buf_fini(&next);
-    finish();
-}
-END_TEST
-
-START_TEST(fenced_tombstones_are_not_purged)
-{
-    size_t count;
-    store_tables_init(&w, 1);
-    store_tables_open(&w);
-    store_put(&w, 1, 20, NULL); /* deleted in 1970, so far beyond gc_grace_seconds */
-    OK(lsm_flush(w.s.store, NULL, NULL, &w.s.err));
-    OK(lsm_fence_add(w.s.store, STORE_T1, INT64_MIN, INT64_MAX, &w.s.err));
-    OK(lsm_compact(w.s.store, w.table, NULL, &w.s.err));
-    OK(scan(true, &count));
-    ck_assert_uint_eq(count, 1);
-    OK(lsm_fence_clear(w.s.store, STORE_T1, get_fence().id, NULL, &w.s.err));
-    OK(lsm_compact(w.s.store, w.table, NULL, &w.s.err));
-    ck_assert_uint_eq(store_sstables(&w), 0);
-    finish();
-}
-END_TEST
-
-START_TEST(cleared_range_is_unrepaired)
+TEST(cleared_range_is_unrepaired)
 {
     static const struct base_uuid table = STORE_T1;
     struct model_repaired all = {&table, 1, (const int64_t[]){INT64_MIN, INT64_MAX}, 1};
@@ -510,9 +496,8 @@ START_TEST(cleared_range_is_unrepaired)
     ck_assert_uint_lt(bytes.left, bytes.total / 50);
     finish();
 }
-END_TEST
 
-START_TEST(fences_are_bounded_and_hold_without_the_manifest)
+TEST(fences_are_bounded_and_hold_without_the_manifest)
 {
     store_tables_init(&w, 1);
     store_tables_open(&w);
@@ -533,9 +518,8 @@ START_TEST(fences_are_bounded_and_hold_without_the_manifest)
     ck_assert_uint_eq(count_fences(), 0);
     finish();
 }
-END_TEST
 
-START_TEST(scrubber_keeps_its_rate_and_ignores_the_cache)
+TEST(scrubber_keeps_its_rate_and_ignores_the_cache)
 {
     struct lsm_scrubber_stats stats;
     build_store(BASE_COMPRESS_LZ4);
@@ -554,10 +538,9 @@ START_TEST(scrubber_keeps_its_rate_and_ignores_the_cache)
     ck_assert_uint_eq(count_fences(), 1);
     finish();
 }
-END_TEST
 
 /* Cuts the power at each step of a salvage. The record of the lost range must survive. */
-START_TEST(crash_during_salvage_keeps_the_fence)
+TEST(crash_during_salvage_keeps_the_fence)
 {
     bool was_cut = true;
     for (uint64_t k = 0; was_cut; k++) {
@@ -576,10 +559,9 @@ START_TEST(crash_during_salvage_keeps_the_fence)
         finish();
     }
 }
-END_TEST
 
 /* Case 0 has a corrupt record, case 1 a corrupt segment header, case 2 a missing segment. */
-START_TEST(corrupt_commit_log_fences_every_table)
+TEST_LOOP(corrupt_commit_log_fences_every_table, 0, 3)
 {
     struct lsm_table_desc desc = store_table(STORE_T1);
     size_t count;
@@ -607,35 +589,4 @@ START_TEST(corrupt_commit_log_fences_every_table)
     ck_assert_uint_eq(scrub(), 1);
     ck_assert_str_eq(store_get(&w, ROWS), "after");
     finish();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("fence");
-    TCase *tcase = tcase_create("fence");
-    tcase_set_timeout(tcase, 120);
-    tcase_add_test(tcase, bad_block_fences_only_its_keys);
-    tcase_add_test(tcase, file_is_untouched_and_can_be_restored);
-    tcase_add_test(tcase, healing_clears_only_the_loss_it_knew);
-    tcase_add_loop_test(tcase, fault_outside_the_data_loses_nothing, 0, 12);
-    tcase_add_loop_test(tcase, truncated_file_is_salvaged_without_its_index, 0, 2);
-    tcase_add_test(tcase, transient_error_during_salvage_loses_nothing);
-    tcase_add_test(tcase, missing_file_fences_its_bounds);
-    tcase_add_test(tcase, io_error_fences_until_the_block_is_readable);
-    tcase_add_test(tcase, discard_does_not_wait_for_healing);
-    tcase_add_loop_test(tcase, discard_sets_a_corrupt_file_aside, 0, 4);
-    tcase_add_test(tcase, missing_file_is_skipped_by_set_aside_and_discard);
-    tcase_add_test(tcase, clean_close_removes_cleared_fences_from_the_manifest);
-    tcase_add_test(tcase, export_finds_corruption_and_is_refused);
-    tcase_add_test(tcase, fenced_tombstones_are_not_purged);
-    tcase_add_loop_test(tcase, fence_records_the_lost_keys, 0, 4);
-    tcase_add_test(tcase, part_of_a_fence_is_cleared);
-    tcase_add_test(tcase, cleared_range_is_unrepaired);
-    tcase_add_test(tcase, fences_are_bounded_and_hold_without_the_manifest);
-    tcase_add_test(tcase, scrubber_keeps_its_rate_and_ignores_the_cache);
-    tcase_add_test(tcase, crash_during_salvage_keeps_the_fence);
-    tcase_add_loop_test(tcase, corrupt_commit_log_fences_every_table, 0, 3);
-    suite_add_tcase(suite, tcase);
-    return ck_main(suite);
 }

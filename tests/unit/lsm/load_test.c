@@ -89,7 +89,9 @@ static void close_world(struct store_tables *w)
     store_tables_fini(w);
 }
 
-START_TEST(test_power_cut)
+TEST_GROUP(.timeout_s = 240);
+
+TEST_LOOP(test_power_cut, 0, 2)
 {
     bool is_cut = true;
     for (uint64_t k = 0; is_cut; k++) {
@@ -107,10 +109,9 @@ START_TEST(test_power_cut)
         close_world(&w);
     }
 }
-END_TEST
 
 /* _i selects the error, and whether one operation fails or all from then on. */
-START_TEST(test_disk_fails)
+TEST_LOOP(test_disk_fails, 0, 4)
 {
     const bool is_lasting = _i / 2;
     bool has_failed = true;
@@ -138,7 +139,6 @@ START_TEST(test_disk_fails)
         close_world(&w);
     }
 }
-END_TEST
 
 static bool count_down(void *ctx, double fraction)
 {
@@ -146,7 +146,7 @@ static bool count_down(void *ctx, double fraction)
     return (*(int *)ctx)-- > 0;
 }
 
-START_TEST(test_interrupt)
+TEST(test_interrupt)
 {
     struct store_tables w;
     int rc, attempts = 0;
@@ -161,9 +161,8 @@ START_TEST(test_interrupt)
     ck_assert_int_ge(attempts, 5); /* a merge, two tables and the guards */
     close_world(&w);
 }
-END_TEST
 
-START_TEST(test_table_refuses_writes)
+TEST(test_table_refuses_writes)
 {
     struct store_tables w;
     open_world(&w, 1);
@@ -176,18 +175,4 @@ START_TEST(test_table_refuses_writes)
     ck_assert(!is_loaded(&w));
     ck_assert_uint_eq(count_files(&w), 0);
     close_world(&w);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("load");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 240);
-    tcase_add_loop_test(tc, test_power_cut, 0, 2);
-    tcase_add_loop_test(tc, test_disk_fails, 0, 4);
-    tcase_add_test(tc, test_interrupt);
-    tcase_add_test(tc, test_table_refuses_writes);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

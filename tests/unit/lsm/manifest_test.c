@@ -71,7 +71,9 @@ static uint64_t edits_in(const struct lsmi_manifest *m)
     return n;
 }
 
-START_TEST(test_edits)
+TEST_GROUP(.timeout_s = 120);
+
+TEST(test_edits)
 {
     struct base_err err;
     struct lsmi_manifest m;
@@ -98,7 +100,6 @@ START_TEST(test_edits)
     lsmi_manifest_close(&m);
     sim_fs_free(fs);
 }
-END_TEST
 
 /* Injects a power failure or an error at operation `k`. Committed edits must survive, and the edit
  * in progress must be atomic. Returns true if the fault was triggered. */
@@ -158,14 +159,13 @@ static bool fault_round(uint64_t k, bool power)
     return hit;
 }
 
-START_TEST(test_faults)
+TEST_LOOP(test_faults, 0, 2)
 {
     uint64_t k = 0;
     while (fault_round(k, _i))
         k++;
     ck_assert_uint_gt(k, 60);
 }
-END_TEST
 
 /* Appends a record of an unknown `kind` to the manifest. */
 static void put_record(struct sim_fs *fs, uint32_t kind)
@@ -185,7 +185,7 @@ static void put_record(struct sim_fs *fs, uint32_t kind)
     lsmi_manifest_close(&m);
 }
 
-START_TEST(test_unknown_record_kinds)
+TEST(test_unknown_record_kinds)
 {
     struct base_err err;
     struct sim_fs *fs = fs_new(8);
@@ -209,9 +209,8 @@ START_TEST(test_unknown_record_kinds)
     lsmi_manifest_close(&m);
     sim_fs_free(fs);
 }
-END_TEST
 
-START_TEST(test_flip)
+TEST(test_flip)
 {
     struct base_err err;
     struct lsmi_manifest m;
@@ -245,11 +244,10 @@ START_TEST(test_flip)
     }
     sim_fs_free(whole);
 }
-END_TEST
 
 /* A manifest of the previous format version is upgraded, and unknown tags from a later version are
  * skipped. */
-START_TEST(test_versions)
+TEST(test_versions)
 {
     static const struct lsm_token_range tokens[] = {{-5, 5}, {7, 9}};
     struct base_err err;
@@ -293,19 +291,9 @@ START_TEST(test_versions)
     lsmi_manifest_close(&m);
     sim_fs_free(fs);
 }
-END_TEST
 
-int main(void)
+int main(int argc, char **argv)
 {
     sim_random_init(&sim_random, 1);
-    Suite *suite = suite_create("manifest");
-    TCase *tc = tcase_create("manifest");
-    tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, test_edits);
-    tcase_add_loop_test(tc, test_faults, 0, 2);
-    tcase_add_test(tc, test_unknown_record_kinds);
-    tcase_add_test(tc, test_flip);
-    tcase_add_test(tc, test_versions);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
+    return ck_main(argc > 1 ? argv[1] : NULL);
 }

@@ -176,23 +176,14 @@ static void check_seed(uint64_t seed, enum model_overwrite_time time)
     ck_assert_msg(base_slice_equal(describe(all, 3), expected), "seed %d", (int)seed);
 }
 
-START_TEST(a_raised_write_is_wholly_visible)
+TEST_GROUP(.timeout_s = 120);
+
+TEST_LOOP(a_raised_write_is_wholly_visible, MODEL_OVERWRITE_OWN_TIME,
+          MODEL_OVERWRITE_LATER_OF_BOTH + 1)
 {
     for (uint64_t seed = 0; seed < 1000; seed++) {
         base_arena_init(&arena);
         check_seed(seed, (enum model_overwrite_time)_i);
         base_arena_fini(&arena);
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("base/overwrite");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 120);
-    tcase_add_loop_test(tc, a_raised_write_is_wholly_visible, MODEL_OVERWRITE_OWN_TIME,
-                        MODEL_OVERWRITE_LATER_OF_BOTH + 1);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

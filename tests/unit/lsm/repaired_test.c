@@ -54,7 +54,7 @@ static void compact(struct store_tables *w)
     ck_ok(lsm_compact(w->s.store, w->table, NULL, &w->s.err), w->s.err);
 }
 
-START_TEST(test_only_data_before_the_watermark_is_repaired)
+TEST(test_only_data_before_the_watermark_is_repaired)
 {
     struct store_tables w;
     struct model_repair_bytes bytes;
@@ -90,11 +90,10 @@ START_TEST(test_only_data_before_the_watermark_is_repaired)
     store_tables_close(&w, 0);
     store_tables_fini(&w);
 }
-END_TEST
 
 /* If a compaction during a repair merges data from before and after the watermark, none of its
  * output is marked as repaired. */
-START_TEST(test_compaction_during_repair_stays_unrepaired)
+TEST(test_compaction_during_repair_stays_unrepaired)
 {
     struct store_tables w;
     struct model_repair_bytes bytes;
@@ -111,9 +110,8 @@ START_TEST(test_compaction_during_repair_stays_unrepaired)
     store_tables_close(&w, 0);
     store_tables_fini(&w);
 }
-END_TEST
 
-START_TEST(test_tokens)
+TEST(test_tokens)
 {
     static const int64_t halves[] = {INT64_MIN, 0, 0, INT64_MAX}, low[] = {INT64_MIN, 0};
     struct lsm_token_range ours = {INT64_MIN, 0};
@@ -143,16 +141,4 @@ START_TEST(test_tokens)
     ck_assert_uint_eq(unrepaired(&w, 1), 0);
     store_tables_close(&w, 0);
     store_tables_fini(&w);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("repaired");
-    TCase *tcase = tcase_create("repaired");
-    tcase_add_test(tcase, test_only_data_before_the_watermark_is_repaired);
-    tcase_add_test(tcase, test_compaction_during_repair_stays_unrepaired);
-    tcase_add_test(tcase, test_tokens);
-    suite_add_tcase(suite, tcase);
-    return ck_main(suite);
 }

@@ -251,7 +251,9 @@ static void disable_compaction(struct fixture *f)
     ck_ok(lsm_table_alter(f->w.table, &desc, &f->w.s.err), f->w.s.err);
 }
 
-START_TEST(test_reads_touch_one_of_many_sstables)
+TEST_GROUP(.timeout_s = 240);
+
+TEST(test_reads_touch_one_of_many_sstables)
 {
     struct fixture f;
     open_fixture(&f, 1);
@@ -268,10 +270,9 @@ START_TEST(test_reads_touch_one_of_many_sstables)
     ck_assert_uint_eq(check_first_row(&f, 2001, NONE, false, NONE), 0);
     close_fixture(&f);
 }
-END_TEST
 
 /* A partition tombstone has no clustering key, but applies to every slice. */
-START_TEST(test_partition_tombstone_is_not_skipped)
+TEST(test_partition_tombstone_is_not_skipped)
 {
     struct fixture f;
     open_fixture(&f, 1);
@@ -288,10 +289,9 @@ START_TEST(test_partition_tombstone_is_not_skipped)
     check_first_row(&f, NONE, NONE, false, 100);
     close_fixture(&f);
 }
-END_TEST
 
 /* Rows die by row tombstones, a range tombstone or expiry, and are read in either direction. */
-START_TEST(test_dead_rows_are_visited_twice)
+TEST_LOOP(test_dead_rows_are_visited_twice, 0, 6)
 {
     const bool reversed = _i % 2;
     const int first = reversed ? 1 : 0, survivor = reversed ? 0 : 3000;
@@ -315,7 +315,6 @@ START_TEST(test_dead_rows_are_visited_twice)
     ck_assert_uint_le(check_first_row(&f, NONE, NONE, reversed, 1500), 4 * SEEK_BLOCKS);
     close_fixture(&f);
 }
-END_TEST
 
 /* Reads `live_only` pages up to the first live row, and returns their number. */
 static int count_pages(struct fixture *f, bool reversed, int expected)
@@ -344,7 +343,7 @@ static int count_pages(struct fixture *f, bool reversed, int expected)
 }
 
 /* The dead items are row tombstones or range tombstones, and are read in either direction. */
-START_TEST(test_live_only_reads_stop_in_a_long_dead_run)
+TEST_LOOP(test_live_only_reads_stop_in_a_long_dead_run, 0, 4)
 {
     const bool reversed = _i % 2;
     const int survivor = reversed ? 0 : 40000;
@@ -366,9 +365,8 @@ START_TEST(test_live_only_reads_stop_in_a_long_dead_run)
     ck_assert_uint_le(check_first_row(&f, NONE, NONE, reversed, survivor), 2 * SEEK_BLOCKS);
     close_fixture(&f);
 }
-END_TEST
 
-START_TEST(test_rows_deleted_after_their_scan_are_never_visited)
+TEST(test_rows_deleted_after_their_scan_are_never_visited)
 {
     struct fixture f;
     struct reader r = {0};
@@ -385,7 +383,6 @@ START_TEST(test_rows_deleted_after_their_scan_are_never_visited)
     ck_assert_uint_le(check_first_row(&f, NONE, NONE, false, 3000), 2 * SEEK_BLOCKS);
     close_fixture(&f);
 }
-END_TEST
 
 static int read_first_row(struct fixture *f, int first, int last)
 {
@@ -399,7 +396,7 @@ static int read_first_row(struct fixture *f, int first, int last)
 
 /* A write that is older than a tombstone arrives after `_i` steps of the compaction that purges it.
  * The row may then come to life, as in Cassandra, but a slice and a point read must agree. */
-START_TEST(test_purge_during_a_late_write_ends_the_dead_range)
+TEST_LOOP(test_purge_during_a_late_write_ends_the_dead_range, 0, 8)
 {
     struct fixture f;
     struct lsm_table_desc desc = store_table(STORE_T1);
@@ -422,10 +419,9 @@ START_TEST(test_purge_during_a_late_write_ends_the_dead_range)
     check_first_row(&f, NONE, NONE, false, read_first_row(&f, 5, 5) == 5 ? 5 : 3000);
     close_fixture(&f);
 }
-END_TEST
 
 /* Each job is inserted in a transaction that also reads the head of the queue. */
-START_TEST(test_queue_has_constant_cost)
+TEST(test_queue_has_constant_cost)
 {
     struct fixture f;
     struct reader r = {0};
@@ -449,9 +445,8 @@ START_TEST(test_queue_has_constant_cost)
     close_reader(&r);
     close_fixture(&f);
 }
-END_TEST
 
-START_TEST(test_tombstone_counts_do_not_depend_on_the_cache)
+TEST(test_tombstone_counts_do_not_depend_on_the_cache)
 {
     struct fixture f;
     struct reader r = {0};
@@ -470,10 +465,9 @@ START_TEST(test_tombstone_counts_do_not_depend_on_the_cache)
     }
     close_fixture(&f);
 }
-END_TEST
 
 /* Eviction keeps the cache within its limit, and disables the watch of an evicted partition. */
-START_TEST(test_cache_is_bounded)
+TEST(test_cache_is_bounded)
 {
     enum { SIZE_MAX_BYTES = 64 << 10 };
     struct lsmi_dead_cache *cache = lsmi_dead_cache_new(SIZE_MAX_BYTES);
@@ -500,7 +494,6 @@ START_TEST(test_cache_is_bounded)
     lsmi_range_set_fini(&ranges);
     lsmi_dead_cache_free(cache);
 }
-END_TEST
 
 /* The model. */
 
@@ -629,7 +622,7 @@ static void read_in_transaction(struct fixture *f)
     lsm_overlay_release(overlay);
 }
 
-START_TEST(test_model)
+TEST_LOOP(test_model, 0, 4)
 {
     static struct reader readers[READERS];
     struct fixture f;
@@ -655,24 +648,4 @@ START_TEST(test_model)
     for (size_t i = 0; i < READERS; i++)
         close_reader(&readers[i]);
     close_fixture(&f);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("skipping");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 240);
-    tcase_add_test(tc, test_reads_touch_one_of_many_sstables);
-    tcase_add_test(tc, test_partition_tombstone_is_not_skipped);
-    tcase_add_loop_test(tc, test_dead_rows_are_visited_twice, 0, 6);
-    tcase_add_loop_test(tc, test_live_only_reads_stop_in_a_long_dead_run, 0, 4);
-    tcase_add_test(tc, test_rows_deleted_after_their_scan_are_never_visited);
-    tcase_add_loop_test(tc, test_purge_during_a_late_write_ends_the_dead_range, 0, 8);
-    tcase_add_test(tc, test_queue_has_constant_cost);
-    tcase_add_test(tc, test_tombstone_counts_do_not_depend_on_the_cache);
-    tcase_add_test(tc, test_cache_is_bounded);
-    tcase_add_loop_test(tc, test_model, 0, 4);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -39,8 +39,10 @@ static void check_store(struct store_tables *w, const char *dir)
     store_tables_close(w, UINT64_MAX);
 }
 
+TEST_GROUP(.timeout_s = 120);
+
 /* _i is the number of steps that follow the writes: a flush, a compaction and a truncation. */
-START_TEST(test_later_changes_are_absent)
+TEST_LOOP(test_later_changes_are_absent, 0, 4)
 {
     struct store_tables w;
     struct lsm_snapshot *snapshot = open_world(&w, 1);
@@ -60,10 +62,9 @@ START_TEST(test_later_changes_are_absent)
     check_store(&w, target.dir);
     store_tables_fini(&w);
 }
-END_TEST
 
 /* _i selects a power failure or a full disk, which strikes at each step in turn. */
-START_TEST(test_failure_leaves_the_store_intact)
+TEST_LOOP(test_failure_leaves_the_store_intact, 0, 2)
 {
     bool has_failed = true;
     for (uint64_t step = 0; has_failed; step++) {
@@ -85,9 +86,8 @@ START_TEST(test_failure_leaves_the_store_intact)
         store_tables_fini(&w);
     }
 }
-END_TEST
 
-START_TEST(test_hold_delays_writes_until_it_expires)
+TEST(test_hold_delays_writes_until_it_expires)
 {
     const uint64_t hold_ns = 1000000000;
     struct store_tables w;
@@ -105,17 +105,4 @@ START_TEST(test_hold_delays_writes_until_it_expires)
     ck_assert(!lsm_resume_writes(w.s.store));
     store_tables_close(&w, UINT64_MAX);
     store_tables_fini(&w);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("snapshot");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 120);
-    tcase_add_loop_test(tc, test_later_changes_are_absent, 0, 4);
-    tcase_add_loop_test(tc, test_failure_leaves_the_store_intact, 0, 2);
-    tcase_add_test(tc, test_hold_delays_writes_until_it_expires);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -6,10 +6,10 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "lsm/lsm.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
-#include "lsm/lsm.h"
 #include "tests/lib/alloc_fault.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/lsm/store_tables.h"
@@ -66,7 +66,9 @@ static bool crash_round(uint64_t cut, bool power, enum lsm_sync sync)
     return was_off;
 }
 
-START_TEST(test_power_cut)
+TEST_GROUP(.timeout_s = 240);
+
+TEST_LOOP(test_power_cut, 0, 2)
 {
     uint64_t stride = _i == 0 ? 17 : 29;
     uint64_t cut = 0;
@@ -74,41 +76,14 @@ START_TEST(test_power_cut)
         cut += stride;
     ck_assert_uint_gt(cut, 200);
 }
-END_TEST
 
-START_TEST(test_kill)
+TEST(test_kill)
 {
     for (uint64_t i = 0; i < 5; i++)
         crash_round(UINT64_MAX, false, LSM_SYNC_PERIODIC);
 }
-END_TEST
 
-/* Disk failures. */
-
-/* Fails each read of a compaction in turn, including those of its own output. */
-START_TEST(test_compaction_resumes_after_read_error)
-{
-    for (uint64_t k = 0, hits = 1; hits; k++) {
-        struct store_tables w;
-        store_tables_init(&w, 5);
-        store_tables_open(&w);
-        for (uint64_t key = 0; key < 2; key++) {
-            store_put(&w, key, 1, "value");
-            ck_assert_int_eq(lsm_flush(w.s.store, w.table, NULL, &w.s.err), BASE_OK);
-        }
-        sim_fs_fail(w.s.fs, SIM_FS_READ, k, 2, BASE_E_IO); /* A read is attempted twice. */
-        int rc = lsm_compact(w.s.store, w.table, NULL, &w.s.err);
-        hits = sim_fs_clear_faults(w.s.fs);
-        if (rc != BASE_OK)
-            rc = lsm_compact(w.s.store, w.table, NULL, &w.s.err);
-        ck_assert_msg(rc == BASE_OK, "read %d: %s", (int)k, w.s.err.text);
-        store_tables_die(&w, false);
-        store_tables_fini(&w);
-    }
-}
-END_TEST
-
-START_TEST(test_failed_sync_stops)
+TEST(test_failed_sync_stops)
 {
     struct store_tables w;
     store_tables_init(&w, 5);
@@ -134,11 +109,10 @@ START_TEST(test_failed_sync_stops)
     store_tables_close(&w, 0);
     store_tables_fini(&w);
 }
-END_TEST
 
 /* A write that failed with an I/O error may still be in the commit log. The three cases fail its
  * record, its sync, and the mark that follows the sync. */
-START_TEST(test_failed_write_does_not_survive_truncate)
+TEST_LOOP(test_failed_write_does_not_survive_truncate, 0, 3)
 {
     struct store_tables w;
     store_tables_init(&w, 5);
@@ -158,7 +132,30 @@ START_TEST(test_failed_write_does_not_survive_truncate)
     store_tables_close(&w, 0);
     store_tables_fini(&w);
 }
-END_TEST
+
+/* Disk failures. */
+
+/* Fails each read of a compaction in turn, including those of its own output. */
+TEST(test_compaction_resumes_after_read_error)
+{
+    for (uint64_t k = 0, hits = 1; hits; k++) {
+        struct store_tables w;
+        store_tables_init(&w, 5);
+        store_tables_open(&w);
+        for (uint64_t key = 0; key < 2; key++) {
+            store_put(&w, key, 1, "value");
+            ck_assert_int_eq(lsm_flush(w.s.store, w.table, NULL, &w.s.err), BASE_OK);
+        }
+        sim_fs_fail(w.s.fs, SIM_FS_READ, k, 2, BASE_E_IO); /* A read is attempted twice. */
+        int rc = lsm_compact(w.s.store, w.table, NULL, &w.s.err);
+        hits = sim_fs_clear_faults(w.s.fs);
+        if (rc != BASE_OK)
+            rc = lsm_compact(w.s.store, w.table, NULL, &w.s.err);
+        ck_assert_msg(rc == BASE_OK, "read %d: %s", (int)k, w.s.err.text);
+        store_tables_die(&w, false);
+        store_tables_fini(&w);
+    }
+}
 
 struct said {
     struct base_log log;
@@ -180,7 +177,7 @@ static struct lsm_stats get_stats(struct store_tables *w)
     return stats;
 }
 
-START_TEST(test_no_space)
+TEST(test_no_space)
 {
     struct store_tables w;
     struct said said = {0};
@@ -222,11 +219,10 @@ START_TEST(test_no_space)
     store_tables_close(&w, 0);
     store_tables_fini(&w);
 }
-END_TEST
 
 /* Fails each file operation of a flush, and then of a compaction, in turn. No data may be lost, and
  * a retry must succeed. */
-START_TEST(test_failing_flush)
+TEST(test_failing_flush)
 {
     for (uint64_t fail = 0;; fail++) {
         struct store_tables w;
@@ -260,10 +256,9 @@ START_TEST(test_failing_flush)
         ck_assert_uint_lt(fail, 1000);
     }
 }
-END_TEST
 
 /* Fails each allocation of a 3 MB group in turn. Memory is available again after the write. */
-START_TEST(test_large_group_without_memory)
+TEST(test_large_group_without_memory)
 {
     enum { ROWS = 6 };
     static char value[500000];
@@ -291,10 +286,9 @@ START_TEST(test_large_group_without_memory)
     }
     base_buf_fini(&group);
 }
-END_TEST
 
 /* An operation on all tables fails if it cannot list them. */
-START_TEST(test_all_tables_without_memory)
+TEST_LOOP(test_all_tables_without_memory, 0, 4)
 {
     struct store_tables w;
     store_tables_init(&w, 8);
@@ -312,23 +306,4 @@ START_TEST(test_all_tables_without_memory)
     ck_assert_str_eq(store_get(&w, 1), "v");
     store_tables_close(&w, 0);
     store_tables_fini(&w);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("store_faults");
-    TCase *tc = tcase_create("faults");
-    tcase_set_timeout(tc, 240);
-    tcase_add_loop_test(tc, test_power_cut, 0, 2);
-    tcase_add_test(tc, test_kill);
-    tcase_add_test(tc, test_failed_sync_stops);
-    tcase_add_loop_test(tc, test_failed_write_does_not_survive_truncate, 0, 3);
-    tcase_add_test(tc, test_compaction_resumes_after_read_error);
-    tcase_add_test(tc, test_no_space);
-    tcase_add_test(tc, test_failing_flush);
-    tcase_add_test(tc, test_large_group_without_memory);
-    tcase_add_loop_test(tc, test_all_tables_without_memory, 0, 4);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

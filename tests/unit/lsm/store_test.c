@@ -18,7 +18,9 @@
 
 /* Basic reads and writes. */
 
-START_TEST(test_write_read_restart)
+TEST_GROUP(.timeout_s = 240);
+
+TEST(test_write_read_restart)
 {
     struct store_tables w;
     store_tables_init(&w, 1);
@@ -57,10 +59,9 @@ START_TEST(test_write_read_restart)
     store_tables_close(&w, UINT64_MAX);
     store_tables_fini(&w);
 }
-END_TEST
 
 /* A read can reuse the memory of an earlier source, and an open source sees a stable snapshot. */
-START_TEST(test_reuse)
+TEST(test_reuse)
 {
     struct store_tables w;
     store_tables_init(&w, 2);
@@ -93,9 +94,8 @@ START_TEST(test_reuse)
     store_tables_close(&w, 0);
     store_tables_fini(&w);
 }
-END_TEST
 
-START_TEST(test_group_is_refused_whole)
+TEST(test_group_is_refused_whole)
 {
     struct store_tables w;
     store_tables_init(&w, 3);
@@ -125,7 +125,6 @@ START_TEST(test_group_is_refused_whole)
     store_tables_close(&w, 0);
     store_tables_fini(&w);
 }
-END_TEST
 
 /* Tables. */
 
@@ -144,7 +143,7 @@ static size_t sst_files(struct store_tables *w)
     return n;
 }
 
-START_TEST(test_truncate)
+TEST(test_truncate)
 {
     struct store_tables w;
     store_tables_init(&w, 8);
@@ -170,9 +169,8 @@ START_TEST(test_truncate)
     store_tables_close(&w, 0);
     store_tables_fini(&w);
 }
-END_TEST
 
-START_TEST(test_drop)
+TEST(test_drop)
 {
     struct store_tables w;
     store_tables_init(&w, 9);
@@ -202,10 +200,9 @@ START_TEST(test_drop)
     store_tables_close(&w, 0);
     store_tables_fini(&w);
 }
-END_TEST
 
 /* A table that is created with the id of a dropped one does not get its rows from the log. */
-START_TEST(test_drop_and_reuse_the_id)
+TEST(test_drop_and_reuse_the_id)
 {
     const struct lsm_table_desc desc = lsm_table_desc(STORE_T1, "t");
     const struct lsm_table_desc other_desc = lsm_table_desc((struct base_uuid){{99}}, "other");
@@ -225,9 +222,8 @@ START_TEST(test_drop_and_reuse_the_id)
     store_tables_close(&w, 0);
     store_tables_fini(&w);
 }
-END_TEST
 
-START_TEST(test_lost_current_file_keeps_the_sstables)
+TEST(test_lost_current_file_keeps_the_sstables)
 {
     struct store_tables w;
     store_tables_init(&w, 10);
@@ -240,10 +236,9 @@ START_TEST(test_lost_current_file_keeps_the_sstables)
     ck_assert_uint_eq(sst_files(&w), 1);
     store_tables_fini(&w);
 }
-END_TEST
 
 /* Replay removes tables that are no longer declared, including their files. */
-START_TEST(test_undeclared)
+TEST(test_undeclared)
 {
     struct store_tables w;
     store_tables_init(&w, 10);
@@ -257,11 +252,10 @@ START_TEST(test_undeclared)
     store_tables_close(&w, 0);
     store_tables_fini(&w);
 }
-END_TEST
 
 /* Four flushed SSTables are compacted into one. Tombstones past gc_grace_seconds are purged
  * together with the data that they shadow. */
-START_TEST(test_compaction)
+TEST(test_compaction)
 {
     struct store_tables w;
     store_tables_init(&w, 11);
@@ -285,10 +279,9 @@ START_TEST(test_compaction)
     store_tables_close(&w, 0);
     store_tables_fini(&w);
 }
-END_TEST
 
 /* Cleanup removes unowned rows, either in the background or immediately on request. */
-START_TEST(test_cleanup)
+TEST(test_cleanup)
 {
     static const struct lsm_token_range half = {INT64_MIN, 0},
                                         parts[] = {{-(INT64_C(1) << 62), -1000}, {0, INT64_MAX}};
@@ -323,11 +316,10 @@ START_TEST(test_cleanup)
     store_tables_close(&w, 0);
     store_tables_fini(&w);
 }
-END_TEST
 
 /* Under sustained writes, memtables are flushed automatically, commit log segments are released,
  * memory stays bounded and no write is rejected. */
-START_TEST(test_back_pressure)
+TEST(test_back_pressure)
 {
     struct store_tables w;
     store_tables_init(&w, 12);
@@ -354,9 +346,49 @@ START_TEST(test_back_pressure)
     store_tables_close(&w, 0);
     store_tables_fini(&w);
 }
-END_TEST
 
-START_TEST(test_close_busy)
+/* A write that bypasses the commit log survives a clean close, but not a crash. */
+TEST(test_unlogged)
+{
+    struct store_tables w;
+    store_tables_init(&w, 13);
+    store_tables_open(&w);
+    ck_ok(store_write(&w, STORE_T1, 1, 1, "v", LSM_DURABLE_MEMORY), w.s.err);
+    store_tables_close(&w, UINT64_MAX);
+    store_tables_open(&w);
+    ck_assert_str_eq(store_get(&w, 1), "v");
+    ck_ok(store_write(&w, STORE_T1, 2, 1, "v", LSM_DURABLE_MEMORY), w.s.err);
+    store_tables_die(&w, false);
+    store_tables_open(&w);
+    ck_assert_str_eq(store_get(&w, 2), "");
+    store_tables_close(&w, 0);
+    store_tables_fini(&w);
+}
+
+/* During replay, each commit log record fills a memtable, which is flushed before the next record.
+ * No data may be lost if the process then crashes again. */
+TEST(test_dies_after_replay)
+{
+    enum { RECORDS = 5 };
+    static char value[100000];
+    struct store_tables w;
+    store_tables_init(&w, 15);
+    store_tables_open(&w);
+    memset(value, 'v', sizeof value - 1);
+    for (uint64_t k = 0; k < RECORDS; k++)
+        store_put(&w, k, 1, value);
+    for (int times = 0; times < 4; times++) {
+        store_tables_die(&w, times % 2);
+        w.s.options.memtable_size_max = times ? 1 << 20 : sizeof value / 2;
+        store_tables_open(&w);
+        ck_assert_uint_eq(store_count(&w, w.table), RECORDS);
+        store_put(&w, 0, 2 + times, "more");
+    }
+    store_tables_close(&w, 0);
+    store_tables_fini(&w);
+}
+
+TEST(test_close_busy)
 {
     struct store_tables w;
     store_tables_init(&w, 15);
@@ -373,11 +405,10 @@ START_TEST(test_close_busy)
     store_tables_close(&w, 0);
     store_tables_fini(&w);
 }
-END_TEST
 
 /* lsm_read_may_wait() returns false only for a single-row read that can be served from memory, that
  * is, from the memtable or from cached blocks. */
-START_TEST(test_may_wait)
+TEST(test_may_wait)
 {
     static const uint8_t at[] = {MODEL_KEY_AT};
     const struct model_range row = {{at, 1}, {at, 1}};
@@ -414,72 +445,4 @@ START_TEST(test_may_wait)
     base_buf_fini(&other);
     store_tables_close(&w, 0);
     store_tables_fini(&w);
-}
-END_TEST
-
-/* A write that bypasses the commit log survives a clean close, but not a crash. */
-START_TEST(test_unlogged)
-{
-    struct store_tables w;
-    store_tables_init(&w, 13);
-    store_tables_open(&w);
-    ck_ok(store_write(&w, STORE_T1, 1, 1, "v", LSM_DURABLE_MEMORY), w.s.err);
-    store_tables_close(&w, UINT64_MAX);
-    store_tables_open(&w);
-    ck_assert_str_eq(store_get(&w, 1), "v");
-    ck_ok(store_write(&w, STORE_T1, 2, 1, "v", LSM_DURABLE_MEMORY), w.s.err);
-    store_tables_die(&w, false);
-    store_tables_open(&w);
-    ck_assert_str_eq(store_get(&w, 2), "");
-    store_tables_close(&w, 0);
-    store_tables_fini(&w);
-}
-END_TEST
-
-/* During replay, each commit log record fills a memtable, which is flushed before the next record.
- * No data may be lost if the process then crashes again. */
-START_TEST(test_dies_after_replay)
-{
-    enum { RECORDS = 5 };
-    static char value[100000];
-    struct store_tables w;
-    store_tables_init(&w, 15);
-    store_tables_open(&w);
-    memset(value, 'v', sizeof value - 1);
-    for (uint64_t k = 0; k < RECORDS; k++)
-        store_put(&w, k, 1, value);
-    for (int times = 0; times < 4; times++) {
-        store_tables_die(&w, times % 2);
-        w.s.options.memtable_size_max = times ? 1 << 20 : sizeof value / 2;
-        store_tables_open(&w);
-        ck_assert_uint_eq(store_count(&w, w.table), RECORDS);
-        store_put(&w, 0, 2 + times, "more");
-    }
-    store_tables_close(&w, 0);
-    store_tables_fini(&w);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("store");
-    TCase *tc = tcase_create("store");
-    tcase_set_timeout(tc, 240);
-    tcase_add_test(tc, test_write_read_restart);
-    tcase_add_test(tc, test_reuse);
-    tcase_add_test(tc, test_group_is_refused_whole);
-    tcase_add_test(tc, test_truncate);
-    tcase_add_test(tc, test_drop);
-    tcase_add_test(tc, test_drop_and_reuse_the_id);
-    tcase_add_test(tc, test_lost_current_file_keeps_the_sstables);
-    tcase_add_test(tc, test_undeclared);
-    tcase_add_test(tc, test_compaction);
-    tcase_add_test(tc, test_cleanup);
-    tcase_add_test(tc, test_back_pressure);
-    tcase_add_test(tc, test_unlogged);
-    tcase_add_test(tc, test_dies_after_replay);
-    tcase_add_test(tc, test_close_busy);
-    tcase_add_test(tc, test_may_wait);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

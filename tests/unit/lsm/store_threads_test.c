@@ -188,7 +188,9 @@ static void world_end(struct world *w)
     ck_assert_int_eq(system(command), 0);
 }
 
-START_TEST(test_threads)
+TEST_GROUP(.name = "store_threads", .timeout_s = 240);
+
+TEST_LOOP(test_threads, 0, 2)
 {
     static struct world world;
     struct world *w = &world;
@@ -222,7 +224,6 @@ START_TEST(test_threads)
     ck_ok(lsm_table_drop(w->store, w->table, &err), err);
     world_end(w);
 }
-END_TEST
 
 static int note_log(void *ctx, const struct lsm_change_log *log)
 {
@@ -255,7 +256,7 @@ static void *consumer_main(void *arg)
 }
 
 /* A consumer gets every mutation once, while writers, flushes and background drains run. */
-START_TEST(test_change_log)
+TEST_LOOP(test_change_log, 0, 2)
 {
     static struct world world;
     struct world *w = &world;
@@ -279,7 +280,8 @@ START_TEST(test_change_log)
     ck_assert_uint_eq(w->change_count, WRITERS * (groups + groups / 10 * 4));
     world_end(w);
 }
-END_TEST
+
+TEST_GROUP(.name = "truncations", .timeout_s = 240);
 
 static void *truncater_main(void *arg)
 {
@@ -293,7 +295,7 @@ static void *truncater_main(void *arg)
 
 /* A truncation may discard the memtable that a flush is about to write. The flush must not continue
  * with the active memtable, which writers are still modifying. */
-START_TEST(test_truncations)
+TEST(test_truncations)
 {
     static struct world world;
     struct world *w = &world;
@@ -327,7 +329,6 @@ START_TEST(test_truncations)
     base_buf_fini(&mutation);
     world_end(w);
 }
-END_TEST
 
 /* A partition has exactly one live row, which a writer moves among deleted rows. A reader that used
  * a stale dead range would find no row. */
@@ -379,7 +380,7 @@ static void *count_live_slots(void *arg)
     return NULL;
 }
 
-START_TEST(test_dead_ranges)
+TEST(test_dead_ranges)
 {
     static struct world world;
     struct world *w = &world;
@@ -408,21 +409,4 @@ START_TEST(test_dead_ranges)
         pthread_join(threads[i], NULL);
     base_buf_fini(&group);
     world_end(w);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("store_threads");
-    TCase *tc = tcase_create("store_threads");
-    tcase_set_timeout(tc, 240);
-    tcase_add_loop_test(tc, test_threads, 0, 2);
-    tcase_add_loop_test(tc, test_change_log, 0, 2);
-    suite_add_tcase(suite, tc);
-    tc = tcase_create("truncations");
-    tcase_set_timeout(tc, 240);
-    tcase_add_test(tc, test_truncations);
-    tcase_add_test(tc, test_dead_ranges);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

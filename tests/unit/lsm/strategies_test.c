@@ -117,7 +117,9 @@ static void write_partition(struct model_deletion deletion, struct base_slice st
     base_buf_fini(&m);
 }
 
-START_TEST(a_flush_separates_cells_and_tombstones_by_window)
+TEST_GROUP(.setup = set_up, .teardown = tear_down, .timeout_s = 120);
+
+TEST(a_flush_separates_cells_and_tombstones_by_window)
 {
     static const uint8_t before[] = {MODEL_KEY_BEFORE}, after[] = {MODEL_KEY_AFTER};
     const struct model_range_deletion range = {{before, 1}, {after, 1}, {0, 1}};
@@ -132,11 +134,10 @@ START_TEST(a_flush_separates_cells_and_tombstones_by_window)
     base_buf_fini(&row);
     base_buf_fini(&static_row);
 }
-END_TEST
 
 /* A collection's tombstone precedes its elements by one microsecond, and a view's row must keep its
  * liveness cell. */
-START_TEST(an_indivisible_row_is_written_once)
+TEST_LOOP(an_indivisible_row_is_written_once, 0, 2)
 {
     const struct model_cell collection = {
         .column = 2, .flags = MODEL_CELL_COMPLEX_DELETION, .ts = 5 * DAY - 1, .local_s = 1};
@@ -155,9 +156,8 @@ START_TEST(an_indivisible_row_is_written_once)
     ck_assert_uint_eq(store_merges(&w), 0);
     base_buf_fini(&row);
 }
-END_TEST
 
-START_TEST(a_switch_to_time_windows_splits_the_files)
+TEST(a_switch_to_time_windows_splits_the_files)
 {
     write_file(0, 700, 70);
     write_file(700, 700, 70);
@@ -166,9 +166,8 @@ START_TEST(a_switch_to_time_windows_splits_the_files)
     check_windows(70);
     ck_assert_uint_eq(store_count(&w, w.table), 1400);
 }
-END_TEST
 
-START_TEST(a_major_compaction_purges_and_keeps_windows_apart)
+TEST(a_major_compaction_purges_and_keeps_windows_apart)
 {
     use_strategy(MODEL_STRATEGY_TIME_WINDOW, false);
     write_file(0, 700, 70);
@@ -180,9 +179,8 @@ START_TEST(a_major_compaction_purges_and_keeps_windows_apart)
     ck_assert_uint_eq(get_stats().tombstone_count, 0);
     ck_assert_uint_eq(store_count(&w, w.table), 690);
 }
-END_TEST
 
-START_TEST(scattered_timestamps_do_not_multiply_the_files)
+TEST(scattered_timestamps_do_not_multiply_the_files)
 {
     use_strategy(MODEL_STRATEGY_TIME_WINDOW, true);
     write_file(0, 600, 1000000);
@@ -191,11 +189,10 @@ START_TEST(scattered_timestamps_do_not_multiply_the_files)
     ck_assert_uint_le(store_sstables(&w), 400);
     ck_assert_uint_eq(store_count(&w, w.table), 1200);
 }
-END_TEST
 
 /* Levels and shards. */
 
-START_TEST(leveled_outputs_are_disjoint_and_stay_repaired)
+TEST(leveled_outputs_are_disjoint_and_stay_repaired)
 {
     const int64_t bounds[] = {INT64_MIN, INT64_MAX};
     const struct base_uuid id = STORE_T1;
@@ -226,9 +223,8 @@ START_TEST(leveled_outputs_are_disjoint_and_stay_repaired)
     lsm_repair_begin(w.s.store, &id, 1, 1, &mark, &bytes);
     ck_assert(bytes.total > 0 && bytes.left == 0);
 }
-END_TEST
 
-START_TEST(unified_writes_one_file_per_shard)
+TEST(unified_writes_one_file_per_shard)
 {
     use_strategy(MODEL_STRATEGY_UNIFIED, true);
     write_file(0, 100, 1);
@@ -243,7 +239,6 @@ START_TEST(unified_writes_one_file_per_shard)
         ck_assert_uint_eq((uint64_t)get_info(i)->token_min >> 62,
                           (uint64_t)get_info(i)->token_max >> 62);
 }
-END_TEST
 
 /* A nearly full disk. */
 
@@ -265,7 +260,7 @@ static void run_for_seconds(uint64_t seconds)
     sim_executor_run_for(&w.s.executor, 100000, seconds * 1000000000);
 }
 
-START_TEST(compaction_takes_the_inputs_that_fit)
+TEST_LOOP(compaction_takes_the_inputs_that_fit, 0, MODEL_STRATEGY_COUNT)
 {
     leave_free(write_eight_files() * 7 / 2);
     use_strategy((enum model_strategy)_i, true);
@@ -273,10 +268,9 @@ START_TEST(compaction_takes_the_inputs_that_fit)
     ck_assert_uint_le(store_sstables(&w), 4);
     ck_assert_uint_eq(store_count(&w, w.table), 1600);
 }
-END_TEST
 
 /* A quota does not show in the free space. */
-START_TEST(a_failed_compaction_is_followed_by_a_smaller_one)
+TEST(a_failed_compaction_is_followed_by_a_smaller_one)
 {
     const uint64_t size = write_eight_files();
     sim_fs_fail(w.s.fs, SIM_FS_WRITE, 0, 1, BASE_E_NOSPACE);
@@ -286,9 +280,8 @@ START_TEST(a_failed_compaction_is_followed_by_a_smaller_one)
     ck_assert_uint_le(get_stats().compacted_bytes, 4 * size + 8);
     sim_fs_clear_faults(w.s.fs);
 }
-END_TEST
 
-START_TEST(a_major_compaction_continues_in_batches)
+TEST(a_major_compaction_continues_in_batches)
 {
     leave_free(write_eight_files() * 7 / 2);
     const uint64_t last_id = get_info(7)->id;
@@ -298,9 +291,8 @@ START_TEST(a_major_compaction_continues_in_batches)
     ck_assert_uint_eq(get_stats().batched_major_compactions, 1);
     ck_assert_uint_eq(store_count(&w, w.table), 1600);
 }
-END_TEST
 
-START_TEST(deleted_data_is_freed_although_the_inputs_do_not_fit)
+TEST(deleted_data_is_freed_although_the_inputs_do_not_fit)
 {
     const uint64_t size = write_eight_files();
     for (uint64_t key = 10; key < 1600; key++)
@@ -312,9 +304,8 @@ START_TEST(deleted_data_is_freed_although_the_inputs_do_not_fit)
     ck_assert_uint_eq(get_stats().batched_major_compactions, 0);
     ck_assert_uint_eq(store_count(&w, w.table), 10);
 }
-END_TEST
 
-START_TEST(a_compaction_that_cannot_fit_waits_for_space)
+TEST(a_compaction_that_cannot_fit_waits_for_space)
 {
     struct lsm_stats stats;
     leave_free(write_eight_files());
@@ -329,27 +320,4 @@ START_TEST(a_compaction_that_cannot_fit_waits_for_space)
     run_for_seconds(20);
     lsm_get_stats(w.s.store, &stats);
     ck_assert(!stats.disk_full && stats.sstable_count < 4);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("strategies");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 120);
-    tcase_add_checked_fixture(tc, set_up, tear_down);
-    tcase_add_test(tc, a_flush_separates_cells_and_tombstones_by_window);
-    tcase_add_loop_test(tc, an_indivisible_row_is_written_once, 0, 2);
-    tcase_add_test(tc, a_switch_to_time_windows_splits_the_files);
-    tcase_add_test(tc, a_major_compaction_purges_and_keeps_windows_apart);
-    tcase_add_test(tc, scattered_timestamps_do_not_multiply_the_files);
-    tcase_add_test(tc, leveled_outputs_are_disjoint_and_stay_repaired);
-    tcase_add_test(tc, unified_writes_one_file_per_shard);
-    tcase_add_loop_test(tc, compaction_takes_the_inputs_that_fit, 0, MODEL_STRATEGY_COUNT);
-    tcase_add_test(tc, a_failed_compaction_is_followed_by_a_smaller_one);
-    tcase_add_test(tc, a_major_compaction_continues_in_batches);
-    tcase_add_test(tc, deleted_data_is_freed_although_the_inputs_do_not_fit);
-    tcase_add_test(tc, a_compaction_that_cannot_fit_waits_for_space);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -5,9 +5,9 @@
 #include <math.h>
 #include <stdio.h>
 
+#include "lsm/lsm.h"
 #include "model/row/mutation.h"
 #include "model/type/key.h"
-#include "lsm/lsm.h"
 #include "tests/lib/ck.h"
 #include "tests/unit/lsm/store_tables.h"
 
@@ -105,7 +105,9 @@ static void expect_no_stray_files(struct store_tables *w)
     ck_assert_uint_eq(files, store_sstables(w));
 }
 
-START_TEST(test_range_is_transferred)
+TEST_GROUP(.timeout_s = 120);
+
+TEST_LOOP(test_range_is_transferred, 0, 2)
 {
     struct store_tables a, b;
     uint64_t import;
@@ -152,10 +154,9 @@ START_TEST(test_range_is_transferred)
     store_tables_fini(&a);
     store_tables_fini(&b);
 }
-END_TEST
 
 /* A receiver may repeat a request after the source has restarted and opened other exports. */
-START_TEST(test_export_number_is_not_reused_after_restart)
+TEST(test_export_number_is_not_reused_after_restart)
 {
     struct store_tables a;
     store_tables_init(&a, 1);
@@ -169,7 +170,6 @@ START_TEST(test_export_number_is_not_reused_after_restart)
     store_tables_close(&a, 0);
     store_tables_fini(&a);
 }
-END_TEST
 
 /* Cuts the importer's power at disk modification number `cut`. The import must be atomic and leave
  * no stray file. Returns true if the cut was reached. */
@@ -193,7 +193,7 @@ static bool cut_round(uint64_t cut, struct store_tables *a)
     return off;
 }
 
-START_TEST(test_power_cut)
+TEST(test_power_cut)
 {
     struct store_tables a;
     uint64_t cut = 0;
@@ -205,7 +205,6 @@ START_TEST(test_power_cut)
     store_tables_close(&a, 0);
     store_tables_fini(&a);
 }
-END_TEST
 
 /* Fails the importer's disk operation number `at` with `code`. The error must be reported, a retry
  * must succeed, and no stray file may remain. Counts reported errors in *reported. Returns true if
@@ -246,7 +245,7 @@ static bool fault_round(uint64_t at, int code, struct store_tables *a, uint64_t 
     return reached;
 }
 
-START_TEST(test_disk_fails)
+TEST_LOOP(test_disk_fails, 0, 2)
 {
     struct store_tables a;
     uint64_t at = 0, reported = 0;
@@ -260,10 +259,9 @@ START_TEST(test_disk_fails)
     store_tables_close(&a, 0);
     store_tables_fini(&a);
 }
-END_TEST
 
 /* TRUNCATE and DROP during a transfer. */
-START_TEST(test_truncated_and_dropped)
+TEST(test_truncated_and_dropped)
 {
     struct store_tables a, b;
     uint64_t import;
@@ -300,19 +298,4 @@ START_TEST(test_truncated_and_dropped)
     store_tables_close(&b, 0);
     store_tables_fini(&a);
     store_tables_fini(&b);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("transfer");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 120);
-    tcase_add_loop_test(tc, test_range_is_transferred, 0, 2);
-    tcase_add_test(tc, test_export_number_is_not_reused_after_restart);
-    tcase_add_test(tc, test_power_cut);
-    tcase_add_loop_test(tc, test_disk_fails, 0, 2);
-    tcase_add_test(tc, test_truncated_and_dropped);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -81,9 +81,11 @@ static void borrow_loop(void)
         continue;
 }
 
+TEST_GROUP(.setup = start, .teardown = stop, .timeout_s = 60);
+
 /* The owner takes the loop back for an ordinary task (0), and for an awaited one whose thread does
  * not come to wait (1). */
-START_TEST(work_continues_after_a_loan)
+TEST_LOOP(work_continues_after_a_loan, 0, 2)
 {
     struct call call;
     borrow_loop();
@@ -92,9 +94,8 @@ START_TEST(work_continues_after_a_loan)
     ck_assert_int_eq(sem_wait(&call.done), 0);
     ck_assert(pthread_equal(call.completed_by, owner));
 }
-END_TEST
 
-START_TEST(work_continues_after_a_timeout)
+TEST(work_continues_after_a_timeout)
 {
     struct call call;
     sem_t never;
@@ -105,7 +106,6 @@ START_TEST(work_continues_after_a_timeout)
     ck_assert(!net_loop_await(loop, &never, 10000000));
     ck_assert_int_eq(sem_wait(&call.done), 0);
 }
-END_TEST
 
 enum { THREADS = 3, ROUNDS = 8, CALLS = 100 };
 
@@ -120,7 +120,7 @@ static void *call_in_bursts(void *ctx)
     return NULL;
 }
 
-START_TEST(threads_share_the_loop)
+TEST(threads_share_the_loop)
 {
     pthread_t threads[THREADS];
     for (uintptr_t i = 0; i < THREADS; i++)
@@ -129,18 +129,4 @@ START_TEST(threads_share_the_loop)
         pthread_join(threads[i], NULL);
     ck_assert_uint_eq(callback_count, THREADS * ROUNDS * CALLS);
     borrow_loop();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("loan");
-    TCase *tc = tcase_create("loan");
-    tcase_add_checked_fixture(tc, start, stop);
-    tcase_add_loop_test(tc, work_continues_after_a_loan, 0, 2);
-    tcase_add_test(tc, work_continues_after_a_timeout);
-    tcase_add_test(tc, threads_share_the_loop);
-    tcase_set_timeout(tc, 60);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -4,6 +4,7 @@
  * restarts. */
 #include "net/internode/internode_private.h"
 #include "tests/lib/alloc_fault.h"
+#include "tests/lib/ck.h"
 #include "tests/unit/net/internode/peers.h"
 
 static struct peer_node a, b;
@@ -79,40 +80,25 @@ static void sweep(unsigned warm, uint64_t times)
     ck_assert_uint_gt(k, warm ? 4 : 15);
 }
 
-START_TEST(allocation_fails_in_first_round_trip)
+TEST_GROUP(.timeout_s = 120);
+
+TEST(allocation_fails_in_first_round_trip)
 {
     sweep(0, 1);
 }
-END_TEST
 
-START_TEST(allocation_fails_in_later_round_trip)
+TEST(allocation_fails_in_later_round_trip)
 {
     sweep(1, 1);
 }
-END_TEST
 
 /* The failure hits the opening of a duplex exchange (0), or its use (1). */
-START_TEST(allocation_fails_in_duplex_exchange)
+TEST_LOOP(allocation_fails_in_duplex_exchange, 0, 2)
 {
     sweep(_i ? 2 * NETI_DUPLEX_AFTER_POSTS : NETI_DUPLEX_AFTER_POSTS - 1, 1);
 }
-END_TEST
 
-START_TEST(consecutive_allocations_fail)
+TEST(consecutive_allocations_fail)
 {
     sweep(0, 3);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("net memory");
-    TCase *tc = tcase_create("memory");
-    tcase_add_test(tc, allocation_fails_in_first_round_trip);
-    tcase_add_test(tc, allocation_fails_in_later_round_trip);
-    tcase_add_loop_test(tc, allocation_fails_in_duplex_exchange, 0, 2);
-    tcase_add_test(tc, consecutive_allocations_fail);
-    tcase_set_timeout(tc, 120);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

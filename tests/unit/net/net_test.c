@@ -112,7 +112,9 @@ static int fetch(const char *method, const char *path, struct base_slice body,
     return rc;
 }
 
-START_TEST(round_trips)
+TEST_GROUP(.name = "http", .setup = start, .teardown = stop, .timeout_s = 30);
+
+TEST(round_trips)
 {
     char text[200];
     unsigned status;
@@ -128,9 +130,8 @@ START_TEST(round_trips)
     ck_assert_uint_eq(status, 404);
     ck_assert_ptr_nonnull(strstr(text, "nothing \\\"here\\\""));
 }
-END_TEST
 
-START_TEST(large_bodies_are_refused)
+TEST(large_bodies_are_refused)
 {
     static uint8_t big[2000];
     char text[200];
@@ -143,9 +144,8 @@ START_TEST(large_bodies_are_refused)
         fetch("POST", "/echo", base_slice(big, 1000), NULL, &status, text, sizeof text), BASE_OK);
     ck_assert_uint_eq(status, 200);
 }
-END_TEST
 
-START_TEST(token_is_needed)
+TEST(token_is_needed)
 {
     char text[10], other[NET_TOKEN_LEN + 1];
     unsigned status;
@@ -164,7 +164,6 @@ START_TEST(token_is_needed)
         BASE_OK);
     ck_assert_uint_eq(status, 200);
 }
-END_TEST
 
 /* Sends raw bytes and returns the HTTP status code. Returns 0 if the server closes the connection
  * or sends nothing within `wait_s` seconds (0 = no timeout). */
@@ -185,7 +184,7 @@ static int raw(const char *bytes, int wait_s)
     return code;
 }
 
-START_TEST(host_and_origin)
+TEST(host_and_origin)
 {
     char request[300];
     unsigned port = net_http_server_port(server);
@@ -217,9 +216,8 @@ START_TEST(host_and_origin)
         ck_assert_msg(raw(request, 0) == cases[i].status, "case %zu", i);
     }
 }
-END_TEST
 
-START_TEST(server_survives_garbage)
+TEST(server_survives_garbage)
 {
     static const char *const garbage[] = {
         "\r\n\r\n\r\n",
@@ -236,9 +234,8 @@ START_TEST(server_survives_garbage)
         fetch("POST", "/echo", BASE_SLICE_LIT("fine"), NULL, &status, text, sizeof text), BASE_OK);
     ck_assert_str_eq(text, "fine");
 }
-END_TEST
 
-START_TEST(closed_port_and_busy_port_fail)
+TEST(closed_port_and_busy_port_fail)
 {
     struct base_err err = {0};
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -264,9 +261,8 @@ START_TEST(closed_port_and_busy_port_fail)
     ck_assert_int_eq(net_http_server_open(loop, &config, &second, &err), BASE_E_BUSY);
     ck_assert_ptr_null(second);
 }
-END_TEST
 
-START_TEST(token_files)
+TEST(token_files)
 {
     char again[NET_TOKEN_LEN + 1], path[200];
     struct base_err err = {0};
@@ -291,7 +287,258 @@ START_TEST(token_files)
     net_token_unregister_path("127.0.0.1", 7000);
     ck_assert_int_eq(net_token_find("127.0.0.1", 7000, again, &err), BASE_E_NOTFOUND);
 }
-END_TEST
+
+static int read_secrets(const char *text, mode_t mode, struct net_secrets *out)
+{
+    char path[200];
+    struct base_err err = {0};
+    snprintf(path, sizeof path, "%s/secret", dir);
+    FILE *file = fopen(path, "wb");
+    ck_assert_ptr_nonnull(file);
+    ck_assert_int_ge(fputs(text, file), 0);
+    ck_assert_int_eq(fclose(file), 0);
+    ck_assert_int_eq(chmod(path, mode), 0);
+    int rc = net_secrets_read(path, out, &err);
+    ck_assert(rc == BASE_OK || (out->len[0] == 0 && err.text[0]));
+    return rc;
+}
+
+TEST(secret_files)
+{
+    struct net_secrets out;
+    char text[800];
+    ck_assert_int_eq(read_secrets("0123456789abcdef0123456789ABCDEF\n", 0600, &out), BASE_OK);
+    ck_assert_uint_eq(out.len[0], 32);
+    ck_assert_uint_eq(out.len[1], 0);
+    ck_assert_mem_eq(out.text[0], "0123456789abcdef0123456789ABCDEF", 32);
+    ck_assert_int_eq(read_secrets("0123456789abcdef0123456789ABCDEF\r\n\n"
+                                  "another one, while they are exchanged",
+                                  0600, &out),
+                     BASE_OK);
+    ck_assert_uint_eq(out.len[0], 32);
+    ck_assert_mem_eq(out.text[1], "another one, while", 18);
+    static const char *const wrong[] = {
+        "",
+        "\n",
+        "0123456789abcdef0123456789ABCDE\n",
+        "0123456789abcdef\t0123456789ABCDEF\n",
+        ("0123456789abcdef0123456789ABCDEF\n0123456789abcdef0123456789ABCDEF\n"
+         "0123456789abcdef0123456789ABCDEF\n"),
+        "0123456789abcdef0123456789ABCDEF\nshort\n"};
+    for (size_t i = 0; i < BASE_COUNT(wrong); i++)
+        ck_assert_int_eq(read_secrets(wrong[i], 0600, &out), BASE_E_CONFIG);
+    ck_assert_int_eq(read_secrets("0123456789abcdef0123456789ABCDEF\n", 0640, &out),
+                     BASE_E_UNAUTHORIZED);
+    memset(text, 'x', sizeof text);
+    text[NET_SECRET_LEN_MAX] = 0;
+    ck_assert_int_eq(read_secrets(text, 0600, &out), BASE_OK);
+    ck_assert_uint_eq(out.len[0], NET_SECRET_LEN_MAX);
+    text[NET_SECRET_LEN_MAX] = 'x';
+    text[sizeof text - 1] = 0;
+    ck_assert_int_eq(read_secrets(text, 0600, &out), BASE_E_CONFIG);
+    ck_assert_int_eq(net_secrets_read("/nowhere/secret", &out, NULL), BASE_E_NOTFOUND);
+}
+
+TEST_GROUP(.name = "plain");
+
+TEST(addresses)
+{
+    char host[64];
+    uint16_t port = 7000;
+    ck_assert_int_eq(net_address_parse("127.0.0.2:9", host, &port, NULL), BASE_OK);
+    ck_assert_str_eq(host, "127.0.0.2");
+    ck_assert_uint_eq(port, 9);
+    ck_assert_int_eq(net_address_parse("[::1]:80", host, &port, NULL), BASE_OK);
+    ck_assert_str_eq(host, "::1");
+    ck_assert(net_address_is_loopback(host));
+    port = 5;
+    ck_assert_int_eq(net_address_parse("::1", host, &port, NULL), BASE_OK);
+    ck_assert_uint_eq(port, 5);
+    static const char *const bad[] = {"",     ":7000", "a:",     "a:x", "a:70000",
+                                      "a:-1", "[::1",  "[::1]x", "[]:1"};
+    for (size_t i = 0; i < BASE_COUNT(bad); i++)
+        ck_assert_msg(net_address_parse(bad[i], host, &port, NULL) == BASE_E_INVALID, "%s", bad[i]);
+    ck_assert(!net_address_is_loopback("10.0.0.1"));
+    ck_assert(!net_address_is_loopback("0.0.0.0"));
+    ck_assert(net_address_is_wildcard("0.0.0.0") && net_address_is_wildcard("::") &&
+              net_address_is_wildcard("::ffff:0.0.0.0"));
+    ck_assert(!net_address_is_wildcard("0.0.0.1") && !net_address_is_wildcard("::1") &&
+              !net_address_is_wildcard("localhost"));
+    ck_assert(net_address_equal("10.0.0.1", "::ffff:10.0.0.1") &&
+              net_address_equal("fe80::1", "fe80:0::1"));
+    ck_assert(!net_address_equal("10.0.0.1", "10.0.0.2") &&
+              !net_address_equal("localhost", "localhost"));
+}
+
+/* Event loop. */
+
+static int order[3], fired;
+static struct net_timer timers[3];
+static void on_timer(struct net_timer *timer)
+{
+    order[fired++] = (int)(timer - timers);
+    if (fired == 2)
+        net_loop_stop(loop);
+}
+
+TEST(timers_in_order)
+{
+    struct base_err err = {0};
+    fired = 0;
+    ck_assert_int_eq(net_loop_new(&loop, &err), BASE_OK);
+    for (int i = 0; i < 3; i++)
+        timers[i] = (struct net_timer){.fired = on_timer};
+    net_loop_arm(loop, &timers[0], 3000000);
+    net_loop_arm(loop, &timers[1], 1000000);
+    net_loop_arm(loop, &timers[2], 2000000);
+    net_loop_disarm(loop, &timers[2]);
+    ck_assert_int_eq(net_loop_run(loop, &err), BASE_OK);
+    ck_assert_int_eq(order[0], 1);
+    ck_assert_int_eq(order[1], 0);
+    net_loop_free(loop);
+}
+
+enum { MANY_TIMERS = 2000 };
+static struct net_timer many[MANY_TIMERS];
+static uint64_t last_due;
+static unsigned many_fired;
+static void on_one_of_many(struct net_timer *timer)
+{
+    ck_assert_uint_ge(timer->entry.due_ns, last_due);
+    last_due = timer->entry.due_ns;
+    many_fired++;
+}
+static void on_all_due(struct net_timer *timer)
+{
+    (void)timer;
+    net_loop_stop(loop);
+}
+
+TEST(many_timers)
+{
+    struct base_err err = {0};
+    struct net_timer end = {.fired = on_all_due};
+    unsigned disarmed = 0;
+    uint64_t x = 12345;
+    last_due = many_fired = 0;
+    ck_assert_int_eq(net_loop_new(&loop, &err), BASE_OK);
+    for (int i = 0; i < MANY_TIMERS; i++)
+        many[i] = (struct net_timer){.fired = on_one_of_many};
+    for (int i = 0; i < 3 * MANY_TIMERS; i++) { /* arm random timers, some repeatedly */
+        x = x * UINT64_C(6364136223846793005) + UINT64_C(1442695040888963407);
+        net_loop_arm(loop, &many[(x >> 40) % MANY_TIMERS], (x >> 33) % 30000000);
+    }
+    for (int i = 0; i < MANY_TIMERS; i++) {
+        if (i % 3 == 0)
+            net_loop_disarm(loop, &many[i]);
+        disarmed += !many[i].armed;
+    }
+    net_loop_arm(loop, &end, 40000000);
+    ck_assert_int_eq(net_loop_run(loop, &err), BASE_OK);
+    ck_assert_uint_eq(many_fired, MANY_TIMERS - disarmed);
+    net_loop_free(loop);
+}
+
+/* A hook runs once at the end of a loop iteration, even if another hook armed it. A hook that
+ * always rearms itself must not starve other events. */
+
+static struct net_hook hooks[3];
+static int hook_runs[3];
+static void on_hook(struct net_hook *hook)
+{
+    int which = (int)(hook - hooks);
+    hook_runs[which]++;
+    if (which == 0)
+        net_loop_schedule_hook(loop, &hooks[1]);
+    if (which == 2)
+        net_loop_schedule_hook(loop, &hooks[2]);
+}
+static void on_hook_timer(struct net_timer *timer)
+{
+    if (timer == &timers[0]) {
+        net_loop_schedule_hook(loop, &hooks[0]);
+        net_loop_schedule_hook(loop, &hooks[0]);
+        net_loop_schedule_hook(loop, &hooks[2]);
+        ck_assert_int_eq(hook_runs[0], 0);
+    } else {
+        net_loop_stop(loop);
+    }
+}
+
+TEST(hooks_at_the_end)
+{
+    struct base_err err = {0};
+    ck_assert_int_eq(net_loop_new(&loop, &err), BASE_OK);
+    for (int i = 0; i < 3; i++) {
+        hooks[i] = (struct net_hook){.run = on_hook};
+        timers[i] = (struct net_timer){.fired = on_hook_timer};
+        hook_runs[i] = 0;
+    }
+    net_loop_arm(loop, &timers[0], 1);
+    net_loop_arm(loop, &timers[1], 5000000);
+    ck_assert_int_eq(net_loop_run(loop, &err), BASE_OK);
+    ck_assert_int_eq(hook_runs[0], 1);
+    ck_assert_int_eq(hook_runs[1], 1);
+    ck_assert_int_gt(hook_runs[2], 10); /* the timer fired despite the rearming hook */
+    net_loop_cancel_hook(loop, &hooks[2]);
+    net_loop_free(loop);
+}
+
+static void cancel_other_and_repeat(struct net_hook *hook)
+{
+    net_loop_cancel_hook(loop, &hooks[1]);
+    net_loop_stop(loop);
+    if (++hook_runs[0] < 1000)
+        net_loop_schedule_hook(loop, hook);
+}
+
+/* A round of hooks ends even if its last hook is cancelled, so the loop notices the stop. */
+TEST(cancelled_hook_does_not_extend_the_round)
+{
+    struct base_err err = {0};
+    ck_assert_int_eq(net_loop_new(&loop, &err), BASE_OK);
+    hook_runs[0] = 0;
+    for (int i = 0; i < 2; i++) {
+        hooks[i] = (struct net_hook){.run = cancel_other_and_repeat};
+        net_loop_schedule_hook(loop, &hooks[i]);
+    }
+    ck_assert_int_eq(net_loop_run(loop, &err), BASE_OK);
+    ck_assert_int_lt(hook_runs[0], 1000);
+    net_loop_cancel_hook(loop, &hooks[0]);
+    net_loop_free(loop);
+}
+
+/* A wildcard listener accepts any IP address in the Host header, but no foreign host name. */
+TEST(wildcard_listener_checks_host_header)
+{
+    struct net_http_server_config config = {.host = "0.0.0.0",
+                                            .body_size_max = 1000,
+                                            .connections_max = 20,
+                                            .idle_timeout_s = TEST_TIMEOUT_MS / 1000,
+                                            .handle = handle};
+    struct base_err err = {0};
+    char request[300];
+    ck_assert_int_eq(net_loop_new(&loop, &err), BASE_OK);
+    ck_assert_msg(net_http_server_open(loop, &config, &server, &err) == BASE_OK, "%s", err.text);
+    ck_assert_int_eq(pthread_create(&thread, NULL, serve, NULL), 0);
+    static const struct {
+        const char *host;
+        int status;
+    } cases[] = {
+        {"127.0.0.1", 200},    {"10.1.2.3", 200},        {"localhost", 200}, {"[fe80::1]", 200},
+        {"evil.example", 403}, {"1.2.3.4.example", 403}, {"", 403},
+    };
+    for (size_t i = 0; i < BASE_COUNT(cases); i++) {
+        snprintf(request, sizeof request,
+                 "GET /echo HTTP/1.1\r\nHost: %s:%u\r\nConnection: close\r\n\r\n", cases[i].host,
+                 net_http_server_port(server));
+        ck_assert_msg(raw(request, 0) == cases[i].status, "%s", cases[i].host);
+    }
+    net_loop_stop(loop);
+    pthread_join(thread, NULL);
+    net_http_server_close(server);
+    net_loop_free(loop);
+}
 
 static atomic_int probed;
 
@@ -303,7 +550,7 @@ static size_t probe(void *ctx, const struct net_http_request *request, struct ba
 }
 
 /* Partly received request bodies use no more memory than `bodies_bytes_max`. */
-START_TEST(partial_bodies_share_a_memory_limit)
+TEST(partial_bodies_share_a_memory_limit)
 {
     struct net_http_server_config config = {.host = "127.0.0.1",
                                             .body_size_max = 100000,
@@ -353,292 +600,4 @@ START_TEST(partial_bodies_share_a_memory_limit)
     pthread_join(thread, NULL);
     net_http_server_close(server);
     net_loop_free(loop);
-}
-END_TEST
-
-static int read_secrets(const char *text, mode_t mode, struct net_secrets *out)
-{
-    char path[200];
-    struct base_err err = {0};
-    snprintf(path, sizeof path, "%s/secret", dir);
-    FILE *file = fopen(path, "wb");
-    ck_assert_ptr_nonnull(file);
-    ck_assert_int_ge(fputs(text, file), 0);
-    ck_assert_int_eq(fclose(file), 0);
-    ck_assert_int_eq(chmod(path, mode), 0);
-    int rc = net_secrets_read(path, out, &err);
-    ck_assert(rc == BASE_OK || (out->len[0] == 0 && err.text[0]));
-    return rc;
-}
-
-START_TEST(secret_files)
-{
-    struct net_secrets out;
-    char text[800];
-    ck_assert_int_eq(read_secrets("0123456789abcdef0123456789ABCDEF\n", 0600, &out), BASE_OK);
-    ck_assert_uint_eq(out.len[0], 32);
-    ck_assert_uint_eq(out.len[1], 0);
-    ck_assert_mem_eq(out.text[0], "0123456789abcdef0123456789ABCDEF", 32);
-    ck_assert_int_eq(read_secrets("0123456789abcdef0123456789ABCDEF\r\n\n"
-                                  "another one, while they are exchanged",
-                                  0600, &out),
-                     BASE_OK);
-    ck_assert_uint_eq(out.len[0], 32);
-    ck_assert_mem_eq(out.text[1], "another one, while", 18);
-    static const char *const wrong[] = {
-        "",
-        "\n",
-        "0123456789abcdef0123456789ABCDE\n",
-        "0123456789abcdef\t0123456789ABCDEF\n",
-        ("0123456789abcdef0123456789ABCDEF\n0123456789abcdef0123456789ABCDEF\n"
-         "0123456789abcdef0123456789ABCDEF\n"),
-        "0123456789abcdef0123456789ABCDEF\nshort\n"};
-    for (size_t i = 0; i < BASE_COUNT(wrong); i++)
-        ck_assert_int_eq(read_secrets(wrong[i], 0600, &out), BASE_E_CONFIG);
-    ck_assert_int_eq(read_secrets("0123456789abcdef0123456789ABCDEF\n", 0640, &out),
-                     BASE_E_UNAUTHORIZED);
-    memset(text, 'x', sizeof text);
-    text[NET_SECRET_LEN_MAX] = 0;
-    ck_assert_int_eq(read_secrets(text, 0600, &out), BASE_OK);
-    ck_assert_uint_eq(out.len[0], NET_SECRET_LEN_MAX);
-    text[NET_SECRET_LEN_MAX] = 'x';
-    text[sizeof text - 1] = 0;
-    ck_assert_int_eq(read_secrets(text, 0600, &out), BASE_E_CONFIG);
-    ck_assert_int_eq(net_secrets_read("/nowhere/secret", &out, NULL), BASE_E_NOTFOUND);
-}
-END_TEST
-
-/* A wildcard listener accepts any IP address in the Host header, but no foreign host name. */
-START_TEST(wildcard_listener_checks_host_header)
-{
-    struct net_http_server_config config = {.host = "0.0.0.0",
-                                            .body_size_max = 1000,
-                                            .connections_max = 20,
-                                            .idle_timeout_s = TEST_TIMEOUT_MS / 1000,
-                                            .handle = handle};
-    struct base_err err = {0};
-    char request[300];
-    ck_assert_int_eq(net_loop_new(&loop, &err), BASE_OK);
-    ck_assert_msg(net_http_server_open(loop, &config, &server, &err) == BASE_OK, "%s", err.text);
-    ck_assert_int_eq(pthread_create(&thread, NULL, serve, NULL), 0);
-    static const struct {
-        const char *host;
-        int status;
-    } cases[] = {
-        {"127.0.0.1", 200},    {"10.1.2.3", 200},        {"localhost", 200}, {"[fe80::1]", 200},
-        {"evil.example", 403}, {"1.2.3.4.example", 403}, {"", 403},
-    };
-    for (size_t i = 0; i < BASE_COUNT(cases); i++) {
-        snprintf(request, sizeof request,
-                 "GET /echo HTTP/1.1\r\nHost: %s:%u\r\nConnection: close\r\n\r\n", cases[i].host,
-                 net_http_server_port(server));
-        ck_assert_msg(raw(request, 0) == cases[i].status, "%s", cases[i].host);
-    }
-    net_loop_stop(loop);
-    pthread_join(thread, NULL);
-    net_http_server_close(server);
-    net_loop_free(loop);
-}
-END_TEST
-
-START_TEST(addresses)
-{
-    char host[64];
-    uint16_t port = 7000;
-    ck_assert_int_eq(net_address_parse("127.0.0.2:9", host, &port, NULL), BASE_OK);
-    ck_assert_str_eq(host, "127.0.0.2");
-    ck_assert_uint_eq(port, 9);
-    ck_assert_int_eq(net_address_parse("[::1]:80", host, &port, NULL), BASE_OK);
-    ck_assert_str_eq(host, "::1");
-    ck_assert(net_address_is_loopback(host));
-    port = 5;
-    ck_assert_int_eq(net_address_parse("::1", host, &port, NULL), BASE_OK);
-    ck_assert_uint_eq(port, 5);
-    static const char *const bad[] = {"",     ":7000", "a:",     "a:x", "a:70000",
-                                      "a:-1", "[::1",  "[::1]x", "[]:1"};
-    for (size_t i = 0; i < BASE_COUNT(bad); i++)
-        ck_assert_msg(net_address_parse(bad[i], host, &port, NULL) == BASE_E_INVALID, "%s", bad[i]);
-    ck_assert(!net_address_is_loopback("10.0.0.1"));
-    ck_assert(!net_address_is_loopback("0.0.0.0"));
-    ck_assert(net_address_is_wildcard("0.0.0.0") && net_address_is_wildcard("::") &&
-              net_address_is_wildcard("::ffff:0.0.0.0"));
-    ck_assert(!net_address_is_wildcard("0.0.0.1") && !net_address_is_wildcard("::1") &&
-              !net_address_is_wildcard("localhost"));
-    ck_assert(net_address_equal("10.0.0.1", "::ffff:10.0.0.1") &&
-              net_address_equal("fe80::1", "fe80:0::1"));
-    ck_assert(!net_address_equal("10.0.0.1", "10.0.0.2") &&
-              !net_address_equal("localhost", "localhost"));
-}
-END_TEST
-
-/* Event loop. */
-
-static int order[3], fired;
-static struct net_timer timers[3];
-static void on_timer(struct net_timer *timer)
-{
-    order[fired++] = (int)(timer - timers);
-    if (fired == 2)
-        net_loop_stop(loop);
-}
-
-START_TEST(timers_in_order)
-{
-    struct base_err err = {0};
-    fired = 0;
-    ck_assert_int_eq(net_loop_new(&loop, &err), BASE_OK);
-    for (int i = 0; i < 3; i++)
-        timers[i] = (struct net_timer){.fired = on_timer};
-    net_loop_arm(loop, &timers[0], 3000000);
-    net_loop_arm(loop, &timers[1], 1000000);
-    net_loop_arm(loop, &timers[2], 2000000);
-    net_loop_disarm(loop, &timers[2]);
-    ck_assert_int_eq(net_loop_run(loop, &err), BASE_OK);
-    ck_assert_int_eq(order[0], 1);
-    ck_assert_int_eq(order[1], 0);
-    net_loop_free(loop);
-}
-END_TEST
-
-enum { MANY_TIMERS = 2000 };
-static struct net_timer many[MANY_TIMERS];
-static uint64_t last_due;
-static unsigned many_fired;
-static void on_one_of_many(struct net_timer *timer)
-{
-    ck_assert_uint_ge(timer->entry.due_ns, last_due);
-    last_due = timer->entry.due_ns;
-    many_fired++;
-}
-static void on_all_due(struct net_timer *timer)
-{
-    (void)timer;
-    net_loop_stop(loop);
-}
-
-START_TEST(many_timers)
-{
-    struct base_err err = {0};
-    struct net_timer end = {.fired = on_all_due};
-    unsigned disarmed = 0;
-    uint64_t x = 12345;
-    last_due = many_fired = 0;
-    ck_assert_int_eq(net_loop_new(&loop, &err), BASE_OK);
-    for (int i = 0; i < MANY_TIMERS; i++)
-        many[i] = (struct net_timer){.fired = on_one_of_many};
-    for (int i = 0; i < 3 * MANY_TIMERS; i++) { /* arm random timers, some repeatedly */
-        x = x * UINT64_C(6364136223846793005) + UINT64_C(1442695040888963407);
-        net_loop_arm(loop, &many[(x >> 40) % MANY_TIMERS], (x >> 33) % 30000000);
-    }
-    for (int i = 0; i < MANY_TIMERS; i++) {
-        if (i % 3 == 0)
-            net_loop_disarm(loop, &many[i]);
-        disarmed += !many[i].armed;
-    }
-    net_loop_arm(loop, &end, 40000000);
-    ck_assert_int_eq(net_loop_run(loop, &err), BASE_OK);
-    ck_assert_uint_eq(many_fired, MANY_TIMERS - disarmed);
-    net_loop_free(loop);
-}
-END_TEST
-
-/* A hook runs once at the end of a loop iteration, even if another hook armed it. A hook that
- * always rearms itself must not starve other events. */
-
-static struct net_hook hooks[3];
-static int hook_runs[3];
-static void on_hook(struct net_hook *hook)
-{
-    int which = (int)(hook - hooks);
-    hook_runs[which]++;
-    if (which == 0)
-        net_loop_schedule_hook(loop, &hooks[1]);
-    if (which == 2)
-        net_loop_schedule_hook(loop, &hooks[2]);
-}
-static void on_hook_timer(struct net_timer *timer)
-{
-    if (timer == &timers[0]) {
-        net_loop_schedule_hook(loop, &hooks[0]);
-        net_loop_schedule_hook(loop, &hooks[0]);
-        net_loop_schedule_hook(loop, &hooks[2]);
-        ck_assert_int_eq(hook_runs[0], 0);
-    } else {
-        net_loop_stop(loop);
-    }
-}
-
-START_TEST(hooks_at_the_end)
-{
-    struct base_err err = {0};
-    ck_assert_int_eq(net_loop_new(&loop, &err), BASE_OK);
-    for (int i = 0; i < 3; i++) {
-        hooks[i] = (struct net_hook){.run = on_hook};
-        timers[i] = (struct net_timer){.fired = on_hook_timer};
-        hook_runs[i] = 0;
-    }
-    net_loop_arm(loop, &timers[0], 1);
-    net_loop_arm(loop, &timers[1], 5000000);
-    ck_assert_int_eq(net_loop_run(loop, &err), BASE_OK);
-    ck_assert_int_eq(hook_runs[0], 1);
-    ck_assert_int_eq(hook_runs[1], 1);
-    ck_assert_int_gt(hook_runs[2], 10); /* the timer fired despite the rearming hook */
-    net_loop_cancel_hook(loop, &hooks[2]);
-    net_loop_free(loop);
-}
-END_TEST
-
-static void cancel_other_and_repeat(struct net_hook *hook)
-{
-    net_loop_cancel_hook(loop, &hooks[1]);
-    net_loop_stop(loop);
-    if (++hook_runs[0] < 1000)
-        net_loop_schedule_hook(loop, hook);
-}
-
-/* A round of hooks ends even if its last hook is cancelled, so the loop notices the stop. */
-START_TEST(cancelled_hook_does_not_extend_the_round)
-{
-    struct base_err err = {0};
-    ck_assert_int_eq(net_loop_new(&loop, &err), BASE_OK);
-    hook_runs[0] = 0;
-    for (int i = 0; i < 2; i++) {
-        hooks[i] = (struct net_hook){.run = cancel_other_and_repeat};
-        net_loop_schedule_hook(loop, &hooks[i]);
-    }
-    ck_assert_int_eq(net_loop_run(loop, &err), BASE_OK);
-    ck_assert_int_lt(hook_runs[0], 1000);
-    net_loop_cancel_hook(loop, &hooks[0]);
-    net_loop_free(loop);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("net");
-    TCase *http = tcase_create("http"), *plain = tcase_create("plain");
-    tcase_add_checked_fixture(http, start, stop);
-    tcase_add_test(http, round_trips);
-    tcase_add_test(http, large_bodies_are_refused);
-    tcase_add_test(http, token_is_needed);
-    tcase_add_test(http, host_and_origin);
-    tcase_add_test(http, server_survives_garbage);
-    tcase_add_test(http, closed_port_and_busy_port_fail);
-    tcase_add_test(http, token_files);
-    tcase_add_test(http, secret_files);
-    tcase_set_timeout(http, 30);
-    tcase_add_test(plain, addresses);
-    tcase_add_test(plain, timers_in_order);
-    tcase_add_test(plain, many_timers);
-    tcase_add_test(plain, hooks_at_the_end);
-    tcase_add_test(plain, cancelled_hook_does_not_extend_the_round);
-    tcase_add_test(plain, wildcard_listener_checks_host_header);
-    tcase_add_test(plain, partial_bodies_share_a_memory_limit);
-    suite_add_tcase(suite, http);
-    suite_add_tcase(suite, plain);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

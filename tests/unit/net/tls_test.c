@@ -9,6 +9,7 @@
 #include "tests/unit/net/internode/peers.h"
 
 #include "net/net.h"
+#include "tests/lib/ck.h"
 
 static struct peer_node a, b;
 static char dir[] = "/tmp/ringlet-tls-XXXXXX";
@@ -64,7 +65,9 @@ static bool served(uint64_t id)
     return a.replies > replies;
 }
 
-START_TEST(mutual)
+TEST_GROUP(.setup = start, .teardown = stop, .timeout_s = 60);
+
+TEST(mutual)
 {
     b.http.tls.require_client_auth = true;
     open_both();
@@ -75,9 +78,8 @@ START_TEST(mutual)
     ck_assert(peers_run_until(&a.replies, 499, PEER_TIMEOUT_MS));
     ck_assert_uint_eq(a.bad + b.bad + a.undelivered, 0);
 }
-END_TEST
 
-START_TEST(duplex_exchange)
+TEST(duplex_exchange)
 {
     struct net_internode_stats stats = {0};
     b.http.tls.require_client_auth = b.config.accepts_duplex = true;
@@ -91,9 +93,8 @@ START_TEST(duplex_exchange)
     }
     ck_assert_uint_eq(a.bad + b.bad, 0);
 }
-END_TEST
 
-START_TEST(a_certificate_is_enough)
+TEST(a_certificate_is_enough)
 {
     b.http.tls.require_client_auth = true;
     a.secret[0] = b.secret[0] = 0;
@@ -101,9 +102,8 @@ START_TEST(a_certificate_is_enough)
     open_both();
     ck_assert(served(1));
 }
-END_TEST
 
-START_TEST(a_certificate_is_needed_where_there_is_no_secret)
+TEST(a_certificate_is_needed_where_there_is_no_secret)
 {
     a.secret[0] = b.secret[0] = 0;
     b.config.secrets = NULL;
@@ -112,9 +112,8 @@ START_TEST(a_certificate_is_needed_where_there_is_no_secret)
     ck_assert(!served(1));
     ck_assert_uint_eq(b.requests, 0);
 }
-END_TEST
 
-START_TEST(client_without_certificate_is_rejected)
+TEST(client_without_certificate_is_rejected)
 {
     b.http.tls.require_client_auth = true;
     a.config.tls.certificate = a.config.tls.key = NULL;
@@ -123,9 +122,8 @@ START_TEST(client_without_certificate_is_rejected)
     ck_assert_ptr_nonnull(strstr(a.logged, "requires a client certificate from its CA"));
     ck_assert_uint_eq(b.requests, 0);
 }
-END_TEST
 
-START_TEST(untrusted_client_is_rejected)
+TEST(untrusted_client_is_rejected)
 {
     b.http.tls.require_client_auth = true;
     certs_make(dir, "a", "other-ca");
@@ -133,18 +131,16 @@ START_TEST(untrusted_client_is_rejected)
     ck_assert(!served(1));
     ck_assert_uint_eq(b.requests, 0);
 }
-END_TEST
 
-START_TEST(untrusted_server_is_rejected)
+TEST(untrusted_server_is_rejected)
 {
     certs_make(dir, "b", "other-ca");
     open_both();
     ck_assert(!served(1));
     ck_assert_uint_eq(b.requests, 0);
 }
-END_TEST
 
-START_TEST(plain_and_tls_do_not_connect)
+TEST(plain_and_tls_do_not_connect)
 {
     a.config.tls = (struct net_tls_config){0};
     open_both();
@@ -157,9 +153,8 @@ START_TEST(plain_and_tls_do_not_connect)
     ck_assert(!served(2));
     ck_assert_uint_eq(b.requests, 0);
 }
-END_TEST
 
-START_TEST(reloaded_without_restart)
+TEST(reloaded_without_restart)
 {
     b.http.tls.require_client_auth = true;
     open_both();
@@ -181,9 +176,8 @@ START_TEST(reloaded_without_restart)
     ck_assert(served(3));
     ck_assert_uint_eq(a.bad + b.bad, 0);
 }
-END_TEST
 
-START_TEST(invalid_tls_files_are_rejected)
+TEST(invalid_tls_files_are_rejected)
 {
     struct base_err err = {0};
     struct net_http_server *server;
@@ -203,7 +197,6 @@ START_TEST(invalid_tls_files_are_rejected)
     ck_assert_ptr_null(server);
     open_both();
 }
-END_TEST
 
 static struct net_http_call call;
 static uint64_t called;
@@ -233,7 +226,7 @@ static int fetch(struct net_http_client *client)
     return call.rc;
 }
 
-START_TEST(calls_by_https)
+TEST(calls_by_https)
 {
     struct net_http_client *client;
     struct base_err err = {0};
@@ -247,26 +240,4 @@ START_TEST(calls_by_https)
     call = (struct net_http_call){.tls = {.ca = file(5, "other-ca.pem")}};
     ck_assert_int_eq(fetch(client), BASE_E_UNAUTHORIZED);
     net_http_client_free(client);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("tls");
-    TCase *tc = tcase_create("tls");
-    tcase_add_checked_fixture(tc, start, stop);
-    tcase_add_test(tc, mutual);
-    tcase_add_test(tc, duplex_exchange);
-    tcase_add_test(tc, a_certificate_is_enough);
-    tcase_add_test(tc, a_certificate_is_needed_where_there_is_no_secret);
-    tcase_add_test(tc, client_without_certificate_is_rejected);
-    tcase_add_test(tc, untrusted_client_is_rejected);
-    tcase_add_test(tc, untrusted_server_is_rejected);
-    tcase_add_test(tc, plain_and_tls_do_not_connect);
-    tcase_add_test(tc, reloaded_without_restart);
-    tcase_add_test(tc, invalid_tls_files_are_rejected);
-    tcase_add_test(tc, calls_by_https);
-    tcase_set_timeout(tc, 60);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -17,6 +17,7 @@
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/os/os.h"
+#include "tests/lib/ck.h"
 
 static int open_with(const char *dir, const char *name, const char *value, struct node **out)
 {
@@ -28,7 +29,10 @@ static int open_with(const char *dir, const char *name, const char *value, struc
     return node_open(&config, out, &fixture.err);
 }
 
-START_TEST(identity_is_generated_once)
+TEST_GROUP(.name = "directory", .setup = fixture_make_dir, .teardown = fixture_remove_dir,
+           .timeout_s = 30);
+
+TEST(identity_is_generated_once)
 {
     fixture_open();
     struct cat_identity first = fixture.node->identity;
@@ -43,9 +47,8 @@ START_TEST(identity_is_generated_once)
     ck_assert_uint_eq(fixture.node->identity.generation, 2);
     fixture_close();
 }
-END_TEST
 
-START_TEST(one_directory_is_one_node)
+TEST(one_directory_is_one_node)
 {
     struct node *a, *b;
     char spelling[160], link[128];
@@ -69,9 +72,8 @@ START_TEST(one_directory_is_one_node)
     ck_assert_uint_eq(a->settings.memtable_space, 32u << 20);
     node_release(a);
 }
-END_TEST
 
-START_TEST(unrelated_directory_is_refused)
+TEST(unrelated_directory_is_refused)
 {
     char path[128];
     struct node *node;
@@ -84,11 +86,10 @@ START_TEST(unrelated_directory_is_refused)
     SAYS("Not a directory");
     FAILS(BASE_E_NOTFOUND, open_with("/nonexistent/x", NULL, NULL, &node));
 }
-END_TEST
 
 /* If the catalog is missing, the store must be preserved so that the catalog can be restored from a
  * backup. It must not be emptied as if it belonged to no table. */
-START_TEST(missing_catalog_is_reported_as_corrupt)
+TEST(missing_catalog_is_reported_as_corrupt)
 {
     struct node *node;
     char catalog[160], away[160];
@@ -106,7 +107,6 @@ START_TEST(missing_catalog_is_reported_as_corrupt)
     ck_assert_uint_eq(fixture.node->identity.generation, 2);
     fixture_close();
 }
-END_TEST
 
 static void speak(int greatest)
 {
@@ -117,7 +117,7 @@ static void speak(int greatest)
 
 /* An embedded node has no other members to wait for. Once a later version has opened the directory,
  * an older one must refuse it. */
-START_TEST(an_older_program_is_refused)
+TEST(an_older_program_is_refused)
 {
     struct node *node;
     speak(BASE_VERSION_GREATEST + 1);
@@ -135,11 +135,10 @@ START_TEST(an_older_program_is_refused)
     fixture_close();
     unsetenv("RINGLET_TEST_VERSIONS");
 }
-END_TEST
 
 /* The listener opens shortly before the node can serve sessions. A readiness check in that interval
  * must report that the node is starting. */
-START_TEST(a_node_that_starts_is_not_ready)
+TEST(a_node_that_starts_is_not_ready)
 {
     fixture_open();
     const struct nodei_backend *backend = atomic_load(&fixture.node->backend);
@@ -150,9 +149,8 @@ START_TEST(a_node_that_starts_is_not_ready)
     atomic_store(&fixture.node->backend, backend);
     fixture_close();
 }
-END_TEST
 
-START_TEST(config_file_in_directory_is_applied)
+TEST(config_file_in_directory_is_applied)
 {
     char path[128];
     struct node *node;
@@ -172,7 +170,21 @@ START_TEST(config_file_in_directory_is_applied)
     FAILS(BASE_E_CONFIG, open_with(fixture.dir, "cluster_name", "theirs", &node));
     SAYS("belongs to \"ours\"");
 }
-END_TEST
+
+TEST(temporary_directory_is_removed)
+{
+    char inner[96];
+    struct node *node;
+    snprintf(inner, sizeof inner, "%s/t", fixture.dir);
+    struct node_config config = {.features = fixture_features(), .dir = inner, .temporary = true};
+    OK(node_open(&config, &node, &fixture.err));
+    ck_assert_int_eq(access(inner, F_OK), 0);
+    ck_assert(node_timestamp(node) > 0);
+    node_release(node);
+    ck_assert_int_ne(access(inner, F_OK), 0);
+}
+
+TEST_GROUP(.name = "node", .setup = fixture_setup, .teardown = fixture_teardown, .timeout_s = 30);
 
 static int run_child(int (*body)(void))
 {
@@ -199,7 +211,7 @@ static int child_uses_parents_node(void)
     return 0;
 }
 
-START_TEST(forked_child_attaches_to_parent)
+TEST(forked_child_attaches_to_parent)
 {
     OK(fixture_write(fixture.session, "s1", 1, 20));
     ck_assert_int_eq(run_child(child_uses_parents_node), 0);
@@ -210,10 +222,9 @@ START_TEST(forked_child_attaches_to_parent)
           /* the parent still has the node open */
           open_with(fixture.dir, "num_tokens", "1", &(struct node *){NULL}));
 }
-END_TEST
 
 /* A surviving child must not keep the directory locked after the parent has released it. */
-START_TEST(a_childs_copy_of_the_lock_does_not_hold)
+TEST(a_childs_copy_of_the_lock_does_not_hold)
 {
     int pipe_fd[2];
     ck_assert_int_eq(pipe(pipe_fd), 0);
@@ -233,7 +244,6 @@ START_TEST(a_childs_copy_of_the_lock_does_not_hold)
     waitpid(child, &status, 0);
     ck_assert_int_eq(status, 0);
 }
-END_TEST
 
 static int child_opens_after_parent(void)
 {
@@ -254,7 +264,7 @@ static int child_opens_after_parent(void)
 
 /* A child can take over the directory with a node of its own, although it inherited the memory of
  * the parent's node registry. */
-START_TEST(a_child_can_take_over)
+TEST(a_child_can_take_over)
 {
     pid_t child = fork();
     if (child == 0)
@@ -266,30 +276,14 @@ START_TEST(a_child_can_take_over)
     ck_assert_int_eq(status, 0);
     fixture_open();
 }
-END_TEST
 
-START_TEST(the_lock_names_its_owner)
+TEST(the_lock_names_its_owner)
 {
     char command[256];
     snprintf(command, sizeof command, "test \"$(head -1 %s/LOCK)\" = %ld", fixture.dir,
              (long)getpid());
     ck_assert_int_eq(system(command), 0);
 }
-END_TEST
-
-START_TEST(temporary_directory_is_removed)
-{
-    char inner[96];
-    struct node *node;
-    snprintf(inner, sizeof inner, "%s/t", fixture.dir);
-    struct node_config config = {.features = fixture_features(), .dir = inner, .temporary = true};
-    OK(node_open(&config, &node, &fixture.err));
-    ck_assert_int_eq(access(inner, F_OK), 0);
-    ck_assert(node_timestamp(node) > 0);
-    node_release(node);
-    ck_assert_int_ne(access(inner, F_OK), 0);
-}
-END_TEST
 
 /* Timestamps. */
 
@@ -310,7 +304,7 @@ static int by_value(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-START_TEST(timestamps_never_repeat)
+TEST(timestamps_never_repeat)
 {
     pthread_t threads[4];
     for (int i = 0; i < 4; i++)
@@ -323,11 +317,10 @@ START_TEST(timestamps_never_repeat)
     for (int i = 1; i < 4 * STAMPS; i++)
         ck_assert_int_lt(stamps[i - 1], stamps[i]);
 }
-END_TEST
 
 /* Simulates a backward clock step by raising the stored timestamp floor. The node cannot
  * distinguish the two. */
-START_TEST(timestamps_increase_after_clock_steps_back)
+TEST(timestamps_increase_after_clock_steps_back)
 {
     struct cat_catalog *catalog;
     char path[96];
@@ -345,10 +338,9 @@ START_TEST(timestamps_increase_after_clock_steps_back)
     fixture_open();
     ck_assert_int_gt(node_timestamp(fixture.node), ahead);
 }
-END_TEST
 
 /* The timestamp floor is renewed in the background, well before timestamps reach it. */
-START_TEST(the_floor_moves_ahead_in_time)
+TEST(the_floor_moves_ahead_in_time)
 {
     struct nodei_shared_state *t = fixture.node->shared_state;
     _Atomic int64_t *durable = &fixture.node->timestamps.durable_us;
@@ -359,7 +351,6 @@ START_TEST(the_floor_moves_ahead_in_time)
     UNTIL(atomic_load(durable) != limit, "the floor stays");
     ck_assert_int_ge(atomic_load(durable), limit + 8000000);
 }
-END_TEST
 
 static uint64_t pending(int lane)
 {
@@ -368,7 +359,7 @@ static uint64_t pending(int lane)
     return stats.pending;
 }
 
-START_TEST(nothing_wakes_up_when_idle)
+TEST(nothing_wakes_up_when_idle)
 {
     struct node_lane_stats before[BASE_LANE_COUNT], after[BASE_LANE_COUNT];
     OK(fixture_write(fixture.session, "s1", 1, 20));
@@ -384,39 +375,4 @@ START_TEST(nothing_wakes_up_when_idle)
         ck_assert_uint_eq(before[i].wakeups, after[i].wakeups);
         ck_assert_uint_eq(after[i].pending, 0);
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("node/open");
-    TCase *tc = tcase_create("directory");
-    tcase_set_timeout(tc, 30);
-    tcase_add_checked_fixture(tc, fixture_make_dir, fixture_remove_dir);
-    tcase_add_test(tc, identity_is_generated_once);
-    tcase_add_test(tc, one_directory_is_one_node);
-    tcase_add_test(tc, unrelated_directory_is_refused);
-    tcase_add_test(tc, missing_catalog_is_reported_as_corrupt);
-    tcase_add_test(tc, an_older_program_is_refused);
-    tcase_add_test(tc, a_node_that_starts_is_not_ready);
-    tcase_add_test(tc, config_file_in_directory_is_applied);
-    tcase_add_test(tc, temporary_directory_is_removed);
-    suite_add_tcase(suite, tc);
-    tc = tcase_create("node");
-    tcase_set_timeout(tc, 30);
-    tcase_add_checked_fixture(tc, fixture_setup, fixture_teardown);
-    tcase_add_test(tc, forked_child_attaches_to_parent);
-    tcase_add_test(tc, a_childs_copy_of_the_lock_does_not_hold);
-    tcase_add_test(tc, a_child_can_take_over);
-    tcase_add_test(tc, the_lock_names_its_owner);
-    tcase_add_test(tc, timestamps_never_repeat);
-    tcase_add_test(tc, timestamps_increase_after_clock_steps_back);
-    tcase_add_test(tc, the_floor_moves_ahead_in_time);
-    tcase_add_test(tc, nothing_wakes_up_when_idle);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

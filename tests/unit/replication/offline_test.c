@@ -198,7 +198,9 @@ static const char *recover(void)
 
 #define EXPECT(names) ck_assert_str_eq(recover(), names)
 
-START_TEST(the_highest_value_that_is_not_done_is_applied_once)
+TEST_GROUP(.setup = set_up, .teardown = tear_down, .timeout_s = 60);
+
+TEST(the_highest_value_that_is_not_done_is_applied_once)
 {
     accept_lwt(0, 'a', NOW_US + 1, 'A', false);
     EXPECT("A");
@@ -211,18 +213,16 @@ START_TEST(the_highest_value_that_is_not_done_is_applied_once)
     record_done(0, 'a', NOW_US + 3);
     EXPECT("");
 }
-END_TEST
 
-START_TEST(a_former_replica_has_no_say)
+TEST(a_former_replica_has_no_say)
 {
     accept_lwt(0, 'a', NOW_US + 1, 'A', false);
     accept_lwt(1, 'a', NOW_US + 2, 'B', false);
     t.is_former_replica[1] = true;
     EXPECT("A");
 }
-END_TEST
 
-START_TEST(data_centres_decide_local_values_separately)
+TEST(data_centres_decide_local_values_separately)
 {
     t.dcs[2] = BASE_SLICE_LIT("west");
     accept_lwt(0, 'a', NOW_US + 1, 'A', true);
@@ -232,9 +232,8 @@ START_TEST(data_centres_decide_local_values_separately)
     record_done(2, 'a', NOW_US + 3);
     EXPECT("B");
 }
-END_TEST
 
-START_TEST(a_transaction_needs_all_its_parts)
+TEST(a_transaction_needs_all_its_parts)
 {
     accept_part(0, 'a', NOW_US + 1, 'A', "abcx");
     accept_part(1, 'b', NOW_US + 1, 'B', "abcx");
@@ -244,9 +243,8 @@ START_TEST(a_transaction_needs_all_its_parts)
     accept_part(2, 'b', NOW_US + 2, 'B', "abcx"); /* a resolution proposes the part again */
     EXPECT("AB");
 }
-END_TEST
 
-START_TEST(a_later_value_in_one_partition_ends_a_transaction)
+TEST_LOOP(a_later_value_in_one_partition_ends_a_transaction, 0, 4)
 {
     accept_part(0, 'a', NOW_US + 1, 'A', "ab");
     accept_part(0, 'b', NOW_US + 1, 'B', "ab");
@@ -260,9 +258,8 @@ START_TEST(a_later_value_in_one_partition_ends_a_transaction)
         accept_part(1, 'b', NOW_US + 2, 'C', "b");
     EXPECT(_i < 2 ? "" : "C");
 }
-END_TEST
 
-START_TEST(entries_are_replayed_unless_their_tombstones_may_be_gone)
+TEST(entries_are_replayed_unless_their_tombstones_may_be_gone)
 {
     defer(0, repl_batches_table_id, 0, "axb");
     defer(1, repl_hints_table_id, GRACE_S - 100, "c");
@@ -273,9 +270,8 @@ START_TEST(entries_are_replayed_unless_their_tombstones_may_be_gone)
     t.repaired_s = 0;
     EXPECT("abcd");
 }
-END_TEST
 
-START_TEST(truncated_rows_do_not_come_back)
+TEST(truncated_rows_do_not_come_back)
 {
     defer(0, repl_batches_table_id, 0, "a");
     accept_lwt(0, 'b', NOW_US, 'B', false);
@@ -283,9 +279,8 @@ START_TEST(truncated_rows_do_not_come_back)
     t.table->truncated_epoch = EPOCH + 1;
     EXPECT("");
 }
-END_TEST
 
-START_TEST(malformed_state_is_an_error)
+TEST_LOOP(malformed_state_is_an_error, 0, 2)
 {
     struct base_buf value = make_mutation('a', 'A');
     value.len--;
@@ -294,23 +289,4 @@ START_TEST(malformed_state_is_an_error)
     else
         store_row(0, repl_hints_table_id, 'a', base_buf_view(&value));
     ck_assert_ptr_nonnull(strstr(recover(), "malformed"));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("offline recovery");
-    TCase *c = tcase_create("rules");
-    tcase_add_checked_fixture(c, set_up, tear_down);
-    tcase_set_timeout(c, 60);
-    tcase_add_test(c, the_highest_value_that_is_not_done_is_applied_once);
-    tcase_add_test(c, a_former_replica_has_no_say);
-    tcase_add_test(c, data_centres_decide_local_values_separately);
-    tcase_add_test(c, a_transaction_needs_all_its_parts);
-    tcase_add_loop_test(c, a_later_value_in_one_partition_ends_a_transaction, 0, 4);
-    tcase_add_test(c, entries_are_replayed_unless_their_tombstones_may_be_gone);
-    tcase_add_test(c, truncated_rows_do_not_come_back);
-    tcase_add_loop_test(c, malformed_state_is_an_error, 0, 2);
-    suite_add_tcase(suite, c);
-    return ck_main(suite);
 }

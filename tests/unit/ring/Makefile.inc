@@ -1,30 +1,9 @@
-# tests/unit/ring: one Check program (or a few)
-check_PROGRAMS += tests/unit/ring/ring_test tests/unit/ring/state_test
-TESTS += tests/unit/ring/ring_test tests/unit/ring/state_test
-tests_unit_ring_ring_test_SOURCES = tests/unit/ring/ring_test.c
-tests_unit_ring_ring_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_ring_ring_test_LDADD = libring.la libmodel.la libbase.la $(CHECK_LIBS)
-tests_unit_ring_state_test_SOURCES = tests/unit/ring/cluster_lib.h tests/unit/ring/state_test.c
-tests_unit_ring_state_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_ring_state_test_LDADD = libring.la libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/ring/placement_test
-TESTS += tests/unit/ring/placement_test
-tests_unit_ring_placement_test_SOURCES = tests/unit/ring/cluster_lib.h tests/unit/ring/placement_test.c
-tests_unit_ring_placement_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_ring_placement_test_LDADD = libring.la libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/ring/allocate_test
-TESTS += tests/unit/ring/allocate_test
-tests_unit_ring_allocate_test_SOURCES = tests/unit/ring/allocate_test.c tests/unit/ring/cluster_lib.h
-tests_unit_ring_allocate_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_ring_allocate_test_LDADD = libring.la libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/ring/memory_test
-TESTS += tests/unit/ring/memory_test
-tests_unit_ring_memory_test_SOURCES = tests/unit/ring/cluster_lib.h tests/unit/ring/memory_test.c
-tests_unit_ring_memory_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_ring_memory_test_LDFLAGS = $(AM_LDFLAGS) $(WRAP_ALLOC)
-tests_unit_ring_memory_test_LDADD = libring.la tests/lib/liballoc_fault.la libmodel.la libbase.la $(CHECK_LIBS)
-check_PROGRAMS += tests/unit/ring/moves_test
-TESTS += tests/unit/ring/moves_test
-tests_unit_ring_moves_test_SOURCES = tests/unit/ring/cluster_lib.h tests/unit/ring/moves_test.c
-tests_unit_ring_moves_test_CFLAGS = $(AM_CFLAGS) $(CHECK_CFLAGS)
-tests_unit_ring_moves_test_LDADD = libring.la libmodel.la libbase.la $(CHECK_LIBS)
+# The unit tests of ring/.
+c_tests += \
+	tests/unit/ring/allocate_test \
+	tests/unit/ring/memory_test \
+	tests/unit/ring/moves_test \
+	tests/unit/ring/placement_test \
+	tests/unit/ring/ring_test \
+	tests/unit/ring/state_test
+test_helpers += tests/unit/ring/cluster_lib.h

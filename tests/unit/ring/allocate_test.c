@@ -7,6 +7,7 @@
 
 #include "ring/members.h"
 #include "ring/ring.h"
+#include "tests/lib/ck.h"
 
 static struct ring_state *state;
 static struct base_err err;
@@ -57,9 +58,11 @@ static double max_to_mean(const char *factor)
     return max / (sum / (double)state->member_count);
 }
 
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 120);
+
 /* The bounds are slightly above the measurements in docs/performance.md, and far below the ratio
  * for random tokens (1.2 to 1.4). */
-START_TEST(balance_from_1_to_100)
+TEST(balance_from_1_to_100)
 {
     for (size_t n = 1; n <= 100; n++) {
         add_allocated(&state, n, "dc1", "r1", RING_TOKENS_DEFAULT, 3);
@@ -68,11 +71,10 @@ START_TEST(balance_from_1_to_100)
         ck_assert_msg(one <= 1.10, "%zu nodes, factor 1: %f", n, one);
     }
 }
-END_TEST
 
 /* Members join three racks in rotation. Load is even whenever the racks have the same size. In
  * between, the members of a smaller rack own more. */
-START_TEST(balance_over_racks)
+TEST(balance_over_racks)
 {
     static const char *const racks[] = {"r1", "r2", "r3"};
     for (size_t n = 1; n <= 60; n++) {
@@ -81,9 +83,8 @@ START_TEST(balance_over_racks)
             ck_assert_msg(max_to_mean("3") <= 1.06, "%zu nodes: %f", n, max_to_mean("3"));
     }
 }
-END_TEST
 
-START_TEST(balance_of_other_settings)
+TEST(balance_of_other_settings)
 {
     static const struct {
         size_t tokens;
@@ -104,10 +105,9 @@ START_TEST(balance_of_other_settings)
         setup();
     }
 }
-END_TEST
 
 /* With the maximum number of tokens, no range is tiny and load is nearly even. */
-START_TEST(many_tokens)
+TEST(many_tokens)
 {
     for (size_t n = 1; n <= 8; n++) {
         add_allocated(&state, n, "dc1", "r1", RING_TOKENS_MAX, 3);
@@ -119,11 +119,10 @@ START_TEST(many_tokens)
         ck_assert_double_le(max_to_mean("1"), 1.03);
     }
 }
-END_TEST
 
 /* Load is proportional to the number of tokens, as in Cassandra, up to ownership of the whole
  * ring. */
-START_TEST(load_goes_by_the_number_of_tokens)
+TEST(load_goes_by_the_number_of_tokens)
 {
     struct ring_placement *p;
     for (size_t n = 1; n <= 24; n++)
@@ -146,11 +145,10 @@ START_TEST(load_goes_by_the_number_of_tokens)
     ck_assert_double_ge(ring_placement_get_ownership(p, host(2)), 0.95);
     ring_placement_release(p);
 }
-END_TEST
 
 /* Allocation gives the same tokens on every machine, and for a snapshot that was encoded and
  * decoded. */
-START_TEST(allocation_is_deterministic)
+TEST(allocation_is_deterministic)
 {
     uint64_t hash = 0;
     int64_t tokens[RING_TOKENS_DEFAULT], again[RING_TOKENS_DEFAULT];
@@ -178,9 +176,8 @@ START_TEST(allocation_is_deterministic)
                   "was meant to change, note the new figure",
                   (unsigned long long)hash);
 }
-END_TEST
 
-START_TEST(first_of_a_data_centre)
+TEST(first_of_a_data_centre)
 {
     int64_t even[4], tokens[4];
     ring_allocate_evenly_spaced(4, even);
@@ -202,10 +199,9 @@ START_TEST(first_of_a_data_centre)
           err);
     ck_assert_int_eq(tokens[0], INT64_MAX - 3);
 }
-END_TEST
 
 /* A second data centre grows as evenly as the first, regardless of the first one's tokens. */
-START_TEST(data_centres_do_not_disturb_each_other)
+TEST(data_centres_do_not_disturb_each_other)
 {
     struct ring_placement *p;
     for (size_t n = 1; n <= 24; n++) {
@@ -220,10 +216,9 @@ START_TEST(data_centres_do_not_disturb_each_other)
                             3 / 24.0 * 1.05);
     ring_placement_release(p);
 }
-END_TEST
 
 /* A JOINING member counts like a NORMAL one: its tokens are taken, and its load is balanced. */
-START_TEST(joining_member_is_counted)
+TEST(joining_member_is_counted)
 {
     int64_t tokens[8], while_joining[8], once_normal[8];
     add_allocated(&state, 1, "dc1", "r1", 8, 3);
@@ -244,10 +239,9 @@ START_TEST(joining_member_is_counted)
         for (size_t k = 0; k < 8; k++)
             ck_assert_int_ne(tokens[i], while_joining[k]);
 }
-END_TEST
 
 /* Allocation handles valid rings that it would never produce itself. */
-START_TEST(odd_rings)
+TEST(odd_rings)
 {
     static int64_t dense[RING_TOKENS_MAX];
     for (size_t i = 0; i < BASE_COUNT(dense); i++)
@@ -267,11 +261,10 @@ START_TEST(odd_rings)
         setup();
     }
 }
-END_TEST
 
 /* For random clusters, add_allocated() asserts through apply() and ring_state_check() that the new
  * tokens are ascending and unused. */
-START_TEST(random_clusters)
+TEST(random_clusters)
 {
     static const char *const dcs[] = {"dc1", "dc2"}, *const racks[] = {"r1", "r2", "r3", "r4"};
     for (uint64_t seed = 1; seed <= 40; seed++) {
@@ -284,9 +277,8 @@ START_TEST(random_clusters)
         setup();
     }
 }
-END_TEST
 
-START_TEST(invalid_arguments_are_rejected)
+TEST(invalid_arguments_are_rejected)
 {
     int64_t tokens[4];
     struct base_slice dc = BASE_SLICE_LIT("dc1"), rack = BASE_SLICE_LIT("r1"), none = {0};
@@ -299,27 +291,4 @@ START_TEST(invalid_arguments_are_rejected)
     struct ring_state full = *state;
     full.member_count = RING_MEMBERS_MAX;
     ck_fails(ring_allocate(&full, dc, rack, 4, 3, tokens, &err), BASE_E_LIMIT, err);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("ring allocation");
-    TCase *tc = tcase_create("allocate");
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, balance_from_1_to_100);
-    tcase_add_test(tc, balance_over_racks);
-    tcase_add_test(tc, balance_of_other_settings);
-    tcase_add_test(tc, many_tokens);
-    tcase_add_test(tc, load_goes_by_the_number_of_tokens);
-    tcase_add_test(tc, allocation_is_deterministic);
-    tcase_add_test(tc, first_of_a_data_centre);
-    tcase_add_test(tc, data_centres_do_not_disturb_each_other);
-    tcase_add_test(tc, joining_member_is_counted);
-    tcase_add_test(tc, odd_rings);
-    tcase_add_test(tc, random_clusters);
-    tcase_add_test(tc, invalid_arguments_are_rejected);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -5,6 +5,7 @@
 #include "ring/members.h"
 #include "ring/ring.h"
 #include "tests/lib/alloc_fault.h"
+#include "tests/lib/ck.h"
 #include "tests/unit/ring/cluster_lib.h"
 
 static struct ring_state *state;
@@ -102,7 +103,7 @@ static int everywhere(struct base_err *err)
     return placement(WORDS("class", "EverywhereStrategy"), err);
 }
 
-START_TEST(every_allocation_fails_once)
+TEST(every_allocation_fails_once)
 {
     int (*const calls[])(struct base_err *) = {decode,  encode,    change_decode, apply_join,
                                                advance, allocate,  simple,        topology,
@@ -143,14 +144,4 @@ START_TEST(every_allocation_fails_once)
     base_buf_fini(&snapshot);
     base_buf_fini(&change_bytes);
     ring_state_release(state);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("ring memory");
-    TCase *tc = tcase_create("memory");
-    tcase_add_test(tc, every_allocation_fails_once);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -4,6 +4,7 @@
  *
  * For each of a few tokens, the model records the version that each member holds, if any. Writes,
  * streaming and reads use only the placements and ring_move_find_source(). */
+#include "tests/lib/ck.h"
 #include "tests/unit/ring/cluster_lib.h"
 
 enum { HOSTS = 24, TOKENS = 24, KEYSPACES = 3 };
@@ -408,21 +409,12 @@ static unsigned run(uint64_t seed)
     return excluded;
 }
 
-START_TEST(what_was_written_at_quorum_is_read_at_quorum)
+TEST_GROUP(.timeout_s = 300);
+
+TEST(what_was_written_at_quorum_is_read_at_quorum)
 {
     unsigned excluded = 0;
     for (uint64_t seed = 0; seed < 150; seed++)
         excluded += run(seed);
     ck_assert_uint_gt(excluded, 30);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("ring moves");
-    TCase *tc = tcase_create("moves");
-    tcase_set_timeout(tc, 300);
-    tcase_add_test(tc, what_was_written_at_quorum_is_read_at_quorum);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "ring/members.h"
+#include "tests/lib/ck.h"
 #include "tests/lib/scale.h"
 
 static struct ring_state *state;
@@ -60,7 +61,9 @@ static void expect(const char *const *words, const struct want *want, size_t cou
     ring_placement_release(p);
 }
 
-START_TEST(simple_strategy)
+TEST_GROUP(.setup = setup, .teardown = teardown);
+
+TEST(simple_strategy)
 {
     add(&state, 1, "dc1", "r1", (const int64_t[]){-100, 0}, 2);
     one(2, "dc1", "r1", 50);
@@ -75,20 +78,18 @@ START_TEST(simple_strategy)
     expect(WORDS("class", "SimpleStrategy", "replication_factor", "9"),
            RANGES({-100, "ABC"}, {0, "ABC"}, {50, "BCA"}, {100, "CAB"}, {INT64_MAX, "ABC"}));
 }
-END_TEST
 
-START_TEST(the_last_token_may_be_the_greatest)
+TEST(the_last_token_may_be_the_greatest)
 {
     one(1, "dc1", "r1", 0);
     one(2, "dc1", "r1", INT64_MAX);
     expect(WORDS("class", "SimpleStrategy", "replication_factor", "1"),
            RANGES({0, "A"}, {INT64_MAX, "B"}));
 }
-END_TEST
 
 /* With two racks, one of which has three members, a rack is repeated only as often as the
  * replication factor exceeds the number of racks. */
-START_TEST(few_racks)
+TEST(few_racks)
 {
     one(1, "dc1", "r1", 0);
     one(2, "dc1", "r1", 10);
@@ -103,11 +104,10 @@ START_TEST(few_racks)
     expect(WORDS("class", "NetworkTopologyStrategy", "dc1", "4"),
            RANGES({0, "ABCD"}, {10, "BCDA"}, {20, "CDAB"}, {30, "DABC"}, {INT64_MAX, "ABCD"}));
 }
-END_TEST
 
 /* Uses three data centres with separate replication factors, like Cassandra's
  * NetworkTopologyStrategyTest. Replicas are in ring order across all data centres. */
-START_TEST(data_centres)
+TEST(data_centres)
 {
     one(1, "dc1", "r1", 0);
     one(2, "dc2", "r1", 10);
@@ -124,9 +124,8 @@ START_TEST(data_centres)
     expect(WORDS("class", "NetworkTopologyStrategy", "dc9", "3"),
            RANGES({0, ""}, {10, ""}, {20, ""}, {30, ""}, {40, ""}, {INT64_MAX, ""}));
 }
-END_TEST
 
-START_TEST(local_and_everywhere)
+TEST(local_and_everywhere)
 {
     one(1, "dc1", "r1", 0);
     one(2, "dc2", "r1", 10);
@@ -139,9 +138,8 @@ START_TEST(local_and_everywhere)
     check_ranges(p, RANGES({INT64_MAX, ""}));
     ring_placement_release(p);
 }
-END_TEST
 
-START_TEST(no_members)
+TEST(no_members)
 {
     struct ring_placement *p;
     const char *const *all[] = {WORDS("class", "SimpleStrategy", "replication_factor", "3"),
@@ -156,9 +154,8 @@ START_TEST(no_members)
         ring_placement_release(p);
     }
 }
-END_TEST
 
-START_TEST(replication_factors_match_options)
+TEST(replication_factors_match_options)
 {
     struct ring_placement *p;
     one(1, "dc1", "r1", 0);
@@ -194,9 +191,8 @@ START_TEST(replication_factors_match_options)
     ck_assert_ptr_eq(again->state, state);
     ring_placement_release(again);
 }
-END_TEST
 
-START_TEST(invalid_options_are_rejected)
+TEST(invalid_options_are_rejected)
 {
     struct ring_placement *p;
     const char *const *all[] = {
@@ -215,7 +211,6 @@ START_TEST(invalid_options_are_rejected)
         ck_assert_ptr_null(p);
     }
 }
-END_TEST
 
 /* Properties over random clusters. */
 
@@ -316,7 +311,7 @@ static void check_cover(const struct ring_placement *p, struct rng *rng)
     ck_assert_double_eq_tol(sum, p->ranges[0].read.count, 1e-9);
 }
 
-START_TEST(random_clusters)
+TEST(random_clusters)
 {
     for (uint64_t seed = test_seed(1); test_has_seed(seed, 300); seed++) {
         struct rng rng = rng_seeded(seed);
@@ -361,23 +356,4 @@ START_TEST(random_clusters)
         teardown();
         setup();
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("ring placement");
-    TCase *tc = tcase_create("placement");
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, simple_strategy);
-    tcase_add_test(tc, the_last_token_may_be_the_greatest);
-    tcase_add_test(tc, few_racks);
-    tcase_add_test(tc, data_centres);
-    tcase_add_test(tc, local_and_everywhere);
-    tcase_add_test(tc, no_members);
-    tcase_add_test(tc, replication_factors_match_options);
-    tcase_add_test(tc, invalid_options_are_rejected);
-    tcase_add_test(tc, random_clusters);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -5,7 +5,7 @@
 
 static const struct base_uuid a = {{1}}, b = {{2}}, c = {{3}};
 
-START_TEST(first_tokens_are_ascending_and_evenly_spread)
+TEST(first_tokens_are_ascending_and_evenly_spread)
 {
     static const size_t counts[] = {1, 2, 3, 7, 16, 256, RING_TOKENS_MAX};
     int64_t tokens[RING_TOKENS_MAX];
@@ -30,9 +30,8 @@ START_TEST(first_tokens_are_ascending_and_evenly_spread)
     ring_allocate_evenly_spaced(2, tokens);
     ck_assert_int_eq(tokens[0], -1);
 }
-END_TEST
 
-START_TEST(every_token_has_its_owner)
+TEST(every_token_has_its_owner)
 {
     const struct ring_owner ring[] = {{-100, a}, {0, b}, {100, c}};
     static const struct {
@@ -44,10 +43,9 @@ START_TEST(every_token_has_its_owner)
         ck_assert_ptr_eq(ring_lookup(ring, 3, cases[i].token), &ring[cases[i].owner]);
     ck_assert_ptr_eq(ring_lookup(ring, 1, 55), &ring[0]);
 }
-END_TEST
 
 /* Compares ring_lookup() with a linear search on every ring made from five candidate tokens. */
-START_TEST(lookup_agrees_with_the_definition)
+TEST(lookup_agrees_with_the_definition)
 {
     struct ring_owner ring[5];
     for (unsigned set = 1; set < 1u << 5; set++) {
@@ -65,9 +63,8 @@ START_TEST(lookup_agrees_with_the_definition)
         }
     }
 }
-END_TEST
 
-START_TEST(shares_add_up)
+TEST(shares_add_up)
 {
     const struct ring_owner ring[] = {
         {INT64_MIN / 2, a}, {0, b}, {INT64_MAX / 2 + 1, a}, {INT64_MAX, c}};
@@ -79,26 +76,11 @@ START_TEST(shares_add_up)
     ck_assert_double_eq(ring_get_ownership(ring, 1, a), 1);
     ck_assert_double_eq(ring_get_ownership(ring, 1, b), 0);
 }
-END_TEST
 
-START_TEST(invalid_rings_are_rejected)
+TEST(invalid_rings_are_rejected)
 {
     const struct ring_owner twice[] = {{1, a}, {1, b}}, unsorted[] = {{2, a}, {1, b}};
     ck_assert(!ring_check(twice, 2));
     ck_assert(!ring_check(unsorted, 2));
     ck_assert(!ring_check(NULL, 0));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("ring");
-    TCase *tc = tcase_create("ring");
-    tcase_add_test(tc, first_tokens_are_ascending_and_evenly_spread);
-    tcase_add_test(tc, every_token_has_its_owner);
-    tcase_add_test(tc, lookup_agrees_with_the_definition);
-    tcase_add_test(tc, shares_add_up);
-    tcase_add_test(tc, invalid_rings_are_rejected);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -4,6 +4,7 @@
 #include "base/arena.h"
 #include "ring/members.h"
 #include "ring/ring.h"
+#include "tests/lib/ck.h"
 #include "tests/unit/ring/cluster_lib.h"
 
 static struct ring_state *state;
@@ -29,7 +30,9 @@ static void refused(const struct ring_change *change, int code)
     ck_assert_ptr_null(next);
 }
 
-START_TEST(a_cluster_forms_and_grows)
+TEST_GROUP(.setup = setup, .teardown = teardown);
+
+TEST(a_cluster_forms_and_grows)
 {
     char text[24];
     add(&state, 5, "dc1", "r1", first, 3);
@@ -54,9 +57,8 @@ START_TEST(a_cluster_forms_and_grows)
     ck_assert_int_eq(ring_member_find_address(state, BASE_SLICE_LIT("h5:7000")), 1);
     ck_assert_int_eq(ring_member_find_address(state, BASE_SLICE_LIT("h5:7001")), -1);
 }
-END_TEST
 
-START_TEST(a_member_leaves)
+TEST(a_member_leaves)
 {
     char text[24];
     add(&state, 1, "dc1", "r1", first, 3);
@@ -73,7 +75,6 @@ START_TEST(a_member_leaves)
     ck_assert_int_eq(ring_member_find(state, host(5)), -1);
     add(&state, 6, "dc1", "r2", second, 2); /* its tokens are free again */
 }
-END_TEST
 
 /* Passes the change and the resulting snapshot through their encodings. */
 static void apply_encoded(struct ring_change change)
@@ -96,7 +97,7 @@ static void apply_encoded(struct ring_change change)
     base_arena_fini(&arena);
 }
 
-START_TEST(former_members_are_counted)
+TEST_LOOP(former_members_are_counted, 4, 6)
 {
     char text[24];
     for (int64_t n = 1; n <= 4; n++) {
@@ -116,20 +117,8 @@ START_TEST(former_members_are_counted)
     apply_encoded((struct ring_change){.kind = RING_CHANGE_REMOVE, .host_id = host(4)});
     ck_assert_uint_eq(state->former_member_count, handovers + 2);
 }
-END_TEST
 
-START_TEST(at_most_five_vote)
-{
-    for (size_t n = 1; n <= 8; n++) {
-        add_allocated(&state, n, "dc1", "r1", 4, 3);
-        ck_assert_uint_eq(ring_voter_count(state), n < RING_VOTERS_MAX ? n : RING_VOTERS_MAX);
-    }
-    for (size_t i = 0; i < 8; i++)
-        ck_assert_int_eq(state->members[i].voter, i < RING_VOTERS_MAX);
-}
-END_TEST
-
-START_TEST(voter_can_be_replaced)
+TEST(voter_can_be_replaced)
 {
     for (size_t n = 1; n <= 7; n++)
         add_allocated(&state, n, "dc1", "r1", 4, 3);
@@ -141,9 +130,18 @@ START_TEST(voter_can_be_replaced)
     ck_assert_uint_eq(ring_voter_count(state), RING_VOTERS_MAX);
     refused(&change, BASE_E_INVALID);
 }
-END_TEST
 
-START_TEST(a_member_changes_address)
+TEST(at_most_five_vote)
+{
+    for (size_t n = 1; n <= 8; n++) {
+        add_allocated(&state, n, "dc1", "r1", 4, 3);
+        ck_assert_uint_eq(ring_voter_count(state), n < RING_VOTERS_MAX ? n : RING_VOTERS_MAX);
+    }
+    for (size_t i = 0; i < 8; i++)
+        ck_assert_int_eq(state->members[i].voter, i < RING_VOTERS_MAX);
+}
+
+TEST(a_member_changes_address)
 {
     add(&state, 1, "dc1", "r1", first, 3);
     add(&state, 2, "dc1", "r1", second, 2);
@@ -163,9 +161,8 @@ START_TEST(a_member_changes_address)
     change.host_id = host(3);
     refused(&change, BASE_E_NOTFOUND);
 }
-END_TEST
 
-START_TEST(conflicting_changes_are_rejected)
+TEST(conflicting_changes_are_rejected)
 {
     char text[24];
     struct ring_change join = joins(state, 1, "dc1", "r1", first, 3, text);
@@ -204,11 +201,10 @@ START_TEST(conflicting_changes_are_rejected)
     ck_assert(base_uuid_equal(state->members[0].host_id, host(2)));
     ck_assert_uint_eq(state->ring_count, 5);
 }
-END_TEST
 
 /* A change with any one invalid field is rejected, by ring_state_apply() with BASE_E_INVALID and by
  * ring_change_decode() with BASE_E_CORRUPT. */
-START_TEST(invalid_changes_are_rejected)
+TEST(invalid_changes_are_rejected)
 {
     static uint8_t longer[RING_CLUSTER_NAME_LEN_MAX + 1];
     static int64_t many[RING_TOKENS_MAX + 1];
@@ -261,7 +257,6 @@ START_TEST(invalid_changes_are_rejected)
     good.address = base_slice_str("[fe80::1]:65535");
     apply(&state, &good);
 }
-END_TEST
 
 static bool changes_equal(const struct ring_change *a, const struct ring_change *b)
 {
@@ -280,7 +275,7 @@ static bool changes_equal(const struct ring_change *a, const struct ring_change 
             memcmp(a->tokens, b->tokens, a->token_count * sizeof *a->tokens) == 0);
 }
 
-START_TEST(changes_as_bytes)
+TEST(changes_as_bytes)
 {
     char text[24];
     static const struct ring_span spans[] = {{{(const uint8_t *)"a", 1}, INT64_MIN, 5},
@@ -335,7 +330,6 @@ START_TEST(changes_as_bytes)
         base_buf_fini(&buf);
     }
 }
-END_TEST
 
 static void assert_same(const struct ring_state *a, const struct ring_state *b)
 {
@@ -362,7 +356,7 @@ static void assert_same(const struct ring_state *a, const struct ring_state *b)
 
 /* Snapshots of each cluster size survive a round trip, including one taken after a join. Every
  * truncation is rejected, as is a trailing byte. */
-START_TEST(snapshots_as_bytes)
+TEST(snapshots_as_bytes)
 {
     char text[24];
     struct ring_state *out;
@@ -391,10 +385,9 @@ START_TEST(snapshots_as_bytes)
     }
     base_buf_fini(&buf);
 }
-END_TEST
 
 /* Decoding rejects invalid snapshots. Each is encoded from a struct that violates one invariant. */
-START_TEST(invalid_snapshots_are_rejected)
+TEST(invalid_snapshots_are_rejected)
 {
     add(&state, 1, "dc1", "r1", first, 3);
     add(&state, 2, "dc1", "r1", second, 2);
@@ -454,10 +447,9 @@ START_TEST(invalid_snapshots_are_rejected)
         base_buf_fini(&buf);
     }
 }
-END_TEST
 
 /* Decoding rejects a sixth voter and an undefined flag. */
-START_TEST(invalid_voter_flags_are_rejected)
+TEST(invalid_voter_flags_are_rejected)
 {
     struct ring_member members[6];
     struct ring_state odd, *out;
@@ -485,9 +477,8 @@ START_TEST(invalid_voter_flags_are_rejected)
     ring_state_release(out);
     base_buf_fini(&buf);
 }
-END_TEST
 
-START_TEST(too_many_members)
+TEST(too_many_members)
 {
     struct base_buf buf;
     struct ring_state *out;
@@ -500,9 +491,8 @@ START_TEST(too_many_members)
     ck_fails(ring_state_decode(base_buf_view(&buf), &out, &err), BASE_E_LIMIT, err);
     base_buf_fini(&buf);
 }
-END_TEST
 
-START_TEST(encoding_that_does_not_fit_leaves_nothing)
+TEST(encoding_that_does_not_fit_leaves_nothing)
 {
     struct base_buf buf;
     add(&state, 1, "dc1", "r1", first, 3);
@@ -512,9 +502,8 @@ START_TEST(encoding_that_does_not_fit_leaves_nothing)
     ck_assert_uint_eq(buf.len, 1);
     base_buf_fini(&buf);
 }
-END_TEST
 
-START_TEST(advance_changes_only_the_epoch)
+TEST(advance_changes_only_the_epoch)
 {
     struct ring_state *next;
     ck_ok(ring_state_advance(state, 3, NULL, NULL, &next, &err),
@@ -530,10 +519,9 @@ START_TEST(advance_changes_only_the_epoch)
     assert_same(state, next);
     ring_state_release(next);
 }
-END_TEST
 
 /* ring_state_check() detects violated invariants. */
-START_TEST(check_detects_invalid_state)
+TEST(check_detects_invalid_state)
 {
     add(&state, 1, "dc1", "r1", first, 3);
     add(&state, 2, "dc1", "r1", second, 2);
@@ -557,30 +545,4 @@ START_TEST(check_detects_invalid_state)
     odd = *state;
     odd.members = members;
     ck_assert(!ring_state_check(&odd));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("ring state");
-    TCase *tc = tcase_create("state");
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, a_cluster_forms_and_grows);
-    tcase_add_test(tc, a_member_leaves);
-    tcase_add_loop_test(tc, former_members_are_counted, 4, 6);
-    tcase_add_test(tc, voter_can_be_replaced);
-    tcase_add_test(tc, at_most_five_vote);
-    tcase_add_test(tc, a_member_changes_address);
-    tcase_add_test(tc, conflicting_changes_are_rejected);
-    tcase_add_test(tc, invalid_changes_are_rejected);
-    tcase_add_test(tc, changes_as_bytes);
-    tcase_add_test(tc, snapshots_as_bytes);
-    tcase_add_test(tc, invalid_snapshots_are_rejected);
-    tcase_add_test(tc, invalid_voter_flags_are_rejected);
-    tcase_add_test(tc, too_many_members);
-    tcase_add_test(tc, encoding_that_does_not_fit_leaves_nothing);
-    tcase_add_test(tc, advance_changes_only_the_epoch);
-    tcase_add_test(tc, check_detects_invalid_state);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

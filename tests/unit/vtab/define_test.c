@@ -31,7 +31,9 @@ static int parse(struct vtabi_definition *d, int argc, const char *const *args)
 #define PARSE(d, ...)                                                                              \
     parse(d, (int)BASE_COUNT(((const char *[]){__VA_ARGS__})), (const char *[]){__VA_ARGS__})
 
-START_TEST(test_definition)
+TEST_GROUP(.setup = set_up, .teardown = tear_down);
+
+TEST(test_definition)
 {
     struct vtabi_definition d;
     /* SQLite splits the arguments at commas, even inside <>. */
@@ -48,9 +50,8 @@ START_TEST(test_definition)
                         "((\"sensor\", \"day\"), \"ts\")");
     ck_assert(!d.attach && !d.names_table);
 }
-END_TEST
 
-START_TEST(test_attach)
+TEST(test_attach)
 {
     struct vtabi_definition d;
     ck_assert_int_eq(PARSE(&d, "Lab.Readings", "node='x'"), BASE_OK);
@@ -66,9 +67,8 @@ START_TEST(test_attach)
     ck_assert(d.attach);
     ck_slice(d.table, "readings");
 }
-END_TEST
 
-START_TEST(test_refused)
+TEST(test_refused)
 {
     struct vtabi_definition d;
     ck_fails(PARSE(&d, "colour='red'"), BASE_E_INVALID, err);
@@ -76,9 +76,8 @@ START_TEST(test_refused)
     ck_fails(PARSE(&d, "lab.r", "a TEXT"), BASE_E_SYNTAX, err);
     ck_assert_int_ne(PARSE(&d, "a TEXT", "''", "'"), BASE_OK);
 }
-END_TEST
 
-START_TEST(test_columns_from_text)
+TEST(test_columns_from_text)
 {
     struct vtabi_definition d;
     ck_ok(PARSE(&d, "Id INT PRIMARY KEY", "\"My Col\" frozen<list<int>>", "s double STATIC",
@@ -95,18 +94,4 @@ START_TEST(test_columns_from_text)
         ck_slice(columns[i].name, expected[i][0]);
         ck_assert_str_eq(columns[i].sql_type, expected[i][1]);
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("vtab");
-    TCase *tcase = tcase_create("define");
-    tcase_add_checked_fixture(tcase, set_up, tear_down);
-    tcase_add_test(tcase, test_definition);
-    tcase_add_test(tcase, test_attach);
-    tcase_add_test(tcase, test_refused);
-    tcase_add_test(tcase, test_columns_from_text);
-    suite_add_tcase(suite, tcase);
-    return ck_main(suite);
 }

@@ -57,9 +57,11 @@ static void check_iteration(struct base_hash_table *table, struct item *items, s
     REQUIRE(count == 0);
 }
 
+TEST_GROUP(.timeout_s = 60);
+
 /* Bit 0 of _i selects an arena. The other bits select how many allocations succeed before a run of
  * failures, which lasts to the end in the first two rounds. */
-START_TEST(hash_table_matches_model)
+TEST_LOOP(hash_table_matches_model, 0, 14)
 {
     struct item items[ITEMS] = {0};
     struct rng rng = rng_seeded((uint64_t)_i);
@@ -92,9 +94,8 @@ START_TEST(hash_table_matches_model)
     check_iteration(&table, items, &rng);
     base_arena_fini(&arena);
 }
-END_TEST
 
-START_TEST(timer_heap_matches_model)
+TEST_LOOP(timer_heap_matches_model, 0, 4)
 {
     struct item items[ITEMS] = {0};
     struct rng rng = rng_seeded((uint64_t)_i);
@@ -120,7 +121,6 @@ START_TEST(timer_heap_matches_model)
         REQUIRE(earliest == (heap.first ? heap.first->due_ns : UINT64_MAX));
     }
 }
-END_TEST
 
 static int reserve_array(struct base_arena *arena, uint64_t **items, size_t *cap, size_t count)
 {
@@ -129,7 +129,7 @@ static int reserve_array(struct base_arena *arena, uint64_t **items, size_t *cap
 }
 
 /* Bit 0 of _i selects an arena, and the other bits select the allocation that fails. */
-START_TEST(array_keeps_its_items)
+TEST_LOOP(array_keeps_its_items, 0, 8)
 {
     struct base_arena storage, *arena = _i & 1 ? &storage : NULL;
     uint64_t *items = NULL;
@@ -158,21 +158,4 @@ START_TEST(array_keeps_its_items)
     if (!arena)
         free(items);
     base_arena_fini(&storage);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("base/container");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 60);
-    tcase_add_loop_test(tc, hash_table_matches_model, 0, 14);
-    tcase_add_loop_test(tc, timer_heap_matches_model, 0, 4);
-    tcase_add_loop_test(tc, array_keeps_its_items, 0, 8);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

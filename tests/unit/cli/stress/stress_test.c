@@ -11,7 +11,9 @@ uint64_t cli_stress_wall_us(void)
     return 1700000000000000u;
 }
 
-START_TEST(percentiles_are_never_low_and_at_most_a_128th_high)
+TEST_GROUP(.timeout_s = 60);
+
+TEST(percentiles_are_never_low_and_at_most_a_128th_high)
 {
     static struct cli_histogram h, other;
     static uint64_t values[10000];
@@ -43,9 +45,8 @@ START_TEST(percentiles_are_never_low_and_at_most_a_128th_high)
     cli_histogram_record(&h, UINT64_MAX);
     ck_assert_uint_eq(cli_histogram_percentile(&h, 100), UINT64_MAX);
 }
-END_TEST
 
-START_TEST(a_distribution_is_written_as_the_plotter_takes_it)
+TEST(a_distribution_is_written_as_the_plotter_takes_it)
 {
     static struct cli_histogram h;
     char text[4096] = "";
@@ -60,9 +61,8 @@ START_TEST(a_distribution_is_written_as_the_plotter_takes_it)
     ck_assert_ptr_nonnull(
         strstr(text, "#[Mean    =     2.500000, Max =     4.000000, Total count = 4]"));
 }
-END_TEST
 
-START_TEST(generated_values_are_valid_and_repeatable)
+TEST(generated_values_are_valid_and_repeatable)
 {
     static const char *const types[] = {
         "ascii",
@@ -117,9 +117,8 @@ START_TEST(generated_values_are_valid_and_repeatable)
     base_buf_fini(&two);
     base_arena_fini(&arena);
 }
-END_TEST
 
-START_TEST(keys_of_partitions_differ)
+TEST(keys_of_partitions_differ)
 {
     struct cli_stress_options o = {.key_size = 10, .value_size = 34};
     struct cli_stress_column key = {
@@ -143,7 +142,6 @@ START_TEST(keys_of_partitions_differ)
     ck_assert_uint_eq(out.len, 34);
     base_buf_fini(&out);
 }
-END_TEST
 
 static int compare_keys(const void *a, const void *b)
 {
@@ -151,7 +149,7 @@ static int compare_keys(const void *a, const void *b)
 }
 
 /* 2^19 random keys of 32 bits would contain about 32 equal pairs. */
-START_TEST(short_keys_do_not_collide)
+TEST_LOOP(short_keys_do_not_collide, 0, 5)
 {
     static const struct {
         enum model_type_kind kind;
@@ -182,19 +180,4 @@ START_TEST(short_keys_do_not_collide)
     base_buf_fini(&out);
     ck_assert_uint_eq(failures, 0);
     ck_assert_uint_eq(collisions, 0);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("stress");
-    TCase *tc = tcase_create("stress");
-    tcase_add_test(tc, percentiles_are_never_low_and_at_most_a_128th_high);
-    tcase_add_test(tc, a_distribution_is_written_as_the_plotter_takes_it);
-    tcase_add_test(tc, generated_values_are_valid_and_repeatable);
-    tcase_add_test(tc, keys_of_partitions_differ);
-    tcase_add_loop_test(tc, short_keys_do_not_collide, 0, 5);
-    tcase_set_timeout(tc, 60);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

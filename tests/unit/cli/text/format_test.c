@@ -60,9 +60,11 @@ static const char *show(const struct cli_format *format, const struct model_type
     return (const char *)shown.data;
 }
 
+TEST_GROUP(.setup = setup, .teardown = teardown);
+
 /* Parses each CSV field and checks how the shell displays the value and how COPY TO writes it. The
  * COPY TO output must parse to the same value. */
-START_TEST(values_look_as_in_cqlsh_and_come_back_from_csv)
+TEST(values_look_as_in_cqlsh_and_come_back_from_csv)
 {
     static const struct {
         const char *type, *field, *in_shell, *in_csv; /* NULL means the same as `field` */
@@ -138,9 +140,8 @@ START_TEST(values_look_as_in_cqlsh_and_come_back_from_csv)
         base_buf_fini(&again);
     }
 }
-END_TEST
 
-START_TEST(fields_that_are_no_value_are_refused)
+TEST(fields_that_are_no_value_are_refused)
 {
     static const struct {
         const char *type, *field;
@@ -180,9 +181,8 @@ START_TEST(fields_that_are_no_value_are_refused)
         ck_assert_msg(err.text[0], "%s: \"%s\": no text", cases[i].type, cases[i].field);
     }
 }
-END_TEST
 
-START_TEST(separators_and_styles_are_read_and_written)
+TEST(separators_and_styles_are_read_and_written)
 {
     const struct cli_csv_formats forms = {.decimal_separator = ',',
                                           .thousands_separator = ".",
@@ -212,9 +212,8 @@ START_TEST(separators_and_styles_are_read_and_written)
         ck_assert_str_eq(show(&format, type, base_buf_view(&bytes), NULL), cases[i].field);
     }
 }
-END_TEST
 
-START_TEST(date_formats_know_the_day_of_the_year)
+TEST(date_formats_know_the_day_of_the_year)
 {
     struct cli_format format = cli_format_copy;
     uint8_t ms[8];
@@ -223,9 +222,8 @@ START_TEST(date_formats_know_the_day_of_the_year)
     ck_assert_str_eq(show(&format, type_of("timestamp"), base_slice(ms, sizeof ms), NULL),
                      "2024-03-01 061 08 09");
 }
-END_TEST
 
-START_TEST(widths_are_columns_of_the_screen)
+TEST(widths_are_columns_of_the_screen)
 {
     static const struct {
         const char *text;
@@ -245,9 +243,8 @@ START_TEST(widths_are_columns_of_the_screen)
         "\xE6\x97\xA5\\n");
     ck_assert_uint_eq(width, 4);
 }
-END_TEST
 
-START_TEST(colours_have_no_width_and_bad_bytes_show_as_blob)
+TEST(colours_have_no_width_and_bad_bytes_show_as_blob)
 {
     struct cql_value v = {.state = CQL_VALUE_SET, .bytes = BASE_SLICE_LIT("\0\0\0\x05")};
     struct cli_text text = {.out = &shown, .colours = true};
@@ -267,7 +264,6 @@ START_TEST(colours_have_no_width_and_bad_bytes_show_as_blob)
     ck_assert_int_eq(cli_format_value(&cli_format_shell, type_of("int"), &v, &text), BASE_OK);
     ck_assert(base_slice_equal(base_buf_view(&shown), BASE_SLICE_LIT("null")));
 }
-END_TEST
 
 /* CSV records. */
 
@@ -295,7 +291,7 @@ static void read_all(const struct cli_csv_dialect *d, const char *text, const ch
     fclose(file);
 }
 
-START_TEST(records_are_read_as_they_are_written_anywhere)
+TEST(records_are_read_as_they_are_written_anywhere)
 {
     static const struct cli_csv_dialect escapes = {',', '"', '\\'}, doubles = {'\t', '\'', '\''};
     read_all(&escapes, "a,b\nc,d", "<a> <b>|<c> <d>|");
@@ -308,9 +304,8 @@ START_TEST(records_are_read_as_they_are_written_anywhere)
     read_all(&escapes, "\\.\n", "<.>|");
     read_all(&doubles, "a\t'b''c\t'\td\\e\n", "<a> <b'c\t> <d\\e>|");
 }
-END_TEST
 
-START_TEST(what_is_written_is_read)
+TEST(what_is_written_is_read)
 {
     static const struct cli_csv_dialect dialects[] = {
         {',', '"', '\\'}, {';', '"', '"'}, {'\t', '\'', '\\'}};
@@ -343,9 +338,8 @@ START_TEST(what_is_written_is_read)
         fclose(file);
     }
 }
-END_TEST
 
-START_TEST(a_quote_that_does_not_end_is_named_by_its_line)
+TEST(a_quote_that_does_not_end_is_named_by_its_line)
 {
     static const struct cli_csv_dialect d = {',', '"', '\\'};
     char text[] = "a\nb,\"c\nd\ne";
@@ -359,23 +353,4 @@ START_TEST(a_quote_that_does_not_end_is_named_by_its_line)
     ck_assert_ptr_nonnull(strstr(err.text, "line 2"));
     cli_csv_record_fini(&record);
     fclose(file);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("format");
-    TCase *tc = tcase_create("format");
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, values_look_as_in_cqlsh_and_come_back_from_csv);
-    tcase_add_test(tc, fields_that_are_no_value_are_refused);
-    tcase_add_test(tc, separators_and_styles_are_read_and_written);
-    tcase_add_test(tc, date_formats_know_the_day_of_the_year);
-    tcase_add_test(tc, widths_are_columns_of_the_screen);
-    tcase_add_test(tc, colours_have_no_width_and_bad_bytes_show_as_blob);
-    tcase_add_test(tc, records_are_read_as_they_are_written_anywhere);
-    tcase_add_test(tc, what_is_written_is_read);
-    tcase_add_test(tc, a_quote_that_does_not_end_is_named_by_its_line);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -22,7 +22,7 @@ static void splits(const char *text, const char *want)
     base_buf_fini(&got);
 }
 
-START_TEST(statements_end_at_semicolons_outside_of_quotes_and_comments)
+TEST(statements_end_at_semicolons_outside_of_quotes_and_comments)
 {
     splits("", "");
     splits("  \n -- nothing\n /* more \n nothing */ // at all", "");
@@ -39,9 +39,8 @@ START_TEST(statements_end_at_semicolons_outside_of_quotes_and_comments)
     splits("SELECT a - 1, b -1, 123e4567-e89b-12d3-a456-426614174000;",
            "SELECT a - 1, b -1, 123e4567-e89b-12d3-a456-426614174000|");
 }
-END_TEST
 
-START_TEST(a_batch_is_one_statement)
+TEST(a_batch_is_one_statement)
 {
     splits("BEGIN BATCH INSERT INTO a (k) VALUES (1); UPDATE b SET c = 1 WHERE k = 2; APPLY BATCH; "
            "SELECT 1;",
@@ -52,18 +51,16 @@ START_TEST(a_batch_is_one_statement)
     splits("BEGIN BATCH INSERT INTO a (k, t) VALUES (1, 'apply batch;'); apply\n batch;",
            "BEGIN BATCH INSERT INTO a (k, t) VALUES (1, 'apply batch;'); apply\n batch|");
 }
-END_TEST
 
-START_TEST(a_transaction_is_one_statement)
+TEST(a_transaction_is_one_statement)
 {
     splits("BEGIN TRANSACTION SELECT * FROM t WHERE commit = 1; COMMIT TRANSACTION; SELECT 1;",
            "BEGIN TRANSACTION SELECT * FROM t WHERE commit = 1; COMMIT TRANSACTION|SELECT 1|");
     splits("BEGIN TRANSACTION SELECT * FROM t WHERE a = 1;",
            "~BEGIN TRANSACTION SELECT * FROM t WHERE a = 1;");
 }
-END_TEST
 
-START_TEST(the_shells_commands_end_at_a_newline_too)
+TEST(the_shells_commands_end_at_a_newline_too)
 {
     splits("CONSISTENCY QUORUM\nSELECT 1;", "CONSISTENCY QUORUM|SELECT 1|");
     splits("HELP\n", "HELP|");
@@ -74,9 +71,8 @@ START_TEST(the_shells_commands_end_at_a_newline_too)
     splits("SOURCE 'a\nb'\n", "SOURCE 'a\nb'|");
     splits("?\n", "?|");
 }
-END_TEST
 
-START_TEST(tokens_lose_their_quotes)
+TEST(tokens_lose_their_quotes)
 {
     static const struct {
         const char *text, *plain, *identifier;
@@ -100,18 +96,4 @@ START_TEST(tokens_lose_their_quotes)
         ck_assert_uint_eq(out.len, strlen(cases[i].identifier));
         base_buf_fini(&out);
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("statement");
-    TCase *tc = tcase_create("statement");
-    tcase_add_test(tc, statements_end_at_semicolons_outside_of_quotes_and_comments);
-    tcase_add_test(tc, a_batch_is_one_statement);
-    tcase_add_test(tc, a_transaction_is_one_statement);
-    tcase_add_test(tc, the_shells_commands_end_at_a_newline_too);
-    tcase_add_test(tc, tokens_lose_their_quotes);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -10,10 +10,13 @@
 #include "model/schema/compaction.h"
 #include "model/type/key.h"
 #include "model/type/type.h"
+#include "tests/lib/ck.h"
 
 /* Keyspaces. */
 
-START_TEST(keyspaces)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 60);
+
+TEST(keyspaces)
 {
     must("CREATE KEYSPACE Lab WITH replication = {'class': 'SimpleStrategy', 'replication_factor': "
          "'3'} AND durable_writes = false");
@@ -40,9 +43,8 @@ START_TEST(keyspaces)
     must("DROP KEYSPACE IF EXISTS lab");
     must("ALTER KEYSPACE IF EXISTS lab WITH durable_writes = true");
 }
-END_TEST
 
-START_TEST(keyspaces_that_are_refused)
+TEST(keyspaces_that_are_refused)
 {
     static const struct {
         const char *with;
@@ -93,7 +95,6 @@ START_TEST(keyspaces_that_are_refused)
     must("CREATE KEYSPACE systemx WITH replication = {'class': 'SimpleStrategy', "
          "'replication_factor': 1}");
 }
-END_TEST
 
 /* CREATE TABLE. */
 
@@ -119,7 +120,7 @@ static void check_columns(const char *name, const char *want)
     base_buf_fini(&got);
 }
 
-START_TEST(tables_get_their_columns_in_order)
+TEST(tables_get_their_columns_in_order)
 {
     lab();
     must("CREATE TABLE t (z int, y text static, x uuid, b map<text, text>, a frozen<set<int>>, k2 "
@@ -148,9 +149,8 @@ START_TEST(tables_get_their_columns_in_order)
     refuses("TRUNCATE nope.u", BASE_E_NOTFOUND, "keyspace nope does not exist");
     refuses("DROP TABLE nope.u", BASE_E_NOTFOUND, "Table 'nope.u' doesn't exist");
 }
-END_TEST
 
-START_TEST(every_type_is_a_column)
+TEST(every_type_is_a_column)
 {
     lab();
     must("CREATE TABLE t (k int PRIMARY KEY, a ascii, b bigint, c blob, d boolean, e date, f "
@@ -161,9 +161,8 @@ START_TEST(every_type_is_a_column)
          "vector<float, 3>)");
     ck_assert_uint_eq(table("t")->column_count, 25);
 }
-END_TEST
 
-START_TEST(tables_that_are_refused)
+TEST(tables_that_are_refused)
 {
     static const struct {
         const char *text;
@@ -230,11 +229,10 @@ START_TEST(tables_that_are_refused)
     refuses("CREATE TABLE t (a int PRIMARY KEY)", BASE_E_INVALID, "No keyspace has been specified");
     keyspace = "lab";
 }
-END_TEST
 
 /* Options. */
 
-START_TEST(options_have_cassandras_defaults)
+TEST(options_have_cassandras_defaults)
 {
     lab();
     must("CREATE TABLE t (a int PRIMARY KEY)");
@@ -250,9 +248,8 @@ START_TEST(options_have_cassandras_defaults)
     ck_assert_int_eq(storage.compressor, 1);
     ck_assert(model_compaction_parse_stored(&o->compaction).enabled);
 }
-END_TEST
 
-START_TEST(options_are_set_and_altered)
+TEST(options_are_set_and_altered)
 {
     lab();
     must(
@@ -296,10 +293,9 @@ START_TEST(options_are_set_and_altered)
     cql_table_storage(&table("t")->options, &storage);
     ck_assert_int_eq(storage.compressor, 0);
 }
-END_TEST
 
 /* Options that Cassandra accepts are accepted, and DESCRIBE prints them in Cassandra's form. */
-START_TEST(options_are_kept_as_cassandra_shows_them)
+TEST(options_are_kept_as_cassandra_shows_them)
 {
     static const struct {
         const char *option, *shown;
@@ -378,9 +374,8 @@ START_TEST(options_are_kept_as_cassandra_shows_them)
                                            "replication_factor"),
                          S("1")));
 }
-END_TEST
 
-START_TEST(options_that_are_refused)
+TEST(options_that_are_refused)
 {
     static const struct {
         const char *option;
@@ -480,11 +475,10 @@ START_TEST(options_that_are_refused)
         refuses(text, bad[i].code, bad[i].part);
     }
 }
-END_TEST
 
 /* ALTER TABLE. */
 
-START_TEST(columns_are_added_dropped_and_renamed)
+TEST(columns_are_added_dropped_and_renamed)
 {
     lab();
     must("CREATE TABLE t (k int, c int, v text, PRIMARY KEY (k, c))");
@@ -519,9 +513,8 @@ START_TEST(columns_are_added_dropped_and_renamed)
     must("ALTER TABLE t DROP IF EXISTS nope");
     must("ALTER TABLE t RENAME IF EXISTS nope TO nope2");
 }
-END_TEST
 
-START_TEST(alterations_that_are_refused)
+TEST(alterations_that_are_refused)
 {
     lab();
     must("CREATE TABLE t (k int, c int, v text, w list<int>, PRIMARY KEY (k, c))");
@@ -550,9 +543,8 @@ START_TEST(alterations_that_are_refused)
     refuses("ALTER TABLE t DROP v USING TIMESTAMP 99999999999999999999", BASE_E_INVALID,
             "out of range");
 }
-END_TEST
 
-START_TEST(a_table_has_no_more_columns_than_allowed)
+TEST(a_table_has_no_more_columns_than_allowed)
 {
     struct base_buf text;
     base_buf_init(&text, 1 << 20);
@@ -572,11 +564,10 @@ START_TEST(a_table_has_no_more_columns_than_allowed)
     refuses((const char *)text.data, BASE_E_LIMIT, "at most 2000 columns");
     base_buf_fini(&text);
 }
-END_TEST
 
 /* Types. */
 
-START_TEST(types)
+TEST(types)
 {
     lab();
     must("CREATE TYPE address (street text, numbers list<int>)");
@@ -608,9 +599,8 @@ START_TEST(types)
     must("CREATE TYPE IF NOT EXISTS address (b int)");
     ck_assert(ddl.nothing);
 }
-END_TEST
 
-START_TEST(types_that_are_refused)
+TEST(types_that_are_refused)
 {
     lab();
     must("CREATE TYPE a (x int)");
@@ -637,7 +627,31 @@ START_TEST(types_that_are_refused)
             "nested non-frozen collections");
     must("CREATE TABLE t (k int PRIMARY KEY, l frozen<lists>)");
 }
-END_TEST
+
+TEST(types_can_be_given_as_class_names)
+{
+    lab();
+    must("CREATE TYPE u (a int)");
+    must("CREATE TABLE t (a 'org.apache.cassandra.db.marshal.UTF8Type', b 'Int32Type', "
+         "c 'org.apache.cassandra.db.marshal.ListType(org.apache.cassandra.db.marshal.Int32Type)', "
+         "d 'org.apache.cassandra.db.marshal.VectorType(org.apache.cassandra.db.marshal.FloatType "
+         ", 3)', "
+         "e 'FrozenType(MapType(UUIDType,UserType(lab,75,61:Int32Type)))', PRIMARY KEY (a, b))");
+    check_columns(
+        "t",
+        "p a text, c b int, r c list<int>, r d vector<float, 3>, r e frozen<map<uuid, frozen<u>>>");
+    refuses("CREATE TABLE x (a int PRIMARY KEY, b "
+            "'org.apache.cassandra.db.marshal.DynamicCompositeType(a=>b)')",
+            BASE_E_INVALID, "custom types are not supported");
+    must("CREATE TYPE custom (a int)");
+    refuses("CREATE TABLE x (a int PRIMARY KEY, b 'ListType(com.acme.Foo)')", BASE_E_INVALID,
+            "unknown class 'ListType(com.acme.Foo)'");
+    refuses("CREATE TABLE x (a int PRIMARY KEY, b 'UserType(lab,76,61:Int32Type)')", BASE_E_INVALID,
+            "Unknown type lab.v");
+    refuses("CREATE TABLE x (a int PRIMARY KEY, b '((')", BASE_E_INVALID,
+            "Malformed type class name");
+    refuses("CREATE TABLE x (a int PRIMARY KEY, b '')", BASE_E_INVALID, "custom types");
+}
 
 /* Definitions from CREATE VIRTUAL TABLE. */
 
@@ -649,7 +663,7 @@ static int define(const char *definitions, const char *with)
                                     &ddl, &err));
 }
 
-START_TEST(definitions_of_a_virtual_table)
+TEST(definitions_of_a_virtual_table)
 {
     lab();
     ck_ok(define("sensor TEXT, day DATE, ts TIMESTAMP,celsius DOUBLE,tags MAP<TEXT,TEXT>,PRIMARY "
@@ -674,57 +688,4 @@ START_TEST(definitions_of_a_virtual_table)
     ck_assert_ptr_nonnull(strstr(err.text, "with: line 1:7"));
     ck_fails(define("", ""), BASE_E_SYNTAX, err);
     ck_fails(define("a int PRIMARY KEY", "comment = 'x'; DROP TABLE t"), BASE_E_SYNTAX, err);
-}
-END_TEST
-
-START_TEST(types_can_be_given_as_class_names)
-{
-    lab();
-    must("CREATE TYPE u (a int)");
-    must("CREATE TABLE t (a 'org.apache.cassandra.db.marshal.UTF8Type', b 'Int32Type', "
-         "c 'org.apache.cassandra.db.marshal.ListType(org.apache.cassandra.db.marshal.Int32Type)', "
-         "d 'org.apache.cassandra.db.marshal.VectorType(org.apache.cassandra.db.marshal.FloatType "
-         ", 3)', "
-         "e 'FrozenType(MapType(UUIDType,UserType(lab,75,61:Int32Type)))', PRIMARY KEY (a, b))");
-    check_columns(
-        "t",
-        "p a text, c b int, r c list<int>, r d vector<float, 3>, r e frozen<map<uuid, frozen<u>>>");
-    refuses("CREATE TABLE x (a int PRIMARY KEY, b "
-            "'org.apache.cassandra.db.marshal.DynamicCompositeType(a=>b)')",
-            BASE_E_INVALID, "custom types are not supported");
-    must("CREATE TYPE custom (a int)");
-    refuses("CREATE TABLE x (a int PRIMARY KEY, b 'ListType(com.acme.Foo)')", BASE_E_INVALID,
-            "unknown class 'ListType(com.acme.Foo)'");
-    refuses("CREATE TABLE x (a int PRIMARY KEY, b 'UserType(lab,76,61:Int32Type)')", BASE_E_INVALID,
-            "Unknown type lab.v");
-    refuses("CREATE TABLE x (a int PRIMARY KEY, b '((')", BASE_E_INVALID,
-            "Malformed type class name");
-    refuses("CREATE TABLE x (a int PRIMARY KEY, b '')", BASE_E_INVALID, "custom types");
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("ddl");
-    TCase *tc = tcase_create("ddl");
-    tcase_set_timeout(tc, 60);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, keyspaces);
-    tcase_add_test(tc, keyspaces_that_are_refused);
-    tcase_add_test(tc, tables_get_their_columns_in_order);
-    tcase_add_test(tc, every_type_is_a_column);
-    tcase_add_test(tc, tables_that_are_refused);
-    tcase_add_test(tc, options_have_cassandras_defaults);
-    tcase_add_test(tc, options_are_set_and_altered);
-    tcase_add_test(tc, options_are_kept_as_cassandra_shows_them);
-    tcase_add_test(tc, options_that_are_refused);
-    tcase_add_test(tc, columns_are_added_dropped_and_renamed);
-    tcase_add_test(tc, alterations_that_are_refused);
-    tcase_add_test(tc, a_table_has_no_more_columns_than_allowed);
-    tcase_add_test(tc, types);
-    tcase_add_test(tc, types_that_are_refused);
-    tcase_add_test(tc, types_can_be_given_as_class_names);
-    tcase_add_test(tc, definitions_of_a_virtual_table);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -7,6 +7,7 @@
 #include "cql/ddl/describe.h"
 #include "cql/exec.h"
 #include "model/type/type.h"
+#include "tests/lib/ck.h"
 #include "tests/lib/rng.h"
 #include "tests/lib/scale.h"
 #include "tests/unit/cql/parse/script.h"
@@ -129,7 +130,16 @@ static void test_keyspace_rows(size_t at)
     row(at + 6, "test", "index", "myindex", "CREATE INDEX myindex ON test.users (age);");
 }
 
-START_TEST(elements)
+static void start(void)
+{
+    setup();
+    keyspace = "lab";
+    session = "";
+}
+
+TEST_GROUP(.setup = start, .teardown = teardown, .timeout_s = 60);
+
+TEST(elements)
 {
     test_keyspace();
     describe("DESCRIBE KEYSPACE test");
@@ -172,9 +182,8 @@ START_TEST(elements)
     ck_assert_uint_eq(got.count, 0);
     ck_assert_uint_eq(got.columns, 3);
 }
-END_TEST
 
-START_TEST(messages)
+TEST(messages)
 {
     test_keyspace();
     describe_fails("DESCRIBE TABLE foop", "No keyspace specified and no current keyspace");
@@ -196,9 +205,8 @@ START_TEST(messages)
     session = "gone";
     describe_fails("DESCRIBE TABLES", "'gone' not found in keyspaces");
 }
-END_TEST
 
-START_TEST(describe_cluster)
+TEST(describe_cluster)
 {
     describe("DESCRIBE CLUSTER");
     ck_assert_uint_eq(got.count, 1);
@@ -207,10 +215,9 @@ START_TEST(describe_cluster)
     ck_assert_str_eq(got.cells[0][1], "Murmur3Partitioner");
     ck_assert_str_eq(got.cells[0][2], "SimpleSnitch");
 }
-END_TEST
 
 /* A type is listed after the types that it contains, regardless of their names. */
-START_TEST(types_come_in_an_order_that_can_be_executed)
+TEST(types_come_in_an_order_that_can_be_executed)
 {
     lab();
     must("CREATE TYPE a (x int)");
@@ -231,9 +238,8 @@ START_TEST(types_come_in_an_order_that_can_be_executed)
     row(2, "lab", "type", "\"C\"", "");
     row(3, "lab", "type", "a", "");
 }
-END_TEST
 
-START_TEST(internals)
+TEST(internals)
 {
     char want[4096], id[64];
     lab();
@@ -270,11 +276,10 @@ START_TEST(internals)
     describe("DESCRIBE lab.one");
     ck_assert_ptr_nonnull(strstr(got.cells[0][3], "    k int PRIMARY KEY\n) WITH additional"));
 }
-END_TEST
 
 /* Multi-cell columns come last, as in Cassandra's
  * testDescribeTableAndMaterializedViewWithClustringOrder. */
-START_TEST(multicell_columns_come_last)
+TEST(multicell_columns_come_last)
 {
     lab();
     must("CREATE TABLE t (pk1 int, pk2 int, ck1 int, ck2 int, reg1 int, reg2 list<int>, reg3 int, "
@@ -288,7 +293,6 @@ START_TEST(multicell_columns_come_last)
         "ck2)\n) WITH CLUSTERING ORDER BY (ck1 ASC, "
         "ck2 DESC)\n    AND " OPTIONS);
 }
-END_TEST
 
 /* Builds `system_schema` by applying changes directly, as the node does. This bypasses the check
  * that users cannot modify system keyspaces. */
@@ -330,7 +334,7 @@ static void make_system(void)
     }
 }
 
-START_TEST(system_keyspaces_are_described)
+TEST(system_keyspaces_are_described)
 {
     make_system();
     lab();
@@ -364,7 +368,6 @@ START_TEST(system_keyspaces_are_described)
     model_schema_release(system_schema);
     system_schema = NULL;
 }
-END_TEST
 
 /* Round trips: executing the output of DESCRIBE recreates the schema. */
 
@@ -574,7 +577,7 @@ static void expect_same_keyspace(const struct model_keyspace *a, const struct mo
     }
 }
 
-START_TEST(random_schemas_round_trip)
+TEST(random_schemas_round_trip)
 {
     for (uint64_t seed = test_seed(1); test_has_seed(seed, 60); seed++) {
         struct rng rng = rng_seeded(seed);
@@ -620,7 +623,6 @@ START_TEST(random_schemas_round_trip)
         base_arena_reset(&arena);
     }
 }
-END_TEST
 
 /* Returns the text that `print` produces for one schema element, allocated in `arena`. */
 
@@ -647,7 +649,7 @@ static int describe_keyspace(const void *thing, struct base_buf *out)
     return cql_describe_keyspace(thing, out);
 }
 
-START_TEST(quoted_names_round_trip)
+TEST(quoted_names_round_trip)
 {
     must("CREATE KEYSPACE \"Lab\" WITH replication = {'class': 'NetworkTopologyStrategy', 'it''s': "
          "2} AND durable_writes = false");
@@ -679,9 +681,8 @@ START_TEST(quoted_names_round_trip)
     model_schema_release(first);
     keyspace = "lab";
 }
-END_TEST
 
-START_TEST(table_text_is_formatted)
+TEST(table_text_is_formatted)
 {
     lab();
     must("CREATE TABLE t (a int, b text, PRIMARY KEY (a, b)) WITH CLUSTERING ORDER BY (b DESC)");
@@ -693,9 +694,8 @@ START_TEST(table_text_is_formatted)
     ck_assert_ptr_nonnull(strstr(text, "\n    AND bloom_filter_fp_chance = 0.01\n"));
     ck_assert_ptr_nonnull(strstr(text, "\n    AND speculative_retry = '99p';"));
 }
-END_TEST
 
-START_TEST(identifiers_are_quoted_when_they_must_be)
+TEST(identifiers_are_quoted_when_they_must_be)
 {
     static const struct {
         const char *name, *want;
@@ -712,33 +712,4 @@ START_TEST(identifiers_are_quoted_when_they_must_be)
         ck_assert_msg(base_slice_equal(base_buf_view(&out), S(cases[i].want)), "%s", cases[i].name);
         base_buf_fini(&out);
     }
-}
-END_TEST
-
-static void start(void)
-{
-    setup();
-    keyspace = "lab";
-    session = "";
-}
-
-int main(void)
-{
-    Suite *suite = suite_create("describe");
-    TCase *tc = tcase_create("describe");
-    tcase_set_timeout(tc, 60);
-    tcase_add_checked_fixture(tc, start, teardown);
-    tcase_add_test(tc, elements);
-    tcase_add_test(tc, messages);
-    tcase_add_test(tc, describe_cluster);
-    tcase_add_test(tc, types_come_in_an_order_that_can_be_executed);
-    tcase_add_test(tc, internals);
-    tcase_add_test(tc, multicell_columns_come_last);
-    tcase_add_test(tc, system_keyspaces_are_described);
-    tcase_add_test(tc, random_schemas_round_trip);
-    tcase_add_test(tc, quoted_names_round_trip);
-    tcase_add_test(tc, table_text_is_formatted);
-    tcase_add_test(tc, identifiers_are_quoted_when_they_must_be);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -7,6 +7,7 @@
 
 #include <stdio.h>
 
+#include "tests/lib/ck.h"
 #include "tests/unit/cql/parse/script.h"
 
 static struct cql_statement statement;
@@ -58,7 +59,9 @@ static const struct model_index *find(const char *name)
     return model_keyspace_find_index(model_schema_keyspace(schema, S("lab")), S(name), NULL);
 }
 
-START_TEST(every_kind_of_column)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 60);
+
+TEST(every_kind_of_column)
 {
     static const struct {
         const char *column;
@@ -102,9 +105,8 @@ START_TEST(every_kind_of_column)
     ck_assert_int_eq(create("", "one", "v", CQL_INDEX_PLAIN), BASE_OK);
     ck_assert_ptr_nonnull(find("one_v_idx"));
 }
-END_TEST
 
-START_TEST(what_cannot_be_indexed)
+TEST(what_cannot_be_indexed)
 {
     tables();
     FAILS(create("", "one", "k", CQL_INDEX_PLAIN), BASE_E_INVALID,
@@ -136,9 +138,8 @@ START_TEST(what_cannot_be_indexed)
     FAILS(create("a-b", "t", "v", CQL_INDEX_PLAIN), BASE_E_CONFIG, "Illegal index name a-b");
     ck_assert_uint_eq(table("t")->index_count, 0);
 }
-END_TEST
 
-START_TEST(names_and_duplicates)
+TEST(names_and_duplicates)
 {
     tables();
     ck_assert_int_eq(create("i", "t", "v", CQL_INDEX_PLAIN), BASE_OK);
@@ -161,9 +162,8 @@ START_TEST(names_and_duplicates)
         .kind = CQL_DROP_INDEX, .target = {S("nokeyspace"), S("x")}, .conditional = true};
     ck_assert_int_eq(execute(), BASE_OK);
 }
-END_TEST
 
-START_TEST(classes_and_options)
+TEST(classes_and_options)
 {
     static const struct {
         const char *class, *kept, *text;
@@ -214,9 +214,8 @@ START_TEST(classes_and_options)
     statement.index = (struct cql_index_def){.column = S("c")};
     FAILS(execute(), BASE_E_INVALID, "Cannot specify options for a non-CUSTOM index");
 }
-END_TEST
 
-START_TEST(indexed_column_cannot_be_dropped_or_renamed)
+TEST(indexed_column_cannot_be_dropped_or_renamed)
 {
     tables();
     ck_assert_int_eq(create("i", "t", "v", CQL_INDEX_PLAIN), BASE_OK);
@@ -231,20 +230,4 @@ START_TEST(indexed_column_cannot_be_dropped_or_renamed)
     must("ALTER TABLE t DROP v");
     must("DROP TABLE t");
     ck_assert_ptr_null(find("j"));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("index");
-    TCase *tc = tcase_create("index");
-    tcase_set_timeout(tc, 60);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, every_kind_of_column);
-    tcase_add_test(tc, what_cannot_be_indexed);
-    tcase_add_test(tc, names_and_duplicates);
-    tcase_add_test(tc, classes_and_options);
-    tcase_add_test(tc, indexed_column_cannot_be_dropped_or_renamed);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

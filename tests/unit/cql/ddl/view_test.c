@@ -4,6 +4,7 @@
  * covered by tests/drivers/cql/views.cql. */
 #include "cql/cql.h"
 #include "model/schema/schema.h"
+#include "tests/lib/ck.h"
 #include "tests/unit/cql/parse/script.h"
 
 #define BY_A                                                                                       \
@@ -43,7 +44,9 @@ static void columns(const char *name, const char *expected)
     ck_assert_str_eq(text, expected);
 }
 
-START_TEST(definitions)
+TEST_GROUP(.setup = setup, .teardown = teardown);
+
+TEST(definitions)
 {
     tables();
     columns("by_a", "a c k | b l");
@@ -81,9 +84,8 @@ START_TEST(definitions)
             "(k, c)",
             BASE_E_INVALID, "null value");
 }
-END_TEST
 
-START_TEST(views_follow_base_table_changes)
+TEST(views_follow_base_table_changes)
 {
     tables();
     must("ALTER TABLE t ADD aa int");
@@ -101,7 +103,6 @@ START_TEST(views_follow_base_table_changes)
     must("DROP MATERIALIZED VIEW by_c");
     must("DROP TABLE t");
 }
-END_TEST
 
 static void is_encoded(struct base_slice bytes)
 {
@@ -118,7 +119,7 @@ static void is_encoded(struct base_slice bytes)
 
 /* Views survive the encoding of a schema snapshot and of a change, and a round trip through
  * DESCRIBE. A snapshot that is truncated at any byte is rejected. */
-START_TEST(views_round_trip)
+TEST(views_round_trip)
 {
     struct base_buf bytes, text;
     struct model_change change;
@@ -151,7 +152,6 @@ START_TEST(views_round_trip)
     ck_assert(change.table_new->view && change.table_new->view->condition_count == 2);
     base_buf_fini(&bytes), base_buf_fini(&text);
 }
-END_TEST
 
 /* Drops the view and creates it again from its DESCRIBE text, which must contain `part`. */
 static void recreate_from_description(const char *name, const char *part)
@@ -168,7 +168,7 @@ static void recreate_from_description(const char *name, const char *part)
     base_buf_fini(&text);
 }
 
-START_TEST(clustering_order_is_inherited)
+TEST(clustering_order_is_inherited)
 {
     lab();
     must("CREATE TABLE t (k int, c int, d int, PRIMARY KEY (k, c, d)) "
@@ -186,7 +186,6 @@ START_TEST(clustering_order_is_inherited)
     recreate_from_description("ascends", "CLUSTERING ORDER BY (c ASC, k ASC)");
     columns("ascends", "d c k | a");
 }
-END_TEST
 
 static const struct {
     const char *where, *described;
@@ -203,7 +202,7 @@ static const struct {
 };
 
 /* A schema keeps the format that older programs read unless a relation needs the newer one. */
-START_TEST(where_clause_round_trips)
+TEST_LOOP(where_clause_round_trips, 0, BASE_COUNT(clauses))
 {
     char statement[512];
     struct base_buf bytes;
@@ -222,7 +221,6 @@ START_TEST(where_clause_round_trips)
     is_encoded(base_buf_view(&bytes));
     base_buf_fini(&bytes);
 }
-END_TEST
 
 /* Conditions as a corrupt schema or a faulty peer could hold them. Column ids: k 1, c 2, d 3. */
 static const struct model_view_condition malformed[] = {
@@ -243,7 +241,7 @@ static const struct model_view_condition malformed[] = {
     {.column = 1, .test = MODEL_VIEW_CONTAINS, .value = BASE_SLICE_LIT("x")},
 };
 
-START_TEST(malformed_conditions_are_refused)
+TEST_LOOP(malformed_conditions_are_refused, 0, BASE_COUNT(malformed))
 {
     struct model_schema *after;
     lab();
@@ -264,20 +262,4 @@ START_TEST(malformed_conditions_are_refused)
                                         .table_new = &copy};
     ck_assert_int_eq(model_schema_apply(schema, &change, &after, &err), BASE_E_INVALID);
     ck_assert_msg(strstr(err.text, "does not match the columns"), "%s", err.text);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("view");
-    TCase *tcase = tcase_create("view");
-    tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_add_test(tcase, definitions);
-    tcase_add_test(tcase, views_follow_base_table_changes);
-    tcase_add_test(tcase, views_round_trip);
-    tcase_add_test(tcase, clustering_order_is_inherited);
-    tcase_add_loop_test(tcase, where_clause_round_trips, 0, (int)BASE_COUNT(clauses));
-    tcase_add_loop_test(tcase, malformed_conditions_are_refused, 0, (int)BASE_COUNT(malformed));
-    suite_add_tcase(suite, tcase);
-    return ck_main(suite);
 }

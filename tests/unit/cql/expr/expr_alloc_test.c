@@ -8,6 +8,7 @@
 #include "cql/core/execution.h"
 #include "cql/expr/expr.h"
 #include "model/type/type.h"
+#include "tests/lib/ck.h"
 
 static void begin(void)
 {
@@ -91,7 +92,9 @@ static void sweep(const struct cql_statement *statement, const struct model_type
     free(wanted);
 }
 
-START_TEST(selectors)
+TEST_GROUP(.setup = begin, .teardown = teardown, .timeout_s = 60);
+
+TEST(selectors)
 {
     static const char *const terms[] = {
         "[i, 5]",
@@ -122,9 +125,8 @@ START_TEST(selectors)
     for (size_t i = 0; i < BASE_COUNT(terms); i++)
         sweep(parsed("SELECT %.*s FROM t", S(terms[i])), NULL, terms[i]);
 }
-END_TEST
 
-START_TEST(values)
+TEST(values)
 {
     static const struct {
         const char *type, *term;
@@ -143,17 +145,4 @@ START_TEST(values)
     for (size_t i = 0; i < BASE_COUNT(rows); i++)
         sweep(parsed("INSERT INTO t (v) VALUES (%.*s)", S(rows[i].term)), type_of(rows[i].type),
               rows[i].term);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("expr_alloc");
-    TCase *tc = tcase_create("allocations");
-    tcase_add_checked_fixture(tc, begin, teardown);
-    tcase_set_timeout(tc, 60);
-    tcase_add_test(tc, selectors);
-    tcase_add_test(tc, values);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

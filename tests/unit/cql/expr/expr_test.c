@@ -12,6 +12,7 @@
 #include "cql/core/execution.h"
 #include "cql/expr/expr.h"
 #include "model/type/type.h"
+#include "tests/lib/ck.h"
 
 static void begin(void)
 {
@@ -23,7 +24,9 @@ static void begin(void)
 
 /* Literals. */
 
-START_TEST(scalars)
+TEST_GROUP(.setup = begin, .teardown = teardown, .timeout_s = 120);
+
+TEST(scalars)
 {
     static const struct {
         const char *type, *term, *wanted;
@@ -92,9 +95,8 @@ START_TEST(scalars)
     for (size_t i = 0; i < BASE_COUNT(rows); i++)
         is_value(rows[i].type, rows[i].term, rows[i].wanted);
 }
-END_TEST
 
-START_TEST(collections)
+TEST(collections)
 {
     static const struct {
         const char *type, *term, *wanted;
@@ -125,9 +127,8 @@ START_TEST(collections)
     for (size_t i = 0; i < BASE_COUNT(rows); i++)
         is_value(rows[i].type, rows[i].term, rows[i].wanted);
 }
-END_TEST
 
-START_TEST(refused)
+TEST(refused)
 {
     static const struct {
         const char *type, *term, *part;
@@ -194,7 +195,6 @@ START_TEST(refused)
     for (size_t i = 0; i < BASE_COUNT(rows); i++)
         no_value(rows[i].type, rows[i].term, rows[i].part);
 }
-END_TEST
 
 /* Prints `value` and returns the result of parsing that text. The value is a tuple so that strings
  * are printed with quotes. */
@@ -213,7 +213,7 @@ static struct base_slice through_text(const struct model_type *tuple, struct bas
 
 /* Every literal that base/ prints parses back to an equal value. Once the value is in canonical
  * form (true is 1, missing fields are null), the round trip also preserves its bytes. */
-START_TEST(printed_literals)
+TEST_LOOP(printed_literals, 0, 8)
 {
     struct rng r = {(uint64_t)_i * 7919 + 1};
     struct base_buf random, value;
@@ -239,7 +239,6 @@ START_TEST(printed_literals)
     base_buf_fini(&random);
     base_buf_fini(&value);
 }
-END_TEST
 
 /* Bind markers. */
 
@@ -259,7 +258,7 @@ static void spec_is(size_t i, const char *name, const char *type)
               base_slice_equal(specs[i].table, S("t")));
 }
 
-START_TEST(markers)
+TEST(markers)
 {
     struct cqli_expr *expr;
     struct cqli_eval eval;
@@ -300,9 +299,8 @@ START_TEST(markers)
              "Ambiguous '+' operation with args ? and 1: use type hint to disambiguate, example "
              "'(int) ?'");
 }
-END_TEST
 
-START_TEST(bound_order)
+TEST(bound_order)
 {
     /* Drivers send sets and maps in any order, and with duplicates. */
     BIND(0, "\0\0\0\3\0\0\0\4\0\0\0\3\0\0\0\4\0\0\0\1\0\0\0\4\0\0\0\3");
@@ -314,9 +312,8 @@ START_TEST(bound_order)
     is_value("int", "?", "");
     is_value("text", "?", "");
 }
-END_TEST
 
-START_TEST(bound_bytes)
+TEST(bound_bytes)
 {
     static const struct {
         const char *type, *bytes;
@@ -360,11 +357,10 @@ START_TEST(bound_bytes)
         no_value(rows[i].type, "?", rows[i].part);
     }
 }
-END_TEST
 
 /* Selectors. */
 
-START_TEST(selectors)
+TEST(selectors)
 {
     row_set("v", "7");
     row_set("b", "'key'");
@@ -421,9 +417,8 @@ START_TEST(selectors)
     selects("m[?]", "int 1");
     spec_is(0, "key(m)", "text");
 }
-END_TEST
 
-START_TEST(names)
+TEST(names)
 {
     is_named("v", "v");
     is_named("\"Odd Name\"", "Odd Name");
@@ -438,7 +433,6 @@ START_TEST(names)
     is_named("uuid()", "system.uuid()");
     is_named("token(a, b)", "system.token(a, b)");
 }
-END_TEST
 
 static void note_column(void *ctx, const struct model_column *column)
 {
@@ -446,7 +440,7 @@ static void note_column(void *ctx, const struct model_column *column)
     strcat(ctx, " ");
 }
 
-START_TEST(columns_that_are_read)
+TEST(columns_that_are_read)
 {
     struct cqli_expr *expr;
     const char *name;
@@ -455,25 +449,4 @@ START_TEST(columns_that_are_read)
     cqli_expr_for_each_column(expr, note_column, read);
     ck_assert_str_eq(read, "v c m u ");
     ck_assert(!cqli_expr_has_aggregate(expr));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("expr");
-    TCase *tc = tcase_create("terms");
-    tcase_add_checked_fixture(tc, begin, teardown);
-    tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, scalars);
-    tcase_add_test(tc, collections);
-    tcase_add_test(tc, refused);
-    tcase_add_loop_test(tc, printed_literals, 0, 8);
-    tcase_add_test(tc, markers);
-    tcase_add_test(tc, bound_order);
-    tcase_add_test(tc, bound_bytes);
-    tcase_add_test(tc, selectors);
-    tcase_add_test(tc, names);
-    tcase_add_test(tc, columns_that_are_read);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -8,6 +8,7 @@
 #include "base/arena.h"
 #include "cql/expr/expr.h"
 #include "cql/function/function.h"
+#include "tests/lib/ck.h"
 
 static struct cqli_aggregation *aggregation;
 static const struct cqli_expr *aggregated[16];
@@ -50,7 +51,9 @@ static void results_are(const char *wanted)
     ck_assert_str_eq(got, wanted);
 }
 
-START_TEST(aggregates)
+TEST_GROUP(.setup = begin, .teardown = teardown, .timeout_s = 60);
+
+TEST(aggregates)
 {
     static const char *const ints[] = {"count(*)", "count(i)", "min(i)", "max(i)",
                                        "sum(i)",   "avg(i)",   "i",      "max(i) - min(i) + 1",
@@ -102,9 +105,8 @@ START_TEST(aggregates)
     add_row("ti", "100");
     results_are("-56; 100; zz; 2024-01-31T10:20:30.456Z; [3, 1, 2, 2]; 2");
 }
-END_TEST
 
-START_TEST(aggregates_that_are_refused)
+TEST(aggregates_that_are_refused)
 {
     static const struct row bad[] = {
         {"sum(te)", "Invalid call to function sum, none of its type signatures match"},
@@ -122,17 +124,4 @@ START_TEST(aggregates_that_are_refused)
     no_value("bigint", "count(*)", "Aggregation function are not supported in the where clause");
     ck_assert_int_eq(prepare_selector("abs(max(i))", &expr, &name), BASE_OK);
     ck_assert(cqli_expr_has_aggregate(expr));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("aggregate");
-    TCase *tc = tcase_create("aggregates");
-    tcase_add_checked_fixture(tc, begin, teardown);
-    tcase_set_timeout(tc, 60);
-    tcase_add_test(tc, aggregates);
-    tcase_add_test(tc, aggregates_that_are_refused);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -9,10 +9,13 @@
 #include "cql/expr/expr.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
+#include "tests/lib/ck.h"
 
 /* Operators. */
 
-START_TEST(operators)
+TEST_GROUP(.setup = begin, .teardown = teardown, .timeout_s = 60);
+
+TEST(operators)
 {
     static const struct row rows[] = {
         {"i + 1", "int 8"},
@@ -114,9 +117,8 @@ START_TEST(operators)
     no_selector("log10(vi * 0)", "failed");
     ck_assert_str_eq(err.function, "log10 varint");
 }
-END_TEST
 
-START_TEST(operators_for_receivers)
+TEST(operators_for_receivers)
 {
     is_value("bigint", "1 + 2", "3");
     is_value("bigint", "2147483647 + 1", "2147483648");
@@ -133,11 +135,10 @@ START_TEST(operators_for_receivers)
              "Type error: cannot assign result of operation + (type int) to v (type text)");
     no_value("int", "1 / 0", "/ by zero");
 }
-END_TEST
 
 /* Casts. */
 
-START_TEST(casts)
+TEST(casts)
 {
     static const struct row rows[] = {
         {"CAST(i AS bigint)", "bigint 7"},
@@ -211,10 +212,9 @@ START_TEST(casts)
     };
     REFUSE_ALL(bad);
 }
-END_TEST
 
 /* Converts numbers with more than a thousand digits to floating point. */
-START_TEST(long_decimals)
+TEST(long_decimals)
 {
     char term[1400], digits[1202];
     memset(digits, '3', sizeof digits);
@@ -230,11 +230,10 @@ START_TEST(long_decimals)
     snprintf(term, sizeof term, "CAST((varint)-%s AS float)", digits);
     selects(term, "float -Infinity");
 }
-END_TEST
 
 /* Date and time functions. */
 
-START_TEST(times)
+TEST(times)
 {
     static const struct row rows[] = {
         {"to_date(ts)", "date 2024-01-31"},
@@ -311,11 +310,10 @@ START_TEST(times)
     /* only the timestamp overload accepts a string */
     selects("to_date('2024-01-01')", "date 2024-01-01");
 }
-END_TEST
 
 /* Math functions. */
 
-START_TEST(math)
+TEST(math)
 {
     static const struct row rows[] = {
         {"abs(-i)", "int 7"},
@@ -372,11 +370,10 @@ START_TEST(math)
     is_value("bigint", "abs(-5000000000)", "5000000000");
     no_value("text", "abs(-5)", "none of its type signatures match");
 }
-END_TEST
 
 /* Blob conversions, JSON and token(). */
 
-START_TEST(bytes)
+TEST(bytes)
 {
     static const struct row rows[] = {
         {"int_as_blob(i)", "blob 0x00000007"},
@@ -441,11 +438,10 @@ START_TEST(bytes)
     no_selector("to_json(?)", "Cannot infer type of argument ? in call to function "
                               "system.to_json(any): use type casts to disambiguate");
 }
-END_TEST
 
 /* Collection, vector and masking functions. */
 
-START_TEST(collection_vector_and_mask_functions)
+TEST(collection_vector_and_mask_functions)
 {
     static const struct row rows[] = {
         {"map_keys(m)", "frozen<set<text>> {'x', 'y'}"},
@@ -561,7 +557,6 @@ START_TEST(collection_vector_and_mask_functions)
     };
     REFUSE_ALL(bad);
 }
-END_TEST
 
 /* Sets the write times and TTLs of a column's cells in `the_row`. */
 
@@ -573,7 +568,7 @@ static void times_set(const char *column, const char *writetime_type, const char
     ck_ok(value_of(type_of(ttl_type), S(ttls), &the_row.ttls[id]), err);
 }
 
-START_TEST(writetime_and_ttl)
+TEST(writetime_and_ttl)
 {
     times_set("i", "bigint", "100", "int", "60");
     times_set("m", "list<bigint>", "[11, 12]", "list<int>", "[1, 2]");
@@ -630,9 +625,8 @@ START_TEST(writetime_and_ttl)
     is_named("writetime(i)", "writetime(i)");
     is_named("TTL(m['x'])", "ttl(m['x'])");
 }
-END_TEST
 
-START_TEST(function_names)
+TEST(function_names)
 {
     is_named("max(i)", "system.max(i)");
     is_named("count(*)", "count");
@@ -651,7 +645,6 @@ START_TEST(function_names)
     is_named("mask_inner(te, 1, NULL)", "system.mask_inner(te, 1, NULL)");
     is_named("system.abs(i)", "system.abs(i)");
 }
-END_TEST
 
 static void marker_is(const char *name, const char *type)
 {
@@ -659,7 +652,7 @@ static void marker_is(const char *name, const char *type)
     ck_assert(model_type_equal(specs[0].type, type_of(type)));
 }
 
-START_TEST(markers_of_operators)
+TEST(markers_of_operators)
 {
     bound_count = 1;
     bound[0] = (struct cql_value){.bytes = base_slice("\5", 1)};
@@ -693,9 +686,8 @@ START_TEST(markers_of_operators)
     no_selector("i + NULL", "Ambiguous '+' operation with args i and NULL");
     no_selector("bo + NaN", "the '+' operation is not supported between bo and NaN");
 }
-END_TEST
 
-START_TEST(markers_of_arguments)
+TEST(markers_of_arguments)
 {
     bound[0] = (struct cql_value){.bytes = base_slice("\0\0\0\5", 4)};
     bound_count = 1;
@@ -707,27 +699,4 @@ START_TEST(markers_of_arguments)
     ck_assert(base_slice_equal(specs[0].name, S("arg0(system.abs)")));
     bound[0].state = CQL_VALUE_UNSET;
     no_value("int", "abs(?)", "Invalid unset value for argument in call to function abs");
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("function");
-    TCase *tc = tcase_create("calls");
-    tcase_add_checked_fixture(tc, begin, teardown);
-    tcase_set_timeout(tc, 60);
-    tcase_add_test(tc, operators);
-    tcase_add_test(tc, operators_for_receivers);
-    tcase_add_test(tc, casts);
-    tcase_add_test(tc, long_decimals);
-    tcase_add_test(tc, times);
-    tcase_add_test(tc, math);
-    tcase_add_test(tc, bytes);
-    tcase_add_test(tc, collection_vector_and_mask_functions);
-    tcase_add_test(tc, writetime_and_ttl);
-    tcase_add_test(tc, function_names);
-    tcase_add_test(tc, markers_of_operators);
-    tcase_add_test(tc, markers_of_arguments);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -12,6 +12,7 @@
 #include "cql/cql.h"
 #include "cql/exec.h"
 #include "model/type/type.h"
+#include "tests/lib/ck.h"
 
 static struct base_buf shown;
 
@@ -84,7 +85,7 @@ static void end_conditions(void)
     end();
 }
 
-START_TEST(existence)
+TEST_LOOP(existence, 0, 2)
 {
     begin_conditions(_i != 0);
     holds("INSERT INTO t (k, c, v) VALUES (5, 1, 1) IF NOT EXISTS");
@@ -121,9 +122,8 @@ START_TEST(existence)
     ck_assert_ptr_nonnull(strstr((const char *)printed.data, "live@18000000000"));
     end_conditions();
 }
-END_TEST
 
-START_TEST(columns)
+TEST_LOOP(columns, 0, 2)
 {
     begin_conditions(_i != 0);
     does("INSERT INTO t (k, c, v, w) VALUES (5, 1, 1, 'x')", "t[5] (1){ live v=1 w='x' }");
@@ -173,10 +173,9 @@ START_TEST(columns)
     GIVES("UPDATE t SET v = ? WHERE k = 1 AND c = 1 IF v = ?", "[applied]=false v=1", UNSET, INT2);
     end_conditions();
 }
-END_TEST
 
 /* Evaluates every kind of IF comparison against one row. */
-START_TEST(comparisons)
+TEST(comparisons)
 {
     begin_conditions(false);
     does("INSERT INTO l (k, l, st, m, u, fl, fu, fm, tu) VALUES (1, [1, 2, 3], {'a', 'b'}, {'x': "
@@ -268,9 +267,8 @@ START_TEST(comparisons)
     gives("UPDATE l SET l = null WHERE k = 2 IF u > {x: 1}", "[applied]=false u=null");
     end_conditions();
 }
-END_TEST
 
-START_TEST(batches)
+TEST_LOOP(batches, 0, 2)
 {
     begin_conditions(_i != 0);
     holds("BEGIN BATCH INSERT INTO t (k, c, v) VALUES (7, 1, 1) IF NOT EXISTS; INSERT INTO t (k, "
@@ -297,9 +295,8 @@ START_TEST(batches)
           "partition key)");
     end_conditions();
 }
-END_TEST
 
-START_TEST(refused)
+TEST(refused)
 {
     begin_conditions(false);
     static const struct {
@@ -370,11 +367,10 @@ START_TEST(refused)
     ck_assert_int_eq(finish_exec(cql_exec_start(&exec)), BASE_E_UNKNOWN);
     end_conditions();
 }
-END_TEST
 
 /* Fails each allocation in preparation and execution in turn. The only permitted error is
  * BASE_E_NOMEM, and the statement must succeed once no allocation fails. */
-START_TEST(out_of_memory)
+TEST(out_of_memory)
 {
     begin_conditions(false);
     static const char *const texts[] = {
@@ -415,19 +411,4 @@ START_TEST(out_of_memory)
         base_arena_fini(&work);
     }
     end_conditions();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("cql/condition");
-    TCase *tc = tcase_create("condition");
-    tcase_add_loop_test(tc, existence, 0, 2);
-    tcase_add_loop_test(tc, columns, 0, 2);
-    tcase_add_test(tc, comparisons);
-    tcase_add_loop_test(tc, batches, 0, 2);
-    tcase_add_test(tc, refused);
-    tcase_add_test(tc, out_of_memory);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

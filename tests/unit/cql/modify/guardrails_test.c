@@ -1,5 +1,6 @@
 /* Guardrails on writes. Without these cases, a value could pass unmeasured in one kind of
  * assignment, or a refused statement could write a part of its changes. */
+#include "tests/lib/ck.h"
 #include "tests/unit/cql/modify/modify_run.h"
 
 static struct model_guardrails guardrails;
@@ -74,7 +75,9 @@ static const struct {
     {MODEL_GUARD_IN_CARTESIAN_PRODUCT, 2, "DELETE FROM t WHERE k = 1 AND c IN (1, 2, 1)"},
 };
 
-START_TEST(only_a_greater_value_violates)
+TEST_GROUP(.setup = begin_guarded, .teardown = end);
+
+TEST_LOOP(only_a_greater_value_violates, 0, BASE_COUNT(measured))
 {
     const enum model_guardrail id = measured[_i].id;
     guardrails.of[id].warn = guardrails.of[id].fail = measured[_i].value;
@@ -93,9 +96,8 @@ START_TEST(only_a_greater_value_violates)
     ck_assert_uint_eq(exec.warning_count, 0);
     ck_assert_uint_gt(world.written.len, 0);
 }
-END_TEST
 
-START_TEST(replica_disks_need_no_local_threshold)
+TEST(replica_disks_need_no_local_threshold)
 {
     const char *batch =
         "BEGIN BATCH DELETE FROM t WHERE k = 1; DELETE FROM p WHERE k IN ('a', 'b'); APPLY BATCH";
@@ -107,16 +109,4 @@ START_TEST(replica_disks_need_no_local_threshold)
     ck_assert_int_eq(execute(batch, NULL, 0), BASE_E_INVALID);
     ck_assert_uint_eq(world.written.len, 0);
     ck_assert_int_eq(execute("DELETE FROM t WHERE k = 1", NULL, 0), BASE_OK);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("guardrails");
-    TCase *tc = tcase_create("guardrails");
-    tcase_add_checked_fixture(tc, begin_guarded, end);
-    tcase_add_loop_test(tc, only_a_greater_value_violates, 0, (int)BASE_COUNT(measured));
-    tcase_add_test(tc, replica_disks_need_no_local_threshold);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

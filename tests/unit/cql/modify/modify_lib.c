@@ -278,7 +278,7 @@ bool world_step(struct world *w)
     return false;
 }
 
-void world_init(struct world *w, const struct model_schema *schema)
+void modify_world_init(struct world *w, const struct model_schema *schema)
 {
     static const struct cql_port_ops ops = {.timestamp = port_timestamp,
                                             .now_us = port_now_us,
@@ -293,7 +293,7 @@ void world_init(struct world *w, const struct model_schema *schema)
     base_buf_init(&w->condition, SIZE_MAX / 2);
 }
 
-void world_fini(struct world *w)
+void modify_world_fini(struct world *w)
 {
     for (size_t i = 0; i < w->row_count; i++) {
         drop(w->rows[i].pkey);

@@ -43,8 +43,8 @@ struct world {
     int read_consistency; /* level of the last read */
 };
 
-void world_init(struct world *world, const struct model_schema *schema);
-void world_fini(struct world *world);
+void modify_world_init(struct world *world, const struct model_schema *schema);
+void modify_world_fini(struct world *world);
 /* Completes the pending read or write. Returns false if none is pending. */
 bool world_step(struct world *world);
 /* Appends the encoded `mutations` to `out` as NUL-terminated text, one per line. */

@@ -43,14 +43,14 @@ static inline void begin(void)
     must("CREATE TABLE n (k int PRIMARY KEY, a counter, b counter)");
     base_arena_init(&exec_arena);
     base_buf_init(&printed, 1 << 20);
-    world_init(&world, schema);
+    modify_world_init(&world, schema);
 }
 
 static inline void end(void)
 {
     cql_result_fini(&exec.result);
     exec.result = (struct cql_result){0};
-    world_fini(&world);
+    modify_world_fini(&world);
     base_buf_fini(&printed);
     base_arena_fini(&exec_arena);
     teardown();

@@ -6,10 +6,13 @@
 #include <stdio.h>
 
 #include "cql/exec.h"
+#include "tests/lib/ck.h"
 
 /* INSERT. */
 
-START_TEST(insert_rows)
+TEST_GROUP(.name = "insert");
+
+TEST(insert_rows)
 {
     begin();
     static const struct {
@@ -55,9 +58,8 @@ START_TEST(insert_rows)
     ck_assert_uint_eq(world.read_count, 0);
     end();
 }
-END_TEST
 
-START_TEST(insert_values)
+TEST(insert_values)
 {
     begin();
     DOES("INSERT INTO t (k, c, v, w) VALUES (?, ?, ?, ?)", "t[1] (2){ live v=1 w='x' }", INT1, INT2,
@@ -86,9 +88,8 @@ START_TEST(insert_values)
          SET(""), SET(""), INT2);
     end();
 }
-END_TEST
 
-START_TEST(insert_json)
+TEST(insert_json)
 {
     begin();
     does("INSERT INTO t JSON '{\"k\": 1, \"c\": 2, \"v\": 3}'",
@@ -116,10 +117,9 @@ START_TEST(insert_json)
     ck_assert_ptr_nonnull(strstr(err.text, "Error decoding JSON value for v: "));
     end();
 }
-END_TEST
 
 /* A counter mutation holds the delta, which a replica turns into a value. */
-START_TEST(counters)
+TEST(counters)
 {
     begin();
     does("UPDATE n SET a = a + 5, b = b - 2 WHERE k = 1", "n[1] (){ a+5 b+-2 }");
@@ -140,9 +140,8 @@ START_TEST(counters)
           "not set)");
     end();
 }
-END_TEST
 
-START_TEST(insert_refused)
+TEST(insert_refused)
 {
     begin();
     static const struct {
@@ -185,9 +184,8 @@ START_TEST(insert_refused)
                "Key length of 65536 is longer than maximum of 65535");
     end();
 }
-END_TEST
 
-START_TEST(levels_and_timestamps)
+TEST(levels_and_timestamps)
 {
     begin();
     struct cql_prepared *p;
@@ -215,9 +213,8 @@ START_TEST(levels_and_timestamps)
     ck_assert_ptr_nonnull(strstr(err.text, "asked to fail"));
     end();
 }
-END_TEST
 
-START_TEST(routing)
+TEST(routing)
 {
     begin();
     const uint16_t *binds;
@@ -243,11 +240,12 @@ START_TEST(routing)
     ck_assert_uint_eq(cql_prepared_pk_binds(p, &binds), 0);
     end();
 }
-END_TEST
+
+TEST_GROUP(.name = "update");
 
 /* UPDATE. */
 
-START_TEST(updates)
+TEST(updates)
 {
     begin();
     static const struct {
@@ -307,9 +305,8 @@ START_TEST(updates)
     ck_assert_uint_eq(world.read_count, 0);
     end();
 }
-END_TEST
 
-START_TEST(updates_refused)
+TEST(updates_refused)
 {
     begin();
     static const struct {
@@ -363,7 +360,6 @@ START_TEST(updates_refused)
     }
     end();
 }
-END_TEST
 
 /* Checks list operations by index and by value, which read before they write. `pending` selects
  * whether the ports complete asynchronously. */
@@ -431,15 +427,14 @@ static void list_operations(bool pending)
     end();
 }
 
-START_TEST(lists)
+TEST_LOOP(lists, 0, 2)
 {
     list_operations(_i != 0);
 }
-END_TEST
 
 /* DELETE. */
 
-START_TEST(deletes)
+TEST(deletes)
 {
     begin();
     static const struct {
@@ -504,11 +499,12 @@ START_TEST(deletes)
     FAILS("DELETE st[?] FROM l WHERE k = 1", "Invalid null set element", NIL);
     end();
 }
-END_TEST
+
+TEST_GROUP(.name = "batch");
 
 /* BATCH. */
 
-START_TEST(batches)
+TEST(batches)
 {
     begin();
     does("BEGIN BATCH INSERT INTO t (k, c, v) VALUES (1, 2, 3); INSERT INTO t (k, c, v) VALUES (1, "
@@ -569,11 +565,10 @@ START_TEST(batches)
           "Cannot mix IF conditions and IF NOT EXISTS for the same row");
     end();
 }
-END_TEST
 
 /* In a batch with many partitions, statements on the same partition are merged into one
  * mutation. */
-START_TEST(batch_of_many)
+TEST(batch_of_many)
 {
     begin();
     enum { COUNT = 600 };
@@ -634,30 +629,4 @@ START_TEST(batch_of_many)
         err.text,
         "Invalid statement in batch: only UPDATE, INSERT and DELETE statements are allowed.");
     end();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("cql/modify");
-    TCase *tc = tcase_create("insert");
-    tcase_add_test(tc, insert_rows);
-    tcase_add_test(tc, insert_values);
-    tcase_add_test(tc, insert_json);
-    tcase_add_test(tc, counters);
-    tcase_add_test(tc, insert_refused);
-    tcase_add_test(tc, levels_and_timestamps);
-    tcase_add_test(tc, routing);
-    suite_add_tcase(suite, tc);
-    tc = tcase_create("update");
-    tcase_add_test(tc, updates);
-    tcase_add_test(tc, updates_refused);
-    tcase_add_loop_test(tc, lists, 0, 2);
-    tcase_add_test(tc, deletes);
-    suite_add_tcase(suite, tc);
-    tc = tcase_create("batch");
-    tcase_add_test(tc, batches);
-    tcase_add_test(tc, batch_of_many);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

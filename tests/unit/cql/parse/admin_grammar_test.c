@@ -3,9 +3,12 @@
  * or reported as a syntax error. */
 #include <stdio.h>
 
+#include "tests/lib/ck.h"
 #include "tests/unit/cql/parse/sexpr.h"
 
-START_TEST(indexes)
+TEST_GROUP(.setup = setup, .teardown = teardown);
+
+TEST(indexes)
 {
     TREES({"CREATE INDEX ON t (a)", "(create-index t plain a)"},
           {"CREATE INDEX IF NOT EXISTS \"I\" ON k.t (values(m))",
@@ -27,9 +30,8 @@ START_TEST(indexes)
     fails("CREATE INDEX ON t (first(a))", BASE_E_SYNTAX,
           "line 1:19 no viable alternative at input 'first'");
 }
-END_TEST
 
-START_TEST(roles)
+TEST(roles)
 {
     TREES({"CREATE ROLE IF NOT EXISTS r WITH PASSWORD = 'p''w' AND LOGIN = true AND SUPERUSER = "
            "false AND OPTIONS = {'a': 1}",
@@ -66,9 +68,8 @@ START_TEST(roles)
     fails("CREATE USER \"U\"", BASE_E_SYNTAX, "not supported for user names");
     fails("CREATE ROLE r WITH LOGIN = 'x'", BASE_E_SYNTAX, "expected true or false");
 }
-END_TEST
 
-START_TEST(describes)
+TEST(describes)
 {
     TREES({"DESCRIBE CLUSTER", "(describe cluster)"}, {"desc schema", "(describe schema)"},
           {"DESCRIBE FULL SCHEMA WITH INTERNALS", "(describe full-schema internals)"},
@@ -91,9 +92,8 @@ START_TEST(describes)
     fails("DESCRIBE", BASE_E_SYNTAX, "<EOF>");
     fails("DESCRIBE WITH INTERNALS", BASE_E_SYNTAX, "line 1:9");
 }
-END_TEST
 
-START_TEST(views)
+TEST(views)
 {
     TREES({"CREATE MATERIALIZED VIEW IF NOT EXISTS k.v AS SELECT a, b FROM k.t WHERE a IS NOT NULL "
            "AND b IS NOT NULL AND c > 1 PRIMARY KEY ((a), b) WITH CLUSTERING ORDER BY (b DESC)",
@@ -104,9 +104,8 @@ START_TEST(views)
           {"DROP MATERIALIZED VIEW IF EXISTS k.v", "(drop-view conditional k.v)"});
     fails("CREATE MATERIALIZED VIEW v AS SELECT a FROM t", BASE_E_SYNTAX, "<EOF>");
 }
-END_TEST
 
-START_TEST(permissions)
+TEST(permissions)
 {
     TREES({"GRANT SELECT ON KEYSPACE k TO r", "(grant data/k SELECT of r)"},
           {"GRANT ALL PERMISSIONS ON ROLE a TO 'r'",
@@ -125,9 +124,8 @@ START_TEST(permissions)
     fails("GRANT CREATE, EXECUTE ON t TO r", BASE_E_SYNTAX, "DataResource does not support any");
     fails("REVOKE SELECT ON ALL ROLES FROM r", BASE_E_SYNTAX, "RoleResource does not support any");
 }
-END_TEST
 
-START_TEST(unsupported_statements_are_parsed)
+TEST(unsupported_statements_are_parsed)
 {
     TREES({"CREATE OR REPLACE FUNCTION k.f (a int, b frozen<list<text>>) CALLED ON NULL INPUT "
            "RETURNS text LANGUAGE java AS $$return 1;$$",
@@ -161,20 +159,4 @@ START_TEST(unsupported_statements_are_parsed)
     refuses("CREATE TRIGGER x ON t USING 'y'", BASE_E_INVALID,
             "CREATE TRIGGER is not supported: triggers require Java code");
     refuses("SELECT * FROM t", BASE_E_INVALID, "SELECT is not a schema change");
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("admin_grammar");
-    TCase *tc = tcase_create("admin_grammar");
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, indexes);
-    tcase_add_test(tc, roles);
-    tcase_add_test(tc, describes);
-    tcase_add_test(tc, views);
-    tcase_add_test(tc, permissions);
-    tcase_add_test(tc, unsupported_statements_are_parsed);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

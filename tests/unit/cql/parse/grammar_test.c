@@ -7,8 +7,11 @@
 #include "tests/unit/cql/parse/sexpr.h"
 
 #include "cql/cql.h"
+#include "tests/lib/ck.h"
 
-START_TEST(select_clauses)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 60);
+
+TEST(select_clauses)
 {
     TREES({"SELECT * FROM t", "(select t *)"}, {"SELECT * FROM \"K\".t;;", "(select K.t *)"},
           {"SELECT JSON [a, b] FROM t", "(select t json (list (col a) (col b)))"},
@@ -46,9 +49,8 @@ START_TEST(select_clauses)
            "_) (field c (field b (col a))) "
            "(at (field f (at (col m) 1)) 2) (field y (at (call f (col x)) 0)))"});
 }
-END_TEST
 
-START_TEST(terms)
+TEST(terms)
 {
     TREES({"SELECT a + b * c - -d / 2 % 3 FROM t",
            "(select t (- (+ (col a) (* (col b) (col c))) (% (/ (neg (col d)) 2) 3)))"},
@@ -80,9 +82,8 @@ START_TEST(terms)
           {"SELECT \"A\".\"b\"\"c\", Ab, \"Now\"() FROM t",
            "(select t (field b\"c (col A)) (col ab) (call Now))"});
 }
-END_TEST
 
-START_TEST(terms_keep_their_source_text)
+TEST(terms_keep_their_source_text)
 {
     struct cql_statement *s;
     ck_assert_int_eq(cql_parse(&arena,
@@ -96,9 +97,8 @@ START_TEST(terms_keep_their_source_text)
                       BASE_SLICE_ARG(selector->term->source));
     ck_assert_uint_eq(s->bind_count, 1);
 }
-END_TEST
 
-START_TEST(writing)
+TEST(writing)
 {
     TREES(
         {"INSERT INTO t (a, B, \"C\") VALUES (1, ?, :v)",
@@ -168,10 +168,9 @@ START_TEST(writing)
     fails("DELETE FROM t USING TTL 5 WHERE a = 1", BASE_E_SYNTAX, "line 1:20");
     fails("UPDATE t SET a = 1", BASE_E_SYNTAX, "<EOF>");
 }
-END_TEST
 
 /* Every unreserved keyword is accepted wherever a column name may appear. */
-START_TEST(keywords_as_columns)
+TEST(keywords_as_columns)
 {
     static const char *const words[] = {
         "key",          "type",        "ttl",       "json",           "count",      "writetime",
@@ -240,9 +239,8 @@ START_TEST(keywords_as_columns)
         }
     }
 }
-END_TEST
 
-START_TEST(invalid_statements_are_rejected)
+TEST(invalid_statements_are_rejected)
 {
     fails("SELECT FROM t", BASE_E_SYNTAX, "line 1:7 no viable alternative at input 'FROM'");
     fails("SELECT a b FROM t", BASE_E_SYNTAX, "line 1:9");
@@ -263,9 +261,8 @@ START_TEST(invalid_statements_are_rejected)
     fails("ALTER TABLE t WITH comment = ?", BASE_E_SYNTAX,
           "bind variables are not supported in DDL queries");
 }
-END_TEST
 
-START_TEST(hostile_terms)
+TEST(hostile_terms)
 {
     ck_assert_int_eq(parse_many("SELECT ", "(", 300000, ""), BASE_E_LIMIT);
     ck_assert_int_eq(parse_many("SELECT ", "[", 300000, ""), BASE_E_LIMIT);
@@ -286,9 +283,8 @@ START_TEST(hostile_terms)
     ck_assert_int_eq(parse_many("BEGIN BATCH ", "DELETE FROM t WHERE a=1;", 20000, "APPLY BATCH"),
                      BASE_OK);
 }
-END_TEST
 
-START_TEST(a_batch_is_one_statement_of_a_script)
+TEST(a_batch_is_one_statement_of_a_script)
 {
     static const char script[] = "BEGIN BATCH INSERT INTO t (a) VALUES (1); DELETE FROM t WHERE a "
                                  "= 1; APPLY BATCH; SELECT 1 FROM t";
@@ -297,11 +293,10 @@ START_TEST(a_batch_is_one_statement_of_a_script)
     ck_assert_uint_eq(cql_split(S("BEGIN BATCH INSERT INTO t (a) VALUES (1); ")),
                       strlen("BEGIN BATCH INSERT INTO t (a) VALUES (1); "));
 }
-END_TEST
 
 /* Truncating a statement or changing any byte gives one of the expected result codes. It causes no
  * crash and no read past the text (which the sanitizers detect). */
-START_TEST(any_damage_is_harmless)
+TEST(any_damage_is_harmless)
 {
     static const char *const texts[] = {
         "SELECT JSON a.b[1..?], (int)-1, cast(f(*) AS text) AS c FROM k.\"T\" WHERE token(a) >= 1 "
@@ -327,24 +322,4 @@ START_TEST(any_damage_is_harmless)
             base_arena_reset(&arena);
         }
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("grammar");
-    TCase *tc = tcase_create("grammar");
-    tcase_set_timeout(tc, 60);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, select_clauses);
-    tcase_add_test(tc, terms);
-    tcase_add_test(tc, terms_keep_their_source_text);
-    tcase_add_test(tc, writing);
-    tcase_add_test(tc, keywords_as_columns);
-    tcase_add_test(tc, invalid_statements_are_rejected);
-    tcase_add_test(tc, hostile_terms);
-    tcase_add_test(tc, a_batch_is_one_statement_of_a_script);
-    tcase_add_test(tc, any_damage_is_harmless);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

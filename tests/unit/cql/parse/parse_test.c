@@ -6,6 +6,7 @@
 
 #include <stdio.h>
 
+#include "tests/lib/ck.h"
 #include "tests/unit/cql/parse/script.h"
 
 static struct cql_statement *parse(const char *text)
@@ -25,7 +26,9 @@ static void syntax(const char *text, const char *part)
     ck_assert_ptr_null(statement);
 }
 
-START_TEST(statements_of_every_kind)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 60);
+
+TEST(statements_of_every_kind)
 {
     static const struct {
         const char *text;
@@ -64,9 +67,8 @@ START_TEST(statements_of_every_kind)
     ck_assert(base_slice_equal(cql_use_keyspace(parse("USE \"A b\"")), S("A b")));
     ck_assert(base_slice_equal(cql_use_keyspace(parse("USE MyKs")), S("myks")));
 }
-END_TEST
 
-START_TEST(names_and_strings_lose_their_quotes)
+TEST(names_and_strings_lose_their_quotes)
 {
     struct cql_statement *s =
         parse("CREATE TABLE \"Ks\".\"a\"\"b\" (Sensor TEXT, \"Day\" date, PRIMARY KEY (sensor)) "
@@ -80,9 +82,8 @@ START_TEST(names_and_strings_lose_their_quotes)
     ck_assert_uint_eq(s->properties->next->next->value->text.len, 0);
     ck_assert_uint_eq(s->properties->next->next->next->value->text.len, 0);
 }
-END_TEST
 
-START_TEST(literals)
+TEST(literals)
 {
     static const struct {
         const char *text;
@@ -120,9 +121,8 @@ START_TEST(literals)
             ck_assert(base_slice_equal(value->text, S(cases[i].text)));
     }
 }
-END_TEST
 
-START_TEST(unreserved_words_are_names)
+TEST(unreserved_words_are_names)
 {
     static const char *const words[] = {"key",   "static", "type",   "timestamp",  "text", "list",
                                         "map",   "frozen", "int",    "uuid",       "ttl",  "json",
@@ -146,9 +146,8 @@ START_TEST(unreserved_words_are_names)
         ck_assert(base_slice_equal(cql_use_keyspace(parse(text)), S(reserved[i])));
     }
 }
-END_TEST
 
-START_TEST(errors_say_where_and_what_was_expected)
+TEST(errors_say_where_and_what_was_expected)
 {
     syntax("CREATE TABEL x (a int)",
            "line 1:7 no viable alternative at input 'TABEL': expected AGGREGATE, CUSTOM");
@@ -173,9 +172,8 @@ START_TEST(errors_say_where_and_what_was_expected)
     struct cql_statement *s;
     ck_assert_int_eq(cql_parse(&arena, base_slice("USE a\0b", 7), &s, &err), BASE_E_SYNTAX);
 }
-END_TEST
 
-START_TEST(hostile_text_is_refused_soon)
+TEST(hostile_text_is_refused_soon)
 {
     ck_assert_int_eq(parse_many("ALTER TABLE t WITH a = ", "{1:", 300000, ""), BASE_E_LIMIT);
     ck_assert_int_eq(parse_many("CREATE TABLE t (a ", "list<", 200000, ""), BASE_E_LIMIT);
@@ -188,21 +186,8 @@ START_TEST(hostile_text_is_refused_soon)
     ck_assert_int_eq(parse_many("ALTER TABLE t WITH a = 1", " AND a = 1", 90000, ""),
                      BASE_E_SYNTAX);
 }
-END_TEST
 
-/* Applications store arbitrary input, including NULs. */
-START_TEST(a_string_may_hold_any_character)
-{
-    static const char text[] = "ALTER TABLE t WITH comment = 'a\0b' -- c\n AND x = $$\0$$ /*\0*/";
-    struct cql_statement *s;
-    ck_assert_int_eq(cql_parse(&arena, base_slice(text, sizeof text - 1), &s, NULL), BASE_OK);
-    ck_assert(base_slice_equal(s->properties->value->text, base_slice("a\0b", 3)));
-    ck_assert(base_slice_equal(s->properties->next->value->text, base_slice("\0", 1)));
-    ck_assert_int_eq(cql_parse(&arena, base_slice("USE \0a", 6), &s, NULL), BASE_E_SYNTAX);
-}
-END_TEST
-
-START_TEST(any_damage_to_a_statement_is_harmless)
+TEST(any_damage_to_a_statement_is_harmless)
 {
     static const char text[] =
         "CREATE TABLE a.\"B\" (k int, c frozen<map<text, tuple<int, uuid>>> /*x*/, PRIMARY KEY "
@@ -222,9 +207,19 @@ START_TEST(any_damage_to_a_statement_is_harmless)
         base_arena_reset(&arena);
     }
 }
-END_TEST
 
-START_TEST(scripts_are_split)
+/* Applications store arbitrary input, including NULs. */
+TEST(a_string_may_hold_any_character)
+{
+    static const char text[] = "ALTER TABLE t WITH comment = 'a\0b' -- c\n AND x = $$\0$$ /*\0*/";
+    struct cql_statement *s;
+    ck_assert_int_eq(cql_parse(&arena, base_slice(text, sizeof text - 1), &s, NULL), BASE_OK);
+    ck_assert(base_slice_equal(s->properties->value->text, base_slice("a\0b", 3)));
+    ck_assert(base_slice_equal(s->properties->next->value->text, base_slice("\0", 1)));
+    ck_assert_int_eq(cql_parse(&arena, base_slice("USE \0a", 6), &s, NULL), BASE_E_SYNTAX);
+}
+
+TEST(scripts_are_split)
 {
     static const char script[] =
         "USE a; -- one; two\n CREATE TABLE \"x;y\" (a int /* ; */) WITH c = 'p;q' AND d = $$;$$;\n"
@@ -251,24 +246,4 @@ START_TEST(scripts_are_split)
     ck_assert_uint_eq(cql_split(rest), rest.len - 6);
     ck_assert_uint_eq(cql_split(S("USE 'a; b")), 9); /* the parser reports the error later */
     ck_assert_uint_eq(cql_split(S("USE a")), 5);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("parse");
-    TCase *tc = tcase_create("parse");
-    tcase_set_timeout(tc, 60);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, statements_of_every_kind);
-    tcase_add_test(tc, names_and_strings_lose_their_quotes);
-    tcase_add_test(tc, literals);
-    tcase_add_test(tc, unreserved_words_are_names);
-    tcase_add_test(tc, errors_say_where_and_what_was_expected);
-    tcase_add_test(tc, hostile_text_is_refused_soon);
-    tcase_add_test(tc, any_damage_to_a_statement_is_harmless);
-    tcase_add_test(tc, a_string_may_hold_any_character);
-    tcase_add_test(tc, scripts_are_split);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

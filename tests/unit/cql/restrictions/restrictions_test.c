@@ -12,6 +12,7 @@
 
 #include <stdio.h>
 
+#include "tests/lib/ck.h"
 #include "tests/lib/make_table.h"
 #include "tests/lib/rng.h"
 #include "tests/unit/cql/data_lib.h"
@@ -66,7 +67,9 @@ static void check_all(const struct refusal *cases, size_t count)
     }
 }
 
-START_TEST(test_columns)
+TEST_GROUP(.setup = start, .teardown = stop);
+
+TEST(test_columns)
 {
     static const struct refusal cases[] = {
         {"SELECT * FROM t WHERE nix = 1", "Undefined column name nix in table lab.t"},
@@ -106,9 +109,8 @@ START_TEST(test_columns)
     };
     check_all(cases, BASE_COUNT(cases));
 }
-END_TEST
 
-START_TEST(test_merging)
+TEST(test_merging)
 {
     static const struct refusal cases[] = {
         {"SELECT * FROM t WHERE k = 1 AND k = 2",
@@ -152,9 +154,8 @@ START_TEST(test_merging)
     };
     check_all(cases, BASE_COUNT(cases));
 }
-END_TEST
 
-START_TEST(test_filtering)
+TEST(test_filtering)
 {
     static const struct refusal cases[] = {
         {"SELECT * FROM t WHERE c = 1", FILTERING},
@@ -189,9 +190,8 @@ START_TEST(test_filtering)
     };
     check_all(cases, BASE_COUNT(cases));
 }
-END_TEST
 
-START_TEST(test_indexes)
+TEST(test_indexes)
 {
     static const struct refusal cases[] = {
         {"SELECT * FROM i WHERE v = 1", NULL},
@@ -226,10 +226,9 @@ START_TEST(test_indexes)
     };
     check_all(cases, BASE_COUNT(cases));
 }
-END_TEST
 
 /* Virtual tables can be filtered without ALLOW FILTERING, but other system tables cannot. */
-START_TEST(test_virtual_tables)
+TEST(test_virtual_tables)
 {
     static const char *const keyspaces[] = {"system_views", "system_virtual_schema",
                                             "system_schema"};
@@ -251,9 +250,8 @@ START_TEST(test_virtual_tables)
         model_schema_release(system);
     }
 }
-END_TEST
 
-START_TEST(test_order_distinct_group)
+TEST(test_order_distinct_group)
 {
     static const struct refusal cases[] = {
         {"SELECT * FROM t ORDER BY c",
@@ -307,7 +305,6 @@ START_TEST(test_order_distinct_group)
     };
     check_all(cases, BASE_COUNT(cases));
 }
-END_TEST
 
 /* Targets of UPDATE and DELETE. */
 
@@ -347,7 +344,7 @@ static const char *places_of(const char *text, enum cqli_restrict_for use)
     return out;
 }
 
-START_TEST(test_write_targets)
+TEST(test_write_targets)
 {
     static const struct {
         const char *text;
@@ -406,11 +403,10 @@ START_TEST(test_write_targets)
                       cases[i].text, got, cases[i].expected);
     }
 }
-END_TEST
 
 /* The decimals 1.0 and 1.00 are equal values but different partitions. If an IN list has both, the
  * first one is used. */
-START_TEST(test_equal_partition_keys)
+TEST(test_equal_partition_keys)
 {
     must("CREATE TABLE dk (k decimal PRIMARY KEY)");
     ck_assert_str_eq(places_of("SELECT * FROM dk WHERE k = 1.00", CQLI_FOR_DELETE),
@@ -423,7 +419,6 @@ START_TEST(test_equal_partition_keys)
                      "2 partitions: row");
     ck_assert(!base_slice_equal(first_partition, wanted));
 }
-END_TEST
 
 /* Multi-column slices, for every combination of clustering orders. The slices must contain exactly
  * the rows that satisfy the relations, and must neither overlap nor touch (model/row/merge.h). */
@@ -521,7 +516,7 @@ static void try_slice(struct rng *rng, unsigned directions)
     }
 }
 
-START_TEST(test_slices_of_tuples)
+TEST(test_slices_of_tuples)
 {
     struct rng rng = rng_seeded(8);
     char text[200];
@@ -535,10 +530,9 @@ START_TEST(test_slices_of_tuples)
     for (int i = 0; i < 2000; i++)
         try_slice(&rng, (unsigned)i % 8);
 }
-END_TEST
 
 /* Bind markers have the names that drivers display. */
-START_TEST(test_markers)
+TEST(test_markers)
 {
     const struct cql_column_spec *specs;
     static const char *const names[] = {"in(k)",       "(c,d)",         "value(tags)",
@@ -555,24 +549,4 @@ START_TEST(test_markers)
     ck_assert_int_eq(prepare("SELECT v FROM t WHERE token(k) > ?"), BASE_OK);
     (void)cql_prepared_binds(prepared, &specs);
     ck_assert(base_slice_equal(specs[0].name, S("partition key token")));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("restrictions");
-    TCase *tc = tcase_create("restrictions");
-    tcase_add_checked_fixture(tc, start, stop);
-    tcase_add_test(tc, test_columns);
-    tcase_add_test(tc, test_merging);
-    tcase_add_test(tc, test_filtering);
-    tcase_add_test(tc, test_indexes);
-    tcase_add_test(tc, test_virtual_tables);
-    tcase_add_test(tc, test_order_distinct_group);
-    tcase_add_test(tc, test_write_targets);
-    tcase_add_test(tc, test_equal_partition_keys);
-    tcase_add_test(tc, test_slices_of_tuples);
-    tcase_add_test(tc, test_markers);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

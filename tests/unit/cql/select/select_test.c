@@ -9,6 +9,7 @@
 
 #include "base/arena.h"
 #include "cql/exec.h"
+#include "tests/lib/ck.h"
 
 static void start(void)
 {
@@ -61,7 +62,9 @@ static void make_events(void)
     insert("t", "k=4;c=5;d=q;v=50;s=four");
 }
 
-START_TEST(test_rows)
+TEST_GROUP(.setup = start, .teardown = stop, .timeout_s = 60);
+
+TEST(test_rows)
 {
     make_events();
     gives("SELECT k, c, d, v, s FROM t WHERE k = 1 AND c = 1 AND d = 'b'", "1,1,b,20,one");
@@ -77,9 +80,8 @@ START_TEST(test_rows)
     gives_bound("SELECT v FROM t WHERE k = ? AND c = ? AND d = ?", "1;1;a", "10");
     gives_bound("SELECT v FROM t WHERE k = ? AND c = ? AND d = ?", "1;1;zzz", "");
 }
-END_TEST
 
-START_TEST(test_slices)
+TEST(test_slices)
 {
     make_events();
     gives("SELECT c, d FROM t WHERE k = 1 AND c > 1", "2,a");
@@ -99,9 +101,8 @@ START_TEST(test_slices)
     gives_bound("SELECT c, d FROM t WHERE k = 1 AND c IN ?", "[2, 9]", "2,a");
     gives("SELECT c, d FROM t WHERE k = 1 AND c > 2 AND c < 1", "");
 }
-END_TEST
 
-START_TEST(test_mixed_directions)
+TEST(test_mixed_directions)
 {
     must("CREATE TABLE m (k int, a int, b int, c int, PRIMARY KEY (k, a, b, c)) WITH CLUSTERING "
          "ORDER BY (a ASC, b DESC, c ASC)");
@@ -120,9 +121,8 @@ START_TEST(test_mixed_directions)
     gives("SELECT a, b, c FROM m WHERE k = 0 AND a = 2 AND b <= 1 ORDER BY a DESC, b ASC",
           "2,0,2 / 2,0,1 / 2,0,0 / 2,1,2 / 2,1,1 / 2,1,0");
 }
-END_TEST
 
-START_TEST(test_partitions)
+TEST(test_partitions)
 {
     make_events();
     gives("SELECT k, c FROM t WHERE k IN (4, 1, 9, 1)", "1,1 / 1,1 / 1,2 / 4,5");
@@ -149,9 +149,8 @@ START_TEST(test_partitions)
           "1,1,a / 2,1,a");
     gives("SELECT d FROM t WHERE k IN (1, 2, 4) ORDER BY c DESC LIMIT 2", "q / z");
 }
-END_TEST
 
-START_TEST(test_limits)
+TEST(test_limits)
 {
     make_events();
     gives("SELECT k, c FROM t LIMIT 3", "1,1 / 1,1 / 1,2");
@@ -164,9 +163,8 @@ START_TEST(test_limits)
     gives_bound("SELECT k FROM t WHERE k = 1 LIMIT ?", "0", "LIMIT must be strictly positive");
     gives_bound("SELECT k FROM t WHERE k = 1 LIMIT ?", "NULL", "Invalid null value of limit");
 }
-END_TEST
 
-START_TEST(test_filtering)
+TEST(test_filtering)
 {
     make_events();
     gives("SELECT k, c FROM t WHERE v = 40 ALLOW FILTERING", "2,3");
@@ -189,10 +187,9 @@ START_TEST(test_filtering)
     gives_bound("SELECT k FROM t WHERE v = ? ALLOW FILTERING", "UNSET",
                 "Unsupported unset value for column v");
 }
-END_TEST
 
 /* Without aggregates, each group returns its first row. */
-START_TEST(test_groups)
+TEST(test_groups)
 {
     make_events();
     gives("SELECT k, c, d FROM t GROUP BY k", "1,1,a / 2,1,a / 4,5,q / 3,null,null");
@@ -211,9 +208,8 @@ START_TEST(test_groups)
     gives("SELECT DISTINCT k, s FROM t GROUP BY k", "1,one / 2,null / 4,four / 3,three");
     gives("SELECT k, c FROM t WHERE k = 9 GROUP BY k", "");
 }
-END_TEST
 
-START_TEST(test_aggregates)
+TEST(test_aggregates)
 {
     make_events();
     gives("SELECT count(*) FROM t", "7");
@@ -239,9 +235,8 @@ START_TEST(test_aggregates)
     gives("SELECT k, count(*) FROM h GROUP BY k, floor(at, 2h)", "1,8 / 1,4");
     gives("SELECT count(*) FROM h GROUP BY k, floor(at, 30m) PER PARTITION LIMIT 2", "2 / 2");
 }
-END_TEST
 
-START_TEST(test_aggregates_warn)
+TEST(test_aggregates_warn)
 {
     static const struct {
         const char *text, *warning;
@@ -266,10 +261,9 @@ START_TEST(test_aggregates_warn)
         base_buf_fini(&out);
     }
 }
-END_TEST
 
 /* The clock is fixed at second 1000. */
-START_TEST(test_times)
+TEST(test_times)
 {
     must("CREATE TABLE w (k int PRIMARY KEY, v int, tags set<text>, items list<int>, f "
          "frozen<set<int>>)");
@@ -287,9 +281,8 @@ START_TEST(test_times)
     gives("SELECT writetime(f), ttl(f) FROM w WHERE k = 1", "5000,250");
     gives("SELECT max(writetime(v)) FROM w", "6000");
 }
-END_TEST
 
-START_TEST(test_composite_key)
+TEST(test_composite_key)
 {
     must("CREATE TABLE p (a int, b text, v int, PRIMARY KEY ((a, b)))");
     insert("p", "a=1;b=x;v=1");
@@ -309,9 +302,8 @@ START_TEST(test_composite_key)
     ck_assert_int_eq(prepare("SELECT v FROM p WHERE b = ? AND a = 1"), BASE_OK);
     ck_assert_uint_eq(cql_prepared_pk_binds(prepared, &binds), 0);
 }
-END_TEST
 
-START_TEST(test_json)
+TEST(test_json)
 {
     make_events();
     must("CREATE TABLE j (k int PRIMARY KEY, \"Name\" text)");
@@ -321,10 +313,9 @@ START_TEST(test_json)
     gives("SELECT JSON * FROM j WHERE k = 1", "{\"k\": 1, \"\\\"Name\\\"\": \"say \\\"hi\\\"\"}");
     gives("SELECT JSON v FROM t WHERE k = 1 AND c = 2", "{\"v\": null}");
 }
-END_TEST
 
 /* A query by full primary key reads one row and does not read past it. */
-START_TEST(test_point_read_is_lean)
+TEST(test_point_read_is_lean)
 {
     make_events();
     ck_assert_int_eq(prepare("SELECT v FROM t WHERE k = ? AND c = ? AND d = ?"), BASE_OK);
@@ -339,9 +330,8 @@ START_TEST(test_point_read_is_lean)
     ck_assert_str_eq(all_rows(NULL, 5000, 1 << 20), "a / b / a");
     ck_assert_uint_eq(world.asked, 2 + 2); /* one extra call finds the second partition's end */
 }
-END_TEST
 
-START_TEST(test_full_pages_set_has_more)
+TEST(test_full_pages_set_has_more)
 {
     make_events();
     ck_assert_int_eq(prepare("SELECT k, c FROM t WHERE k = 1"), BASE_OK);
@@ -357,10 +347,9 @@ START_TEST(test_full_pages_set_has_more)
     (void)all_rows(NULL, 7, 1 << 20);
     ck_assert_uint_eq(pages, 2); /* a full page cannot show that the range has ended */
 }
-END_TEST
 
 /* The result's size limit ends a page early, and fails an unpaged query. */
-START_TEST(test_limit_in_bytes)
+TEST(test_limit_in_bytes)
 {
     make_events();
     ck_assert_int_eq(prepare("SELECT k, c, d FROM t"), BASE_OK);
@@ -372,10 +361,9 @@ START_TEST(test_limit_in_bytes)
                      "The row (k = 1, c = 1, d = a) of table lab.t is too large for a result of 5 "
                      "bytes: select fewer columns, or elements or slices of its collections");
 }
-END_TEST
 
 /* Drivers may send unsorted sets, which must be sorted for use in keys and filters. */
-START_TEST(test_bound_sets_are_sorted)
+TEST(test_bound_sets_are_sorted)
 {
     static const uint8_t unsorted[] = {0, 0, 0, 3, 0, 0, 0, 4, 0, 0, 0, 9, 0, 0,
                                        0, 4, 0, 0, 0, 1, 0, 0, 0, 4, 0, 0, 0, 9};
@@ -395,10 +383,9 @@ START_TEST(test_bound_sets_are_sorted)
     base_buf_fini(&state);
     base_buf_fini(&out);
 }
-END_TEST
 
 /* ORDER BY across partitions requires paging to be off. The error message is Cassandra's. */
-START_TEST(test_sorted_is_not_paged)
+TEST(test_sorted_is_not_paged)
 {
     make_events();
     ck_assert_int_eq(prepare("SELECT k FROM t WHERE k IN (1, 2) ORDER BY c LIMIT 1"), BASE_OK);
@@ -409,9 +396,8 @@ START_TEST(test_sorted_is_not_paged)
     ck_assert_int_eq(prepare("SELECT k FROM t WHERE k IN () ORDER BY c"), BASE_OK);
     ck_assert_str_eq(all_rows(NULL, 100, 1 << 20), "");
 }
-END_TEST
 
-START_TEST(test_failures)
+TEST(test_failures)
 {
     make_events();
     ck_assert_int_eq(prepare("SELECT k, c FROM t WHERE k IN (1, 2, 3, 4)"), BASE_OK);
@@ -423,9 +409,8 @@ START_TEST(test_failures)
         ck_assert_uint_eq(exec.outcome.required, 1);
     }
 }
-END_TEST
 
-START_TEST(test_cancel)
+TEST(test_cancel)
 {
     make_events();
     ck_assert_int_eq(prepare("SELECT k, c FROM t WHERE k IN (1, 2, 3, 4)"), BASE_OK);
@@ -451,10 +436,9 @@ START_TEST(test_cancel)
         base_arena_fini(&exec_arena);
     }
 }
-END_TEST
 
 /* A forged or corrupt paging state is rejected and has no other effect. */
-START_TEST(test_state_is_not_trusted)
+TEST(test_state_is_not_trusted)
 {
     make_events();
     struct base_buf state, good, out;
@@ -484,10 +468,9 @@ START_TEST(test_state_is_not_trusted)
     base_buf_fini(&good);
     base_buf_fini(&out);
 }
-END_TEST
 
 /* On random data, each statement returns the same rows with any page size as without paging. */
-START_TEST(test_pages_agree)
+TEST(test_pages_agree)
 {
     must("CREATE TABLE r (k int, a int, b int, v int, s int static, PRIMARY KEY (k, a, b)) WITH "
          "CLUSTERING ORDER BY (a DESC, b ASC)");
@@ -542,36 +525,4 @@ START_TEST(test_pages_agree)
         }
         free(whole);
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("select");
-    TCase *tc = tcase_create("select");
-    tcase_set_timeout(tc, 60);
-    tcase_add_checked_fixture(tc, start, stop);
-    tcase_add_test(tc, test_rows);
-    tcase_add_test(tc, test_slices);
-    tcase_add_test(tc, test_mixed_directions);
-    tcase_add_test(tc, test_partitions);
-    tcase_add_test(tc, test_limits);
-    tcase_add_test(tc, test_filtering);
-    tcase_add_test(tc, test_groups);
-    tcase_add_test(tc, test_aggregates);
-    tcase_add_test(tc, test_aggregates_warn);
-    tcase_add_test(tc, test_times);
-    tcase_add_test(tc, test_composite_key);
-    tcase_add_test(tc, test_json);
-    tcase_add_test(tc, test_point_read_is_lean);
-    tcase_add_test(tc, test_full_pages_set_has_more);
-    tcase_add_test(tc, test_limit_in_bytes);
-    tcase_add_test(tc, test_bound_sets_are_sorted);
-    tcase_add_test(tc, test_sorted_is_not_paged);
-    tcase_add_test(tc, test_failures);
-    tcase_add_test(tc, test_cancel);
-    tcase_add_test(tc, test_state_is_not_trusted);
-    tcase_add_test(tc, test_pages_agree);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

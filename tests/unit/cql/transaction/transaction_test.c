@@ -5,6 +5,7 @@
 #include "tests/unit/cql/data_lib.h"
 
 #include "model/row/transaction.h"
+#include "tests/lib/ck.h"
 #include "tests/unit/cql/modify/modify_lib.h"
 
 #define OK(expr) ck_assert_int_eq((expr), BASE_OK)
@@ -190,19 +191,9 @@ static void is_refused(const char *body, const char *part)
 
 /* Validation. */
 
-START_TEST(counters_are_rejected)
-{
-    is_refused("UPDATE counted SET n = n + 1 WHERE k = 1;",
-               "Counter columns cannot be accessed within a transaction; UPDATE statement at "
-               "[1:19]");
-    ck_assert_int_eq(run("CREATE TABLE c (k int PRIMARY KEY, n counter) WITH transactional_mode = "
-                         "'full'"),
-                     BASE_E_INVALID);
-    ck_assert_int_eq(run("ALTER TABLE counted WITH transactional_mode = 'full'"), BASE_E_INVALID);
-}
-END_TEST
+TEST_GROUP(.setup = begin, .teardown = end);
 
-START_TEST(invalid_transactions_are_rejected)
+TEST(invalid_transactions_are_rejected)
 {
     static const char *const cases[][2] = {
         {"LET a = (SELECT * FROM t WHERE k=1 AND c=2);", "Transaction contains no reads or writes"},
@@ -272,11 +263,21 @@ START_TEST(invalid_transactions_are_rejected)
     ck_assert_int_eq(prepare("UPDATE acc SET balance = balance - 1 WHERE id = 1"), BASE_E_INVALID);
     ck_assert_ptr_nonnull(strstr(err.text, "for non counter column balance"));
 }
-END_TEST
+
+TEST(counters_are_rejected)
+{
+    is_refused("UPDATE counted SET n = n + 1 WHERE k = 1;",
+               "Counter columns cannot be accessed within a transaction; UPDATE statement at "
+               "[1:19]");
+    ck_assert_int_eq(run("CREATE TABLE c (k int PRIMARY KEY, n counter) WITH transactional_mode = "
+                         "'full'"),
+                     BASE_E_INVALID);
+    ck_assert_int_eq(run("ALTER TABLE counted WITH transactional_mode = 'full'"), BASE_E_INVALID);
+}
 
 /* Results and mutations. */
 
-START_TEST(a_transfer)
+TEST(a_transfer)
 {
     static const char transfer[] =
         "LET a = (SELECT balance FROM acc WHERE id = ?); SELECT a.balance; IF a.balance >= ? THEN "
@@ -291,9 +292,8 @@ START_TEST(a_transfer)
     gives(transfer, "1;130;130;1;130;2", "100", "");
     gives(transfer, "7;1;1;7;1;2", "null", "");
 }
-END_TEST
 
-START_TEST(results)
+TEST(results)
 {
     gives("SELECT v, w FROM t WHERE k = 1;", NULL, "10,x / 20,y", "");
     gives("SELECT c FROM t WHERE k = 1 ORDER BY c DESC LIMIT 1;", NULL, "2", "");
@@ -312,9 +312,8 @@ START_TEST(results)
           "WHERE id = 2); SELECT a.id, b.name;",
           NULL, "1,bob", "");
 }
-END_TEST
 
-START_TEST(conditions)
+TEST(conditions)
 {
     static const struct {
         const char *condition;
@@ -356,9 +355,8 @@ START_TEST(conditions)
                   "NULL"),
         "Invalid comparison with null"));
 }
-END_TEST
 
-START_TEST(changes)
+TEST(changes)
 {
     gives(
         "LET a = (SELECT * FROM acc WHERE id = 1); INSERT INTO acc (id, balance, name) VALUES (3, "
@@ -382,7 +380,6 @@ START_TEST(changes)
           NULL, "", "t[1] (1){ v=11@996 } (2){ v=21@998 } (5){ del@994 }");
     ck_assert_uint_eq(port.partitions, 1);
 }
-END_TEST
 
 /* Simulates a conflicting transaction that commits first. */
 static void other_first(void)
@@ -391,7 +388,7 @@ static void other_first(void)
     insert("acc", "id=1;balance=10");
 }
 
-START_TEST(decide_can_be_retried)
+TEST(decide_can_be_retried)
 {
     port.tries = 3;
     port.between = other_first;
@@ -407,9 +404,8 @@ START_TEST(decide_can_be_retried)
                      "");
     ck_assert_uint_eq(port.partitions, 2);
 }
-END_TEST
 
-START_TEST(limits)
+TEST(limits)
 {
     char text[40000] = "SELECT id FROM acc WHERE id IN (0";
     for (int i = 1; i <= MODEL_TRANSACTION_PARTITIONS_MAX; i++)
@@ -431,9 +427,8 @@ START_TEST(limits)
     base_buf_fini(&state);
     base_buf_fini(&out);
 }
-END_TEST
 
-START_TEST(prepared_metadata)
+TEST(prepared_metadata)
 {
     const struct cql_column_spec *specs;
     const uint16_t *pk;
@@ -451,7 +446,6 @@ START_TEST(prepared_metadata)
     ck_assert_uint_eq(cql_prepared_pk_binds(prepared, &pk), 1);
     ck_assert_uint_eq(pk[0], 0);
 }
-END_TEST
 
 /* Reads every byte that the result claims to hold. */
 static bool may_grow(struct cql_exec *e)
@@ -463,7 +457,7 @@ static bool may_grow(struct cql_exec *e)
     return true;
 }
 
-START_TEST(completes_asynchronously)
+TEST(completes_asynchronously)
 {
     struct cql_exec e;
     struct base_arena memory;
@@ -488,24 +482,4 @@ START_TEST(completes_asynchronously)
     ck_assert_uint_eq(e.result.row_count, 2);
     cql_result_fini(&e.result);
     base_arena_fini(&memory);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("cql/transaction");
-    TCase *tc = tcase_create("transaction");
-    tcase_add_checked_fixture(tc, begin, end);
-    tcase_add_test(tc, invalid_transactions_are_rejected);
-    tcase_add_test(tc, counters_are_rejected);
-    tcase_add_test(tc, a_transfer);
-    tcase_add_test(tc, results);
-    tcase_add_test(tc, conditions);
-    tcase_add_test(tc, changes);
-    tcase_add_test(tc, decide_can_be_retried);
-    tcase_add_test(tc, limits);
-    tcase_add_test(tc, prepared_metadata);
-    tcase_add_test(tc, completes_asynchronously);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -7,6 +7,7 @@
 
 #include "base/arena.h"
 #include "cql/wire/wire.h"
+#include "tests/lib/ck.h"
 
 /* Framing. */
 
@@ -120,7 +121,9 @@ static size_t receive(struct cql_wire_in *in, const struct mode *mode, bool is_r
     return count;
 }
 
-START_TEST(checksums)
+TEST_GROUP(.setup = setup, .teardown = teardown);
+
+TEST(checksums)
 {
     static const uint8_t header[] = {0x09, 0x00, 0x02}, five[] = {1, 2, 3, 4, 5};
     ck_assert_uint_eq(cql_wire_crc24(header, 3), 0xc1c8a4);
@@ -130,9 +133,8 @@ START_TEST(checksums)
     ck_assert_uint_eq(cql_wire_crc32(NULL, 0), 0x44777ed3);
     ck_assert_uint_eq(base_crc32(0, "123456789", 9), 0xcbf43926); /* standard check value */
 }
-END_TEST
 
-START_TEST(bytes_as_specified)
+TEST(bytes_as_specified)
 {
     static const uint8_t bare[] = {0x04, 0x00, 0x00, 0x07, 0x05, 0, 0, 0, 0};
     static const uint8_t segment[] = {0x09, 0x00, 0x02, 0xa4, 0xc8, 0xc1, 0x05, 0x00, 0x00, 0x01,
@@ -150,11 +152,10 @@ START_TEST(bytes_as_specified)
     ck_assert(base_slice_equal(base_buf_view(&out.bytes), base_slice(segment, sizeof segment)));
     cql_wire_out_fini(&out);
 }
-END_TEST
 
 /* Covers every mode and both directions, with few and many messages, from small to multi-segment,
  * delivered in pieces of random size. */
-START_TEST(messages_round_trip)
+TEST_LOOP(messages_round_trip, 0, BASE_COUNT(modes))
 {
     static const size_t lens[] = {30, 3000, 500000};
     const struct mode *mode = &modes[_i];
@@ -177,9 +178,8 @@ START_TEST(messages_round_trip)
         base_arena_reset(&arena);
     }
 }
-END_TEST
 
-START_TEST(compression_compresses)
+TEST_LOOP(compression_compresses, 0, BASE_COUNT(modes))
 {
     const struct mode *mode = &modes[_i];
     struct cql_wire_out out;
@@ -195,11 +195,10 @@ START_TEST(compression_compresses)
         ck_assert_uint_lt(out.bytes.len, 10000);
     cql_wire_out_fini(&out);
 }
-END_TEST
 
 /* Wherever a stream is truncated, the reader returns the complete messages and waits for the
  * rest. */
-START_TEST(truncated_stream_waits_for_more)
+TEST_LOOP(truncated_stream_waits_for_more, 0, BASE_COUNT(modes))
 {
     const struct mode *mode = &modes[_i];
     struct cql_wire_out out;
@@ -219,11 +218,10 @@ START_TEST(truncated_stream_waits_for_more)
     ck_assert_uint_eq(last, sent_count);
     cql_wire_out_fini(&out);
 }
-END_TEST
 
 /* After any one byte of a v5 stream is changed, the reader fails before the last message is
  * returned, and never returns a message that was not sent. */
-START_TEST(every_damage_of_segments)
+TEST_LOOP(every_damage_of_segments, 6, 8)
 {
     const struct mode *mode = &modes[_i];
     struct cql_wire_out out;
@@ -243,7 +241,6 @@ START_TEST(every_damage_of_segments)
     }
     cql_wire_out_fini(&out);
 }
-END_TEST
 
 static void expect_bad(const struct mode *mode, const void *bytes, size_t len, int code,
                        const char *part)
@@ -259,7 +256,7 @@ static void expect_bad(const struct mode *mode, const void *bytes, size_t len, i
     cql_wire_in_fini(&in);
 }
 
-START_TEST(invalid_frames_are_rejected)
+TEST(invalid_frames_are_rejected)
 {
     static const uint8_t big[] = {4, 0, 0, 9, 7, 0x7f, 0xff, 0xff, 0xff},
                          other[] = {3, 0, 0, 9, 7, 0, 0, 0, 0},
@@ -278,11 +275,10 @@ START_TEST(invalid_frames_are_rejected)
     expect_bad(&modes[3], cut, sizeof cut, BASE_E_INVALID, "is truncated");
     expect_bad(&modes[4], lies, sizeof lies, BASE_E_INVALID, "is corrupt");
 }
-END_TEST
 
 /* A reader that skips oversized messages continues with the next message, in every mode and however
  * the input is split. */
-START_TEST(oversized_messages_are_skipped)
+TEST_LOOP(oversized_messages_are_skipped, 0, BASE_COUNT(modes))
 {
     const struct mode *mode = &modes[_i];
     static const size_t lens[] = {100, 3000000, 50, 1100000, 1100001, 7};
@@ -326,7 +322,6 @@ START_TEST(oversized_messages_are_skipped)
         base_arena_reset(&arena);
     }
 }
-END_TEST
 
 /* Builds a segment with valid checksums around an arbitrary payload. Returns its length. */
 static size_t make_segment(uint8_t *out, const void *payload, size_t len, bool self_contained)
@@ -342,7 +337,7 @@ static size_t make_segment(uint8_t *out, const void *payload, size_t len, bool s
     return len + 10;
 }
 
-START_TEST(invalid_segments_are_rejected)
+TEST(invalid_segments_are_rejected)
 {
     static const uint8_t whole[] = {5, 0, 0, 9, 7, 0, 0, 0, 2, 1, 2},
                          half[] = {5, 0, 0, 9, 7, 0, 0, 0, 2, 1},
@@ -373,9 +368,8 @@ START_TEST(invalid_segments_are_rejected)
     ck_assert_uint_eq(m.body.len, 2);
     cql_wire_in_fini(&in);
 }
-END_TEST
 
-START_TEST(a_writer_past_its_limit_takes_the_message_back)
+TEST(a_writer_past_its_limit_takes_the_message_back)
 {
     struct cql_wire_out out;
     cql_wire_out_init(&out, false, 100);
@@ -391,24 +385,4 @@ START_TEST(a_writer_past_its_limit_takes_the_message_back)
     ck_assert_int_eq(cql_wire_flush(&out), BASE_OK);
     ck_assert_uint_eq(out.bytes.len, len + 4);
     cql_wire_out_fini(&out);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("wire_frame");
-    TCase *tc = tcase_create("all");
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, checksums);
-    tcase_add_test(tc, bytes_as_specified);
-    tcase_add_loop_test(tc, messages_round_trip, 0, (int)BASE_COUNT(modes));
-    tcase_add_loop_test(tc, compression_compresses, 0, (int)BASE_COUNT(modes));
-    tcase_add_loop_test(tc, truncated_stream_waits_for_more, 0, (int)BASE_COUNT(modes));
-    tcase_add_loop_test(tc, every_damage_of_segments, 6, 8);
-    tcase_add_test(tc, invalid_frames_are_rejected);
-    tcase_add_loop_test(tc, oversized_messages_are_skipped, 0, (int)BASE_COUNT(modes));
-    tcase_add_test(tc, invalid_segments_are_rejected);
-    tcase_add_test(tc, a_writer_past_its_limit_takes_the_message_back);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

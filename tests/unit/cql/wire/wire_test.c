@@ -12,15 +12,18 @@
 #include "cql/exec.h"
 #include "cql/wire/wire.h"
 #include "model/type/type.h"
+#include "tests/lib/ck.h"
 
 /* Requests. */
 
 static const enum cql_opcode request_opcodes[] = {CQL_OPCODE_QUERY, CQL_OPCODE_PREPARE,
                                                   CQL_OPCODE_EXECUTE, CQL_OPCODE_BATCH};
 
+TEST_GROUP(.setup = setup, .teardown = teardown);
+
 /* A decoded request encodes to the same bytes. A truncated request is rejected. A corrupt one may
  * be accepted or rejected, but must not cause a crash. */
-START_TEST(requests_round_trip)
+TEST_LOOP(requests_round_trip, 0, 12)
 {
     enum cql_opcode opcode = request_opcodes[_i % 4];
     uint8_t version = (uint8_t)(3 + _i / 4);
@@ -52,11 +55,10 @@ START_TEST(requests_round_trip)
     base_buf_fini(&body);
     base_buf_fini(&again);
 }
-END_TEST
 
 /* Decodes a QUERY as the Python driver encodes it, with one value, a timestamp and other options,
  * in v4 and v5. */
-START_TEST(a_query_as_specified)
+TEST(a_query_as_specified)
 {
     static const uint8_t v4[] = {0,    0, 0, 1,    'q',  0, 10, 0x25, 0, 1, 0xff, 0xff, 0xff,
                                  0xfe, 0, 0, 0x13, 0x88, 0, 0,  0,    0, 0, 0,    0,    9};
@@ -77,9 +79,8 @@ START_TEST(a_query_as_specified)
     ck_assert(base_slice_equal(q.options.keyspace, S("ks")));
     ck_assert(q.options.has_now && q.options.now_s == 77);
 }
-END_TEST
 
-START_TEST(invalid_options_are_rejected)
+TEST(invalid_options_are_rejected)
 {
     static const struct {
         uint8_t version, bytes[16];
@@ -108,10 +109,9 @@ START_TEST(invalid_options_are_rejected)
              BASE_E_INVALID, err);
     ck_assert_str_eq(err.text, "Invalid query kind in BATCH messages. Must be 0 or 1 but got 2");
 }
-END_TEST
 
 /* Drivers send flags that the specification does not define. */
-START_TEST(unknown_flags_do_no_harm)
+TEST(unknown_flags_do_no_harm)
 {
     static const uint8_t v4[] = {0, 0, 0, 0, 0, 1, 0x80}, v5[] = {0, 0, 0, 0, 0, 1, 0, 1, 2, 0},
                          v4_keyspace[] = {0, 0, 0, 0, 0, 1, 0x80, 0, 2, 'k', 's'},
@@ -126,11 +126,10 @@ START_TEST(unknown_flags_do_no_harm)
     ck_ok(cql_get_batch(&arena, 4, base_slice(batch, sizeof batch), &b, &err), err);
     ck_ok(cql_get_prepare(5, base_slice(prepare, sizeof prepare), &p, &err), err);
 }
-END_TEST
 
 /* Notations, types. */
 
-START_TEST(types_round_trip)
+TEST(types_round_trip)
 {
     struct base_buf buf;
     base_buf_init(&buf, 1 << 20);
@@ -155,7 +154,6 @@ START_TEST(types_round_trip)
     }
     base_buf_fini(&buf);
 }
-END_TEST
 
 static void expect_class(const char *cql, uint8_t version, const char *class)
 {
@@ -174,7 +172,7 @@ static void expect_class(const char *cql, uint8_t version, const char *class)
 }
 
 #define M "org.apache.cassandra.db.marshal."
-START_TEST(types_by_class)
+TEST(types_by_class)
 {
     expect_class("vector<float, 3>", 5, M "VectorType(" M "FloatType , 3)");
     expect_class("vector<frozen<list<int>>, 2>", 4,
@@ -208,10 +206,9 @@ START_TEST(types_by_class)
     for (size_t i = 0; i < BASE_COUNT(bad); i++)
         ck_fails(cql_wire_parse_class(&arena, S(bad[i]), &type, &err), BASE_E_INVALID, err);
 }
-END_TEST
 
 /* Types nested beyond the depth limit are rejected, both in binary form and as class names. */
-START_TEST(types_too_deep)
+TEST(types_too_deep)
 {
     const struct model_type *type;
     struct base_buf buf;
@@ -230,9 +227,8 @@ START_TEST(types_too_deep)
     ck_fails(cql_wire_parse_class(&arena, base_buf_view(&buf), &type, &err), BASE_E_INVALID, err);
     base_buf_fini(&buf);
 }
-END_TEST
 
-START_TEST(maps_and_prefixes)
+TEST(maps_and_prefixes)
 {
     const struct base_slice values[] = {S("lz4"), S("snappy")};
     const struct cql_wire_entry entries[] = {{S("COMPRESSION"), values, 2}, {S("EMPTY"), NULL, 0}};
@@ -282,11 +278,10 @@ START_TEST(maps_and_prefixes)
     }
     base_buf_fini(&buf);
 }
-END_TEST
 
 /* Errors. */
 
-START_TEST(errors_round_trip)
+TEST(errors_round_trip)
 {
     static const int codes[] = {
         CQL_ERROR_SERVER,
@@ -370,10 +365,9 @@ START_TEST(errors_round_trip)
     }
     base_buf_fini(&buf);
 }
-END_TEST
 
 /* An error code that a protocol version lacks is mapped to the same code as in Cassandra. */
-START_TEST(errors_of_older_versions)
+TEST(errors_of_older_versions)
 {
     static const struct {
         uint8_t version;
@@ -405,9 +399,8 @@ START_TEST(errors_of_older_versions)
     ck_assert_uint_eq(got.message.len, 65535);
     base_buf_fini(&buf);
 }
-END_TEST
 
-START_TEST(internal_errors_map_to_protocol_codes)
+TEST(internal_errors_map_to_protocol_codes)
 {
     const struct cql_outcome write = {.required = 2, .is_write = true}, read = {.required = 2},
                              cas = {.required = 1, .is_write = true, .write_type = 5};
@@ -445,11 +438,10 @@ START_TEST(internal_errors_map_to_protocol_codes)
     cql_error_make(BASE_E_TIMEOUT, NULL, &write, &e);
     ck_assert(e.code == CQL_ERROR_WRITE_TIMEOUT && e.message.len > 0 && e.outcome.required == 2);
 }
-END_TEST
 
 /* Results, events. */
 
-START_TEST(rows_round_trip)
+TEST(rows_round_trip)
 {
     struct base_buf buf;
     base_buf_init(&buf, 1 << 22);
@@ -497,9 +489,8 @@ START_TEST(rows_round_trip)
     }
     base_buf_fini(&buf);
 }
-END_TEST
 
-START_TEST(prepared_round_trips)
+TEST(prepared_round_trips)
 {
     static const uint16_t pk[] = {2, 0};
     struct base_buf buf;
@@ -535,9 +526,8 @@ START_TEST(prepared_round_trips)
     }
     base_buf_fini(&buf);
 }
-END_TEST
 
-START_TEST(other_results_and_events)
+TEST(other_results_and_events)
 {
     struct cql_result result;
     struct cql_result_info got;
@@ -589,10 +579,9 @@ START_TEST(other_results_and_events)
     }
     base_buf_fini(&buf);
 }
-END_TEST
 
 /* A metadata id depends on the columns' definitions, not on their addresses in memory. */
-START_TEST(metadata_ids)
+TEST(metadata_ids)
 {
     struct cql_column_spec a[2] = {{S("k"), S("t"), S("x"), model_type_scalar(MODEL_TYPE_INT)},
                                    {S("k"), S("t"), S("y"), model_type_scalar(MODEL_TYPE_INT)}};
@@ -607,29 +596,4 @@ START_TEST(metadata_ids)
     ck_assert_mem_ne(ids[0], ids[1], BASE_DIGEST_LEN);
     ck_assert_mem_ne(ids[0], ids[2], BASE_DIGEST_LEN);
     ck_assert_mem_eq(ids[0], ids[3], BASE_DIGEST_LEN);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("wire");
-    TCase *tc = tcase_create("all");
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_loop_test(tc, requests_round_trip, 0, 12);
-    tcase_add_test(tc, a_query_as_specified);
-    tcase_add_test(tc, invalid_options_are_rejected);
-    tcase_add_test(tc, unknown_flags_do_no_harm);
-    tcase_add_test(tc, types_round_trip);
-    tcase_add_test(tc, types_by_class);
-    tcase_add_test(tc, types_too_deep);
-    tcase_add_test(tc, maps_and_prefixes);
-    tcase_add_test(tc, errors_round_trip);
-    tcase_add_test(tc, errors_of_older_versions);
-    tcase_add_test(tc, internal_errors_map_to_protocol_codes);
-    tcase_add_test(tc, rows_round_trip);
-    tcase_add_test(tc, prepared_round_trips);
-    tcase_add_test(tc, other_results_and_events);
-    tcase_add_test(tc, metadata_ids);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

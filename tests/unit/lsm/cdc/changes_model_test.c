@@ -300,7 +300,9 @@ static void run_seed(struct model *m, uint64_t seed)
     changes_fini(&m->w);
 }
 
-START_TEST(test_feed_equals_table)
+TEST_GROUP(.timeout_s = 600);
+
+TEST(test_feed_equals_table)
 {
     static struct model model;
     /* These found a damaged state file, and a refused write that a replay did not capture. */
@@ -309,15 +311,4 @@ START_TEST(test_feed_equals_table)
         run_seed(&model, regressions[i]);
     for (uint64_t seed = test_seed(1); test_has_seed(seed, SEEDS); seed++)
         run_seed(&model, seed);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("changes_model");
-    TCase *tc = tcase_create("model");
-    tcase_set_timeout(tc, 600);
-    tcase_add_test(tc, test_feed_equals_table);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

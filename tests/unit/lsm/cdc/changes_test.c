@@ -134,7 +134,9 @@ static void open_limited(uint64_t size_max, bool blocks_writes)
 
 /* The lifetime of a log. */
 
-START_TEST(test_other_tables_create_no_files)
+TEST_GROUP(.setup = set_up, .teardown = tear_down, .timeout_s = 120);
+
+TEST(test_other_tables_create_no_files)
 {
     w->captures_changes = false;
     changes_open(w);
@@ -142,9 +144,8 @@ START_TEST(test_other_tables_create_no_files)
     reopen();
     ck_assert_str_eq(find_file("cdc/"), "");
 }
-END_TEST
 
-START_TEST(test_feed_begins_with_the_option)
+TEST(test_feed_begins_with_the_option)
 {
     struct lsm_change_log log;
     w->captures_changes = false;
@@ -164,10 +165,9 @@ START_TEST(test_feed_begins_with_the_option)
     ck_assert(!base_uuid_equal(get_log().id, first_id));
     ck_assert_uint_eq(read_all(), 0);
 }
-END_TEST
 
 /* _i selects a DROP, a start after the option was cleared, or a start without cdc_enabled. */
-START_TEST(test_logs_are_removed)
+TEST_LOOP(test_logs_are_removed, 0, 3)
 {
     struct lsm_change_log log;
     changes_open(w);
@@ -182,11 +182,10 @@ START_TEST(test_logs_are_removed)
     ck_assert_str_eq(find_file("cdc/"), "");
     ck_fails(changes_get_log(w, &log), _i == 2 ? BASE_E_CONFIG : BASE_E_NOTFOUND, ERR);
 }
-END_TEST
 
 /* The table's own epoch may come from a TRUNCATE that the schema has not recorded. Another replica
  * would not know it. */
-START_TEST(test_changes_carry_the_epoch_of_the_schema)
+TEST(test_changes_carry_the_epoch_of_the_schema)
 {
     w->captures_changes = false;
     changes_open(w);
@@ -196,9 +195,8 @@ START_TEST(test_changes_carry_the_epoch_of_the_schema)
     ck_assert_uint_eq(read_all(), 1);
     ck_assert_uint_eq(feed.changes[0].truncated_epoch, 0);
 }
-END_TEST
 
-START_TEST(test_copy_of_store_starts_a_new_feed)
+TEST(test_copy_of_store_starts_a_new_feed)
 {
     struct lsm_snapshot *snapshot;
     changes_open(w);
@@ -217,12 +215,11 @@ START_TEST(test_copy_of_store_starts_a_new_feed)
     ck_assert_uint_eq(read_all(), 1);
     ck_assert(!base_uuid_equal(get_log().id, original_id));
 }
-END_TEST
 
 /* Gaps. */
 
 /* _i selects a log that is older than the store, or one that is newer. */
-START_TEST(test_mismatched_store_refuses_cursors)
+TEST_LOOP(test_mismatched_store_refuses_cursors, 0, 2)
 {
     changes_open(w);
     write_rows(0, 5);
@@ -241,11 +238,10 @@ START_TEST(test_mismatched_store_refuses_cursors)
     write_rows(10, 1);
     ck_assert_uint_eq(read_all(), 1);
 }
-END_TEST
 
 /* The store runs without cdc_enabled. _i selects rows that stay in the commit log, are flushed, or
  * are loaded. Only the first can still be captured. */
-START_TEST(test_new_log_reveals_uncaptured_rows)
+TEST_LOOP(test_new_log_reveals_uncaptured_rows, 0, 3)
 {
     w->options.is_disabled = true;
     changes_open(w);
@@ -263,9 +259,8 @@ START_TEST(test_new_log_reveals_uncaptured_rows)
         ck_assert_uint_eq(read_all(), (_i ? 1u : 6u) + starts);
     }
 }
-END_TEST
 
-START_TEST(test_salvage_refuses_cursors)
+TEST(test_salvage_refuses_cursors)
 {
     changes_open(w);
     write_rows(0, 5);
@@ -283,9 +278,8 @@ START_TEST(test_salvage_refuses_cursors)
     write_rows(11, 1);
     ck_assert_uint_eq(read_all(), salvaged + 1);
 }
-END_TEST
 
-START_TEST(test_corruption_affects_one_block)
+TEST(test_corruption_affects_one_block)
 {
     uint64_t ends[3];
     changes_open(w);
@@ -306,10 +300,9 @@ START_TEST(test_corruption_affects_one_block)
         ck_assert(sim_fs_flip(w->t.s.fs, path, offset, 0));
     }
 }
-END_TEST
 
 /* _i is the number of corrupt copies of the state, minus one. */
-START_TEST(test_corrupt_state)
+TEST_LOOP(test_corrupt_state, 0, 2)
 {
     changes_open(w);
     write_rows(0, 3);
@@ -321,11 +314,10 @@ START_TEST(test_corrupt_state)
     ck_assert(base_uuid_equal(get_log().id, id) == !_i);
     ck_assert_uint_eq(read_all(), _i ? 0 : 3);
 }
-END_TEST
 
 /* Space. */
 
-START_TEST(test_oldest_changes_are_discarded)
+TEST(test_oldest_changes_are_discarded)
 {
     struct lsm_changes_stats stats;
     open_limited(SMALL_SPACE, false);
@@ -338,9 +330,8 @@ START_TEST(test_oldest_changes_are_discarded)
     ck_assert(stats.size_bytes <= SMALL_SPACE && stats.size_bytes > SMALL_SPACE / 4 * 3);
     ck_assert_uint_gt(stats.discarded_bytes, SMALL_SPACE);
 }
-END_TEST
 
-START_TEST(test_full_space_blocks_writes_until_a_trim)
+TEST(test_full_space_blocks_writes_until_a_trim)
 {
     struct base_degraded report = {0};
     open_limited(SMALL_SPACE, true);
@@ -357,10 +348,9 @@ START_TEST(test_full_space_blocks_writes_until_a_trim)
     trim_to(feed.changes[count / 2].position);
     write_rows(count, 10);
 }
-END_TEST
 
 /* Older releases ignored the option, so a table that has it may have no consumer. */
-START_TEST(test_upgraded_table_blocks_only_once_it_is_read)
+TEST(test_upgraded_table_blocks_only_once_it_is_read)
 {
     w->options.size_max = SMALL_SPACE;
     w->options.blocks_writes = true;
@@ -372,10 +362,9 @@ START_TEST(test_upgraded_table_blocks_only_once_it_is_read)
     reopen();
     fill_space();
 }
-END_TEST
 
 /* _i selects whether the logs block writes. */
-START_TEST(test_load_that_exceeds_the_space)
+TEST_LOOP(test_load_that_exceeds_the_space, 0, 2)
 {
     open_limited(SMALL_SPACE, _i);
     write_rows(0, 1);
@@ -385,9 +374,8 @@ START_TEST(test_load_that_exceeds_the_space)
     ck_assert_int_eq(read_from(cursor), _i ? BASE_OK : BASE_E_STALE);
     ck_assert_str_eq(find_file(".load"), "");
 }
-END_TEST
 
-START_TEST(test_load_of_several_segments)
+TEST(test_load_of_several_segments)
 {
     open_limited(2 * SMALL_SPACE, true);
     write_rows(0, 1);
@@ -397,9 +385,8 @@ START_TEST(test_load_of_several_segments)
     ck_assert_uint_eq(read_all(), 1002);
     ck_assert(feed.keys[0] == 0 && feed.keys[1001] == 1001);
 }
-END_TEST
 
-START_TEST(test_full_disk_loses_no_change)
+TEST(test_full_disk_loses_no_change)
 {
     open_limited(4 * SMALL_SPACE, true);
     write_rows(0, 1);
@@ -412,7 +399,6 @@ START_TEST(test_full_disk_loses_no_change)
     changes_open(w);
     ck_assert_uint_eq(read_all(), count);
 }
-END_TEST
 
 /* Opens a store whose disk has room for a third of the buffers, which hold SMALL_SPACE. */
 static void open_on_small_disk(bool blocks_writes)
@@ -424,7 +410,7 @@ static void open_on_small_disk(bool blocks_writes)
 }
 
 /* _i selects a crash after a part of the buffers was saved. */
-START_TEST(test_consumer_frees_a_full_disk)
+TEST_LOOP(test_consumer_frees_a_full_disk, 0, 2)
 {
     open_on_small_disk(true);
     const uint64_t count = fill_space();
@@ -445,9 +431,8 @@ START_TEST(test_consumer_frees_a_full_disk)
     ck_assert_uint_eq(read_all(), 0);
     write_rows(count, 10);
 }
-END_TEST
 
-START_TEST(test_full_disk_discards_the_oldest_changes)
+TEST(test_full_disk_discards_the_oldest_changes)
 {
     open_on_small_disk(false);
     write_rows(0, 1000);
@@ -460,9 +445,8 @@ START_TEST(test_full_disk_discards_the_oldest_changes)
     for (size_t i = 0; i < count; i++)
         ck_assert_uint_eq(feed.keys[i], 1000 - count + i);
 }
-END_TEST
 
-START_TEST(test_consumer_that_keeps_up_survives_a_full_disk)
+TEST(test_consumer_that_keeps_up_survives_a_full_disk)
 {
     w->t.s.options.commitlog_segment_size = 1 << 20;
     open_limited(4 * SMALL_SPACE, false);
@@ -475,7 +459,6 @@ START_TEST(test_consumer_that_keeps_up_survives_a_full_disk)
         ck_assert_uint_eq(feed.count, 10);
     }
 }
-END_TEST
 
 /* Turns capture off, and on again if *ctx is true, as soon as a load has begun to write. */
 static bool toggle_capture(void *ctx, double fraction)
@@ -489,7 +472,7 @@ static bool toggle_capture(void *ctx, double fraction)
 }
 
 /* _i selects whether capture is turned on again. */
-START_TEST(test_capture_ends_during_a_load)
+TEST_LOOP(test_capture_ends_during_a_load, 0, 2)
 {
     bool restarts = _i;
     changes_open(w);
@@ -499,7 +482,6 @@ START_TEST(test_capture_ends_during_a_load)
     ck_assert_uint_eq(store_count(&w->t, w->t.table), restarts ? 0 : 100);
     ck_assert_str_eq(find_file(".load"), "");
 }
-END_TEST
 
 /* Recent IDs and the handover. */
 
@@ -511,7 +493,7 @@ static int check_recent_id(void *ctx, uint64_t position, struct base_uuid id)
     return BASE_OK;
 }
 
-START_TEST(test_recent_ids_survive_a_trim)
+TEST(test_recent_ids_survive_a_trim)
 {
     open_limited(SMALL_SPACE, true);
     write_rows(0, 50);
@@ -528,7 +510,6 @@ START_TEST(test_recent_ids_survive_a_trim)
         reopen();
     }
 }
-END_TEST
 
 /* Sends up to `piece_count` pieces of the log, each twice. Returns the receiver's result. */
 static int hand_over(struct changes_world *to, struct lsm_changes_at *at, size_t piece_count)
@@ -546,7 +527,7 @@ static int hand_over(struct changes_world *to, struct lsm_changes_at *at, size_t
     return rc;
 }
 
-START_TEST(test_handover)
+TEST(test_handover)
 {
     static struct feed original;
     struct changes_world receiver;
@@ -582,37 +563,4 @@ START_TEST(test_handover)
         ck_assert(feed.changes[i].position == original.changes[i].position &&
                   base_uuid_equal(feed.ids[i], original.ids[i]));
     changes_fini(&receiver);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("changes");
-    TCase *tc = tcase_create("changes");
-    tcase_set_timeout(tc, 120);
-    tcase_add_checked_fixture(tc, set_up, tear_down);
-    tcase_add_test(tc, test_other_tables_create_no_files);
-    tcase_add_test(tc, test_feed_begins_with_the_option);
-    tcase_add_loop_test(tc, test_logs_are_removed, 0, 3);
-    tcase_add_test(tc, test_changes_carry_the_epoch_of_the_schema);
-    tcase_add_test(tc, test_copy_of_store_starts_a_new_feed);
-    tcase_add_loop_test(tc, test_mismatched_store_refuses_cursors, 0, 2);
-    tcase_add_loop_test(tc, test_new_log_reveals_uncaptured_rows, 0, 3);
-    tcase_add_test(tc, test_salvage_refuses_cursors);
-    tcase_add_test(tc, test_corruption_affects_one_block);
-    tcase_add_loop_test(tc, test_corrupt_state, 0, 2);
-    tcase_add_test(tc, test_oldest_changes_are_discarded);
-    tcase_add_test(tc, test_full_space_blocks_writes_until_a_trim);
-    tcase_add_test(tc, test_upgraded_table_blocks_only_once_it_is_read);
-    tcase_add_loop_test(tc, test_load_that_exceeds_the_space, 0, 2);
-    tcase_add_test(tc, test_load_of_several_segments);
-    tcase_add_test(tc, test_full_disk_loses_no_change);
-    tcase_add_loop_test(tc, test_consumer_frees_a_full_disk, 0, 2);
-    tcase_add_test(tc, test_full_disk_discards_the_oldest_changes);
-    tcase_add_test(tc, test_consumer_that_keeps_up_survives_a_full_disk);
-    tcase_add_loop_test(tc, test_capture_ends_during_a_load, 0, 2);
-    tcase_add_test(tc, test_recent_ids_survive_a_trim);
-    tcase_add_test(tc, test_handover);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

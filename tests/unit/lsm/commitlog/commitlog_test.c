@@ -89,378 +89,31 @@ static size_t len_of(uint64_t n)
     return n % 50 == 49 ? 6000 : 8 + n * 37 % 300; /* some larger than a segment */
 }
 
-START_TEST(test_append_replay)
-{
-    struct base_err err;
-    struct sim_fs *fs = fs_new(1);
-    struct lsmi_log *log;
-    struct seen seen;
-    uint64_t n = 0, position;
-    for (int life = 0; life < 6; life++) {
-        ck_ok(open_log(fs, 0, &log, &seen, &err), err);
-        ck_assert_uint_eq(seen.count, n);
-        for (int i = 0; i < 100; i++, n++) {
-            ck_ok(append(log, n, len_of(n), &position, &err), err);
-            if (i % 7 == 0)
-                ck_ok(lsmi_log_sync(log, position + 1, &err), err);
-            if (lsmi_log_wants_spare(log))
-                lsmi_log_prepare_spare(log);
-        }
-        if (life % 2) {
-            ck_ok(lsmi_log_close(log, &err), err);
-        } else {
-            sim_fs_kill(fs);
-            (void)!lsmi_log_close(log, NULL);
-        }
-    }
-    sim_fs_free(fs);
-}
-END_TEST
+TEST_GROUP(.timeout_s = 120);
 
-/* Discarded segments are recycled, and their old records are never replayed. */
-START_TEST(test_recycle)
+TEST(test_record)
 {
-    struct base_err err;
-    struct sim_fs *fs = fs_new(2);
-    struct lsmi_log *log;
-    struct seen seen;
-    uint64_t position = 0, low = 0;
-    ck_ok(open_log(fs, 0, &log, &seen, &err), err);
-    for (uint64_t n = 0; n < 2000; n++) {
-        ck_ok(append(log, n, 100, &position, &err), err);
-        if (n % 10 == 0)
-            ck_ok(lsmi_log_sync(log, UINT64_MAX, &err), err);
-        if (n % 100 == 60) {
-            low = position;
-            lsmi_log_discard(log, low);
-        }
-        if (lsmi_log_wants_spare(log))
-            lsmi_log_prepare_spare(log);
-    }
-    struct lsmi_log_stats stats;
-    lsmi_log_get_stats(log, &stats);
-    ck_assert_uint_le(stats.segment_count, 5);
-    sim_fs_power_off(fs);
-    (void)!lsmi_log_close(log, NULL);
-    sim_fs_crash(fs);
-    for (uint64_t within = 0; within < 2; within++) { /* 0.2.0 stored an offset inside the record */
-        ck_ok(open_log(fs, low + within, &log, &seen, &err), err);
-        ck_assert_uint_eq(seen.first, 1960);
-        ck_assert_uint_ge(seen.last, 1990);
-        ck_ok(lsmi_log_close(log, &err), err);
-    }
-    sim_fs_free(fs);
-}
-END_TEST
-
-START_TEST(test_cancel)
-{
-    struct base_err err;
-    struct sim_fs *fs = fs_new(3);
-    struct lsmi_log *log;
-    struct seen seen;
-    uint64_t position;
-    ck_ok(open_log(fs, 0, &log, &seen, &err), err);
-    ck_ok(append(log, 0, 50, &position, &err), err);
-    ck_ok(append(log, 77, 50, &position, &err), err);
-    ck_ok(lsmi_log_cancel(log, position, &err), err);
-    ck_ok(append(log, 1, 50, &position, &err), err);
-    ck_ok(lsmi_log_close(log, &err), err);
-    ck_ok(open_log(fs, 0, &log, &seen, &err), err);
-    ck_assert_uint_eq(seen.count, 2);
-    ck_ok(lsmi_log_close(log, &err), err);
-    sim_fs_free(fs);
-}
-END_TEST
-
-/* Cuts the power at each disk modification. Replay must yield a prefix that includes every synced
- * group, and the log must accept new writes. */
-START_TEST(test_power)
-{
-    struct base_err err;
-    for (uint64_t cut = 0;; cut++) {
-        struct sim_fs *fs = fs_new(cut);
-        struct lsmi_log *log;
-        struct seen seen;
-        uint64_t position, synced = 0, n = 0;
-        int rc = open_log(fs, 0, &log, &seen, &err);
-        ck_assert_int_eq(rc, BASE_OK);
-        sim_fs_cut_power(fs, SIM_FS_CHANGING, cut);
-        for (; n < 70 && rc == BASE_OK; n++) {
-            rc = append(log, n, len_of(n), &position, &err);
-            if (rc == BASE_OK && n % 5 == 0 &&
-                (rc = lsmi_log_sync(log, UINT64_MAX, &err)) == BASE_OK)
-                synced = n + 1;
-        }
-        bool done = !sim_fs_is_off(fs);
-        sim_fs_power_off(fs);
-        (void)!lsmi_log_close(log, NULL);
-        sim_fs_crash(fs);
-        for (int again = 0; again < 2; again++) {
-            ck_ok(open_log(fs, 0, &log, &seen, &err), err);
-            ck_assert_msg(seen.count >= synced && seen.count <= n + (uint64_t)again,
-                          "cut %d: %d of %d synced, %d written", (int)cut, (int)seen.count,
-                          (int)synced, (int)n);
-            ck_ok(append(log, seen.count, 500, &position, &err), err);
-            ck_ok(lsmi_log_sync(log, UINT64_MAX, &err), err);
-            synced = n = seen.count + 1;
-            sim_fs_kill(fs);
-            (void)!lsmi_log_close(log, NULL);
-        }
-        sim_fs_free(fs);
-        if (done)
-            break;
+    uint8_t bytes[128] = {0};
+    struct lsm_record record;
+    memcpy(bytes + LSMI_RECORD_HEADER, "payload", 7);
+    lsmi_record_seal(bytes, 7, LSM_RECORD_GROUP, 3, 99, 1234, 512);
+    ck_assert_uint_eq(lsmi_record_decode(base_slice(bytes, sizeof bytes), 1234, 512, &record), 40);
+    ck_assert(base_slice_equal(record.payload, BASE_SLICE_LIT("payload")));
+    ck_assert(record.kind == LSM_RECORD_GROUP && record.count == 3 && record.synced == 99);
+    /* The seed of another file is rejected. */
+    ck_assert_uint_eq(lsmi_record_decode(base_slice(bytes, sizeof bytes), 1235, 512, &record), 0);
+    /* Another offset is rejected. */
+    ck_assert_uint_eq(lsmi_record_decode(base_slice(bytes, sizeof bytes), 1234, 520, &record), 0);
+    ck_assert_uint_eq(lsmi_record_decode(base_slice(bytes, 39), 1234, 512, &record), 0);
+    for (size_t bit = 0; bit < 8 * (LSMI_RECORD_HEADER + 7); bit++) {
+        bytes[bit / 8] ^= (uint8_t)(1u << bit % 8);
+        ck_assert_uint_eq(lsmi_record_decode(base_slice(bytes, sizeof bytes), 1234, 512, &record),
+                          0);
+        bytes[bit / 8] ^= (uint8_t)(1u << bit % 8);
     }
 }
-END_TEST
 
-/* A flipped bit in synced data must either cause an error that names the file, or be harmless
- * because no record covers it. */
-START_TEST(test_flip)
-{
-    struct base_err err;
-    struct sim_fs *whole = fs_new(4);
-    struct lsmi_log *log;
-    struct seen seen;
-    uint64_t position;
-    enum { GROUPS = 40 };
-    ck_ok(open_log(whole, 0, &log, &seen, &err), err);
-    for (uint64_t n = 0; n < GROUPS; n++)
-        ck_ok(append(log, n, 8 + n * 11 % 300, &position, &err), err);
-    ck_ok(lsmi_log_sync(log, UINT64_MAX, &err), err);
-    sim_fs_kill(whole);
-    (void)!lsmi_log_close(log, NULL);
-    char path[64];
-    size_t refused = 0;
-    for (unsigned segment = 1; segment <= 2; segment++) {
-        snprintf(path, sizeof path, "log/%010u.log", segment);
-        size_t size = sim_fs_bytes(whole, path).len;
-        ck_assert_uint_gt(size, 0);
-        for (size_t at = 0; at < size; at += at < 600 ? 1 : 13) {
-            struct sim_fs *fs = sim_fs_clone(whole, at);
-            ck_assert(sim_fs_flip(fs, path, at, (unsigned)(at % 8)));
-            int rc = open_log(fs, 0, &log, &seen, &err);
-            if (rc == BASE_OK) {
-                ck_assert_uint_eq(seen.count, GROUPS);
-                (void)!lsmi_log_close(log, NULL);
-            } else {
-                ck_assert_msg(rc == BASE_E_CORRUPT || rc == BASE_E_VERSION, "%s at %zu: %s", path,
-                              at, err.text);
-                ck_assert_ptr_nonnull(strstr(err.text, path));
-                refused++;
-            }
-            sim_fs_free(fs);
-        }
-    }
-    ck_assert_uint_gt(refused, 200);
-    sim_fs_free(whole);
-}
-END_TEST
-
-START_TEST(test_missing_segment)
-{
-    struct base_err err;
-    struct sim_fs *fs = fs_new(5);
-    struct lsmi_log *log;
-    struct seen seen;
-    uint64_t position;
-    ck_ok(open_log(fs, 0, &log, &seen, &err), err);
-    for (uint64_t n = 0; n < 100; n++)
-        ck_ok(append(log, n, 200, &position, &err), err);
-    ck_ok(lsmi_log_close(log, &err), err);
-    ck_ok(base_fs_remove(sim_fs_port(fs), "log/0000000002.log", &err), err);
-    ck_fails(open_log(fs, 0, &log, &seen, &err), BASE_E_CORRUPT, err);
-    ck_assert_ptr_nonnull(strstr(err.text, "0000000002.log"));
-    sim_fs_free(fs);
-}
-END_TEST
-
-/* On a full disk, an append fails and leaves no trace. Appends succeed again once space is free. */
-START_TEST(test_no_space)
-{
-    struct base_err err;
-    struct sim_fs *fs = fs_new(6);
-    struct lsmi_log *log;
-    struct seen seen;
-    uint64_t position, n = 0;
-    ck_ok(open_log(fs, 0, &log, &seen, &err), err);
-    sim_fs_set_capacity(fs, 10000);
-    int rc;
-    while ((rc = append(log, n, 200, &position, &err)) == BASE_OK)
-        n++;
-    ck_assert_int_eq(rc, BASE_E_NOSPACE);
-    ck_assert_uint_gt(n, 5);
-    ck_fails(append(log, n, 200, &position, &err), BASE_E_NOSPACE, err);
-    sim_fs_set_capacity(fs, UINT64_MAX);
-    for (int i = 0; i < 50; i++)
-        ck_ok(append(log, n++, 200, &position, &err), err);
-    ck_ok(lsmi_log_close(log, &err), err);
-    ck_ok(open_log(fs, 0, &log, &seen, &err), err);
-    ck_assert_uint_eq(seen.count, n);
-    ck_ok(lsmi_log_close(log, &err), err);
-    sim_fs_free(fs);
-}
-END_TEST
-
-/* Writers that wait while the spare segment is being created must all use that segment. */
-
-static sem_t opening, may_open;
-static const struct base_fs_ops *real_ops;
-
-static int open_slowly(struct base_fs *fs, const char *path, int flags, struct base_file **out,
-                       struct base_err *err)
-{
-    ck_assert_int_eq(sem_post(&opening), 0);
-    ck_assert_int_eq(sem_wait(&may_open), 0);
-    return real_ops->open(fs, path, flags, out, err);
-}
-
-static void *prepare(void *log)
-{
-    lsmi_log_prepare_spare(log);
-    return NULL;
-}
-
-static void *write_one(void *log)
-{
-    static const uint8_t group[300];
-    struct base_err err;
-    uint64_t position;
-    ck_ok(lsmi_log_append(log, base_slice(group, sizeof group), 1, &position, &err), err);
-    return NULL;
-}
-
-START_TEST(test_waiting_writers_share_one_spare)
-{
-    struct base_err err;
-    struct sim_fs *fs = fs_new(8);
-    struct base_fs *port = sim_fs_port(fs);
-    struct lsmi_log *log;
-    struct seen seen;
-    struct lsmi_log_stats stats;
-    pthread_t preparing, writers[6];
-    ck_ok(open_log(fs, 0, &log, &seen, &err), err);
-    for (int i = 0; i < 10; i++) /* fill the 4096-byte segment */
-        write_one(log);
-    real_ops = port->ops;
-    struct base_fs_ops slow = *real_ops;
-    slow.open = open_slowly;
-    port->ops = &slow;
-    ck_assert(sem_init(&opening, 0, 0) == 0 && sem_init(&may_open, 0, 0) == 0);
-    ck_assert_int_eq(pthread_create(&preparing, NULL, prepare, log), 0);
-    ck_assert_int_eq(sem_wait(&opening), 0);
-    for (size_t i = 0; i < BASE_COUNT(writers); i++)
-        ck_assert_int_eq(pthread_create(&writers[i], NULL, write_one, log), 0);
-    usleep(50000); /* let the writers block; a late one cannot cause a false failure */
-    for (size_t i = 0; i <= BASE_COUNT(writers); i++)
-        ck_assert_int_eq(sem_post(&may_open), 0);
-    ck_assert_int_eq(pthread_join(preparing, NULL), 0);
-    for (size_t i = 0; i < BASE_COUNT(writers); i++)
-        ck_assert_int_eq(pthread_join(writers[i], NULL), 0);
-    port->ops = real_ops;
-    lsmi_log_get_stats(log, &stats);
-    ck_assert_uint_eq(stats.segment_count, 2);
-    ck_ok(lsmi_log_close(log, &err), err);
-    sim_fs_free(fs);
-}
-END_TEST
-
-START_TEST(test_io_error_stops_the_log)
-{
-    struct base_err err;
-    struct lsmi_log *log;
-    struct seen seen;
-    uint64_t position;
-    for (int sync = 0; sync < 2; sync++) {
-        struct sim_fs *fs = fs_new(7);
-        ck_ok(open_log(fs, 0, &log, &seen, &err), err);
-        ck_ok(append(log, 0, 200, &position, &err), err);
-        sim_fs_fail(fs, sync ? SIM_FS_SYNC : SIM_FS_WRITE, 0, 1, BASE_E_IO);
-        if (sync)
-            ck_fails(lsmi_log_sync(log, UINT64_MAX, &err), BASE_E_IO, err);
-        else
-            ck_fails(append(log, 1, 200, &position, &err), BASE_E_IO, err);
-        ck_fails(append(log, 1, 200, &position, &err), BASE_E_STOPPED, err);
-        ck_fails(lsmi_log_check_usable(log, &err), BASE_E_STOPPED, err);
-        /* Close fails because the last writes may not be durable. */
-        ck_fails(lsmi_log_close(log, &err), BASE_E_IO, err);
-        ck_ok(open_log(fs, 0, &log, &seen, &err), err);
-        /* The group whose write failed may or may not be present. */
-        ck_assert_uint_ge(seen.count, 1);
-        ck_assert_uint_le(seen.count, sync ? 1 : 2);
-        ck_ok(lsmi_log_close(log, &err), err);
-        sim_fs_free(fs);
-    }
-}
-END_TEST
-
-/* Counts the traced writes that may force the kernel to read a block: those that cover part of a
- * block that has not been written since the segment's last sync. */
-static unsigned count_reads_for_writes(FILE *calls)
-{
-    static bool cached[64][32]; /* by segment and block */
-    unsigned reads = 0, segment;
-    char line[512], what[16];
-    unsigned long long offset, len;
-    rewind(calls);
-    while (fgets(line, sizeof line, calls)) {
-        if (sscanf(line, "%*u %15s log/%u.log %llu %llu", what, &segment, &offset, &len) != 4)
-            continue;
-        len /= 64; /* tests/lib/sim_fs.c packs the result into this number */
-        ck_assert_uint_lt(segment, BASE_COUNT(cached));
-        bool *blocks = cached[segment];
-        if (strcmp(what, "sync") == 0)
-            memset(blocks, 0, sizeof cached[0]);
-        if (strcmp(what, "write") != 0)
-            continue;
-        uint64_t end = offset + len, from = offset / 4096, last = (end - 1) / 4096;
-        ck_assert_uint_lt(last, BASE_COUNT(cached[0]));
-        bool part_of_first = offset % 4096 || (from == last && end % 4096);
-        reads += part_of_first && !blocks[from];
-        reads += from != last && end % 4096 && !blocks[last];
-        memset(blocks + from, true, last - from + 1);
-    }
-    return reads;
-}
-
-/* Appends must not cause read-modify-write. Otherwise, when other files fill the page cache, the
- * first write to each block waits for a read that queues behind all other writes to the disk. */
-START_TEST(test_writes_need_no_read)
-{
-    struct base_err err;
-    struct lsmi_log *log;
-    struct seen seen;
-    uint64_t position;
-    struct sim_fs *fs = fs_new(9);
-    struct lsmi_log_config config = config_of(fs, 0);
-    config.segment_size = 16 * 4096;
-    ck_ok(lsmi_log_open(&config, &log, &err), err);
-    ck_ok(lsmi_log_replay(log, &(struct lsmi_log_sink){.apply = see, .ctx = &seen}, &err), err);
-    struct trace trace = trace_begin(tmpfile());
-    ck_assert_ptr_nonnull(trace.out);
-    sim_fs_set_trace(fs, &trace);
-    for (uint64_t n = 0; n < 300; n++) {
-        ck_ok(append(log, n, 8 + n * 97 % 5000, &position, &err), err);
-        if (n % 7 == 0)
-            ck_ok(lsmi_log_sync(log, UINT64_MAX, &err), err);
-        if (n % 50 == 49) /* recycle segments */
-            lsmi_log_discard(log, position);
-    }
-    sim_fs_set_trace(fs, NULL);
-    ck_assert_uint_eq(count_reads_for_writes(trace.out), 0);
-    ck_assert_int_eq(fclose(trace.out), 0);
-    ck_ok(lsmi_log_close(log, &err), err);
-    config.low = position;
-    seen = (struct seen){0};
-    ck_ok(lsmi_log_open(&config, &log, &err), err);
-    ck_ok(lsmi_log_replay(log, &(struct lsmi_log_sink){.apply = see, .ctx = &seen}, &err), err);
-    ck_assert_uint_eq(seen.last, 299);
-    ck_ok(lsmi_log_close(log, &err), err);
-    sim_fs_free(fs);
-}
-END_TEST
-
-START_TEST(test_unknown_record_kinds)
+TEST(test_unknown_record_kinds)
 {
     /* Replaces the segment's END record with a record of an unknown kind. */
     static const struct {
@@ -500,11 +153,131 @@ START_TEST(test_unknown_record_kinds)
         sim_fs_free(fs);
     }
 }
-END_TEST
+
+TEST(test_append_replay)
+{
+    struct base_err err;
+    struct sim_fs *fs = fs_new(1);
+    struct lsmi_log *log;
+    struct seen seen;
+    uint64_t n = 0, position;
+    for (int life = 0; life < 6; life++) {
+        ck_ok(open_log(fs, 0, &log, &seen, &err), err);
+        ck_assert_uint_eq(seen.count, n);
+        for (int i = 0; i < 100; i++, n++) {
+            ck_ok(append(log, n, len_of(n), &position, &err), err);
+            if (i % 7 == 0)
+                ck_ok(lsmi_log_sync(log, position + 1, &err), err);
+            if (lsmi_log_wants_spare(log))
+                lsmi_log_prepare_spare(log);
+        }
+        if (life % 2) {
+            ck_ok(lsmi_log_close(log, &err), err);
+        } else {
+            sim_fs_kill(fs);
+            (void)!lsmi_log_close(log, NULL);
+        }
+    }
+    sim_fs_free(fs);
+}
+
+/* Discarded segments are recycled, and their old records are never replayed. */
+TEST(test_recycle)
+{
+    struct base_err err;
+    struct sim_fs *fs = fs_new(2);
+    struct lsmi_log *log;
+    struct seen seen;
+    uint64_t position = 0, low = 0;
+    ck_ok(open_log(fs, 0, &log, &seen, &err), err);
+    for (uint64_t n = 0; n < 2000; n++) {
+        ck_ok(append(log, n, 100, &position, &err), err);
+        if (n % 10 == 0)
+            ck_ok(lsmi_log_sync(log, UINT64_MAX, &err), err);
+        if (n % 100 == 60) {
+            low = position;
+            lsmi_log_discard(log, low);
+        }
+        if (lsmi_log_wants_spare(log))
+            lsmi_log_prepare_spare(log);
+    }
+    struct lsmi_log_stats stats;
+    lsmi_log_get_stats(log, &stats);
+    ck_assert_uint_le(stats.segment_count, 5);
+    sim_fs_power_off(fs);
+    (void)!lsmi_log_close(log, NULL);
+    sim_fs_crash(fs);
+    for (uint64_t within = 0; within < 2; within++) { /* 0.2.0 stored an offset inside the record */
+        ck_ok(open_log(fs, low + within, &log, &seen, &err), err);
+        ck_assert_uint_eq(seen.first, 1960);
+        ck_assert_uint_ge(seen.last, 1990);
+        ck_ok(lsmi_log_close(log, &err), err);
+    }
+    sim_fs_free(fs);
+}
+
+TEST(test_cancel)
+{
+    struct base_err err;
+    struct sim_fs *fs = fs_new(3);
+    struct lsmi_log *log;
+    struct seen seen;
+    uint64_t position;
+    ck_ok(open_log(fs, 0, &log, &seen, &err), err);
+    ck_ok(append(log, 0, 50, &position, &err), err);
+    ck_ok(append(log, 77, 50, &position, &err), err);
+    ck_ok(lsmi_log_cancel(log, position, &err), err);
+    ck_ok(append(log, 1, 50, &position, &err), err);
+    ck_ok(lsmi_log_close(log, &err), err);
+    ck_ok(open_log(fs, 0, &log, &seen, &err), err);
+    ck_assert_uint_eq(seen.count, 2);
+    ck_ok(lsmi_log_close(log, &err), err);
+    sim_fs_free(fs);
+}
+
+/* Cuts the power at each disk modification. Replay must yield a prefix that includes every synced
+ * group, and the log must accept new writes. */
+TEST(test_power)
+{
+    struct base_err err;
+    for (uint64_t cut = 0;; cut++) {
+        struct sim_fs *fs = fs_new(cut);
+        struct lsmi_log *log;
+        struct seen seen;
+        uint64_t position, synced = 0, n = 0;
+        int rc = open_log(fs, 0, &log, &seen, &err);
+        ck_assert_int_eq(rc, BASE_OK);
+        sim_fs_cut_power(fs, SIM_FS_CHANGING, cut);
+        for (; n < 70 && rc == BASE_OK; n++) {
+            rc = append(log, n, len_of(n), &position, &err);
+            if (rc == BASE_OK && n % 5 == 0 &&
+                (rc = lsmi_log_sync(log, UINT64_MAX, &err)) == BASE_OK)
+                synced = n + 1;
+        }
+        bool done = !sim_fs_is_off(fs);
+        sim_fs_power_off(fs);
+        (void)!lsmi_log_close(log, NULL);
+        sim_fs_crash(fs);
+        for (int again = 0; again < 2; again++) {
+            ck_ok(open_log(fs, 0, &log, &seen, &err), err);
+            ck_assert_msg(seen.count >= synced && seen.count <= n + (uint64_t)again,
+                          "cut %d: %d of %d synced, %d written", (int)cut, (int)seen.count,
+                          (int)synced, (int)n);
+            ck_ok(append(log, seen.count, 500, &position, &err), err);
+            ck_ok(lsmi_log_sync(log, UINT64_MAX, &err), err);
+            synced = n = seen.count + 1;
+            sim_fs_kill(fs);
+            (void)!lsmi_log_close(log, NULL);
+        }
+        sim_fs_free(fs);
+        if (done)
+            break;
+    }
+}
 
 /* A process dies before it has synced its END record. The next one writes records that report the
  * END as synced, so it must make that true. */
-START_TEST(test_unsynced_end)
+TEST(test_unsynced_end)
 {
     for (uint64_t seed = 1; seed <= 20; seed++) {
         struct base_err err;
@@ -528,11 +301,10 @@ START_TEST(test_unsynced_end)
         sim_fs_free(fs);
     }
 }
-END_TEST
 
 /* A process dies while it creates a segment. The position after the next start must not depend on
  * that segment, because a power loss may still remove it. */
-START_TEST(test_unfinished_segment)
+TEST(test_unfinished_segment)
 {
     for (uint64_t seed = 1; seed <= 20; seed++) {
         struct base_err err;
@@ -556,51 +328,249 @@ START_TEST(test_unfinished_segment)
         sim_fs_free(fs);
     }
 }
-END_TEST
 
-START_TEST(test_record)
+/* A flipped bit in synced data must either cause an error that names the file, or be harmless
+ * because no record covers it. */
+TEST(test_flip)
 {
-    uint8_t bytes[128] = {0};
-    struct lsm_record record;
-    memcpy(bytes + LSMI_RECORD_HEADER, "payload", 7);
-    lsmi_record_seal(bytes, 7, LSM_RECORD_GROUP, 3, 99, 1234, 512);
-    ck_assert_uint_eq(lsmi_record_decode(base_slice(bytes, sizeof bytes), 1234, 512, &record), 40);
-    ck_assert(base_slice_equal(record.payload, BASE_SLICE_LIT("payload")));
-    ck_assert(record.kind == LSM_RECORD_GROUP && record.count == 3 && record.synced == 99);
-    /* The seed of another file is rejected. */
-    ck_assert_uint_eq(lsmi_record_decode(base_slice(bytes, sizeof bytes), 1235, 512, &record), 0);
-    /* Another offset is rejected. */
-    ck_assert_uint_eq(lsmi_record_decode(base_slice(bytes, sizeof bytes), 1234, 520, &record), 0);
-    ck_assert_uint_eq(lsmi_record_decode(base_slice(bytes, 39), 1234, 512, &record), 0);
-    for (size_t bit = 0; bit < 8 * (LSMI_RECORD_HEADER + 7); bit++) {
-        bytes[bit / 8] ^= (uint8_t)(1u << bit % 8);
-        ck_assert_uint_eq(lsmi_record_decode(base_slice(bytes, sizeof bytes), 1234, 512, &record),
-                          0);
-        bytes[bit / 8] ^= (uint8_t)(1u << bit % 8);
+    struct base_err err;
+    struct sim_fs *whole = fs_new(4);
+    struct lsmi_log *log;
+    struct seen seen;
+    uint64_t position;
+    enum { GROUPS = 40 };
+    ck_ok(open_log(whole, 0, &log, &seen, &err), err);
+    for (uint64_t n = 0; n < GROUPS; n++)
+        ck_ok(append(log, n, 8 + n * 11 % 300, &position, &err), err);
+    ck_ok(lsmi_log_sync(log, UINT64_MAX, &err), err);
+    sim_fs_kill(whole);
+    (void)!lsmi_log_close(log, NULL);
+    char path[64];
+    size_t refused = 0;
+    for (unsigned segment = 1; segment <= 2; segment++) {
+        snprintf(path, sizeof path, "log/%010u.log", segment);
+        size_t size = sim_fs_bytes(whole, path).len;
+        ck_assert_uint_gt(size, 0);
+        for (size_t at = 0; at < size; at += at < 600 ? 1 : 13) {
+            struct sim_fs *fs = sim_fs_clone(whole, at);
+            ck_assert(sim_fs_flip(fs, path, at, (unsigned)(at % 8)));
+            int rc = open_log(fs, 0, &log, &seen, &err);
+            if (rc == BASE_OK) {
+                ck_assert_uint_eq(seen.count, GROUPS);
+                (void)!lsmi_log_close(log, NULL);
+            } else {
+                ck_assert_msg(rc == BASE_E_CORRUPT || rc == BASE_E_VERSION, "%s at %zu: %s", path,
+                              at, err.text);
+                ck_assert_ptr_nonnull(strstr(err.text, path));
+                refused++;
+            }
+            sim_fs_free(fs);
+        }
+    }
+    ck_assert_uint_gt(refused, 200);
+    sim_fs_free(whole);
+}
+
+TEST(test_missing_segment)
+{
+    struct base_err err;
+    struct sim_fs *fs = fs_new(5);
+    struct lsmi_log *log;
+    struct seen seen;
+    uint64_t position;
+    ck_ok(open_log(fs, 0, &log, &seen, &err), err);
+    for (uint64_t n = 0; n < 100; n++)
+        ck_ok(append(log, n, 200, &position, &err), err);
+    ck_ok(lsmi_log_close(log, &err), err);
+    ck_ok(base_fs_remove(sim_fs_port(fs), "log/0000000002.log", &err), err);
+    ck_fails(open_log(fs, 0, &log, &seen, &err), BASE_E_CORRUPT, err);
+    ck_assert_ptr_nonnull(strstr(err.text, "0000000002.log"));
+    sim_fs_free(fs);
+}
+
+/* On a full disk, an append fails and leaves no trace. Appends succeed again once space is free. */
+TEST(test_no_space)
+{
+    struct base_err err;
+    struct sim_fs *fs = fs_new(6);
+    struct lsmi_log *log;
+    struct seen seen;
+    uint64_t position, n = 0;
+    ck_ok(open_log(fs, 0, &log, &seen, &err), err);
+    sim_fs_set_capacity(fs, 10000);
+    int rc;
+    while ((rc = append(log, n, 200, &position, &err)) == BASE_OK)
+        n++;
+    ck_assert_int_eq(rc, BASE_E_NOSPACE);
+    ck_assert_uint_gt(n, 5);
+    ck_fails(append(log, n, 200, &position, &err), BASE_E_NOSPACE, err);
+    sim_fs_set_capacity(fs, UINT64_MAX);
+    for (int i = 0; i < 50; i++)
+        ck_ok(append(log, n++, 200, &position, &err), err);
+    ck_ok(lsmi_log_close(log, &err), err);
+    ck_ok(open_log(fs, 0, &log, &seen, &err), err);
+    ck_assert_uint_eq(seen.count, n);
+    ck_ok(lsmi_log_close(log, &err), err);
+    sim_fs_free(fs);
+}
+
+/* Writers that wait while the spare segment is being created must all use that segment. */
+
+static sem_t opening, may_open;
+static const struct base_fs_ops *real_ops;
+
+static int open_slowly(struct base_fs *fs, const char *path, int flags, struct base_file **out,
+                       struct base_err *err)
+{
+    ck_assert_int_eq(sem_post(&opening), 0);
+    ck_assert_int_eq(sem_wait(&may_open), 0);
+    return real_ops->open(fs, path, flags, out, err);
+}
+
+static void *prepare(void *log)
+{
+    lsmi_log_prepare_spare(log);
+    return NULL;
+}
+
+static void *write_one(void *log)
+{
+    static const uint8_t group[300];
+    struct base_err err;
+    uint64_t position;
+    ck_ok(lsmi_log_append(log, base_slice(group, sizeof group), 1, &position, &err), err);
+    return NULL;
+}
+
+TEST(test_waiting_writers_share_one_spare)
+{
+    struct base_err err;
+    struct sim_fs *fs = fs_new(8);
+    struct base_fs *port = sim_fs_port(fs);
+    struct lsmi_log *log;
+    struct seen seen;
+    struct lsmi_log_stats stats;
+    pthread_t preparing, writers[6];
+    ck_ok(open_log(fs, 0, &log, &seen, &err), err);
+    for (int i = 0; i < 10; i++) /* fill the 4096-byte segment */
+        write_one(log);
+    real_ops = port->ops;
+    struct base_fs_ops slow = *real_ops;
+    slow.open = open_slowly;
+    port->ops = &slow;
+    ck_assert(sem_init(&opening, 0, 0) == 0 && sem_init(&may_open, 0, 0) == 0);
+    ck_assert_int_eq(pthread_create(&preparing, NULL, prepare, log), 0);
+    ck_assert_int_eq(sem_wait(&opening), 0);
+    for (size_t i = 0; i < BASE_COUNT(writers); i++)
+        ck_assert_int_eq(pthread_create(&writers[i], NULL, write_one, log), 0);
+    usleep(50000); /* let the writers block; a late one cannot cause a false failure */
+    for (size_t i = 0; i <= BASE_COUNT(writers); i++)
+        ck_assert_int_eq(sem_post(&may_open), 0);
+    ck_assert_int_eq(pthread_join(preparing, NULL), 0);
+    for (size_t i = 0; i < BASE_COUNT(writers); i++)
+        ck_assert_int_eq(pthread_join(writers[i], NULL), 0);
+    port->ops = real_ops;
+    lsmi_log_get_stats(log, &stats);
+    ck_assert_uint_eq(stats.segment_count, 2);
+    ck_ok(lsmi_log_close(log, &err), err);
+    sim_fs_free(fs);
+}
+
+TEST(test_io_error_stops_the_log)
+{
+    struct base_err err;
+    struct lsmi_log *log;
+    struct seen seen;
+    uint64_t position;
+    for (int sync = 0; sync < 2; sync++) {
+        struct sim_fs *fs = fs_new(7);
+        ck_ok(open_log(fs, 0, &log, &seen, &err), err);
+        ck_ok(append(log, 0, 200, &position, &err), err);
+        sim_fs_fail(fs, sync ? SIM_FS_SYNC : SIM_FS_WRITE, 0, 1, BASE_E_IO);
+        if (sync)
+            ck_fails(lsmi_log_sync(log, UINT64_MAX, &err), BASE_E_IO, err);
+        else
+            ck_fails(append(log, 1, 200, &position, &err), BASE_E_IO, err);
+        ck_fails(append(log, 1, 200, &position, &err), BASE_E_STOPPED, err);
+        ck_fails(lsmi_log_check_usable(log, &err), BASE_E_STOPPED, err);
+        /* Close fails because the last writes may not be durable. */
+        ck_fails(lsmi_log_close(log, &err), BASE_E_IO, err);
+        ck_ok(open_log(fs, 0, &log, &seen, &err), err);
+        /* The group whose write failed may or may not be present. */
+        ck_assert_uint_ge(seen.count, 1);
+        ck_assert_uint_le(seen.count, sync ? 1 : 2);
+        ck_ok(lsmi_log_close(log, &err), err);
+        sim_fs_free(fs);
     }
 }
-END_TEST
 
-int main(void)
+/* Counts the traced writes that may force the kernel to read a block: those that cover part of a
+ * block that has not been written since the segment's last sync. */
+static unsigned count_reads_for_writes(FILE *calls)
+{
+    static bool cached[64][32]; /* by segment and block */
+    unsigned reads = 0, segment;
+    char line[512], what[16];
+    unsigned long long offset, len;
+    rewind(calls);
+    while (fgets(line, sizeof line, calls)) {
+        if (sscanf(line, "%*u %15s log/%u.log %llu %llu", what, &segment, &offset, &len) != 4)
+            continue;
+        len /= 64; /* tests/lib/sim_fs.c packs the result into this number */
+        ck_assert_uint_lt(segment, BASE_COUNT(cached));
+        bool *blocks = cached[segment];
+        if (strcmp(what, "sync") == 0)
+            memset(blocks, 0, sizeof cached[0]);
+        if (strcmp(what, "write") != 0)
+            continue;
+        uint64_t end = offset + len, from = offset / 4096, last = (end - 1) / 4096;
+        ck_assert_uint_lt(last, BASE_COUNT(cached[0]));
+        bool part_of_first = offset % 4096 || (from == last && end % 4096);
+        reads += part_of_first && !blocks[from];
+        reads += from != last && end % 4096 && !blocks[last];
+        memset(blocks + from, true, last - from + 1);
+    }
+    return reads;
+}
+
+/* Appends must not cause read-modify-write. Otherwise, when other files fill the page cache, the
+ * first write to each block waits for a read that queues behind all other writes to the disk. */
+TEST(test_writes_need_no_read)
+{
+    struct base_err err;
+    struct lsmi_log *log;
+    struct seen seen;
+    uint64_t position;
+    struct sim_fs *fs = fs_new(9);
+    struct lsmi_log_config config = config_of(fs, 0);
+    config.segment_size = 16 * 4096;
+    ck_ok(lsmi_log_open(&config, &log, &err), err);
+    ck_ok(lsmi_log_replay(log, &(struct lsmi_log_sink){.apply = see, .ctx = &seen}, &err), err);
+    struct trace trace = trace_begin(tmpfile());
+    ck_assert_ptr_nonnull(trace.out);
+    sim_fs_set_trace(fs, &trace);
+    for (uint64_t n = 0; n < 300; n++) {
+        ck_ok(append(log, n, 8 + n * 97 % 5000, &position, &err), err);
+        if (n % 7 == 0)
+            ck_ok(lsmi_log_sync(log, UINT64_MAX, &err), err);
+        if (n % 50 == 49) /* recycle segments */
+            lsmi_log_discard(log, position);
+    }
+    sim_fs_set_trace(fs, NULL);
+    ck_assert_uint_eq(count_reads_for_writes(trace.out), 0);
+    ck_assert_int_eq(fclose(trace.out), 0);
+    ck_ok(lsmi_log_close(log, &err), err);
+    config.low = position;
+    seen = (struct seen){0};
+    ck_ok(lsmi_log_open(&config, &log, &err), err);
+    ck_ok(lsmi_log_replay(log, &(struct lsmi_log_sink){.apply = see, .ctx = &seen}, &err), err);
+    ck_assert_uint_eq(seen.last, 299);
+    ck_ok(lsmi_log_close(log, &err), err);
+    sim_fs_free(fs);
+}
+
+int main(int argc, char **argv)
 {
     sim_random_init(&sim_random, 1);
-    Suite *suite = suite_create("commitlog");
-    TCase *tc = tcase_create("commitlog");
-    tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, test_record);
-    tcase_add_test(tc, test_unknown_record_kinds);
-    tcase_add_test(tc, test_append_replay);
-    tcase_add_test(tc, test_recycle);
-    tcase_add_test(tc, test_cancel);
-    tcase_add_test(tc, test_power);
-    tcase_add_test(tc, test_unsynced_end);
-    tcase_add_test(tc, test_unfinished_segment);
-    tcase_add_test(tc, test_flip);
-    tcase_add_test(tc, test_missing_segment);
-    tcase_add_test(tc, test_no_space);
-    tcase_add_test(tc, test_waiting_writers_share_one_spare);
-    tcase_add_test(tc, test_io_error_stops_the_log);
-    tcase_add_test(tc, test_writes_need_no_read);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
+    return ck_main(argc > 1 ? argv[1] : NULL);
 }

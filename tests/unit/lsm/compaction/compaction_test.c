@@ -10,6 +10,7 @@
 #include "model/row/read.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
+#include "tests/lib/ck.h"
 #include "tests/lib/scale.h"
 #include "tests/lib/sim_fs.h"
 #include "tests/unit/lsm/sstable/sst_lib.h"
@@ -22,7 +23,7 @@ struct world {
     struct lsm_sstable *inputs[INPUTS];
 };
 
-static const struct sim_model_shape shape = {.partitions = 60,
+static const struct sst_model_shape shape = {.partitions = 60,
                                              .items_max = 60,
                                              .value_max = 80,
                                              .components = 2,
@@ -43,9 +44,9 @@ static void world_init(struct world *w, uint64_t seed)
         snprintf(path, sizeof path, "in-%d.sst", i);
         struct lsmi_sst_params params = test_params(sim_fs_port(w->fs), path);
         params.block_size = 500;
-        sim_model_make(&m, &w->rng, &shape);
-        sim_model_write(&m, &params, NULL);
-        sim_model_free(&m);
+        sst_model_make(&m, &w->rng, &shape);
+        sst_model_write(&m, &params, NULL);
+        sst_model_free(&m);
         ck_ok(lsmi_sst_open(sim_fs_port(w->fs), path, NULL, &w->inputs[i], &err), err);
     }
 }
@@ -165,7 +166,9 @@ static void check_same(struct base_buf *expected, struct base_buf *got, const ch
     base_buf_fini(got);
 }
 
-START_TEST(readers_see_no_difference)
+TEST_GROUP(.timeout_s = 60);
+
+TEST_LOOP(readers_see_no_difference, 0, 3)
 {
     for (uint64_t seed = test_seed(1); test_has_seed(seed, 4); seed++) {
         struct world w;
@@ -191,7 +194,6 @@ START_TEST(readers_see_no_difference)
         world_fini(&w);
     }
 }
-END_TEST
 
 static int64_t overlap_everywhere(void *ctx, struct base_slice pkey)
 {
@@ -200,7 +202,7 @@ static int64_t overlap_everywhere(void *ctx, struct base_slice pkey)
     return INT64_MIN; /* older data may be anywhere */
 }
 
-START_TEST(tombstones_go_only_when_nothing_older_is_elsewhere)
+TEST(tombstones_go_only_when_nothing_older_is_elsewhere)
 {
     struct world w;
     world_init(&w, 3);
@@ -225,7 +227,6 @@ START_TEST(tombstones_go_only_when_nothing_older_is_elsewhere)
     lsmi_sst_release(out);
     world_fini(&w);
 }
-END_TEST
 
 /* Dropped columns and truncation. */
 
@@ -288,7 +289,7 @@ static void dump_cells(struct lsm_sstable *sst, int64_t dropped_us, struct base_
     lsmi_sst_source_fini(&stream);
 }
 
-START_TEST(dropped_columns_are_purged)
+TEST(dropped_columns_are_purged)
 {
     struct world w;
     world_init(&w, 40);
@@ -312,9 +313,8 @@ START_TEST(dropped_columns_are_purged)
     lsmi_sst_release(pruned);
     world_fini(&w);
 }
-END_TEST
 
-START_TEST(nothing_left_leaves_no_file)
+TEST(nothing_left_leaves_no_file)
 {
     struct world w;
     world_init(&w, 50);
@@ -324,9 +324,8 @@ START_TEST(nothing_left_leaves_no_file)
     ck_assert_ptr_null(compact(&w, &config, 1000));
     world_fini(&w);
 }
-END_TEST
 
-START_TEST(giving_up_leaves_no_file)
+TEST_LOOP(giving_up_leaves_no_file, 0, 2)
 {
     struct world w;
     struct base_err err;
@@ -361,19 +360,4 @@ START_TEST(giving_up_leaves_no_file)
         ck_assert_uint_lt(k, 1000);
     }
     world_fini(&w);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("compaction");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 60);
-    tcase_add_loop_test(tc, readers_see_no_difference, 0, 3);
-    tcase_add_test(tc, tombstones_go_only_when_nothing_older_is_elsewhere);
-    tcase_add_test(tc, dropped_columns_are_purged);
-    tcase_add_test(tc, nothing_left_leaves_no_file);
-    tcase_add_loop_test(tc, giving_up_leaves_no_file, 0, 2);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

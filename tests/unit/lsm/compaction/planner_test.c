@@ -154,7 +154,9 @@ static void check_levels(void)
     ck_assert_uint_lt(count_overlap(0), (size_t)options.min_threshold);
 }
 
-START_TEST(leveled_keeps_nine_tenths_in_the_last_level)
+TEST_GROUP(.timeout_s = 120);
+
+TEST(leveled_keeps_nine_tenths_in_the_last_level)
 {
     enum { FLUSHES = 1500 };
     begin(MODEL_STRATEGY_LEVELED);
@@ -167,9 +169,8 @@ START_TEST(leveled_keeps_nine_tenths_in_the_last_level)
     ck_assert_uint_lt(written / (FLUSHES * (uint64_t)FLUSH), 30);
     ck_assert_uint_le(largest_input, (uint64_t)(options.sstable_size * 14));
 }
-END_TEST
 
-START_TEST(leveled_works_off_a_backlog)
+TEST(leveled_works_off_a_backlog)
 {
     begin(MODEL_STRATEGY_LEVELED);
     for (int i = 0; i < 500; i++)
@@ -182,10 +183,9 @@ START_TEST(leveled_works_off_a_backlog)
     check_levels();
     ck_assert_uint_le(written, 3 * 500 * (uint64_t)FLUSH);
 }
-END_TEST
 
 /* A repair moves the last level of the unrepaired SSTables next to that of the repaired ones. */
-START_TEST(leveled_resolves_overlap_in_favour_of_the_larger_run)
+TEST(leveled_resolves_overlap_in_favour_of_the_larger_run)
 {
     begin(MODEL_STRATEGY_LEVELED);
     add(4000 * MIB, 0, 0);
@@ -197,9 +197,8 @@ START_TEST(leveled_resolves_overlap_in_favour_of_the_larger_run)
     check_levels();
     ck_assert_uint_eq(written, 4 * FLUSH);
 }
-END_TEST
 
-START_TEST(leveled_rewrites_keep_the_level_unless_they_would_overlap)
+TEST(leveled_rewrites_keep_the_level_unless_they_would_overlap)
 {
     begin(MODEL_STRATEGY_LEVELED);
     add(1000 * MIB, 0, 0);
@@ -212,7 +211,6 @@ START_TEST(leveled_rewrites_keep_the_level_unless_they_would_overlap)
         ck_assert_uint_eq(plan.layout.level, other == 1 ? LAST_LEVEL : 0);
     }
 }
-END_TEST
 
 static void check_one_file_per_day(size_t days)
 {
@@ -221,7 +219,7 @@ static void check_one_file_per_day(size_t days)
         ck_assert_int_eq(infos[i].ts_min / DAY, infos[i].ts_max / DAY);
 }
 
-START_TEST(time_window_ends_with_one_file_per_window)
+TEST(time_window_ends_with_one_file_per_window)
 {
     begin(MODEL_STRATEGY_TIME_WINDOW);
     for (int day = 0; day < 20; day++) {
@@ -235,9 +233,8 @@ START_TEST(time_window_ends_with_one_file_per_window)
     check_one_file_per_day(21);
     ck_assert_uint_lt(written / (20 * 21 * (uint64_t)FLUSH), 4);
 }
-END_TEST
 
-START_TEST(time_window_does_not_rewrite_a_large_window_for_late_writes)
+TEST(time_window_does_not_rewrite_a_large_window_for_late_writes)
 {
     begin(MODEL_STRATEGY_TIME_WINDOW);
     add(10000 * MIB, 0, 0);
@@ -249,9 +246,8 @@ START_TEST(time_window_does_not_rewrite_a_large_window_for_late_writes)
     ck_assert_uint_eq(count, 3);
     ck_assert_uint_le(largest_input, 50 * MIB);
 }
-END_TEST
 
-START_TEST(time_window_splits_in_several_passes)
+TEST(time_window_splits_in_several_passes)
 {
     begin(MODEL_STRATEGY_TIME_WINDOW);
     add(1000 * MIB, 0, 99);
@@ -261,9 +257,8 @@ START_TEST(time_window_splits_in_several_passes)
     infos[50].ts_min = 0;
     ck_assert_uint_eq(settle(), 0);
 }
-END_TEST
 
-START_TEST(time_window_limits_the_number_of_files)
+TEST(time_window_limits_the_number_of_files)
 {
     begin(MODEL_STRATEGY_TIME_WINDOW);
     add(1000000 * MIB, 0, 999999);
@@ -277,10 +272,9 @@ START_TEST(time_window_limits_the_number_of_files)
         ck_assert_uint_le(count, 400);
     }
 }
-END_TEST
 
 /* T4 and L10 with 2,000 flushes have 6 and 4 levels. */
-START_TEST(unified_limits_overlap_and_shards_large_outputs)
+TEST_LOOP(unified_limits_overlap_and_shards_large_outputs, 0, 2)
 {
     enum { FLUSHES = 2000 };
     const bool is_tiered = _i == 0;
@@ -298,9 +292,8 @@ START_TEST(unified_limits_overlap_and_shards_large_outputs)
         ck_assert_uint_le(infos[i].file_size, 300 * MIB);
     ck_assert_uint_lt(written / (FLUSHES * (uint64_t)FLUSH), is_tiered ? 6 : 20);
 }
-END_TEST
 
-START_TEST(unified_shard_counts)
+TEST(unified_shard_counts)
 {
     begin(MODEL_STRATEGY_UNIFIED);
     ck_assert_uint_eq(lsmi_plan_flush(&options, MIB).shard_count, 1);
@@ -312,9 +305,8 @@ START_TEST(unified_shard_counts)
     options.base_shard_count = INT32_MAX;
     ck_assert_uint_le(lsmi_plan_flush(&options, MIB).shard_count, 64);
 }
-END_TEST
 
-START_TEST(a_plan_fits_into_the_free_space)
+TEST_LOOP(a_plan_fits_into_the_free_space, 0, MODEL_STRATEGY_COUNT)
 {
     begin((enum model_strategy)_i);
     for (int i = 0; i < 16; i++)
@@ -324,9 +316,8 @@ START_TEST(a_plan_fits_into_the_free_space)
     ck_assert_uint_le(largest_input, space);
     ck_assert_uint_le(count, 8);
 }
-END_TEST
 
-START_TEST(any_files_and_options_come_to_rest)
+TEST_LOOP(any_files_and_options_come_to_rest, 0, 20)
 {
     struct rng rng = rng_seeded((uint64_t)_i);
     begin(MODEL_STRATEGY_SIZE_TIERED);
@@ -348,26 +339,4 @@ START_TEST(any_files_and_options_come_to_rest)
         }
         settle();
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("planner");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, leveled_keeps_nine_tenths_in_the_last_level);
-    tcase_add_test(tc, leveled_works_off_a_backlog);
-    tcase_add_test(tc, leveled_resolves_overlap_in_favour_of_the_larger_run);
-    tcase_add_test(tc, leveled_rewrites_keep_the_level_unless_they_would_overlap);
-    tcase_add_test(tc, time_window_ends_with_one_file_per_window);
-    tcase_add_test(tc, time_window_does_not_rewrite_a_large_window_for_late_writes);
-    tcase_add_test(tc, time_window_splits_in_several_passes);
-    tcase_add_test(tc, time_window_limits_the_number_of_files);
-    tcase_add_loop_test(tc, unified_limits_overlap_and_shards_large_outputs, 0, 2);
-    tcase_add_test(tc, unified_shard_counts);
-    tcase_add_loop_test(tc, a_plan_fits_into_the_free_space, 0, MODEL_STRATEGY_COUNT);
-    tcase_add_loop_test(tc, any_files_and_options_come_to_rest, 0, 20);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -30,7 +30,7 @@ static size_t pick(const uint64_t *sizes, size_t n, struct model_compaction opti
     return plan.input_count;
 }
 
-START_TEST(nothing_to_do)
+TEST(nothing_to_do)
 {
     uint64_t sum, sizes[] = {100 * MiB, 1000 * MiB, 10000 * MiB, 90 * MiB};
     ck_assert_uint_eq(pick(sizes, 0, options_of(4, 32, 50 * MiB), &sum), 0);
@@ -38,27 +38,24 @@ START_TEST(nothing_to_do)
     /* A single SSTable is never rewritten. */
     ck_assert_uint_eq(pick(sizes, 1, options_of(1, 32, 50 * MiB), &sum), 0);
 }
-END_TEST
 
-START_TEST(similar_sizes_make_a_bucket)
+TEST(similar_sizes_make_a_bucket)
 {
     uint64_t sum,
         sizes[] = {100 * MiB, 1000 * MiB, 110 * MiB, 1100 * MiB, 90 * MiB, 120 * MiB, 900 * MiB};
     ck_assert_uint_eq(pick(sizes, 7, options_of(4, 32, 50 * MiB), &sum), 4);
     ck_assert_uint_eq(sum, 420 * MiB);
 }
-END_TEST
 
-START_TEST(small_tables_belong_together)
+TEST(small_tables_belong_together)
 {
     uint64_t sum, sizes[] = {1, 4 * MiB, 49 * MiB, 10000, 2 * MiB, 400 * MiB};
     ck_assert_uint_eq(pick(sizes, 6, options_of(4, 32, 50 * MiB), &sum), 5);
     /* Without min_sstable_size, they fall into separate buckets. */
     ck_assert_uint_eq(pick(sizes, 6, options_of(4, 32, 1), &sum), 0);
 }
-END_TEST
 
-START_TEST(a_small_file_of_many_rows_is_not_rewritten_with_every_flush)
+TEST_LOOP(a_small_file_of_many_rows_is_not_rewritten_with_every_flush, 0, 2)
 {
     const struct model_compaction options = options_of(4, 32, 8 * MiB);
     struct lsm_sstable_info infos[4];
@@ -75,18 +72,16 @@ START_TEST(a_small_file_of_many_rows_is_not_rewritten_with_every_flush)
     lsmi_plan_next(&plan);
     ck_assert_uint_eq(plan.input_count, _i ? 0 : 4);
 }
-END_TEST
 
-START_TEST(bucket_with_smaller_mean_is_preferred)
+TEST(bucket_with_smaller_mean_is_preferred)
 {
     uint64_t sum, sizes[] = {500 * MiB, 510 * MiB, 500 * MiB, 500 * MiB,
                              60 * MiB,  61 * MiB,  62 * MiB,  63 * MiB};
     ck_assert_uint_eq(pick(sizes, 8, options_of(4, 32, 50 * MiB), &sum), 4);
     ck_assert_uint_eq(sum, 246 * MiB);
 }
-END_TEST
 
-START_TEST(at_most_max_threshold)
+TEST(at_most_max_threshold)
 {
     uint64_t sum, sizes[40];
     for (size_t i = 0; i < 40; i++)
@@ -95,27 +90,10 @@ START_TEST(at_most_max_threshold)
     ck_assert_uint_eq(pick(sizes, 40, options_of(4, 4, 50 * MiB), &sum), 4);
     ck_assert_uint_eq(pick(sizes, 40, options_of(4, 3, 50 * MiB), &sum), 0);
 }
-END_TEST
 
-START_TEST(a_bucket_drifts_with_its_mean)
+TEST(a_bucket_drifts_with_its_mean)
 {
     /* 160 is beyond 1.5 × 100, but not beyond 1.5 × the mean of 100, 140. */
     uint64_t sum, sizes[] = {100 * MiB, 140 * MiB, 160 * MiB, 190 * MiB};
     ck_assert_uint_eq(pick(sizes, 4, options_of(4, 32, 50 * MiB), &sum), 4);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("stcs");
-    TCase *tc = tcase_create("all");
-    tcase_add_test(tc, nothing_to_do);
-    tcase_add_test(tc, similar_sizes_make_a_bucket);
-    tcase_add_test(tc, small_tables_belong_together);
-    tcase_add_loop_test(tc, a_small_file_of_many_rows_is_not_rewritten_with_every_flush, 0, 2);
-    tcase_add_test(tc, bucket_with_smaller_mean_is_preferred);
-    tcase_add_test(tc, at_most_max_threshold);
-    tcase_add_test(tc, a_bucket_drifts_with_its_mean);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -37,7 +37,9 @@ static double measure(double fp_chance, size_t keys, size_t hint, int64_t mask, 
     return (double)yes / (double)absent_keys;
 }
 
-START_TEST(false_positive_rate_matches_fp_chance)
+TEST_GROUP(.timeout_s = 60);
+
+TEST_LOOP(false_positive_rate_matches_fp_chance, 0, BASE_COUNT(chances))
 {
     double measured = measure(chances[_i], KEYS, KEYS, -1, 0);
     ck_assert_msg(measured <= chances[_i] * 1.25 + 0.00003, "asked for %g, got %g", chances[_i],
@@ -45,26 +47,23 @@ START_TEST(false_positive_rate_matches_fp_chance)
     ck_assert_msg(measured >= chances[_i] * 0.3, "asked for %g, got %g: memory wasted", chances[_i],
                   measured);
 }
-END_TEST
 
-START_TEST(tokens_of_one_node_are_spread_too)
+TEST(tokens_of_one_node_are_spread_too)
 {
     /* A node owns token ranges, so all of its tokens may share their high bits. */
     double measured =
         measure(0.01, KEYS, KEYS, INT64_C(0x0000ffffffffffff), INT64_C(0x1234000000000000));
     ck_assert_msg(measured <= 0.0125, "got %g", measured);
 }
-END_TEST
 
-START_TEST(more_keys_than_are_kept_in_memory)
+TEST_LOOP(more_keys_than_are_kept_in_memory, 0, 2)
 {
     /* A hint that is far too large must not waste memory. */
     double measured = measure(0.01, 3000000, _i == 0 ? 3000000 : 20000000, -1, 0);
     ck_assert_msg(measured <= 0.0125 && measured >= 0.003, "got %g", measured);
 }
-END_TEST
 
-START_TEST(none_when_not_wanted)
+TEST(none_when_not_wanted)
 {
     struct lsmi_bloom_builder b;
     struct base_slice section;
@@ -74,9 +73,8 @@ START_TEST(none_when_not_wanted)
     ck_assert_uint_eq(section.len, 0);
     lsmi_bloom_builder_fini(&b);
 }
-END_TEST
 
-START_TEST(impossible_sections_are_refused)
+TEST(impossible_sections_are_refused)
 {
     uint8_t bytes[LSMI_BLOOM_HEADER + LSMI_BLOOM_LINE] = {7};
     struct lsmi_bloom bloom;
@@ -90,19 +88,4 @@ START_TEST(impossible_sections_are_refused)
     bytes[0] = 7;
     bytes[3] = 1;
     ck_assert(!lsmi_bloom_parse(base_slice(bytes, sizeof bytes), &bloom));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("bloom");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 60);
-    tcase_add_loop_test(tc, false_positive_rate_matches_fp_chance, 0, (int)BASE_COUNT(chances));
-    tcase_add_test(tc, tokens_of_one_node_are_spread_too);
-    tcase_add_loop_test(tc, more_keys_than_are_kept_in_memory, 0, 2);
-    tcase_add_test(tc, none_when_not_wanted);
-    tcase_add_test(tc, impossible_sections_are_refused);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

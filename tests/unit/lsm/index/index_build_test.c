@@ -9,6 +9,7 @@
 
 #include "lsm/lsm.h"
 #include "model/row/read.h"
+#include "tests/lib/ck.h"
 
 static void count_index_file(void *ctx, const char *path, uint64_t size)
 {
@@ -36,7 +37,9 @@ static size_t leftovers(struct ix_world *w)
     return n;
 }
 
-START_TEST(test_build_on_existing_data_shows_progress)
+TEST_GROUP(.timeout_s = 120);
+
+TEST(test_build_on_existing_data_shows_progress)
 {
     struct ix_world w;
     ix_world_init(&w, 1);
@@ -89,10 +92,9 @@ START_TEST(test_build_on_existing_data_shows_progress)
     ix_store_close(&w);
     ix_world_fini(&w);
 }
-END_TEST
 
 /* A kill or a power failure interrupts a build after `_i` steps. The build resumes on restart. */
-START_TEST(test_build_resumes_after_a_restart)
+TEST_LOOP(test_build_resumes_after_a_restart, 0, 24)
 {
     struct ix_world w;
     ix_world_init(&w, 40 + (uint64_t)_i);
@@ -124,7 +126,6 @@ START_TEST(test_build_resumes_after_a_restart)
     ix_store_close(&w);
     ix_world_fini(&w);
 }
-END_TEST
 
 struct first_index {
     char path[256];
@@ -141,7 +142,7 @@ static void find_index_file(void *ctx, const char *path, uint64_t size)
 
 /* A flipped bit anywhere in an index component must never hide a row. A checksum mismatch is
  * reported, and the file is rebuilt. */
-START_TEST(test_corrupt_component_is_reported_and_rebuilt)
+TEST(test_corrupt_component_is_reported_and_rebuilt)
 {
     unsigned named = 0, noticed = 0;
     for (uint64_t at = 0;; at += 61) {
@@ -193,7 +194,6 @@ START_TEST(test_corrupt_component_is_reported_and_rebuilt)
     ck_assert_uint_gt(named, 5);
     ck_assert_uint_gt(noticed, 1);
 }
-END_TEST
 
 /* Runs a flush, an index build and a compaction while `arm` injects a fault at disk operation `k`.
  * Returns false if the fault was not reached. */
@@ -248,24 +248,22 @@ static void arm_power_cut(struct sim_fs *fs, uint64_t k)
 }
 
 /* A retry succeeds after any failed operation. */
-START_TEST(test_every_failure_of_the_disk)
+TEST(test_every_failure_of_the_disk)
 {
     uint64_t k = 0;
     while (disturbed(k, IX_A, arm_failure, false))
         k++;
     ck_assert_uint_gt(k, 20);
 }
-END_TEST
 
 /* After a power failure, every index file that has its final name is complete. */
-START_TEST(test_every_power_cut)
+TEST(test_every_power_cut)
 {
     uint64_t k = 0;
     while (disturbed(k, IX_A | 1 << 10, arm_power_cut, true))
         k++;
     ck_assert_uint_gt(k, 20);
 }
-END_TEST
 
 /* Checks during a rebuild that the index stays complete and that a verification accepts its files,
  * whether they are old or new. */
@@ -322,14 +320,13 @@ static void arm_any_failure(struct sim_fs *fs, uint64_t k)
     sim_fs_fail(fs, SIM_FS_ANY & ~(unsigned)SIM_FS_READ, k, 1, BASE_E_NOSPACE);
 }
 
-START_TEST(test_rebuild_survives_every_fault)
+TEST_LOOP(test_rebuild_survives_every_fault, 0, 2)
 {
     uint64_t k = 0;
     while (disturb_rebuild(k, _i ? arm_power_cut : arm_any_failure, _i))
         k++;
     ck_assert_uint_gt(k, 8);
 }
-END_TEST
 
 /* Writes `tables` SSTables in which one row in 500 has A = 1 and the others have A = 0. */
 static void write_tables(struct ix_world *w, int tables)
@@ -344,7 +341,7 @@ static void write_tables(struct ix_world *w, int tables)
 /* During a build, queries use the finished index files and scan only the remaining SSTables.
  * Otherwise, after CREATE INDEX on a large table, every query would scan until the last file is
  * built. */
-START_TEST(test_partly_built_index_is_used)
+TEST(test_partly_built_index_is_used)
 {
     struct ix_world w;
     struct model_filter filter;
@@ -380,11 +377,10 @@ START_TEST(test_partly_built_index_is_used)
     ix_store_close(&w);
     ix_world_fini(&w);
 }
-END_TEST
 
 /* Tests the match counts used to choose an index. Small counts are exact, large ones are estimated,
  * and a filter that no index serves yields UINT64_MAX. */
-START_TEST(test_counts)
+TEST(test_counts)
 {
     struct ix_world w;
     struct model_filter filters[3];
@@ -420,22 +416,4 @@ START_TEST(test_counts)
     ck_assert_uint_eq(w.raw_indexed, 6);
     ix_store_close(&w);
     ix_world_fini(&w);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("lsm index build");
-    TCase *tc = tcase_create("index build");
-    tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, test_build_on_existing_data_shows_progress);
-    tcase_add_loop_test(tc, test_build_resumes_after_a_restart, 0, 24);
-    tcase_add_test(tc, test_corrupt_component_is_reported_and_rebuilt);
-    tcase_add_test(tc, test_every_failure_of_the_disk);
-    tcase_add_test(tc, test_every_power_cut);
-    tcase_add_loop_test(tc, test_rebuild_survives_every_fault, 0, 2);
-    tcase_add_test(tc, test_partly_built_index_is_used);
-    tcase_add_test(tc, test_counts);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -10,6 +10,7 @@
 #include "lsm/lsm.h"
 #include "model/row/index_terms.h"
 #include "model/type/key.h"
+#include "tests/lib/ck.h"
 #include "tests/lib/scale.h"
 
 /* Reads by a list of row keys. */
@@ -97,23 +98,7 @@ static void check_places(struct ix_world *w)
     base_buf_fini(&one_by_one);
 }
 
-START_TEST(test_key_list_read_matches_single_reads)
-{
-    struct ix_world w;
-    ix_world_init(&w, 500 + (uint64_t)_i);
-    ix_store_open(&w);
-    for (int i = 0; i < 40; i++) {
-        for (int k = 0; k < 40; k++)
-            ix_write_random(&w);
-        if (i % 9 == 8)
-            ck_ok(lsm_flush(w.s.store, w.place, NULL, &w.s.err), w.s.err);
-        sim_clock_advance(&w.s.clock, UINT64_C(1000000000));
-        check_places(&w);
-    }
-    ix_store_close(&w);
-    ix_world_fini(&w);
-}
-END_TEST
+TEST_GROUP(.timeout_s = 120);
 
 /* Random histories. */
 
@@ -146,7 +131,7 @@ static void step(struct ix_world *w)
     }
 }
 
-START_TEST(test_index_reads_what_a_scan_reads)
+TEST_LOOP(test_index_reads_what_a_scan_reads, 0, scale_divisor() > 1 ? 4 : 12)
 {
     struct ix_world w;
     ix_world_init(&w, 1000 + (uint64_t)_i);
@@ -168,13 +153,29 @@ START_TEST(test_index_reads_what_a_scan_reads)
     ix_store_close(&w);
     ix_world_fini(&w);
 }
-END_TEST
+
+TEST_LOOP(test_key_list_read_matches_single_reads, 0, 4)
+{
+    struct ix_world w;
+    ix_world_init(&w, 500 + (uint64_t)_i);
+    ix_store_open(&w);
+    for (int i = 0; i < 40; i++) {
+        for (int k = 0; k < 40; k++)
+            ix_write_random(&w);
+        if (i % 9 == 8)
+            ck_ok(lsm_flush(w.s.store, w.place, NULL, &w.s.err), w.s.err);
+        sim_clock_advance(&w.s.clock, UINT64_C(1000000000));
+        check_places(&w);
+    }
+    ix_store_close(&w);
+    ix_world_fini(&w);
+}
 
 /* Wide partitions and long keys. */
 
 /* Reads a wide partition forwards in batches, and backwards, where the matching keys may be too
  * many to buffer. */
-START_TEST(test_a_wide_partition)
+TEST(test_a_wide_partition)
 {
     struct ix_world w;
     ix_world_init(&w, 9);
@@ -223,10 +224,9 @@ START_TEST(test_a_wide_partition)
     ix_store_close(&w);
     ix_world_fini(&w);
 }
-END_TEST
 
 /* If a key is too long for an index entry, the whole partition or token is read instead. */
-START_TEST(test_the_longest_keys)
+TEST(test_the_longest_keys)
 {
     static const size_t lens[] = {10, 30000, 32000, 65000};
     struct base_arena a;
@@ -296,17 +296,4 @@ START_TEST(test_the_longest_keys)
     ix_store_close(&w);
     ix_world_fini(&w);
     base_arena_fini(&a);
-}
-END_TEST
-int main(void)
-{
-    Suite *suite = suite_create("lsm index");
-    TCase *tc = tcase_create("index");
-    tcase_set_timeout(tc, 120);
-    tcase_add_loop_test(tc, test_index_reads_what_a_scan_reads, 0, scale_divisor() > 1 ? 4 : 12);
-    tcase_add_loop_test(tc, test_key_list_read_matches_single_reads, 0, 4);
-    tcase_add_test(tc, test_a_wide_partition);
-    tcase_add_test(tc, test_the_longest_keys);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

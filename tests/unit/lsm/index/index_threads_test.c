@@ -184,7 +184,9 @@ static void *alter_main(void *arg)
     return NULL;
 }
 
-START_TEST(test_threads)
+TEST_GROUP(.timeout_s = 240);
+
+TEST(test_threads)
 {
     static struct world world;
     struct world *w = &world;
@@ -239,15 +241,4 @@ START_TEST(test_threads)
     char command[128];
     snprintf(command, sizeof command, "rm -rf %.60s", w->dir);
     ck_assert_int_eq(system(command), 0);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("index_threads");
-    TCase *tc = tcase_create("index_threads");
-    tcase_set_timeout(tc, 240);
-    tcase_add_test(tc, test_threads);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -5,6 +5,7 @@
 
 #include "lsm/store_private.h"
 #include "model/row/index_terms.h"
+#include "tests/lib/ck.h"
 
 enum { ROWS = 24000, PARTITION_ROWS = 200, PRIME = 7919 };
 
@@ -67,7 +68,9 @@ static uint64_t count_rows_read(struct ix_world *w, const struct query *q)
     return w->raw_indexed;
 }
 
-START_TEST(test_planner_reads_few_rows)
+TEST_GROUP(.timeout_s = 120);
+
+TEST_LOOP(test_planner_reads_few_rows, 0, 3)
 {
     struct ix_world w;
     struct query q;
@@ -91,9 +94,8 @@ START_TEST(test_planner_reads_few_rows)
     ck_assert_uint_lt(count_rows_read(&w, &q), ROWS * 3 / 100);
     close_table(&w);
 }
-END_TEST
 
-START_TEST(test_range_is_read_in_batches)
+TEST_LOOP(test_range_is_read_in_batches, 0, 3)
 {
     struct ix_world w;
     struct query q;
@@ -112,10 +114,9 @@ START_TEST(test_range_is_read_in_batches)
     }
     close_table(&w);
 }
-END_TEST
 
 /* An intersection without matches still returns a row now and then, so that its reader can stop. */
-START_TEST(test_empty_intersection_reports_progress)
+TEST(test_empty_intersection_reports_progress)
 {
     struct ix_world w;
     struct query q;
@@ -131,10 +132,9 @@ START_TEST(test_empty_intersection_reports_progress)
     ck_assert(rows >= 10 && rows <= 30);
     close_table(&w);
 }
-END_TEST
 
 /* Texts that differ only after the term limit have the same term. */
-START_TEST(test_truncated_bounds_are_inclusive)
+TEST_LOOP(test_truncated_bounds_are_inclusive, 0, 2)
 {
     static const enum model_filter_op ops[] = {MODEL_FILTER_LT, MODEL_FILTER_LE, MODEL_FILTER_GT,
                                                MODEL_FILTER_GE, MODEL_FILTER_EQ};
@@ -159,18 +159,4 @@ START_TEST(test_truncated_bounds_are_inclusive)
         }
     ck_assert_uint_lt(w.raw_indexed, w.raw_scanned);
     close_table(&w);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("lsm index ranges");
-    TCase *tc = tcase_create("ranges");
-    tcase_set_timeout(tc, 120);
-    tcase_add_loop_test(tc, test_planner_reads_few_rows, 0, 3);
-    tcase_add_loop_test(tc, test_range_is_read_in_batches, 0, 3);
-    tcase_add_test(tc, test_empty_intersection_reports_progress);
-    tcase_add_loop_test(tc, test_truncated_bounds_are_inclusive, 0, 2);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -9,6 +9,7 @@
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
+#include "tests/lib/ck.h"
 #include "tests/lib/scale.h"
 #include "tests/unit/lsm/sstable/sst_lib.h"
 
@@ -91,7 +92,9 @@ static void btree_round(struct rng *rng, size_t n, int order, size_t shared)
     base_arena_fini(&arena);
 }
 
-START_TEST(test_btree)
+TEST_GROUP(.timeout_s = 120);
+
+TEST(test_btree)
 {
     struct rng rng = rng_seeded(test_seed(1));
     static const size_t sizes[] = {0, 1, 2, 3, 4, 5, 8, 9, 63, 64, 65, 129, 1000, 20000};
@@ -100,7 +103,6 @@ START_TEST(test_btree)
             for (size_t shared = 0; shared <= 8; shared += 4)
                 btree_round(&rng, sizes[i], order, shared);
 }
-END_TEST
 
 /* Comparison with the model. */
 
@@ -118,7 +120,7 @@ static void apply_bytes(struct lsmi_memtable *mt, const struct base_buf *bytes)
 /* Applies a model partition as separate mutations: the partition header, the range deletions, and
  * then the rows in random order. */
 static void apply_partition(struct rng *rng, struct lsmi_memtable *mt,
-                            const struct sim_model_partition *p)
+                            const struct sst_model_partition *p)
 {
     struct base_buf bytes;
     base_buf_init(&bytes, SIZE_MAX / 2);
@@ -164,12 +166,12 @@ static void apply_partition(struct rng *rng, struct lsmi_memtable *mt,
 static void drop_bare(struct base_buf *text)
 {
     static const uint8_t key[] = "0123456789";
-    struct sim_model_partition bare = {.pkey = {key, 10}, .deletion = MODEL_DELETION_NONE};
+    struct sst_model_partition bare = {.pkey = {key, 10}, .deletion = MODEL_DELETION_NONE};
     struct model one = {.partitions = &bare, .count = 1};
     struct model_read cmd = MODEL_READ_INIT;
     struct base_buf line;
     base_buf_init(&line, 1024);
-    sim_model_read(&one, &cmd, &line);
+    sst_model_read(&one, &cmd, &line);
     size_t suffix = 2 + 2 * bare.pkey.len, suffix_len = line.len - suffix, out = 0;
     for (size_t at = 0; at < text->len;) {
         size_t end = at;
@@ -194,7 +196,7 @@ static void compare(struct lsmi_memtable *mt, struct lsmi_mt_source *src, const 
     struct base_buf expected, got;
     base_buf_init(&expected, SIZE_MAX / 2);
     base_buf_init(&got, SIZE_MAX / 2);
-    sim_model_read(m, cmd, &expected);
+    sst_model_read(m, cmd, &expected);
     drop_bare(&expected); /* empty partitions are optional */
     if (lsmi_mt_source_init(src, mt, cmd)) {
         ck_ok(source_dump(&src->source, &got, &err), err);
@@ -216,10 +218,10 @@ static void compare(struct lsmi_memtable *mt, struct lsmi_mt_source *src, const 
     base_buf_fini(&got);
 }
 
-static void sim_model_round(struct rng *rng, unsigned shards)
+static void sst_model_round(struct rng *rng, unsigned shards)
 {
     struct model m;
-    struct sim_model_shape shape = {
+    struct sst_model_shape shape = {
         .partitions = 1 + rng_below(rng, 30),
         .items_max = rng_chance(rng, 30) ? 400 : 12,
         .value_max = 40,
@@ -228,7 +230,7 @@ static void sim_model_round(struct rng *rng, unsigned shards)
         .deletion_percent = 20,
         .components = (uint8_t)rng_below(rng, 3),
     };
-    sim_model_make(&m, rng, &shape);
+    sst_model_make(&m, rng, &shape);
     struct lsmi_memtable *mt = lsmi_memtable_new(shards, NULL);
     for (size_t i = 0; i < m.count; i++)
         apply_partition(rng, mt, &m.partitions[i]);
@@ -238,7 +240,7 @@ static void sim_model_round(struct rng *rng, unsigned shards)
     base_arena_init(&arena);
     for (int i = 0; i < 60; i++) {
         struct model_read cmd = MODEL_READ_INIT;
-        const struct sim_model_partition *p =
+        const struct sst_model_partition *p =
             m.count ? &m.partitions[rng_below(rng, m.count)] : NULL;
         cmd.reversed = rng_chance(rng, 50);
         cmd.slices = rng_chance(rng, 25) ? slices_whole : random_slices(rng, &arena, p);
@@ -260,16 +262,15 @@ static void sim_model_round(struct rng *rng, unsigned shards)
     base_arena_fini(&arena);
     lsmi_mt_source_fini(&src);
     lsmi_memtable_release(mt);
-    sim_model_free(&m);
+    sst_model_free(&m);
 }
 
-START_TEST(test_model)
+TEST(test_model)
 {
     struct rng rng = rng_seeded(test_seed(2));
     for (uint64_t i = 0; i < test_rounds(150); i++)
-        sim_model_round(&rng, i % 2 ? 1 : LSMI_SHARDS_MAX);
+        sst_model_round(&rng, i % 2 ? 1 : LSMI_SHARDS_MAX);
 }
-END_TEST
 
 /* Snapshots and rollback. */
 
@@ -317,7 +318,7 @@ static struct base_buf dump_all(struct lsm_overlay *overlay, bool reversed)
     return text;
 }
 
-START_TEST(test_rollback)
+TEST(test_rollback)
 {
     struct rng rng = rng_seeded(test_seed(3));
     struct base_err err;
@@ -371,10 +372,9 @@ START_TEST(test_rollback)
         base_buf_fini(&texts[--depth]);
     lsm_overlay_release(overlay);
 }
-END_TEST
 
 /* A source sees the snapshot from when it was opened, across pages and despite later writes. */
-START_TEST(test_snapshot)
+TEST(test_snapshot)
 {
     struct base_err err;
     for (int reversed = 0; reversed < 2; reversed++) {
@@ -419,7 +419,6 @@ START_TEST(test_snapshot)
         base_buf_fini(&m);
     }
 }
-END_TEST
 
 /* Concurrency: a mutation becomes visible atomically. */
 
@@ -464,7 +463,7 @@ static void *writer_main(void *arg)
     return NULL;
 }
 
-START_TEST(test_threads)
+TEST(test_threads)
 {
     struct base_err err;
     struct lsmi_memtable *mt = lsmi_memtable_new(LSMI_SHARDS_MAX, NULL);
@@ -509,29 +508,12 @@ START_TEST(test_threads)
     lsmi_memtable_check(mt);
     lsmi_memtable_release(mt);
 }
-END_TEST
 
-START_TEST(test_empty_is_small)
+TEST(test_empty_is_small)
 {
     struct lsmi_memtable *mt = lsmi_memtable_new(LSMI_SHARDS_MAX, NULL);
     ck_assert_uint_eq(lsmi_memtable_size(mt), 0);
     ck_assert_uint_lt(sizeof(struct lsmi_memtable) + LSMI_SHARDS_MAX * sizeof(struct lsmi_mt_shard),
                       8192);
     lsmi_memtable_release(mt);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("memtable");
-    TCase *tc = tcase_create("memtable");
-    tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, test_btree);
-    tcase_add_test(tc, test_model);
-    tcase_add_test(tc, test_rollback);
-    tcase_add_test(tc, test_snapshot);
-    tcase_add_test(tc, test_threads);
-    tcase_add_test(tc, test_empty_is_small);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

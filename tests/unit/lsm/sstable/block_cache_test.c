@@ -42,7 +42,9 @@ static struct lsmi_cache_stats stats_of(struct lsmi_cache *cache)
     return stats;
 }
 
-START_TEST(finds_what_was_offered)
+TEST_GROUP(.timeout_s = 60);
+
+TEST(finds_what_was_offered)
 {
     struct lsmi_cache *cache = lsmi_cache_new(64 << 20);
     for (uint64_t i = 0; i < 3000; i++)
@@ -62,9 +64,8 @@ START_TEST(finds_what_was_offered)
     ck_assert(!has(cache, 1, 100) && has(cache, 2, 200));
     lsmi_cache_free(cache);
 }
-END_TEST
 
-START_TEST(capacity_zero_evicts_hot_blocks)
+TEST(capacity_zero_evicts_hot_blocks)
 {
     struct lsmi_cache *cache = lsmi_cache_new(64 << 20);
     for (uint64_t i = 0; i < 3000; i++)
@@ -75,9 +76,8 @@ START_TEST(capacity_zero_evicts_hot_blocks)
     ck_assert_uint_eq(stats_of(cache).entries, 0);
     lsmi_cache_free(cache);
 }
-END_TEST
 
-START_TEST(stays_within_its_limit)
+TEST(stays_within_its_limit)
 {
     for (size_t limit = 10000; limit <= 16u << 20; limit *= 7) {
         struct lsmi_cache *cache = lsmi_cache_new(limit);
@@ -94,9 +94,8 @@ START_TEST(stays_within_its_limit)
         lsmi_cache_free(cache);
     }
 }
-END_TEST
 
-START_TEST(scan_does_not_evict_hot_blocks)
+TEST(scan_does_not_evict_hot_blocks)
 {
     struct lsmi_cache *cache = lsmi_cache_new(1 << 20);
     for (uint64_t i = 0; i < 100; i++)
@@ -112,9 +111,8 @@ START_TEST(scan_does_not_evict_hot_blocks)
     }
     lsmi_cache_free(cache);
 }
-END_TEST
 
-START_TEST(blocks_read_once_evict_nothing)
+TEST(blocks_read_once_evict_nothing)
 {
     struct lsmi_cache *cache = lsmi_cache_new(1 << 20);
     for (uint64_t i = 0; i < 10000; i++) /* each block once, far beyond the capacity */
@@ -129,9 +127,8 @@ START_TEST(blocks_read_once_evict_nothing)
     ck_assert(has(cache, 2, 7));
     lsmi_cache_free(cache);
 }
-END_TEST
 
-START_TEST(a_pinned_block_outlives_its_eviction)
+TEST(a_pinned_block_outlives_its_eviction)
 {
     struct lsmi_cache *cache = lsmi_cache_new(100000);
     offer(cache, 1, 5, false);
@@ -144,7 +141,6 @@ START_TEST(a_pinned_block_outlives_its_eviction)
     lsmi_block_unpin(b);
     lsmi_cache_free(cache);
 }
-END_TEST
 
 static void *hammer(void *arg)
 {
@@ -160,7 +156,7 @@ static void *hammer(void *arg)
     return NULL;
 }
 
-START_TEST(many_threads)
+TEST(many_threads)
 {
     struct lsmi_cache *cache = lsmi_cache_new(1 << 20);
     pthread_t threads[4];
@@ -170,21 +166,4 @@ START_TEST(many_threads)
         pthread_join(threads[i], NULL);
     ck_assert_uint_le(stats_of(cache).size_bytes, 1 << 20);
     lsmi_cache_free(cache);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("cache");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 60);
-    tcase_add_test(tc, finds_what_was_offered);
-    tcase_add_test(tc, capacity_zero_evicts_hot_blocks);
-    tcase_add_test(tc, stays_within_its_limit);
-    tcase_add_test(tc, scan_does_not_evict_hot_blocks);
-    tcase_add_test(tc, blocks_read_once_evict_nothing);
-    tcase_add_test(tc, a_pinned_block_outlives_its_eviction);
-    tcase_add_test(tc, many_threads);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

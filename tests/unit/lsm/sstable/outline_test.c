@@ -8,11 +8,12 @@
 #include "lsm/sstable/salvage.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
+#include "tests/lib/ck.h"
 #include "tests/lib/scale.h"
 #include "tests/lib/sim_fs.h"
 #include "tests/unit/lsm/sstable/sst_lib.h"
 
-static const struct sim_model_shape shapes[] = {
+static const struct sst_model_shape shapes[] = {
     {.partitions = 60, .items_max = 1, .value_max = 20, .large_percent = 40},
     {.partitions = 6,
      .items_max = 40,
@@ -35,16 +36,16 @@ struct fixture {
     struct base_err err;
 };
 
-static void setup(struct fixture *f, uint64_t seed, const struct sim_model_shape *shape,
+static void setup(struct fixture *f, uint64_t seed, const struct sst_model_shape *shape,
                   bool outlines)
 {
     *f = (struct fixture){
         .rng = rng_seeded(seed), .fs = sim_fs_new(seed), .cache = lsmi_cache_new(16 << 20)};
-    sim_model_make(&f->model, &f->rng, shape);
+    sst_model_make(&f->model, &f->rng, shape);
     struct lsmi_sst_params params = test_params(sim_fs_port(f->fs), "t.sst");
     params.compressor = seed % 2 ? BASE_COMPRESS_LZ4 : BASE_COMPRESS_NONE;
     params.outlines = outlines;
-    sim_model_write(&f->model, &params, NULL);
+    sst_model_write(&f->model, &params, NULL);
     ck_ok(lsmi_sst_open(params.fs, "t.sst", f->cache, &f->sst, &f->err), f->err);
 }
 
@@ -52,7 +53,7 @@ static void teardown(struct fixture *f)
 {
     lsmi_sst_release(f->sst);
     lsmi_cache_free(f->cache);
-    sim_model_free(&f->model);
+    sst_model_free(&f->model);
     sim_fs_free(f->fs);
 }
 
@@ -159,13 +160,15 @@ static void check_whole(const struct fixture *f, struct base_buf *got)
     struct base_buf expected;
     all.slices = slices_whole;
     base_buf_init(&expected, SIZE_MAX / 2);
-    sim_model_read(&f->model, &all, &expected);
+    sst_model_read(&f->model, &all, &expected);
     ck_assert(base_slice_equal(base_buf_view(&expected), base_buf_view(got)));
     base_buf_fini(&expected);
     base_buf_fini(got);
 }
 
-START_TEST(projected_reads_keep_rows_times_and_needed_values)
+TEST_GROUP(.timeout_s = 120);
+
+TEST_LOOP(projected_reads_keep_rows_times_and_needed_values, 0, BASE_COUNT(shapes))
 {
     for (uint64_t seed = test_seed(1); test_has_seed(seed, 4); seed++) {
         struct fixture f;
@@ -174,7 +177,7 @@ START_TEST(projected_reads_keep_rows_times_and_needed_values)
         setup(&f, seed, &shapes[_i], true);
         ck_ok(lsm_sstable_verify(f.sst, NULL, &f.err), f.err);
         for (size_t i = 0; i < 40; i++) {
-            const struct sim_model_partition *p =
+            const struct sst_model_partition *p =
                 &f.model.partitions[rng_below(&f.rng, f.model.count)];
             const struct model_filter filter = {.column = 1 + (uint32_t)rng_below(&f.rng, 3)};
             struct model_read cmd = make_projection(&columns[i % BASE_COUNT(columns)]);
@@ -196,9 +199,8 @@ START_TEST(projected_reads_keep_rows_times_and_needed_values)
         teardown(&f);
     }
 }
-END_TEST
 
-START_TEST(files_for_older_releases_have_no_outlines)
+TEST(files_for_older_releases_have_no_outlines)
 {
     struct fixture f;
     const struct model_read cmd = make_projection(&columns[4]);
@@ -208,10 +210,9 @@ START_TEST(files_for_older_releases_have_no_outlines)
     ck_assert_uint_eq(compare_reads(f.sst, &cmd), 0);
     teardown(&f);
 }
-END_TEST
 
 /* Corrupts every block that has an outline. Only a read that needs their values may notice. */
-START_TEST(projected_reads_do_not_read_large_values)
+TEST_LOOP(projected_reads_do_not_read_large_values, 0, BASE_COUNT(shapes))
 {
     struct fixture f;
     struct base_buf before, after;
@@ -240,7 +241,6 @@ START_TEST(projected_reads_do_not_read_large_values)
     base_buf_fini(&after);
     teardown(&f);
 }
-END_TEST
 
 static int fail_on_loss(void *ctx, const struct model_key_range *keys, const struct base_err *cause,
                         struct base_err *err)
@@ -249,14 +249,14 @@ static int fail_on_loss(void *ctx, const struct model_key_range *keys, const str
     ck_abort_msg("data was lost: %s", base_err_text(cause));
 }
 
-START_TEST(a_corrupt_outline_is_an_error_and_loses_no_data)
+TEST(a_corrupt_outline_is_an_error_and_loses_no_data)
 {
     struct fixture f;
     struct base_buf text;
     struct lsmi_walk walk;
     struct model_source *salvaged;
     const struct model_read cmd = make_projection(&columns[4]);
-    struct sim_model_shape shape = shapes[0];
+    struct sst_model_shape shape = shapes[0];
     shape.partitions = 600;
     setup(&f, 3, &shape, true);
     ck_assert_uint_eq(f.sst->footer.levels, 2);
@@ -272,11 +272,10 @@ START_TEST(a_corrupt_outline_is_an_error_and_loses_no_data)
     check_whole(&f, &text);
     teardown(&f);
 }
-END_TEST
 
 /* Changes each byte of an outline, as if its checksum had not noticed. The check must fail unless
  * the changed outline still unpacks to the same block. */
-START_TEST(verification_finds_an_outline_that_differs)
+TEST(verification_finds_an_outline_that_differs)
 {
     struct fixture f;
     struct lsmi_sst_cursor *c;
@@ -311,10 +310,9 @@ START_TEST(verification_finds_an_outline_that_differs)
     lsmi_cursor_free(c);
     teardown(&f);
 }
-END_TEST
 
 /* Streaming sends only data blocks, so the receiver decides whether its file has outlines. */
-START_TEST(the_receiver_of_streamed_blocks_makes_their_outlines)
+TEST_LOOP(the_receiver_of_streamed_blocks_makes_their_outlines, 0, 2)
 {
     struct fixture f;
     const struct lsm_token_range all = {INT64_MIN, INT64_MAX};
@@ -348,21 +346,4 @@ START_TEST(the_receiver_of_streamed_blocks_makes_their_outlines)
     base_buf_fini(&key);
     base_buf_fini(&piece);
     teardown(&f);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("outline");
-    TCase *tc = tcase_create("all");
-    const int shape_count = (int)BASE_COUNT(shapes);
-    tcase_set_timeout(tc, 120);
-    tcase_add_loop_test(tc, projected_reads_keep_rows_times_and_needed_values, 0, shape_count);
-    tcase_add_test(tc, files_for_older_releases_have_no_outlines);
-    tcase_add_loop_test(tc, projected_reads_do_not_read_large_values, 0, shape_count);
-    tcase_add_test(tc, a_corrupt_outline_is_an_error_and_loses_no_data);
-    tcase_add_test(tc, verification_finds_an_outline_that_differs);
-    tcase_add_loop_test(tc, the_receiver_of_streamed_blocks_makes_their_outlines, 0, 2);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -13,6 +13,7 @@
 #include "lsm/sstable/runs.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
+#include "tests/lib/ck.h"
 #include "tests/lib/scale.h"
 #include "tests/lib/sim_fs.h"
 #include "tests/unit/lsm/sstable/sst_lib.h"
@@ -111,7 +112,7 @@ static void check(struct sim_fs *fs, const struct model *m, const struct lsm_tok
     for (size_t i = 0; i < count; i++) {
         cmd.token_after = spans[i].after;
         cmd.token_upto = spans[i].upto;
-        sim_model_read(m, &cmd, &expected);
+        sst_model_read(m, &cmd, &expected);
     }
     ck_ok(lsmi_sst_open(sim_fs_port(fs), "to.sst", NULL, &sst, &err), err);
     ck_ok(lsm_sstable_verify(sst, NULL, &err), err);
@@ -128,7 +129,7 @@ static void check(struct sim_fs *fs, const struct model *m, const struct lsm_tok
     base_buf_fini(&got);
 }
 
-static void round_trip(uint64_t seed, const struct sim_model_shape *shape, bool damage)
+static void round_trip(uint64_t seed, const struct sst_model_shape *shape, bool damage)
 {
     struct rng rng = rng_seeded(seed);
     struct sim_fs *fs = sim_fs_new(seed);
@@ -139,12 +140,12 @@ static void round_trip(uint64_t seed, const struct sim_model_shape *shape, bool 
     struct lsm_sstable_info info;
     struct lsm_token_range spans[SPANS_MAX];
     struct carried carried = {0};
-    sim_model_make(&m, &rng, shape);
+    sst_model_make(&m, &rng, shape);
     struct lsmi_sst_params params = test_params(sim_fs_port(fs), "from.sst");
     params.compressor = rng_chance(&rng, 50) ? BASE_COMPRESS_LZ4 : BASE_COMPRESS_NONE;
     params.block_size = 256u << rng_below(&rng, 5);
     params.columnar = (enum model_columnar_use)(seed % 3);
-    sim_model_write(&m, &params, &info);
+    sst_model_write(&m, &params, &info);
     ck_ok(lsmi_sst_open(sim_fs_port(fs), "from.sst", NULL, &from, &err), err);
     size_t count = random_spans(&rng, &m, spans);
     params.path = "to.sst";
@@ -159,7 +160,7 @@ static void round_trip(uint64_t seed, const struct sim_model_shape *shape, bool 
         for (size_t i = 0; i < count; i++) {
             none.token_after = spans[i].after;
             none.token_upto = spans[i].upto;
-            sim_model_read(&m, &none, &text);
+            sst_model_read(&m, &none, &text);
         }
         ck_assert_uint_eq(text.len, 0);
         base_buf_fini(&text);
@@ -179,11 +180,11 @@ static void round_trip(uint64_t seed, const struct sim_model_shape *shape, bool 
     if (!damage && count == 1 && spans[0].after == INT64_MIN)
         ck_assert_uint_lt(carried.bytes, from->footer.index_offset * 11 / 10 + 64 * carried.pieces);
     lsmi_sst_release(from);
-    sim_model_free(&m);
+    sst_model_free(&m);
     sim_fs_free(fs);
 }
 
-static const struct sim_model_shape shapes[] = {
+static const struct sst_model_shape shapes[] = {
     {.partitions = 300, .items_max = 3, .value_max = 40, .components = 1, .deletion_percent = 10},
     {.partitions = 40,
      .items_max = 200,
@@ -213,27 +214,16 @@ static const struct sim_model_shape shapes[] = {
      .has_typed_values = true},
 };
 
-START_TEST(transferred_tables_match_the_model)
+TEST_GROUP(.timeout_s = 120);
+
+TEST_LOOP(transferred_tables_match_the_model, 0, BASE_COUNT(shapes))
 {
     for (uint64_t seed = test_seed(1); test_has_seed(seed, 30); seed++)
         round_trip(seed, &shapes[_i], false);
 }
-END_TEST
 
-START_TEST(damage_is_found)
+TEST_LOOP(damage_is_found, 0, BASE_COUNT(shapes))
 {
     for (uint64_t i = 0; i < scale_rounds(40); i++)
         round_trip(1000 + i, &shapes[_i], true);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("runs");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 120);
-    tcase_add_loop_test(tc, transferred_tables_match_the_model, 0, (int)BASE_COUNT(shapes));
-    tcase_add_loop_test(tc, damage_is_found, 0, (int)BASE_COUNT(shapes));
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -15,6 +15,7 @@
 #include "model/row/read.h"
 #include "node/os/os.h"
 #include "tests/lib/alloc_fault.h"
+#include "tests/lib/ck.h"
 #include "tests/unit/lsm/sstable/sst_lib.h"
 
 static char dir[64], in_path[96], out_path[96];
@@ -34,7 +35,7 @@ static void teardown(void)
     (void)base_fs_rmdir(node_posix_fs(), dir, NULL);
 }
 
-static const struct sim_model_shape shape = {.partitions = 30,
+static const struct sst_model_shape shape = {.partitions = 30,
                                              .items_max = 60,
                                              .value_max = 60,
                                              .components = 2,
@@ -62,7 +63,7 @@ static int write_model(const struct model *m, const char *path, struct base_err 
     if (rc)
         return rc;
     for (size_t i = 0; i < m->count && !rc; i++) {
-        const struct sim_model_partition *p = &m->partitions[i];
+        const struct sst_model_partition *p = &m->partitions[i];
         struct model_partition head = {p->pkey, p->deletion, p->static_row};
         rc = lsmi_sst_writer_partition(w, &head, err);
         for (size_t j = 0; j < p->item_count && !rc; j++)
@@ -134,16 +135,18 @@ static bool exists(const char *path)
     return access(path, F_OK) == 0;
 }
 
-START_TEST(every_allocation_may_fail)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 120);
+
+TEST_LOOP(every_allocation_may_fail, 0, 2)
 {
     struct rng rng = rng_seeded(4);
     struct model m;
     struct base_err err;
     uint64_t expected, count;
     columnar = _i ? MODEL_COLUMNAR_ALWAYS : MODEL_COLUMNAR_NEVER;
-    struct sim_model_shape chosen = shape;
+    struct sst_model_shape chosen = shape;
     chosen.partitions = _i ? 2 : shape.partitions; /* each columnar block takes allocations */
-    sim_model_make(&m, &rng, &chosen);
+    sst_model_make(&m, &rng, &chosen);
     ck_ok(write_model(&m, in_path, &err), err);
     ck_ok(read_all(in_path, &expected, &err), err);
     bool more = true;
@@ -176,17 +179,5 @@ START_TEST(every_allocation_may_fail)
         if (rc == BASE_OK)
             ck_ok(base_fs_remove(node_posix_fs(), out_path, &err), err);
     }
-    sim_model_free(&m);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("sst_alloc");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 120);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_loop_test(tc, every_allocation_may_fail, 0, 2);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
+    sst_model_free(&m);
 }

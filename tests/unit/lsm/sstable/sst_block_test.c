@@ -8,6 +8,7 @@
 
 #include <math.h>
 
+#include "tests/lib/ck.h"
 #include "tests/unit/lsm/sstable/sst_lib.h"
 
 /* Parses a block, or returns NULL if it is malformed. A data block is copied to a buffer with only
@@ -82,8 +83,8 @@ static void use_index(const struct lsmi_block *b)
 
 static int by_pkey(const void *a, const void *b)
 {
-    return base_slice_compare(((const struct sim_model_partition *)a)->pkey,
-                              ((const struct sim_model_partition *)b)->pkey);
+    return base_slice_compare(((const struct sst_model_partition *)a)->pkey,
+                              ((const struct sst_model_partition *)b)->pkey);
 }
 
 static void damage(struct rng *rng, uint8_t *bytes, size_t len)
@@ -109,7 +110,7 @@ static void damage(struct rng *rng, uint8_t *bytes, size_t len)
 static void build(struct rng *rng, struct base_buf *out, bool huge)
 {
     struct model m;
-    struct sim_model_shape shape = {.partitions = 1 + rng_below(rng, 8),
+    struct sst_model_shape shape = {.partitions = 1 + rng_below(rng, 8),
                                     .items_max = 20,
                                     .value_max = huge ? 90000 : 40,
                                     .components = 2,
@@ -117,10 +118,10 @@ static void build(struct rng *rng, struct base_buf *out, bool huge)
                                     .static_percent = 40,
                                     .deletion_percent = 40};
     struct lsmi_block_builder b;
-    sim_model_make(&m, rng, &shape);
+    sst_model_make(&m, rng, &shape);
     lsmi_builder_init(&b);
     for (size_t i = 0; i < m.count; i++) {
-        const struct sim_model_partition *p = &m.partitions[i];
+        const struct sst_model_partition *p = &m.partitions[i];
         struct lsmi_block_partition head = {.pkey = p->pkey,
                                             .deletion = p->deletion,
                                             .open = MODEL_DELETION_NONE,
@@ -139,10 +140,12 @@ static void build(struct rng *rng, struct base_buf *out, bool huge)
     if (m.count)
         ck_assert_int_eq(lsmi_builder_finish(&b, rng_chance(rng, 50), out), BASE_OK);
     lsmi_builder_fini(&b);
-    sim_model_free(&m);
+    sst_model_free(&m);
 }
 
-START_TEST(damaged_data_blocks_are_refused_or_harmless)
+TEST_GROUP(.timeout_s = 60);
+
+TEST(damaged_data_blocks_are_refused_or_harmless)
 {
     struct rng rng = rng_seeded(11);
     struct base_buf whole, bad;
@@ -178,13 +181,12 @@ START_TEST(damaged_data_blocks_are_refused_or_harmless)
     base_buf_fini(&bad);
     free(ckey);
 }
-END_TEST
 
 /* Packs `n` partitions of one small row each into a block and checks that their keys are read back
  * unchanged. `change` is added to the last byte of each token. Returns the packed length. */
 static size_t pack_keys(struct rng *rng, size_t n, uint8_t change, bool terms, size_t key_len)
 {
-    struct sim_model_partition all[64];
+    struct sst_model_partition all[64];
     struct base_arena arena;
     struct base_buf pkey, out, row;
     struct lsmi_block_builder b;
@@ -245,7 +247,7 @@ static size_t pack_keys(struct rng *rng, size_t n, uint8_t change, bool terms, s
     return len;
 }
 
-START_TEST(derivable_fields_are_not_stored)
+TEST(derivable_fields_are_not_stored)
 {
     struct rng rng = rng_seeded(14);
     for (int round = 0; round < 200; round++) {
@@ -261,9 +263,8 @@ START_TEST(derivable_fields_are_not_stored)
         pack_keys(&rng, n, 0, round % 2, 240 + rng_below(&rng, 700));
     }
 }
-END_TEST
 
-START_TEST(damaged_index_blocks_are_refused_or_harmless)
+TEST(damaged_index_blocks_are_refused_or_harmless)
 {
     struct rng rng = rng_seeded(12);
     struct base_buf whole, bad;
@@ -272,10 +273,10 @@ START_TEST(damaged_index_blocks_are_refused_or_harmless)
     for (int round = 0; round < 150; round++) {
         struct lsmi_index_builder ib;
         struct model m;
-        struct sim_model_shape shape = {
+        struct sst_model_shape shape = {
             .partitions = 1 + rng_below(&rng, 40), .items_max = 2, .value_max = 4, .components = 1};
         lsmi_index_builder_init(&ib);
-        sim_model_make(&m, &rng, &shape);
+        sst_model_make(&m, &rng, &shape);
         uint64_t offset = rng_below(&rng, 1 << 30);
         for (size_t i = 0; i < m.count; i++) {
             uint32_t len = 1 + (uint32_t)rng_below(&rng, 5000);
@@ -302,14 +303,13 @@ START_TEST(damaged_index_blocks_are_refused_or_harmless)
             lsmi_block_unpin(b);
         }
         lsmi_index_builder_fini(&ib);
-        sim_model_free(&m);
+        sst_model_free(&m);
     }
     base_buf_fini(&whole);
     base_buf_fini(&bad);
 }
-END_TEST
 
-START_TEST(footers_and_metadata_take_any_bytes)
+TEST(footers_and_metadata_take_any_bytes)
 {
     struct rng rng = rng_seeded(13);
     struct lsmi_metadata m = {.info = {.partition_count = 1, .table_name = "ks.t"},
@@ -345,18 +345,4 @@ START_TEST(footers_and_metadata_take_any_bytes)
     }
     base_buf_fini(&whole);
     base_buf_fini(&bad);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("sst_block");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 60);
-    tcase_add_test(tc, damaged_data_blocks_are_refused_or_harmless);
-    tcase_add_test(tc, derivable_fields_are_not_stored);
-    tcase_add_test(tc, damaged_index_blocks_are_refused_or_harmless);
-    tcase_add_test(tc, footers_and_metadata_take_any_bytes);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -9,6 +9,7 @@
 #include "lsm/sstable/block.h"
 #include "lsm/sstable/format.h"
 #include "model/type/key.h"
+#include "tests/lib/ck.h"
 #include "tests/lib/sim_fs.h"
 #include "tests/lib/typed_values.h"
 #include "tests/unit/lsm/sstable/sst_lib.h"
@@ -146,7 +147,9 @@ static const struct {
     {{.rows = 200, .numbers = 3, .text_len = TEXT_LEN_MAX}, 0, 101},
 };
 
-START_TEST(columnar_blocks_save_space_and_are_near_the_block_size)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 120);
+
+TEST_LOOP(columnar_blocks_save_space_and_are_near_the_block_size, 0, BASE_COUNT(choices))
 {
     const struct series *s = &choices[_i].series;
     const struct lsm_sstable_info rows = write_series(s, MODEL_COLUMNAR_NEVER, BASE_COMPRESS_LZ4,
@@ -163,10 +166,9 @@ START_TEST(columnar_blocks_save_space_and_are_near_the_block_size)
     ck_assert_uint_le(e.size_max, BLOCK_SIZE * 3 / 2);
     ck_assert_uint_le(info.file_size * 100, rows.file_size * choices[_i].percent_max);
 }
-END_TEST
 
 /* The checksum is valid, as it would be after a fault of the writer or in a peer's stream. */
-START_TEST(a_false_summary_is_corruption)
+TEST(a_false_summary_is_corruption)
 {
     struct lsm_sstable *sst;
     struct lsmi_sst_writer *w;
@@ -203,18 +205,4 @@ START_TEST(a_false_summary_is_corruption)
     lsmi_sst_writer_abort(w);
     lsmi_block_unpin(b);
     base_buf_fini(&forged);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("sst_columnar");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 120);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_loop_test(tc, columnar_blocks_save_space_and_are_near_the_block_size, 0,
-                        (int)BASE_COUNT(choices));
-    tcase_add_test(tc, a_false_summary_is_corruption);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -23,7 +23,7 @@ static struct base_slice keep(struct base_arena *arena, const void *data, size_t
 }
 
 /* Returns a large value, sometimes of about the least such length, or else `small`. */
-static struct base_slice maybe_enlarge(struct rng *rng, const struct sim_model_shape *shape,
+static struct base_slice maybe_enlarge(struct rng *rng, const struct sst_model_shape *shape,
                                        struct base_slice small)
 {
     static uint8_t large[20000];
@@ -37,7 +37,7 @@ static struct base_slice maybe_enlarge(struct rng *rng, const struct sim_model_s
 }
 
 /* Adds either a collection (a complex deletion and some elements) or a counter with one shard. */
-static void put_complex(struct rng *rng, const struct sim_model_shape *shape,
+static void put_complex(struct rng *rng, const struct sst_model_shape *shape,
                         struct model_row_builder *b, uint32_t column)
 {
     struct model_cell cell = {.column = column, .ts = rng_between(rng, 1, 1000000)};
@@ -64,7 +64,7 @@ static void put_complex(struct rng *rng, const struct sim_model_shape *shape,
 }
 
 static struct base_slice random_row(struct rng *rng, struct base_arena *arena,
-                                    const struct sim_model_shape *shape)
+                                    const struct sst_model_shape *shape)
 {
     const size_t value_max = shape->value_max;
     struct base_buf buf;
@@ -156,8 +156,8 @@ static struct model_deletion random_deletion(struct rng *rng)
     return (struct model_deletion){rng_between(rng, -5, 5), rng_between(rng, 100, 102)};
 }
 
-static void make_items(struct model *m, struct sim_model_partition *p, struct rng *rng,
-                       const struct sim_model_shape *shape, size_t count)
+static void make_items(struct model *m, struct sst_model_partition *p, struct rng *rng,
+                       const struct sst_model_shape *shape, size_t count)
 {
     struct model_item *items = base_arena_alloc(&m->arena, (count + 1) * sizeof *items);
     size_t n = 0;
@@ -207,11 +207,11 @@ static void make_items(struct model *m, struct sim_model_partition *p, struct rn
 
 static int by_pkey(const void *a, const void *b)
 {
-    return base_slice_compare(((const struct sim_model_partition *)a)->pkey,
-                              ((const struct sim_model_partition *)b)->pkey);
+    return base_slice_compare(((const struct sst_model_partition *)a)->pkey,
+                              ((const struct sst_model_partition *)b)->pkey);
 }
 
-void sim_model_make(struct model *m, struct rng *rng, const struct sim_model_shape *shape)
+void sst_model_make(struct model *m, struct rng *rng, const struct sst_model_shape *shape)
 {
     *m = (struct model){0};
     base_arena_init(&m->arena);
@@ -239,8 +239,8 @@ void sim_model_make(struct model *m, struct rng *rng, const struct sim_model_sha
     base_buf_fini(&pkey);
     qsort(m->partitions, shape->partitions, sizeof *m->partitions, by_pkey);
     for (size_t i = 0; i < shape->partitions; i++) {
-        struct sim_model_partition *p = &m->partitions[m->count];
-        *p = (struct sim_model_partition){.pkey = m->partitions[i].pkey,
+        struct sst_model_partition *p = &m->partitions[m->count];
+        *p = (struct sst_model_partition){.pkey = m->partitions[i].pkey,
                                           .deletion = MODEL_DELETION_NONE};
         if (m->count && base_slice_equal(p->pkey, p[-1].pkey))
             continue;
@@ -256,7 +256,7 @@ void sim_model_make(struct model *m, struct rng *rng, const struct sim_model_sha
     }
 }
 
-void sim_model_free(struct model *m)
+void sst_model_free(struct model *m)
 {
     base_arena_fini(&m->arena);
     free(m->partitions);
@@ -348,7 +348,7 @@ static struct base_slice marker_position(struct base_slice bound, bool lo, uint8
 
 /* Stores the items of slice `r` in `items` in ascending order, and returns their number. `lo_key`
  * and `hi_key` hold the keys of the markers at the slice bounds. */
-static size_t slice_items(const struct sim_model_partition *p, const struct model_range *r,
+static size_t slice_items(const struct sst_model_partition *p, const struct model_range *r,
                           struct model_item *items, uint8_t lo_key[256], uint8_t hi_key[256])
 {
     size_t n = 0;
@@ -390,10 +390,10 @@ static size_t slice_items(const struct sim_model_partition *p, const struct mode
     return n;
 }
 
-void sim_model_read(const struct model *m, const struct model_read *cmd, struct base_buf *out)
+void sst_model_read(const struct model *m, const struct model_read *cmd, struct base_buf *out)
 {
     for (size_t i = 0; i < m->count; i++) {
-        const struct sim_model_partition *p = &m->partitions[i];
+        const struct sst_model_partition *p = &m->partitions[i];
         int64_t token = model_token_get(p->pkey.data);
         if (cmd->pkey.len
                 ? !base_slice_equal(cmd->pkey, p->pkey)
@@ -415,7 +415,7 @@ void sim_model_read(const struct model *m, const struct model_read *cmd, struct 
 }
 
 static struct base_slice random_bound(struct rng *rng, struct base_arena *arena,
-                                      const struct sim_model_partition *near)
+                                      const struct sst_model_partition *near)
 {
     if (near && near->item_count && rng_chance(rng, 70))
         return near->items[rng_below(rng, near->item_count)].ckey;
@@ -428,7 +428,7 @@ static int by_bytes(const void *a, const void *b)
 }
 
 struct model_slices random_slices(struct rng *rng, struct base_arena *arena,
-                                  const struct sim_model_partition *near)
+                                  const struct sst_model_partition *near)
 {
     size_t wanted = 1 + rng_below(rng, 4), n = 0, bounds_count = 0;
     struct base_slice bounds[8];
@@ -477,7 +477,7 @@ struct lsmi_sst_params test_params(struct base_fs *fs, const char *path)
     return params;
 }
 
-void sim_model_write(const struct model *m, const struct lsmi_sst_params *params,
+void sst_model_write(const struct model *m, const struct lsmi_sst_params *params,
                      struct lsm_sstable_info *info)
 {
     struct base_err err;
@@ -485,7 +485,7 @@ void sim_model_write(const struct model *m, const struct lsmi_sst_params *params
     struct lsm_sstable_info ignored;
     ck_ok(lsmi_sst_writer_open(params, &w, &err), err);
     for (size_t i = 0; i < m->count; i++) {
-        const struct sim_model_partition *p = &m->partitions[i];
+        const struct sst_model_partition *p = &m->partitions[i];
         struct model_partition head = {p->pkey, p->deletion, p->static_row};
         ck_ok(lsmi_sst_writer_partition(w, &head, &err), err);
         for (size_t j = 0; j < p->item_count; j++)

@@ -12,7 +12,7 @@ struct base_fs;
 struct model_read;
 struct rng;
 
-struct sim_model_partition {
+struct sst_model_partition {
     struct base_slice pkey, static_row;
     struct model_deletion deletion;
     struct model_item *items;
@@ -20,10 +20,10 @@ struct sim_model_partition {
 };
 struct model {
     struct base_arena arena;
-    struct sim_model_partition *partitions;
+    struct sst_model_partition *partitions;
     size_t count;
 };
-struct sim_model_shape {
+struct sst_model_shape {
     size_t partitions, items_max; /* `items_max` is per partition */
     size_t value_max;
     unsigned large_percent; /* of the values and elements, which get 4 to 20 kB */
@@ -35,22 +35,22 @@ struct sim_model_shape {
     uint16_t key_space;
     bool has_typed_values; /* in all columns but one; see tests/lib/typed_values.h */
 };
-void sim_model_make(struct model *m, struct rng *rng, const struct sim_model_shape *shape);
-void sim_model_free(struct model *m);
+void sst_model_make(struct model *m, struct rng *rng, const struct sst_model_shape *shape);
+void sst_model_free(struct model *m);
 
 /* Appends the expected result of `cmd` to `out`, as text in the format of source_dump(). */
-void sim_model_read(const struct model *m, const struct model_read *cmd, struct base_buf *out);
+void sst_model_read(const struct model *m, const struct model_read *cmd, struct base_buf *out);
 /* Appends the contents of `src` to `out` as text. On an error, returns its code and leaves the data
  * read so far in `out`. */
 int source_dump(struct model_source *src, struct base_buf *out, struct base_err *err);
 
 /* Returns random sorted, disjoint slices, whose bounds are allocated in `arena`. */
 struct model_slices random_slices(struct rng *rng, struct base_arena *arena,
-                                  const struct sim_model_partition *near);
+                                  const struct sst_model_partition *near);
 
 struct lsmi_sst_params test_params(struct base_fs *fs, const char *path);
 /* Writes the model to an SSTable. `info` may be NULL. */
-void sim_model_write(const struct model *m, const struct lsmi_sst_params *params,
+void sst_model_write(const struct model *m, const struct lsmi_sst_params *params,
                      struct lsm_sstable_info *info);
 
 extern const struct model_slices slices_whole;

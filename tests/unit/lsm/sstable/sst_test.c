@@ -13,6 +13,7 @@
 #include "lsm/sstable/format.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
+#include "tests/lib/ck.h"
 #include "tests/lib/columnar_census.h"
 #include "tests/lib/scale.h"
 #include "tests/lib/sim_fs.h"
@@ -35,7 +36,7 @@ static void check_read(struct lsm_sstable *sst, struct lsmi_sst_source *src, con
     struct base_buf expected, got;
     base_buf_init(&expected, SIZE_MAX / 2);
     base_buf_init(&got, SIZE_MAX / 2);
-    sim_model_read(m, cmd, &expected);
+    sst_model_read(m, cmd, &expected);
     ck_ok(lsmi_sst_source_init(src, sst, cmd, &err), err);
     ck_ok(source_dump(&src->source, &got, &err), err);
     src->source.ops->close(&src->source);
@@ -62,7 +63,7 @@ static void random_reads(struct rng *rng, struct lsm_sstable *sst, const struct 
     base_arena_init(&arena);
     for (size_t i = 0; i < count; i++) {
         struct model_read cmd = MODEL_READ_INIT;
-        const struct sim_model_partition *p =
+        const struct sst_model_partition *p =
             m->count ? &m->partitions[rng_below(rng, m->count)] : NULL;
         cmd.reversed = rng_chance(rng, 50);
         cmd.slices = rng_chance(rng, 25) ? slices_whole : random_slices(rng, &arena, p);
@@ -89,7 +90,7 @@ static void random_reads(struct rng *rng, struct lsm_sstable *sst, const struct 
     lsmi_sst_source_fini(&src);
 }
 
-static void round_trip(uint64_t seed, const struct sim_model_shape *shape, int compressor,
+static void round_trip(uint64_t seed, const struct sst_model_shape *shape, int compressor,
                        uint32_t block_size, size_t cache_size, size_t reads)
 {
     struct rng rng = rng_seeded(seed);
@@ -98,13 +99,13 @@ static void round_trip(uint64_t seed, const struct sim_model_shape *shape, int c
     struct model m;
     struct base_err err;
     struct lsm_sstable_info info, again;
-    sim_model_make(&m, &rng, shape);
+    sst_model_make(&m, &rng, shape);
     struct lsmi_sst_params params = test_params(sim_fs_port(fs), path);
     params.compressor = compressor;
     params.block_size = block_size;
     params.columnar = (enum model_columnar_use)(seed % 3);
     params.bloom_fp_chance = seed % 5 == 0 ? 1 : 0.01;
-    sim_model_write(&m, &params, &info);
+    sst_model_write(&m, &params, &info);
     struct lsm_sstable *sst = open_sst(fs, cache);
     lsm_sstable_get_info(sst, &again);
     ck_assert_mem_eq(&info, &again, sizeof info);
@@ -124,14 +125,16 @@ static void round_trip(uint64_t seed, const struct sim_model_shape *shape, int c
     random_reads(&rng, sst, &m, reads);
     lsmi_sst_release(sst);
     lsmi_cache_free(cache);
-    sim_model_free(&m);
+    sst_model_free(&m);
     sim_fs_free(fs);
 }
 
-START_TEST(random_tables_read_back)
+TEST_GROUP(.timeout_s = 120);
+
+TEST_LOOP(random_tables_read_back, 0, 6)
 {
     uint64_t rounds = test_rounds(6), seed = test_seed(1) + (uint64_t)_i * 1000;
-    static const struct sim_model_shape shapes[] = {
+    static const struct sst_model_shape shapes[] = {
         {.partitions = 300,
          .items_max = 1,
          .value_max = 60,
@@ -182,11 +185,10 @@ START_TEST(random_tables_read_back)
         round_trip(seed + round, &shapes[_i], compressor, block_size, cache, 60);
     }
 }
-END_TEST
 
-START_TEST(columnar_blocks_read_back_in_every_encoding)
+TEST(columnar_blocks_read_back_in_every_encoding)
 {
-    struct sim_model_shape shape = {.partitions = 8,
+    struct sst_model_shape shape = {.partitions = 8,
                                     .items_max = 1500,
                                     .value_max = 6,
                                     .static_percent = 50,
@@ -202,18 +204,17 @@ START_TEST(columnar_blocks_read_back_in_every_encoding)
     }
     ck_assert(columnar_census_has(CENSUS_ALL));
 }
-END_TEST
 
-START_TEST(index_grows_levels)
+TEST(index_grows_levels)
 {
     /* One row per block and long keys in the index blocks produce three index levels. */
-    static const struct sim_model_shape shape = {.partitions = 12000,
+    static const struct sst_model_shape shape = {.partitions = 12000,
                                                  .items_max = 1,
                                                  .value_max = 4,
                                                  .components = 0,
                                                  .static_percent = 100};
     round_trip(99, &shape, BASE_COMPRESS_NONE, 16, 1 << 20, 200);
-    static const struct sim_model_shape wide = {.partitions = 1,
+    static const struct sst_model_shape wide = {.partitions = 1,
                                                 .items_max = 6000,
                                                 .value_max = 4,
                                                 .components = 2,
@@ -221,14 +222,13 @@ START_TEST(index_grows_levels)
                                                 .static_percent = 100};
     round_trip(98, &wide, BASE_COMPRESS_NONE, 16, 1 << 20, 200);
 }
-END_TEST
 
 /* With separators of many kilobytes, upper index blocks fill up while their level is being
  * written. */
-START_TEST(index_of_long_keys)
+TEST(index_of_long_keys)
 {
     for (size_t items = 60; items <= 130; items += 10) {
-        struct sim_model_shape shape = {.partitions = 2,
+        struct sst_model_shape shape = {.partitions = 2,
                                         .items_max = items,
                                         .value_max = 4,
                                         .components = 2,
@@ -237,14 +237,12 @@ START_TEST(index_of_long_keys)
         round_trip(items, &shape, BASE_COMPRESS_NONE, 4096, 0, 2);
     }
 }
-END_TEST
 
-START_TEST(empty_table)
+TEST(empty_table)
 {
-    static const struct sim_model_shape shape = {.partitions = 0};
+    static const struct sst_model_shape shape = {.partitions = 0};
     round_trip(1, &shape, BASE_COMPRESS_LZ4, 4096, 0, 5);
 }
-END_TEST
 
 /* Corruption. */
 
@@ -252,7 +250,7 @@ enum { COLUMNAR_SEED = 100 }; /* from this seed on, make_small() writes columnar
 
 static void make_small(struct sim_fs *fs, struct model *m, uint64_t seed)
 {
-    static const struct sim_model_shape shape = {.partitions = 6,
+    static const struct sst_model_shape shape = {.partitions = 6,
                                                  .items_max = 12,
                                                  .value_max = 20,
                                                  .components = 2,
@@ -261,11 +259,11 @@ static void make_small(struct sim_fs *fs, struct model *m, uint64_t seed)
                                                  .deletion_percent = 30,
                                                  .wide_first = true};
     struct rng rng = rng_seeded(seed);
-    sim_model_make(m, &rng, &shape);
+    sst_model_make(m, &rng, &shape);
     struct lsmi_sst_params params = test_params(sim_fs_port(fs), path);
     params.block_size = 200;
     params.columnar = seed >= COLUMNAR_SEED ? MODEL_COLUMNAR_ALWAYS : MODEL_COLUMNAR_NEVER;
-    sim_model_write(m, &params, NULL);
+    sst_model_write(m, &params, NULL);
 }
 
 static struct base_file *open_raw(struct sim_fs *fs)
@@ -320,7 +318,7 @@ static void check_damaged(struct sim_fs *fs, const struct model *m, uint64_t at,
     base_buf_fini(&got);
 }
 
-START_TEST(every_flipped_bit_is_found)
+TEST_LOOP(every_flipped_bit_is_found, 0, 2)
 {
     struct sim_fs *fs = sim_fs_new(1);
     struct model m;
@@ -331,7 +329,7 @@ START_TEST(every_flipped_bit_is_found)
     make_small(fs, &m, _i ? COLUMNAR_SEED : 5);
     struct model_read all = MODEL_READ_INIT;
     all.slices = slices_whole;
-    sim_model_read(&m, &all, &expected);
+    sst_model_read(&m, &all, &expected);
     struct base_file *f = open_raw(fs);
     ck_ok(base_file_size(f, &size, &err), err);
     for (uint64_t at = 0; at < size; at++) {
@@ -347,13 +345,12 @@ START_TEST(every_flipped_bit_is_found)
     struct lsm_sstable *sst = open_sst(fs, NULL);
     ck_ok(lsm_sstable_verify(sst, NULL, &err), err); /* the restored file must verify */
     lsm_sstable_close(sst);
-    sim_model_free(&m);
+    sst_model_free(&m);
     base_buf_fini(&expected);
     sim_fs_free(fs);
 }
-END_TEST
 
-START_TEST(truncated_files_are_refused)
+TEST(truncated_files_are_refused)
 {
     struct sim_fs *fs = sim_fs_new(1);
     struct model m;
@@ -370,10 +367,9 @@ START_TEST(truncated_files_are_refused)
         ck_assert_ptr_null(sst);
     }
     base_file_close(f);
-    sim_model_free(&m);
+    sst_model_free(&m);
     sim_fs_free(fs);
 }
-END_TEST
 
 /* Rewrites the file's footer and metadata with `version` and `needs`, and valid checksums. */
 static void rewrite_end(struct sim_fs *fs, uint32_t version, const char *needs)
@@ -407,7 +403,7 @@ static void rewrite_end(struct sim_fs *fs, uint32_t version, const char *needs)
     base_buf_fini(&bytes);
 }
 
-START_TEST(other_versions_are_not_reported_as_corrupt)
+TEST(other_versions_are_not_reported_as_corrupt)
 {
     static const struct {
         uint32_t version;
@@ -436,13 +432,12 @@ START_TEST(other_versions_are_not_reported_as_corrupt)
             ck_ok(lsm_sstable_verify(sst, NULL, &err), err);
             lsmi_sst_release(sst);
         }
-        sim_model_free(&m);
+        sst_model_free(&m);
         sim_fs_free(fs);
     }
 }
-END_TEST
 
-START_TEST(a_block_of_another_table_is_refused)
+TEST(a_block_of_another_table_is_refused)
 {
     /* Simulates a misdirected write: the same block at the same offset, but in a file with another
      * id. */
@@ -459,17 +454,16 @@ START_TEST(a_block_of_another_table_is_refused)
     struct lsmi_sst_params params = test_params(sim_fs_port(fs), path);
     params.block_size = 200;
     params.id = 18;
-    sim_model_write(&m, &params, NULL);
+    sst_model_write(&m, &params, NULL);
     f = open_raw(fs);
     ck_ok(base_file_write(f, 0, block, sizeof block, &err), err);
     base_file_close(f);
     struct lsm_sstable *sst = open_sst(fs, NULL);
     ck_fails(lsm_sstable_verify(sst, NULL, &err), BASE_E_CORRUPT, err);
     lsm_sstable_close(sst);
-    sim_model_free(&m);
+    sst_model_free(&m);
     sim_fs_free(fs);
 }
-END_TEST
 
 /* The writer's input validation. */
 
@@ -482,7 +476,7 @@ static struct base_slice pkey_of(uint8_t n, uint8_t buf[16])
     return base_slice(buf, 11);
 }
 
-START_TEST(the_writer_refuses_disorder)
+TEST(the_writer_refuses_disorder)
 {
     struct sim_fs *fs = sim_fs_new(1);
     struct base_err err;
@@ -530,15 +524,14 @@ START_TEST(the_writer_refuses_disorder)
     }
     sim_fs_free(fs);
 }
-END_TEST
 
-START_TEST(a_failing_disk_fails_the_write_and_leaves_nothing)
+TEST(a_failing_disk_fails_the_write_and_leaves_nothing)
 {
     struct rng rng = rng_seeded(3);
-    static const struct sim_model_shape shape = {
+    static const struct sst_model_shape shape = {
         .partitions = 2000, .items_max = 4, .value_max = 400, .components = 1};
     struct model m;
-    sim_model_make(&m, &rng, &shape);
+    sst_model_make(&m, &rng, &shape);
     for (uint64_t k = 0;; k++) {
         struct sim_fs *fs = sim_fs_new(k);
         struct base_err err;
@@ -572,11 +565,10 @@ START_TEST(a_failing_disk_fails_the_write_and_leaves_nothing)
             break;
         }
     }
-    sim_model_free(&m);
+    sst_model_free(&m);
 }
-END_TEST
 
-START_TEST(removal_waits_for_the_last_reference)
+TEST(removal_waits_for_the_last_reference)
 {
     struct sim_fs *fs = sim_fs_new(1);
     struct model m;
@@ -596,10 +588,9 @@ START_TEST(removal_waits_for_the_last_reference)
     src.source.ops->close(&src.source);
     lsmi_sst_source_fini(&src);
     ck_fails(base_fs_open(sim_fs_port(fs), path, BASE_OPEN_READ, &f, &err), BASE_E_NOTFOUND, err);
-    sim_model_free(&m);
+    sst_model_free(&m);
     sim_fs_free(fs);
 }
-END_TEST
 
 struct reader {
     struct lsm_sstable *sst;
@@ -620,7 +611,7 @@ static void *read_points(void *arg)
     struct model_item item;
     cmd.slices = slices_whole;
     for (int i = 0; i < 3000; i++) {
-        const struct sim_model_partition *wanted = &r->m->partitions[rng_below(&rng, r->m->count)];
+        const struct sst_model_partition *wanted = &r->m->partitions[rng_below(&rng, r->m->count)];
         cmd.pkey = wanted->pkey;
         cmd.reversed = i & 1;
         bool ok = lsmi_sst_may_contain(r->sst, cmd.pkey) &&
@@ -638,17 +629,17 @@ static void *read_points(void *arg)
     return NULL;
 }
 
-START_TEST(many_threads_read_one_table)
+TEST(many_threads_read_one_table)
 {
-    static const struct sim_model_shape shape = {
+    static const struct sst_model_shape shape = {
         .partitions = 500, .items_max = 30, .value_max = 60, .components = 2, .marker_percent = 10};
     struct rng rng = rng_seeded(21);
     struct sim_fs *fs = sim_fs_new(1);
     struct lsmi_cache *cache = lsmi_cache_new(100000);
     struct model m;
-    sim_model_make(&m, &rng, &shape);
+    sst_model_make(&m, &rng, &shape);
     struct lsmi_sst_params params = test_params(sim_fs_port(fs), path);
-    sim_model_write(&m, &params, NULL);
+    sst_model_write(&m, &params, NULL);
     struct lsm_sstable *sst = open_sst(fs, cache);
     pthread_t threads[4];
     struct reader readers[4];
@@ -662,29 +653,6 @@ START_TEST(many_threads_read_one_table)
     }
     lsmi_sst_release(sst);
     lsmi_cache_free(cache);
-    sim_model_free(&m);
+    sst_model_free(&m);
     sim_fs_free(fs);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("sst");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 120);
-    tcase_add_loop_test(tc, random_tables_read_back, 0, 6);
-    tcase_add_test(tc, columnar_blocks_read_back_in_every_encoding);
-    tcase_add_test(tc, index_grows_levels);
-    tcase_add_test(tc, index_of_long_keys);
-    tcase_add_test(tc, empty_table);
-    tcase_add_loop_test(tc, every_flipped_bit_is_found, 0, 2);
-    tcase_add_test(tc, truncated_files_are_refused);
-    tcase_add_test(tc, other_versions_are_not_reported_as_corrupt);
-    tcase_add_test(tc, a_block_of_another_table_is_refused);
-    tcase_add_test(tc, the_writer_refuses_disorder);
-    tcase_add_test(tc, a_failing_disk_fails_the_write_and_leaves_nothing);
-    tcase_add_test(tc, removal_waits_for_the_last_reference);
-    tcase_add_test(tc, many_threads_read_one_table);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

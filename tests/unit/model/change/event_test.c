@@ -166,7 +166,9 @@ static const char *get_member(uint64_t number, const char *name)
         &arena, base_json_member(base_slice_str(format(number, MODEL_EVENT_ENVELOPE)), name));
 }
 
-START_TEST(events_have_a_fixed_order)
+TEST_GROUP(.setup = set_up, .teardown = tear_down, .timeout_s = 120);
+
+TEST_LOOP(events_have_a_fixed_order, 0, EVENT_COUNT)
 {
     static const struct {
         int64_t writetime_us;
@@ -187,9 +189,8 @@ START_TEST(events_have_a_fixed_order)
     ck_assert_str_eq(strchr(format(number, MODEL_EVENT_SUMMARY), ' ') + 1, expected[_i].summary);
     ck_assert_int_eq(get_event(number).writetime_us, expected[_i].writetime_us);
 }
-END_TEST
 
-START_TEST(envelope_has_each_cells_lifetime)
+TEST(envelope_has_each_cells_lifetime)
 {
     ck_assert_str_eq(get_member(5, "id"), "\"ab000000-0000-0000-0000-000000000000:5\"");
     ck_assert_str_eq(get_member(5, "op"), "\"i\"");
@@ -204,9 +205,8 @@ START_TEST(envelope_has_each_cells_lifetime)
         "true, \"elements\": [{\"key\": 7, \"value\": 7, \"deletion_ts\": null, \"writetime\": 20, "
         "\"position\": \"3080000007\"}]}}");
 }
-END_TEST
 
-START_TEST(envelope_has_the_bounds_of_a_range)
+TEST(envelope_has_the_bounds_of_a_range)
 {
     ck_assert_str_eq(
         get_member(1, "after"),
@@ -216,7 +216,6 @@ START_TEST(envelope_has_the_bounds_of_a_range)
         "\"descending\": true}]}, \"_range_end\": {\"method\": \"INCL_END_BOUND\", \"values\": "
         "[{\"name\": \"a\", \"value\": 1, \"type\": \"int\", \"descending\": false}]}}");
 }
-END_TEST
 
 static bool covers(uint64_t deletion, uint64_t row)
 {
@@ -225,16 +224,15 @@ static bool covers(uint64_t deletion, uint64_t row)
            strcmp(position, format(deletion, MODEL_EVENT_END_POSITION)) <= 0;
 }
 
-START_TEST(positions_enclose_the_deleted_rows)
+TEST(positions_enclose_the_deleted_rows)
 {
     ck_assert(covers(0, 3) && covers(0, 5) && covers(0, 6));
     ck_assert(!covers(1, 3) && covers(1, 5) && !covers(1, 6));
     ck_assert(!covers(2, 3) && !covers(2, 5));
     ck_assert(covers(4, 5) && !covers(4, 6));
 }
-END_TEST
 
-START_TEST(dropped_cells_are_omitted)
+TEST(dropped_cells_are_omitted)
 {
     struct model_table altered = *table;
     const struct model_dropped_column dropped[] = {{.id = V, .dropped_us = 21},
@@ -245,7 +243,6 @@ START_TEST(dropped_cells_are_omitted)
     ck_assert_str_eq(format(5, MODEL_EVENT_CELLS), "{}");
     ck_assert_ptr_nonnull(strstr(format(6, MODEL_EVENT_CELLS), "{\"v\": null, \"tags\": "));
 }
-END_TEST
 
 /* Formats all events in all forms, and checks that each either fails or is well-formed. */
 static void format_all(struct base_slice mutation, size_t len_max)
@@ -270,7 +267,7 @@ static void format_all(struct base_slice mutation, size_t len_max)
     base_buf_fini(&out);
 }
 
-START_TEST(corrupt_input_and_full_output_are_errors)
+TEST(corrupt_input_and_full_output_are_errors)
 {
     const struct base_slice mutation = make_mutation();
     uint8_t *copy = malloc(mutation.len);
@@ -282,21 +279,4 @@ START_TEST(corrupt_input_and_full_output_are_errors)
     free(copy);
     for (size_t len_max = 1; len_max < 1000; len_max++)
         format_all(mutation, len_max);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *s = suite_create("model/change");
-    TCase *tc = tcase_create("events");
-    tcase_add_checked_fixture(tc, set_up, tear_down);
-    tcase_set_timeout(tc, 120);
-    tcase_add_loop_test(tc, events_have_a_fixed_order, 0, EVENT_COUNT);
-    tcase_add_test(tc, envelope_has_each_cells_lifetime);
-    tcase_add_test(tc, envelope_has_the_bounds_of_a_range);
-    tcase_add_test(tc, positions_enclose_the_deleted_rows);
-    tcase_add_test(tc, dropped_cells_are_omitted);
-    tcase_add_test(tc, corrupt_input_and_full_output_are_errors);
-    suite_add_tcase(s, tc);
-    return ck_main(s);
 }

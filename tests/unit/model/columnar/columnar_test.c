@@ -27,7 +27,30 @@ static void make_numbers(struct rng *rng, uint64_t *numbers, size_t count)
         numbers[i] = parameters[0] + parameters[1] * i + parameters[2] * (rng_u64(rng) >> shift);
 }
 
-START_TEST(numbers_are_returned_exactly)
+static struct {
+    struct model_item items[ROWS_MAX];
+    uint8_t keys[ROWS_MAX][16];
+    struct base_buf rows[ROWS_MAX], encoded;
+    size_t count;
+} block;
+
+static void setup(void)
+{
+    for (size_t i = 0; i < ROWS_MAX; i++)
+        base_buf_init(&block.rows[i], LEN_MAX);
+    base_buf_init(&block.encoded, LEN_MAX);
+}
+
+static void teardown(void)
+{
+    for (size_t i = 0; i < ROWS_MAX; i++)
+        base_buf_fini(&block.rows[i]);
+    base_buf_fini(&block.encoded);
+}
+
+TEST_GROUP(.setup = setup, .teardown = teardown);
+
+TEST(numbers_are_returned_exactly)
 {
     struct rng rng = rng_seeded(1);
     struct base_buf buf;
@@ -48,7 +71,6 @@ START_TEST(numbers_are_returned_exactly)
     }
     base_buf_fini(&buf);
 }
-END_TEST
 
 /* Strings. */
 
@@ -125,7 +147,7 @@ static bool is_within_bounds(const struct model_strings *v, struct base_slice s,
     return real_least <= get_real(s) && get_real(s) <= real_greatest;
 }
 
-START_TEST(strings_are_returned_exactly_and_within_their_bounds)
+TEST(strings_are_returned_exactly_and_within_their_bounds)
 {
     static uint8_t bytes[ROWS_MAX][VALUE_LEN_MAX];
     struct rng rng = rng_seeded(2);
@@ -169,30 +191,8 @@ START_TEST(strings_are_returned_exactly_and_within_their_bounds)
     base_buf_fini(&buf);
     base_buf_fini(&scratch);
 }
-END_TEST
 
 /* Blocks. */
-
-static struct {
-    struct model_item items[ROWS_MAX];
-    uint8_t keys[ROWS_MAX][16];
-    struct base_buf rows[ROWS_MAX], encoded;
-    size_t count;
-} block;
-
-static void setup(void)
-{
-    for (size_t i = 0; i < ROWS_MAX; i++)
-        base_buf_init(&block.rows[i], LEN_MAX);
-    base_buf_init(&block.encoded, LEN_MAX);
-}
-
-static void teardown(void)
-{
-    for (size_t i = 0; i < ROWS_MAX; i++)
-        base_buf_fini(&block.rows[i]);
-    base_buf_fini(&block.encoded);
-}
 
 /* Adds the row in block.rows[block.count]. Its key is `number`, followed by `extra_len` bytes. */
 static void add_row(uint64_t number, size_t extra_len)
@@ -262,7 +262,7 @@ static bool decodes_column(const struct model_columnar *b, uint32_t i, uint32_t 
     return rc == BASE_OK && !value.data;
 }
 
-START_TEST(rows_are_returned_exactly)
+TEST(rows_are_returned_exactly)
 {
     struct rng rng = rng_seeded(3);
     struct base_buf scratch;
@@ -291,7 +291,6 @@ START_TEST(rows_are_returned_exactly)
     }
     base_buf_fini(&scratch);
 }
-END_TEST
 
 static void make_block(const char *first, const char *second)
 {
@@ -303,7 +302,7 @@ static void make_block(const char *first, const char *second)
     }
 }
 
-START_TEST(the_summary_shows_what_needs_merging)
+TEST(the_summary_shows_what_needs_merging)
 {
     static const struct {
         const char *row;
@@ -331,9 +330,8 @@ START_TEST(the_summary_shows_what_needs_merging)
         free(b);
     }
 }
-END_TEST
 
-START_TEST(unsuitable_rows_are_declined)
+TEST(unsuitable_rows_are_declined)
 {
     static const uint8_t cells[][5] = {{0x81, 0, 0, 1, 'a'}, {1, 0, 0x81, 0, 'a'}, {1, 0, 9, 0, 0}};
     make_block("live@50 1=a@50", "live@50");
@@ -347,11 +345,10 @@ START_TEST(unsuitable_rows_are_declined)
         ck_assert_uint_eq(build(LEN_MAX), 0);
     }
 }
-END_TEST
 
 /* A reading has 4 bits of jitter in its key, about 10 in its write time, 7 in its temperature, 1
  * for a negative zero, 4 in a signed level and 1 in its status. Its TTL costs nothing. */
-START_TEST(readings_take_little_more_than_their_entropy)
+TEST(readings_take_little_more_than_their_entropy)
 {
     struct rng rng = rng_seeded(4);
     for (block.count = 0; block.count < ROWS_MAX;) {
@@ -376,10 +373,9 @@ START_TEST(readings_take_little_more_than_their_entropy)
     }
     ck_assert_uint_le(build(LEN_MAX) * 8 / ROWS_MAX, 30);
 }
-END_TEST
 
 /* The buffers have exactly the promised sizes, so that the sanitizers see any overrun. */
-START_TEST(damaged_blocks_are_refused_or_read_within_bounds)
+TEST(damaged_blocks_are_refused_or_read_within_bounds)
 {
     struct rng rng = rng_seeded(5);
     size_t refusals = 0;
@@ -402,25 +398,4 @@ START_TEST(damaged_blocks_are_refused_or_read_within_bounds)
         free(bytes);
     }
     ck_assert_uint_gt(refusals, 500);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("model/columnar");
-    TCase *tc = tcase_create("all");
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, numbers_are_returned_exactly);
-    tcase_add_test(tc, strings_are_returned_exactly_and_within_their_bounds);
-    tcase_add_test(tc, rows_are_returned_exactly);
-    tcase_add_test(tc, the_summary_shows_what_needs_merging);
-    tcase_add_test(tc, unsuitable_rows_are_declined);
-    tcase_add_test(tc, readings_take_little_more_than_their_entropy);
-    tcase_add_test(tc, damaged_blocks_are_refused_or_read_within_bounds);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    const int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

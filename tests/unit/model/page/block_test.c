@@ -247,7 +247,9 @@ static uint64_t compare_pages(struct rng *rng, const struct base_buf *rows,
     return actual.batch_rows;
 }
 
-START_TEST(blocks_have_the_rows_of_a_plain_page)
+TEST_GROUP(.timeout_s = 300);
+
+TEST(blocks_have_the_rows_of_a_plain_page)
 {
     struct rng rng = rng_seeded(test_seed(1));
     struct base_buf rows, blocks;
@@ -289,9 +291,8 @@ START_TEST(blocks_have_the_rows_of_a_plain_page)
     base_buf_fini(&rows);
     base_buf_fini(&blocks);
 }
-END_TEST
 
-START_TEST(projection_removes_values)
+TEST(projection_removes_values)
 {
     struct model_item rows[BLOCK_ROWS];
     struct base_buf encoded[BLOCK_ROWS], block, projected, text;
@@ -323,11 +324,10 @@ START_TEST(projection_removes_values)
     base_buf_fini(&projected);
     base_buf_fini(&text);
 }
-END_TEST
 
 enum defect { NO_DEFECT, SWAPPED_KEYS, OVERLAP, WRONG_LAST_KEY, NO_PARTITION, DEFECTS };
 
-START_TEST(misplaced_keys_are_rejected)
+TEST_LOOP(misplaced_keys_are_rejected, 0, 4 * DEFECTS)
 {
     const bool is_long = _i & 1, reversed = _i & 2;
     const enum defect defect = (enum defect)(_i / 4);
@@ -348,7 +348,6 @@ START_TEST(misplaced_keys_are_rejected)
     ck_assert(!model_page_check(base_buf_view(&page), reversed, &end));
     base_buf_fini(&page);
 }
-END_TEST
 
 /* Reads all rows of a page. Returns whether that failed. */
 static bool fails_to_read(struct base_slice page)
@@ -366,7 +365,7 @@ static bool fails_to_read(struct base_slice page)
     return rc != BASE_OK;
 }
 
-START_TEST(a_corrupt_block_yields_no_malformed_row)
+TEST_LOOP(a_corrupt_block_yields_no_malformed_row, 0, 2)
 {
     struct rng rng = rng_seeded(2);
     struct model_page_end end;
@@ -385,22 +384,4 @@ START_TEST(a_corrupt_block_yields_no_malformed_row)
     }
     ck_assert_uint_gt(failures, 0);
     base_buf_fini(&page);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("model/page/block");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 300);
-    tcase_add_test(tc, blocks_have_the_rows_of_a_plain_page);
-    tcase_add_test(tc, projection_removes_values);
-    tcase_add_loop_test(tc, misplaced_keys_are_rejected, 0, 4 * DEFECTS);
-    tcase_add_loop_test(tc, a_corrupt_block_yields_no_malformed_row, 0, 2);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

@@ -94,7 +94,9 @@ static struct model_page_limits limits_random(struct rng *rng)
     return limits;
 }
 
-START_TEST(equal_content_is_equal_bytes)
+TEST_GROUP(.timeout_s = 300);
+
+TEST(equal_content_is_equal_bytes)
 {
     struct rng rng = rng_seeded(test_seed(1) ^ 11);
     struct base_buf a, b;
@@ -124,7 +126,6 @@ START_TEST(equal_content_is_equal_bytes)
     base_buf_fini(&a);
     base_buf_fini(&b);
 }
-END_TEST
 
 /* Merges the sources and writes them as one page without limits. */
 static void rewrite(struct model_source **sources, size_t n, const struct model_read *cmd,
@@ -221,7 +222,7 @@ static void check_paging(struct world *w, const struct model_page_limits *limits
     base_arena_fini(&arena);
 }
 
-START_TEST(pages_together_are_the_whole)
+TEST(pages_together_are_the_whole)
 {
     struct rng rng = rng_seeded(test_seed(1) ^ 12);
     for (unsigned round = 0; round < test_rounds(1500); round++) {
@@ -239,10 +240,9 @@ START_TEST(pages_together_are_the_whole)
         world_fini(&w);
     }
 }
-END_TEST
 
 /* A full page, read only up to the end position of a shorter page, equals the shorter page. */
-START_TEST(source_stops_at_given_end)
+TEST(source_stops_at_given_end)
 {
     struct rng rng = rng_seeded(test_seed(1) ^ 13);
     struct base_buf whole, piece, again;
@@ -275,9 +275,8 @@ START_TEST(source_stops_at_given_end)
     base_buf_fini(&piece);
     base_buf_fini(&again);
 }
-END_TEST
 
-START_TEST(every_truncation_is_refused)
+TEST(every_truncation_is_refused)
 {
     struct rng rng = rng_seeded(test_seed(1) ^ 14);
     struct base_buf page;
@@ -298,9 +297,8 @@ START_TEST(every_truncation_is_refused)
     }
     base_buf_fini(&page);
 }
-END_TEST
 
-START_TEST(a_partition_limit_skips_the_rest)
+TEST(a_partition_limit_skips_the_rest)
 {
     struct lib_store store;
     struct base_buf m, row, page;
@@ -335,11 +333,10 @@ START_TEST(a_partition_limit_skips_the_rest)
     base_buf_fini(&row);
     base_buf_fini(&page);
 }
-END_TEST
 
 /* A page that continues a partition must repeat its deletion even if it has no rows, because the
  * deletion may cover another replica's rows. (Found by tests/sim/cluster_sim.) */
-START_TEST(a_deletion_is_in_each_page)
+TEST(a_deletion_is_in_each_page)
 {
     struct lib_store store;
     struct base_buf m, page;
@@ -372,11 +369,10 @@ START_TEST(a_deletion_is_in_each_page)
     base_buf_fini(&m);
     base_buf_fini(&page);
 }
-END_TEST
 
 /* A page ends before a row that is too large for any message. The next page fails with an error
  * that gives the row's size. */
-START_TEST(a_row_may_be_too_large)
+TEST(a_row_may_be_too_large)
 {
     struct lib_store store;
     struct base_buf m, row, page;
@@ -433,25 +429,4 @@ START_TEST(a_row_may_be_too_large)
     base_buf_fini(&m);
     base_buf_fini(&row);
     base_buf_fini(&page);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("model/page");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 300);
-    tcase_add_test(tc, equal_content_is_equal_bytes);
-    tcase_add_test(tc, pages_together_are_the_whole);
-    tcase_add_test(tc, source_stops_at_given_end);
-    tcase_add_test(tc, every_truncation_is_refused);
-    tcase_add_test(tc, a_partition_limit_skips_the_rest);
-    tcase_add_test(tc, a_deletion_is_in_each_page);
-    tcase_add_test(tc, a_row_may_be_too_large);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

@@ -102,7 +102,7 @@ static struct base_slice all_kinds(void)
     return base_buf_view(&out);
 }
 
-START_TEST(round_trip)
+TEST(round_trip)
 {
     begin();
     struct base_slice conditions = all_kinds();
@@ -131,7 +131,6 @@ START_TEST(round_trip)
     ck_assert_uint_eq(base_reader_left(&in), 0);
     end();
 }
-END_TEST
 
 /* Builds the rows to evaluate conditions against: the static row and rows 1 and 3. */
 static size_t make_rows(struct model_condition_row *rows)
@@ -162,7 +161,7 @@ static size_t make_rows(struct model_condition_row *rows)
 }
 
 /* Every truncation is rejected. A changed byte is either rejected or safe to evaluate. */
-START_TEST(corrupt_conditions_are_safe)
+TEST(corrupt_conditions_are_safe)
 {
     begin();
     struct model_condition_row rows[3];
@@ -199,9 +198,8 @@ START_TEST(corrupt_conditions_are_safe)
     base_buf_fini(&current);
     end();
 }
-END_TEST
 
-START_TEST(mismatched_conditions_are_rejected)
+TEST(mismatched_conditions_are_rejected)
 {
     begin();
     const struct model_condition_operand seven = {.value = int_value(7)}, none = {.is_null = true},
@@ -238,11 +236,10 @@ START_TEST(mismatched_conditions_are_rejected)
     }
     end();
 }
-END_TEST
 
 /* The slices list each row of the conditions and the mutation once, in order. `current` holds the
  * rows that the conditions refer to. */
-START_TEST(slices_cover_referenced_rows)
+TEST(slices_cover_referenced_rows)
 {
     begin();
     struct base_buf conditions, mutation, pkey, current;
@@ -288,17 +285,4 @@ START_TEST(slices_cover_referenced_rows)
     for (size_t i = 0; i < BASE_COUNT(all); i++)
         base_buf_fini(all[i]);
     end();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("base/condition");
-    TCase *tc = tcase_create("condition");
-    tcase_add_test(tc, round_trip);
-    tcase_add_test(tc, corrupt_conditions_are_safe);
-    tcase_add_test(tc, mismatched_conditions_are_rejected);
-    tcase_add_test(tc, slices_cover_referenced_rows);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -126,7 +126,21 @@ static void add(struct base_slice mutation, struct base_slice stored, int64_t no
 
 static const struct base_slice nothing;
 
-START_TEST(increment_adds_to_local_shard)
+static void setup(void)
+{
+    base_arena_init(&arena);
+    pkey = base_slice(pkey_bytes, sizeof pkey_bytes);
+    ckey = base_slice(ckey_bytes, sizeof ckey_bytes);
+}
+
+static void teardown(void)
+{
+    base_arena_fini(&arena);
+}
+
+TEST_GROUP(.setup = setup, .teardown = teardown);
+
+TEST(increment_adds_to_local_shard)
 {
     const struct model_deletion none = MODEL_DELETION_NONE;
     struct base_slice m = make_mutation(make_row(50, (struct base_uuid){{9}}, 1, 5, none), nothing);
@@ -135,9 +149,8 @@ START_TEST(increment_adds_to_local_shard)
     ADDS(m, make_row(40, own, 120, 10, none), 100, 121, 15); /* the clock went back */
     ADDS(m, make_row(40, other, 90, 10, none), 100, 100, 5);
 }
-END_TEST
 
-START_TEST(merged_increments_are_summed)
+TEST(merged_increments_are_summed)
 {
     const struct model_deletion none = MODEL_DELETION_NONE;
     struct model_mutation m[20];
@@ -149,10 +162,9 @@ START_TEST(merged_increments_are_summed)
     OK(model_mutation_put_merged(&merged, m, 20, &arena));
     ADDS(base_buf_view(&merged), make_row(40, own, 90, 10, none), 100, 100, 200);
 }
-END_TEST
 
 /* An increment does not build on a count that the same mutation deletes. */
-START_TEST(deletions)
+TEST(deletions)
 {
     const struct base_uuid drawn = {{9}};
     const struct model_deletion none = MODEL_DELETION_NONE, deletion = {45, 1};
@@ -165,9 +177,8 @@ START_TEST(deletions)
     decoded = decode(m);
     ck_assert(model_counters_has_only_increments(&decoded));
 }
-END_TEST
 
-START_TEST(static_counter_and_corrupt_row)
+TEST(static_counter_and_corrupt_row)
 {
     const struct model_deletion none = MODEL_DELETION_NONE;
     struct base_slice row = make_row(50, (struct base_uuid){{9}}, 1, 5, none),
@@ -195,30 +206,4 @@ START_TEST(static_counter_and_corrupt_row)
     source.static_row.len--;
     ck_assert_int_eq(model_counters_add(&m, &source.source, own, 100, &arena, &out, &err),
                      BASE_E_CORRUPT);
-}
-END_TEST
-
-static void setup(void)
-{
-    base_arena_init(&arena);
-    pkey = base_slice(pkey_bytes, sizeof pkey_bytes);
-    ckey = base_slice(ckey_bytes, sizeof ckey_bytes);
-}
-
-static void teardown(void)
-{
-    base_arena_fini(&arena);
-}
-
-int main(void)
-{
-    Suite *s = suite_create("base/counter_add");
-    TCase *tc = tcase_create("counter_add");
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, increment_adds_to_local_shard);
-    tcase_add_test(tc, merged_increments_are_summed);
-    tcase_add_test(tc, deletions);
-    tcase_add_test(tc, static_counter_and_corrupt_row);
-    suite_add_tcase(s, tc);
-    return ck_main(s);
 }

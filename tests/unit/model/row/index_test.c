@@ -150,7 +150,9 @@ static struct base_slice row_of(uint32_t column, struct base_slice value, bool d
     return copy;
 }
 
-START_TEST(every_kind_of_column_gives_its_terms)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 60);
+
+TEST(every_kind_of_column_gives_its_terms)
 {
     struct model_table *t =
         make_table(&arena, "lab", "t", "p a int; p b text; d c int; c e text; s st int; r v int");
@@ -198,7 +200,6 @@ START_TEST(every_kind_of_column_gives_its_terms)
     base_buf_fini(&ckey);
     model_indexer_release(ix);
 }
-END_TEST
 
 /* Builds the row that an INSERT of a multi-cell value writes. */
 static struct base_slice exploded_row(uint32_t column, const struct model_type *type,
@@ -271,7 +272,7 @@ static void check_collection(struct model_table *t, const struct model_type *typ
     model_indexer_release(ix);
 }
 
-START_TEST(elements_of_collections_are_found)
+TEST(elements_of_collections_are_found)
 {
     struct model_table *t = make_table(&arena, "lab", "t", "p k int; r v int");
     for (int i = 0; i < 300; i++) {
@@ -286,11 +287,10 @@ START_TEST(elements_of_collections_are_found)
         check_collection(t, type);
     }
 }
-END_TEST
 
 /* Values that are equal by model_value_compare() have equal terms. Short unequal values have
  * unequal terms. */
-START_TEST(terms_are_equal_as_values_are)
+TEST(terms_are_equal_as_values_are)
 {
     struct model_table *t = make_table(&arena, "lab", "t", "p k int; r v int");
     struct model_index index = {1, S("i"), 2, MODEL_INDEX_VALUE, {0}, 0, 0};
@@ -321,9 +321,8 @@ START_TEST(terms_are_equal_as_values_are)
     }
     ck_assert_int_gt(equal, 20);
 }
-END_TEST
 
-START_TEST(long_values_are_cut_alike_on_both_sides)
+TEST(long_values_are_cut_alike_on_both_sides)
 {
     struct model_table *t = make_table(&arena, "lab", "t", "p k int; r v text; r s set<text>");
     struct model_index indexes[] = {{1, S("i"), 2, MODEL_INDEX_VALUE, {0}, 0, 0},
@@ -345,9 +344,8 @@ START_TEST(long_values_are_cut_alike_on_both_sides)
     }
     model_indexer_release(ix);
 }
-END_TEST
 
-START_TEST(what_no_index_serves_is_not_looked_up)
+TEST(what_no_index_serves_is_not_looked_up)
 {
     struct model_table *t = make_table(&arena, "lab", "t", "p k int; r v int; r m map<int, int>");
     struct model_index indexes[] = {{1, S("i"), 2, MODEL_INDEX_VALUE, {0}, 0, 0},
@@ -369,20 +367,4 @@ START_TEST(what_no_index_serves_is_not_looked_up)
     t->index_count = 0;
     ck_assert_int_eq(model_indexer_new(t, &ix, &err), BASE_OK);
     ck_assert_ptr_null(ix);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("index");
-    TCase *tc = tcase_create("index");
-    tcase_set_timeout(tc, 60);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, every_kind_of_column_gives_its_terms);
-    tcase_add_test(tc, elements_of_collections_are_found);
-    tcase_add_test(tc, terms_are_equal_as_values_are);
-    tcase_add_test(tc, long_values_are_cut_alike_on_both_sides);
-    tcase_add_test(tc, what_no_index_serves_is_not_looked_up);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -45,7 +45,9 @@ static void put_example(struct base_buf *out)
     base_buf_fini(&static_row);
 }
 
-START_TEST(round_trip)
+TEST_GROUP(.timeout_s = 60);
+
+TEST(round_trip)
 {
     struct base_buf out, text;
     base_buf_init(&out, 10000);
@@ -83,10 +85,9 @@ START_TEST(round_trip)
     base_buf_fini(&out);
     base_buf_fini(&text);
 }
-END_TEST
 
 /* Merges the example, an update of one of its rows and a new row into one mutation. */
-START_TEST(mutations_merge_into_one)
+TEST(mutations_merge_into_one)
 {
     struct base_buf out, row, merged, text;
     struct base_arena arena;
@@ -131,9 +132,8 @@ START_TEST(mutations_merge_into_one)
     base_buf_fini(&text);
     base_arena_fini(&arena);
 }
-END_TEST
 
-START_TEST(one_row_is_the_same_bytes)
+TEST(one_row_is_the_same_bytes)
 {
     struct base_buf a, b, row;
     base_buf_init(&a, 1000);
@@ -152,7 +152,84 @@ START_TEST(one_row_is_the_same_bytes)
     base_buf_fini(&b);
     base_buf_fini(&row);
 }
-END_TEST
+
+static int append_part(void *ctx, struct base_slice mutation)
+{
+    return base_buf_put_slice(ctx, mutation);
+}
+
+/* Appends the canonical merge of `mutations`, and returns their number. */
+static size_t put_canonical(struct base_slice mutations, struct base_arena *arena,
+                            struct base_buf *out)
+{
+    struct model_mutation all[200];
+    size_t count = 0;
+    for (struct base_reader in = base_reader(mutations); base_reader_left(&in); count += 2) {
+        ck_assert_uint_lt(count, BASE_COUNT(all));
+        ck_assert(model_mutation_decode(&in, &all[count]) && model_mutation_check(&all[count]));
+        all[count + 1] = all[count]; /* a single version of a row would not be normalized */
+        all[count + 1].range_count = 0;
+    }
+    ck_assert_int_eq(model_mutation_put_merged(out, all, count, arena), BASE_OK);
+    return count / 2;
+}
+
+TEST(parts_merge_into_the_whole)
+{
+    struct rng rng = rng_seeded(1);
+    size_t part_count = 0;
+    for (int round = 0; round < 500; round++) {
+        struct base_arena arena;
+        struct base_buf random, row, whole, parts, expected, merged;
+        struct base_buf *bufs[] = {&random, &row, &whole, &parts, &expected, &merged};
+        struct model_mutation m;
+        struct base_err err;
+        base_arena_init(&arena);
+        for (size_t i = 0; i < BASE_COUNT(bufs); i++)
+            base_buf_init_in_arena(bufs[i], &arena, 100000);
+        row_random(&rng, &random);
+        const struct base_slice version = base_buf_view(&random);
+        if (version.len)
+            ck_assert_int_eq(model_row_merge(&version, 1, MODEL_DELETION_NONE, &row), BASE_OK);
+        if (round && row.len)
+            ck_assert_int_eq(
+                model_mutation_put_row(&whole, table_id, PKEY, CKEY("\x30"), base_buf_view(&row)),
+                BASE_OK);
+        else
+            put_example(&whole);
+        struct base_reader in = base_reader(base_buf_view(&whole));
+        ck_assert(model_mutation_decode(&in, &m));
+        ck_ok(model_mutation_split(&m, below(&rng, 12), append_part, &parts, &err), err);
+        put_canonical(base_buf_view(&whole), &arena, &expected);
+        part_count += put_canonical(base_buf_view(&parts), &arena, &merged);
+        ck_assert(base_slice_equal(base_buf_view(&merged), base_buf_view(&expected)));
+        base_arena_fini(&arena);
+    }
+    ck_assert_uint_gt(part_count, 700);
+}
+
+/* The versions are too many to be merged at once, and together exceed the limit on the result. */
+TEST(an_oversized_row_can_be_deleted)
+{
+    enum { VERSIONS = 40 };
+    struct base_arena arena;
+    struct base_buf buf;
+    struct base_slice versions[VERSIONS];
+    char text[64];
+    base_arena_init(&arena);
+    for (int i = 0; i < VERSIONS; i++) {
+        snprintf(text, sizeof text, "1[%d]=a_long_value@5", i);
+        base_buf_init_in_arena(&buf, &arena, 1000);
+        row_parse(i + 1 < VERSIONS ? text : "del@7/8", &buf);
+        versions[i] = base_buf_view(&buf);
+    }
+    base_buf_init_in_arena(&buf, &arena, 200);
+    ck_assert_int_eq(model_row_merge(versions, VERSIONS, MODEL_DELETION_NONE, &buf), BASE_OK);
+    struct model_row merged;
+    ck_assert(model_row_decode(base_buf_view(&buf), &merged));
+    ck_assert(merged.deletion.ts == 7 && merged.cells.len == 0);
+    base_arena_fini(&arena);
+}
 
 static bool accepted(struct base_slice pkey, const char *static_row,
                      const struct model_range_deletion *range,
@@ -175,7 +252,7 @@ static bool accepted(struct base_slice pkey, const char *static_row,
     return ok;
 }
 
-START_TEST(check_refuses)
+TEST(check_refuses)
 {
     struct base_buf row;
     base_buf_init(&row, 1000);
@@ -209,11 +286,10 @@ START_TEST(check_refuses)
     ck_assert(!accepted(PKEY, NULL, &range, NULL, 0));
     base_buf_fini(&row);
 }
-END_TEST
 
 /* Every truncation is rejected. Corrupt input is rejected or decoded within bounds, which ASan
  * checks. */
-START_TEST(damage_is_survived)
+TEST(damage_is_survived)
 {
     struct rng rng = rng_seeded(test_seed(1));
     struct base_buf out;
@@ -236,101 +312,4 @@ START_TEST(damage_is_survived)
         free(bytes);
     }
     base_buf_fini(&out);
-}
-END_TEST
-
-static int append_part(void *ctx, struct base_slice mutation)
-{
-    return base_buf_put_slice(ctx, mutation);
-}
-
-/* Appends the canonical merge of `mutations`, and returns their number. */
-static size_t put_canonical(struct base_slice mutations, struct base_arena *arena,
-                            struct base_buf *out)
-{
-    struct model_mutation all[200];
-    size_t count = 0;
-    for (struct base_reader in = base_reader(mutations); base_reader_left(&in); count += 2) {
-        ck_assert_uint_lt(count, BASE_COUNT(all));
-        ck_assert(model_mutation_decode(&in, &all[count]) && model_mutation_check(&all[count]));
-        all[count + 1] = all[count]; /* a single version of a row would not be normalized */
-        all[count + 1].range_count = 0;
-    }
-    ck_assert_int_eq(model_mutation_put_merged(out, all, count, arena), BASE_OK);
-    return count / 2;
-}
-
-START_TEST(parts_merge_into_the_whole)
-{
-    struct rng rng = rng_seeded(1);
-    size_t part_count = 0;
-    for (int round = 0; round < 500; round++) {
-        struct base_arena arena;
-        struct base_buf random, row, whole, parts, expected, merged;
-        struct base_buf *bufs[] = {&random, &row, &whole, &parts, &expected, &merged};
-        struct model_mutation m;
-        struct base_err err;
-        base_arena_init(&arena);
-        for (size_t i = 0; i < BASE_COUNT(bufs); i++)
-            base_buf_init_in_arena(bufs[i], &arena, 100000);
-        row_random(&rng, &random);
-        const struct base_slice version = base_buf_view(&random);
-        if (version.len)
-            ck_assert_int_eq(model_row_merge(&version, 1, MODEL_DELETION_NONE, &row), BASE_OK);
-        if (round && row.len)
-            ck_assert_int_eq(
-                model_mutation_put_row(&whole, table_id, PKEY, CKEY("\x30"), base_buf_view(&row)),
-                BASE_OK);
-        else
-            put_example(&whole);
-        struct base_reader in = base_reader(base_buf_view(&whole));
-        ck_assert(model_mutation_decode(&in, &m));
-        ck_ok(model_mutation_split(&m, below(&rng, 12), append_part, &parts, &err), err);
-        put_canonical(base_buf_view(&whole), &arena, &expected);
-        part_count += put_canonical(base_buf_view(&parts), &arena, &merged);
-        ck_assert(base_slice_equal(base_buf_view(&merged), base_buf_view(&expected)));
-        base_arena_fini(&arena);
-    }
-    ck_assert_uint_gt(part_count, 700);
-}
-END_TEST
-
-/* The versions are too many to be merged at once, and together exceed the limit on the result. */
-START_TEST(an_oversized_row_can_be_deleted)
-{
-    enum { VERSIONS = 40 };
-    struct base_arena arena;
-    struct base_buf buf;
-    struct base_slice versions[VERSIONS];
-    char text[64];
-    base_arena_init(&arena);
-    for (int i = 0; i < VERSIONS; i++) {
-        snprintf(text, sizeof text, "1[%d]=a_long_value@5", i);
-        base_buf_init_in_arena(&buf, &arena, 1000);
-        row_parse(i + 1 < VERSIONS ? text : "del@7/8", &buf);
-        versions[i] = base_buf_view(&buf);
-    }
-    base_buf_init_in_arena(&buf, &arena, 200);
-    ck_assert_int_eq(model_row_merge(versions, VERSIONS, MODEL_DELETION_NONE, &buf), BASE_OK);
-    struct model_row merged;
-    ck_assert(model_row_decode(base_buf_view(&buf), &merged));
-    ck_assert(merged.deletion.ts == 7 && merged.cells.len == 0);
-    base_arena_fini(&arena);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("base/mutation");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 60);
-    tcase_add_test(tc, round_trip);
-    tcase_add_test(tc, mutations_merge_into_one);
-    tcase_add_test(tc, one_row_is_the_same_bytes);
-    tcase_add_test(tc, parts_merge_into_the_whole);
-    tcase_add_test(tc, an_oversized_row_can_be_deleted);
-    tcase_add_test(tc, check_refuses);
-    tcase_add_test(tc, damage_is_survived);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -343,7 +343,9 @@ static void teardown(void)
     base_arena_fini(&arena);
 }
 
-START_TEST(limits)
+TEST_GROUP(.setup = setup, .teardown = teardown);
+
+TEST(limits)
 {
     struct model_read cmd = MODEL_READ_INIT;
     bool stopped;
@@ -363,7 +365,6 @@ START_TEST(limits)
     ck_assert_str_eq(read_rows(&cmd, &stopped), "1:3 ");
     ck_assert(stopped);
 }
-END_TEST
 
 /* Encodes the operand of an IN filter. */
 static struct base_slice in_values(const int32_t *values, size_t count)
@@ -375,7 +376,7 @@ static struct base_slice in_values(const int32_t *values, size_t count)
     return put(&buf);
 }
 
-START_TEST(static_only_partitions)
+TEST(static_only_partitions)
 {
     struct model_read cmd = MODEL_READ_INIT;
     struct model_range range = {ckey_of(2), ckey_of(2)};
@@ -390,9 +391,8 @@ START_TEST(static_only_partitions)
     filter = (struct model_filter){.column = ST, .op = MODEL_FILTER_EQ, .operand = S("two")};
     ck_assert_str_eq(read_rows(&cmd, NULL), "2:static ");
 }
-END_TEST
 
-START_TEST(filters_hold)
+TEST(filters_hold)
 {
     struct model_filter filters[2] = {0};
     struct model_read cmd = MODEL_READ_INIT;
@@ -449,9 +449,8 @@ START_TEST(filters_hold)
     filters[0].element = S("nix");
     ck_assert_str_eq(read_rows(&cmd, NULL), "");
 }
-END_TEST
 
-START_TEST(impossible_filters_are_refused)
+TEST(impossible_filters_are_refused)
 {
     const struct model_filter filters[] = {
         {.column = 99, .op = MODEL_FILTER_EQ, .operand = int_value(1)},
@@ -476,9 +475,8 @@ START_TEST(impossible_filters_are_refused)
         ck_assert(source.closed);
     }
 }
-END_TEST
 
-START_TEST(cell_paths_round_trip)
+TEST(cell_paths_round_trip)
 {
     const struct model_type *type;
     ck_ok(model_type_parse(&arena, S("set<decimal>"), NULL, &type, &err), err);
@@ -510,19 +508,4 @@ START_TEST(cell_paths_round_trip)
     base_buf_fini(&a);
     base_buf_fini(&b);
     base_buf_fini(&scratch);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("base/read");
-    TCase *tc = tcase_create("all");
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, limits);
-    tcase_add_test(tc, static_only_partitions);
-    tcase_add_test(tc, filters_hold);
-    tcase_add_test(tc, impossible_filters_are_refused);
-    tcase_add_test(tc, cell_paths_round_trip);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -15,7 +15,9 @@
 
 /* Codec. */
 
-START_TEST(codec_round_trip)
+TEST_GROUP(.timeout_s = 120);
+
+TEST(codec_round_trip)
 {
     struct base_buf out;
     base_buf_init(&out, 1 << 20);
@@ -75,9 +77,8 @@ START_TEST(codec_round_trip)
         ck_assert(!model_row_decode(base_slice(out.data, cut), &row));
     base_buf_fini(&out);
 }
-END_TEST
 
-START_TEST(empty_rows_are_not_written)
+TEST(empty_rows_are_not_written)
 {
     struct base_buf out;
     base_buf_init(&out, 1 << 20);
@@ -91,9 +92,8 @@ START_TEST(empty_rows_are_not_written)
     ck_assert(!model_row_check(base_slice(empty, sizeof empty)));
     base_buf_fini(&out);
 }
-END_TEST
 
-START_TEST(builder_cuts_back_on_limit)
+TEST(builder_cuts_back_on_limit)
 {
     struct base_buf out;
     base_buf_init(&out, 300);
@@ -106,9 +106,8 @@ START_TEST(builder_cuts_back_on_limit)
     ck_assert_uint_eq(out.len, 4);
     base_buf_fini(&out);
 }
-END_TEST
 
-START_TEST(check_refuses)
+TEST(check_refuses)
 {
     static const struct {
         const char *what;
@@ -141,9 +140,8 @@ START_TEST(check_refuses)
     static const uint8_t good[] = {0x01, 1, 0, 0, 0, 0, 0, 0, 0, 1, 0x18, 1, 'a', 0, 0x18, 1, 'b'};
     ck_assert(model_row_check(base_slice(good, sizeof good)));
 }
-END_TEST
 
-START_TEST(unknown_extension_is_skipped)
+TEST(unknown_extension_is_skipped)
 {
     /* Flags, timestamp, an extension of 3 unknown bytes (only in `theirs`), and one cell. */
     static const uint8_t theirs[] = {0x41, 9, 0, 0, 0, 0, 0, 0, 0, 3, 'n', 'e', 'w', 1, 0, 1, 'x'},
@@ -160,7 +158,6 @@ START_TEST(unknown_extension_is_skipped)
     ck_assert(base_slice_equal(base_buf_view(&out), base_slice(ours, sizeof ours)));
     base_buf_fini(&out);
 }
-END_TEST
 
 /* Tie-breaking. */
 
@@ -176,7 +173,7 @@ static void wins(const struct model_cell *a, const struct model_cell *b, int lin
         .ts = 10, __VA_ARGS__                                                                      \
     }
 
-START_TEST(cell_ties)
+TEST(cell_ties)
 {
     struct model_cell live = CELL(.value = BASE_SLICE_LIT("m"));
     struct model_cell dead = CELL(.flags = MODEL_CELL_DEAD, .local_s = 5);
@@ -210,7 +207,6 @@ START_TEST(cell_ties)
     counter.ts = 99;
     wins(&dead, &counter, __LINE__); /* CASSANDRA-7346 */
 }
-END_TEST
 
 /* Merges two rows in the notation of row_lib.h, in both orders, and checks the result. */
 static void merges_to(const char *a, const char *b, struct model_deletion covering,
@@ -241,7 +237,7 @@ static void merges_to(const char *a, const char *b, struct model_deletion coveri
 #define MERGES_UNDER(ts, local, a, b, expected)                                                    \
     merges_to(a, b, (struct model_deletion){ts, local}, expected, __LINE__)
 
-START_TEST(row_merge_known_answers)
+TEST(row_merge_known_answers)
 {
     MERGES("live@5 1=a@5", "1=b@6", "live@5 1=b@6");
     MERGES("live@5", "live@6", "live@6");
@@ -271,9 +267,8 @@ START_TEST(row_merge_known_answers)
     MERGES("1=a@5", "orig=1.00 2=b@5", "orig=1.00 1=a@5 2=b@5");
     MERGES("1=a@6", "orig=1.00 2=b@5", "1=a@6 2=b@5");
 }
-END_TEST
 
-START_TEST(counters_merge_by_shard)
+TEST(counters_merge_by_shard)
 {
     struct base_buf a, b, out;
     base_buf_init(&a, 1000);
@@ -302,11 +297,10 @@ START_TEST(counters_merge_by_shard)
     base_buf_fini(&b);
     base_buf_fini(&out);
 }
-END_TEST
 
 /* SQL over a foreign cluster relies on merging a counter total that it has read with later
  * increments. */
-START_TEST(counters_are_read_as_sums)
+TEST(counters_are_read_as_sums)
 {
     static const struct model_type counter = {.kind = MODEL_TYPE_COUNTER};
     struct base_buf context, rows[2], merged, scratch;
@@ -340,16 +334,14 @@ START_TEST(counters_are_read_as_sums)
     for (size_t i = 0; i < BASE_COUNT(all); i++)
         base_buf_fini(all[i]);
 }
-END_TEST
 
-START_TEST(list_paths_preserve_their_time)
+TEST(list_paths_preserve_their_time)
 {
     static const uint8_t node[8] = {1, 2, 3, 4, 5, 6, 7, 8};
     static const int64_t ticks[] = {0, 1, MODEL_LIST_MIDDLE_TICKS, INT64_C(17980000000000007)};
     for (size_t i = 0; i < BASE_COUNT(ticks); i++)
         ck_assert_int_eq(model_list_position_ticks(model_list_position(ticks[i], node)), ticks[i]);
 }
-END_TEST
 
 /* Appends a counter row with a random subset of the shards of hosts 0 to 3, or a tombstone. */
 static void counter_random(struct rng *rng, struct base_buf *out)
@@ -374,7 +366,7 @@ static void counter_random(struct rng *rng, struct base_buf *out)
     base_buf_fini(&context);
 }
 
-START_TEST(counter_laws_hold)
+TEST(counter_laws_hold)
 {
     struct rng rng = rng_seeded(test_seed(1) ^ 3);
     struct base_buf rows[3], left[2], right[2];
@@ -403,7 +395,6 @@ START_TEST(counter_laws_hold)
     for (size_t i = 0; i < BASE_COUNT(all); i++)
         base_buf_fini(all[i]);
 }
-END_TEST
 
 /* Algebraic laws. */
 
@@ -452,7 +443,7 @@ static void merge_explain(const struct base_slice *rows, size_t n, struct model_
     fflush(stdout);
 }
 
-START_TEST(merge_laws_hold)
+TEST(merge_laws_hold)
 {
     uint64_t seed = test_seed(1);
     struct rng rng = rng_seeded(seed);
@@ -505,7 +496,6 @@ START_TEST(merge_laws_hold)
     base_buf_fini(&expected);
     base_buf_fini(&got);
 }
-END_TEST
 
 /* Expiry and purging. */
 
@@ -553,7 +543,7 @@ static void purges_to(const char *row, struct model_purge purge, const char *exp
     }
 #define PURGES(row, purge, expected, live) purges_to(row, purge, expected, live, __LINE__)
 
-START_TEST(purge_known_answers)
+TEST(purge_known_answers)
 {
     PURGES("live@5 1=a@5", READ(100), "live@5 1=a@5", true);
     PURGES("live@5~10/50", READ(49), "live@5~10/50", true);
@@ -589,9 +579,8 @@ START_TEST(purge_known_answers)
     PURGES("del@5/3 1![@5/4 1[b]=c@7", KEEP(50), "del@5/3 1![@5/4 1[b]=c@7", true);
     PURGES("del@5/3 1![@5/3 1[b]=c@7", KEEP(50), "del@5/3 1[b]=c@7", true);
 }
-END_TEST
 
-START_TEST(dropped_columns_are_purged)
+TEST(dropped_columns_are_purged)
 {
     const struct model_drop_filter drop_filters[] = {{.id = 2, .ts_max = 5},
                                                      {.id = 4, .ts_max = 5, .is_readded = true}};
@@ -610,10 +599,9 @@ START_TEST(dropped_columns_are_purged)
     PURGES("2=b@6 4=d@5", compact, "2=b@6", true); /* it may yet be re-added */
     PURGES("2x@5/3 4![@5/3 4[a]=b@6", keep, "4[a]=b@6", true);
 }
-END_TEST
 
 /* Purging a merged row does not change the result of a later read. */
-START_TEST(purge_laws_hold)
+TEST(purge_laws_hold)
 {
     uint64_t seed = test_seed(1);
     struct rng rng = rng_seeded(seed ^ 77);
@@ -658,9 +646,8 @@ START_TEST(purge_laws_hold)
     for (size_t i = 0; i < BASE_COUNT(all); i++)
         base_buf_fini(all[i]);
 }
-END_TEST
 
-START_TEST(stats_of_a_row)
+TEST(stats_of_a_row)
 {
     struct base_buf in;
     base_buf_init(&in, 1 << 20);
@@ -676,13 +663,12 @@ START_TEST(stats_of_a_row)
     ck_assert_uint_eq(stats.tombstone_count, 3);
     base_buf_fini(&in);
 }
-END_TEST
 
 /* Corruption. */
 
 /* Corrupt and truncated rows cause no crash (CI runs this under ASan), and every row that
  * model_row_check() accepts can be merged. */
-START_TEST(damage_is_survived)
+TEST(damage_is_survived)
 {
     struct rng rng = rng_seeded(test_seed(1) ^ 99);
     struct base_buf in, out;
@@ -712,35 +698,4 @@ START_TEST(damage_is_survived)
     }
     base_buf_fini(&in);
     base_buf_fini(&out);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("model/row");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, codec_round_trip);
-    tcase_add_test(tc, empty_rows_are_not_written);
-    tcase_add_test(tc, builder_cuts_back_on_limit);
-    tcase_add_test(tc, check_refuses);
-    tcase_add_test(tc, unknown_extension_is_skipped);
-    tcase_add_test(tc, cell_ties);
-    tcase_add_test(tc, row_merge_known_answers);
-    tcase_add_test(tc, counters_merge_by_shard);
-    tcase_add_test(tc, counters_are_read_as_sums);
-    tcase_add_test(tc, list_paths_preserve_their_time);
-    tcase_add_test(tc, counter_laws_hold);
-    tcase_add_test(tc, merge_laws_hold);
-    tcase_add_test(tc, purge_known_answers);
-    tcase_add_test(tc, dropped_columns_are_purged);
-    tcase_add_test(tc, purge_laws_hold);
-    tcase_add_test(tc, stats_of_a_row);
-    tcase_add_test(tc, damage_is_survived);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

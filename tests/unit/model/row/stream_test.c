@@ -515,7 +515,9 @@ static void world_fini(struct world *w, struct expected *e)
 static struct world world;
 static struct expected expected;
 
-START_TEST(merge_equals_the_model)
+TEST_GROUP(.timeout_s = 120);
+
+TEST(merge_equals_the_model)
 {
     struct rng rng = rng_seeded(test_seed(1) ^ 5);
     struct sim_model_source sources[SOURCES_MAX];
@@ -548,9 +550,8 @@ START_TEST(merge_equals_the_model)
         merge->ops->close(merge);
     world_fini(&world, &expected);
 }
-END_TEST
 
-START_TEST(an_error_ends_the_stream)
+TEST(an_error_ends_the_stream)
 {
     struct rng rng = rng_seeded(test_seed(1) ^ 6);
     world_init(&world, &expected);
@@ -589,7 +590,6 @@ START_TEST(an_error_ends_the_stream)
     ck_assert_uint_gt(failed, 0);
     world_fini(&world, &expected);
 }
-END_TEST
 
 /* Corruption. */
 
@@ -623,7 +623,7 @@ static void is_damage(const struct model_item *items, size_t n, bool reversed, i
     }
 }
 
-START_TEST(inconsistent_streams_are_corrupt)
+TEST(inconsistent_streams_are_corrupt)
 {
     struct model_deletion d = {5, 5}, other = {6, 5};
 #define MARK(at, b, a)                                                                             \
@@ -648,9 +648,8 @@ START_TEST(inconsistent_streams_are_corrupt)
         {.kind = MODEL_ITEM_ROW, .ckey = key(1), .row = {bytes, 4}}};
     is_damage(short_row, 1, false, __LINE__);
 }
-END_TEST
 
-START_TEST(no_sources_no_partitions)
+TEST(no_sources_no_partitions)
 {
     struct model_source *merge;
     struct model_partition part;
@@ -660,11 +659,10 @@ START_TEST(no_sources_no_partitions)
     ck_assert_uint_eq(part.pkey.len, 0);
     merge->ops->close(merge);
 }
-END_TEST
 
 /* Markers. */
 
-START_TEST(markers_equal_brute_force)
+TEST(markers_equal_brute_force)
 {
     struct rng rng = rng_seeded(test_seed(1) ^ 7);
     struct base_arena arena;
@@ -706,24 +704,10 @@ START_TEST(markers_equal_brute_force)
     }
     base_arena_fini(&arena);
 }
-END_TEST
 
-int main(void)
+int main(int argc, char **argv)
 {
     for (uint32_t i = 0; i < POSITIONS; i++)
         (void)position(i);
-    Suite *suite = suite_create("base/stream");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, merge_equals_the_model);
-    tcase_add_test(tc, an_error_ends_the_stream);
-    tcase_add_test(tc, inconsistent_streams_are_corrupt);
-    tcase_add_test(tc, no_sources_no_partitions);
-    tcase_add_test(tc, markers_equal_brute_force);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return ck_main(argc > 1 ? argv[1] : NULL);
 }

@@ -37,7 +37,7 @@ static struct model_compaction parse_stored(enum model_strategy strategy, const 
     return model_compaction_parse_stored(&map);
 }
 
-START_TEST(accepted_values)
+TEST(accepted_values)
 {
     ck_assert(!parse(UCS, "enabled", "FALSE").enabled);
     ck_assert_double_eq(parse(STCS, "tombstone_threshold", "1.5").tombstone_threshold, 1.5);
@@ -57,7 +57,6 @@ START_TEST(accepted_values)
     ck_assert(s.count == 4 && s.values[0] == 2 && s.values[1] == -8 && s.values[2] == 0 &&
               s.values[3] == -3);
 }
-END_TEST
 
 static const struct {
     enum model_strategy strategy;
@@ -86,7 +85,7 @@ static const struct {
     {UCS, "expired_sstable_check_frequency_seconds", "0"},
 };
 
-START_TEST(a_refused_value_does_not_break_a_stored_schema)
+TEST_LOOP(a_refused_value_does_not_break_a_stored_schema, 0, BASE_COUNT(refused))
 {
     struct model_options map = make_map(refused[_i].strategy, refused[_i].name, refused[_i].value);
     struct model_compaction c;
@@ -95,25 +94,11 @@ START_TEST(a_refused_value_does_not_break_a_stored_schema)
     ck_assert(c.strategy == refused[_i].strategy && c.min_threshold == 4 && c.fanout_size == 10 &&
               c.window_size == 1 && c.scaling.count == 1 && c.target_sstable_size == 1 << 30);
 }
-END_TEST
 
-START_TEST(earlier_spellings_keep_their_meaning)
+TEST(earlier_spellings_keep_their_meaning)
 {
     ck_assert(!parse_stored(STCS, "enabled", "no").enabled);
     ck_assert(!parse_stored(STCS, "enabled", "0").enabled);
     ck_assert_int_eq(parse_stored(TWCS, "compaction_window_unit", "hours").window_unit_s, 3600);
     ck_assert_int_eq(model_compaction_parse_stored(&(struct model_options){0}).strategy, STCS);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("compaction options");
-    TCase *tc = tcase_create("all");
-    tcase_add_test(tc, accepted_values);
-    tcase_add_loop_test(tc, a_refused_value_does_not_break_a_stored_schema, 0,
-                        (int)BASE_COUNT(refused));
-    tcase_add_test(tc, earlier_spellings_keep_their_meaning);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -78,7 +78,9 @@ static struct model_change change_through_bytes(const struct model_change *chang
     return again;
 }
 
-START_TEST(lookup_finds_everything)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 60);
+
+TEST(lookup_finds_everything)
 {
     struct model_schema *schema = through_bytes(lab());
     const struct model_table *t = model_schema_table(schema, S("lab"), S("readings"));
@@ -102,9 +104,8 @@ START_TEST(lookup_finds_everything)
     ck_assert_ptr_null(model_table_column_by_id(t, 99));
     model_schema_release(schema);
 }
-END_TEST
 
-START_TEST(a_change_makes_a_new_snapshot_and_leaves_the_old)
+TEST(a_change_makes_a_new_snapshot_and_leaves_the_old)
 {
     struct model_schema *before = lab(), *after;
     struct model_change c = {.kind = MODEL_CHANGE_TABLE_DROP,
@@ -125,9 +126,8 @@ START_TEST(a_change_makes_a_new_snapshot_and_leaves_the_old)
     ck_assert_int_eq(model_schema_apply(after, &c, &before, &err), BASE_E_NOTFOUND);
     model_schema_release(after);
 }
-END_TEST
 
-START_TEST(equal_changes_of_two_proposers_differ)
+TEST(equal_changes_of_two_proposers_differ)
 {
     struct model_schema *schema = lab(), *after;
     struct model_change a = make_create_keyspace(&arena, schema, "zoo"), b = a, again;
@@ -151,9 +151,8 @@ START_TEST(equal_changes_of_two_proposers_differ)
     base_buf_fini(&bytes[1]);
     model_schema_release(schema);
 }
-END_TEST
 
-START_TEST(a_table_replaces_another_in_one_change)
+TEST(a_table_replaces_another_in_one_change)
 {
     struct model_schema *schema = lab(), *both, *after;
     struct model_table staged = *make_table(&arena, "lab", "staged", "p k int");
@@ -193,9 +192,8 @@ START_TEST(a_table_replaces_another_in_one_change)
     model_schema_release(both);
     model_schema_release(schema);
 }
-END_TEST
 
-START_TEST(things_are_created_once)
+TEST(things_are_created_once)
 {
     struct model_schema *schema = lab(), *after;
     struct model_change c = make_create_keyspace(&arena, schema, "lab");
@@ -208,9 +206,8 @@ START_TEST(things_are_created_once)
     ck_assert_int_eq(model_schema_apply(schema, &c, &after, &err), BASE_E_NOTFOUND);
     model_schema_release(schema);
 }
-END_TEST
 
-START_TEST(keyspaces_are_altered_and_dropped_with_all_in_them)
+TEST(keyspaces_are_altered_and_dropped_with_all_in_them)
 {
     struct model_schema *schema = lab();
     struct model_change c = make_create_keyspace(&arena, schema, "zoo");
@@ -237,7 +234,6 @@ START_TEST(keyspaces_are_altered_and_dropped_with_all_in_them)
     ck_assert_ptr_nonnull(model_schema_keyspace(schema, S("zoo")));
     model_schema_release(schema);
 }
-END_TEST
 
 /* Altered tables. */
 
@@ -294,7 +290,7 @@ static int alter(struct model_schema **schema, const struct model_table *table)
     return rc;
 }
 
-START_TEST(columns_come_and_go_and_ids_stay)
+TEST(columns_come_and_go_and_ids_stay)
 {
     struct model_schema *schema = lab();
     const struct model_table *t = model_schema_table(schema, S("lab"), S("readings"));
@@ -308,9 +304,8 @@ START_TEST(columns_come_and_go_and_ids_stay)
     ck_assert_uint_gt(model_table_column(t, S("note"))->id, celsius);
     model_schema_release(schema);
 }
-END_TEST
 
-START_TEST(an_alter_that_would_break_stored_rows_is_refused)
+TEST(an_alter_that_would_break_stored_rows_is_refused)
 {
     struct model_schema *schema = lab();
     const struct model_table *t = model_schema_table(schema, S("lab"), S("readings"));
@@ -337,9 +332,8 @@ START_TEST(an_alter_that_would_break_stored_rows_is_refused)
     ck_assert_int_eq(alter(&schema, bad), BASE_E_INVALID);
     model_schema_release(schema);
 }
-END_TEST
 
-START_TEST(tables_that_make_no_sense_are_refused)
+TEST(tables_that_make_no_sense_are_refused)
 {
     struct model_schema *schema = model_schema_new(), *after;
     struct model_change c = make_create_keyspace(&arena, schema, "lab");
@@ -373,9 +367,8 @@ START_TEST(tables_that_make_no_sense_are_refused)
     ck_assert_int_eq(model_schema_apply(schema, &c, &after, &err), BASE_E_INVALID);
     model_schema_release(schema);
 }
-END_TEST
 
-START_TEST(truncation_is_remembered_and_only_grows)
+TEST(truncation_is_remembered_and_only_grows)
 {
     struct model_schema *schema = lab();
     const struct model_table *t = model_schema_table(schema, S("lab"), S("readings"));
@@ -399,7 +392,6 @@ START_TEST(truncation_is_remembered_and_only_grows)
     ck_assert_int_eq(model_schema_table(schema, S("lab"), S("readings"))->truncated_us, 500);
     model_schema_release(schema);
 }
-END_TEST
 
 /* User types. */
 
@@ -411,7 +403,7 @@ static struct model_table *table_with_address(const struct model_type *type)
     return t;
 }
 
-START_TEST(a_changed_type_reaches_tables_and_types)
+TEST(a_changed_type_reaches_tables_and_types)
 {
     struct model_schema *schema = lab();
     schema = with_type(schema, MODEL_CHANGE_TYPE_CREATE, "address",
@@ -440,9 +432,8 @@ START_TEST(a_changed_type_reaches_tables_and_types)
     ck_assert_ptr_eq(home->params[1], model_type_scalar(MODEL_TYPE_INT));
     model_schema_release(schema);
 }
-END_TEST
 
-START_TEST(a_type_in_use_stays)
+TEST(a_type_in_use_stays)
 {
     struct model_schema *schema = lab(), *after;
     schema = with_type(schema, MODEL_CHANGE_TYPE_CREATE, "address",
@@ -471,9 +462,8 @@ START_TEST(a_type_in_use_stays)
     ck_assert_ptr_null(model_schema_type(schema, S("lab"), S("address")));
     model_schema_release(schema);
 }
-END_TEST
 
-START_TEST(types_that_contain_themselves_or_grow_without_end_are_refused)
+TEST(types_that_contain_themselves_or_grow_without_end_are_refused)
 {
     struct model_schema *schema = lab(), *after;
     schema = with_type(schema, MODEL_CHANGE_TYPE_CREATE, "a0",
@@ -514,9 +504,8 @@ START_TEST(types_that_contain_themselves_or_grow_without_end_are_refused)
     ck_assert_ptr_nonnull(strstr(err.text, "contain itself"));
     model_schema_release(schema);
 }
-END_TEST
 
-START_TEST(a_type_keeps_its_fields_types)
+TEST(a_type_keeps_its_fields_types)
 {
     struct model_schema *schema = lab(), *after;
     schema = with_type(schema, MODEL_CHANGE_TYPE_CREATE, "address",
@@ -534,11 +523,10 @@ START_TEST(a_type_keeps_its_fields_types)
     }
     model_schema_release(schema);
 }
-END_TEST
 
 /* Corrupt encodings. */
 
-START_TEST(damaged_bytes_never_crash_or_pass_silently)
+TEST(damaged_bytes_never_crash_or_pass_silently)
 {
     struct model_schema *schema = lab(), *again;
     schema = with_type(schema, MODEL_CHANGE_TYPE_CREATE, "address",
@@ -567,161 +555,8 @@ START_TEST(damaged_bytes_never_crash_or_pass_silently)
     base_buf_fini(&copy);
     model_schema_release(schema);
 }
-END_TEST
 
-START_TEST(newer_encoding_version_is_rejected)
-{
-    struct model_schema *again;
-    struct model_change c;
-    ck_assert_int_eq(model_schema_decode(BASE_SLICE_LIT("\x7f and more"), &again, &err),
-                     BASE_E_VERSION);
-    ck_assert_int_eq(model_change_decode(&arena, BASE_SLICE_LIT("\x7f and more"), &c, &err),
-                     BASE_E_VERSION);
-}
-END_TEST
-
-START_TEST(names)
-{
-    ck_assert(model_name_valid(S("abc_9Z")));
-    ck_assert(model_name_valid(S("a12345678901234567890123456789012345678901234567")));
-    ck_assert(!model_name_valid(S("a123456789012345678901234567890123456789012345678")));
-    ck_assert(!model_name_valid(S("")));
-    ck_assert(!model_name_valid(S("a.b")));
-    ck_assert(!model_name_valid(S("caf\xc3\xa9")));
-}
-END_TEST
-
-/* Indexes. */
-
-/* Replaces the indexes of lab.readings with these. */
-static int with_indexes(struct model_schema **schema, const struct model_index *indexes,
-                        size_t count, uint32_t next_id)
-{
-    const struct model_table *old = model_schema_table(*schema, S("lab"), S("readings"));
-    struct model_table table = *old;
-    struct model_schema *after;
-    table.indexes = indexes;
-    table.index_count = count;
-    table.next_index_id = next_id;
-    struct model_change c = {.kind = MODEL_CHANGE_TABLE_ALTER,
-                             .expected_epoch = (*schema)->epoch,
-                             .keyspace = S("lab"),
-                             .name = S("readings"),
-                             .table_new = &table,
-                             .table_id = table.id};
-    c = change_through_bytes(&c);
-    base_err_clear(&err);
-    int rc = model_schema_apply(*schema, &c, &after, &err);
-    if (rc != BASE_OK)
-        return rc;
-    model_schema_release(*schema);
-    *schema = through_bytes(after);
-    return rc;
-}
-
-static uint32_t column_id(const struct model_schema *schema, const char *name)
-{
-    return model_table_column(model_schema_table(schema, S("lab"), S("readings")), S(name))->id;
-}
-
-START_TEST(indexes_are_kept_and_their_ids_are_never_given_twice)
-{
-    struct model_schema *schema = lab();
-    ck_assert_uint_eq(model_schema_table(schema, S("lab"), S("readings"))->next_index_id, 1);
-    uint32_t celsius = column_id(schema, "celsius"), tags = column_id(schema, "tags"),
-             unit = column_id(schema, "unit");
-    struct model_index indexes[] = {{1, S("a"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0},
-                                    {3, S("b"), tags, MODEL_INDEX_ENTRIES, S("sai"), 0, 0},
-                                    {2, S("c"), unit, MODEL_INDEX_VALUE, {0}, 0, 0}};
-    ck_assert_msg(with_indexes(&schema, indexes, 3, 4) == BASE_OK, "%s", err.text);
-    const struct model_table *t = model_schema_table(schema, S("lab"), S("readings"));
-    ck_assert_uint_eq(t->index_count, 3);
-    ck_assert_uint_eq(t->next_index_id, 4);
-    ck_assert(base_slice_equal(t->indexes[1].name, S("b")) &&
-              base_slice_equal(t->indexes[1].index_class, S("sai")));
-    ck_assert_int_eq(t->indexes[1].target, MODEL_INDEX_ENTRIES);
-    const struct model_table *found;
-    ck_assert_ptr_eq(
-        model_keyspace_find_index(model_schema_keyspace(schema, S("lab")), S("c"), &found),
-        &t->indexes[2]);
-    ck_assert_ptr_eq(found, t);
-    ck_assert_ptr_null(
-        model_keyspace_find_index(model_schema_keyspace(schema, S("lab")), S("d"), NULL));
-
-    /* next_index_id must not decrease. */
-    ck_assert_int_eq(with_indexes(&schema, indexes, 2, 3), BASE_E_INVALID);
-    struct model_index moved[] = {{1, S("a"), tags, MODEL_INDEX_VALUES, {0}, 0, 0}};
-    ck_assert_int_eq(with_indexes(&schema, moved, 1, 4), BASE_E_INVALID); /* another column */
-    ck_assert_msg(with_indexes(&schema, indexes, 1, 4) == BASE_OK, "%s", err.text);
-    /* Ids 2 and 3 must not be reused. */
-    ck_assert_int_eq(with_indexes(&schema, indexes, 3, 4), BASE_E_INVALID);
-    ck_assert_msg(with_indexes(&schema, indexes, 0, 4) == BASE_OK, "%s", err.text);
-    ck_assert_uint_eq(model_schema_table(schema, S("lab"), S("readings"))->next_index_id, 4);
-    model_schema_release(schema);
-}
-END_TEST
-
-START_TEST(indexes_that_make_no_sense_are_refused)
-{
-    struct model_schema *schema = lab();
-    uint32_t celsius = column_id(schema, "celsius"), tags = column_id(schema, "tags");
-    struct model_index ok = {1, S("a"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0};
-    struct model_index bad[][2] = {
-        {{1, S("a"), 99, MODEL_INDEX_VALUE, {0}, 0, 0}, {0}},
-        {{1, S("a"), celsius, MODEL_INDEX_KEYS, {0}, 0, 0}, {0}},
-        {{1, S("a"), tags, MODEL_INDEX_VALUE, {0}, 0, 0}, {0}},
-        {{1, S("a"), tags, MODEL_INDEX_FULL, {0}, 0, 0}, {0}},
-        {{0, S("a"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0}, {0}},
-        {{9, S("a"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0}, {0}},
-        {{1, S("a-b"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0}, {0}},
-        {{1, S(""), celsius, MODEL_INDEX_VALUE, {0}, 0, 0}, {0}},
-        {ok, {2, S("a"), tags, MODEL_INDEX_VALUES, {0}, 0, 0}},
-        {ok, {1, S("b"), tags, MODEL_INDEX_VALUES, {0}, 0, 0}},
-        {{1, S("b"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0},
-         {2, S("a"), tags, MODEL_INDEX_VALUES, {0}, 0, 0}},
-    };
-    for (size_t i = 0; i < BASE_COUNT(bad); i++) {
-        int rc = with_indexes(&schema, bad[i], bad[i][1].id ? 2 : 1, 3);
-        ck_assert_msg(rc == BASE_E_INVALID, "case %zu gave %d %s", i, rc, err.text);
-    }
-    /* Another table in the keyspace already has an index of this name. */
-    ck_assert_msg(with_indexes(&schema, &ok, 1, 2) == BASE_OK, "%s", err.text);
-    struct model_table *other = make_table(&arena, "lab", "other", "p k int; r v int");
-    struct model_index same = {1, S("a"), 2, MODEL_INDEX_VALUE, {0}, 0, 0};
-    struct model_schema *after;
-    other->indexes = &same;
-    other->index_count = 1;
-    other->next_index_id = 2;
-    struct model_change c = make_create_table(schema, other);
-    ck_fails(model_schema_apply(schema, &c, &after, &err), BASE_E_INVALID, err);
-    ck_assert_ptr_nonnull(strstr(err.text, "Index 'a' already exists"));
-    same.name = S("b");
-    schema = make_applied(schema, &c);
-    model_schema_release(schema);
-}
-END_TEST
-
-/* A schema without indexes stays readable by versions that predate indexes. The first byte is the
- * encoding version. */
-START_TEST(without_indexes_the_bytes_are_those_of_earlier_programs)
-{
-    struct model_schema *schema = lab();
-    struct base_buf bytes;
-    base_buf_init(&bytes, 1 << 20);
-    ck_assert_int_eq(model_schema_encode(schema, &bytes), BASE_OK);
-    ck_assert_uint_eq(bytes.data[0], 1);
-    struct model_index index = {1, S("a"), column_id(schema, "celsius"), MODEL_INDEX_VALUE, {0},
-                                0, 0};
-    ck_assert_msg(with_indexes(&schema, &index, 1, 2) == BASE_OK, "%s", err.text);
-    base_buf_reset(&bytes);
-    ck_assert_int_eq(model_schema_encode(schema, &bytes), BASE_OK);
-    ck_assert_uint_eq(bytes.data[0], 2);
-    base_buf_fini(&bytes);
-    model_schema_release(schema);
-}
-END_TEST
-
-START_TEST(index_options_are_stored_and_validated)
+TEST(index_options_are_stored_and_validated)
 {
     struct model_schema *schema = lab(), *after;
     struct model_table *table =
@@ -759,35 +594,150 @@ START_TEST(index_options_are_stored_and_validated)
     ck_assert_msg(strstr(err.text, "cannot change the options"), "%s", err.text);
     model_schema_release(schema);
 }
-END_TEST
 
-int main(void)
+TEST(newer_encoding_version_is_rejected)
 {
-    Suite *suite = suite_create("schema");
-    TCase *tc = tcase_create("schema");
-    tcase_set_timeout(tc, 60);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, lookup_finds_everything);
-    tcase_add_test(tc, a_change_makes_a_new_snapshot_and_leaves_the_old);
-    tcase_add_test(tc, equal_changes_of_two_proposers_differ);
-    tcase_add_test(tc, a_table_replaces_another_in_one_change);
-    tcase_add_test(tc, things_are_created_once);
-    tcase_add_test(tc, keyspaces_are_altered_and_dropped_with_all_in_them);
-    tcase_add_test(tc, columns_come_and_go_and_ids_stay);
-    tcase_add_test(tc, an_alter_that_would_break_stored_rows_is_refused);
-    tcase_add_test(tc, tables_that_make_no_sense_are_refused);
-    tcase_add_test(tc, truncation_is_remembered_and_only_grows);
-    tcase_add_test(tc, a_changed_type_reaches_tables_and_types);
-    tcase_add_test(tc, a_type_in_use_stays);
-    tcase_add_test(tc, types_that_contain_themselves_or_grow_without_end_are_refused);
-    tcase_add_test(tc, a_type_keeps_its_fields_types);
-    tcase_add_test(tc, damaged_bytes_never_crash_or_pass_silently);
-    tcase_add_test(tc, index_options_are_stored_and_validated);
-    tcase_add_test(tc, newer_encoding_version_is_rejected);
-    tcase_add_test(tc, names);
-    tcase_add_test(tc, indexes_are_kept_and_their_ids_are_never_given_twice);
-    tcase_add_test(tc, indexes_that_make_no_sense_are_refused);
-    tcase_add_test(tc, without_indexes_the_bytes_are_those_of_earlier_programs);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
+    struct model_schema *again;
+    struct model_change c;
+    ck_assert_int_eq(model_schema_decode(BASE_SLICE_LIT("\x7f and more"), &again, &err),
+                     BASE_E_VERSION);
+    ck_assert_int_eq(model_change_decode(&arena, BASE_SLICE_LIT("\x7f and more"), &c, &err),
+                     BASE_E_VERSION);
+}
+
+TEST(names)
+{
+    ck_assert(model_name_valid(S("abc_9Z")));
+    ck_assert(model_name_valid(S("a12345678901234567890123456789012345678901234567")));
+    ck_assert(!model_name_valid(S("a123456789012345678901234567890123456789012345678")));
+    ck_assert(!model_name_valid(S("")));
+    ck_assert(!model_name_valid(S("a.b")));
+    ck_assert(!model_name_valid(S("caf\xc3\xa9")));
+}
+
+/* Indexes. */
+
+/* Replaces the indexes of lab.readings with these. */
+static int with_indexes(struct model_schema **schema, const struct model_index *indexes,
+                        size_t count, uint32_t next_id)
+{
+    const struct model_table *old = model_schema_table(*schema, S("lab"), S("readings"));
+    struct model_table table = *old;
+    struct model_schema *after;
+    table.indexes = indexes;
+    table.index_count = count;
+    table.next_index_id = next_id;
+    struct model_change c = {.kind = MODEL_CHANGE_TABLE_ALTER,
+                             .expected_epoch = (*schema)->epoch,
+                             .keyspace = S("lab"),
+                             .name = S("readings"),
+                             .table_new = &table,
+                             .table_id = table.id};
+    c = change_through_bytes(&c);
+    base_err_clear(&err);
+    int rc = model_schema_apply(*schema, &c, &after, &err);
+    if (rc != BASE_OK)
+        return rc;
+    model_schema_release(*schema);
+    *schema = through_bytes(after);
+    return rc;
+}
+
+static uint32_t column_id(const struct model_schema *schema, const char *name)
+{
+    return model_table_column(model_schema_table(schema, S("lab"), S("readings")), S(name))->id;
+}
+
+TEST(indexes_are_kept_and_their_ids_are_never_given_twice)
+{
+    struct model_schema *schema = lab();
+    ck_assert_uint_eq(model_schema_table(schema, S("lab"), S("readings"))->next_index_id, 1);
+    uint32_t celsius = column_id(schema, "celsius"), tags = column_id(schema, "tags"),
+             unit = column_id(schema, "unit");
+    struct model_index indexes[] = {{1, S("a"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0},
+                                    {3, S("b"), tags, MODEL_INDEX_ENTRIES, S("sai"), 0, 0},
+                                    {2, S("c"), unit, MODEL_INDEX_VALUE, {0}, 0, 0}};
+    ck_assert_msg(with_indexes(&schema, indexes, 3, 4) == BASE_OK, "%s", err.text);
+    const struct model_table *t = model_schema_table(schema, S("lab"), S("readings"));
+    ck_assert_uint_eq(t->index_count, 3);
+    ck_assert_uint_eq(t->next_index_id, 4);
+    ck_assert(base_slice_equal(t->indexes[1].name, S("b")) &&
+              base_slice_equal(t->indexes[1].index_class, S("sai")));
+    ck_assert_int_eq(t->indexes[1].target, MODEL_INDEX_ENTRIES);
+    const struct model_table *found;
+    ck_assert_ptr_eq(
+        model_keyspace_find_index(model_schema_keyspace(schema, S("lab")), S("c"), &found),
+        &t->indexes[2]);
+    ck_assert_ptr_eq(found, t);
+    ck_assert_ptr_null(
+        model_keyspace_find_index(model_schema_keyspace(schema, S("lab")), S("d"), NULL));
+
+    /* next_index_id must not decrease. */
+    ck_assert_int_eq(with_indexes(&schema, indexes, 2, 3), BASE_E_INVALID);
+    struct model_index moved[] = {{1, S("a"), tags, MODEL_INDEX_VALUES, {0}, 0, 0}};
+    ck_assert_int_eq(with_indexes(&schema, moved, 1, 4), BASE_E_INVALID); /* another column */
+    ck_assert_msg(with_indexes(&schema, indexes, 1, 4) == BASE_OK, "%s", err.text);
+    /* Ids 2 and 3 must not be reused. */
+    ck_assert_int_eq(with_indexes(&schema, indexes, 3, 4), BASE_E_INVALID);
+    ck_assert_msg(with_indexes(&schema, indexes, 0, 4) == BASE_OK, "%s", err.text);
+    ck_assert_uint_eq(model_schema_table(schema, S("lab"), S("readings"))->next_index_id, 4);
+    model_schema_release(schema);
+}
+
+TEST(indexes_that_make_no_sense_are_refused)
+{
+    struct model_schema *schema = lab();
+    uint32_t celsius = column_id(schema, "celsius"), tags = column_id(schema, "tags");
+    struct model_index ok = {1, S("a"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0};
+    struct model_index bad[][2] = {
+        {{1, S("a"), 99, MODEL_INDEX_VALUE, {0}, 0, 0}, {0}},
+        {{1, S("a"), celsius, MODEL_INDEX_KEYS, {0}, 0, 0}, {0}},
+        {{1, S("a"), tags, MODEL_INDEX_VALUE, {0}, 0, 0}, {0}},
+        {{1, S("a"), tags, MODEL_INDEX_FULL, {0}, 0, 0}, {0}},
+        {{0, S("a"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0}, {0}},
+        {{9, S("a"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0}, {0}},
+        {{1, S("a-b"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0}, {0}},
+        {{1, S(""), celsius, MODEL_INDEX_VALUE, {0}, 0, 0}, {0}},
+        {ok, {2, S("a"), tags, MODEL_INDEX_VALUES, {0}, 0, 0}},
+        {ok, {1, S("b"), tags, MODEL_INDEX_VALUES, {0}, 0, 0}},
+        {{1, S("b"), celsius, MODEL_INDEX_VALUE, {0}, 0, 0},
+         {2, S("a"), tags, MODEL_INDEX_VALUES, {0}, 0, 0}},
+    };
+    for (size_t i = 0; i < BASE_COUNT(bad); i++) {
+        int rc = with_indexes(&schema, bad[i], bad[i][1].id ? 2 : 1, 3);
+        ck_assert_msg(rc == BASE_E_INVALID, "case %zu gave %d %s", i, rc, err.text);
+    }
+    /* Another table in the keyspace already has an index of this name. */
+    ck_assert_msg(with_indexes(&schema, &ok, 1, 2) == BASE_OK, "%s", err.text);
+    struct model_table *other = make_table(&arena, "lab", "other", "p k int; r v int");
+    struct model_index same = {1, S("a"), 2, MODEL_INDEX_VALUE, {0}, 0, 0};
+    struct model_schema *after;
+    other->indexes = &same;
+    other->index_count = 1;
+    other->next_index_id = 2;
+    struct model_change c = make_create_table(schema, other);
+    ck_fails(model_schema_apply(schema, &c, &after, &err), BASE_E_INVALID, err);
+    ck_assert_ptr_nonnull(strstr(err.text, "Index 'a' already exists"));
+    same.name = S("b");
+    schema = make_applied(schema, &c);
+    model_schema_release(schema);
+}
+
+/* A schema without indexes stays readable by versions that predate indexes. The first byte is the
+ * encoding version. */
+TEST(without_indexes_the_bytes_are_those_of_earlier_programs)
+{
+    struct model_schema *schema = lab();
+    struct base_buf bytes;
+    base_buf_init(&bytes, 1 << 20);
+    ck_assert_int_eq(model_schema_encode(schema, &bytes), BASE_OK);
+    ck_assert_uint_eq(bytes.data[0], 1);
+    struct model_index index = {1, S("a"), column_id(schema, "celsius"), MODEL_INDEX_VALUE, {0},
+                                0, 0};
+    ck_assert_msg(with_indexes(&schema, &index, 1, 2) == BASE_OK, "%s", err.text);
+    base_buf_reset(&bytes);
+    ck_assert_int_eq(model_schema_encode(schema, &bytes), BASE_OK);
+    ck_assert_uint_eq(bytes.data[0], 2);
+    base_buf_fini(&bytes);
+    model_schema_release(schema);
 }

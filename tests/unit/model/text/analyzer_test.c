@@ -34,7 +34,7 @@ static const struct {
     {ALL, "É\xff", "É\xff"}, /* Cassandra has no invalid UTF-8 */
 };
 
-START_TEST(text_is_analyzed)
+TEST_LOOP(text_is_analyzed, 0, BASE_COUNT(cases))
 {
     struct base_buf out;
     base_buf_init(&out, 256);
@@ -46,9 +46,8 @@ START_TEST(text_is_analyzed)
     ck_assert_str_eq((const char *)out.data + 1, cases[_i].expected);
     base_buf_fini(&out);
 }
-END_TEST
 
-START_TEST(full_output_is_an_error)
+TEST(full_output_is_an_error)
 {
     struct base_buf out;
     base_buf_init(&out, 2);
@@ -56,10 +55,9 @@ START_TEST(full_output_is_an_error)
     ck_assert_int_eq(model_analyze_text(ALL, BASE_SLICE_LIT("äöü"), &out), BASE_E_LIMIT);
     base_buf_fini(&out);
 }
-END_TEST
 
 /* Marks are ordered only within groups of 30. */
-START_TEST(long_runs_of_marks_are_split)
+TEST(long_runs_of_marks_are_split)
 {
     struct base_buf text, out;
     base_buf_init(&text, 256);
@@ -71,16 +69,4 @@ START_TEST(long_runs_of_marks_are_split)
     ck_assert(base_slice_equal(base_buf_view(&text), base_buf_view(&out)));
     base_buf_fini(&text);
     base_buf_fini(&out);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *s = suite_create("base/analyzer");
-    TCase *tc = tcase_create("analyzer");
-    tcase_add_loop_test(tc, text_is_analyzed, 0, (int)BASE_COUNT(cases));
-    tcase_add_test(tc, full_output_is_an_error);
-    tcase_add_test(tc, long_runs_of_marks_are_split);
-    suite_add_tcase(s, tc);
-    return ck_main(s);
 }

@@ -87,7 +87,9 @@ static int64_t random_i64(struct rng *r)
                            : edges[rng_below(r, BASE_COUNT(edges))];
 }
 
-START_TEST(varints)
+TEST_GROUP(.timeout_s = 60);
+
+TEST(varints)
 {
     struct rng r = {1};
     struct base_buf out;
@@ -121,9 +123,8 @@ START_TEST(varints)
     uint8_t long_one[] = {1, 2, 3, 4, 5, 6, 7, 8, 9, 10};
     ck_assert_int_eq(model_varint_to_i64(base_slice(long_one, 10)), 0x030405060708090A);
 }
-END_TEST
 
-START_TEST(too_long)
+TEST(too_long)
 {
     struct base_buf a, out;
     base_buf_init(&a, 1 << 20);
@@ -142,11 +143,10 @@ START_TEST(too_long)
     base_buf_fini(&a);
     base_buf_fini(&out);
 }
-END_TEST
 
 /* Decimal. */
 
-START_TEST(decimals)
+TEST(decimals)
 {
     static const struct {
         const char *a;
@@ -194,10 +194,9 @@ START_TEST(decimals)
                            "1e-2000000000"),
                      BASE_E_LIMIT);
 }
-END_TEST
 
 /* Checks that (a + b) - b and (a * b) / b are numerically equal to a. */
-START_TEST(decimal_laws)
+TEST(decimal_laws)
 {
     struct rng r = {2};
     const struct model_type *type = model_type_scalar(MODEL_TYPE_DECIMAL);
@@ -231,9 +230,8 @@ START_TEST(decimal_laws)
         base_buf_fini(&back);
     }
 }
-END_TEST
 
-START_TEST(decimal_rounding)
+TEST(decimal_rounding)
 {
     static const struct {
         /* third: value / 3, half even, same scale */
@@ -270,10 +268,9 @@ START_TEST(decimal_rounding)
     base_buf_fini(&v);
     base_buf_fini(&out);
 }
-END_TEST
 
 /* Checks that log(exp(x)) is within 1e-26 of x. */
-START_TEST(decimal_functions)
+TEST(decimal_functions)
 {
     static const char *const values[] = {
         "1",   "-1",   "0.001", "12.345",
@@ -300,11 +297,10 @@ START_TEST(decimal_functions)
             base_buf_fini(all[k]);
     }
 }
-END_TEST
 
 /* Text and time. */
 
-START_TEST(java_text)
+TEST(java_text)
 {
     static const struct {
         double v;
@@ -342,9 +338,8 @@ START_TEST(java_text)
         base_buf_fini(&out);
     }
 }
-END_TEST
 
-START_TEST(adding_durations)
+TEST(adding_durations)
 {
     static const struct {
         const char *from;
@@ -382,22 +377,4 @@ START_TEST(adding_durations)
     ck_assert(!model_timestamp_add(0, &(struct model_duration){INT32_MAX, 0, 0}, INT64_MAX, &at));
     ck_assert(model_timestamp_add(INT64_MAX, &(struct model_duration){0, 0, 0}, 1, &at));
     ck_assert_int_eq(at, INT64_MAX);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("base/arith");
-    TCase *tc = tcase_create("arith");
-    tcase_set_timeout(tc, 60);
-    tcase_add_test(tc, varints);
-    tcase_add_test(tc, too_long);
-    tcase_add_test(tc, decimals);
-    tcase_add_test(tc, decimal_laws);
-    tcase_add_test(tc, decimal_rounding);
-    tcase_add_test(tc, decimal_functions);
-    tcase_add_test(tc, java_text);
-    tcase_add_test(tc, adding_durations);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

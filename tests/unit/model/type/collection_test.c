@@ -9,7 +9,7 @@
 #include "tests/lib/scale.h"
 #include "value_random.h"
 
-static uint64_t iterations = 300;
+enum { ROUNDS = 300 };
 
 static const struct model_type *multicell_type(struct rng *r, struct base_arena *arena)
 {
@@ -95,7 +95,9 @@ static bool has_fields(const struct model_type *type)
     return found;
 }
 
-START_TEST(random_collections)
+TEST_GROUP(.timeout_s = 120);
+
+TEST(random_collections)
 {
     struct rng r = {20};
     struct base_arena arena;
@@ -104,7 +106,7 @@ START_TEST(random_collections)
     base_buf_init(&value, 1 << 20);
     base_buf_init(&sorted, 1 << 20);
     base_buf_init(&out, 1 << 20);
-    for (uint64_t i = 0; i < iterations * 5; i++) {
+    for (uint64_t i = 0; i < test_rounds(ROUNDS) * 5; i++) {
         const struct model_type *type = multicell_type(&r, &arena);
         struct base_err err;
         bool is_null;
@@ -128,9 +130,8 @@ START_TEST(random_collections)
     base_buf_fini(&sorted);
     base_buf_fini(&out);
 }
-END_TEST
 
-START_TEST(unsorted_is_refused_and_normalized)
+TEST(unsorted_is_refused_and_normalized)
 {
     const struct model_type *params[] = {model_type_scalar(MODEL_TYPE_TINYINT)};
     const struct model_type set = {.kind = MODEL_TYPE_SET, .param_count = 1, .params = params};
@@ -151,9 +152,8 @@ START_TEST(unsorted_is_refused_and_normalized)
                                base_slice("\0\0\0\x02\0\0\0\x01\xff\0\0\0\x01\x02", 14)));
     base_buf_fini(&out);
 }
-END_TEST
 
-START_TEST(dead_cells_are_no_elements)
+TEST(dead_cells_are_no_elements)
 {
     const struct model_type *params[] = {model_type_scalar(MODEL_TYPE_INT)};
     const struct model_type list = {.kind = MODEL_TYPE_LIST, .param_count = 1, .params = params};
@@ -175,24 +175,4 @@ START_TEST(dead_cells_are_no_elements)
     ck_assert(is_null);
     ck_assert_uint_eq(out.len, 1);
     base_buf_fini(&out);
-}
-END_TEST
-
-int main(int argc, char **argv)
-{
-    iterations = scale_rounds(iterations);
-    if (argc > 1)
-        iterations = strtoull(argv[1], NULL, 10);
-    Suite *suite = suite_create("base/collection");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, random_collections);
-    tcase_add_test(tc, unsorted_is_refused_and_normalized);
-    tcase_add_test(tc, dead_cells_are_no_elements);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

@@ -9,7 +9,7 @@
 #include "tests/lib/scale.h"
 #include "value_random.h"
 
-static uint64_t iterations = 300;
+enum { ROUNDS = 300 };
 
 static int sign(int c)
 {
@@ -23,7 +23,9 @@ static int64_t token_of_byte(uint8_t byte, size_t n)
     return model_token(base_slice(bytes, n));
 }
 
-START_TEST(token_known_answers)
+TEST_GROUP(.timeout_s = 120);
+
+TEST(token_known_answers)
 {
     /* These vectors come from the tests of Cassandra's drivers (python-driver test_metadata.py,
      * csharp-driver TokenTests.cs, elixir-cassandra murmur3_test.exs). Existing data depends on all
@@ -66,7 +68,6 @@ START_TEST(token_known_answers)
     ck_assert_int_eq(model_token(base_slice(fifty, 50)), 5837342703291459765LL);
     ck_assert_int_eq(model_token(base_slice("", 0)), INT64_MIN);
 }
-END_TEST
 
 /* Encodes a value as one clustering component. */
 static void component(const struct model_type *type, bool descending, struct base_slice value,
@@ -80,7 +81,7 @@ static void component(const struct model_type *type, bool descending, struct bas
 
 /* Checks the examples of docs/formats/keys.md, so that the on-disk format cannot change
  * unnoticed. */
-START_TEST(format_known_answers)
+TEST(format_known_answers)
 {
     static const struct {
         const char *type, *json;
@@ -147,9 +148,8 @@ START_TEST(format_known_answers)
     base_buf_fini(&key);
     base_buf_fini(&hex);
 }
-END_TEST
 
-START_TEST(token_bytes_sort)
+TEST(token_bytes_sort)
 {
     static const int64_t tokens[] = {INT64_MIN, INT64_MIN + 1, -1, 0, 1, INT64_MAX};
     uint8_t a[8], b[8];
@@ -162,10 +162,9 @@ START_TEST(token_bytes_sort)
         }
     }
 }
-END_TEST
 
 /* Each token belongs to exactly one part, for any number of parts. */
-START_TEST(token_parts_cover_the_ring)
+TEST(token_parts_cover_the_ring)
 {
     static const unsigned counts[] = {1, 2, 3, 128, 1000};
     for (size_t i = 0; i < BASE_COUNT(counts); i++) {
@@ -179,7 +178,6 @@ START_TEST(token_parts_cover_the_ring)
         ck_assert_int_eq(end, INT64_MAX);
     }
 }
-END_TEST
 
 static void check_decode(const struct model_type *type, bool descending, struct base_slice value,
                          struct base_slice key, bool exact)
@@ -280,23 +278,22 @@ static void check_type(struct rng *r, const struct model_type *type, uint64_t n)
     base_buf_fini(&b);
 }
 
-START_TEST(order_of_scalars)
+TEST(order_of_scalars)
 {
     struct rng r = {1};
     for (int kind = 0; kind < MODEL_TYPE_LIST; kind++) {
         const struct model_type *type = model_type_scalar((enum model_type_kind)kind);
         if (type && type->kind != MODEL_TYPE_DURATION)
-            check_type(&r, type, iterations * 4);
+            check_type(&r, type, test_rounds(ROUNDS) * 4);
     }
 }
-END_TEST
 
-START_TEST(order_of_nested_types)
+TEST(order_of_nested_types)
 {
     struct rng r = {2};
     struct base_arena arena;
     base_arena_init(&arena);
-    for (uint64_t i = 0; i < iterations; i++) {
+    for (uint64_t i = 0; i < test_rounds(ROUNDS); i++) {
         const struct model_type *type = random_type(&r, &arena, 3, true);
         ck_assert_int_eq(model_type_check_key(type, NULL), BASE_OK);
         check_type(&r, type, 30);
@@ -304,7 +301,6 @@ START_TEST(order_of_nested_types)
     }
     base_arena_fini(&arena);
 }
-END_TEST
 
 static void put_position(struct base_buf *buf, enum model_key_byte position)
 {
@@ -312,7 +308,7 @@ static void put_position(struct base_buf *buf, enum model_key_byte position)
 }
 
 /* The order is BEFORE < AT < longer clustering keys < AFTER, and the static row sorts first. */
-START_TEST(positions)
+TEST(positions)
 {
     const struct model_type *type = model_type_scalar(MODEL_TYPE_TEXT);
     struct base_buf keys[5];
@@ -360,9 +356,8 @@ START_TEST(positions)
             base_buf_fini(&keys[i]);
     }
 }
-END_TEST
 
-START_TEST(partition_keys)
+TEST(partition_keys)
 {
     struct rng r = {3};
     struct base_buf values, pk, pkey, back, last;
@@ -371,7 +366,7 @@ START_TEST(partition_keys)
     base_buf_init(&pkey, MODEL_PKEY_LEN_MAX);
     base_buf_init(&back, 70000);
     base_buf_init(&last, MODEL_PKEY_LEN_MAX);
-    for (uint64_t i = 0; i < iterations * 10; i++) {
+    for (uint64_t i = 0; i < test_rounds(ROUNDS) * 10; i++) {
         struct base_slice in[3], out[4];
         size_t n = 1 + rng_below(&r, 3), at = 0;
         values.len = pk.len = pkey.len = back.len = 0;
@@ -405,9 +400,8 @@ START_TEST(partition_keys)
     base_buf_fini(&back);
     base_buf_fini(&last);
 }
-END_TEST
 
-START_TEST(limits)
+TEST(limits)
 {
     struct base_err err;
     struct base_buf out;
@@ -426,11 +420,10 @@ START_TEST(limits)
     ck_assert_uint_eq(out.len, 0);
     base_buf_fini(&out);
 }
-END_TEST
 
 /* A bound that exceeds the maximum key length compares with every valid key as its full value
  * would. */
-START_TEST(oversized_bounds_sort_correctly)
+TEST(oversized_bounds_sort_correctly)
 {
     static uint8_t bytes[200000];
     const struct model_type *type = model_type_scalar(MODEL_TYPE_BLOB);
@@ -462,10 +455,9 @@ START_TEST(oversized_bounds_sort_correctly)
         base_buf_fini(&key);
     }
 }
-END_TEST
 
 /* Decoding a corrupt key yields a value or an error, never a crash or a sanitizer report. */
-START_TEST(random_bytes_decode_or_fail)
+TEST(random_bytes_decode_or_fail)
 {
     struct rng r = {4};
     struct base_arena arena;
@@ -473,7 +465,7 @@ START_TEST(random_bytes_decode_or_fail)
     base_arena_init(&arena);
     base_buf_init(&bytes, 1 << 20);
     base_buf_init(&out, 1 << 20);
-    for (uint64_t i = 0; i < iterations * 20; i++) {
+    for (uint64_t i = 0; i < test_rounds(ROUNDS) * 20; i++) {
         const struct model_type *type = random_type(&r, &arena, 3, true);
         bool empty, exact;
         uint8_t position;
@@ -493,32 +485,4 @@ START_TEST(random_bytes_decode_or_fail)
     base_arena_fini(&arena);
     base_buf_fini(&bytes);
     base_buf_fini(&out);
-}
-END_TEST
-
-int main(int argc, char **argv)
-{
-    iterations = scale_rounds(iterations);
-    if (argc > 1)
-        iterations = strtoull(argv[1], NULL, 10);
-    Suite *suite = suite_create("base/key");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, token_known_answers);
-    tcase_add_test(tc, format_known_answers);
-    tcase_add_test(tc, token_bytes_sort);
-    tcase_add_test(tc, token_parts_cover_the_ring);
-    tcase_add_test(tc, order_of_scalars);
-    tcase_add_test(tc, order_of_nested_types);
-    tcase_add_test(tc, positions);
-    tcase_add_test(tc, partition_keys);
-    tcase_add_test(tc, limits);
-    tcase_add_test(tc, oversized_bounds_sort_correctly);
-    tcase_add_test(tc, random_bytes_decode_or_fail);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

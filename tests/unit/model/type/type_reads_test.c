@@ -160,22 +160,8 @@ static void check_pairs(const struct pair_row *rows, size_t count)
     base_arena_fini(&arena);
 }
 
-START_TEST(type_compatibility_matches_cassandra)
+TEST(type_compatibility_matches_cassandra)
 {
     check_pairs(plain, BASE_COUNT(plain));
     check_pairs(nested, BASE_COUNT(nested));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("base/type_reads");
-    TCase *tc = tcase_create("all");
-    tcase_add_test(tc, type_compatibility_matches_cassandra);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

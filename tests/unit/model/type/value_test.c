@@ -11,7 +11,7 @@
 #include "tests/lib/scale.h"
 #include "value_random.h"
 
-static uint64_t iterations = 200;
+enum { ROUNDS = 200 };
 
 static struct base_buf out, scratch;
 static struct base_arena arena;
@@ -73,7 +73,9 @@ static struct model_sql_value text_value(const char *text)
     return (struct model_sql_value){.kind = MODEL_SQL_TEXT, .bytes = base_slice_str(text)};
 }
 
-START_TEST(type_syntax)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 120);
+
+TEST(type_syntax)
 {
     static const char *const same[][2] = {
         {"INT", "int"},
@@ -102,9 +104,8 @@ START_TEST(type_syntax)
     ck_assert(model_type_equal(model_type_freeze(&arena, type_of("set<int>")),
                                type_of("frozen<set<int>>")));
 }
-END_TEST
 
-START_TEST(type_refusals)
+TEST(type_refusals)
 {
     static const struct {
         const char *text;
@@ -144,7 +145,6 @@ START_TEST(type_refusals)
     ck_assert_int_eq(model_type_check_key(type_of("counter"), &err), BASE_E_INVALID);
     ck_assert_int_eq(model_type_check_key(type_of("frozen<set<int>>"), &err), BASE_OK);
 }
-END_TEST
 
 /* A round trip of a SQL value through a CQL type. */
 struct conversion {
@@ -280,7 +280,7 @@ static const struct conversion conversions[] = {
     {"frozen<map<text, set<int>>>", T("{\"k\": [2, 1]}"), "J {\"k\": [1, 2]}"},
 };
 
-START_TEST(sql_round_trips)
+TEST(sql_round_trips)
 {
     for (size_t i = 0; i < BASE_COUNT(conversions); i++) {
         const struct conversion *c = &conversions[i];
@@ -306,9 +306,8 @@ START_TEST(sql_round_trips)
         base_buf_fini(&again);
     }
 }
-END_TEST
 
-START_TEST(sql_refusals)
+TEST(sql_refusals)
 {
     static const struct conversion bad[] = {
         {"tinyint", I(300),
@@ -395,9 +394,8 @@ START_TEST(sql_refusals)
             ck_assert_str_eq(err.text, bad[i].want);
     }
 }
-END_TEST
 
-START_TEST(operands)
+TEST(operands)
 {
     static const struct {
         const char *type;
@@ -470,9 +468,8 @@ START_TEST(operands)
         ck_assert_int_eq((int)operand, MODEL_OPERAND_ABOVE_ALL);
     }
 }
-END_TEST
 
-START_TEST(literals_and_cassandra_json)
+TEST(literals_and_cassandra_json)
 {
     static const struct {
         const char *type, *json, *literal, *cassandra;
@@ -514,7 +511,6 @@ START_TEST(literals_and_cassandra_json)
         }
     }
 }
-END_TEST
 
 static bool same_but_nan(const struct model_type *type, struct base_slice a, struct base_slice b)
 {
@@ -523,10 +519,10 @@ static bool same_but_nan(const struct model_type *type, struct base_slice a, str
 
 /* Random values survive a round trip through SQL byte for byte, except for NaN, which becomes NULL,
  * and varints that become shorter. */
-START_TEST(random_values_round_trip)
+TEST(random_values_round_trip)
 {
     struct rng r = {10};
-    for (uint64_t i = 0; i < iterations * 10; i++) {
+    for (uint64_t i = 0; i < test_rounds(ROUNDS) * 10; i++) {
         const struct model_type *type = random_type(&r, &arena, 3, false);
         struct base_buf value, back;
         struct model_sql_value sql;
@@ -549,10 +545,9 @@ START_TEST(random_values_round_trip)
         base_buf_fini(&back);
     }
 }
-END_TEST
 
 /* SQL reads a float as the number that its text denotes, at every magnitude. */
-START_TEST(floats_read_as_their_text)
+TEST(floats_read_as_their_text)
 {
     const struct model_type *type = model_type_scalar(MODEL_TYPE_FLOAT);
     for (uint32_t bits = 1; bits < 0x7F800000; bits += 99991) {
@@ -566,12 +561,11 @@ START_TEST(floats_read_as_their_text)
                   sql.real == strtod((const char *)out.data, NULL));
     }
 }
-END_TEST
 
 /* CQL literals and JSON accept the same texts as Cassandra, whose results are in
  * tests/drivers/cql/values.expected. The SQL interface is more lenient. Without this test, a
  * statement that Cassandra rejects could run, or a text could parse to a different value. */
-START_TEST(texts_of_cql)
+TEST(texts_of_cql)
 {
     static const struct {
         const char *type, *text, *printed; /* `printed` is NULL if the text is rejected */
@@ -642,9 +636,8 @@ START_TEST(texts_of_cql)
         base_buf_fini(&text);
     }
 }
-END_TEST
 
-START_TEST(damaged_values_are_refused)
+TEST(damaged_values_are_refused)
 {
     static const struct {
         const char *type, *bytes;
@@ -703,10 +696,9 @@ START_TEST(damaged_values_are_refused)
     ck_assert_int_eq(model_value_to_sql(type_of("list<int>"), with_null, &sql, &scratch, &err),
                      BASE_OK);
 }
-END_TEST
 
 /* A host that sets its locale must not change what numbers look like. */
-START_TEST(locale_does_not_matter)
+TEST(locale_does_not_matter)
 {
     if (!setlocale(LC_ALL, "de_DE.UTF-8"))
         setlocale(LC_ALL, "");
@@ -718,33 +710,4 @@ START_TEST(locale_does_not_matter)
     ck_assert(d == 1234.5);
     ck_assert(!modeli_double_parse(BASE_SLICE_LIT("1234,5"), &d));
     setlocale(LC_ALL, "C");
-}
-END_TEST
-
-int main(int argc, char **argv)
-{
-    iterations = scale_rounds(iterations);
-    if (argc > 1)
-        iterations = strtoull(argv[1], NULL, 10);
-    Suite *suite = suite_create("base/value");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 120);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, type_syntax);
-    tcase_add_test(tc, type_refusals);
-    tcase_add_test(tc, sql_round_trips);
-    tcase_add_test(tc, sql_refusals);
-    tcase_add_test(tc, operands);
-    tcase_add_test(tc, literals_and_cassandra_json);
-    tcase_add_test(tc, random_values_round_trip);
-    tcase_add_test(tc, floats_read_as_their_text);
-    tcase_add_test(tc, texts_of_cql);
-    tcase_add_test(tc, damaged_values_are_refused);
-    tcase_add_test(tc, locale_does_not_matter);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

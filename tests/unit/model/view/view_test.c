@@ -16,6 +16,7 @@
 #include "model/row/read.h"
 #include "model/type/key.h"
 #include "model/view/view.h"
+#include "tests/lib/ck.h"
 #include "tests/lib/rng.h"
 #include "tests/lib/scale.h"
 #include "tests/lib/view_lib.h"
@@ -301,7 +302,9 @@ static void run_seed(uint64_t seed)
     lsm_overlay_release(truth);
 }
 
-START_TEST(views_equal_their_table)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 300);
+
+TEST(views_equal_their_table)
 {
     lab();
     must("CREATE TABLE lab.t (k int, c int, a int, b int, d int, PRIMARY KEY (k, c))");
@@ -322,10 +325,9 @@ START_TEST(views_equal_their_table)
         run_seed(seed);
     ck_assert_uint_gt(rows_compared, scale_rounds(4000));
 }
-END_TEST
 
 /* Rewriting the whole collection would make its growth quadratic. */
-START_TEST(an_element_updates_only_itself)
+TEST(an_element_updates_only_itself)
 {
     lab();
     must("CREATE TABLE lab.t (k int, c int, m map<int, text>, PRIMARY KEY (k, c))");
@@ -369,17 +371,4 @@ START_TEST(an_element_updates_only_itself)
         free(updates[i].data);
     }
     lsm_overlay_release(store);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("view");
-    TCase *tcase = tcase_create("seeds");
-    tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_set_timeout(tcase, 300);
-    tcase_add_test(tcase, views_equal_their_table);
-    tcase_add_test(tcase, an_element_updates_only_itself);
-    suite_add_tcase(suite, tcase);
-    return ck_main(suite);
 }

@@ -4,6 +4,7 @@
 #include <netinet/in.h>
 #include <sys/socket.h>
 
+#include "tests/lib/ck.h"
 #include "tests/unit/net/raw.h"
 
 enum { LANE = 1, WAIT_MS = PEER_TIMEOUT_MS };
@@ -90,7 +91,9 @@ static void break_connection(void)
     ck_abort_msg("the exchange has no socket");
 }
 
-START_TEST(small_posts_use_the_exchange)
+TEST_GROUP(.setup = start, .teardown = stop, .timeout_s = 120);
+
+TEST(small_posts_use_the_exchange)
 {
     const size_t largest = NETI_DUPLEX_BODY_SIZE_MAX - NETI_BODY_HEADER - NETI_FRAME_HEADER;
     const size_t sizes[] = {0, 1, 16384, largest, 7};
@@ -102,19 +105,17 @@ START_TEST(small_posts_use_the_exchange)
     ck_assert_uint_eq(count_duplex_posts(), 1 + BASE_COUNT(sizes));
     ck_assert_uint_eq(a.undelivered + a.unanswered, 0);
 }
-END_TEST
 
-START_TEST(earlier_release_gets_ordinary_posts)
+TEST(earlier_release_gets_ordinary_posts)
 {
     b.internode->config.accepts_duplex = false;
     for (int i = 0; i < 4 * NETI_DUPLEX_AFTER_POSTS; i++)
         round_trip(10);
     ck_assert_ptr_null(get_lane()->duplex.transfer.easy);
 }
-END_TEST
 
 /* The replies exceed the socket's buffers, and the first is sent before the second is ready. */
-START_TEST(large_replies_are_streamed)
+TEST(large_replies_are_streamed)
 {
     enum { SIZE = 12 << 20 };
     uint8_t *body = malloc(SIZE);
@@ -139,9 +140,8 @@ START_TEST(large_replies_are_streamed)
     ck_assert_uint_eq(count_duplex_posts(), 3);
     free(body);
 }
-END_TEST
 
-START_TEST(slow_reply_does_not_block_others)
+TEST(slow_reply_does_not_block_others)
 {
     open_exchange();
     hold_request(WAIT_MS);
@@ -150,9 +150,8 @@ START_TEST(slow_reply_does_not_block_others)
     peer_answer_held(&b);
     wait_for_one_more(&a.replies);
 }
-END_TEST
 
-START_TEST(timeout_closes_the_exchange)
+TEST(timeout_closes_the_exchange)
 {
     open_exchange();
     b.mode = PEER_HOLD;
@@ -165,9 +164,8 @@ START_TEST(timeout_closes_the_exchange)
     round_trip(10);
     ck_assert_uint_eq(a.replies, 2);
 }
-END_TEST
 
-START_TEST(unsent_post_survives_a_broken_exchange)
+TEST(unsent_post_survives_a_broken_exchange)
 {
     open_exchange();
     break_connection();
@@ -177,11 +175,10 @@ START_TEST(unsent_post_survives_a_broken_exchange)
     ck_assert_uint_eq(count_duplex_posts(), 2);
     ck_assert_uint_eq(b.requests, 1);
 }
-END_TEST
 
 /* The resent POST is rejected as a replay (0), for lack of a session (1), or because nothing
  * listens (2). None of these shows that the first copy was not executed. */
-START_TEST(executed_post_is_not_repeated)
+TEST_LOOP(executed_post_is_not_repeated, 0, 3)
 {
     open_exchange();
     hold_request(WAIT_MS);
@@ -194,9 +191,8 @@ START_TEST(executed_post_is_not_repeated)
     ck_assert_uint_eq(b.requests, 1);
     ck_assert_uint_eq(a.undelivered + a.replies, 0);
 }
-END_TEST
 
-START_TEST(lost_session_is_renewed)
+TEST(lost_session_is_renewed)
 {
     open_exchange();
     net_internode_end_sessions(b.internode);
@@ -204,9 +200,8 @@ START_TEST(lost_session_is_renewed)
     ck_assert_uint_eq(count_duplex_posts(), 3);
     ck_assert_uint_eq(b.requests, 1);
 }
-END_TEST
 
-START_TEST(draining_node_ends_the_exchange)
+TEST(draining_node_ends_the_exchange)
 {
     open_exchange();
     hold_request(WAIT_MS);
@@ -227,9 +222,8 @@ START_TEST(draining_node_ends_the_exchange)
     }
     ck_assert_uint_eq(count_duplex_posts(), 2);
 }
-END_TEST
 
-START_TEST(refusal_is_undelivered)
+TEST(refusal_is_undelivered)
 {
     open_exchange();
     net_internode_reject_inbound(b.internode);
@@ -237,7 +231,6 @@ START_TEST(refusal_is_undelivered)
     wait_for_one_more(&a.undelivered);
     ck_assert_uint_eq(count_duplex_posts(), 2);
 }
-END_TEST
 
 /* Raw clients. */
 
@@ -272,7 +265,7 @@ static void send_raw_record(int fd, struct base_slice body)
     }
 }
 
-START_TEST(replay_is_rejected)
+TEST(replay_is_rejected)
 {
     struct neti_session *session;
     struct base_buf body;
@@ -289,9 +282,8 @@ START_TEST(replay_is_rejected)
     base_buf_fini(&body);
     neti_session_release(session);
 }
-END_TEST
 
-START_TEST(malformed_input_ends_the_exchange)
+TEST(malformed_input_ends_the_exchange)
 {
     const struct base_slice inputs[] = {
         BASE_SLICE_LIT("0\r\n\r\n"),
@@ -316,9 +308,8 @@ START_TEST(malformed_input_ends_the_exchange)
     }
     round_trip(10);
 }
-END_TEST
 
-START_TEST(silent_client_is_disconnected)
+TEST_LOOP(silent_client_is_disconnected, 0, 2)
 {
     uint8_t byte;
     peer_close(&b);
@@ -329,9 +320,8 @@ START_TEST(silent_client_is_disconnected)
     ck_assert_int_eq(recv(fd, &byte, 1, MSG_DONTWAIT), 0);
     close(fd);
 }
-END_TEST
 
-START_TEST(server_closes_with_an_open_exchange)
+TEST(server_closes_with_an_open_exchange)
 {
     open_exchange();
     peer_close(&b);
@@ -341,29 +331,4 @@ START_TEST(server_closes_with_an_open_exchange)
         peers_run_for(10);
     }
     round_trip(10);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("duplex");
-    TCase *tc = tcase_create("duplex");
-    tcase_add_checked_fixture(tc, start, stop);
-    tcase_add_test(tc, small_posts_use_the_exchange);
-    tcase_add_test(tc, earlier_release_gets_ordinary_posts);
-    tcase_add_test(tc, large_replies_are_streamed);
-    tcase_add_test(tc, slow_reply_does_not_block_others);
-    tcase_add_test(tc, timeout_closes_the_exchange);
-    tcase_add_test(tc, unsent_post_survives_a_broken_exchange);
-    tcase_add_loop_test(tc, executed_post_is_not_repeated, 0, 3);
-    tcase_add_test(tc, lost_session_is_renewed);
-    tcase_add_test(tc, draining_node_ends_the_exchange);
-    tcase_add_test(tc, refusal_is_undelivered);
-    tcase_add_test(tc, replay_is_rejected);
-    tcase_add_test(tc, malformed_input_ends_the_exchange);
-    tcase_add_loop_test(tc, silent_client_is_disconnected, 0, 2);
-    tcase_add_test(tc, server_closes_with_an_open_exchange);
-    tcase_set_timeout(tc, 120);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

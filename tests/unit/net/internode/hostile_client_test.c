@@ -9,6 +9,7 @@
 #include "tests/unit/net/raw.h"
 
 #include "net/internode/internode_private.h"
+#include "tests/lib/ck.h"
 
 static const char messages[] = "/internode/v1/messages", hello[] = "/internode/v1/hello";
 static const char secret[] = "a secret of the cluster, 32 bytes";
@@ -70,7 +71,9 @@ static uint64_t refused(void)
     return stats.refused;
 }
 
-START_TEST(a_good_body)
+TEST_GROUP(.setup = start, .teardown = stop, .timeout_s = 60);
+
+TEST(a_good_body)
 {
     struct neti_chunk chunk;
     struct base_err err = {0};
@@ -89,9 +92,8 @@ START_TEST(a_good_body)
     ck_assert_uint_eq(post_body(), 200);
     ck_assert_uint_eq(b.requests, 3);
 }
-END_TEST
 
-START_TEST(replayed_bodies_are_rejected)
+TEST(replayed_bodies_are_rejected)
 {
     raw_body(&body, &client, session, 1, 5, 10, 1, 1000);
     ck_assert_uint_eq(post_body(), 200);
@@ -113,9 +115,8 @@ START_TEST(replayed_bodies_are_rejected)
     ck_assert_uint_eq(b.requests, 5);
     ck_assert_uint_eq(refused(), 4);
 }
-END_TEST
 
-START_TEST(modified_bodies_are_rejected)
+TEST(modified_bodies_are_rejected)
 {
     for (size_t at = 0; at < NETI_BODY_HEADER + NETI_FRAME_HEADER; at += at < 8 ? 1 : 5) {
         raw_body(&body, &client, session, 1, 100 + at, 10, 1, 1000);
@@ -130,9 +131,8 @@ START_TEST(modified_bodies_are_rejected)
     }
     ck_assert_uint_eq(b.requests, 0);
 }
-END_TEST
 
-START_TEST(truncated_bodies_are_rejected)
+TEST(truncated_bodies_are_rejected)
 {
     raw_body(&body, &client, session, 1, 1, 10, 2, 1000);
     size_t whole = body.len;
@@ -143,9 +143,8 @@ START_TEST(truncated_bodies_are_rejected)
     }
     ck_assert_uint_eq(b.requests, 0);
 }
-END_TEST
 
-START_TEST(another_sessions_body)
+TEST(another_sessions_body)
 {
     struct neti_session *other;
     uint8_t id[NETI_SESSION_ID_LEN];
@@ -163,7 +162,6 @@ START_TEST(another_sessions_body)
     neti_session_release(other);
     ck_assert_uint_eq(b.requests, 1);
 }
-END_TEST
 
 /* Signs and posts the body, as a faulty or incompatible peer that has the key would. */
 static unsigned post_signed(uint64_t sequence)
@@ -172,7 +170,7 @@ static unsigned post_signed(uint64_t sequence)
     return post_body();
 }
 
-START_TEST(signed_malformed_frames_are_rejected)
+TEST(signed_malformed_frames_are_rejected)
 {
     static const int offsets[] = {0 /* version */, 1 /* flags */,   3 /* zero */,
                                   4 /* length */,  20 /* sender */, 60 /* checksum */};
@@ -204,9 +202,8 @@ START_TEST(signed_malformed_frames_are_rejected)
     ck_assert_uint_eq(post_signed(23), 400);
     ck_assert_uint_eq(b.requests, 0);
 }
-END_TEST
 
-START_TEST(oversized_bodies_are_rejected)
+TEST(oversized_bodies_are_rejected)
 {
     static uint8_t zeros[900000];
     raw_body(&body, &client, session, 1, 1, 0, 0, 0);
@@ -232,9 +229,8 @@ START_TEST(oversized_bodies_are_rejected)
     ck_assert_uint_eq(post_body(), 200);
     ck_assert_uint_eq(b.requests, 2000);
 }
-END_TEST
 
-START_TEST(a_slow_body)
+TEST(a_slow_body)
 {
     char head[300];
     static uint8_t in[4000];
@@ -254,9 +250,8 @@ START_TEST(a_slow_body)
     ck_assert_uint_eq(stats.expired, 2);
     close(fd);
 }
-END_TEST
 
-START_TEST(a_body_that_stops)
+TEST(a_body_that_stops)
 {
     char head[300];
     uint8_t in[1];
@@ -271,10 +266,9 @@ START_TEST(a_body_that_stops)
     ck_assert_int_eq((int)recv(fd, in, sizeof in, 0), 0); /* closed after idle_timeout_s */
     close(fd);
 }
-END_TEST
 
 /* A client requests a lot of data and reads none. Its buffers are released after the timeout. */
-START_TEST(a_reader_that_does_not_read)
+TEST(a_reader_that_does_not_read)
 {
     static uint8_t much[60000];
     struct base_message message = {
@@ -313,9 +307,8 @@ START_TEST(a_reader_that_does_not_read)
         peers_run_for(5);
     close(fd);
 }
-END_TEST
 
-START_TEST(forged_and_replayed_hellos_are_harmless)
+TEST(forged_and_replayed_hellos_are_harmless)
 {
     struct neti_hello h = {0};
     struct base_err err = {0};
@@ -341,10 +334,9 @@ START_TEST(forged_and_replayed_hellos_are_harmless)
     ck_assert_uint_eq(post_body(), 200);
     ck_assert_uint_eq(b.requests, 2);
 }
-END_TEST
 
 /* Peers negotiate the highest common version. If there is none, the error asks for an upgrade. */
-START_TEST(hellos_of_other_versions)
+TEST(hellos_of_other_versions)
 {
     static const struct {
         struct base_versions versions;
@@ -376,10 +368,9 @@ START_TEST(hellos_of_other_versions)
         }
     }
 }
-END_TEST
 
 /* Tests the extension items that a later version may add to a frame. */
-START_TEST(items_of_a_frame)
+TEST(items_of_a_frame)
 {
     static const uint8_t skipped[] = {7, 2, 'a', 'b'}, must[] = {0x81, 1, 'c'}, cut[] = {7, 9, 'a'};
     const struct {
@@ -419,9 +410,8 @@ START_TEST(items_of_a_frame)
             ck_assert(base_slice_equal(got.body, message.body) && !base_reader_left(&in));
     }
 }
-END_TEST
 
-START_TEST(not_http)
+TEST(not_http)
 {
     static const char *const garbage[] = {
         "\r\n\r\n",
@@ -442,9 +432,8 @@ START_TEST(not_http)
     }
     ck_assert_uint_eq(b.requests, 0);
 }
-END_TEST
 
-START_TEST(replay_window_accepts_each_number_once)
+TEST(replay_window_accepts_each_number_once)
 {
     static struct neti_replay_window window;
     ck_assert(neti_replay_window_accept(&window, 1));
@@ -464,30 +453,4 @@ START_TEST(replay_window_accepts_each_number_once)
     ck_assert(!neti_replay_window_accept(&window, 3 * NETI_REPLAY_WINDOW_SIZE + 5));
     ck_assert(neti_replay_window_accept(&window, UINT64_MAX));
     ck_assert(!neti_replay_window_accept(&window, UINT64_MAX));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("hostile clients");
-    TCase *tc = tcase_create("clients");
-    tcase_add_checked_fixture(tc, start, stop);
-    tcase_add_test(tc, a_good_body);
-    tcase_add_test(tc, replayed_bodies_are_rejected);
-    tcase_add_test(tc, modified_bodies_are_rejected);
-    tcase_add_test(tc, truncated_bodies_are_rejected);
-    tcase_add_test(tc, another_sessions_body);
-    tcase_add_test(tc, signed_malformed_frames_are_rejected);
-    tcase_add_test(tc, oversized_bodies_are_rejected);
-    tcase_add_test(tc, a_slow_body);
-    tcase_add_test(tc, a_body_that_stops);
-    tcase_add_test(tc, a_reader_that_does_not_read);
-    tcase_add_test(tc, forged_and_replayed_hellos_are_harmless);
-    tcase_add_test(tc, hellos_of_other_versions);
-    tcase_add_test(tc, items_of_a_frame);
-    tcase_add_test(tc, not_http);
-    tcase_add_test(tc, replay_window_accepts_each_number_once);
-    tcase_set_timeout(tc, 60);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

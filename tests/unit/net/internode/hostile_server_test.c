@@ -7,6 +7,7 @@
 #include "tests/unit/net/raw.h"
 
 #include "net/internode/internode_private.h"
+#include "tests/lib/ck.h"
 
 static const char secret[] = "a secret of the cluster, 32 bytes";
 static struct peer_node a;
@@ -172,7 +173,9 @@ static void no_longer(struct raw_server *s, struct raw_conn *conn, bool hello,
     raw_conn_answer(conn, 403, BASE_SLICE_LIT("go \x1b[2J away"));
 }
 
-START_TEST(hellos)
+TEST_GROUP(.setup = start, .teardown = stop, .timeout_s = 60);
+
+TEST(hellos)
 {
     static void (*const answers[])(struct raw_server *, struct raw_conn *, bool,
                                    struct base_slice) = {silent, hangs_up, garbage, half_a_head,
@@ -199,7 +202,6 @@ START_TEST(hellos)
     ck_assert_uint_eq(server.posts, 0);
     a.internode->config.connect_timeout_ns = a.config.connect_timeout_ns;
 }
-END_TEST
 
 /* Invalid responses to POSTs. The outcome of their requests is unknown. */
 
@@ -375,7 +377,7 @@ static void redirects(struct raw_server *s, struct raw_conn *conn, bool hello,
     raw_conn_send(conn, text, sizeof text - 1);
 }
 
-START_TEST(invalid_responses_leave_outcome_unknown)
+TEST(invalid_responses_leave_outcome_unknown)
 {
     static void (*const answers[])(struct raw_server *, struct raw_conn *, bool,
                                    struct base_slice) = {silent,
@@ -424,7 +426,6 @@ START_TEST(invalid_responses_leave_outcome_unknown)
     }
     ck_assert_uint_eq(server.hellos, 1);
 }
-END_TEST
 
 /* Sends a request and checks that its invalid response is received and rejected. */
 static void refused_reply(void)
@@ -450,7 +451,7 @@ static void ignored_reply(void)
     ck_assert_msg(a.replies == 0 && a.undelivered == 0, "byte %zu", changed_byte);
 }
 
-START_TEST(changed_chunks)
+TEST(changed_chunks)
 {
     server.response_body = changed_chunk;
     for (changed_byte = 0; changed_byte < NETI_CHUNK_HEADER + NETI_FRAME_HEADER;
@@ -467,7 +468,6 @@ START_TEST(changed_chunks)
         refused_reply();
     }
 }
-END_TEST
 
 /* Sends one valid chunk and closes the connection. The first reply must be accepted, and the
  * outcome of the second request is unknown. */
@@ -491,7 +491,7 @@ static void one_of_two(struct raw_server *s, struct raw_conn *conn, bool hello,
     raw_conn_close(conn);
 }
 
-START_TEST(half_of_the_replies)
+TEST(half_of_the_replies)
 {
     server.response_body = one_of_two;
     ck_assert_int_eq(peer_send(&a, server.address, 1, 0, 1, 10, PEER_TIMEOUT_MS), BASE_OK);
@@ -502,7 +502,6 @@ START_TEST(half_of_the_replies)
     ck_assert_uint_eq(a.replies, 1);
     ck_assert_uint_eq(a.undelivered, 0);
 }
-END_TEST
 
 static void signed_503(struct raw_server *s, struct raw_conn *conn, bool hello,
                        struct base_slice body)
@@ -524,7 +523,7 @@ static void no_session(struct raw_server *s, struct raw_conn *conn, bool hello,
     raw_conn_answer(conn, 401, BASE_SLICE_LIT("no session\n"));
 }
 
-START_TEST(certainly_not_delivered)
+TEST(certainly_not_delivered)
 {
     server.response_body = signed_503;
     ck_assert_int_eq(peer_send(&a, server.address, 1, 0, 1, 10, PEER_TIMEOUT_MS), BASE_OK);
@@ -538,11 +537,10 @@ START_TEST(certainly_not_delivered)
     ck_assert_uint_eq(server.posts, 3);
     ck_assert_uint_eq(a.replies, 0);
 }
-END_TEST
 
 /* If the server never responds, the client opens at most `posts_max` connections, and all requests
  * end at their deadlines. */
-START_TEST(silent_server_bounds_connections)
+TEST(silent_server_bounds_connections)
 {
     uint64_t sent = 0;
     server.response_body = silent;
@@ -563,21 +561,4 @@ START_TEST(silent_server_bounds_connections)
     ck_assert_uint_eq(a.replies + a.undelivered, 0);
     ck_assert_uint_eq(stats().expired + stats().frames_sent, sent);
     ck_assert_uint_eq(stats().queued_bytes, 0);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("hostile servers");
-    TCase *tc = tcase_create("servers");
-    tcase_add_checked_fixture(tc, start, stop);
-    tcase_add_test(tc, hellos);
-    tcase_add_test(tc, invalid_responses_leave_outcome_unknown);
-    tcase_add_test(tc, changed_chunks);
-    tcase_add_test(tc, half_of_the_replies);
-    tcase_add_test(tc, certainly_not_delivered);
-    tcase_add_test(tc, silent_server_bounds_connections);
-    tcase_set_timeout(tc, 60);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "net/internode/internode_private.h"
+#include "tests/lib/ck.h"
 #include "tests/unit/net/internode/peers.h"
 
 static struct peer_node a, b;
@@ -32,7 +33,9 @@ static struct net_internode_stats stats_of(const struct peer_node *node)
     return stats;
 }
 
-START_TEST(request_and_reply)
+TEST_GROUP(.setup = start, .teardown = stop, .timeout_s = 60);
+
+TEST(request_and_reply)
 {
     ck_assert_int_eq(peer_send(&a, b.address, 1, 0, 7, 200, PEER_TIMEOUT_MS), BASE_OK);
     ck_assert(peers_run_until(&a.replies, 1, PEER_TIMEOUT_MS));
@@ -45,9 +48,8 @@ START_TEST(request_and_reply)
     ck_assert_uint_eq(stats_of(&b).inbound_bytes, 0);
     ck_assert_uint_eq(stats_of(&a).hellos, 2); /* one sent, one received */
 }
-END_TEST
 
-START_TEST(one_way_has_no_reply)
+TEST(one_way_has_no_reply)
 {
     for (uint64_t id = 1; id <= 10; id++)
         ck_assert_int_eq(peer_send(&a, b.address, 0, BASE_MESSAGE_ONE_WAY, id, 50, PEER_TIMEOUT_MS),
@@ -57,9 +59,8 @@ START_TEST(one_way_has_no_reply)
     ck_assert_uint_eq(a.replies + a.undelivered, 0);
     ck_assert_uint_eq(stats_of(&a).posts_sent, 1); /* batched into one POST */
 }
-END_TEST
 
-START_TEST(many_messages)
+TEST(many_messages)
 {
     enum { MANY = 5000 };
     for (uint64_t id = 1; id <= MANY; id++)
@@ -72,9 +73,8 @@ START_TEST(many_messages)
     ck_assert_uint_lt(stats_of(&a).posts_sent, MANY / 20);
     ck_assert_uint_eq(stats_of(&a).queued_bytes, 0);
 }
-END_TEST
 
-START_TEST(big_messages)
+TEST(big_messages)
 {
     static const size_t sizes[] = {16u << 20, 1, 5u << 20, 300000, 65536};
     for (size_t i = 0; i < BASE_COUNT(sizes); i++) {
@@ -85,9 +85,8 @@ START_TEST(big_messages)
     ck_assert_uint_eq(a.reply_bytes, (16u << 20) + 1 + (5u << 20) + 300000 + 65536);
     ck_assert_int_eq(peer_send(&a, b.address, 2, 0, 9, (17u << 20), PEER_TIMEOUT_MS), BASE_E_LIMIT);
 }
-END_TEST
 
-START_TEST(replies_stream_as_they_come)
+TEST(replies_stream_as_they_come)
 {
     b.mode = PEER_HOLD;
     for (uint64_t id = 1; id <= 3; id++)
@@ -117,10 +116,9 @@ START_TEST(replies_stream_as_they_come)
         peers_run_for(5);
     ck_assert_uint_eq(a.undelivered, 0);
 }
-END_TEST
 
 /* Replies in quick succession are batched, but do not wait for the last one. */
-START_TEST(replies_in_a_row)
+TEST(replies_in_a_row)
 {
     enum { ROW = 300 };
     b.mode = PEER_HOLD;
@@ -144,9 +142,8 @@ START_TEST(replies_in_a_row)
     peer_answer_held(&b);
     ck_assert(peers_run_until(&a.replies, ROW, PEER_TIMEOUT_MS));
 }
-END_TEST
 
-START_TEST(slow_reply_does_not_block_others)
+TEST(slow_reply_does_not_block_others)
 {
     b.mode = PEER_HOLD;
     ck_assert_int_eq(peer_send(&a, b.address, 1, 0, 1, 100, PEER_TIMEOUT_MS), BASE_OK);
@@ -160,9 +157,8 @@ START_TEST(slow_reply_does_not_block_others)
     ck_assert(peers_run_until(&a.replies, 49, PEER_TIMEOUT_MS));
     ck_assert_uint_eq(a.last_reply, 1);
 }
-END_TEST
 
-START_TEST(expired_in_the_queue)
+TEST(expired_in_the_queue)
 {
     ck_assert_int_eq(peer_send(&a, b.address, 1, 0, 1, 10, PEER_TIMEOUT_MS), BASE_OK);
     ck_assert(peers_run_until(&a.replies, 1, PEER_TIMEOUT_MS));
@@ -183,9 +179,8 @@ START_TEST(expired_in_the_queue)
     ck_assert_uint_eq(a.undelivered, 0); /* the caller handles its own timeouts */
     ck_assert_uint_eq(stats_of(&a).queued_bytes, 0);
 }
-END_TEST
 
-START_TEST(unreachable_peer_is_reported)
+TEST(unreachable_peer_is_reported)
 {
     ck_assert_int_eq(peer_send(&a, "127.0.0.1:1", 1, 0, 5, 10, PEER_TIMEOUT_MS), BASE_OK);
     ck_assert_int_eq(peer_send(&a, "127.0.0.1:1", 0, BASE_MESSAGE_ONE_WAY, 6, 10, PEER_TIMEOUT_MS),
@@ -195,9 +190,8 @@ START_TEST(unreachable_peer_is_reported)
     ck_assert_uint_eq(stats_of(&a).undelivered, 2);
     ck_assert_int_eq(peer_send(&a, "nonsense:x", 1, 0, 7, 10, PEER_TIMEOUT_MS), BASE_E_INVALID);
 }
-END_TEST
 
-START_TEST(a_peer_restarts)
+TEST(a_peer_restarts)
 {
     ck_assert_int_eq(peer_send(&a, b.address, 1, 0, 1, 10, PEER_TIMEOUT_MS), BASE_OK);
     ck_assert(peers_run_until(&a.replies, 1, PEER_TIMEOUT_MS));
@@ -214,11 +208,10 @@ START_TEST(a_peer_restarts)
     ck_assert_uint_eq(b.requests, 4);
     ck_assert_uint_eq(a.undelivered, 1);
 }
-END_TEST
 
 /* If the peer shuts down or drops a request, the sender is notified immediately that no reply will
  * come. The request may have been executed. */
-START_TEST(dropped_request_is_reported)
+TEST_LOOP(dropped_request_is_reported, 0, 2)
 {
     b.mode = PEER_HOLD;
     for (uint64_t id = 1; id < 4; id++)
@@ -240,9 +233,8 @@ START_TEST(dropped_request_is_reported)
     ck_assert(peers_run_until(&a.replies, 1, PEER_TIMEOUT_MS));
     ck_assert_uint_eq(a.unanswered, 3); /* the answered request is not reported */
 }
-END_TEST
 
-START_TEST(wrong_credentials)
+TEST(wrong_credentials)
 {
     snprintf(a.secret, sizeof a.secret, "another secret, that is not theirs");
     ck_assert_int_eq(peer_send(&a, b.address, 1, 0, 1, 10, PEER_TIMEOUT_MS), BASE_OK);
@@ -255,9 +247,8 @@ START_TEST(wrong_credentials)
     ck_assert_uint_eq(b.requests, 0);
     ck_assert_uint_eq(stats_of(&b).refused, 1);
 }
-END_TEST
 
-START_TEST(another_cluster)
+TEST(another_cluster)
 {
     peer_close(&b);
     b.config.cluster_name = "Other";
@@ -267,27 +258,8 @@ START_TEST(another_cluster)
     ck_assert_ptr_nonnull(strstr(a.logged, "this node belongs to \\\"Other\\\""));
     ck_assert_uint_eq(b.requests, 0);
 }
-END_TEST
 
-START_TEST(empty_cluster_name_is_accepted)
-{
-    peer_close(&a);
-    a.config.cluster_name = "";
-    peer_open(&a);
-    ck_assert_int_eq(peer_send(&a, b.address, 1, 0, 1, 10, 0), BASE_OK); /* no timeout either */
-    ck_assert(peers_run_until(&a.replies, 1, PEER_TIMEOUT_MS));
-    ck_assert_uint_gt(b.last_timeout_ms, 5000);
-    peer_close(&b);
-    b.config.cluster_name = "\x1b[2J";
-    peer_open(&b);
-    ck_assert_int_eq(peer_send(&b, a.address, 1, 0, 1, 10, PEER_TIMEOUT_MS), BASE_OK);
-    ck_assert(peers_run_until(&b.undelivered, 1, PEER_TIMEOUT_MS));
-    ck_assert_ptr_nonnull(strstr(a.logged, "belongs to cluster \"?[2J\""));
-    ck_assert_ptr_null(strchr(b.logged, 0x1b));
-}
-END_TEST
-
-START_TEST(over_ipv6)
+TEST(over_ipv6)
 {
     struct net_http_server_config http = b.http;
     struct net_http_server *probe;
@@ -305,9 +277,8 @@ START_TEST(over_ipv6)
     ck_assert_int_eq(peer_send(&b, a.address, 1, 0, 2, 10, PEER_TIMEOUT_MS), BASE_OK);
     ck_assert(peers_run_until(&b.replies, 1, PEER_TIMEOUT_MS));
 }
-END_TEST
 
-START_TEST(another_host_id)
+TEST(another_host_id)
 {
     struct base_message message = {
         .id = 1, .sender = a.config.host_id, .timeout_ms = PEER_TIMEOUT_MS};
@@ -323,9 +294,25 @@ START_TEST(another_host_id)
     ck_assert(peers_run_until(&a.replies, 1, PEER_TIMEOUT_MS));
     ck_assert_uint_eq(b.requests, 1);
 }
-END_TEST
 
-START_TEST(overloaded_queue)
+TEST(empty_cluster_name_is_accepted)
+{
+    peer_close(&a);
+    a.config.cluster_name = "";
+    peer_open(&a);
+    ck_assert_int_eq(peer_send(&a, b.address, 1, 0, 1, 10, 0), BASE_OK); /* no timeout either */
+    ck_assert(peers_run_until(&a.replies, 1, PEER_TIMEOUT_MS));
+    ck_assert_uint_gt(b.last_timeout_ms, 5000);
+    peer_close(&b);
+    b.config.cluster_name = "\x1b[2J";
+    peer_open(&b);
+    ck_assert_int_eq(peer_send(&b, a.address, 1, 0, 1, 10, PEER_TIMEOUT_MS), BASE_OK);
+    ck_assert(peers_run_until(&b.undelivered, 1, PEER_TIMEOUT_MS));
+    ck_assert_ptr_nonnull(strstr(a.logged, "belongs to cluster \"?[2J\""));
+    ck_assert_ptr_null(strchr(b.logged, 0x1b));
+}
+
+TEST(overloaded_queue)
 {
     peer_close(&a);
     a.config.queue_bytes_max = 10000;
@@ -340,9 +327,8 @@ START_TEST(overloaded_queue)
     ck_assert_int_eq(peer_send(&a, b.address, 1, 0, sent, 500, PEER_TIMEOUT_MS), BASE_OK);
     ck_assert(peers_run_until(&a.replies, sent, PEER_TIMEOUT_MS));
 }
-END_TEST
 
-START_TEST(overloaded_receiver)
+TEST(overloaded_receiver)
 {
     peer_close(&b);
     b.config.inbound_bytes_max = 5000;
@@ -357,9 +343,8 @@ START_TEST(overloaded_receiver)
     peer_answer_held(&b);
     ck_assert(peers_run_until(&a.replies, 1, PEER_TIMEOUT_MS));
 }
-END_TEST
 
-START_TEST(leaving_node_rejects_new_requests)
+TEST(leaving_node_rejects_new_requests)
 {
     b.mode = PEER_HOLD;
     ck_assert_int_eq(peer_send(&a, b.address, 1, 0, 1, 2000, PEER_TIMEOUT_MS), BASE_OK);
@@ -377,9 +362,8 @@ START_TEST(leaving_node_rejects_new_requests)
         peers_run_for(1);
     ck_assert_uint_eq(a.unanswered + b.requests, 1);
 }
-END_TEST
 
-START_TEST(compressed)
+TEST(compressed)
 {
     struct base_message message = {
         .id = 3, .sender = a.config.host_id, .timeout_ms = PEER_TIMEOUT_MS};
@@ -396,7 +380,6 @@ START_TEST(compressed)
     ck_assert_uint_lt(stats_of(&a).bytes_sent, sizeof body / 10);
     ck_assert_uint_lt(stats_of(&b).bytes_sent, sizeof body / 10);
 }
-END_TEST
 
 /* Sends two requests that b holds, and delivers the reply to the first within `ms`. Returns false,
  * with no request held, if this machine was too slow. */
@@ -419,7 +402,7 @@ static bool one_of_two_answered(uint32_t ms)
     return false;
 }
 
-START_TEST(sender_disconnects_before_last_reply)
+TEST(sender_disconnects_before_last_reply)
 {
     uint32_t ms = 300;
     b.mode = PEER_HOLD;
@@ -437,7 +420,6 @@ START_TEST(sender_disconnects_before_last_reply)
     ck_assert_uint_eq(a.replies, replies);
     ck_assert_uint_eq(a.undelivered, 0);
 }
-END_TEST
 
 /* Returns true if running the loop for `ms` uses under 30 ms of CPU time. In 500 ms, a sleeping
  * loop uses far less than that and a spinning loop far more. */
@@ -448,7 +430,7 @@ static bool sleeps_for(unsigned ms)
     return (double)(clock() - before) / CLOCKS_PER_SEC < 0.03;
 }
 
-START_TEST(idle_loop_uses_no_cpu)
+TEST(idle_loop_uses_no_cpu)
 {
     ck_assert(sleeps_for(500));
     b.mode = PEER_HOLD;
@@ -466,9 +448,8 @@ START_TEST(idle_loop_uses_no_cpu)
     ck_assert(peers_run_until(&a.replies, 2, PEER_TIMEOUT_MS));
     ck_assert(sleeps_for(500)); /* idle keep-alive connections */
 }
-END_TEST
 
-START_TEST(kept_connections_that_were_closed)
+TEST(kept_connections_that_were_closed)
 {
     peer_close(&b);
     b.http.idle_timeout_s = 1;
@@ -482,10 +463,9 @@ START_TEST(kept_connections_that_were_closed)
     ck_assert_uint_eq(a.undelivered, 0);
     ck_assert_uint_eq(b.requests, 3);
 }
-END_TEST
 
 /* Idle peers are evicted, and recently used peers are retained. */
-START_TEST(many_peers)
+TEST(many_peers)
 {
     char address[40];
     for (unsigned i = 0; i < 200; i++) {
@@ -510,7 +490,6 @@ START_TEST(many_peers)
     ck_assert(peers_run_until(&a.undelivered, 201, PEER_TIMEOUT_MS));
     ck_assert_uint_eq(stats_of(&a).hellos, 202);
 }
-END_TEST
 
 /* Resends every undelivered request. This must not stall the loop or other peers. */
 static void send_again(void *ctx, uint64_t id)
@@ -521,7 +500,7 @@ static void send_again(void *ctx, uint64_t id)
     ck_assert_int_eq(peer_send(node, b.address, 1, 0, id, 10, PEER_TIMEOUT_MS), BASE_OK);
 }
 
-START_TEST(undelivered_is_sent_again)
+TEST(undelivered_is_sent_again)
 {
     peer_close(&a);
     a.config.on_undelivered = send_again;
@@ -530,9 +509,8 @@ START_TEST(undelivered_is_sent_again)
     ck_assert(peers_run_until(&a.replies, 50, PEER_TIMEOUT_MS));
     ck_assert_uint_eq(a.bad, 0);
 }
-END_TEST
 
-START_TEST(rejection_log_is_rate_limited)
+TEST(rejection_log_is_rate_limited)
 {
     snprintf(a.secret, sizeof a.secret, "another secret, that is not theirs");
     for (uint64_t id = 1; id <= 20; id++) {
@@ -545,41 +523,4 @@ START_TEST(rejection_log_is_rate_limited)
     ck_assert_uint_ge(lines, 1);
     ck_assert_uint_le(lines, 2);
     ck_assert_uint_eq(b.internode->suppressed_warnings + lines, 20);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("internode");
-    TCase *tc = tcase_create("internode");
-    tcase_add_checked_fixture(tc, start, stop);
-    tcase_add_test(tc, request_and_reply);
-    tcase_add_test(tc, one_way_has_no_reply);
-    tcase_add_test(tc, many_messages);
-    tcase_add_test(tc, big_messages);
-    tcase_add_test(tc, replies_stream_as_they_come);
-    tcase_add_test(tc, replies_in_a_row);
-    tcase_add_test(tc, slow_reply_does_not_block_others);
-    tcase_add_test(tc, expired_in_the_queue);
-    tcase_add_test(tc, unreachable_peer_is_reported);
-    tcase_add_test(tc, a_peer_restarts);
-    tcase_add_loop_test(tc, dropped_request_is_reported, 0, 2);
-    tcase_add_test(tc, wrong_credentials);
-    tcase_add_test(tc, another_cluster);
-    tcase_add_test(tc, over_ipv6);
-    tcase_add_test(tc, another_host_id);
-    tcase_add_test(tc, empty_cluster_name_is_accepted);
-    tcase_add_test(tc, overloaded_queue);
-    tcase_add_test(tc, overloaded_receiver);
-    tcase_add_test(tc, leaving_node_rejects_new_requests);
-    tcase_add_test(tc, compressed);
-    tcase_add_test(tc, sender_disconnects_before_last_reply);
-    tcase_add_test(tc, idle_loop_uses_no_cpu);
-    tcase_add_test(tc, kept_connections_that_were_closed);
-    tcase_add_test(tc, many_peers);
-    tcase_add_test(tc, undelivered_is_sent_again);
-    tcase_add_test(tc, rejection_log_is_rate_limited);
-    tcase_set_timeout(tc, 60);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -16,6 +16,7 @@
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "replication/replication.h"
+#include "tests/lib/ck.h"
 #include "tests/unit/node/node_fixture.h"
 
 enum { MEMBERS = 3 };
@@ -133,7 +134,9 @@ static void teardown(void)
     fixture_remove_dir();
 }
 
-START_TEST(every_member_reads_what_any_wrote)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 60);
+
+TEST(every_member_reads_what_any_wrote)
 {
     for (int i = 0; i < 30; i++)
         OK(fixture_write(members[i % 3].session, i % 2 ? "s1" : "s2", i, 100 + i));
@@ -147,9 +150,8 @@ START_TEST(every_member_reads_what_any_wrote)
     ck_assert_int_eq(fixture_get(members[2].session, "s2", 2), -1);
     ck_assert_int_eq(fixture_get(members[2].session, "s2", 4), 104);
 }
-END_TEST
 
-START_TEST(a_transaction_is_one_batch)
+TEST(a_transaction_is_one_batch)
 {
     struct node_session *session = members[0].session;
     char sensor[16];
@@ -172,10 +174,9 @@ START_TEST(a_transaction_is_one_batch)
     node_txn_end(session);
     ck_assert_int_eq(fixture_get(session, "t1", 1), 1);
 }
-END_TEST
 
 /* Scans more rows than fit in one page across the ring, exercising paging and merging. */
-START_TEST(the_whole_table_page_by_page)
+TEST(the_whole_table_page_by_page)
 {
     struct node_session *session = members[2].session;
     char sensor[16];
@@ -190,7 +191,6 @@ START_TEST(the_whole_table_page_by_page)
     ck_assert_int_eq(fixture_count(members[0].session), 12000);
     ck_assert_int_eq(fixture_count(members[1].session), 12000);
 }
-END_TEST
 
 static int read_rows(struct node_read **read, struct node_session *session, int stop)
 {
@@ -222,7 +222,7 @@ static bool always(void *ctx)
 /* Reuses one read handle and closes it at every stage: before its page arrives, midway, at the end,
  * and after an interrupt. With a small last (or only) page the event loop finishes the read; with a
  * large one node_read_close() does. */
-START_TEST(reads_end_at_any_time)
+TEST(reads_end_at_any_time)
 {
     static const int totals[] = {0, 10, 3000, 5200};
     struct node_session *session = members[0].session;
@@ -250,9 +250,8 @@ START_TEST(reads_end_at_any_time)
     }
     node_read_free(read);
 }
-END_TEST
 
-START_TEST(member_catches_up_after_restart)
+TEST(member_catches_up_after_restart)
 {
     OK(fixture_write(members[0].session, "s1", 1, 20));
     close_member(2);
@@ -267,7 +266,6 @@ START_TEST(member_catches_up_after_restart)
     ck_assert_ptr_nonnull(model_table_column(fixture.table, BASE_SLICE_LIT("note")));
     ck_assert_int_eq(fixture_get(members[2].session, "s1", 2), 21);
 }
-END_TEST
 
 static int try_count(int i, const char *table)
 {
@@ -283,7 +281,7 @@ static int try_count(int i, const char *table)
 /* While a member is down, the metadata log is truncated past its epoch. On restart it installs a
  * snapshot of the metadata, and its store applies the creation, alteration, truncation and removal
  * of tables. */
-START_TEST(member_catches_up_after_log_truncation)
+TEST(member_catches_up_after_log_truncation)
 {
     run(0, "CREATE TABLE lab.gone (k int PRIMARY KEY)");
     run(0, "CREATE TABLE lab.emptied (sensor text, ts int, celsius int, "
@@ -329,9 +327,8 @@ START_TEST(member_catches_up_after_log_truncation)
     OK(fixture_write(members[2].session, "s1", 2, 21));
     ck_assert_int_eq(fixture_get(members[0].session, "s1", 2), 21);
 }
-END_TEST
 
-START_TEST(minority_reports_unavailable)
+TEST(minority_reports_unavailable)
 {
     close_member(1);
     close_member(2);
@@ -350,7 +347,6 @@ START_TEST(minority_reports_unavailable)
     wait_for(0, 2);
     OK(fixture_write(members[0].session, "s1", 1, 20));
 }
-END_TEST
 
 static void *create_there(void *ctx)
 {
@@ -364,7 +360,7 @@ static void *create_there(void *ctx)
     return (void *)(intptr_t)rc;
 }
 
-START_TEST(two_nodes_create_the_same_table)
+TEST(two_nodes_create_the_same_table)
 {
     pthread_t threads[2];
     void *rc[2];
@@ -376,7 +372,6 @@ START_TEST(two_nodes_create_the_same_table)
     int exists = ((intptr_t)rc[0] == BASE_E_EXISTS) + ((intptr_t)rc[1] == BASE_E_EXISTS);
     ck_assert_msg(ok == 1 && exists == 1, "%d and %d", (int)(intptr_t)rc[0], (int)(intptr_t)rc[1]);
 }
-END_TEST
 
 static void open_coordinator_only(void)
 {
@@ -395,7 +390,7 @@ static void open_coordinator_only(void)
     OK(node_wait_ready(coordinator_only->session, &fixture.err));
 }
 
-START_TEST(coordinator_only_node_serves_requests)
+TEST(coordinator_only_node_serves_requests)
 {
     struct member *coordinator_only = &members[MEMBERS];
     open_coordinator_only();
@@ -414,7 +409,6 @@ START_TEST(coordinator_only_node_serves_requests)
     OK(fixture_write(members[0].session, "g", 3, 7));
     ck_assert_int_eq(fixture_count(coordinator_only->session), 3);
 }
-END_TEST
 
 struct counter {
     pthread_t thread;
@@ -446,7 +440,7 @@ static void *count(void *ctx)
  * on other members. If it dropped them, the outcome of those increments would be unknown, and every
  * shutdown would cause a client error. (A request can still fail if it races with the close of an
  * idle connection.) */
-START_TEST(counter_updates_survive_rolling_restart)
+TEST(counter_updates_survive_rolling_restart)
 {
     enum { STOPS = 12 };
     struct counter counters[8];
@@ -487,9 +481,8 @@ START_TEST(counter_updates_survive_rolling_restart)
                   hits, counted, doubts);
     base_buf_fini(&result);
 }
-END_TEST
 
-START_TEST(member_cannot_open_standalone)
+TEST(member_cannot_open_standalone)
 {
     struct node *node;
     close_member(2);
@@ -497,10 +490,9 @@ START_TEST(member_cannot_open_standalone)
     FAILS(BASE_E_CONFIG, node_open(&config, &node, &fixture.err));
     SAYS("member of cluster");
 }
-END_TEST
 
 /* The members of this test were opened without node_features.member_services. */
-START_TEST(member_without_servers_rejects_http_clients)
+TEST(member_without_servers_rejects_http_clients)
 {
     static const char request[] = "GET /healthz HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n";
     const struct sockaddr_in address = {.sin_family = AF_INET,
@@ -513,31 +505,4 @@ START_TEST(member_without_servers_rejects_http_clients)
     ck_assert(recv(fd, status, sizeof status - 1, MSG_WAITALL) > 0);
     ck_assert_str_eq(status, "HTTP/1.1 404");
     close(fd);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("node/cluster");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 60);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, every_member_reads_what_any_wrote);
-    tcase_add_test(tc, a_transaction_is_one_batch);
-    tcase_add_test(tc, the_whole_table_page_by_page);
-    tcase_add_test(tc, reads_end_at_any_time);
-    tcase_add_test(tc, member_catches_up_after_restart);
-    tcase_add_test(tc, member_catches_up_after_log_truncation);
-    tcase_add_test(tc, minority_reports_unavailable);
-    tcase_add_test(tc, two_nodes_create_the_same_table);
-    tcase_add_test(tc, coordinator_only_node_serves_requests);
-    tcase_add_test(tc, counter_updates_survive_rolling_restart);
-    tcase_add_test(tc, member_cannot_open_standalone);
-    tcase_add_test(tc, member_without_servers_rejects_http_clients);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

@@ -5,6 +5,7 @@
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/os/os.h"
+#include "tests/lib/ck.h"
 #include "tests/unit/node/system/system_cluster.h"
 
 enum { TASKS = 12 };
@@ -64,7 +65,9 @@ static void create_tables(int count)
     }
 }
 
-START_TEST(reads_fill_their_pool)
+TEST_GROUP(.setup = daemons_setup, .teardown = daemons_teardown, .timeout_s = 180);
+
+TEST(reads_fill_their_pool)
 {
     daemon_open(0, "concurrent_reads", "8", NULL);
     create_tables(1);
@@ -97,7 +100,6 @@ START_TEST(reads_fill_their_pool)
     }
     base_buf_fini(&pkey);
 }
-END_TEST
 
 static enum base_step step_at_gate(struct base_job *job)
 {
@@ -112,7 +114,7 @@ static void ignore_cancellation(struct base_job *job)
     (void)job;
 }
 
-START_TEST(background_jobs_fill_their_pool)
+TEST(background_jobs_fill_their_pool)
 {
     static struct base_job jobs[2][TASKS];
     const struct node_option options[] = {{"memtable_flush_writers", "3"},
@@ -143,10 +145,9 @@ START_TEST(background_jobs_fill_their_pool)
     }
     node_release(node);
 }
-END_TEST
 
 /* Gives the thread sanitizer flushes and compactions of several tables at once. */
-START_TEST(tables_flush_and_compact_concurrently)
+TEST(tables_flush_and_compact_concurrently)
 {
     enum { TABLES = 4, ROWS = 150, VALUE_LEN = 16000 };
     static char text[VALUE_LEN + 100];
@@ -167,9 +168,8 @@ START_TEST(tables_flush_and_compact_concurrently)
         base_buf_fini(&rows);
     }
 }
-END_TEST
 
-START_TEST(defaults_follow_the_machine)
+TEST(defaults_follow_the_machine)
 {
     static struct nodei_settings settings;
     nodei_settings_init(&settings);
@@ -179,19 +179,4 @@ START_TEST(defaults_follow_the_machine)
     ck_assert(large.reads == 128 && large.compactors == 8 && large.flush_writers == 4);
     settings.concurrent_reads = 1;
     ck_assert_uint_eq(nodei_settings_get_pool_sizes(&settings, 8).long_reads, 1);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("node/cluster/pools");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 180);
-    tcase_add_checked_fixture(tc, daemons_setup, daemons_teardown);
-    tcase_add_test(tc, reads_fill_their_pool);
-    tcase_add_test(tc, background_jobs_fill_their_pool);
-    tcase_add_test(tc, tables_flush_and_compact_concurrently);
-    tcase_add_test(tc, defaults_follow_the_machine);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -63,7 +63,7 @@ static struct read read_of(struct fixture *f, struct nodei_reader *reader, int *
         .place = {.reader = reader, .on_resume = on_resume}, .f = f, .order = order};
 }
 
-START_TEST(client_is_limited_to_its_share)
+TEST(client_is_limited_to_its_share)
 {
     struct fixture f;
     struct nodei_reader a = {0}, b = {0};
@@ -90,9 +90,8 @@ START_TEST(client_is_limited_to_its_share)
     ck_assert_uint_eq(f.admission.held, 0);
     tear_down(&f);
 }
-END_TEST
 
-START_TEST(clients_alternate_and_small_reads_bypass)
+TEST(clients_alternate_and_small_reads_bypass)
 {
     struct fixture f;
     struct nodei_reader big = {0}, a = {0}, b = {0};
@@ -116,7 +115,6 @@ START_TEST(clients_alternate_and_small_reads_bypass)
     ck_assert_int_eq(a2.nth, 3);
     tear_down(&f);
 }
-END_TEST
 
 static bool reads_answers;
 static bool may_read(struct nodei_reader *reader, size_t bytes)
@@ -125,7 +123,7 @@ static bool may_read(struct nodei_reader *reader, size_t bytes)
     return reads_answers;
 }
 
-START_TEST(client_with_unread_responses_waits)
+TEST(client_with_unread_responses_waits)
 {
     struct fixture f;
     struct nodei_reader a = {.may_read = may_read};
@@ -145,9 +143,8 @@ START_TEST(client_with_unread_responses_waits)
     ck_assert_int_eq(a2.called, 0);
     tear_down(&f);
 }
-END_TEST
 
-START_TEST(long_work_takes_turns)
+TEST(long_work_takes_turns)
 {
     struct fixture f;
     struct nodei_reader a = {0};
@@ -167,22 +164,4 @@ START_TEST(long_work_takes_turns)
     turn(&f);
     ck_assert_int_eq(later.called, 1);
     tear_down(&f);
-}
-END_TEST
-
-static Suite *suite(void)
-{
-    Suite *s = suite_create("read_admission");
-    TCase *t = tcase_create("room");
-    tcase_add_test(t, client_is_limited_to_its_share);
-    tcase_add_test(t, clients_alternate_and_small_reads_bypass);
-    tcase_add_test(t, client_with_unread_responses_waits);
-    tcase_add_test(t, long_work_takes_turns);
-    suite_add_tcase(s, t);
-    return s;
-}
-
-int main(void)
-{
-    return ck_main(suite());
 }

@@ -26,7 +26,9 @@ static void refused(const char *name, const char *value, const char *text)
     ck_assert_mem_eq(&before, &settings, sizeof before);
 }
 
-START_TEST(defaults)
+TEST_GROUP(.setup = setup);
+
+TEST(defaults)
 {
     ck_assert_str_eq(settings.cluster_name, "Test Cluster");
     ck_assert_uint_eq(settings.memtable_space, 64u << 20);
@@ -40,9 +42,8 @@ START_TEST(defaults)
     ck_assert_uint_eq(settings.num_tokens, 16);
     ck_assert_uint_eq(settings.storage_port, 7000);
 }
-END_TEST
 
-START_TEST(values_have_units)
+TEST(values_have_units)
 {
     ck_assert_int_eq(nodei_settings_set(&settings, "memtable_space", "3GiB", &err), 0);
     ck_assert_uint_eq(settings.memtable_space, 3ull << 30);
@@ -60,9 +61,8 @@ START_TEST(values_have_units)
     ck_assert_int_eq(nodei_settings_set(&settings, "cluster_name", "it's ours", &err), 0);
     ck_assert_str_eq(settings.cluster_name, "it's ours");
 }
-END_TEST
 
-START_TEST(invalid_values_are_refused)
+TEST(invalid_values_are_refused)
 {
     refused("memtable_space", "64MB", "like 64MiB");
     refused("memtable_space", "64", "like 64MiB");
@@ -86,9 +86,8 @@ START_TEST(invalid_values_are_refused)
     refused("cluster_name", longer, "longer than 127");
     refused(longer, "1", "unknown option");
 }
-END_TEST
 
-START_TEST(unknown_names_get_the_nearest)
+TEST(unknown_names_get_the_nearest)
 {
     refused("memtable_spase", "64MiB", "the closest match is memtable_space");
     refused("commit_log_sync", "batch", "the closest match is commitlog_sync");
@@ -96,7 +95,6 @@ START_TEST(unknown_names_get_the_nearest)
     refused("zzz", "1", "unknown option \"zzz\"");
     ck_assert_ptr_null(strstr(err.text, "closest match"));
 }
-END_TEST
 
 struct seen {
     int count;
@@ -112,7 +110,7 @@ static int remember(void *ctx, const char *name, const char *value)
 }
 
 /* Printed settings parse back to the same values. */
-START_TEST(printing_round_trips)
+TEST(printing_round_trips)
 {
     ck_assert_int_eq(nodei_settings_set(&settings, "memtable_space", "1537KiB", &err), 0);
     ck_assert_int_eq(nodei_settings_set(&settings, "commitlog_sync_period", "90s", &err), 0);
@@ -135,9 +133,8 @@ START_TEST(printing_round_trips)
     ck_assert_int_eq(nodei_settings_check_equal(&settings, &again, &err), BASE_E_CONFIG);
     ck_assert_ptr_nonnull(strstr(err.text, "num_tokens = 16, not 4"));
 }
-END_TEST
 
-START_TEST(long_texts_are_compared_and_listed_in_full)
+TEST(long_texts_are_compared_and_listed_in_full)
 {
     char value[301] = "";
     struct seen seen = {0};
@@ -150,7 +147,6 @@ START_TEST(long_texts_are_compared_and_listed_in_full)
     ck_assert_int_eq(nodei_settings_set(&other, "cluster_secret_file", value, &err), 0);
     ck_assert_int_eq(nodei_settings_check_equal(&settings, &other, &err), BASE_E_CONFIG);
 }
-END_TEST
 
 static char path[64];
 
@@ -166,7 +162,7 @@ static int load(const char *text)
     return rc;
 }
 
-START_TEST(yaml)
+TEST(yaml)
 {
     ck_assert_int_eq(
         load("# mine\ncluster_name: 'Lab 1'\nmemtable_space: 8MiB\nstorage_port: 7100\n"), 0);
@@ -178,10 +174,9 @@ START_TEST(yaml)
     ck_assert_int_eq(load("---\n"), 0);
     ck_assert_int_eq(nodei_settings_load(&settings, "/nonexistent/x.yaml", &err), BASE_E_NOTFOUND);
 }
-END_TEST
 
 /* Tests the nested structures that cassandra.yaml uses. */
-START_TEST(yaml_groups)
+TEST(yaml_groups)
 {
     ck_assert_msg(load("seed_provider:\n"
                        "  - class_name: org.apache.cassandra.locator.SimpleSeedProvider\n"
@@ -208,11 +203,10 @@ START_TEST(yaml_groups)
     ck_assert_ptr_nonnull(strstr(err.text, "line 2"));
     ck_assert_int_eq(load("a: {b: {c: {d: {e: {f: 1}}}}}\n"), BASE_E_CONFIG);
 }
-END_TEST
 
 /* Loads an unmodified cassandra.yaml of Apache Cassandra 5.0. Supported options take effect, and
  * each of the others is recorded once. */
-START_TEST(cassandras_own_file)
+TEST(cassandras_own_file)
 {
     char name[4096];
     snprintf(name, sizeof name, "%s/tests/unit/node/config/cassandra.yaml",
@@ -231,10 +225,9 @@ START_TEST(cassandras_own_file)
         "replica_filtering_protection.cached_rows_fail_threshold, audit_logging_options.logger, "
         "materialized_views_enabled");
 }
-END_TEST
 
 /* Unsupported options are rejected if ignoring them would silently drop a feature. */
-START_TEST(unsupported_features_are_refused)
+TEST(unsupported_features_are_refused)
 {
     ck_assert_int_eq(load("network_authorizer: CassandraNetworkAuthorizer\n"), BASE_E_CONFIG);
     ck_assert_ptr_nonnull(strstr(err.text, "data centres"));
@@ -248,32 +241,8 @@ START_TEST(unsupported_features_are_refused)
     ck_assert_int_eq(load("num_tokenz:\n"), BASE_E_CONFIG);
     ck_assert_str_eq(settings.ignored, "");
 }
-END_TEST
 
-START_TEST(audit_options_are_spelled_as_in_cassandra)
-{
-    ck_assert_int_eq(load("audit_logging_options:\n"
-                          "  enabled: true\n"
-                          "  logger: [{class_name: FileAuditLogger}]\n"
-                          "  excluded_keyspaces: ''\n"
-                          "  included_users: [ann, bob]\n"
-                          "  included_categories: DDL, auth\n"
-                          "  excluded_categories: ''\n"
-                          "  roll_cycle: HUGE_DAILY\n"
-                          "  max_log_size: 17179869185\n"),
-                     0);
-    ck_assert(settings.audit.enabled && settings.audit.block);
-    ck_assert_str_eq(settings.audit.excluded_keyspaces, "");
-    ck_assert_str_eq(settings.audit.included_users, "ann,bob,");
-    ck_assert_uint_eq(settings.audit.included_categories,
-                      1u << NODEI_AUDIT_DDL | 1u << NODEI_AUDIT_AUTH);
-    ck_assert_uint_eq(nodei_roll_cycle_minutes[settings.audit.roll_cycle], 24 * 60);
-    ck_assert_uint_eq(settings.audit.log_size_max, 17179869185);
-    ck_assert_int_eq(load("audit_logging_options.included_user: ann\n"), BASE_E_CONFIG);
-}
-END_TEST
-
-START_TEST(missing_protections_are_refused)
+TEST(missing_protections_are_refused)
 {
     static const char *const refused_lines[] = {
         "audit_logging_options: {logger: [{class_name: com.example.KafkaLogger}], enabled: true}",
@@ -325,9 +294,30 @@ START_TEST(missing_protections_are_refused)
     ck_assert_int_eq(load("max_mutation_size: 16384KiB\nmax_value_size: 1GiB"), 0);
     ck_assert_str_eq(settings.unenforced, "max_mutation_size, max_value_size");
 }
-END_TEST
 
-START_TEST(guardrails)
+TEST(audit_options_are_spelled_as_in_cassandra)
+{
+    ck_assert_int_eq(load("audit_logging_options:\n"
+                          "  enabled: true\n"
+                          "  logger: [{class_name: FileAuditLogger}]\n"
+                          "  excluded_keyspaces: ''\n"
+                          "  included_users: [ann, bob]\n"
+                          "  included_categories: DDL, auth\n"
+                          "  excluded_categories: ''\n"
+                          "  roll_cycle: HUGE_DAILY\n"
+                          "  max_log_size: 17179869185\n"),
+                     0);
+    ck_assert(settings.audit.enabled && settings.audit.block);
+    ck_assert_str_eq(settings.audit.excluded_keyspaces, "");
+    ck_assert_str_eq(settings.audit.included_users, "ann,bob,");
+    ck_assert_uint_eq(settings.audit.included_categories,
+                      1u << NODEI_AUDIT_DDL | 1u << NODEI_AUDIT_AUTH);
+    ck_assert_uint_eq(nodei_roll_cycle_minutes[settings.audit.roll_cycle], 24 * 60);
+    ck_assert_uint_eq(settings.audit.log_size_max, 17179869185);
+    ck_assert_int_eq(load("audit_logging_options.included_user: ann\n"), BASE_E_CONFIG);
+}
+
+TEST(guardrails)
 {
     const struct model_guardrails *g = &settings.guardrails;
     for (enum model_guardrail id = 0; id < MODEL_GUARD_COUNT; id++)
@@ -354,9 +344,8 @@ START_TEST(guardrails)
     ck_assert_int_eq(nodei_settings_check_guardrails(&settings, &err), 0);
     ck_assert_str_eq(settings.unenforced, "fields_per_udt_warn_threshold");
 }
-END_TEST
 
-START_TEST(accepted_protocols_is_a_list)
+TEST(accepted_protocols_is_a_list)
 {
     ck_assert_int_eq(load("client_encryption_options: {accepted_protocols: [TLSv1.3]}"), 0);
     ck_assert_uint_eq(settings.client_protocols, NET_TLS_1_3);
@@ -365,9 +354,8 @@ START_TEST(accepted_protocols_is_a_list)
     refused("server_encryption_options.accepted_protocols", "TLSv1.2,TLSv1.1",
             "invalid value \"TLSv1.1\"; expected one of");
 }
-END_TEST
 
-START_TEST(listen_is_address_and_port)
+TEST(listen_is_address_and_port)
 {
     ck_assert_int_eq(nodei_settings_set(&settings, "listen", "127.0.0.2:7100", &err), 0);
     ck_assert_str_eq(settings.listen_address, "127.0.0.2");
@@ -379,9 +367,8 @@ START_TEST(listen_is_address_and_port)
                      BASE_E_CONFIG);
     ck_assert_ptr_nonnull(strstr(err.text, "listen"));
 }
-END_TEST
 
-START_TEST(yaml_errors_name_the_line)
+TEST(yaml_errors_name_the_line)
 {
     struct nodei_settings before = settings;
     ck_assert_int_eq(load("num_tokens: 8\nnum_tokenz: 8\n"), BASE_E_CONFIG);
@@ -395,34 +382,4 @@ START_TEST(yaml_errors_name_the_line)
     ck_assert_ptr_nonnull(strstr(err.text, "line 1"));
     /* A file with an error changes no setting, not even those on its valid lines. */
     ck_assert_mem_eq(&before, &settings, sizeof before);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("node/options");
-    TCase *tc = tcase_create("all");
-    tcase_add_checked_fixture(tc, setup, NULL);
-    tcase_add_test(tc, defaults);
-    tcase_add_test(tc, values_have_units);
-    tcase_add_test(tc, invalid_values_are_refused);
-    tcase_add_test(tc, unknown_names_get_the_nearest);
-    tcase_add_test(tc, printing_round_trips);
-    tcase_add_test(tc, long_texts_are_compared_and_listed_in_full);
-    tcase_add_test(tc, yaml);
-    tcase_add_test(tc, yaml_groups);
-    tcase_add_test(tc, cassandras_own_file);
-    tcase_add_test(tc, unsupported_features_are_refused);
-    tcase_add_test(tc, missing_protections_are_refused);
-    tcase_add_test(tc, audit_options_are_spelled_as_in_cassandra);
-    tcase_add_test(tc, guardrails);
-    tcase_add_test(tc, accepted_protocols_is_a_list);
-    tcase_add_test(tc, listen_is_address_and_port);
-    tcase_add_test(tc, yaml_errors_name_the_line);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

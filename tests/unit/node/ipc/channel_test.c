@@ -59,7 +59,9 @@ static int echo(struct nodei_channel *channel)
     }
 }
 
-START_TEST(messages_of_all_sizes_come_back)
+TEST_GROUP(.timeout_s = 120);
+
+TEST(messages_of_all_sizes_come_back)
 {
     static const size_t sizes[] = {0,      1,       100,     262144 - 64, 262144,  262145,
                                    524288, 3000007, 1 << 20, 7,           20 << 20};
@@ -82,7 +84,6 @@ START_TEST(messages_of_all_sizes_come_back)
     nodei_channel_hang_up(&ours);
     ck_assert_int_eq(end(child), 0);
 }
-END_TEST
 
 static int leave_at_once(struct nodei_channel *channel)
 {
@@ -91,7 +92,7 @@ static int leave_at_once(struct nodei_channel *channel)
     return nodei_channel_receive(channel, &message, NULL, &err);
 }
 
-START_TEST(peer_exit_is_detected)
+TEST(peer_exit_is_detected)
 {
     struct base_buf answer;
     const struct base_slice request = BASE_SLICE_LIT("are you there?");
@@ -101,10 +102,9 @@ START_TEST(peer_exit_is_detected)
     ck_assert_int_eq(nodei_channel_receive(&ours, &answer, NULL, &err), BASE_E_CLOSED);
     ck_assert_int_eq(end(child), 0);
 }
-END_TEST
 
 /* A hang-up fails the next request, but a request that was already accepted gets its response. */
-START_TEST(accepted_request_survives_hang_up)
+TEST(accepted_request_survives_hang_up)
 {
     struct base_buf answer;
     const struct base_slice request = BASE_SLICE_LIT("write this");
@@ -119,7 +119,6 @@ START_TEST(accepted_request_survives_hang_up)
     base_buf_fini(&answer);
     ck_assert_int_eq(end(child), 0);
 }
-END_TEST
 
 static void *answer_until_the_end(void *ctx)
 {
@@ -127,7 +126,7 @@ static void *answer_until_the_end(void *ctx)
 }
 
 /* A hang-up must wake the peer even if it arrives just as the peer goes to sleep. */
-START_TEST(nobody_sleeps_through_a_hang_up)
+TEST(nobody_sleeps_through_a_hang_up)
 {
     for (unsigned i = 0; i < 20000; i++) {
         struct nodei_channel answers;
@@ -145,7 +144,6 @@ START_TEST(nobody_sleeps_through_a_hang_up)
         close(memory);
     }
 }
-END_TEST
 
 static int say_nothing(struct nodei_channel *channel)
 {
@@ -159,7 +157,7 @@ static bool twice(void *ctx)
     return ++*(int *)ctx < 2;
 }
 
-START_TEST(wait_policy_interrupts_receive)
+TEST(wait_policy_interrupts_receive)
 {
     struct base_buf answer;
     int asked = 0;
@@ -172,10 +170,9 @@ START_TEST(wait_policy_interrupts_receive)
     kill(child, SIGKILL);
     (void)end(child);
 }
-END_TEST
 
 /* Whatever the peer writes to the shared memory causes at worst an error that ends this channel. */
-START_TEST(corrupt_memory_is_an_error)
+TEST(corrupt_memory_is_an_error)
 {
     struct base_buf answer;
     struct stat st;
@@ -201,24 +198,4 @@ START_TEST(corrupt_memory_is_an_error)
         kill(child, SIGKILL);
         (void)end(child);
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *s = suite_create("node/channel");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, messages_of_all_sizes_come_back);
-    tcase_add_test(tc, peer_exit_is_detected);
-    tcase_add_test(tc, accepted_request_survives_hang_up);
-    tcase_add_test(tc, nobody_sleeps_through_a_hang_up);
-    tcase_add_test(tc, wait_policy_interrupts_receive);
-    tcase_add_test(tc, corrupt_memory_is_an_error);
-    suite_add_tcase(s, tc);
-    SRunner *r = srunner_create(s);
-    srunner_run_all(r, CK_NORMAL);
-    int failed = srunner_ntests_failed(r);
-    srunner_free(r);
-    return failed != 0;
 }

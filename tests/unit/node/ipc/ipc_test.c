@@ -17,6 +17,7 @@
 #include "node/client.h"
 #include "node/ipc/ipc_private.h"
 #include "node/os/os.h"
+#include "tests/lib/ck.h"
 #include "tests/unit/node/node_fixture.h"
 
 static int ask_fd, answer_fd;
@@ -264,7 +265,9 @@ static void own(void)
         OK(fixture_write(fixture.session, "s1", i, i));
 }
 
-START_TEST(the_second_does_what_the_owner_can)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 300);
+
+TEST(the_second_does_what_the_owner_can)
 {
     own();
     ck_assert_int_eq(ask('o'), 1);
@@ -280,10 +283,9 @@ START_TEST(the_second_does_what_the_owner_can)
     ck_assert_int_eq(ask('n'), 1);
     fixture_close();
 }
-END_TEST
 
 /* Tests paged reads, forward and reversed, over data with tombstones. */
-START_TEST(long_reads_come_in_pages)
+TEST(long_reads_come_in_pages)
 {
     own();
     for (int i = 0; i < 12000; i++)
@@ -296,9 +298,8 @@ START_TEST(long_reads_come_in_pages)
     ck_assert_int_eq(ask('r'), all);
     fixture_close();
 }
-END_TEST
 
-START_TEST(schema_change_reaches_all_processes)
+TEST(schema_change_reaches_all_processes)
 {
     own();
     ck_assert_int_eq(ask('o'), 1);
@@ -309,11 +310,10 @@ START_TEST(schema_change_reaches_all_processes)
     ck_assert_int_eq(ask('d'), BASE_E_INVALID); /* both processes see the column */
     fixture_close();
 }
-END_TEST
 
 /* When the owner closes the directory, the other process takes over without an error. The former
  * owner then attaches to it. */
-START_TEST(attached_process_takes_over)
+TEST(attached_process_takes_over)
 {
     own();
     ck_assert_int_eq(ask('o'), 1);
@@ -329,9 +329,8 @@ START_TEST(attached_process_takes_over)
     ck_assert_ptr_null(fixture.node->remote_owner);
     fixture_close();
 }
-END_TEST
 
-START_TEST(what_a_killed_owner_acknowledged_is_there)
+TEST(what_a_killed_owner_acknowledged_is_there)
 {
     own();
     fixture_close();
@@ -342,11 +341,10 @@ START_TEST(what_a_killed_owner_acknowledged_is_there)
     ck_assert_int_eq(fixture_count(fixture.session), 3010);
     fixture_close();
 }
-END_TEST
 
 /* An attached process must switch to the shared memory of a new owner that it has not seen
  * before. */
-START_TEST(attached_process_follows_new_owner)
+TEST(attached_process_follows_new_owner)
 {
     own();
     ck_assert_int_eq(ask('o'), 1);
@@ -360,10 +358,9 @@ START_TEST(attached_process_follows_new_owner)
     ck_assert_int_eq(ask('s'), 0);
     fixture_close();
 }
-END_TEST
 
 /* A non-idempotent request must not be sent to an owner that exited while this process was idle. */
-START_TEST(an_owner_that_went_while_we_were_idle_is_no_error)
+TEST(an_owner_that_went_while_we_were_idle_is_no_error)
 {
     own();
     fixture_close();
@@ -381,9 +378,8 @@ START_TEST(an_owner_that_went_while_we_were_idle_is_no_error)
     ck_assert_ptr_nonnull(fixture.node->remote_owner);
     fixture_close();
 }
-END_TEST
 
-START_TEST(exactly_one_wins_while_owners_come_and_go)
+TEST(exactly_one_wins_while_owners_come_and_go)
 {
     int others;
     own();
@@ -394,9 +390,8 @@ START_TEST(exactly_one_wins_while_owners_come_and_go)
     ck_assert_int_eq(ours + others, CONTESTED);
     fixture_close();
 }
-END_TEST
 
-START_TEST(money_moves_between_processes)
+TEST(money_moves_between_processes)
 {
     int others;
     own();
@@ -412,11 +407,10 @@ START_TEST(money_moves_between_processes)
     ck_assert_int_eq(others, MONEY);
     fixture_close();
 }
-END_TEST
 
 /* The node gives up ownership and later regains it. Its sessions then hold stale references to the
  * first instance of the store. */
-START_TEST(ownership_is_yielded_and_regained)
+TEST(ownership_is_yielded_and_regained)
 {
     struct model_read cmd = MODEL_READ_INIT;
     own();
@@ -439,9 +433,8 @@ START_TEST(ownership_is_yielded_and_regained)
     ck_assert_ptr_null(fixture.node->remote_owner);
     fixture_close();
 }
-END_TEST
 
-START_TEST(a_child_does_not_keep_the_directory)
+TEST(a_child_does_not_keep_the_directory)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     bool is_locked;
@@ -459,7 +452,6 @@ START_TEST(a_child_does_not_keep_the_directory)
     ck_assert_int_eq(open_here(), 0);
     fixture_close();
 }
-END_TEST
 
 /* File descriptor limits. */
 
@@ -473,7 +465,7 @@ static void limit_descriptors(int count)
 
 /* A process that lacks the descriptors to become the owner reports an error, and succeeds once it
  * has enough. It never acquires ownership partially. */
-START_TEST(failed_takeover_can_be_retried)
+TEST(failed_takeover_can_be_retried)
 {
     int rc = -1, refused = 0;
     own();
@@ -492,11 +484,10 @@ START_TEST(failed_takeover_can_be_retried)
     ck_assert_int_eq(fixture_count(fixture.session), 11);
     fixture_close();
 }
-END_TEST
 
 /* An owner without a free descriptor cannot accept connections. Clients wait, and the owner sleeps
  * instead of spinning. */
-START_TEST(a_full_owner_does_not_spin)
+TEST(a_full_owner_does_not_spin)
 {
     int answer;
     own();
@@ -512,21 +503,6 @@ START_TEST(a_full_owner_does_not_spin)
     ck_assert_int_eq(answer, 1);
     fixture_close();
 }
-END_TEST
-
-START_TEST(options_must_agree)
-{
-    struct node *node;
-    own();
-    fixture_close();
-    ck_assert_int_eq(ask('o'), 0);
-    const struct node_option given = {"memtable_space", "17MiB"};
-    const struct node_config config = {
-        .features = fixture_features(), .dir = fixture.dir, .options = &given, .option_count = 1};
-    FAILS(BASE_E_CONFIG, node_open(&config, &node, &fixture.err));
-    SAYS("memtable_heap_space");
-}
-END_TEST
 
 /* Handshakes. */
 
@@ -551,7 +527,7 @@ static void *leave_later(void *ctx)
 
 /* If a process has more concurrent requests than channels to the owner, the requests wait for a
  * channel. */
-START_TEST(requests_wait_for_a_free_channel)
+TEST(requests_wait_for_a_free_channel)
 {
     const struct nodei_handshake greeting = {NODEI_HANDSHAKE_MAGIC, NODEI_IPC_VERSION, 0, 0, 0};
     struct nodei_handshake answer;
@@ -577,9 +553,21 @@ START_TEST(requests_wait_for_a_free_channel)
     node_read_close(fixture.read);
     fixture_close();
 }
-END_TEST
 
-START_TEST(bad_handshakes_do_not_affect_others)
+TEST(options_must_agree)
+{
+    struct node *node;
+    own();
+    fixture_close();
+    ck_assert_int_eq(ask('o'), 0);
+    const struct node_option given = {"memtable_space", "17MiB"};
+    const struct node_config config = {
+        .features = fixture_features(), .dir = fixture.dir, .options = &given, .option_count = 1};
+    FAILS(BASE_E_CONFIG, node_open(&config, &node, &fixture.err));
+    SAYS("memtable_heap_space");
+}
+
+TEST(bad_handshakes_do_not_affect_others)
 {
     char text[1000] = "";
     int silent[20];
@@ -604,10 +592,9 @@ START_TEST(bad_handshakes_do_not_affect_others)
         close(silent[i]);
     fixture_close(); /* must not wait for the silent clients */
 }
-END_TEST
 
 /* A request is untrusted input from another process. */
-START_TEST(malformed_requests_are_refused)
+TEST(malformed_requests_are_refused)
 {
     struct nodei_handler answerer;
     struct base_buf answer;
@@ -632,11 +619,10 @@ START_TEST(malformed_requests_are_refused)
     nodei_handler_fini(&answerer);
     fixture_close();
 }
-END_TEST
 
 /* A forked child can keep using the open node and session, but a read that was in progress
  * fails. */
-START_TEST(forked_child_keeps_its_session)
+TEST(forked_child_keeps_its_session)
 {
     struct model_read cmd = MODEL_READ_INIT;
     struct model_live_row row;
@@ -665,37 +651,4 @@ START_TEST(forked_child_keeps_its_session)
     node_read_close(fixture.read);
     ck_assert_int_eq(fixture_get(fixture.session, "child", 1), 1);
     fixture_close();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *s = suite_create("node/ipc");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 300);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, the_second_does_what_the_owner_can);
-    tcase_add_test(tc, long_reads_come_in_pages);
-    tcase_add_test(tc, schema_change_reaches_all_processes);
-    tcase_add_test(tc, attached_process_takes_over);
-    tcase_add_test(tc, what_a_killed_owner_acknowledged_is_there);
-    tcase_add_test(tc, attached_process_follows_new_owner);
-    tcase_add_test(tc, an_owner_that_went_while_we_were_idle_is_no_error);
-    tcase_add_test(tc, exactly_one_wins_while_owners_come_and_go);
-    tcase_add_test(tc, money_moves_between_processes);
-    tcase_add_test(tc, ownership_is_yielded_and_regained);
-    tcase_add_test(tc, a_child_does_not_keep_the_directory);
-    tcase_add_test(tc, failed_takeover_can_be_retried);
-    tcase_add_test(tc, a_full_owner_does_not_spin);
-    tcase_add_test(tc, requests_wait_for_a_free_channel);
-    tcase_add_test(tc, options_must_agree);
-    tcase_add_test(tc, bad_handshakes_do_not_affect_others);
-    tcase_add_test(tc, malformed_requests_are_refused);
-    tcase_add_test(tc, forked_child_keeps_its_session);
-    suite_add_tcase(s, tc);
-    SRunner *r = srunner_create(s);
-    srunner_run_all(r, CK_NORMAL);
-    int failed = srunner_ntests_failed(r);
-    srunner_free(r);
-    return failed != 0;
 }

@@ -25,7 +25,9 @@ static void teardown(void)
     rmdir(dir);
 }
 
-START_TEST(busy_error_names_the_owner)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 60);
+
+TEST(busy_error_names_the_owner)
 {
     int fd, second;
     char text[64];
@@ -53,11 +55,10 @@ START_TEST(busy_error_names_the_owner)
     ck_assert_int_eq(nodei_dirlock_acquire(dir, false, &fd, &err), 0);
     nodei_dirlock_release(fd);
 }
-END_TEST
 
 /* If locks do not reach every kernel that can see the files, an owner on another kernel is detected
  * by its heartbeat counter. */
-START_TEST(remote_owner_is_detected_by_heartbeat)
+TEST(remote_owner_is_detected_by_heartbeat)
 {
     int fd;
     FILE *f = fopen(lock_path, "w");
@@ -87,11 +88,10 @@ START_TEST(remote_owner_is_detected_by_heartbeat)
     ck_assert(!nodei_dirlock_heartbeat(fd));
     nodei_dirlock_release(fd);
 }
-END_TEST
 
 /* After a reboot, the file names the old kernel until the new owner, which already holds the lock,
  * has rewritten it. A process that arrives in between must get an error on which it retries. */
-START_TEST(text_from_before_a_reboot_means_busy)
+TEST(text_from_before_a_reboot_means_busy)
 {
     int fd, second;
     ck_assert_int_eq(nodei_dirlock_acquire(dir, false, &fd, &err), 0);
@@ -101,9 +101,8 @@ START_TEST(text_from_before_a_reboot_means_busy)
     ck_assert_int_eq(nodei_dirlock_acquire(dir, false, &second, &err), BASE_E_BUSY);
     nodei_dirlock_release(fd);
 }
-END_TEST
 
-START_TEST(a_stale_text_is_harmless)
+TEST(a_stale_text_is_harmless)
 {
     FILE *f = fopen(lock_path, "w");
     fputs("1\nand something else that is longer than any process id", f);
@@ -117,9 +116,8 @@ START_TEST(a_stale_text_is_harmless)
     ck_assert_str_eq(text, own);
     nodei_dirlock_release(fd);
 }
-END_TEST
 
-START_TEST(the_lock_ends_with_the_process)
+TEST(the_lock_ends_with_the_process)
 {
     int pipe_fd[2], fd;
     ck_assert_int_eq(pipe(pipe_fd), 0);
@@ -141,9 +139,8 @@ START_TEST(the_lock_ends_with_the_process)
     close(pipe_fd[0]);
     close(pipe_fd[1]);
 }
-END_TEST
 
-START_TEST(copies_of_the_descriptor)
+TEST(copies_of_the_descriptor)
 {
     int fd, second;
     ck_assert_int_eq(nodei_dirlock_acquire(dir, false, &fd, &err), 0);
@@ -155,34 +152,11 @@ START_TEST(copies_of_the_descriptor)
     nodei_dirlock_release(second);
     close(copy);
 }
-END_TEST
 
-START_TEST(links_are_not_followed)
+TEST(links_are_not_followed)
 {
     ck_assert_int_eq(symlink("/tmp/ringlet-lock-elsewhere", lock_path), 0);
     int fd;
     ck_assert_int_ne(nodei_dirlock_acquire(dir, false, &fd, &err), 0);
     ck_assert_int_ne(access("/tmp/ringlet-lock-elsewhere", F_OK), 0);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("node/dirlock");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 60);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, busy_error_names_the_owner);
-    tcase_add_test(tc, remote_owner_is_detected_by_heartbeat);
-    tcase_add_test(tc, text_from_before_a_reboot_means_busy);
-    tcase_add_test(tc, a_stale_text_is_harmless);
-    tcase_add_test(tc, the_lock_ends_with_the_process);
-    tcase_add_test(tc, copies_of_the_descriptor);
-    tcase_add_test(tc, links_are_not_followed);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

@@ -74,7 +74,9 @@ static void wait_done(struct counting_job *job)
     ck_assert_int_eq(job->done, 1);
 }
 
-START_TEST(runs_to_the_end)
+TEST_GROUP(.setup = setup, .timeout_s = 30);
+
+TEST(runs_to_the_end)
 {
     struct counting_job a = counting(BASE_LANE_SYNC, 1), b = counting(BASE_LANE_FLUSH, 100),
                         c = counting(BASE_LANE_COMPACT, 3);
@@ -88,10 +90,9 @@ START_TEST(runs_to_the_end)
     node_executor_close(executor);
     ck_assert_int_eq(a.cancelled + b.cancelled + c.cancelled, 0);
 }
-END_TEST
 
 /* A busy queue does not delay the other queues, and jobs in the same queue alternate. */
-START_TEST(lanes_do_not_wait_for_each_other)
+TEST(lanes_do_not_wait_for_each_other)
 {
     struct counting_job slow = counting(BASE_LANE_COMPACT, 1000000),
                         quick = counting(BASE_LANE_COMPACT, 1);
@@ -109,9 +110,8 @@ START_TEST(lanes_do_not_wait_for_each_other)
     node_executor_close(executor);
     ck_assert_int_eq(slow.cancelled, 1);
 }
-END_TEST
 
-START_TEST(delays_are_kept)
+TEST(delays_are_kept)
 {
     struct counting_job late = counting(BASE_LANE_SYNC, 1), later = counting(BASE_LANE_SYNC, 2),
                         now = counting(BASE_LANE_SYNC, 1);
@@ -132,9 +132,8 @@ START_TEST(delays_are_kept)
         ck_assert(now.last_ns <= late.last_ns && late.last_ns <= later.last_ns);
     node_executor_close(executor);
 }
-END_TEST
 
-START_TEST(idle_means_no_wakeups)
+TEST(idle_means_no_wakeups)
 {
     struct node_lane_stats before, after;
     node_executor_get_stats(executor, BASE_LANE_SYNC, &before);
@@ -154,9 +153,8 @@ START_TEST(idle_means_no_wakeups)
     ck_assert(after.threads == 0);
     node_executor_close(executor);
 }
-END_TEST
 
-START_TEST(stop_cancels_what_is_left)
+TEST(stop_cancels_what_is_left)
 {
     struct counting_job running = counting(BASE_LANE_FLUSH, 1000000),
                         queued = counting(BASE_LANE_FLUSH, 1000000);
@@ -173,9 +171,8 @@ START_TEST(stop_cancels_what_is_left)
     ck_assert_int_eq(delayed.cancelled, 1);
     ck_assert_int_eq(delayed.steps, 0);
 }
-END_TEST
 
-START_TEST(waiting_ends_at_the_timeout)
+TEST(waiting_ends_at_the_timeout)
 {
     base_executor_wait(executor, 0);
     uint64_t start = now_ns();
@@ -183,7 +180,6 @@ START_TEST(waiting_ends_at_the_timeout)
     ck_assert_uint_ge(now_ns() - start, 49000000);
     node_executor_close(executor);
 }
-END_TEST
 
 /* A job that posts another and frees itself, as flushes and compactions do. */
 struct chain_job {
@@ -225,7 +221,7 @@ static void *post_chains(void *arg)
     return NULL;
 }
 
-START_TEST(many_posters)
+TEST(many_posters)
 {
     atomic_int count = 0;
     pthread_t threads[4];
@@ -238,7 +234,6 @@ START_TEST(many_posters)
     ck_assert_int_eq(count, 8000);
     node_executor_close(executor);
 }
-END_TEST
 
 static enum base_step mask_step(struct base_job *job)
 {
@@ -251,7 +246,7 @@ static enum base_step mask_step(struct base_job *job)
     return BASE_STEP_DONE;
 }
 
-START_TEST(worker_threads_block_signals)
+TEST(worker_threads_block_signals)
 {
     struct counting_job c = counting(BASE_LANE_SYNC, 1);
     c.job.step = mask_step;
@@ -262,27 +257,4 @@ START_TEST(worker_threads_block_signals)
     pthread_sigmask(SIG_SETMASK, NULL, &mask);
     ck_assert(!sigismember(&mask, SIGINT));
     node_executor_close(executor);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("node/executor");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 30);
-    tcase_add_checked_fixture(tc, setup, NULL);
-    tcase_add_test(tc, runs_to_the_end);
-    tcase_add_test(tc, lanes_do_not_wait_for_each_other);
-    tcase_add_test(tc, delays_are_kept);
-    tcase_add_test(tc, idle_means_no_wakeups);
-    tcase_add_test(tc, stop_cancels_what_is_left);
-    tcase_add_test(tc, waiting_ends_at_the_timeout);
-    tcase_add_test(tc, many_posters);
-    tcase_add_test(tc, worker_threads_block_signals);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

@@ -48,7 +48,9 @@ static struct base_file *open_file(const char *name, int flags)
     return f;
 }
 
-START_TEST(reads_are_short_only_at_the_end)
+TEST_GROUP(.setup = make_dir, .teardown = remove_dir);
+
+TEST(reads_are_short_only_at_the_end)
 {
     struct base_file *f = open_file("a", BASE_OPEN_READ | BASE_OPEN_WRITE | BASE_OPEN_CREATE);
     char buf[16] = {0};
@@ -73,9 +75,8 @@ START_TEST(reads_are_short_only_at_the_end)
     ck_assert_int_eq(stat(path_of("a"), &st), 0);
     ck_assert_int_eq(st.st_mode & 0777, 0600);
 }
-END_TEST
 
-START_TEST(open_reports_missing_and_existing_files)
+TEST(open_reports_missing_and_existing_files)
 {
     struct base_file *f;
     ck_assert_int_eq(base_fs_open(node_posix_fs(), path_of("no"), BASE_OPEN_READ, &f, &err),
@@ -87,9 +88,8 @@ START_TEST(open_reports_missing_and_existing_files)
     ck_assert_int_eq(base_fs_open(node_posix_fs(), path_of("b"), exclusive, &f, &err),
                      BASE_E_EXISTS);
 }
-END_TEST
 
-START_TEST(preallocation_takes_space_and_reads_zeros)
+TEST(preallocation_takes_space_and_reads_zeros)
 {
     struct base_file *f = open_file("c", BASE_OPEN_READ | BASE_OPEN_WRITE | BASE_OPEN_CREATE);
     ck_assert_int_eq(base_file_write(f, 0, "x", 1, &err), 0);
@@ -113,11 +113,10 @@ START_TEST(preallocation_takes_space_and_reads_zeros)
     ck_assert_uint_eq(size, 1000000);
     base_file_close(f);
 }
-END_TEST
 
 /* Simulates a full disk with a file size limit. The kernel writes part of the data and then
  * fails. */
-START_TEST(a_full_disk_is_named)
+TEST(a_full_disk_is_named)
 {
     signal(SIGXFSZ, SIG_IGN);
     struct rlimit before, limit;
@@ -141,9 +140,8 @@ START_TEST(a_full_disk_is_named)
     ck_assert_int_eq(base_file_write(f, 0, buf, sizeof buf, &err), 0);
     base_file_close(f);
 }
-END_TEST
 
-START_TEST(only_regular_files_are_opened)
+TEST(only_regular_files_are_opened)
 {
     struct base_file *f;
     ck_assert_int_eq(mkfifo(path_of("fifo"), 0600), 0);
@@ -152,7 +150,6 @@ START_TEST(only_regular_files_are_opened)
         ck_assert_int_eq(base_fs_open(node_posix_fs(), paths[i], BASE_OPEN_READ, &f, &err),
                          BASE_E_CORRUPT);
 }
-END_TEST
 
 static int ignore_name(void *ctx, const char *name)
 {
@@ -161,7 +158,7 @@ static int ignore_name(void *ctx, const char *name)
 }
 
 /* This is what protects a store from a link that appears after the node has opened it. */
-START_TEST(no_operation_follows_a_link)
+TEST(no_operation_follows_a_link)
 {
     struct base_fs *fs = node_posix_fs();
     struct base_file *f;
@@ -190,9 +187,8 @@ START_TEST(no_operation_follows_a_link)
     ck_assert_int_eq(base_fs_sync_dir(fs, path_of("link/sub"), &err), refused);
     ck_assert_int_ne(access(path_of("real/new"), F_OK), 0);
 }
-END_TEST
 
-START_TEST(direct_is_only_a_hint)
+TEST(direct_is_only_a_hint)
 {
     struct base_file *f =
         open_file("e", BASE_OPEN_WRITE | BASE_OPEN_CREATE | BASE_OPEN_EXCLUSIVE | BASE_OPEN_DIRECT);
@@ -213,7 +209,6 @@ START_TEST(direct_is_only_a_hint)
     base_file_close(f);
     free(block);
 }
-END_TEST
 
 static int gather(void *ctx, const char *name)
 {
@@ -228,7 +223,7 @@ static int stop_at_once(void *ctx, const char *name)
     return 77;
 }
 
-START_TEST(names)
+TEST(names)
 {
     struct base_fs *fs = node_posix_fs();
     ck_assert_int_eq(base_fs_mkdir(fs, path_of("sub"), &err), 0);
@@ -254,9 +249,8 @@ START_TEST(names)
     ck_assert_int_eq(base_fs_remove(fs, path_of("sub/i"), &err), 0);
     ck_assert_int_eq(base_fs_rmdir(fs, path_of("sub"), &err), 0);
 }
-END_TEST
 
-START_TEST(descriptors_are_not_inherited_by_programs)
+TEST(descriptors_are_not_inherited_by_programs)
 {
     struct base_file *f = open_file("z", BASE_OPEN_WRITE | BASE_OPEN_CREATE | BASE_OPEN_DIRECT);
     char command[128];
@@ -264,7 +258,6 @@ START_TEST(descriptors_are_not_inherited_by_programs)
     ck_assert_int_eq(system(command), 0);
     base_file_close(f);
 }
-END_TEST
 
 /* Creates a file whose only byte is the first of its name, and opens it through the cache. */
 static struct base_file *open_cached(const char *name)
@@ -284,7 +277,7 @@ static int read_byte(struct base_file *f)
     return rc ? -rc : byte;
 }
 
-START_TEST(evicted_files_keep_their_contents)
+TEST(evicted_files_keep_their_contents)
 {
     struct base_fs *fs = node_posix_fs();
     struct base_file *f[5];
@@ -305,7 +298,6 @@ START_TEST(evicted_files_keep_their_contents)
                      BASE_E_CONFIG);
     unsetenv("RINGLET_OPEN_FILES_MAX");
 }
-END_TEST
 
 enum { SHARED_COUNT = 8 };
 
@@ -318,7 +310,7 @@ static void *read_shared_files(void *ctx)
     return NULL;
 }
 
-START_TEST(threads_never_read_through_an_evicted_descriptor)
+TEST(threads_never_read_through_an_evicted_descriptor)
 {
     struct base_file *files[SHARED_COUNT];
     pthread_t threads[4];
@@ -335,9 +327,8 @@ START_TEST(threads_never_read_through_an_evicted_descriptor)
         base_file_close(files[i]);
     unsetenv("RINGLET_OPEN_FILES_MAX");
 }
-END_TEST
 
-START_TEST(clock_and_random)
+TEST(clock_and_random)
 {
     struct base_clock *clock = node_real_clock();
     struct base_mono_ns a = base_clock_mono(clock), b = base_clock_mono(clock);
@@ -352,30 +343,4 @@ START_TEST(clock_and_random)
     for (size_t i = 0; i < sizeof large; i++)
         zeros += large[i] == 0;
     ck_assert_uint_lt(zeros, 1000);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("node/posix");
-    TCase *tc = tcase_create("all");
-    tcase_add_checked_fixture(tc, make_dir, remove_dir);
-    tcase_add_test(tc, reads_are_short_only_at_the_end);
-    tcase_add_test(tc, open_reports_missing_and_existing_files);
-    tcase_add_test(tc, preallocation_takes_space_and_reads_zeros);
-    tcase_add_test(tc, a_full_disk_is_named);
-    tcase_add_test(tc, only_regular_files_are_opened);
-    tcase_add_test(tc, no_operation_follows_a_link);
-    tcase_add_test(tc, direct_is_only_a_hint);
-    tcase_add_test(tc, names);
-    tcase_add_test(tc, descriptors_are_not_inherited_by_programs);
-    tcase_add_test(tc, evicted_files_keep_their_contents);
-    tcase_add_test(tc, threads_never_read_through_an_evicted_descriptor);
-    tcase_add_test(tc, clock_and_random);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

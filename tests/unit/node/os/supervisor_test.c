@@ -37,7 +37,7 @@ static void check_hears(const char *name)
     close(fd);
 }
 
-START_TEST(a_datagram_in_a_file_or_an_abstract_name)
+TEST(a_datagram_in_a_file_or_an_abstract_name)
 {
     char name[64];
     snprintf(name, sizeof name, "/tmp/ringlet-notify-%ld", (long)getpid());
@@ -46,9 +46,8 @@ START_TEST(a_datagram_in_a_file_or_an_abstract_name)
     snprintf(name, sizeof name, "@ringlet-notify-%ld", (long)getpid());
     check_hears(name);
 }
-END_TEST
 
-START_TEST(nobody_listens)
+TEST(nobody_listens)
 {
     char name[300];
     memset(name, 'x', sizeof name - 1);
@@ -62,9 +61,8 @@ START_TEST(nobody_listens)
         nodei_notify_supervisor("READY=1");
     }
 }
-END_TEST
 
-START_TEST(one_that_does_not_read_is_not_waited_for)
+TEST(one_that_does_not_read_is_not_waited_for)
 {
     char name[64];
     snprintf(name, sizeof name, "@ringlet-notify-full-%ld", (long)getpid());
@@ -73,20 +71,4 @@ START_TEST(one_that_does_not_read_is_not_waited_for)
     for (int i = 0; i < 10000; i++) /* more than the socket's queue holds */
         nodei_notify_supervisor("STATUS=joining");
     close(fd);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("supervisor");
-    TCase *tcase = tcase_create("notify");
-    tcase_add_test(tcase, a_datagram_in_a_file_or_an_abstract_name);
-    tcase_add_test(tcase, nobody_listens);
-    tcase_add_test(tcase, one_that_does_not_read_is_not_waited_for);
-    suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
 }

@@ -53,7 +53,9 @@ static uint32_t count(const char *text, int32_t page_size)
     return rows;
 }
 
-START_TEST(partitions_of_several_blocks)
+TEST_GROUP(.setup = fixture_setup, .teardown = fixture_teardown, .timeout_s = 60);
+
+TEST(partitions_of_several_blocks)
 {
     static const int32_t sizes[] = {50, ROWS - 1, ROWS, ROWS + 1, 1000, 5000};
     fill();
@@ -66,16 +68,4 @@ START_TEST(partitions_of_several_blocks)
             count("SELECT * FROM lab.readings WHERE celsius > 590 ALLOW FILTERING", sizes[i]),
             PARTITIONS * (ROWS - 591));
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("node/query/paging");
-    TCase *tcase = tcase_create("paging");
-    tcase_set_timeout(tcase, 60);
-    tcase_add_checked_fixture(tcase, fixture_setup, fixture_teardown);
-    tcase_add_test(tcase, partitions_of_several_blocks);
-    suite_add_tcase(suite, tcase);
-    return ck_main(suite);
 }

@@ -70,7 +70,9 @@ static const char *event_rows(const char *columns)
     return loop_run(&c, text);
 }
 
-START_TEST(a_write_and_a_read)
+TEST_GROUP(.setup = setup, .teardown = daemons_teardown, .timeout_s = 60);
+
+TEST(a_write_and_a_read)
 {
     static const char write[] = "INSERT INTO lab.t (k, v) VALUES (1, 'one')";
     on_loop(begin, write);
@@ -106,10 +108,9 @@ START_TEST(a_write_and_a_read)
     ck_assert_int_gt(atoi(loop_run(&c, "SELECT ttl(duration) FROM system_traces.sessions LIMIT 1")),
                      86000);
 }
-END_TEST
 
 /* Events are stored in order, and their elapsed times never decrease. */
-START_TEST(events_are_in_order)
+TEST(events_are_in_order)
 {
     on_loop(begin, "many");
     for (int i = 0; i < 120; i++) {
@@ -133,10 +134,9 @@ START_TEST(events_are_in_order)
     }
     ck_assert_ptr_nonnull(strstr(events, "Further events were not recorded"));
 }
-END_TEST
 
 /* The node shuts down while traces are being written. */
-START_TEST(shutdown_while_writing_traces)
+TEST(shutdown_while_writing_traces)
 {
     for (int i = 0; i < 300; i++) {
         on_loop(begin, "x");
@@ -144,10 +144,9 @@ START_TEST(shutdown_while_writing_traces)
     }
     daemon_close(0);
 }
-END_TEST
 
 /* If the system_traces tables do not exist, a trace only produces a log message. */
-START_TEST(without_the_tables)
+TEST(without_the_tables)
 {
     daemon_close(0);
     daemon_open(1, "seeds", with_port("127.0.0.2:@"), "start_native_transport", "false", NULL);
@@ -157,24 +156,4 @@ START_TEST(without_the_tables)
     OK(nodei_run_on_loop(daemons[1].node, end, NULL, &fixture.err));
     ck_assert_uint_eq(
         nodei_system_keyspaces_get_state(daemons[1].node->cluster)->trace_writes_in_flight, 0);
-}
-END_TEST
-
-static Suite *suite(void)
-{
-    Suite *s = suite_create("node/tracing");
-    TCase *tc = tcase_create("tracing");
-    tcase_add_checked_fixture(tc, setup, daemons_teardown);
-    tcase_set_timeout(tc, 60);
-    tcase_add_test(tc, a_write_and_a_read);
-    tcase_add_test(tc, events_are_in_order);
-    tcase_add_test(tc, shutdown_while_writing_traces);
-    tcase_add_test(tc, without_the_tables);
-    suite_add_tcase(s, tc);
-    return s;
-}
-
-int main(void)
-{
-    return ck_main(suite());
 }

@@ -36,7 +36,9 @@ static void setup(void)
         ck_assert_msg(strcmp(got_, rows) == 0, "%s\ngave %s, not %s", text_, got_, rows);          \
     } while (0)
 
-START_TEST(lwt_works_on_any_coordinator)
+TEST_GROUP(.name = "daemons", .setup = setup, .teardown = daemons_teardown, .timeout_s = 120);
+
+TEST(lwt_works_on_any_coordinator)
 {
     for (int p = 0; p < 16; p++) {
         GIVES(a, "true\n",
@@ -64,9 +66,8 @@ START_TEST(lwt_works_on_any_coordinator)
         daemon_cql(p % 2, "INSERT INTO k.t (p, c) VALUES (1000, 1) IF NOT EXISTS");
     }
 }
-END_TEST
 
-START_TEST(lwt_with_two_replicas)
+TEST(lwt_with_two_replicas)
 {
     daemon_cql(0, "CREATE KEYSPACE two WITH replication = {'class': 'SimpleStrategy', "
                   "'replication_factor': 2}");
@@ -78,10 +79,9 @@ START_TEST(lwt_with_two_replicas)
     GIVES(a, "false|3\n", "UPDATE two.t SET v = 4 WHERE p = 1 IF v = 1");
     GIVES(a, "1|3\n2|2\n", "SELECT * FROM two.t WHERE p IN (1, 2)");
 }
-END_TEST
 
 /* The batch size limit comes from the node's options. */
-START_TEST(size_of_a_batch)
+TEST(size_of_a_batch)
 {
     daemon_close(1);
     daemon_open(1, "batch_size_fail_threshold", "100B", NULL);
@@ -94,7 +94,8 @@ START_TEST(size_of_a_batch)
     ck_assert_int_eq(daemon_try_cql(1, text), BASE_E_INVALID);
     GIVES(a, "", "%s", text);
 }
-END_TEST
+
+TEST_GROUP(.name = "alone", .timeout_s = 120);
 
 /* Standalone node. */
 
@@ -144,7 +145,7 @@ static void *race(void *arg)
     return NULL;
 }
 
-START_TEST(threads_of_one_process)
+TEST(threads_of_one_process)
 {
     pthread_t threads[THREADS];
     int numbers[THREADS];
@@ -164,10 +165,9 @@ START_TEST(threads_of_one_process)
     ck_assert_str_eq(fixture_cql("SELECT v FROM lab.t WHERE p = 9 AND c = 9"), expected);
     fixture_teardown();
 }
-END_TEST
 
 /* Within a transaction a session sees its own writes, which others do not see before the commit. */
-START_TEST(in_a_transaction)
+TEST(in_a_transaction)
 {
     fixture_setup();
     fixture_cql("CREATE TABLE lab.t (p int, c int, s text static, v int, PRIMARY KEY (p, c))");
@@ -183,23 +183,4 @@ START_TEST(in_a_transaction)
     node_txn_end(fixture.session);
     ck_assert_str_eq(fixture_cql("SELECT * FROM lab.t"), "[]");
     fixture_teardown();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("node/conditional");
-    TCase *tc = tcase_create("daemons");
-    tcase_add_checked_fixture(tc, setup, daemons_teardown);
-    tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, lwt_works_on_any_coordinator);
-    tcase_add_test(tc, lwt_with_two_replicas);
-    tcase_add_test(tc, size_of_a_batch);
-    suite_add_tcase(suite, tc);
-    tc = tcase_create("alone");
-    tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, threads_of_one_process);
-    tcase_add_test(tc, in_a_transaction);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -98,7 +98,9 @@ static void *count(void *arg)
     return NULL;
 }
 
-START_TEST(many_threads)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 120);
+
+TEST(many_threads)
 {
     pthread_t threads[THREADS];
     size_t shards;
@@ -114,10 +116,9 @@ START_TEST(many_threads)
     ck_assert_int_eq(sum(&shards), 2 * THREADS * EACH);
     ck_assert_uint_eq(shards, 2);
 }
-END_TEST
 
 /* A counter that a transaction deletes restarts from zero in that transaction. */
-START_TEST(deleted_counter_restarts_from_zero)
+TEST(deleted_counter_restarts_from_zero)
 {
     size_t shards;
     fixture_open();
@@ -132,7 +133,6 @@ START_TEST(deleted_counter_restarts_from_zero)
     node_txn_end(fixture.session);
     ck_assert_int_eq(sum(&shards), 3);
 }
-END_TEST
 
 static void add_one(void)
 {
@@ -148,7 +148,7 @@ static void run(const char *format)
 
 /* The node keeps its counter id across clean shutdowns, and takes a new one after a crash or a
  * restore from backup. */
-START_TEST(counter_id_changes_after_crash_or_restore)
+TEST(counter_id_changes_after_crash_or_restore)
 {
     size_t shards;
     int status;
@@ -180,18 +180,4 @@ START_TEST(counter_id_changes_after_crash_or_restore)
     add_one();
     ck_assert_int_eq(sum(&shards), 5);
     ck_assert_uint_eq(shards, 3);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *s = suite_create("node/counters");
-    TCase *tc = tcase_create("counters");
-    tcase_set_timeout(tc, 120);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, many_threads);
-    tcase_add_test(tc, deleted_counter_restarts_from_zero);
-    tcase_add_test(tc, counter_id_changes_after_crash_or_restore);
-    suite_add_tcase(s, tc);
-    return ck_main(s);
 }

@@ -14,6 +14,7 @@
 
 #include "admin/admin.h"
 #include "admin/offline/offline.h"
+#include "tests/lib/ck.h"
 #include "tests/unit/node/node_fixture.h"
 
 static struct base_buf json, text;
@@ -114,7 +115,9 @@ static void wait_until_built(void)
     OK(lsm_quiesce(fixture.node->store, &fixture.err));
 }
 
-START_TEST(an_index_is_built_used_kept_and_dropped)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 60);
+
+TEST(an_index_is_built_used_kept_and_dropped)
 {
     for (int i = 0; i < 300; i++)
         OK(fixture_write(fixture.session, i % 2 ? "s1" : "s2", i, i % 10));
@@ -145,7 +148,6 @@ START_TEST(an_index_is_built_used_kept_and_dropped)
     expect(4, 31, false);
     ck_assert_ptr_null(strstr(admin("tablestats", "lab.readings"), "Secondary"));
 }
-END_TEST
 
 static int gather_text(void *ctx, struct base_slice bytes)
 {
@@ -161,7 +163,7 @@ static int verify(void)
 }
 
 /* `ringlet sstable verify` also checks index files. */
-START_TEST(corrupt_index_file_is_reported)
+TEST(corrupt_index_file_is_reported)
 {
     fixture_cql("CREATE INDEX by_celsius ON lab.readings (celsius)");
     fixture_find_table();
@@ -184,10 +186,9 @@ START_TEST(corrupt_index_file_is_reported)
     HAS((const char *)text.data, "0000000001.1.idx: DAMAGED: ");
     SAYS("1 of 2");
 }
-END_TEST
 
 /* A transaction's own writes are merged with complete rows, not with rows filtered by an index. */
-START_TEST(own_writes_are_seen_with_the_whole_row)
+TEST(own_writes_are_seen_with_the_whole_row)
 {
     uint64_t raw;
     fixture_cql("CREATE INDEX by_celsius ON lab.readings (celsius)");
@@ -203,11 +204,10 @@ START_TEST(own_writes_are_seen_with_the_whole_row)
     ck_assert_int_eq(count_where(1, &raw), 10);
     ck_assert_int_eq(count_where(0, &raw), 10);
 }
-END_TEST
 
 /* After a field is added to a user-defined type, a value in which that field is null equals the old
  * value without the field, and an index lookup by the old value finds it. */
-START_TEST(a_type_that_grows_reaches_the_index)
+TEST(a_type_that_grows_reaches_the_index)
 {
     fixture_cql("CREATE TYPE lab.pair (a int, b int)");
     fixture_cql("CREATE TABLE lab.t (k int PRIMARY KEY, v frozen<pair>)");
@@ -249,23 +249,4 @@ START_TEST(a_type_that_grows_reaches_the_index)
     base_buf_fini(&row);
     base_buf_fini(&m);
     model_schema_release(schema);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("node/index");
-    TCase *tc = tcase_create("index");
-    tcase_set_timeout(tc, 60);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, an_index_is_built_used_kept_and_dropped);
-    tcase_add_test(tc, corrupt_index_file_is_reported);
-    tcase_add_test(tc, own_writes_are_seen_with_the_whole_row);
-    tcase_add_test(tc, a_type_that_grows_reaches_the_index);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed > 0;
 }

@@ -14,11 +14,14 @@
 #include "model/row/read.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
+#include "tests/lib/ck.h"
 #include "tests/lib/scale.h"
 
 /* Schema. */
 
-START_TEST(statements_answer_with_one_line)
+TEST_GROUP(.setup = fixture_setup, .teardown = fixture_teardown, .timeout_s = 60);
+
+TEST(statements_answer_with_one_line)
 {
     uint64_t epoch = node_schema_epoch(fixture.node);
     ck_assert_str_eq(fixture_cql("CREATE TYPE lab.address (street text)"),
@@ -36,9 +39,8 @@ START_TEST(statements_answer_with_one_line)
     ck_assert_str_eq(fixture_cql("DROP TYPE address"), "dropped type lab.address");
     ck_assert_str_eq(fixture_cql("TRUNCATE readings"), "truncated table lab.readings");
 }
-END_TEST
 
-START_TEST(the_schema_survives_a_restart)
+TEST(the_schema_survives_a_restart)
 {
     fixture_cql("ALTER TABLE lab.readings ADD note text");
     OK(fixture_write(fixture.session, "s1", 1, 20));
@@ -50,9 +52,8 @@ START_TEST(the_schema_survives_a_restart)
     ck_assert_ptr_nonnull(model_table_column(fixture.table, BASE_SLICE_LIT("note")));
     ck_assert_int_eq(fixture_get(fixture.session, "s1", 1), 20);
 }
-END_TEST
 
-START_TEST(truncate_removes_what_was_there)
+TEST(truncate_removes_what_was_there)
 {
     OK(fixture_write(fixture.session, "s1", 1, 20));
     fixture_cql("TRUNCATE lab.readings");
@@ -64,7 +65,6 @@ START_TEST(truncate_removes_what_was_there)
     ck_assert_int_eq(fixture_get(fixture.session, "s1", 1), -1);
     ck_assert_int_eq(fixture_get(fixture.session, "s1", 2), 21);
 }
-END_TEST
 
 /* Removes store/PROGRESS, because a crash during a change would not have left the change's epoch in
  * that file. */
@@ -75,23 +75,8 @@ static void remove_progress_file(void)
     ck_assert_int_eq(unlink(path), 0);
 }
 
-/* The catalog has lost the commits that marked a TRUNCATE and a takeover as done. */
-START_TEST(a_finished_truncate_is_not_repeated)
-{
-    fixture_cql("TRUNCATE lab.readings");
-    OK(fixture_write(fixture.session, "s1", 1, 20));
-    OK(cat_local_put_i64(fixture.node->catalog, "truncated_epoch", 0, &fixture.err));
-    OK(cat_local_put(fixture.node->catalog, "truncating",
-                     base_slice(fixture.table->id.b, sizeof fixture.table->id.b), &fixture.err));
-    fixture_close();
-    fixture_open();
-    fixture_find_table();
-    ck_assert_int_eq(fixture_count(fixture.session), 1);
-}
-END_TEST
-
 /* The metadata log contains a TRUNCATE, but the process died before the store applied it. */
-START_TEST(a_truncate_that_was_cut_off_is_finished)
+TEST(a_truncate_that_was_cut_off_is_finished)
 {
     OK(fixture_write(fixture.session, "s1", 1, 20));
     fixture_cql("TRUNCATE lab.readings");
@@ -109,11 +94,24 @@ START_TEST(a_truncate_that_was_cut_off_is_finished)
     fixture_find_table();
     ck_assert_int_eq(fixture_count(fixture.session), 1);
 }
-END_TEST
+
+/* The catalog has lost the commits that marked a TRUNCATE and a takeover as done. */
+TEST(a_finished_truncate_is_not_repeated)
+{
+    fixture_cql("TRUNCATE lab.readings");
+    OK(fixture_write(fixture.session, "s1", 1, 20));
+    OK(cat_local_put_i64(fixture.node->catalog, "truncated_epoch", 0, &fixture.err));
+    OK(cat_local_put(fixture.node->catalog, "truncating",
+                     base_slice(fixture.table->id.b, sizeof fixture.table->id.b), &fixture.err));
+    fixture_close();
+    fixture_open();
+    fixture_find_table();
+    ck_assert_int_eq(fixture_count(fixture.session), 1);
+}
 
 /* The node installed a metadata snapshot in which the table was truncated, but the process died
  * before the store applied the truncation. */
-START_TEST(a_takeover_that_was_cut_off_is_finished)
+TEST(a_takeover_that_was_cut_off_is_finished)
 {
     struct base_buf left;
     base_buf_init(&left, 1024);
@@ -133,9 +131,8 @@ START_TEST(a_takeover_that_was_cut_off_is_finished)
     ck_assert_int_eq(fixture_count(fixture.session), 1);
     base_buf_fini(&left);
 }
-END_TEST
 
-START_TEST(a_dropped_table_is_named)
+TEST(a_dropped_table_is_named)
 {
     OK(fixture_write(fixture.session, "s1", 1, 20));
     fixture_cql("DROP TABLE lab.readings");
@@ -150,7 +147,6 @@ START_TEST(a_dropped_table_is_named)
     fixture_find_table();
     ck_assert_int_eq(fixture_count(fixture.session), 0);
 }
-END_TEST
 
 static int create(const char *columns, const char *with, bool *attached)
 {
@@ -167,7 +163,7 @@ static int create(const char *columns, const char *with, bool *attached)
     return rc;
 }
 
-START_TEST(create_existing_attaches_or_reports_difference)
+TEST(create_existing_attaches_or_reports_difference)
 {
     static const char columns[] = "place TEXT, day DATE, high DOUBLE, PRIMARY KEY (place, day)";
     bool attached;
@@ -196,11 +192,10 @@ START_TEST(create_existing_attaches_or_reports_difference)
                  "CLUSTERING ORDER BY (day DESC)", &attached));
     SAYS("it has no column low");
 }
-END_TEST
 
 /* Transactions. */
 
-START_TEST(a_transaction_sees_itself_and_nobody_else_does)
+TEST(a_transaction_sees_itself_and_nobody_else_does)
 {
     struct node_session *other;
     OK(node_session_new(fixture.node, &other, &fixture.err));
@@ -225,10 +220,9 @@ START_TEST(a_transaction_sees_itself_and_nobody_else_does)
     ck_assert_int_eq(fixture_get(fixture.session, "s1", 1), 30);
     node_session_free(other);
 }
-END_TEST
 
 /* SQLite may keep a cursor open while its transaction is rolled back, committed or ended. */
-START_TEST(cursors_outlive_the_transaction)
+TEST(cursors_outlive_the_transaction)
 {
     struct model_read cmd = MODEL_READ_INIT;
     struct model_live_row row;
@@ -254,7 +248,6 @@ START_TEST(cursors_outlive_the_transaction)
     node_read_close(fixture.read);
     ck_assert_int_eq(fixture_count(fixture.session), 10);
 }
-END_TEST
 
 /* Compares random writes, savepoints, rollbacks and commits with a model held in an array. */
 #define KEYS 24
@@ -346,7 +339,7 @@ static void run_model(unsigned seed, int steps)
     node_txn_end(fixture.session);
 }
 
-START_TEST(savepoints_follow_the_model)
+TEST(savepoints_follow_the_model)
 {
     unsigned seed = (unsigned)test_seed(1);
     for (unsigned i = 0; i < 6; i++) {
@@ -354,10 +347,9 @@ START_TEST(savepoints_follow_the_model)
         fixture_cql("TRUNCATE lab.readings");
     }
 }
-END_TEST
 
 /* SQLite announces only the innermost of the savepoints that were open before the first write. */
-START_TEST(a_savepoint_never_announced_undoes_all)
+TEST(a_savepoint_never_announced_undoes_all)
 {
     OK(node_txn_begin(fixture.session, &fixture.err));
     OK(node_txn_savepoint(fixture.session, 3, &fixture.err));
@@ -370,9 +362,8 @@ START_TEST(a_savepoint_never_announced_undoes_all)
     node_txn_end(fixture.session);
     ck_assert_int_eq(fixture_count(fixture.session), 1);
 }
-END_TEST
 
-START_TEST(transactions_have_a_limit)
+TEST(transactions_have_a_limit)
 {
     fixture.node->settings.transaction_size_max = 64 << 10;
     struct node_session *session;
@@ -404,9 +395,8 @@ START_TEST(transactions_have_a_limit)
     ck_assert_int_eq(fixture_count(fixture.session), 3 * n);
     node_session_free(session);
 }
-END_TEST
 
-START_TEST(committed_survives_open_does_not)
+TEST(committed_survives_open_does_not)
 {
     OK(node_txn_begin(fixture.session, &fixture.err));
     for (int i = 0; i < 100; i++)
@@ -420,9 +410,8 @@ START_TEST(committed_survives_open_does_not)
     fixture_find_table();
     ck_assert_int_eq(fixture_count(fixture.session), 100);
 }
-END_TEST
 
-START_TEST(keyspaces_without_durable_writes_survive_a_clean_stop)
+TEST(keyspaces_without_durable_writes_survive_a_clean_stop)
 {
     fixture_cql("ALTER KEYSPACE lab WITH durable_writes = false");
     OK(fixture_write(fixture.session, "s1", 1, 20));
@@ -431,7 +420,6 @@ START_TEST(keyspaces_without_durable_writes_survive_a_clean_stop)
     fixture_find_table();
     ck_assert_int_eq(fixture_get(fixture.session, "s1", 1), 20);
 }
-END_TEST
 
 /* Reads. */
 
@@ -441,7 +429,7 @@ static bool always(void *ctx)
     return true;
 }
 
-START_TEST(an_interrupted_commit_of_a_spill_can_be_retried)
+TEST(an_interrupted_commit_of_a_spill_can_be_retried)
 {
     struct node_session *session;
     int asked = 0;
@@ -461,9 +449,8 @@ START_TEST(an_interrupted_commit_of_a_spill_can_be_retried)
     ck_assert_int_eq(fixture_count(fixture.session), 5000);
     node_session_free(session);
 }
-END_TEST
 
-START_TEST(interrupts_end_long_reads)
+TEST(interrupts_end_long_reads)
 {
     struct model_read cmd = MODEL_READ_INIT;
     struct model_live_row row;
@@ -498,9 +485,8 @@ START_TEST(interrupts_end_long_reads)
     FAILS(BASE_E_INTERRUPTED, node_read_next(fixture.read, &row, &fixture.err));
     node_session_on_interrupt(fixture.session, NULL, NULL);
 }
-END_TEST
 
-START_TEST(levels_are_checked)
+TEST(levels_are_checked)
 {
     struct model_read cmd = MODEL_READ_INIT;
     cmd.table_id = fixture.table->id;
@@ -515,7 +501,6 @@ START_TEST(levels_are_checked)
     ck_assert_str_eq(base_consistency_name(BASE_CL_ALL), "ALL");
     ck_assert_ptr_null(base_consistency_name(11));
 }
-END_TEST
 
 /* Many sessions. */
 
@@ -558,7 +543,7 @@ static void *use_table(void *arg)
     return NULL;
 }
 
-START_TEST(tables_come_and_go_under_readers)
+TEST(tables_come_and_go_under_readers)
 {
     pthread_t threads[3];
     for (int i = 0; i < 3; i++)
@@ -576,38 +561,4 @@ START_TEST(tables_come_and_go_under_readers)
     for (int i = 0; i < 3; i++)
         pthread_join(threads[i], NULL);
     ck_assert_int_gt(worked, 0);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("node/session");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 60);
-    tcase_add_checked_fixture(tc, fixture_setup, fixture_teardown);
-    tcase_add_test(tc, statements_answer_with_one_line);
-    tcase_add_test(tc, the_schema_survives_a_restart);
-    tcase_add_test(tc, truncate_removes_what_was_there);
-    tcase_add_test(tc, a_truncate_that_was_cut_off_is_finished);
-    tcase_add_test(tc, a_finished_truncate_is_not_repeated);
-    tcase_add_test(tc, a_takeover_that_was_cut_off_is_finished);
-    tcase_add_test(tc, a_dropped_table_is_named);
-    tcase_add_test(tc, create_existing_attaches_or_reports_difference);
-    tcase_add_test(tc, a_transaction_sees_itself_and_nobody_else_does);
-    tcase_add_test(tc, cursors_outlive_the_transaction);
-    tcase_add_test(tc, savepoints_follow_the_model);
-    tcase_add_test(tc, a_savepoint_never_announced_undoes_all);
-    tcase_add_test(tc, transactions_have_a_limit);
-    tcase_add_test(tc, committed_survives_open_does_not);
-    tcase_add_test(tc, keyspaces_without_durable_writes_survive_a_clean_stop);
-    tcase_add_test(tc, an_interrupted_commit_of_a_spill_can_be_retried);
-    tcase_add_test(tc, interrupts_end_long_reads);
-    tcase_add_test(tc, levels_are_checked);
-    tcase_add_test(tc, tables_come_and_go_under_readers);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
 }

@@ -8,6 +8,7 @@
 #include "tests/unit/node/node_fixture.h"
 
 #include "node/client.h"
+#include "tests/lib/ck.h"
 
 enum { ACCOUNTS = 5, THREADS = 3, MOVES = 200, START = 100 };
 
@@ -67,7 +68,9 @@ static int sum_of(const char *json)
     return sum;
 }
 
-START_TEST(transfers_preserve_total_balance)
+TEST_GROUP(.setup = fixture_setup, .teardown = fixture_teardown, .timeout_s = 120);
+
+TEST(transfers_preserve_total_balance)
 {
     pthread_t threads[THREADS];
     unsigned seeds[THREADS];
@@ -94,7 +97,6 @@ START_TEST(transfers_preserve_total_balance)
     fixture_open(); /* recovers from the log */
     ck_assert_int_eq(sum_of(fixture_cql("SELECT balance FROM lab.acc")), ACCOUNTS * START);
 }
-END_TEST
 
 /* Two rows that are always written together. */
 static atomic_bool stop;
@@ -119,7 +121,7 @@ static void *write_pair(void *arg)
     return NULL;
 }
 
-START_TEST(plain_reads_see_all_of_it_or_nothing)
+TEST(plain_reads_see_all_of_it_or_nothing)
 {
     pthread_t thread;
     fixture_cql(
@@ -135,9 +137,8 @@ START_TEST(plain_reads_see_all_of_it_or_nothing)
     stop = true;
     pthread_join(thread, NULL);
 }
-END_TEST
 
-START_TEST(beside_sqls_own_transactions)
+TEST(beside_sqls_own_transactions)
 {
     static const char add[] =
         "BEGIN TRANSACTION UPDATE lab.t SET v = v + 1 WHERE k = 1; COMMIT TRANSACTION";
@@ -161,22 +162,4 @@ START_TEST(beside_sqls_own_transactions)
         strstr(fixture_cql("UPDATE lab.t SET v = 9 WHERE k = 1 IF v = 3"), "true"));
     fixture_cql("ALTER TABLE lab.t WITH transactional_mode = 'off'");
     FAILS(BASE_E_INVALID, fixture_try_cql(add));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("node/transaction");
-    TCase *tc = tcase_create("transaction");
-    tcase_add_checked_fixture(tc, fixture_setup, fixture_teardown);
-    tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, transfers_preserve_total_balance);
-    tcase_add_test(tc, plain_reads_see_all_of_it_or_nothing);
-    tcase_add_test(tc, beside_sqls_own_transactions);
-    suite_add_tcase(suite, tc);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed != 0;
 }

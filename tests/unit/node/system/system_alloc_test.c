@@ -58,19 +58,6 @@ static void sweep(const char *keyspace, const char *name)
     ck_assert_uint_gt(whole, 0);
 }
 
-START_TEST(every_allocation)
-{
-    sweep("system", "local");
-    sweep("system_schema", "keyspaces");
-    sweep("system_schema", "columns");
-    sweep("system_schema", "types");
-    sweep("system_virtual_schema", "tables");
-    sweep("system_views", "settings");
-    sweep("system_views", "disk_usage");
-    sweep("system", "size_estimates");
-}
-END_TEST
-
 /* The system schema is built once per process, so each failure is injected in a new child. Building
  * it takes thousands of allocations, of which only a sample is tested. */
 enum { MADE, FAILED, NOT_INJECTED, STAYS_AWAY };
@@ -114,13 +101,16 @@ static void setup(void)
     fixture_cql("TRUNCATE lab.readings");
 }
 
-int main(void)
+TEST_GROUP(.setup = setup, .teardown = fixture_teardown, .timeout_s = 120);
+
+TEST(every_allocation)
 {
-    Suite *suite = suite_create("node/system_alloc");
-    TCase *tc = tcase_create("system_alloc");
-    tcase_add_checked_fixture(tc, setup, fixture_teardown);
-    tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, every_allocation);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
+    sweep("system", "local");
+    sweep("system_schema", "keyspaces");
+    sweep("system_schema", "columns");
+    sweep("system_schema", "types");
+    sweep("system_virtual_schema", "tables");
+    sweep("system_views", "settings");
+    sweep("system_views", "disk_usage");
+    sweep("system", "size_estimates");
 }

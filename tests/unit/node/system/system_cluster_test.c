@@ -49,7 +49,9 @@ static const char *until(int i, const char *table, size_t count, const char *hav
                  rows);
 }
 
-START_TEST(peers)
+TEST_GROUP(.setup = daemons_setup, .teardown = daemons_teardown, .timeout_s = 120);
+
+TEST(peers)
 {
     three();
     char id[37];
@@ -80,7 +82,6 @@ START_TEST(peers)
         system_rows_on_loop(daemons[0].node, "system_views", "internode_outbound", NULL), "dc=lab2",
         "sent_count=", NULL);
 }
-END_TEST
 
 static void version_of(const char *row, char out[40])
 {
@@ -91,7 +92,7 @@ static void version_of(const char *row, char out[40])
 
 /* A member that is down is listed for drivers, even by nodes that have not seen it since they
  * started. */
-START_TEST(peers_that_are_down)
+TEST(peers_that_are_down)
 {
     three();
     for (int i = 0; i < 3; i++)
@@ -117,7 +118,6 @@ START_TEST(peers_that_are_down)
     until(0, "peers_v2", 2, "native_port=9061");
     ck_assert(strstr(until(0, "peers_v2", 2, "native_port=9052"), "9061"));
 }
-END_TEST
 
 /* Returns true if the node reports the same schema version for all three members, and that version
  * differs from `before`. */
@@ -136,7 +136,7 @@ static bool agrees(int node, const char *before)
 
 /* After a schema change, drivers poll the schema versions until they agree. They must soon agree on
  * every node. */
-START_TEST(schema_agreement)
+TEST(schema_agreement)
 {
     three();
     for (int i = 0; i < 3; i++)
@@ -154,9 +154,8 @@ START_TEST(schema_agreement)
         ck_assert_msg(tries < 6000, "node%d sees several versions", i + 1);
     }
 }
-END_TEST
 
-START_TEST(keyspaces_are_made_once)
+TEST(keyspaces_are_made_once)
 {
     daemon_open(0, NULL);
     daemons_settle(1);
@@ -180,19 +179,17 @@ START_TEST(keyspaces_are_made_once)
     usleep(300000);
     ck_assert_uint_eq(node_schema_epoch(daemons[0].node), epoch);
 }
-END_TEST
 
 /* A node that serves no clients does not create the replicated system keyspaces. */
-START_TEST(no_keyspaces_without_native_transport)
+TEST(no_keyspaces_without_native_transport)
 {
     daemon_open(0, "start_native_transport", "false", NULL);
     usleep(500000);
     ck_assert_uint_eq(
         system_count(system_rows_on_loop(daemons[0].node, "system_schema", "keyspaces", NULL)), 2);
 }
-END_TEST
 
-START_TEST(users_cannot_change_system_schema)
+TEST(users_cannot_change_system_schema)
 {
     daemon_open(0, NULL);
     daemons_settle(1);
@@ -215,10 +212,9 @@ START_TEST(users_cannot_change_system_schema)
         "'lab1': '1'", NULL);
     daemon_cql(0, "TRUNCATE system_traces.events");
 }
-END_TEST
 
 /* Stored traces do not prevent a node from joining. */
-START_TEST(traces_do_not_stop_joining)
+TEST(traces_do_not_stop_joining)
 {
     daemon_open(0, NULL);
     daemons_settle(1);
@@ -245,27 +241,4 @@ START_TEST(traces_do_not_stop_joining)
     model_schema_release(fixture.schema);
     daemon_open(1, NULL);
     daemons_settle(2);
-}
-END_TEST
-
-static Suite *suite(void)
-{
-    Suite *s = suite_create("node/system_cluster");
-    TCase *tc = tcase_create("system_cluster");
-    tcase_add_checked_fixture(tc, daemons_setup, daemons_teardown);
-    tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, peers);
-    tcase_add_test(tc, peers_that_are_down);
-    tcase_add_test(tc, schema_agreement);
-    tcase_add_test(tc, keyspaces_are_made_once);
-    tcase_add_test(tc, no_keyspaces_without_native_transport);
-    tcase_add_test(tc, users_cannot_change_system_schema);
-    tcase_add_test(tc, traces_do_not_stop_joining);
-    suite_add_tcase(s, tc);
-    return s;
-}
-
-int main(void)
-{
-    return ck_main(suite());
 }

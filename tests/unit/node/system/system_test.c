@@ -16,9 +16,11 @@ static const char *rows_of(const char *keyspace, const char *table, const char *
     return system_rows(fixture.node, NULL, keyspace, table, key, false);
 }
 
+TEST_GROUP(.setup = fixture_setup, .teardown = fixture_teardown, .timeout_s = 60);
+
 /* Every table is readable, returns values that are valid for their columns, and has the same number
  * of rows in both directions. */
-START_TEST(all_can_be_read)
+TEST(all_can_be_read)
 {
     const struct model_schema *schema = nodei_system_schema();
     ck_assert_uint_eq(schema->table_count, 71);
@@ -35,9 +37,8 @@ START_TEST(all_can_be_read)
     }
     ck_assert(!nodei_is_system_table(fixture.table));
 }
-END_TEST
 
-START_TEST(ids_are_fixed)
+TEST(ids_are_fixed)
 {
     const struct model_table *local = model_schema_table(
         nodei_system_schema(), BASE_SLICE_LIT("system"), BASE_SLICE_LIT("local"));
@@ -46,9 +47,8 @@ START_TEST(ids_are_fixed)
     ck_assert_int_eq(id[14], '3');
     ck_assert_str_eq(id, "57b3819d-129b-3be8-a7ed-d507b30392ce");
 }
-END_TEST
 
-START_TEST(local)
+TEST(local)
 {
     static const char *const columns[] = {"cluster_name=Test Cluster",
                                           "partitioner=org.apache.cassandra.dht.Murmur3Partitioner",
@@ -76,9 +76,8 @@ START_TEST(local)
     ck_assert_uint_eq(system_count(rows_of("system", "peers", NULL)), 0);
     ck_assert_uint_eq(system_count(rows_of("system", "peers_v2", NULL)), 0);
 }
-END_TEST
 
-START_TEST(schema_versions_differ)
+TEST(schema_versions_differ)
 {
     struct base_uuid a = nodei_schema_version("unit", 1), b = nodei_schema_version("unit", 2);
     ck_assert(!base_uuid_equal(a, b));
@@ -87,9 +86,8 @@ START_TEST(schema_versions_differ)
     ck_assert_int_eq(a.b[6] >> 4, 3);
     ck_assert_int_eq(a.b[8] >> 6, 2);
 }
-END_TEST
 
-START_TEST(truncations)
+TEST(truncations)
 {
     ck_assert(!strstr(rows_of("system", "local", NULL), "truncated_at"));
     fixture_cql("TRUNCATE lab.readings");
@@ -97,9 +95,8 @@ START_TEST(truncations)
     base_uuid_print(fixture.table->id, id);
     system_row_with(rows_of("system", "local", NULL), "truncated_at=", id, NULL);
 }
-END_TEST
 
-START_TEST(keyspaces)
+TEST(keyspaces)
 {
     fixture_cql("CREATE KEYSPACE wide WITH replication = {'class': 'NetworkTopologyStrategy', "
                 "'datacenter1': 1} AND durable_writes = false");
@@ -120,9 +117,8 @@ START_TEST(keyspaces)
     ck_assert_uint_eq(system_count(rows), 2);
     system_row_with(rows, "keyspace_name=system_views", NULL);
 }
-END_TEST
 
-START_TEST(tables)
+TEST(tables)
 {
     fixture_cql("ALTER TABLE lab.readings WITH comment = 'it''s warm' AND gc_grace_seconds = 77 "
                 "AND default_time_to_live = 5");
@@ -144,9 +140,8 @@ START_TEST(tables)
                     "table_name=settings", "comment=current settings", NULL);
     ck_assert_uint_eq(system_count(rows_of("system_virtual_schema", "tables", "system")), 0);
 }
-END_TEST
 
-START_TEST(columns)
+TEST(columns)
 {
     fixture_cql("CREATE TYPE lab.point (x int, \"Y\" text)");
     fixture_cql(
@@ -181,9 +176,8 @@ START_TEST(columns)
                     "table_name=clients", "column_name=address", "kind=partition_key", "type=inet",
                     NULL);
 }
-END_TEST
 
-START_TEST(dropped_columns)
+TEST(dropped_columns)
 {
     fixture_cql("ALTER TABLE lab.readings DROP celsius");
     fixture_cql("ALTER TABLE lab.readings ADD celsius int");
@@ -193,9 +187,8 @@ START_TEST(dropped_columns)
     system_row_with(rows, "column_name=celsius", "kind=regular", "type=int", "dropped_time=20",
                     NULL);
 }
-END_TEST
 
-START_TEST(views)
+TEST(views)
 {
     system_row_with(rows_of("system_views", "settings", "rpc_address"), "value=127.0.0.1", NULL);
     ck_assert_uint_eq(system_count(rows_of("system_views", "settings", "rpc_address")), 1);
@@ -216,10 +209,9 @@ START_TEST(views)
                     "range_start=-9223372036854775808", "partitions_count=1", NULL);
     ck_assert_uint_eq(system_count(rows_of("system", "table_estimates", "lab")), 2);
 }
-END_TEST
 
 /* Reads of system tables honor the token range and the clustering slice. */
-START_TEST(ranges_and_slices)
+TEST(ranges_and_slices)
 {
     struct model_read cmd = MODEL_READ_INIT;
     struct model_rows rows = {0};
@@ -253,31 +245,4 @@ START_TEST(ranges_and_slices)
     }
     base_buf_fini(&lo);
     base_buf_fini(&hi);
-}
-END_TEST
-
-static Suite *suite(void)
-{
-    Suite *s = suite_create("node/system");
-    TCase *tc = tcase_create("system");
-    tcase_add_checked_fixture(tc, fixture_setup, fixture_teardown);
-    tcase_set_timeout(tc, 60);
-    tcase_add_test(tc, all_can_be_read);
-    tcase_add_test(tc, ids_are_fixed);
-    tcase_add_test(tc, local);
-    tcase_add_test(tc, schema_versions_differ);
-    tcase_add_test(tc, truncations);
-    tcase_add_test(tc, keyspaces);
-    tcase_add_test(tc, tables);
-    tcase_add_test(tc, columns);
-    tcase_add_test(tc, dropped_columns);
-    tcase_add_test(tc, views);
-    tcase_add_test(tc, ranges_and_slices);
-    suite_add_tcase(s, tc);
-    return s;
-}
-
-int main(void)
-{
-    return ck_main(suite());
 }

@@ -10,6 +10,7 @@
 #include "base/consistency.h"
 #include "replication/core/core.h"
 #include "ring/members.h"
+#include "tests/lib/ck.h"
 
 static struct ring_state *state;
 static struct ring_placement *placement;
@@ -88,7 +89,7 @@ static void check(int level, bool is_write, bool ok, unsigned required, unsigned
     }
 }
 
-START_TEST(names)
+TEST(names)
 {
     ck_assert_str_eq(base_consistency_name(BASE_CL_ANY), "ANY");
     ck_assert_str_eq(base_consistency_name(BASE_CL_QUORUM), "QUORUM");
@@ -100,9 +101,8 @@ START_TEST(names)
     ck_assert_ptr_null(base_consistency_name(-1));
     ck_assert_ptr_null(base_consistency_name(11));
 }
-END_TEST
 
-START_TEST(quorums)
+TEST(quorums)
 {
     static const int quorum[] = {0, 1, 2, 2, 3, 3};
     for (int rf = 1; rf <= 5; rf++) {
@@ -115,9 +115,8 @@ START_TEST(quorums)
         end();
     }
 }
-END_TEST
 
-START_TEST(levels_of_simple_strategy)
+TEST(levels_of_simple_strategy)
 {
     begin(1, 4, WORDS("class", "SimpleStrategy", "replication_factor", "3"));
     for (int is_write = 0; is_write < 2; is_write++) {
@@ -144,10 +143,9 @@ START_TEST(levels_of_simple_strategy)
     needs(BASE_CL_SERIAL, true, -1);
     end();
 }
-END_TEST
 
 /* Hosts 1 to 4 have tokens 0, 1000, 2000 and 3000, so the replicas of token 0 are 1, 2 and 3. */
-START_TEST(dead_replicas_make_levels_unavailable)
+TEST(dead_replicas_make_levels_unavailable)
 {
     begin(1, 4, WORDS("class", "SimpleStrategy", "replication_factor", "3"));
     check(BASE_CL_ALL, true, true, 3, 3);
@@ -168,9 +166,8 @@ START_TEST(dead_replicas_make_levels_unavailable)
     check(BASE_CL_ANY, true, true, 1, 1);
     end();
 }
-END_TEST
 
-START_TEST(text)
+TEST(text)
 {
     begin(1, 3, WORDS("class", "SimpleStrategy", "replication_factor", "3"));
     dead(2);
@@ -186,10 +183,9 @@ START_TEST(text)
                      "Cannot achieve consistency level QUORUM: 2 required, 1 alive");
     end();
 }
-END_TEST
 
 /* With fewer members than the replication factor, the quorum is still computed from the factor. */
-START_TEST(too_small_a_cluster)
+TEST(too_small_a_cluster)
 {
     begin(1, 2, WORDS("class", "SimpleStrategy", "replication_factor", "5"));
     check(BASE_CL_QUORUM, true, false, 3, 2);
@@ -200,9 +196,8 @@ START_TEST(too_small_a_cluster)
     check(BASE_CL_TWO, true, false, 2, 1);
     end();
 }
-END_TEST
 
-START_TEST(two_data_centres)
+TEST(two_data_centres)
 {
     begin(2, 3, WORDS("class", "NetworkTopologyStrategy", "dc1", "3", "dc2", "2"));
     needs(BASE_CL_QUORUM, true, 3);
@@ -225,10 +220,9 @@ START_TEST(two_data_centres)
     check(BASE_CL_QUORUM, true, false, 3, 2);
     end();
 }
-END_TEST
 
 /* The local data centre has no replicas, so LOCAL levels are unavailable, as in Cassandra. */
-START_TEST(local_levels_fail_without_local_replicas)
+TEST(local_levels_fail_without_local_replicas)
 {
     begin(2, 3, WORDS("class", "NetworkTopologyStrategy", "dc2", "3"));
     check(BASE_CL_LOCAL_ONE, false, false, 1, 0);
@@ -237,11 +231,10 @@ START_TEST(local_levels_fail_without_local_replicas)
     check(BASE_CL_EACH_QUORUM, false, true, 2, 3);
     end();
 }
-END_TEST
 
 /* With SimpleStrategy over two data centres, LOCAL_QUORUM requires a quorum of the whole
  * replication factor but counts only local replicas. */
-START_TEST(simple_strategy_over_two_data_centres)
+TEST(simple_strategy_over_two_data_centres)
 {
     begin(2, 3, WORDS("class", "SimpleStrategy", "replication_factor", "3"));
     check(BASE_CL_LOCAL_QUORUM, true, true, 2, 2); /* hosts 1, 4, 2 */
@@ -251,10 +244,9 @@ START_TEST(simple_strategy_over_two_data_centres)
     check(BASE_CL_QUORUM, true, true, 2, 2);
     end();
 }
-END_TEST
 
 /* A write to a pending range must meet its level among both the current and the pending owners. */
-START_TEST(pending_range_needs_current_and_pending_owners)
+TEST(pending_range_needs_current_and_pending_owners)
 {
     begin(2, 3, WORDS("class", "NetworkTopologyStrategy", "dc1", "2", "dc2", "2"));
     static const uint16_t before[] = {0, 1, 3, 4}, after[] = {0, 2, 3, 5},
@@ -301,9 +293,8 @@ START_TEST(pending_range_needs_current_and_pending_owners)
     ck_assert(outcome.required == 3 && outcome.alive == 2);
     end();
 }
-END_TEST
 
-START_TEST(local_and_everywhere)
+TEST(local_and_everywhere)
 {
     begin(1, 3, WORDS("class", "LocalStrategy"));
     needs(BASE_CL_QUORUM, true, 1);
@@ -314,24 +305,4 @@ START_TEST(local_and_everywhere)
     needs(BASE_CL_QUORUM, true, 2);
     needs(BASE_CL_ALL, true, 3);
     end();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("consistency");
-    TCase *tc = tcase_create("consistency");
-    tcase_add_test(tc, names);
-    tcase_add_test(tc, quorums);
-    tcase_add_test(tc, levels_of_simple_strategy);
-    tcase_add_test(tc, dead_replicas_make_levels_unavailable);
-    tcase_add_test(tc, text);
-    tcase_add_test(tc, too_small_a_cluster);
-    tcase_add_test(tc, two_data_centres);
-    tcase_add_test(tc, local_levels_fail_without_local_replicas);
-    tcase_add_test(tc, simple_strategy_over_two_data_centres);
-    tcase_add_test(tc, pending_range_needs_current_and_pending_owners);
-    tcase_add_test(tc, local_and_everywhere);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

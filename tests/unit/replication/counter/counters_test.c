@@ -9,6 +9,7 @@
 #include "base/consistency.h"
 #include "replication/replication.h"
 #include "ring/members.h"
+#include "tests/lib/ck.h"
 #include "tests/lib/rng.h"
 #include "tests/lib/scale.h"
 #include "tests/unit/replication/write/storm.h"
@@ -31,7 +32,9 @@ static int count(size_t node, int k, int64_t n, int consistency)
 
 /* Scripted cases. */
 
-START_TEST(updates_from_any_node)
+TEST_GROUP(.name = "by_hand", .timeout_s = 120);
+
+TEST(updates_from_any_node)
 {
     char total[24];
     wt_init(
@@ -47,12 +50,11 @@ START_TEST(updates_from_any_node)
     }
     wt_end();
 }
-END_TEST
 
 #define WAITING 500
 
 /* Queued updates are combined into one read and one write. */
-START_TEST(queued_updates_are_combined)
+TEST(queued_updates_are_combined)
 {
     static struct wt_write t[WAITING];
     wt_init(&(struct wt_options){.nodes = 3, .rf = 3, .counters = true});
@@ -69,10 +71,9 @@ START_TEST(queued_updates_are_combined)
     ck_assert_uint_lt(w.net.by_verb[REPL_VERB_WRITE] - before, WAITING);
     wt_end();
 }
-END_TEST
 
 /* One request has more partitions than may be in flight at once, and names one of them twice. */
-START_TEST(many_partitions)
+TEST(many_partitions)
 {
     struct wt_write t;
     wt_init(
@@ -89,10 +90,9 @@ START_TEST(many_partitions)
     ck_assert_str_eq(wt_look(1, 299, BASE_CL_QUORUM), "299");
     wt_end();
 }
-END_TEST
 
 /* A replica that was down catches up through hints, or otherwise through read repair. */
-START_TEST(some_are_down)
+TEST(some_are_down)
 {
     wt_init(&(struct wt_options){.nodes = 3, .rf = 3, .counters = true});
     wt_start_all();
@@ -112,10 +112,9 @@ START_TEST(some_are_down)
     ck_assert_str_eq(wt_look(2, 1, BASE_CL_ALL), "8");
     wt_end();
 }
-END_TEST
 
 /* If the leader does not respond, the outcome is unknown and the update is not retried. */
-START_TEST(leader_is_silent)
+TEST(leader_is_silent)
 {
     struct wt_write t;
     wt_init(
@@ -136,7 +135,6 @@ START_TEST(leader_is_silent)
     ck_assert(total == 1 || total == 2);
     wt_end();
 }
-END_TEST
 
 static void all_come_again(struct cluster_options *o)
 {
@@ -146,7 +144,7 @@ static void all_come_again(struct cluster_options *o)
 }
 
 /* Every message is duplicated, and some duplicates arrive after the leader has restarted. */
-START_TEST(messages_come_again)
+TEST(messages_come_again)
 {
     int least = 0, greatest = 0;
     wt_init(&(struct wt_options){.nodes = 3,
@@ -173,7 +171,6 @@ START_TEST(messages_come_again)
                   least, greatest);
     wt_end();
 }
-END_TEST
 
 static void one_is_late(struct cluster_options *o)
 {
@@ -191,7 +188,7 @@ static void count_all(int64_t n)
 
 /* Ranges move to a joining node, which leaves again. A node that regains them must use a new
  * counter id, because other nodes may have a newer version of its old shard. */
-START_TEST(ranges_come_back)
+TEST(ranges_come_back)
 {
     struct base_uuid hosts[3];
     unsigned changed = 0;
@@ -220,9 +217,8 @@ START_TEST(ranges_come_back)
         ck_assert_str_eq(wt_look((size_t)k % 3, k, BASE_CL_ONE), "111");
     wt_end();
 }
-END_TEST
 
-START_TEST(invalid_updates_are_rejected)
+TEST(invalid_updates_are_rejected)
 {
     struct wt_write t;
     wt_init(&(struct wt_options){.nodes = 3, .rf = 3, .counters = true});
@@ -239,7 +235,8 @@ START_TEST(invalid_updates_are_rejected)
     ck_assert_str_eq(wt_look(0, 1, BASE_CL_ALL), "");
     wt_end();
 }
-END_TEST
+
+TEST_GROUP(.name = "exact", .timeout_s = 600);
 
 /* Seeded fault injection. */
 
@@ -352,7 +349,7 @@ static unsigned run_seed(uint64_t seed)
     return wrong;
 }
 
-START_TEST(totals_stay_within_bounds)
+TEST_LOOP(totals_stay_within_bounds, 0, 5)
 {
     uint64_t seed, upto;
     unsigned wrong = 0;
@@ -360,41 +357,16 @@ START_TEST(totals_stay_within_bounds)
         wrong += run_seed(seed);
     ck_assert_uint_eq(wrong, 0);
 }
-END_TEST
+
+TEST_GROUP(.name = "canary", .timeout_s = 600);
 
 /* Checks that the test detects a planted bug: a node that keeps its counter id after a power cut
  * loses increments. */
-START_TEST(canary)
+TEST(canary)
 {
     unsigned wrong = 0;
     careless = true;
     for (uint64_t seed = 2; seed <= 100 && !wrong; seed += 4)
         wrong = run_seed(seed);
     ck_assert_uint_gt(wrong, 0);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *s = suite_create("replication/counters");
-    TCase *hand = tcase_create("by_hand");
-    tcase_set_timeout(hand, 120);
-    tcase_add_test(hand, updates_from_any_node);
-    tcase_add_test(hand, queued_updates_are_combined);
-    tcase_add_test(hand, many_partitions);
-    tcase_add_test(hand, some_are_down);
-    tcase_add_test(hand, leader_is_silent);
-    tcase_add_test(hand, messages_come_again);
-    tcase_add_test(hand, ranges_come_back);
-    tcase_add_test(hand, invalid_updates_are_rejected);
-    suite_add_tcase(s, hand);
-    TCase *random = tcase_create("exact");
-    tcase_set_timeout(random, 600);
-    tcase_add_loop_test(random, totals_stay_within_bounds, 0, 5);
-    suite_add_tcase(s, random);
-    TCase *planted = tcase_create("canary");
-    tcase_set_timeout(planted, 600);
-    tcase_add_test(planted, canary);
-    suite_add_tcase(s, planted);
-    return ck_main(s);
 }

@@ -3,6 +3,7 @@
 #include "replication/core/core.h"
 #include "replication/replication.h"
 #include "ring/members.h"
+#include "tests/lib/ck.h"
 #include "tests/lib/sim_clock.h"
 #include "tests/unit/replication/metadata/log_lib.h"
 
@@ -53,7 +54,9 @@ static bool may_write(size_t node)
     return !clock;
 }
 
-START_TEST(skewed_node_rejects_writes)
+TEST_GROUP(.timeout_s = 60);
+
+TEST(skewed_node_rejects_writes)
 {
     begin(4, 0);
     for (size_t i = 0; i < 4; i++)
@@ -75,10 +78,9 @@ START_TEST(skewed_node_rejects_writes)
     ck_assert(may_write(2));
     log_world_end();
 }
-END_TEST
 
 /* With two nodes it is unknown which clock is wrong, so both accept writes and report the skew. */
-START_TEST(two_skewed_nodes_both_accept_writes)
+TEST(two_skewed_nodes_both_accept_writes)
 {
     begin(2, 0);
     sim_clock_jump_wall(&lw.w.nodes[1].clock, 20 * SECOND);
@@ -88,10 +90,9 @@ START_TEST(two_skewed_nodes_both_accept_writes)
     ck_assert_int_lt(llabs(ahead_ms(1, 0) + 20000), 10);
     log_world_end();
 }
-END_TEST
 
 /* A coordinator-only node receives the cluster's time, even from a contact whose clock is wrong. */
-START_TEST(coordinator_only_node_detects_skew)
+TEST(coordinator_only_node_detects_skew)
 {
     begin(3, 1);
     ck_assert(may_write(3));
@@ -108,10 +109,9 @@ START_TEST(coordinator_only_node_detects_skew)
     ck_assert(!may_write(3));
     log_world_end();
 }
-END_TEST
 
 /* Just after its start, the contact has measured no clock but its own. */
-START_TEST(a_contact_with_a_wrong_clock_restarts)
+TEST(a_contact_with_a_wrong_clock_restarts)
 {
     struct base_err err;
     begin(3, 1);
@@ -125,11 +125,10 @@ START_TEST(a_contact_with_a_wrong_clock_restarts)
     }
     log_world_end();
 }
-END_TEST
 
 /* The contact has just started and reports no time at first. It is alone in the first run, and
  * has one of its two peers in the second. */
-START_TEST(new_coordinator_only_node_waits_for_cluster_time)
+TEST_LOOP(new_coordinator_only_node_waits_for_cluster_time, 0, 2)
 {
     struct base_err err;
     struct cluster_node *coordinator_only;
@@ -149,7 +148,6 @@ START_TEST(new_coordinator_only_node_waits_for_cluster_time)
     ck_assert(!may_write(3));
     log_world_end();
 }
-END_TEST
 
 /* Returns how many seconds a node's trusted time is ahead of the system clock of `other`. */
 static int64_t get_trusted_offset_s(size_t node, size_t other)
@@ -166,7 +164,7 @@ static void step_clock(size_t node, int64_t seconds)
 }
 
 /* The nodes step in turn, so the last measurement of the previous one shows the same error. */
-START_TEST(a_step_never_shows_in_trusted_time)
+TEST(a_step_never_shows_in_trusted_time)
 {
     begin(3, 0);
     for (size_t node = 0; node < 3; node++) {
@@ -181,9 +179,24 @@ START_TEST(a_step_never_shows_in_trusted_time)
     }
     log_world_end();
 }
-END_TEST
 
-START_TEST(clocks_that_step_together_are_trusted)
+/* All four clocks differ, and the two in the middle change places. */
+TEST(some_node_always_writes)
+{
+    begin(4, 0);
+    step_clock(0, -100);
+    step_clock(3, 100);
+    cluster_run(&lw.w, 10 * CLUSTER_S);
+    step_clock(2, 30);
+    cluster_run(&lw.w, 10 * CLUSTER_S);
+    step_clock(1, 30);
+    step_clock(2, -30);
+    cluster_run(&lw.w, 10 * CLUSTER_S);
+    ck_assert(may_write(1) && may_write(2));
+    log_world_end();
+}
+
+TEST_LOOP(clocks_that_step_together_are_trusted, 0, 4)
 {
     const unsigned count = (unsigned[]){1, 2, 3, 7}[_i];
     begin(count, 1);
@@ -203,39 +216,4 @@ START_TEST(clocks_that_step_together_are_trusted)
     cluster_run(&lw.w, CLUSTER_S);
     ck_assert(may_write(count));
     log_world_end();
-}
-END_TEST
-
-/* All four clocks differ, and the two in the middle change places. */
-START_TEST(some_node_always_writes)
-{
-    begin(4, 0);
-    step_clock(0, -100);
-    step_clock(3, 100);
-    cluster_run(&lw.w, 10 * CLUSTER_S);
-    step_clock(2, 30);
-    cluster_run(&lw.w, 10 * CLUSTER_S);
-    step_clock(1, 30);
-    step_clock(2, -30);
-    cluster_run(&lw.w, 10 * CLUSTER_S);
-    ck_assert(may_write(1) && may_write(2));
-    log_world_end();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *s = suite_create("clocks");
-    TCase *tc = tcase_create("clocks");
-    tcase_set_timeout(tc, 60);
-    tcase_add_test(tc, skewed_node_rejects_writes);
-    tcase_add_test(tc, two_skewed_nodes_both_accept_writes);
-    tcase_add_test(tc, coordinator_only_node_detects_skew);
-    tcase_add_test(tc, a_contact_with_a_wrong_clock_restarts);
-    tcase_add_loop_test(tc, new_coordinator_only_node_waits_for_cluster_time, 0, 2);
-    tcase_add_test(tc, a_step_never_shows_in_trusted_time);
-    tcase_add_test(tc, some_node_always_writes);
-    tcase_add_loop_test(tc, clocks_that_step_together_are_trusted, 0, 4);
-    suite_add_tcase(s, tc);
-    return ck_main(s);
 }

@@ -15,17 +15,16 @@ static void near(double value, double expected)
                   value, expected);
 }
 
-START_TEST(phi_is_zero_before_first_heartbeat)
+TEST(phi_is_zero_before_first_heartbeat)
 {
     struct repli_phi phi;
     repli_phi_init(&phi, GUESS);
     ck_assert_double_eq(repli_phi_value(&phi, 100 * S), 0);
     repli_phi_fini(&phi);
 }
-END_TEST
 
 /* After the first heartbeat only the initial estimate is known: phi = elapsed / 2 s / ln 10. */
-START_TEST(first_heartbeat_uses_initial_estimate)
+TEST(first_heartbeat_uses_initial_estimate)
 {
     struct repli_phi phi;
     repli_phi_init(&phi, GUESS);
@@ -41,10 +40,9 @@ START_TEST(first_heartbeat_uses_initial_estimate)
     near(repli_phi_mean_ns(&phi), (double)GUESS);
     repli_phi_fini(&phi);
 }
-END_TEST
 
 /* With one heartbeat per second, phi reaches 8 after 8 · ln 10 = 18.42 s of silence. */
-START_TEST(a_heartbeat_a_second)
+TEST(a_heartbeat_a_second)
 {
     struct repli_phi phi;
     uint64_t now = S;
@@ -61,10 +59,9 @@ START_TEST(a_heartbeat_a_second)
     near(repli_phi_mean_ns(&phi), 1e9);
     repli_phi_fini(&phi);
 }
-END_TEST
 
 /* Intervals longer than the initial estimate do not raise the mean (Cassandra's MAX_INTERVAL). */
-START_TEST(pauses_do_not_count)
+TEST(pauses_do_not_count)
 {
     struct repli_phi phi;
     uint64_t now = S;
@@ -78,10 +75,9 @@ START_TEST(pauses_do_not_count)
     ck_assert(repli_phi_value(&phi, now + 20 * S) > 8);
     repli_phi_fini(&phi);
 }
-END_TEST
 
 /* Compares the ring buffer's mean with a direct sum while the window grows and wraps. */
-START_TEST(mean_covers_sliding_window)
+TEST(mean_covers_sliding_window)
 {
     struct rng rng = rng_seeded(7);
     struct repli_phi phi;
@@ -106,11 +102,10 @@ START_TEST(mean_covers_sliding_window)
     }
     repli_phi_fini(&phi);
 }
-END_TEST
 
 /* Heartbeats that queued up during a local pause arrive in a burst. They must not shorten the next
  * timeout. (The simulator once found a mean of 0.12 s.) */
-START_TEST(burst_does_not_lower_mean)
+TEST(burst_does_not_lower_mean)
 {
     struct repli_phi phi;
     uint64_t now = 10 * S;
@@ -121,9 +116,8 @@ START_TEST(burst_does_not_lower_mean)
     ck_assert(repli_phi_value(&phi, now + 18 * S) < 8);
     repli_phi_fini(&phi);
 }
-END_TEST
 
-START_TEST(histogram_bounds)
+TEST(histogram_bounds)
 {
     /* Cassandra's series: each bound is 1.2 times the previous one, rounded, and at least 1
      * more. */
@@ -143,9 +137,8 @@ START_TEST(histogram_bounds)
     base_histogram_add(&h, 0);
     ck_assert_uint_eq(h.counts[0], 1);
 }
-END_TEST
 
-START_TEST(histogram_percentiles)
+TEST(histogram_percentiles)
 {
     struct base_histogram h = {0};
     ck_assert_uint_eq(base_histogram_percentile(&h, 0.99), 0);
@@ -165,21 +158,4 @@ START_TEST(histogram_percentiles)
     base_histogram_add(&h, 7200 * UINT64_C(1000000));
     ck_assert_uint_eq(h.counts[BASE_HISTOGRAM_BUCKETS - 1], 1);
     ck_assert_uint_eq(base_histogram_percentile(&h, 1), 7200 * UINT64_C(1000000));
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("phi");
-    TCase *tc = tcase_create("phi");
-    tcase_add_test(tc, phi_is_zero_before_first_heartbeat);
-    tcase_add_test(tc, first_heartbeat_uses_initial_estimate);
-    tcase_add_test(tc, a_heartbeat_a_second);
-    tcase_add_test(tc, pauses_do_not_count);
-    tcase_add_test(tc, mean_covers_sliding_window);
-    tcase_add_test(tc, burst_does_not_lower_mean);
-    tcase_add_test(tc, histogram_bounds);
-    tcase_add_test(tc, histogram_percentiles);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

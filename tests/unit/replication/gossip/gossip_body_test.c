@@ -8,6 +8,7 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "tests/lib/alloc_fault.h"
+#include "tests/lib/ck.h"
 #include "tests/lib/sim_clock.h"
 #include "tests/lib/sim_random.h"
 #include "tests/unit/replication/by_hand.h"
@@ -217,7 +218,9 @@ static size_t count_sent(uint8_t verb, bool reply)
     return n;
 }
 
-START_TEST(one_exchange)
+TEST_GROUP(.timeout_s = 60);
+
+TEST(one_exchange)
 {
     begin(3);
     repl_set_load(nodes[0].repl, 777);
@@ -233,10 +236,9 @@ START_TEST(one_exchange)
     ck_assert(!view(1, 2)->alive); /* no direct contact yet */
     end();
 }
-END_TEST
 
 /* A bare heartbeat takes a few bytes. The details are sent only once. */
-START_TEST(details_are_sent_once)
+TEST(details_are_sent_once)
 {
     begin(3);
     repl_set_load(nodes[0].repl, UINT64_C(1) << 60);
@@ -266,10 +268,9 @@ START_TEST(details_are_sent_once)
     base_buf_fini(&body);
     end();
 }
-END_TEST
 
 /* A member's native protocol address is passed on to clients, so it must be validated. */
-START_TEST(native_is_checked)
+TEST(native_is_checked)
 {
     begin(3);
     static const struct {
@@ -341,11 +342,10 @@ START_TEST(native_is_checked)
     }
     end();
 }
-END_TEST
 
 /* Node 3 is behind and does not know member 4. Member indexes must not be used in messages to or
  * from it. */
-START_TEST(differing_member_lists_use_host_ids)
+TEST(differing_member_lists_use_host_ids)
 {
     begin(3);
     struct ring_state *longer = ring_state_acquire(state);
@@ -390,7 +390,6 @@ START_TEST(differing_member_lists_use_host_ids)
     ring_state_release(longer);
     end();
 }
-END_TEST
 
 static struct rng damage;
 
@@ -420,7 +419,7 @@ static void mangle(struct sent *s)
 
 /* The nodes survive any corrupt message. Afterwards they see each other alive again, although the
  * corruption may have left large generation numbers behind. */
-START_TEST(corrupt_bodies_are_tolerated)
+TEST(corrupt_bodies_are_tolerated)
 {
     damage = rng_seeded(3);
     begin(3);
@@ -437,9 +436,8 @@ START_TEST(corrupt_bodies_are_tolerated)
             ck_assert_msg(n == of || view(n, of)->alive, "%zu does not see %zu", n, of);
     end();
 }
-END_TEST
 
-START_TEST(liveness_request_lists_members)
+TEST(liveness_request_lists_members)
 {
     begin(3);
     round_of(0);
@@ -467,10 +465,9 @@ START_TEST(liveness_request_lists_members)
     ck_assert(!repli_liveness_next(&reader, &none));
     end();
 }
-END_TEST
 
 /* An allocation failure while adding members changes nothing, and the next round adds them. */
-START_TEST(no_memory_for_new_members)
+TEST(no_memory_for_new_members)
 {
     for (uint64_t k = 0;; k++) {
         begin(3);
@@ -499,21 +496,4 @@ START_TEST(no_memory_for_new_members)
         if (!hit)
             break;
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("gossip_body");
-    TCase *tc = tcase_create("gossip_body");
-    tcase_set_timeout(tc, 60);
-    tcase_add_test(tc, one_exchange);
-    tcase_add_test(tc, details_are_sent_once);
-    tcase_add_test(tc, native_is_checked);
-    tcase_add_test(tc, differing_member_lists_use_host_ids);
-    tcase_add_test(tc, corrupt_bodies_are_tolerated);
-    tcase_add_test(tc, liveness_request_lists_members);
-    tcase_add_test(tc, no_memory_for_new_members);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

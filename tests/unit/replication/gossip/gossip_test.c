@@ -118,7 +118,9 @@ static void isolate(size_t i, bool blocked)
             cluster_link(&w, i, j)->blocked = cluster_link(&w, j, i)->blocked = blocked;
 }
 
-START_TEST(three_see_each_other_at_once)
+TEST_GROUP(.timeout_s = 120);
+
+TEST(three_see_each_other_at_once)
 {
     begin(3, 1, true);
     ck_assert(!sees(0, 1) && sees(0, 0));
@@ -129,7 +131,6 @@ START_TEST(three_see_each_other_at_once)
               peer.down_since_ns == 0);
     cluster_world_fini(&w);
 }
-END_TEST
 
 /* Returns whether all nodes are UN (up and normal): each serves, knows all members and sees them
  * alive. */
@@ -144,7 +145,7 @@ static bool all_un(struct cluster_world *world, void *ctx)
 
 /* Three new nodes are all UN within two seconds, and gossip accounts for the smaller part of
  * that. */
-START_TEST(three_new_nodes_come_up_quickly)
+TEST(three_new_nodes_come_up_quickly)
 {
     begin_of(3, 1, false, true);
     uint64_t from = w.now_ns;
@@ -156,9 +157,8 @@ START_TEST(three_new_nodes_come_up_quickly)
                   (unsigned)serve_ms, (unsigned)ms);
     cluster_world_fini(&w);
 }
-END_TEST
 
-START_TEST(load_is_propagated)
+TEST(load_is_propagated)
 {
     begin(3, 1, true);
     until_all_see_all(100);
@@ -170,11 +170,10 @@ START_TEST(load_is_propagated)
     ck_assert_uint_ge(info(0, 1).version, 5);
     cluster_world_fini(&w);
 }
-END_TEST
 
 /* Setting or clearing a member's native protocol address propagates immediately, without waiting
  * for the one-second gossip rounds. */
-START_TEST(native_address_is_propagated)
+TEST(native_address_is_propagated)
 {
     struct repl_native native = {
         .address = {192, 0, 2, 1}, .address_len = 4, .port = 9042, .release = "5.0.2"};
@@ -197,11 +196,10 @@ START_TEST(native_address_is_propagated)
     ck_assert_uint_eq(info(0, 1).native.address_len, 0);
     cluster_world_fini(&w);
 }
-END_TEST
 
 /* The epoch in any message from a member is recorded immediately. Gossip rounds spread it within
  * seconds. */
-START_TEST(peer_epochs_are_recorded)
+TEST(peer_epochs_are_recorded)
 {
     begin(3, 1, true);
     until_all_see_all(100);
@@ -220,11 +218,10 @@ START_TEST(peer_epochs_are_recorded)
     ck_assert_uint_eq(info(0, 2).epoch, epoch + 3);
     cluster_world_fini(&w);
 }
-END_TEST
 
 /* Connections to a killed process are refused, so it is marked down without waiting for phi. A
  * machine without power is only silent. */
-START_TEST(killed_is_seen_soon)
+TEST(killed_is_seen_soon)
 {
     begin(3, 1, true);
     w.options.refused_percent = 100;
@@ -233,9 +230,8 @@ START_TEST(killed_is_seen_soon)
     ck_assert_uint_le(until_all_see(2, false, 10), 4500);
     cluster_world_fini(&w);
 }
-END_TEST
 
-START_TEST(power_loss_is_seen_by_phi)
+TEST(power_loss_is_seen_by_phi)
 {
     begin(3, 1, true);
     cluster_run(&w, 120 * CLUSTER_S);
@@ -245,9 +241,8 @@ START_TEST(power_loss_is_seen_by_phi)
     ck_assert(info(0, 2).phi > 8 && info(0, 2).down_since_ns > 0);
     cluster_world_fini(&w);
 }
-END_TEST
 
-START_TEST(restart_is_seen)
+TEST(restart_is_seen)
 {
     begin(3, 1, true);
     cluster_run(&w, 30 * CLUSTER_S);
@@ -268,11 +263,10 @@ START_TEST(restart_is_seen)
     ck_assert_uint_ge(changes - before, 4); /* down and up at both peers */
     cluster_world_fini(&w);
 }
-END_TEST
 
 /* A node that lost its generation counter continues from the value that its peers know. Otherwise
  * its heartbeats would always be ignored as stale. */
-START_TEST(lower_generation_is_overcome)
+TEST(lower_generation_is_overcome)
 {
     begin(3, 1, true);
     cluster_run(&w, CLUSTER_S);
@@ -290,9 +284,8 @@ START_TEST(lower_generation_is_overcome)
     ck_assert(sees(0, 1) && sees(2, 1));
     cluster_world_fini(&w);
 }
-END_TEST
 
-START_TEST(paused_is_seen_and_comes_back)
+TEST(paused_is_seen_and_comes_back)
 {
     begin(3, 1, true);
     cluster_run(&w, 60 * CLUSTER_S);
@@ -312,9 +305,8 @@ START_TEST(paused_is_seen_and_comes_back)
     ck_assert_uint_eq(changes - before, 2);
     cluster_world_fini(&w);
 }
-END_TEST
 
-START_TEST(partition_heals)
+TEST(partition_heals)
 {
     begin(5, 2, true);
     cluster_run(&w, 60 * CLUSTER_S);
@@ -327,10 +319,9 @@ START_TEST(partition_heals)
     until_all_see_all(20000);
     cluster_world_fini(&w);
 }
-END_TEST
 
 /* An unreachable node is not alive, even if a third node relays fresh heartbeats from it. */
-START_TEST(relayed_heartbeat_does_not_mark_alive)
+TEST(relayed_heartbeat_does_not_mark_alive)
 {
     begin(3, 1, false);
     cluster_link(&w, 0, 2)->blocked = cluster_link(&w, 2, 0)->blocked = true;
@@ -344,9 +335,8 @@ START_TEST(relayed_heartbeat_does_not_mark_alive)
     until_all_see_all(10000);
     cluster_world_fini(&w);
 }
-END_TEST
 
-START_TEST(slow_is_not_dead)
+TEST(slow_is_not_dead)
 {
     begin(3, 1, true);
     cluster_run(&w, 10 * CLUSTER_S);
@@ -359,10 +349,9 @@ START_TEST(slow_is_not_dead)
     ck_assert_uint_eq(changes, before);
     cluster_world_fini(&w);
 }
-END_TEST
 
 /* A node whose links are slow from the start (up to 2.4 s each way) is also seen alive. */
-START_TEST(slow_from_the_start)
+TEST(slow_from_the_start)
 {
     begin(3, 1, false);
     for (size_t i = 0; i < 3; i++)
@@ -374,10 +363,9 @@ START_TEST(slow_from_the_start)
     until_all_see_all(60000);
     cluster_world_fini(&w);
 }
-END_TEST
 
 /* No node flaps when 30% of the messages are lost. */
-START_TEST(loss_is_not_death)
+TEST(loss_is_not_death)
 {
     begin(5, 2, true);
     until_all_see_all(5000);
@@ -388,10 +376,9 @@ START_TEST(loss_is_not_death)
     ck_assert_uint_eq(changes, before);
     cluster_world_fini(&w);
 }
-END_TEST
 
 /* A flapping link costs a few messages each time and never causes a storm. */
-START_TEST(flapping_is_cheap)
+TEST(flapping_is_cheap)
 {
     begin(5, 2, true);
     cluster_run(&w, 60 * CLUSTER_S);
@@ -410,9 +397,8 @@ START_TEST(flapping_is_cheap)
                   (unsigned)calm);
     cluster_world_fini(&w);
 }
-END_TEST
 
-START_TEST(drain_is_announced_immediately)
+TEST(drain_is_announced_immediately)
 {
     begin(3, 1, true);
     cluster_run(&w, 10 * CLUSTER_S);
@@ -427,11 +413,10 @@ START_TEST(drain_is_announced_immediately)
     until_all_see_all(500);
     cluster_world_fini(&w);
 }
-END_TEST
 
 /* In an idle cluster of three, each node sends about one small SYN per second and does little
  * else. */
-START_TEST(idle_is_quiet)
+TEST(idle_is_quiet)
 {
     begin(3, 1, true);
     cluster_run(&w, 60 * CLUSTER_S);
@@ -451,7 +436,18 @@ START_TEST(idle_is_quiet)
     ck_assert_msg(bytes <= 300 * 150, "%u bytes in 100 s", (unsigned)bytes);
     cluster_world_fini(&w);
 }
-END_TEST
+
+/* A single node does not gossip and stays idle. */
+TEST(single_node_does_not_gossip)
+{
+    begin(1, 1, true);
+    cluster_run(&w, 10 * CLUSTER_S);
+    uint64_t events = w.events;
+    cluster_run(&w, 100 * CLUSTER_S);
+    ck_assert_uint_le(w.events - events, 20);
+    ck_assert_uint_eq(repl_get_stats(w.nodes[0].repl)->gossip_rounds, 0);
+    cluster_world_fini(&w);
+}
 
 /* Injects one random node or link fault. The test checks that every running node detects a long
  * outage despite other faults, and that all nodes see each other after the faults end. */
@@ -506,7 +502,7 @@ static void check_gone(const uint64_t *gone_ns)
     }
 }
 
-START_TEST(recovers_from_random_faults)
+TEST_LOOP(recovers_from_random_faults, 0, 28)
 {
     struct rng rng = rng_seeded(77 + (uint64_t)_i);
     uint64_t gone_ns[9] = {0};
@@ -540,47 +536,4 @@ START_TEST(recovers_from_random_faults)
     cluster_run(&w, 100 * CLUSTER_S);
     ck_assert_uint_eq(changes, before);
     cluster_world_fini(&w);
-}
-END_TEST
-
-/* A single node does not gossip and stays idle. */
-START_TEST(single_node_does_not_gossip)
-{
-    begin(1, 1, true);
-    cluster_run(&w, 10 * CLUSTER_S);
-    uint64_t events = w.events;
-    cluster_run(&w, 100 * CLUSTER_S);
-    ck_assert_uint_le(w.events - events, 20);
-    ck_assert_uint_eq(repl_get_stats(w.nodes[0].repl)->gossip_rounds, 0);
-    cluster_world_fini(&w);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("gossip");
-    TCase *tc = tcase_create("gossip");
-    tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, three_see_each_other_at_once);
-    tcase_add_test(tc, three_new_nodes_come_up_quickly);
-    tcase_add_test(tc, load_is_propagated);
-    tcase_add_test(tc, native_address_is_propagated);
-    tcase_add_test(tc, peer_epochs_are_recorded);
-    tcase_add_test(tc, killed_is_seen_soon);
-    tcase_add_test(tc, power_loss_is_seen_by_phi);
-    tcase_add_test(tc, restart_is_seen);
-    tcase_add_test(tc, lower_generation_is_overcome);
-    tcase_add_test(tc, paused_is_seen_and_comes_back);
-    tcase_add_test(tc, partition_heals);
-    tcase_add_test(tc, relayed_heartbeat_does_not_mark_alive);
-    tcase_add_test(tc, slow_is_not_dead);
-    tcase_add_test(tc, slow_from_the_start);
-    tcase_add_test(tc, loss_is_not_death);
-    tcase_add_test(tc, flapping_is_cheap);
-    tcase_add_test(tc, drain_is_announced_immediately);
-    tcase_add_test(tc, idle_is_quiet);
-    tcase_add_test(tc, single_node_does_not_gossip);
-    tcase_add_loop_test(tc, recovers_from_random_faults, 0, 28);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -5,6 +5,7 @@
 
 #include "replication/gossip/gossip.h"
 #include "ring/members.h"
+#include "tests/lib/ck.h"
 
 #define MS UINT64_C(1000000)
 #define S (1000 * MS)
@@ -58,7 +59,7 @@ static void sorts(const char *given, const char *expected)
     ck_assert_msg(strcmp(text, expected) == 0, "%s: %s, expected %s", given, text, expected);
 }
 
-START_TEST(by_distance)
+TEST(by_distance)
 {
     begin(1);
     sorts("654321", "124365");
@@ -67,10 +68,9 @@ START_TEST(by_distance)
     sorts("6", "6");
     end();
 }
-END_TEST
 
 /* Replicas at the same distance keep the caller's ring order, which spreads the load. */
-START_TEST(ring_order_in_a_class)
+TEST(ring_order_in_a_class)
 {
     begin(1);
     sorts("34", "34");
@@ -81,17 +81,15 @@ START_TEST(ring_order_in_a_class)
     sorts("34", "34");
     end();
 }
-END_TEST
 
-START_TEST(non_member_sorts_by_distance)
+TEST(non_member_sorts_by_distance)
 {
     begin(9);
     sorts("654321", "214365");
     end();
 }
-END_TEST
 
-START_TEST(slow_replica_is_demoted)
+TEST(slow_replica_is_demoted)
 {
     begin(1);
     for (size_t n = 1; n <= 6; n++)
@@ -108,11 +106,10 @@ START_TEST(slow_replica_is_demoted)
     sorts("13", "31");
     end();
 }
-END_TEST
 
 /* A remote data centre is not preferred just because its latency is unknown. Differences of
  * microseconds do not change the order. */
-START_TEST(unknown_and_tiny_differences)
+TEST(unknown_and_tiny_differences)
 {
     begin(1);
     seen(2, 20 * MS);
@@ -124,10 +121,9 @@ START_TEST(unknown_and_tiny_differences)
     sorts("43", "43");
     end();
 }
-END_TEST
 
 /* A slow replica is probed again with a single request, not with all traffic. */
-START_TEST(slow_replica_is_probed_again)
+TEST(slow_replica_is_probed_again)
 {
     begin(1);
     for (size_t n = 1; n <= 4; n++)
@@ -151,11 +147,10 @@ START_TEST(slow_replica_is_probed_again)
     sorts("23", "23");
     end();
 }
-END_TEST
 
 /* A request abandoned for a faster replica gives only a lower bound, which must not reduce the
  * latency estimate. */
-START_TEST(abandoned_request_is_a_lower_bound)
+TEST(abandoned_request_is_a_lower_bound)
 {
     begin(1);
     seen(3, MS);
@@ -168,9 +163,8 @@ START_TEST(abandoned_request_is_a_lower_bound)
     ck_assert_double_eq(repli_snitch_latency_ms(&repl, nth(3)), 26);
     end();
 }
-END_TEST
 
-START_TEST(badness_zero_is_by_speed)
+TEST(badness_zero_is_by_speed)
 {
     begin(1);
     repl.config.dynamic_snitch_badness = 0;
@@ -179,9 +173,8 @@ START_TEST(badness_zero_is_by_speed)
     sorts("34", "43");
     end();
 }
-END_TEST
 
-START_TEST(latency_and_percentile)
+TEST(latency_and_percentile)
 {
     begin(1);
     ck_assert_double_eq(repli_snitch_latency_ms(&repl, nth(2)), 0);
@@ -208,10 +201,9 @@ START_TEST(latency_and_percentile)
     ck_assert_msg(p99 <= 1200000, "%u", (unsigned)p99);
     end();
 }
-END_TEST
 
 /* Latencies are tracked by host id, not by index, so they survive the addition of members. */
-START_TEST(latencies_survive_new_members)
+TEST(latencies_survive_new_members)
 {
     begin(1);
     seen(4, 40 * MS);
@@ -226,23 +218,4 @@ START_TEST(latencies_survive_new_members)
     repli_snitch_sort(&repl, members, 3);
     ck_assert(members[0] == 0 && members[1] == 3 && members[2] == 4);
     end();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("snitch");
-    TCase *tc = tcase_create("snitch");
-    tcase_add_test(tc, by_distance);
-    tcase_add_test(tc, ring_order_in_a_class);
-    tcase_add_test(tc, non_member_sorts_by_distance);
-    tcase_add_test(tc, slow_replica_is_demoted);
-    tcase_add_test(tc, unknown_and_tiny_differences);
-    tcase_add_test(tc, slow_replica_is_probed_again);
-    tcase_add_test(tc, abandoned_request_is_a_lower_bound);
-    tcase_add_test(tc, badness_zero_is_by_speed);
-    tcase_add_test(tc, latency_and_percentile);
-    tcase_add_test(tc, latencies_survive_new_members);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -11,6 +11,7 @@
 #include "replication/core/core.h"
 #include "replication/replication.h"
 #include "ring/members.h"
+#include "tests/lib/ck.h"
 
 static void begin(unsigned nodes, unsigned rf, unsigned started)
 {
@@ -26,30 +27,9 @@ static void begin_condition(struct wt_write *t, size_t node, int k, const char *
     wt_begin(t, node);
 }
 
-/* Two coordinators send the same values with the same timestamp. Only the first is applied. */
-START_TEST(identical_conditions_have_one_winner)
-{
-    struct wt_write first, second;
-    wt_init(&(struct wt_options){.nodes = 3, .rf = 1, .seed = 1});
-    wt_start_all();
-    wt_init_if_not_exists(&first, 0, 1, "same");
-    wt_init_if_not_exists(&second, 0, 1, "same");
-    base_buf_reset(&second.mutations);
-    ck_assert_int_eq(base_buf_put_slice(&second.mutations, base_buf_view(&first.mutations)),
-                     BASE_OK);
-    wt_begin(&first, (size_t)_i % 3);
-    ck_assert_int_eq(wt_finish(&first), BASE_OK);
-    wt_begin(&second, (size_t)_i / 3);
-    ck_assert_int_eq(wt_finish(&second), BASE_E_CONDITION);
-    wt_write_fini(&first);
-    wt_write_fini(&second);
-    wt_end();
-}
-END_TEST
-
 /* Many concurrent inserts come from all nodes. Exactly one per row is applied, and its value is
  * stored. */
-START_TEST(conditions_race)
+TEST_LOOP(conditions_race, 0, 5)
 {
     wt_init(&(struct wt_options){.nodes = 3, .rf = 1, .seed = (uint64_t)_i + 1});
     wt_start_all();
@@ -79,11 +59,30 @@ START_TEST(conditions_race)
     }
     wt_end();
 }
-END_TEST
+
+/* Two coordinators send the same values with the same timestamp. Only the first is applied. */
+TEST_LOOP(identical_conditions_have_one_winner, 0, 9)
+{
+    struct wt_write first, second;
+    wt_init(&(struct wt_options){.nodes = 3, .rf = 1, .seed = 1});
+    wt_start_all();
+    wt_init_if_not_exists(&first, 0, 1, "same");
+    wt_init_if_not_exists(&second, 0, 1, "same");
+    base_buf_reset(&second.mutations);
+    ck_assert_int_eq(base_buf_put_slice(&second.mutations, base_buf_view(&first.mutations)),
+                     BASE_OK);
+    wt_begin(&first, (size_t)_i % 3);
+    ck_assert_int_eq(wt_finish(&first), BASE_OK);
+    wt_begin(&second, (size_t)_i / 3);
+    ck_assert_int_eq(wt_finish(&second), BASE_E_CONDITION);
+    wt_write_fini(&first);
+    wt_write_fini(&second);
+    wt_end();
+}
 
 /* Every message is duplicated, and the copies may be reordered. An applied write must still be
  * reported as applied. (Found by tests/sim/cluster_sim.) */
-START_TEST(condition_that_comes_twice)
+TEST_LOOP(condition_that_comes_twice, 0, 5)
 {
     wt_init(&(struct wt_options){.nodes = 3, .rf = 1, .seed = (uint64_t)_i + 1});
     w.options.repeat_permille = 1000;
@@ -103,11 +102,10 @@ START_TEST(condition_that_comes_twice)
     }
     wt_end();
 }
-END_TEST
 
 /* Every message is duplicated, and the replica is overloaded for only one of the two copies: the
  * first in even iterations, the second in odd ones. The reported outcome must match the store. */
-START_TEST(overload_rejects_one_of_two_copies)
+TEST_LOOP(overload_rejects_one_of_two_copies, 0, 4)
 {
     wt_init(&(struct wt_options){.nodes = 3, .rf = 1, .seed = (uint64_t)_i + 1});
     w.options.repeat_permille = 1000;
@@ -136,7 +134,6 @@ START_TEST(overload_rejects_one_of_two_copies)
     }
     wt_end();
 }
-END_TEST
 
 /* Starts UPDATE … IF v = 'expected'. A failed condition must return the current value through any
  * coordinator, and duplicated messages must have no effect. */
@@ -160,7 +157,7 @@ static void begin_update(struct wt_write *t, size_t node, int k, const char *exp
     wt_begin(t, node);
 }
 
-START_TEST(condition_on_a_column)
+TEST_LOOP(condition_on_a_column, 0, 6)
 {
     wt_init(&(struct wt_options){.nodes = 3, .rf = 1, .seed = (uint64_t)_i + 1});
     w.options.repeat_permille = _i % 2 ? 1000 : 0;
@@ -189,10 +186,9 @@ START_TEST(condition_on_a_column)
     }
     wt_end();
 }
-END_TEST
 
 /* A conditional update supersedes a value written by a node whose clock is ahead. */
-START_TEST(condition_behind_a_fast_clock)
+TEST_LOOP(condition_behind_a_fast_clock, 0, 6)
 {
     wt_init(&(struct wt_options){.nodes = 3, .rf = 1, .seed = (uint64_t)_i + 1});
     w.options.repeat_permille = _i % 2 ? 1000 : 0;
@@ -214,10 +210,9 @@ START_TEST(condition_behind_a_fast_clock)
     }
     wt_end();
 }
-END_TEST
 
 /* Conditions that are malformed or do not match the table are rejected before anything is sent. */
-START_TEST(conditions_are_checked)
+TEST(conditions_are_checked)
 {
     static const char *const bad[] = {
         "", "\x01", "\x01\x07", "\x01\x02\x01\x10", "\x02\x02", "\x01\x03\x00\x63\x00\x00\x01\x00"};
@@ -237,11 +232,10 @@ START_TEST(conditions_are_checked)
     ck_assert_str_eq(wt_get(owner, 1, 1), "");
     wt_end();
 }
-END_TEST
 
 /* A replica with a full disk writes nothing, so the outcome is known. The coordinator is the
  * replica itself in one iteration and another node in the other. */
-START_TEST(condition_on_a_full_disk)
+TEST_LOOP(condition_on_a_full_disk, 0, 2)
 {
     struct wt_write t;
     size_t owner;
@@ -260,11 +254,31 @@ START_TEST(condition_on_a_full_disk)
     ck_assert_str_eq(wt_get(owner, 7, 1), "");
     wt_end();
 }
-END_TEST
+
+TEST(condition_without_its_replica)
+{
+    struct wt_write t;
+    size_t owner;
+    begin(3, 1, 3);
+    ck_assert_uint_eq(wt_owners(0, 7, &owner), 1);
+    size_t other = owner == 0 ? 1 : 0;
+    wt_isolate(owner, true);
+    begin_condition(&t, other, 7, "x");
+    ck_assert_int_eq(wt_finish(&t), BASE_E_TIMEOUT);
+    ck_assert(!wt_outcome.repeat_safe && wt_outcome.required == 1 && wt_outcome.received == 0);
+    wt_write_fini(&t);
+    wt_isolate(owner, false);
+    cluster_node_kill(&w.nodes[owner], false);
+    wt_settle();
+    begin_condition(&t, other, 7, "x");
+    ck_assert_int_eq(wt_finish(&t), BASE_E_UNAVAILABLE);
+    wt_write_fini(&t);
+    wt_end();
+}
 
 /* The replica keeps answering STALE, and the coordinator stalls until after the deadline, at
  * various points of its retry cycle. It must not send the write again when it resumes. */
-START_TEST(no_retry_after_the_deadline)
+TEST(no_retry_after_the_deadline)
 {
     begin(3, 1, 3);
     for (int k = 0; k < 10; k++) {
@@ -290,45 +304,4 @@ START_TEST(no_retry_after_the_deadline)
         wt_write_fini(&t);
     }
     wt_end();
-}
-END_TEST
-
-START_TEST(condition_without_its_replica)
-{
-    struct wt_write t;
-    size_t owner;
-    begin(3, 1, 3);
-    ck_assert_uint_eq(wt_owners(0, 7, &owner), 1);
-    size_t other = owner == 0 ? 1 : 0;
-    wt_isolate(owner, true);
-    begin_condition(&t, other, 7, "x");
-    ck_assert_int_eq(wt_finish(&t), BASE_E_TIMEOUT);
-    ck_assert(!wt_outcome.repeat_safe && wt_outcome.required == 1 && wt_outcome.received == 0);
-    wt_write_fini(&t);
-    wt_isolate(owner, false);
-    cluster_node_kill(&w.nodes[owner], false);
-    wt_settle();
-    begin_condition(&t, other, 7, "x");
-    ck_assert_int_eq(wt_finish(&t), BASE_E_UNAVAILABLE);
-    wt_write_fini(&t);
-    wt_end();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("lwt");
-    TCase *tcase = tcase_create("conditions");
-    tcase_add_loop_test(tcase, conditions_race, 0, 5);
-    tcase_add_loop_test(tcase, identical_conditions_have_one_winner, 0, 9);
-    tcase_add_loop_test(tcase, condition_that_comes_twice, 0, 5);
-    tcase_add_loop_test(tcase, overload_rejects_one_of_two_copies, 0, 4);
-    tcase_add_loop_test(tcase, condition_on_a_column, 0, 6);
-    tcase_add_loop_test(tcase, condition_behind_a_fast_clock, 0, 6);
-    tcase_add_test(tcase, conditions_are_checked);
-    tcase_add_loop_test(tcase, condition_on_a_full_disk, 0, 2);
-    tcase_add_test(tcase, condition_without_its_replica);
-    tcase_add_test(tcase, no_retry_after_the_deadline);
-    suite_add_tcase(suite, tcase);
-    return ck_main(suite);
 }

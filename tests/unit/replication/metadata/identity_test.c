@@ -4,6 +4,7 @@
 #include "base/health/degraded.h"
 #include "replication/core/verbs.h"
 #include "ring/members.h"
+#include "tests/lib/ck.h"
 #include "tests/sim/cluster_addresses.h"
 #include "tests/unit/replication/metadata/log_lib.h"
 
@@ -98,8 +99,10 @@ static void move_to(size_t node, size_t last_byte)
 
 /* Addresses. */
 
+TEST_GROUP(.timeout_s = 120);
+
 /* With _i == 1 the nodes are upgraded at the same time. */
-START_TEST(all_nodes_move)
+TEST_LOOP(all_nodes_move, 0, 2)
 {
     begin_with(7, 1000, _i ? 2 : BASE_VERSION_GREATEST);
     stop_range(0, 7);
@@ -114,9 +117,8 @@ START_TEST(all_nodes_move)
     ck_assert_uint_eq(lw.w.net.by_verb[REPL_VERB_LOCATE], sent);
     log_world_end();
 }
-END_TEST
 
-START_TEST(nodes_take_each_others_addresses)
+TEST_LOOP(nodes_take_each_others_addresses, 1, 3)
 {
     begin(5);
     stop_range(0, 5);
@@ -126,9 +128,8 @@ START_TEST(nodes_take_each_others_addresses)
     expect_connected(5);
     log_world_end();
 }
-END_TEST
 
-START_TEST(a_node_takes_a_dead_members_address)
+TEST(a_node_takes_a_dead_members_address)
 {
     begin(3);
     stop_range(1, 3);
@@ -142,9 +143,8 @@ START_TEST(a_node_takes_a_dead_members_address)
     expect_connected(3);
     log_world_end();
 }
-END_TEST
 
-START_TEST(the_only_seed_joined_while_the_node_was_away)
+TEST(the_only_seed_joined_while_the_node_was_away)
 {
     static const struct base_slice seed = {(const uint8_t *)"node3:7000", 10};
     begin(3);
@@ -161,10 +161,9 @@ START_TEST(the_only_seed_joined_while_the_node_was_away)
     expect_connected(4);
     log_world_end();
 }
-END_TEST
 
 /* A misconfigured node must not take the address of a live member. */
-START_TEST(a_wrong_broadcast_address_is_not_recorded)
+TEST(a_wrong_broadcast_address_is_not_recorded)
 {
     begin(3);
     stop_range(2, 3);
@@ -175,12 +174,11 @@ START_TEST(a_wrong_broadcast_address_is_not_recorded)
     ck_assert_uint_eq(log_epoch(0), 3);
     log_world_end();
 }
-END_TEST
 
 /* Joining. */
 
 /* The spare machine replaces node 0, the only seed. With _i == 1 no member knows its address. */
-START_TEST(the_only_seed_is_replaced)
+TEST_LOOP(the_only_seed_is_replaced, 0, 2)
 {
     begin(3);
     stop_range(0, 1);
@@ -200,7 +198,6 @@ START_TEST(the_only_seed_is_replaced)
     }
     log_world_end();
 }
-END_TEST
 
 /* Node 0, the only seed, is lost, and a node without data starts at its address. */
 static void start_wiped_seed(const struct base_slice *seeds, size_t seed_count)
@@ -215,7 +212,7 @@ static void start_wiped_seed(const struct base_slice *seeds, size_t seed_count)
     start_range(3, 4);
 }
 
-START_TEST(a_wiped_seed_that_is_contacted_does_not_form)
+TEST(a_wiped_seed_that_is_contacted_does_not_form)
 {
     const struct base_slice seeds[] = {base_slice_str("10.0.0.1:7000"),
                                        base_slice_str("10.0.0.99:7000")};
@@ -224,9 +221,8 @@ START_TEST(a_wiped_seed_that_is_contacted_does_not_form)
     log_expect_refused(3, "--replace=10.0.0.1");
     log_world_end();
 }
-END_TEST
 
-START_TEST(a_wiped_seed_that_has_formed_is_degraded)
+TEST(a_wiped_seed_that_has_formed_is_degraded)
 {
     begin(3);
     start_wiped_seed(&NODE(3)->addresses, 1);
@@ -242,10 +238,9 @@ START_TEST(a_wiped_seed_that_has_formed_is_degraded)
     create_keyspace(3, "ark");
     log_world_end();
 }
-END_TEST
 
 /* Each of two first seeds forms a cluster while the other is down. */
-START_TEST(seeds_that_formed_apart_are_degraded)
+TEST(seeds_that_formed_apart_are_degraded)
 {
     struct cluster_options o;
     cluster_options_init(&o);
@@ -266,7 +261,6 @@ START_TEST(seeds_that_formed_apart_are_degraded)
         ck_assert(is_degraded(i, BASE_DEGRADED_SECOND_CLUSTER));
     log_world_end();
 }
-END_TEST
 
 static bool spare_is_joining(struct cluster_world *w, void *unused)
 {
@@ -275,7 +269,7 @@ static bool spare_is_joining(struct cluster_world *w, void *unused)
 }
 
 /* With _i == 1 the node has been accepted, and is unreachable after a restart. */
-START_TEST(an_unreachable_node_takes_no_ranges)
+TEST_LOOP(an_unreachable_node_takes_no_ranges, 0, 2)
 {
     begin(3);
     create_keyspace(0, "zoo");
@@ -297,7 +291,6 @@ START_TEST(an_unreachable_node_takes_no_ranges)
     ck_assert(!is_degraded(3, BASE_DEGRADED_UNREACHABLE));
     log_world_end();
 }
-END_TEST
 
 /* Diverged logs. */
 
@@ -353,7 +346,7 @@ static void expect_node_2_rejected(void)
 }
 
 /* The diverged log is equally long, longer or shorter, and the logs are complete or truncated. */
-START_TEST(the_minority_of_a_fork_stops)
+TEST_LOOP(the_minority_of_a_fork_stops, 0, 6)
 {
     static const unsigned lengths[3][2] = {{1, 1}, {6, 1}, {1, 6}};
     begin_with(3, _i / 3 ? 1 : 1000, BASE_VERSION_GREATEST);
@@ -364,9 +357,8 @@ START_TEST(the_minority_of_a_fork_stops)
     expect_node_2_rejected();
     log_world_end();
 }
-END_TEST
 
-START_TEST(a_fork_is_detected_after_an_upgrade)
+TEST(a_fork_is_detected_after_an_upgrade)
 {
     begin_with(3, 1000, 2);
     ck_assert(!repl_ring(NODE(0)->repl)->history_is_shared);
@@ -380,9 +372,8 @@ START_TEST(a_fork_is_detected_after_an_upgrade)
     expect_node_2_rejected();
     log_world_end();
 }
-END_TEST
 
-START_TEST(a_fork_is_detected_during_an_upgrade)
+TEST(a_fork_is_detected_during_an_upgrade)
 {
     begin_with(3, 1000, 2);
     fork_logs(1, 1);
@@ -393,14 +384,13 @@ START_TEST(a_fork_is_detected_during_an_upgrade)
     expect_node_2_rejected();
     log_world_end();
 }
-END_TEST
 
 static void quorum_recovery_done(struct repl_quorum_recovery *quorum_recovery)
 {
     free(quorum_recovery->lost);
 }
 
-START_TEST(a_fork_is_detected_after_a_quorum_recovery)
+TEST(a_fork_is_detected_after_a_quorum_recovery)
 {
     struct repl_quorum_recovery order = {.done = quorum_recovery_done};
     begin_with(3, 1000, BASE_VERSION_GREATEST);
@@ -420,10 +410,9 @@ START_TEST(a_fork_is_detected_after_a_quorum_recovery)
     expect_node_2_rejected();
     log_world_end();
 }
-END_TEST
 
 /* Node 2 is already serving when node 0 starts, and node 1 starts much later. */
-START_TEST(neither_side_serves_until_the_majority_is_known)
+TEST(neither_side_serves_until_the_majority_is_known)
 {
     begin(3);
     fork_logs(1, 1);
@@ -438,9 +427,8 @@ START_TEST(neither_side_serves_until_the_majority_is_known)
     expect_node_2_rejected();
     log_world_end();
 }
-END_TEST
 
-START_TEST(a_log_that_is_only_longer_is_followed)
+TEST_LOOP(a_log_that_is_only_longer_is_followed, 0, 2)
 {
     begin_with(3, _i ? 1 : 1000, BASE_VERSION_GREATEST);
     fork_logs(6, 0);
@@ -449,9 +437,8 @@ START_TEST(a_log_that_is_only_longer_is_followed)
     ck_assert(log_has_keyspace(0, "before5"));
     log_world_end();
 }
-END_TEST
 
-START_TEST(the_history_is_bounded)
+TEST(the_history_is_bounded)
 {
     struct ring_state *ring = ring_state_new(), *next;
     for (uint64_t epoch = 1; epoch <= RING_HISTORY_MAX + 10; epoch++, ring = next) {
@@ -465,31 +452,4 @@ START_TEST(the_history_is_bounded)
     ck_assert_uint_eq(ring_history_get_hash(ring, oldest - 1), 0);
     ck_assert_uint_eq(ring_history_get_hash(ring, ring->epoch + 1), 0);
     ring_state_release(ring);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *s = suite_create("node identity");
-    TCase *t = tcase_create("identity");
-    tcase_set_timeout(t, 120);
-    tcase_add_loop_test(t, all_nodes_move, 0, 2);
-    tcase_add_loop_test(t, nodes_take_each_others_addresses, 1, 3);
-    tcase_add_test(t, a_node_takes_a_dead_members_address);
-    tcase_add_test(t, the_only_seed_joined_while_the_node_was_away);
-    tcase_add_test(t, a_wrong_broadcast_address_is_not_recorded);
-    tcase_add_loop_test(t, the_only_seed_is_replaced, 0, 2);
-    tcase_add_test(t, a_wiped_seed_that_is_contacted_does_not_form);
-    tcase_add_test(t, a_wiped_seed_that_has_formed_is_degraded);
-    tcase_add_test(t, seeds_that_formed_apart_are_degraded);
-    tcase_add_loop_test(t, an_unreachable_node_takes_no_ranges, 0, 2);
-    tcase_add_loop_test(t, the_minority_of_a_fork_stops, 0, 6);
-    tcase_add_test(t, a_fork_is_detected_after_an_upgrade);
-    tcase_add_test(t, a_fork_is_detected_during_an_upgrade);
-    tcase_add_test(t, a_fork_is_detected_after_a_quorum_recovery);
-    tcase_add_test(t, neither_side_serves_until_the_majority_is_known);
-    tcase_add_loop_test(t, a_log_that_is_only_longer_is_followed, 0, 2);
-    tcase_add_test(t, the_history_is_bounded);
-    suite_add_tcase(s, t);
-    return ck_main(s);
 }

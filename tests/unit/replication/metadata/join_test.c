@@ -14,6 +14,7 @@
 #include "replication/core/verbs.h"
 #include "replication/replication.h"
 #include "ring/members.h"
+#include "tests/lib/ck.h"
 #include "tests/unit/replication/metadata/log_lib.h"
 
 static struct cluster_options options(unsigned nodes, unsigned seeds)
@@ -39,7 +40,9 @@ static void expect_one_cluster(size_t nodes)
     }
 }
 
-START_TEST(a_node_alone_serves_at_once)
+TEST_GROUP(.timeout_s = 120);
+
+TEST(a_node_alone_serves_at_once)
 {
     struct cluster_options o = options(1, 1);
     o.done_percent = 100;
@@ -53,9 +56,8 @@ START_TEST(a_node_alone_serves_at_once)
     ck_assert_int_eq(c->change.outcome.rc, BASE_OK);
     log_world_end();
 }
-END_TEST
 
-START_TEST(three_new_nodes_form_one_cluster)
+TEST(three_new_nodes_form_one_cluster)
 {
     for (unsigned seeds = 1; seeds <= 3; seeds++)
         for (uint64_t seed = 1; seed <= 10; seed++) {
@@ -70,10 +72,9 @@ START_TEST(three_new_nodes_form_one_cluster)
             log_world_end();
         }
 }
-END_TEST
 
 /* No other node forms a cluster while the first seed is down. */
-START_TEST(only_the_first_seed_forms)
+TEST(only_the_first_seed_forms)
 {
     struct cluster_options o = options(4, 3);
     log_world_begin(&o, false);
@@ -89,11 +90,10 @@ START_TEST(only_the_first_seed_forms)
     expect_one_cluster(4);
     log_world_end();
 }
-END_TEST
 
 /* If the other seeds do not respond, the first seed forms a cluster after a delay. They join it
  * later. */
-START_TEST(the_first_seed_alone)
+TEST(the_first_seed_alone)
 {
     struct cluster_options o = options(3, 3);
     log_world_begin(&o, false);
@@ -107,7 +107,6 @@ START_TEST(the_first_seed_alone)
     expect_one_cluster(3);
     log_world_end();
 }
-END_TEST
 
 static void create_table_with_factor(size_t node, const char *factor)
 {
@@ -134,6 +133,21 @@ static void create_table_with_factor(size_t node, const char *factor)
 static void create_table(size_t node)
 {
     create_table_with_factor(node, "2");
+}
+
+TEST(nodes_join_cluster_with_schema)
+{
+    struct cluster_options o = options(3, 1);
+    log_world_begin(&o, false);
+    log_start(0);
+    log_run_until_all_serve(CLUSTER_S);
+    create_table(0);
+    log_start(1);
+    log_start(2);
+    log_run_until_all_serve(5 * CLUSTER_S);
+    expect_one_cluster(3);
+    ck_assert_uint_eq(repl_schema(lw.w.nodes[2].repl)->table_count, 1);
+    log_world_end();
 }
 
 static void write_done(struct repl_write *write)
@@ -217,7 +231,7 @@ static bool nothing_moves(struct cluster_world *w, void *ctx)
     return repl_ring(w->nodes[0].repl)->moves_count == 0;
 }
 
-START_TEST(joining_node_receives_rows)
+TEST(joining_node_receives_rows)
 {
     struct cluster_options o = options(3, 1);
     log_world_begin(&o, false);
@@ -235,7 +249,6 @@ START_TEST(joining_node_receives_rows)
     ck_assert_int_eq(put_row(1, BASE_CL_ALL), BASE_OK);
     log_world_end();
 }
-END_TEST
 
 static bool has_joining_member(struct cluster_world *w, void *ctx)
 {
@@ -247,7 +260,7 @@ static bool has_joining_member(struct cluster_world *w, void *ctx)
     return false;
 }
 
-START_TEST(dead_joining_node_is_removed)
+TEST(dead_joining_node_is_removed)
 {
     struct cluster_options o = options(3, 1);
     log_world_begin(&o, false);
@@ -271,7 +284,6 @@ START_TEST(dead_joining_node_is_removed)
     ck_assert(has_rows(2));
     log_world_end();
 }
-END_TEST
 
 static bool join_is_cancelled(struct cluster_world *w, void *ctx)
 {
@@ -298,7 +310,7 @@ static void stop_owners_of_one_move(void)
 }
 
 /* The node restarts after it has recorded that its join is cancelled, while the ring lists it. */
-START_TEST(a_cancelled_join_is_repeated_after_a_restart)
+TEST(a_cancelled_join_is_repeated_after_a_restart)
 {
     struct cluster_options o = options(7, 1);
     struct base_buf bytes;
@@ -337,10 +349,9 @@ START_TEST(a_cancelled_join_is_repeated_after_a_restart)
     base_buf_fini(&bytes);
     log_world_end();
 }
-END_TEST
 
 /* A node that dies during bootstrap and restarts resumes its join. */
-START_TEST(join_resumes_after_crash_at_any_point)
+TEST(join_resumes_after_crash_at_any_point)
 {
     for (unsigned at = 0; at < 60; at++) {
         struct cluster_options o = options(3, 1);
@@ -359,11 +370,10 @@ START_TEST(join_resumes_after_crash_at_any_point)
         log_world_end();
     }
 }
-END_TEST
 
 /* A dead replica may have rows that the other replica lacks, so a bootstrap waits for it until it
  * is removed from the cluster. */
-START_TEST(a_dead_member_is_removed)
+TEST(a_dead_member_is_removed)
 {
     struct cluster_options o = options(5, 1);
     struct base_buf bytes;
@@ -401,9 +411,76 @@ START_TEST(a_dead_member_is_removed)
     base_buf_fini(&bytes);
     log_world_end();
 }
-END_TEST
 
-START_TEST(names_and_directories_that_do_not_fit)
+/* Voters die one at a time and live members replace them. Changes still succeed after three of the
+ * original five are gone. */
+TEST(voters_that_stay_dead_are_replaced)
+{
+    struct cluster_options o = options(8, 1);
+    o.stores = false;
+    log_world_begin(&o, true);
+    log_start_all();
+    log_run_until_all_serve(10 * CLUSTER_S);
+    size_t alive = 8;
+    for (size_t dead = 0; dead < 3; dead++) {
+        struct ring_state *ring = repl_ring(lw.w.nodes[7].repl);
+        size_t i = 0;
+        while (i < 7 && (!cluster_node_is_up(&lw.w.nodes[i]) ||
+                         !ring->members[ring_member_find(ring, lw.w.nodes[i].host_id)].voter))
+            i++;
+        cluster_node_kill(&lw.w.nodes[i], false);
+        alive--;
+        cluster_run(&lw.w, 900 * CLUSTER_S);
+        ring = repl_ring(lw.w.nodes[7].repl);
+        ck_assert(!ring->members[ring_member_find(ring, lw.w.nodes[i].host_id)].voter);
+        ck_assert_uint_eq(ring_voter_count(ring), RING_VOTERS_MAX);
+    }
+    ck_assert_uint_eq(alive, 5);
+    struct log_change *c = log_create(7, "zoo");
+    log_run_until_done(c);
+    ck_assert_int_eq(c->change.outcome.rc, BASE_OK);
+    log_world_end();
+}
+
+static size_t voters_in(const char *dc)
+{
+    const struct ring_state *ring = repl_ring(lw.w.nodes[0].repl);
+    size_t n = 0;
+    for (size_t i = 0; i < ring->member_count; i++)
+        n += ring->members[i].voter && base_slice_equal(ring->members[i].dc, base_slice_str(dc));
+    return n;
+}
+
+/* The first five voters are all in one data centre, whose loss would block all changes. */
+TEST(voters_are_spread_when_data_centres_come)
+{
+    struct cluster_options o = options(9, 1);
+    o.stores = false;
+    log_world_begin(&o, false);
+    for (size_t i = 0; i < 9; i++)
+        snprintf(lw.w.nodes[i].dc, sizeof lw.w.nodes[i].dc, "%s",
+                 i < 5   ? "first"
+                 : i < 7 ? "second"
+                         : "third");
+    cluster_world_form(&lw.w);
+    log_start_all();
+    log_run_until_all_serve(10 * CLUSTER_S);
+    ck_assert_uint_eq(voters_in("first"), 5);
+    cluster_run(&lw.w, 600 * CLUSTER_S);
+    ck_assert_uint_le(voters_in("first"), 2);
+    ck_assert_uint_le(voters_in("second"), 2);
+    ck_assert_uint_le(voters_in("third"), 2);
+    for (size_t i = 1; i < 5; i++) /* the whole data centre fails; changes still succeed */
+        cluster_node_kill(&lw.w.nodes[i], false);
+    cluster_node_kill(&lw.w.nodes[0], false);
+    cluster_run(&lw.w, 30 * CLUSTER_S);
+    struct log_change *c = log_create(8, "zoo");
+    log_run_until_done(c);
+    ck_assert_int_eq(c->change.outcome.rc, BASE_OK);
+    log_world_end();
+}
+
+TEST(names_and_directories_that_do_not_fit)
 {
     struct cluster_options o = options(4, 1);
     log_world_begin(&o, false);
@@ -423,14 +500,13 @@ START_TEST(names_and_directories_that_do_not_fit)
     log_expect_refused(1, "this data directory belongs to cluster \"simulated\"");
     log_world_end();
 }
-END_TEST
 
 static void move(size_t node, const char *address)
 {
     cluster_node_move(&lw.w.nodes[node], address);
 }
 
-START_TEST(a_member_moves)
+TEST(a_member_moves)
 {
     struct cluster_options o = options(3, 1);
     o.stores = false;
@@ -449,10 +525,9 @@ START_TEST(a_member_moves)
                          0);
     log_world_end();
 }
-END_TEST
 
 /* Node 2 acts as the original, with node 1's identity and address. Node 1 is the copy. */
-START_TEST(a_copy_that_moved_is_refused)
+TEST(a_copy_that_moved_is_refused)
 {
     struct cluster_options o = options(3, 1);
     char old[32];
@@ -469,7 +544,6 @@ START_TEST(a_copy_that_moved_is_refused)
     log_expect_refused(1, "this data directory is a copy");
     log_world_end();
 }
-END_TEST
 
 /* Starts node 1 on a copy of the directory of node 0, which is a single-node cluster that no other
  * node knows. */
@@ -499,20 +573,18 @@ static void copy_of_a_lone_node(bool original_moves)
     log_world_end();
 }
 
-START_TEST(a_copy_of_a_lone_node_is_refused)
+TEST(a_copy_of_a_lone_node_is_refused)
 {
     copy_of_a_lone_node(false);
 }
-END_TEST
 
-START_TEST(a_copy_of_a_lone_node_that_moved_is_refused)
+TEST(a_copy_of_a_lone_node_that_moved_is_refused)
 {
     copy_of_a_lone_node(true);
 }
-END_TEST
 
 /* Two nodes list the seeds in different orders, so each considers itself the first seed. */
-START_TEST(two_first_seeds_form_one_cluster)
+TEST(two_first_seeds_form_one_cluster)
 {
     for (uint64_t run = 0; run <= 50; run++) {
         const uint64_t seed = run ? run : 448; /* which once formed two clusters */
@@ -532,10 +604,9 @@ START_TEST(two_first_seeds_form_one_cluster)
         log_world_end();
     }
 }
-END_TEST
 
 /* The node with the greater host ID has yielded, and then receives nothing for a minute. */
-START_TEST(a_first_seed_that_yielded_does_not_form)
+TEST(a_first_seed_that_yielded_does_not_form)
 {
     struct cluster_options o = options(3, 3);
     log_world_begin(&o, false);
@@ -557,25 +628,8 @@ START_TEST(a_first_seed_that_yielded_does_not_form)
     expect_one_cluster(2);
     log_world_end();
 }
-END_TEST
 
-START_TEST(nodes_join_cluster_with_schema)
-{
-    struct cluster_options o = options(3, 1);
-    log_world_begin(&o, false);
-    log_start(0);
-    log_run_until_all_serve(CLUSTER_S);
-    create_table(0);
-    log_start(1);
-    log_start(2);
-    log_run_until_all_serve(5 * CLUSTER_S);
-    expect_one_cluster(3);
-    ck_assert_uint_eq(repl_schema(lw.w.nodes[2].repl)->table_count, 1);
-    log_world_end();
-}
-END_TEST
-
-START_TEST(coordinator_only_node_changes_schema)
+TEST(coordinator_only_node_changes_schema)
 {
     struct cluster_options o = options(3, 2);
     o.coordinator_only_count = 1;
@@ -613,80 +667,9 @@ START_TEST(coordinator_only_node_changes_schema)
                   d->change.outcome.err.text);
     log_world_end();
 }
-END_TEST
-
-/* Voters die one at a time and live members replace them. Changes still succeed after three of the
- * original five are gone. */
-START_TEST(voters_that_stay_dead_are_replaced)
-{
-    struct cluster_options o = options(8, 1);
-    o.stores = false;
-    log_world_begin(&o, true);
-    log_start_all();
-    log_run_until_all_serve(10 * CLUSTER_S);
-    size_t alive = 8;
-    for (size_t dead = 0; dead < 3; dead++) {
-        struct ring_state *ring = repl_ring(lw.w.nodes[7].repl);
-        size_t i = 0;
-        while (i < 7 && (!cluster_node_is_up(&lw.w.nodes[i]) ||
-                         !ring->members[ring_member_find(ring, lw.w.nodes[i].host_id)].voter))
-            i++;
-        cluster_node_kill(&lw.w.nodes[i], false);
-        alive--;
-        cluster_run(&lw.w, 900 * CLUSTER_S);
-        ring = repl_ring(lw.w.nodes[7].repl);
-        ck_assert(!ring->members[ring_member_find(ring, lw.w.nodes[i].host_id)].voter);
-        ck_assert_uint_eq(ring_voter_count(ring), RING_VOTERS_MAX);
-    }
-    ck_assert_uint_eq(alive, 5);
-    struct log_change *c = log_create(7, "zoo");
-    log_run_until_done(c);
-    ck_assert_int_eq(c->change.outcome.rc, BASE_OK);
-    log_world_end();
-}
-END_TEST
-
-static size_t voters_in(const char *dc)
-{
-    const struct ring_state *ring = repl_ring(lw.w.nodes[0].repl);
-    size_t n = 0;
-    for (size_t i = 0; i < ring->member_count; i++)
-        n += ring->members[i].voter && base_slice_equal(ring->members[i].dc, base_slice_str(dc));
-    return n;
-}
-
-/* The first five voters are all in one data centre, whose loss would block all changes. */
-START_TEST(voters_are_spread_when_data_centres_come)
-{
-    struct cluster_options o = options(9, 1);
-    o.stores = false;
-    log_world_begin(&o, false);
-    for (size_t i = 0; i < 9; i++)
-        snprintf(lw.w.nodes[i].dc, sizeof lw.w.nodes[i].dc, "%s",
-                 i < 5   ? "first"
-                 : i < 7 ? "second"
-                         : "third");
-    cluster_world_form(&lw.w);
-    log_start_all();
-    log_run_until_all_serve(10 * CLUSTER_S);
-    ck_assert_uint_eq(voters_in("first"), 5);
-    cluster_run(&lw.w, 600 * CLUSTER_S);
-    ck_assert_uint_le(voters_in("first"), 2);
-    ck_assert_uint_le(voters_in("second"), 2);
-    ck_assert_uint_le(voters_in("third"), 2);
-    for (size_t i = 1; i < 5; i++) /* the whole data centre fails; changes still succeed */
-        cluster_node_kill(&lw.w.nodes[i], false);
-    cluster_node_kill(&lw.w.nodes[0], false);
-    cluster_run(&lw.w, 30 * CLUSTER_S);
-    struct log_change *c = log_create(8, "zoo");
-    log_run_until_done(c);
-    ck_assert_int_eq(c->change.outcome.rc, BASE_OK);
-    log_world_end();
-}
-END_TEST
 
 /* An idle coordinator-only node must notice that a node it saw down has come back. */
-START_TEST(idle_coordinator_only_node_sees_restart)
+TEST(idle_coordinator_only_node_sees_restart)
 {
     struct cluster_options o = options(3, 2);
     o.coordinator_only_count = 1;
@@ -709,35 +692,4 @@ START_TEST(idle_coordinator_only_node_sees_restart)
     cluster_run(&lw.w, 60 * CLUSTER_S); /* no polling while idle and all are up */
     ck_assert_uint_eq(lw.w.net.by_verb[REPL_VERB_LIVENESS], asked);
     log_world_end();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *s = suite_create("forming and joining");
-    TCase *t = tcase_create("join");
-    tcase_set_timeout(t, 120);
-    tcase_add_test(t, a_node_alone_serves_at_once);
-    tcase_add_test(t, three_new_nodes_form_one_cluster);
-    tcase_add_test(t, only_the_first_seed_forms);
-    tcase_add_test(t, the_first_seed_alone);
-    tcase_add_test(t, nodes_join_cluster_with_schema);
-    tcase_add_test(t, joining_node_receives_rows);
-    tcase_add_test(t, dead_joining_node_is_removed);
-    tcase_add_test(t, a_cancelled_join_is_repeated_after_a_restart);
-    tcase_add_test(t, join_resumes_after_crash_at_any_point);
-    tcase_add_test(t, a_dead_member_is_removed);
-    tcase_add_test(t, voters_that_stay_dead_are_replaced);
-    tcase_add_test(t, voters_are_spread_when_data_centres_come);
-    tcase_add_test(t, names_and_directories_that_do_not_fit);
-    tcase_add_test(t, a_member_moves);
-    tcase_add_test(t, a_copy_that_moved_is_refused);
-    tcase_add_test(t, a_copy_of_a_lone_node_is_refused);
-    tcase_add_test(t, a_copy_of_a_lone_node_that_moved_is_refused);
-    tcase_add_test(t, two_first_seeds_form_one_cluster);
-    tcase_add_test(t, a_first_seed_that_yielded_does_not_form);
-    tcase_add_test(t, coordinator_only_node_changes_schema);
-    tcase_add_test(t, idle_coordinator_only_node_sees_restart);
-    suite_add_tcase(s, t);
-    return ck_main(s);
 }

@@ -215,7 +215,9 @@ static const enum repl_verb verbs[] = {
     REPL_VERB_META_FETCH,   REPL_VERB_META_PROPOSE, REPL_VERB_META_SEED,
 };
 
-START_TEST(corrupt_and_truncated_bodies)
+TEST_GROUP(.timeout_s = 120);
+
+TEST(corrupt_and_truncated_bodies)
 {
     struct rng rng = rng_seeded(11);
     struct base_buf body;
@@ -239,11 +241,10 @@ START_TEST(corrupt_and_truncated_bodies)
     base_buf_fini(&body);
     end();
 }
-END_TEST
 
 /* A faulty peer, or one of another version, sends an entry that was never chosen. The node stays at
  * its epoch and reports the error. */
-START_TEST(an_entry_that_cannot_be_applied_stops_the_log)
+TEST(an_entry_that_cannot_be_applied_stops_the_log)
 {
     struct base_buf body;
     base_buf_init(&body, 1 << 16);
@@ -268,10 +269,9 @@ START_TEST(an_entry_that_cannot_be_applied_stops_the_log)
     base_buf_fini(&body);
     end();
 }
-END_TEST
 
 /* Promises and accepted proposals remain binding after a restart. */
-START_TEST(a_vote_outlives_a_restart)
+TEST(a_vote_outlives_a_restart)
 {
     struct base_buf body;
     struct base_err err;
@@ -310,17 +310,4 @@ START_TEST(a_vote_outlives_a_restart)
     ck_assert_uint_eq(t.repl->metadata->acceptor.now.accepted.round, 9);
     base_buf_fini(&body);
     end();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *s = suite_create("metadata bodies");
-    TCase *c = tcase_create("bodies");
-    tcase_set_timeout(c, 120);
-    tcase_add_test(c, corrupt_and_truncated_bodies);
-    tcase_add_test(c, an_entry_that_cannot_be_applied_stops_the_log);
-    tcase_add_test(c, a_vote_outlives_a_restart);
-    suite_add_tcase(s, c);
-    return ck_main(s);
 }

@@ -7,6 +7,7 @@
 #include "catalog/catalog.h"
 #include "replication/metadata/metadata_private.h"
 #include "replication/replication.h"
+#include "tests/lib/ck.h"
 #include "tests/unit/replication/metadata/log_lib.h"
 
 static void begin_keeping(unsigned nodes, uint64_t entries)
@@ -35,7 +36,9 @@ static void expect(const struct log_change *c, int rc)
                   base_err_describe(c->change.outcome.rc), c->change.outcome.err.text);
 }
 
-START_TEST(a_change_reaches_all)
+TEST_GROUP(.timeout_s = 120);
+
+TEST(a_change_reaches_all)
 {
     begin(5);
     struct log_change *c = log_create(3, "zoo");
@@ -51,10 +54,9 @@ START_TEST(a_change_reaches_all)
     expect(c, BASE_E_EXISTS);
     log_world_end();
 }
-END_TEST
 
 /* The entries differ only in the proposal id, because CREATE KEYSPACE contains no other id. */
-START_TEST(two_that_create_the_same_get_one_and_one_error)
+TEST(two_that_create_the_same_get_one_and_one_error)
 {
     for (uint64_t gap = 0; gap < 40; gap++) {
         begin(3);
@@ -77,9 +79,8 @@ START_TEST(two_that_create_the_same_get_one_and_one_error)
         log_world_end();
     }
 }
-END_TEST
 
-START_TEST(a_minority_changes_nothing_and_says_so)
+TEST(a_minority_changes_nothing_and_says_so)
 {
     begin(3);
     uint64_t epoch = log_epoch(0);
@@ -102,9 +103,8 @@ START_TEST(a_minority_changes_nothing_and_says_so)
     ck_assert(!log_has_keyspace(1, "zoo"));
     log_world_end();
 }
-END_TEST
 
-START_TEST(partitioned_node_catches_up)
+TEST(partitioned_node_catches_up)
 {
     begin(5);
     cluster_node_kill(&lw.w.nodes[4], false);
@@ -128,7 +128,6 @@ START_TEST(partitioned_node_catches_up)
     ck_assert(log_has_keyspace(3, "ks29") && log_has_keyspace(4, "ks29"));
     log_world_end();
 }
-END_TEST
 
 /* Creates `n` keyspaces one at a time, alternating between the first two nodes. */
 static void create_many(int n)
@@ -176,7 +175,7 @@ static void create_large_tables(int n)
 }
 
 /* A node installs a checkpoint if the entries that it lacks have been truncated on all peers. */
-START_TEST(node_behind_truncation_installs_checkpoint)
+TEST(node_behind_truncation_installs_checkpoint)
 {
     begin_keeping(5, 5);
     cluster_node_kill(&lw.w.nodes[3], false);
@@ -203,10 +202,9 @@ START_TEST(node_behind_truncation_installs_checkpoint)
     ck_assert(log_has_keyspace(3, "zoo") && log_has_keyspace(3, "ks11"));
     log_world_end();
 }
-END_TEST
 
 /* Kills the sender or the receiver of a checkpoint at each point of the transfer. */
-START_TEST(a_checkpoint_that_is_cut_short)
+TEST(a_checkpoint_that_is_cut_short)
 {
     unsigned installed = 0;
     for (uint64_t at = 0; at < 40; at++) {
@@ -228,11 +226,10 @@ START_TEST(a_checkpoint_that_is_cut_short)
     }
     ck_assert_uint_eq(installed, 40);
 }
-END_TEST
 
 /* A checkpoint skips the epoch for which a change is waiting. The change was never proposed to any
  * node, so it never applies, and the client gets BASE_E_STALE. */
-START_TEST(change_skipped_by_checkpoint_is_stale)
+TEST(change_skipped_by_checkpoint_is_stale)
 {
     begin_keeping(3, 2);
     log_isolate(2, true);
@@ -248,7 +245,6 @@ START_TEST(change_skipped_by_checkpoint_is_stale)
     ck_assert(!log_has_keyspace(0, "zoo"));
     log_world_end();
 }
-END_TEST
 
 static void reply_damaged(struct repl_transport *transport, struct repl_inbound *in,
                           const struct base_message *message)
@@ -266,7 +262,7 @@ static void reply_damaged(struct repl_transport *transport, struct repl_inbound 
 
 /* Corrupt checkpoints are retried with increasing backoff. The node catches up once a peer sends a
  * valid one. */
-START_TEST(damaged_checkpoints)
+TEST(damaged_checkpoints)
 {
     struct repl_transport_ops ops = cluster_transport_ops;
     ops.reply = reply_damaged;
@@ -286,9 +282,8 @@ START_TEST(damaged_checkpoints)
     ck_assert(log_has_keyspace(3, "ks7"));
     log_world_end();
 }
-END_TEST
 
-START_TEST(pieces_are_checked)
+TEST(pieces_are_checked)
 {
     struct rng rng = rng_seeded(5);
     struct repli_checkpoint served;
@@ -344,9 +339,8 @@ START_TEST(pieces_are_checked)
     base_buf_fini(&body);
     log_world_end();
 }
-END_TEST
 
-START_TEST(all_restart_at_once)
+TEST(all_restart_at_once)
 {
     begin(3);
     log_run_until_done(log_create(1, "zoo"));
@@ -362,11 +356,10 @@ START_TEST(all_restart_at_once)
     expect(c, BASE_OK);
     log_world_end();
 }
-END_TEST
 
 /* Kills the proposer at each point of its proposal. Either another node completes the accepted
  * proposal, or it has no effect. */
-START_TEST(a_proposer_that_dies)
+TEST(a_proposer_that_dies)
 {
     unsigned happened = 0, not = 0;
     for (uint64_t at = 0; at < 60; at++) {
@@ -398,9 +391,8 @@ START_TEST(a_proposer_that_dies)
     ck_assert_uint_gt(happened, 0);
     ck_assert_uint_gt(not, 0);
 }
-END_TEST
 
-START_TEST(stale_change_fails_immediately)
+TEST(stale_change_fails_immediately)
 {
     begin(3);
     struct model_change old =
@@ -411,7 +403,6 @@ START_TEST(stale_change_fails_immediately)
     expect(c, BASE_E_STALE);
     log_world_end();
 }
-END_TEST
 
 /* The kind of catalog operation that fails on one node, such as storing a vote or an entry. The
  * other nodes continue. The failing node reports the cause and resumes without a restart. */
@@ -424,7 +415,7 @@ static enum repl_progress fail_some(struct repl_meta *meta, struct repl_meta_op 
     return REPL_DONE;
 }
 
-START_TEST(a_catalog_that_fails)
+TEST(a_catalog_that_fails)
 {
     static const struct repl_meta_ops ops = {fail_some};
     static const enum repl_meta_kind kinds[] = {REPL_META_PUT, REPL_META_APPEND};
@@ -457,10 +448,9 @@ START_TEST(a_catalog_that_fails)
         log_world_end();
     }
 }
-END_TEST
 
 /* The catalog fails while a checkpoint is being installed. */
-START_TEST(a_checkpoint_that_cannot_be_made_durable)
+TEST(a_checkpoint_that_cannot_be_made_durable)
 {
     static const struct repl_meta_ops ops = {fail_some};
     begin_keeping(4, 2);
@@ -481,7 +471,6 @@ START_TEST(a_checkpoint_that_cannot_be_made_durable)
     ck_assert(log_has_keyspace(3, "ks5"));
     log_world_end();
 }
-END_TEST
 
 static void quorum_recovery_done(struct repl_quorum_recovery *quorum_recovery)
 {
@@ -490,7 +479,7 @@ static void quorum_recovery_done(struct repl_quorum_recovery *quorum_recovery)
 
 /* The survivors choose a RECOVER, and none of them can install it. The members that they declared
  * lost are alive and choose another entry. After a restart the survivors must keep their choice. */
-START_TEST(a_chosen_recovery_survives_a_failed_install)
+TEST_LOOP(a_chosen_recovery_survives_a_failed_install, 1, 3)
 {
     static const struct repl_meta_ops ops = {fail_some};
     const size_t survivors = (size_t)_i, nodes = 2 * survivors + 1;
@@ -525,11 +514,10 @@ START_TEST(a_chosen_recovery_survives_a_failed_install)
     }
     log_world_end();
 }
-END_TEST
 
 /* The node that runs the recovery has missed the removal of a member, and learns of it from the
  * other survivor. The removed node must not count as a lost member. */
-START_TEST(recovery_follows_a_missed_membership_change)
+TEST(recovery_follows_a_missed_membership_change)
 {
     struct repl_quorum_recovery order = {.done = quorum_recovery_done};
     struct base_buf bytes;
@@ -560,11 +548,10 @@ START_TEST(recovery_follows_a_missed_membership_change)
     base_buf_fini(&bytes);
     log_world_end();
 }
-END_TEST
 
 /* A vote must be durable before it is sent, so this test cuts power at each point of a change. With
  * 2 of 3 voters, every vote is needed. */
-START_TEST(power_goes_at_every_moment)
+TEST(power_goes_at_every_moment)
 {
     for (uint64_t at = 0; at < 80; at++) {
         begin(3);
@@ -585,31 +572,4 @@ START_TEST(power_goes_at_every_moment)
         log_run_until_even(20 * CLUSTER_S);
         log_world_end();
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *s = suite_create("metadata log");
-    TCase *t = tcase_create("agreement");
-    tcase_set_timeout(t, 120);
-    tcase_add_test(t, a_change_reaches_all);
-    tcase_add_test(t, two_that_create_the_same_get_one_and_one_error);
-    tcase_add_test(t, a_minority_changes_nothing_and_says_so);
-    tcase_add_test(t, partitioned_node_catches_up);
-    tcase_add_test(t, node_behind_truncation_installs_checkpoint);
-    tcase_add_test(t, a_checkpoint_that_is_cut_short);
-    tcase_add_test(t, change_skipped_by_checkpoint_is_stale);
-    tcase_add_test(t, damaged_checkpoints);
-    tcase_add_test(t, pieces_are_checked);
-    tcase_add_test(t, all_restart_at_once);
-    tcase_add_test(t, a_proposer_that_dies);
-    tcase_add_test(t, stale_change_fails_immediately);
-    tcase_add_test(t, a_catalog_that_fails);
-    tcase_add_test(t, a_checkpoint_that_cannot_be_made_durable);
-    tcase_add_loop_test(t, a_chosen_recovery_survives_a_failed_install, 1, 3);
-    tcase_add_test(t, recovery_follows_a_missed_membership_change);
-    tcase_add_test(t, power_goes_at_every_moment);
-    suite_add_tcase(s, t);
-    return ck_main(s);
 }

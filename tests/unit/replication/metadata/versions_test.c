@@ -3,6 +3,7 @@
  * opening data that a newer one wrote, and a partial upgrade that cannot be rolled back. */
 #include "replication/replication.h"
 #include "ring/members.h"
+#include "tests/lib/ck.h"
 #include "tests/unit/replication/metadata/log_lib.h"
 
 static const struct base_versions first = {1, BASE_VERSION_GREATEST},
@@ -44,7 +45,9 @@ static struct log_change *make_made_up(size_t node, const char *name)
     return c;
 }
 
-START_TEST(rolling_upgrade_enables_features_last)
+TEST_GROUP(.timeout_s = 60);
+
+TEST(rolling_upgrade_enables_features_last)
 {
     struct base_err err;
     begin(3, 0);
@@ -75,7 +78,6 @@ START_TEST(rolling_upgrade_enables_features_last)
     ck_assert_int_eq(c->change.outcome.rc, BASE_OK);
     log_world_end();
 }
-END_TEST
 
 static int make_transactional(size_t node)
 {
@@ -85,6 +87,30 @@ static int make_transactional(size_t node)
     struct log_change *c = log_change(node, &what);
     log_run_until_done(c);
     return c->change.outcome.rc;
+}
+
+/* Transactional tables need all members upgraded, because an older one would treat them as ordinary
+ * tables. */
+TEST(transactional_tables_wait)
+{
+    static const struct base_versions oldest = {1, 1};
+    struct cluster_options o;
+    cluster_options_init(&o);
+    o.nodes = 3;
+    o.seeds = 1;
+    log_world_begin(&o, false);
+    for (size_t i = 0; i < 3; i++) {
+        lw.w.nodes[i].versions = i ? first : oldest;
+        log_start(i);
+    }
+    log_run_until_all_serve(5 * CLUSTER_S);
+    log_run_until_even(5 * CLUSTER_S);
+    struct log_change *c = log_create(1, "lab");
+    log_run_until_done(c);
+    ck_assert_int_eq(make_transactional(1), BASE_E_INVALID);
+    restart_as(0, first);
+    ck_assert_int_eq(make_transactional(1), BASE_OK);
+    log_world_end();
 }
 
 /* Creates a view of lab.t whose WHERE clause restricts c, and `extra_column_count` after it, by IN
@@ -142,7 +168,7 @@ static int make_table_with_index_options(size_t node)
 }
 
 /* A member of version 3 cannot decode the options of an index. */
-START_TEST(index_options_wait)
+TEST(index_options_wait)
 {
     begin_with_old_member(3);
     ck_assert_int_eq(make_table_with_index_options(1), BASE_E_INVALID);
@@ -150,10 +176,9 @@ START_TEST(index_options_wait)
     ck_assert_int_eq(make_table_with_index_options(1), BASE_OK);
     log_world_end();
 }
-END_TEST
 
 /* A member of version 2 has views, but cannot decode a multi-column relation. */
-START_TEST(multi_column_view_conditions_wait)
+TEST(multi_column_view_conditions_wait)
 {
     begin_with_old_member(2);
     struct model_change what =
@@ -166,34 +191,8 @@ START_TEST(multi_column_view_conditions_wait)
     ck_assert_int_eq(make_view(1, "two_columns", 1), BASE_OK);
     log_world_end();
 }
-END_TEST
 
-/* Transactional tables need all members upgraded, because an older one would treat them as ordinary
- * tables. */
-START_TEST(transactional_tables_wait)
-{
-    static const struct base_versions oldest = {1, 1};
-    struct cluster_options o;
-    cluster_options_init(&o);
-    o.nodes = 3;
-    o.seeds = 1;
-    log_world_begin(&o, false);
-    for (size_t i = 0; i < 3; i++) {
-        lw.w.nodes[i].versions = i ? first : oldest;
-        log_start(i);
-    }
-    log_run_until_all_serve(5 * CLUSTER_S);
-    log_run_until_even(5 * CLUSTER_S);
-    struct log_change *c = log_create(1, "lab");
-    log_run_until_done(c);
-    ck_assert_int_eq(make_transactional(1), BASE_E_INVALID);
-    restart_as(0, first);
-    ck_assert_int_eq(make_transactional(1), BASE_OK);
-    log_world_end();
-}
-END_TEST
-
-START_TEST(rollback_works_until_all_are_upgraded)
+TEST(rollback_works_until_all_are_upgraded)
 {
     struct base_err err;
     begin(3, 0);
@@ -215,7 +214,6 @@ START_TEST(rollback_works_until_all_are_upgraded)
     log_run_until_all_serve(30 * CLUSTER_S);
     log_world_end();
 }
-END_TEST
 
 static bool is_refused(struct cluster_world *w, void *ctx)
 {
@@ -223,7 +221,7 @@ static bool is_refused(struct cluster_world *w, void *ctx)
     return repl_stage(((struct cluster_node *)ctx)->repl) == REPL_REFUSED;
 }
 
-START_TEST(joining_nodes_need_a_compatible_version)
+TEST(joining_nodes_need_a_compatible_version)
 {
     begin(4, 2);
     lw.w.nodes[2].versions = next; /* a new version joins old members */
@@ -239,20 +237,4 @@ START_TEST(joining_nodes_need_a_compatible_version)
     ck_assert_msg(strstr(repl_stage_text(old->repl), "upgrade"), "%s", repl_stage_text(old->repl));
     ck_assert_int_eq(ring_member_find(repl_ring(lw.w.nodes[0].repl), old->host_id), -1);
     log_world_end();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *s = suite_create("versions of members");
-    TCase *tc = tcase_create("versions");
-    tcase_set_timeout(tc, 60);
-    tcase_add_test(tc, rolling_upgrade_enables_features_last);
-    tcase_add_test(tc, transactional_tables_wait);
-    tcase_add_test(tc, index_options_wait);
-    tcase_add_test(tc, multi_column_view_conditions_wait);
-    tcase_add_test(tc, rollback_works_until_all_are_upgraded);
-    tcase_add_test(tc, joining_nodes_need_a_compatible_version);
-    suite_add_tcase(s, tc);
-    return ck_main(s);
 }

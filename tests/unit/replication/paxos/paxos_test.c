@@ -13,6 +13,7 @@
 #include "model/type/key.h"
 #include "replication/replication.h"
 #include "ring/members.h"
+#include "tests/lib/ck.h"
 #include "tests/lib/registers.h"
 #include "tests/lib/rng.h"
 #include "tests/lib/scale.h"
@@ -51,123 +52,7 @@ static int cas(size_t node, int k, const char *expected, const char *value)
 
 /* Scripted cases. */
 
-START_TEST(sequential_cas_from_any_node)
-{
-    wt_init(&(struct wt_options){.nodes = 5, .rf = 3, .coordinator_only_count = 1});
-    wt_start_all();
-    for (int k = 0; k < 10; k++) {
-        const size_t node = (size_t)k % w.node_count; /* replica, non-replica or coordinator-only */
-        ck_assert_int_eq(cas(node, k, NULL, "first"), BASE_OK);
-        ck_assert_str_eq(wt_look((node + 1) % 5, k, BASE_CL_QUORUM), "first");
-        ck_assert_int_eq(cas((node + 2) % 5, k, NULL, "second"), BASE_E_CONDITION);
-        ck_assert_int_eq(cas((node + 3) % 5, k, "other", "second"), BASE_E_CONDITION);
-        ck_assert_int_eq(cas((node + 2) % 5, k, "first", "second"), BASE_OK);
-        ck_assert_str_eq(wt_look((node + 4) % 5, k, BASE_CL_SERIAL), "second");
-        ck_assert_str_eq(wt_look((node + 4) % 5, k, BASE_CL_LOCAL_SERIAL), "second");
-    }
-    /* The state of completed rounds is pruned. */
-    cluster_run(&w, 5 * CLUSTER_S);
-    for (size_t i = 0; i < 5; i++)
-        ck_assert_uint_le(wt_count(i, repl_paxos_table_id), 1); /* the reserved ballots */
-    wt_end();
-}
-END_TEST
-
-/* The client gets its response after two round trips, and later reads see the write. */
-START_TEST(cas_takes_two_round_trips)
-{
-    struct wt_write t;
-    wt_init(&(struct wt_options){.nodes = 3, .rf = 3});
-    wt_start_all();
-    ck_assert_int_eq(cas(0, 1, NULL, "a"), BASE_OK); /* ballots are reserved */
-    cluster_run(&w, CLUSTER_S);
-    uint64_t before = w.now_ns;
-    begin_cas(&t, 0, 1, "a", "b", BASE_CL_QUORUM);
-    ck_assert_int_eq(wt_finish(&t), BASE_OK);
-    uint64_t took = w.now_ns - before,
-             trip = 2 * w.options.delay_max_ns + 2 * w.options.disk_max_ns;
-    ck_assert_uint_le(took, 2 * trip);
-    ck_assert_str_eq(wt_look(1, 1, BASE_CL_QUORUM), "b");
-    ck_assert_str_eq(wt_look(2, 1, BASE_CL_QUORUM), "b");
-    wt_write_fini(&t);
-    wt_end();
-}
-END_TEST
-
-/* A replica that has just started refuses ballots below its reservation. */
-START_TEST(level_all_after_a_restart)
-{
-    struct wt_write t;
-    wt_init(&(struct wt_options){.nodes = 3, .rf = 3});
-    wt_start_all();
-    ck_assert_int_eq(cas(0, 1, NULL, "a"), BASE_OK);
-    cluster_run(&w, 100 * CLUSTER_MS);
-    cluster_node_kill(&w.nodes[2], false);
-    wt_start(2);
-    wt_settle();
-    begin_cas(&t, 0, 2, NULL, "b", BASE_CL_ALL);
-    ck_assert_msg(wt_finish(&t) == BASE_OK, "%s", wt_outcome.err.text);
-    ck_assert_str_eq(wt_look(2, 2, BASE_CL_ONE), "b");
-    wt_write_fini(&t);
-    wt_end();
-}
-END_TEST
-
-static void slow_links(struct cluster_options *o)
-{
-    o->delay_max_ns = 150 * CLUSTER_MS; /* longer than a lease, so that rounds interleave */
-    o->config.conditional_timeout_ns = 20 * CLUSTER_S;
-}
-
-/* Reads at ONE do not wait for accepted values, so every replica must have written the value. */
-START_TEST(level_of_all_replicas_is_written_before_the_answer)
-{
-    static const struct {
-        unsigned rf;
-        int level;
-    } cases[] = {
-        {3, BASE_CL_ALL}, {3, BASE_CL_THREE}, {2, BASE_CL_QUORUM}, {2, BASE_CL_LOCAL_QUORUM}};
-    struct wt_write t;
-    wt_init(&(struct wt_options){.nodes = cases[_i].rf, .rf = cases[_i].rf});
-    wt_start_all();
-    for (int k = 0; k < 10; k++) {
-        begin_cas(&t, 0, k, NULL, "a", cases[_i].level);
-        ck_assert_msg(wt_finish(&t) == BASE_OK, "%s", wt_outcome.err.text);
-        for (size_t node = 0; node < cases[_i].rf; node++)
-            ck_assert_str_eq(wt_get(node, k, 1), "a");
-        wt_write_fini(&t);
-    }
-    wt_end();
-}
-END_TEST
-
-/* Requests with the same values and the same timestamp are still different requests. */
-START_TEST(identical_proposals_have_one_winner)
-{
-    struct wt_write t[3];
-    wt_init(
-        &(struct wt_options){.nodes = 3, .rf = 3, .seed = (uint64_t)_i + 1, .tune = slow_links});
-    wt_start_all();
-    for (int k = 0; k < 40; k++) {
-        const int64_t ts = cluster_node_timestamp(&w.nodes[0]);
-        unsigned winners = 0;
-        for (size_t i = 0; i < BASE_COUNT(t); i++) {
-            wt_write_init(&t[i], BASE_CL_QUORUM);
-            wt_add(&t[i], i, k, 1, "same", ts);
-            ck_assert_int_eq(registers_put_condition(&t[i].condition, ckey_of(1), 3, ""), BASE_OK);
-            t[i].write.spec.condition = base_buf_view(&t[i].condition);
-            wt_begin(&t[i], i);
-            cluster_run(&w, cluster_draw_ns(&w, 200 * CLUSTER_MS));
-        }
-        for (size_t i = 0; i < BASE_COUNT(t); i++) {
-            winners += wt_finish(&t[i]) == BASE_OK;
-            wt_write_fini(&t[i]);
-        }
-        ck_assert_uint_le(winners, 1);
-    }
-    wt_end();
-}
-END_TEST
+TEST_GROUP(.name = "races", .timeout_s = 120);
 
 #define RACERS 100
 
@@ -177,7 +62,7 @@ static void use_long_timeout(struct cluster_options *o)
 }
 
 /* A hundred clients race to insert one row. Exactly one wins, and all get a response. */
-START_TEST(racing_inserts_have_one_winner)
+TEST_LOOP(racing_inserts_have_one_winner, 0, 5)
 {
     static struct wt_write t[RACERS];
     static char values[RACERS][8];
@@ -202,10 +87,9 @@ START_TEST(racing_inserts_have_one_winner)
                w.net.by_verb[REPL_VERB_PAXOS_ACCEPT]);
     wt_end();
 }
-END_TEST
 
 /* A hundred clients each update the same row once, and all succeed. */
-START_TEST(contended_updates_all_succeed)
+TEST_LOOP(contended_updates_all_succeed, 0, 5)
 {
     static struct wt_write t[RACERS];
     static char values[RACERS][8];
@@ -232,39 +116,125 @@ START_TEST(contended_updates_all_succeed)
     ck_assert_uint_lt(w.now_ns - began, RACERS * 30 * CLUSTER_MS);
     wt_end();
 }
-END_TEST
 
-/* The table is dropped while replicas hold an accepted proposal that a read is waiting for. They
- * must discard it. (Found by tests/sim/cluster_sim.) */
-START_TEST(table_drop_discards_accepted_proposals)
+TEST_GROUP(.name = "by_hand", .timeout_s = 120);
+
+TEST(sequential_cas_from_any_node)
 {
-    static struct wt_write t;
-    static struct wt_look look;
-    wt_init(&(struct wt_options){.nodes = 3, .rf = 3, .seed = (uint64_t)_i + 1});
+    wt_init(&(struct wt_options){.nodes = 5, .rf = 3, .coordinator_only_count = 1});
     wt_start_all();
-    begin_cas(&t, 0, 7, NULL, "first", BASE_CL_QUORUM);
-    cluster_run(&w, (uint64_t)_i * CLUSTER_MS / 2);
-    struct model_change change = {.kind = MODEL_CHANGE_TABLE_DROP,
-                                  .keyspace = wt_table->keyspace,
-                                  .name = wt_table->name,
-                                  .table_id = wt_table->id,
-                                  .time_us = cluster_node_timestamp(&w.nodes[1])};
-    cluster_node_kill(&w.nodes[0], false); /* the replicas never learn the outcome */
-    wt_look_begin(&look, 1, 7, BASE_CL_QUORUM);
-    wt_change(1, &change);
-    wt_write_fini(&t);
-    cluster_run(&w, 60 * CLUSTER_S);
-    ck_assert(look.done);
-    repl_read_close(w.nodes[1].repl, &look.read);
-    for (size_t i = 1; i < 3; i++)
-        ck_assert_msg(repl_is_idle(w.nodes[i].repl), "%zu", i);
+    for (int k = 0; k < 10; k++) {
+        const size_t node = (size_t)k % w.node_count; /* replica, non-replica or coordinator-only */
+        ck_assert_int_eq(cas(node, k, NULL, "first"), BASE_OK);
+        ck_assert_str_eq(wt_look((node + 1) % 5, k, BASE_CL_QUORUM), "first");
+        ck_assert_int_eq(cas((node + 2) % 5, k, NULL, "second"), BASE_E_CONDITION);
+        ck_assert_int_eq(cas((node + 3) % 5, k, "other", "second"), BASE_E_CONDITION);
+        ck_assert_int_eq(cas((node + 2) % 5, k, "first", "second"), BASE_OK);
+        ck_assert_str_eq(wt_look((node + 4) % 5, k, BASE_CL_SERIAL), "second");
+        ck_assert_str_eq(wt_look((node + 4) % 5, k, BASE_CL_LOCAL_SERIAL), "second");
+    }
+    /* The state of completed rounds is pruned. */
+    cluster_run(&w, 5 * CLUSTER_S);
+    for (size_t i = 0; i < 5; i++)
+        ck_assert_uint_le(wt_count(i, repl_paxos_table_id), 1); /* the reserved ballots */
     wt_end();
 }
-END_TEST
+
+/* The client gets its response after two round trips, and later reads see the write. */
+TEST(cas_takes_two_round_trips)
+{
+    struct wt_write t;
+    wt_init(&(struct wt_options){.nodes = 3, .rf = 3});
+    wt_start_all();
+    ck_assert_int_eq(cas(0, 1, NULL, "a"), BASE_OK); /* ballots are reserved */
+    cluster_run(&w, CLUSTER_S);
+    uint64_t before = w.now_ns;
+    begin_cas(&t, 0, 1, "a", "b", BASE_CL_QUORUM);
+    ck_assert_int_eq(wt_finish(&t), BASE_OK);
+    uint64_t took = w.now_ns - before,
+             trip = 2 * w.options.delay_max_ns + 2 * w.options.disk_max_ns;
+    ck_assert_uint_le(took, 2 * trip);
+    ck_assert_str_eq(wt_look(1, 1, BASE_CL_QUORUM), "b");
+    ck_assert_str_eq(wt_look(2, 1, BASE_CL_QUORUM), "b");
+    wt_write_fini(&t);
+    wt_end();
+}
+
+/* A replica that has just started refuses ballots below its reservation. */
+TEST(level_all_after_a_restart)
+{
+    struct wt_write t;
+    wt_init(&(struct wt_options){.nodes = 3, .rf = 3});
+    wt_start_all();
+    ck_assert_int_eq(cas(0, 1, NULL, "a"), BASE_OK);
+    cluster_run(&w, 100 * CLUSTER_MS);
+    cluster_node_kill(&w.nodes[2], false);
+    wt_start(2);
+    wt_settle();
+    begin_cas(&t, 0, 2, NULL, "b", BASE_CL_ALL);
+    ck_assert_msg(wt_finish(&t) == BASE_OK, "%s", wt_outcome.err.text);
+    ck_assert_str_eq(wt_look(2, 2, BASE_CL_ONE), "b");
+    wt_write_fini(&t);
+    wt_end();
+}
+
+static void slow_links(struct cluster_options *o)
+{
+    o->delay_max_ns = 150 * CLUSTER_MS; /* longer than a lease, so that rounds interleave */
+    o->config.conditional_timeout_ns = 20 * CLUSTER_S;
+}
+
+/* Reads at ONE do not wait for accepted values, so every replica must have written the value. */
+TEST_LOOP(level_of_all_replicas_is_written_before_the_answer, 0, 4)
+{
+    static const struct {
+        unsigned rf;
+        int level;
+    } cases[] = {
+        {3, BASE_CL_ALL}, {3, BASE_CL_THREE}, {2, BASE_CL_QUORUM}, {2, BASE_CL_LOCAL_QUORUM}};
+    struct wt_write t;
+    wt_init(&(struct wt_options){.nodes = cases[_i].rf, .rf = cases[_i].rf});
+    wt_start_all();
+    for (int k = 0; k < 10; k++) {
+        begin_cas(&t, 0, k, NULL, "a", cases[_i].level);
+        ck_assert_msg(wt_finish(&t) == BASE_OK, "%s", wt_outcome.err.text);
+        for (size_t node = 0; node < cases[_i].rf; node++)
+            ck_assert_str_eq(wt_get(node, k, 1), "a");
+        wt_write_fini(&t);
+    }
+    wt_end();
+}
+
+/* Requests with the same values and the same timestamp are still different requests. */
+TEST_LOOP(identical_proposals_have_one_winner, 0, 10)
+{
+    struct wt_write t[3];
+    wt_init(
+        &(struct wt_options){.nodes = 3, .rf = 3, .seed = (uint64_t)_i + 1, .tune = slow_links});
+    wt_start_all();
+    for (int k = 0; k < 40; k++) {
+        const int64_t ts = cluster_node_timestamp(&w.nodes[0]);
+        unsigned winners = 0;
+        for (size_t i = 0; i < BASE_COUNT(t); i++) {
+            wt_write_init(&t[i], BASE_CL_QUORUM);
+            wt_add(&t[i], i, k, 1, "same", ts);
+            ck_assert_int_eq(registers_put_condition(&t[i].condition, ckey_of(1), 3, ""), BASE_OK);
+            t[i].write.spec.condition = base_buf_view(&t[i].condition);
+            wt_begin(&t[i], i);
+            cluster_run(&w, cluster_draw_ns(&w, 200 * CLUSTER_MS));
+        }
+        for (size_t i = 0; i < BASE_COUNT(t); i++) {
+            winners += wt_finish(&t[i]) == BASE_OK;
+            wt_write_fini(&t[i]);
+        }
+        ck_assert_uint_le(winners, 1);
+    }
+    wt_end();
+}
 
 /* The coordinator dies after `_i` steps. The other nodes recover the round and agree on its
  * outcome. */
-START_TEST(coordinator_dies)
+TEST_LOOP(coordinator_dies, 0, 60)
 {
     struct wt_write t;
     char seen[32];
@@ -289,7 +259,33 @@ START_TEST(coordinator_dies)
     wt_write_fini(&t);
     wt_end();
 }
-END_TEST
+
+/* The table is dropped while replicas hold an accepted proposal that a read is waiting for. They
+ * must discard it. (Found by tests/sim/cluster_sim.) */
+TEST_LOOP(table_drop_discards_accepted_proposals, 0, 10)
+{
+    static struct wt_write t;
+    static struct wt_look look;
+    wt_init(&(struct wt_options){.nodes = 3, .rf = 3, .seed = (uint64_t)_i + 1});
+    wt_start_all();
+    begin_cas(&t, 0, 7, NULL, "first", BASE_CL_QUORUM);
+    cluster_run(&w, (uint64_t)_i * CLUSTER_MS / 2);
+    struct model_change change = {.kind = MODEL_CHANGE_TABLE_DROP,
+                                  .keyspace = wt_table->keyspace,
+                                  .name = wt_table->name,
+                                  .table_id = wt_table->id,
+                                  .time_us = cluster_node_timestamp(&w.nodes[1])};
+    cluster_node_kill(&w.nodes[0], false); /* the replicas never learn the outcome */
+    wt_look_begin(&look, 1, 7, BASE_CL_QUORUM);
+    wt_change(1, &change);
+    wt_write_fini(&t);
+    cluster_run(&w, 60 * CLUSTER_S);
+    ck_assert(look.done);
+    repl_read_close(w.nodes[1].repl, &look.read);
+    for (size_t i = 1; i < 3; i++)
+        ck_assert_msg(repl_is_idle(w.nodes[i].repl), "%zu", i);
+    wt_end();
+}
 
 static bool appends;
 static void on_append(struct cluster_node *node, uint64_t epoch, struct base_slice entry)
@@ -316,7 +312,7 @@ static void left(struct repl_change *change)
 
 /* A member leaves between a write's two round trips. The second must go to the same replicas as the
  * first. (Found by tests/sim/cluster_sim.) */
-START_TEST(member_leaves)
+TEST_LOOP(member_leaves, 0, 10)
 {
     enum { WRITES = 20 };
     static struct wt_write t[WRITES];
@@ -359,7 +355,12 @@ START_TEST(member_leaves)
     base_buf_fini(&topology);
     wt_end();
 }
-END_TEST
+
+/* In these two runs a minority holds a write whose outcome is reported as unknown. */
+TEST_REPEAT(member_leaves, 24, 25);
+TEST_REPEAT(member_leaves, 68, 69);
+
+TEST_GROUP(.name = "linearizable", .timeout_s = 600);
 
 /* Seeded fault injection. */
 
@@ -487,39 +488,9 @@ static void run_seed(uint64_t seed)
     wt_end();
 }
 
-START_TEST(linearizable)
+TEST_LOOP(linearizable, 0, 5)
 {
     uint64_t seed, upto;
     for (wt_storm_seeds(_i, 4, &seed, &upto); seed <= upto; seed++)
         run_seed(seed);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *s = suite_create("replication/paxos");
-    TCase *hand = tcase_create("by_hand");
-    tcase_set_timeout(hand, 120);
-    tcase_add_test(hand, sequential_cas_from_any_node);
-    tcase_add_test(hand, cas_takes_two_round_trips);
-    tcase_add_test(hand, level_all_after_a_restart);
-    tcase_add_loop_test(hand, level_of_all_replicas_is_written_before_the_answer, 0, 4);
-    tcase_add_loop_test(hand, identical_proposals_have_one_winner, 0, 10);
-    TCase *races = tcase_create("races");
-    tcase_set_timeout(races, 120);
-    tcase_add_loop_test(races, racing_inserts_have_one_winner, 0, 5);
-    tcase_add_loop_test(races, contended_updates_all_succeed, 0, 5);
-    suite_add_tcase(s, races);
-    tcase_add_loop_test(hand, coordinator_dies, 0, 60);
-    tcase_add_loop_test(hand, table_drop_discards_accepted_proposals, 0, 10);
-    tcase_add_loop_test(hand, member_leaves, 0, 10);
-    /* In these two runs a minority holds a write whose outcome is reported as unknown. */
-    tcase_add_loop_test(hand, member_leaves, 24, 25);
-    tcase_add_loop_test(hand, member_leaves, 68, 69);
-    suite_add_tcase(s, hand);
-    TCase *random = tcase_create("linearizable");
-    tcase_set_timeout(random, 600);
-    tcase_add_loop_test(random, linearizable, 0, 5);
-    suite_add_tcase(s, random);
-    return ck_main(s);
 }

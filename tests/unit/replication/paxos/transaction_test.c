@@ -15,6 +15,7 @@
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
 #include "tests/lib/bank.h"
+#include "tests/lib/ck.h"
 #include "tests/lib/rng.h"
 #include "tests/lib/scale.h"
 #include "tests/unit/replication/write/storm.h"
@@ -167,7 +168,9 @@ static void open_accounts(uint64_t seed)
     run(&j, 0, seed);
 }
 
-START_TEST(transfers_from_any_node)
+TEST_GROUP(.name = "by_hand", .timeout_s = 120);
+
+TEST(transfers_from_any_node)
 {
     static struct job j;
     wt_init(&(struct wt_options){.nodes = 4, .coordinator_only_count = 1, .rf = 3});
@@ -186,10 +189,9 @@ START_TEST(transfers_from_any_node)
     ck_assert_uint_eq(bank.applied, 2);
     wt_end();
 }
-END_TEST
 
 /* The table is not transactional, so it can be read at ONE, which waits for no accepted value. */
-START_TEST(level_of_all_replicas_is_written_before_the_answer)
+TEST_LOOP(level_of_all_replicas_is_written_before_the_answer, 0, 3)
 {
     static const struct {
         unsigned rf;
@@ -208,7 +210,6 @@ START_TEST(level_of_all_replicas_is_written_before_the_answer)
             ck_assert_str_ne(wt_get(owners[n], k, 1), "");
     wt_end();
 }
-END_TEST
 
 static void use_long_timeout(struct cluster_options *o)
 {
@@ -216,7 +217,7 @@ static void use_long_timeout(struct cluster_options *o)
 }
 
 /* Many clients transfer money between the same few accounts, and all succeed. */
-START_TEST(contended_transfers_all_succeed)
+TEST_LOOP(contended_transfers_all_succeed, 0, 5)
 {
     enum { CROWD = 60 };
     static struct job jobs[CROWD];
@@ -242,10 +243,9 @@ START_TEST(contended_transfers_all_succeed)
     ck_assert_uint_eq(bank.applied, CROWD);
     wt_end();
 }
-END_TEST
 
 /* The transaction is atomic whenever its coordinator dies. */
-START_TEST(coordinator_dies)
+TEST_LOOP(coordinator_dies, 0, 60)
 {
     static struct job j;
     wt_init(&(struct wt_options){
@@ -265,7 +265,8 @@ START_TEST(coordinator_dies)
     }
     wt_end();
 }
-END_TEST
+
+TEST_GROUP(.name = "restarts", .timeout_s = 120);
 
 static void report_broken_connections(struct cluster_options *o)
 {
@@ -274,7 +275,7 @@ static void report_broken_connections(struct cluster_options *o)
 
 /* One replica stops and another restarts at some moment of a transaction. The coordinator needs
  * several rounds to learn the outcome, and must not wait for its own parts to grow old. */
-START_TEST(restarts_leave_no_outcome_unknown)
+TEST_LOOP(restarts_leave_no_outcome_unknown, 0, 24)
 {
     static struct job j;
     wt_init(&(struct wt_options){.nodes = 3,
@@ -303,7 +304,8 @@ START_TEST(restarts_leave_no_outcome_unknown)
     ck_assert_int_eq(j.model.values[2].gain, -40);
     wt_end();
 }
-END_TEST
+
+TEST_GROUP(.name = "seeds", .timeout_s = 600);
 
 /* Seeded fault injection. */
 
@@ -349,31 +351,9 @@ static void run_seed(uint64_t seed)
     wt_end();
 }
 
-START_TEST(money_moves)
+TEST_LOOP(money_moves, 0, 5)
 {
     uint64_t seed, upto;
     for (wt_storm_seeds(_i, 4, &seed, &upto); seed <= upto; seed++)
         run_seed(seed);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *s = suite_create("replication/paxos transactions");
-    TCase *hand = tcase_create("by_hand");
-    tcase_set_timeout(hand, 120);
-    tcase_add_test(hand, transfers_from_any_node);
-    tcase_add_loop_test(hand, level_of_all_replicas_is_written_before_the_answer, 0, 3);
-    tcase_add_loop_test(hand, contended_transfers_all_succeed, 0, 5);
-    tcase_add_loop_test(hand, coordinator_dies, 0, 60);
-    suite_add_tcase(s, hand);
-    TCase *restarts = tcase_create("restarts");
-    tcase_set_timeout(restarts, 120);
-    tcase_add_loop_test(restarts, restarts_leave_no_outcome_unknown, 0, 24);
-    suite_add_tcase(s, restarts);
-    TCase *random = tcase_create("seeds");
-    tcase_set_timeout(random, 600);
-    tcase_add_loop_test(random, money_moves, 0, 5);
-    suite_add_tcase(s, random);
-    return ck_main(s);
 }

@@ -14,9 +14,11 @@ static const struct rw_options three = {.nodes = 3, .rf = 3, .speculative_retry 
 static const struct model_filter x_and_w[] = {{.column = 4, .operand = {(const uint8_t *)"x", 1}},
                                               {.column = 5, .operand = {(const uint8_t *)"w", 1}}};
 
+TEST_GROUP(.timeout_s = 300);
+
 /* One replica missed an overwrite. If two replicas disagree, neither one's index result is trusted.
  * A single replica's result is. */
-START_TEST(an_index_of_a_stale_replica_is_not_believed)
+TEST(an_index_of_a_stale_replica_is_not_believed)
 {
     struct rw_result r;
     struct rw_options options = three;
@@ -47,12 +49,11 @@ START_TEST(an_index_of_a_stale_replica_is_not_believed)
     rw_expect_text(&r, "0/c [] live@3 4=x@5 5=w@6\n");
     rw_fini(&world);
 }
-END_TEST
 
 /* Of two filters, the more selective one drives the read. All replicas use the same one, whichever
  * node coordinates, and the first is the fallback if counting fails. Otherwise a query for a rare
  * and a common value could read every row with the common one. */
-START_TEST(most_selective_filter_drives_the_read)
+TEST(most_selective_filter_drives_the_read)
 {
     struct rw_result r;
     struct rw_options options = {.nodes = 5, .rf = 3, .indexed = true};
@@ -101,10 +102,9 @@ START_TEST(most_selective_filter_drives_the_read)
     }
     rw_fini(&world);
 }
-END_TEST
 
 /* The read does not wait for a slow or silent replica to estimate the filters' selectivity. */
-START_TEST(read_does_not_wait_for_selectivity)
+TEST(read_does_not_wait_for_selectivity)
 {
     struct rw_options options = {.nodes = 5, .rf = 3, .indexed = true};
     for (unsigned i = 0; i < 15; i++) {
@@ -118,17 +118,4 @@ START_TEST(read_does_not_wait_for_selectivity)
         rw_expect_text(&r, "");
         rw_fini(&world);
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("replication/reads_by_index");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 300);
-    tcase_add_test(tc, an_index_of_a_stale_replica_is_not_believed);
-    tcase_add_test(tc, most_selective_filter_drives_the_read);
-    tcase_add_test(tc, read_does_not_wait_for_selectivity);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

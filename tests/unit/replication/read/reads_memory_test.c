@@ -87,7 +87,9 @@ static bool read_with_failure(uint64_t k, bool range, const char *expected)
 
 #define ROWS(p) p "/a [] live@3 4=c@6\n" p "/b [] live@4 5=b@4\n" p "/c [] live@5\n"
 
-START_TEST(any_allocation_may_fail)
+TEST_GROUP(.timeout_s = 300);
+
+TEST(any_allocation_may_fail)
 {
     for (unsigned range = 0; range < 2; range++) {
         uint64_t k = 0;
@@ -96,15 +98,4 @@ START_TEST(any_allocation_may_fail)
         ck_assert_uint_gt(k, 10);
         printf("%s: %llu allocations\n", range ? "a range" : "a partition", (unsigned long long)k);
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("replication/reads, memory");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 300);
-    tcase_add_test(tc, any_allocation_may_fail);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

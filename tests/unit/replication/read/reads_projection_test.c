@@ -35,7 +35,9 @@ static struct model_read select_a(bool is_range)
     return cmd;
 }
 
-START_TEST(other_values_are_omitted_and_rows_stay_live)
+TEST_GROUP(.timeout_s = 300);
+
+TEST_LOOP(other_values_are_omitted_and_rows_stay_live, 0, 4)
 {
     struct rw_result r;
     start_cluster(&three, 1, projection_version());
@@ -48,9 +50,8 @@ START_TEST(other_values_are_omitted_and_rows_stay_live)
     ck_assert_uint_eq(repl_get_stats(world.nodes[0].repl)->digest_mismatches, 0);
     rw_fini(&world);
 }
-END_TEST
 
-START_TEST(older_clusters_send_all_columns)
+TEST(older_clusters_send_all_columns)
 {
     struct rw_result r;
     start_cluster(&three, 1, projection_version() - 1);
@@ -60,9 +61,8 @@ START_TEST(older_clusters_send_all_columns)
     rw_expect_text(&r, "0/a [] live@3 4=a@3 5=b@3\n");
     rw_fini(&world);
 }
-END_TEST
 
-START_TEST(blocks_need_one_response_and_the_feature)
+TEST_LOOP(blocks_need_one_response_and_the_feature, 0, 3)
 {
     const bool is_old = _i == 1;
     start_cluster(&three, 1, repl_features[REPL_FEATURE_BLOCK_PAGES].version - is_old);
@@ -77,10 +77,9 @@ START_TEST(blocks_need_one_response_and_the_feature)
                      _i == 0 ? MODEL_PAGE_BLOCKS_ANY : MODEL_PAGE_BLOCKS_NONE);
     rw_fini(&world);
 }
-END_TEST
 
 /* The replicas differ only in a column that is not requested, or in a whole row. */
-START_TEST(read_repair_writes_complete_rows)
+TEST_LOOP(read_repair_writes_complete_rows, 0, 4)
 {
     static const char all[] = "0/a [] live@3 4=a@3 5=new@4\n0/b [] live@3 4=a@3 5=b@3\n";
     struct rw_result r;
@@ -100,7 +99,6 @@ START_TEST(read_repair_writes_complete_rows)
     rw_fini(&world);
     base_buf_fini(&text);
 }
-END_TEST
 
 /* Reduces printed rows to what a reader of `cmd` may rely on: removes the cells of other columns,
  * whose ids have one digit, and all spaces. */
@@ -132,7 +130,7 @@ static void write_random_mutations(struct rng *rng, bool may_differ)
     base_buf_fini(&m);
 }
 
-START_TEST(random_reads_match_the_complete_rows)
+TEST(random_reads_match_the_complete_rows)
 {
     static const struct base_slice values[] = {BASE_SLICE_LIT("a"), BASE_SLICE_LIT("b"),
                                                BASE_SLICE_LIT("")};
@@ -171,7 +169,6 @@ START_TEST(random_reads_match_the_complete_rows)
     ck_assert_uint_gt(shortened, scale_rounds(100));
     base_buf_fini(&text);
 }
-END_TEST
 
 /* Returns the result of decoding a projected command whose last `cut` bytes are missing. */
 static int round_trip(const uint32_t *ids, size_t count, size_t cut)
@@ -199,7 +196,7 @@ static int round_trip(const uint32_t *ids, size_t count, size_t cut)
     return rc;
 }
 
-START_TEST(column_lists_are_validated)
+TEST(column_lists_are_validated)
 {
     static const uint32_t ids[] = {4, 300, 300};
     ck_assert_int_eq(round_trip(ids, 0, 0), BASE_OK);
@@ -208,9 +205,8 @@ START_TEST(column_lists_are_validated)
     for (size_t cut = 1; cut <= 4; cut++)
         ck_assert_int_eq(round_trip(ids, 2, cut), BASE_E_CORRUPT);
 }
-END_TEST
 
-START_TEST(omitted_bytes_end_a_page)
+TEST(omitted_bytes_end_a_page)
 {
     const size_t size = MODEL_PAGE_OMITTED_BYTES_MAX / 8; /* a row counts for half of this */
     uint8_t *value = calloc(1, size);
@@ -247,21 +243,4 @@ START_TEST(omitted_bytes_end_a_page)
     base_buf_fini(&page);
     base_buf_fini(&row);
     free(value);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("replication/reads_projection");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 300);
-    tcase_add_loop_test(tc, other_values_are_omitted_and_rows_stay_live, 0, 4);
-    tcase_add_test(tc, older_clusters_send_all_columns);
-    tcase_add_loop_test(tc, blocks_need_one_response_and_the_feature, 0, 3);
-    tcase_add_loop_test(tc, read_repair_writes_complete_rows, 0, 4);
-    tcase_add_test(tc, random_reads_match_the_complete_rows);
-    tcase_add_test(tc, column_lists_are_validated);
-    tcase_add_test(tc, omitted_bytes_end_a_page);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -54,7 +54,9 @@ static void random_command(struct rng *rng, struct model_read *cmd, struct model
     }
 }
 
-START_TEST(a_quorum_reads_what_a_quorum_has)
+TEST_GROUP(.timeout_s = 300);
+
+TEST(a_quorum_reads_what_a_quorum_has)
 {
     struct rng rng = rng_seeded(test_seed(1) ^ 21);
     struct base_buf text;
@@ -112,7 +114,6 @@ START_TEST(a_quorum_reads_what_a_quorum_has)
     ck_assert_uint_gt(pages, 0);
     base_buf_fini(&text);
 }
-END_TEST
 
 /* Sends indexed filters to divergent replicas, and checks the result against the merged rows. */
 static void check_reads_by_index(uint64_t seed, unsigned rounds)
@@ -172,18 +173,16 @@ static void check_reads_by_index(uint64_t seed, unsigned rounds)
     base_buf_fini(&text);
 }
 
-START_TEST(a_quorum_reads_by_index_what_a_quorum_has)
+TEST(a_quorum_reads_by_index_what_a_quorum_has)
 {
     check_reads_by_index(test_seed(1), (unsigned)test_rounds(600));
 }
-END_TEST
 
 /* Round 55 lost a row: only a replica without further rows had the indexed static value. */
-START_TEST(seed_31822_finds_rows_by_static_index)
+TEST(seed_31822_finds_rows_by_static_index)
 {
     check_reads_by_index(31822, 600);
 }
-END_TEST
 
 static void replace_second_replica(void)
 {
@@ -193,7 +192,7 @@ static void replace_second_replica(void)
 
 /* The static value is on replicas 0 and 1, and the last row on replicas 1 and 2. The second page
  * comes from replicas 0 and 2, neither of which has both. */
-START_TEST(later_pages_carry_the_static_row)
+TEST(later_pages_carry_the_static_row)
 {
     struct rw_options options = {
         .nodes = 3, .rf = 3, .indexed = true, .speculative_retry = "NONE", .page_size_bytes = 1};
@@ -221,7 +220,6 @@ START_TEST(later_pages_carry_the_static_row)
     base_buf_fini(&row);
     base_buf_fini(&mutation);
 }
-END_TEST
 
 static void print_page(const struct base_buf *page, bool reversed)
 {
@@ -253,7 +251,7 @@ static void print_page(const struct base_buf *page, bool reversed)
 }
 
 /* A read at ALL leaves all replicas with the same content of what it read. */
-START_TEST(a_repair_makes_replicas_equal)
+TEST(a_repair_makes_replicas_equal)
 {
     struct rng rng = rng_seeded(test_seed(1) ^ 22);
     struct base_buf text;
@@ -293,19 +291,4 @@ START_TEST(a_repair_makes_replicas_equal)
         rw_fini(&world);
     }
     base_buf_fini(&text);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("replication/reads_random");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 300);
-    tcase_add_test(tc, a_quorum_reads_what_a_quorum_has);
-    tcase_add_test(tc, a_quorum_reads_by_index_what_a_quorum_has);
-    tcase_add_test(tc, seed_31822_finds_rows_by_static_index);
-    tcase_add_test(tc, later_pages_carry_the_static_row);
-    tcase_add_test(tc, a_repair_makes_replicas_equal);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

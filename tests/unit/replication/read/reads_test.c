@@ -19,7 +19,9 @@ static const struct rw_options three = {.nodes = 3, .rf = 3, .speculative_retry 
 
 #define ALL_PARTITIONS LIB_PARTITIONS
 
-START_TEST(a_digest_match_is_one_page_and_a_digest)
+TEST_GROUP(.timeout_s = 300);
+
+TEST(a_digest_match_is_one_page_and_a_digest)
 {
     struct rw_result r;
     rw_init(&world, &three, 1);
@@ -42,9 +44,8 @@ START_TEST(a_digest_match_is_one_page_and_a_digest)
     ck_assert_uint_eq(world.nodes[1].digests + world.nodes[2].digests, 1);
     rw_fini(&world);
 }
-END_TEST
 
-START_TEST(a_mismatch_is_merged_and_repaired_before_the_answer)
+TEST(a_mismatch_is_merged_and_repaired_before_the_answer)
 {
     struct rw_result r;
     struct base_buf text;
@@ -70,7 +71,6 @@ START_TEST(a_mismatch_is_merged_and_repaired_before_the_answer)
     rw_fini(&world);
     base_buf_fini(&text);
 }
-END_TEST
 
 /* Runs after the local read, when the first request reaches a remote replica. Writes one row that
  * this replica misses, then one that all replicas get. */
@@ -84,7 +84,7 @@ static void write_between_answers(bool is_outside)
     rw_put_row(&world, 7, 0, 1, "live@4 4=b@4");
 }
 
-START_TEST(a_serial_read_is_of_one_moment)
+TEST(a_serial_read_is_of_one_moment)
 {
     static const int levels[] = {BASE_CL_QUORUM, BASE_CL_SERIAL, BASE_CL_LOCAL_SERIAL};
     static const char *const options[] = {"BLOCKING", "NONE"};
@@ -102,9 +102,8 @@ START_TEST(a_serial_read_is_of_one_moment)
         rw_fini(&world);
     }
 }
-END_TEST
 
-START_TEST(a_repair_that_is_not_acknowledged_is_a_timeout)
+TEST(a_repair_that_is_not_acknowledged_is_a_timeout)
 {
     struct rw_result r;
     rw_init(&world, &three, 3);
@@ -125,11 +124,10 @@ START_TEST(a_repair_that_is_not_acknowledged_is_a_timeout)
     ck_assert_uint_eq(world.nodes[1].repairs + world.nodes[2].repairs, 0);
     rw_fini(&world);
 }
-END_TEST
 
 /* A replica with a full disk cannot be repaired. Reads succeed as long as another replica can
  * replace it, and they stay monotonic. */
-START_TEST(a_full_replica_is_replaced_in_a_repair)
+TEST_LOOP(a_full_replica_is_replaced_in_a_repair, 0, 2)
 {
     struct rw_options options = three;
     options.speculative_retry = _i ? "ALWAYS" : "NONE";
@@ -161,9 +159,8 @@ START_TEST(a_full_replica_is_replaced_in_a_repair)
     rw_expect_failure(&r, BASE_E_TIMEOUT, "no space left");
     rw_fini(&world);
 }
-END_TEST
 
-START_TEST(tombstones_win)
+TEST(tombstones_win)
 {
     struct rw_result r;
     struct base_buf m;
@@ -199,10 +196,9 @@ START_TEST(tombstones_win)
     rw_fini(&world);
     base_buf_fini(&m);
 }
-END_TEST
 
 /* LIMIT 2 where one replica's first rows are deleted on the other. */
-START_TEST(no_read_is_short)
+TEST(no_read_is_short)
 {
     struct rw_result r;
     rw_init(&world, &three, 5);
@@ -220,11 +216,10 @@ START_TEST(no_read_is_short)
     ck_assert_uint_gt(repl_get_stats(world.nodes[0].repl)->short_reads, 0);
     rw_fini(&world);
 }
-END_TEST
 
 /* LIMIT 1 must not take a round for each row that one replica has missed the deletion of or, in an
  * index read, the overwrite of. */
-START_TEST(row_limit_grows_past_outdated_rows)
+TEST_LOOP(row_limit_grows_past_outdated_rows, 0, 16)
 {
     const bool is_range = _i & 1, is_indexed = _i & 2, is_reversed = !is_range && (_i & 4);
     const uint32_t count = is_range ? LIB_PARTITIONS * LIB_KEYS : LIB_KEYS,
@@ -255,10 +250,9 @@ START_TEST(row_limit_grows_past_outdated_rows)
     ck_assert_uint_le(repl_get_stats(world.nodes[0].repl)->digest_mismatches, is_range ? 5 : 3);
     rw_fini(&world);
 }
-END_TEST
 
 /* A replica that missed an overwrite must not return a row whose newer value fails the filter. */
-START_TEST(a_stale_replica_does_not_pass_a_filter)
+TEST(a_stale_replica_does_not_pass_a_filter)
 {
     struct rw_result r;
     rw_init(&world, &three, 6);
@@ -277,30 +271,8 @@ START_TEST(a_stale_replica_does_not_pass_a_filter)
     rw_expect_text(&r, "0/b [] live@3 4=x@5\n");
     rw_fini(&world);
 }
-END_TEST
 
-/* A failed page may be repeated, so it must not swallow the subranges that were already read. */
-START_TEST(a_range_read_returns_what_precedes_a_failure)
-{
-    const struct rw_options options = {.nodes = 5, .rf = 1, .tokens = 1};
-    unsigned pages = 0;
-    for (size_t dead = 1; dead < options.nodes; dead++) {
-        struct rw_result r;
-        rw_init(&world, &options, 6);
-        rw_alive(&world, dead, false);
-        for (uint32_t p = 0; p < LIB_PARTITIONS; p++)
-            rw_put_row(&world, rw_replicas_of(&world, lib_pkey(p)), p, 0, "live@3 4=x@3");
-        struct model_read cmd = rw_command(&world, ALL_PARTITIONS);
-        rw_read(&world, 0, &cmd, BASE_CL_ONE, 100, &r);
-        pages += r.pages;
-        rw_expect_failure(&r, BASE_E_UNAVAILABLE, "Cannot achieve");
-        rw_fini(&world);
-    }
-    ck_assert_uint_gt(pages, 0);
-}
-END_TEST
-
-START_TEST(slow_replica_triggers_speculative_retry)
+TEST(slow_replica_triggers_speculative_retry)
 {
     struct rw_result r;
     struct rw_options options = three;
@@ -328,10 +300,9 @@ START_TEST(slow_replica_triggers_speculative_retry)
     rw_expect_failure(&r, BASE_E_TIMEOUT, "received only 1 responses");
     rw_fini(&world);
 }
-END_TEST
 
 /* Combined subranges have no spare replica, so a scan must split them to avoid a silent node. */
-START_TEST(scan_avoids_a_silent_replica)
+TEST_LOOP(scan_avoids_a_silent_replica, 0, 2)
 {
     const struct rw_options options = {.nodes = 4, .rf = 3, .tokens = 8};
     struct base_buf text;
@@ -352,9 +323,28 @@ START_TEST(scan_avoids_a_silent_replica)
     }
     base_buf_fini(&text);
 }
-END_TEST
 
-START_TEST(a_dead_replica_is_replaced_or_missed)
+/* A failed page may be repeated, so it must not swallow the subranges that were already read. */
+TEST(a_range_read_returns_what_precedes_a_failure)
+{
+    const struct rw_options options = {.nodes = 5, .rf = 1, .tokens = 1};
+    unsigned pages = 0;
+    for (size_t dead = 1; dead < options.nodes; dead++) {
+        struct rw_result r;
+        rw_init(&world, &options, 6);
+        rw_alive(&world, dead, false);
+        for (uint32_t p = 0; p < LIB_PARTITIONS; p++)
+            rw_put_row(&world, rw_replicas_of(&world, lib_pkey(p)), p, 0, "live@3 4=x@3");
+        struct model_read cmd = rw_command(&world, ALL_PARTITIONS);
+        rw_read(&world, 0, &cmd, BASE_CL_ONE, 100, &r);
+        pages += r.pages;
+        rw_expect_failure(&r, BASE_E_UNAVAILABLE, "Cannot achieve");
+        rw_fini(&world);
+    }
+    ck_assert_uint_gt(pages, 0);
+}
+
+TEST(a_dead_replica_is_replaced_or_missed)
 {
     struct rw_result r;
     rw_init(&world, &three, 8);
@@ -375,9 +365,8 @@ START_TEST(a_dead_replica_is_replaced_or_missed)
     rw_expect_failure(&r, BASE_E_UNAVAILABLE, "Cannot achieve consistency level ALL");
     rw_fini(&world);
 }
-END_TEST
 
-START_TEST(a_damaged_replica_is_named_or_replaced)
+TEST(a_damaged_replica_is_named_or_replaced)
 {
     struct rw_result r;
     rw_init(&world, &three, 9);
@@ -396,10 +385,9 @@ START_TEST(a_damaged_replica_is_named_or_replaced)
     ck_assert_uint_eq(repl_get_stats(world.nodes[1].repl)->read_failures, 1);
     rw_fini(&world);
 }
-END_TEST
 
 /* A read terminates without a crash however a peer's reply is corrupted. */
-START_TEST(replies_may_be_garbage)
+TEST(replies_may_be_garbage)
 {
     struct rw_result r;
     for (unsigned round = 0; round < test_rounds(300); round++) {
@@ -415,9 +403,8 @@ START_TEST(replies_may_be_garbage)
         rw_fini(&world);
     }
 }
-END_TEST
 
-START_TEST(read_at_any_is_rejected)
+TEST(read_at_any_is_rejected)
 {
     struct rw_result r;
     rw_init(&world, &three, 10);
@@ -426,10 +413,9 @@ START_TEST(read_at_any_is_rejected)
     rw_expect_failure(&r, BASE_E_INVALID, "ANY");
     rw_fini(&world);
 }
-END_TEST
 
 /* A replica rejects requests for data that it does not own, and truncated request bodies. */
-START_TEST(a_replica_checks_what_it_is_asked)
+TEST(a_replica_checks_what_it_is_asked)
 {
     struct rw_options options = {.nodes = 5, .rf = 2};
     rw_init(&world, &options, 11);
@@ -473,11 +459,10 @@ START_TEST(a_replica_checks_what_it_is_asked)
     rw_fini(&world);
     base_buf_fini(&body);
 }
-END_TEST
 
 /* Reads a partition larger than a page in both directions, at every page size in rows, with slices
  * and a static row. */
-START_TEST(wide_partitions_come_in_pages)
+TEST(wide_partitions_come_in_pages)
 {
     struct rw_options options = three;
     options.page_size_bytes = 60;
@@ -514,10 +499,9 @@ START_TEST(wide_partitions_come_in_pages)
     base_buf_fini(&m);
     base_buf_fini(&row);
 }
-END_TEST
 
 /* No empty page is returned when many tombstones precede the first live row. */
-START_TEST(tombstones_are_walked_through)
+TEST(tombstones_are_walked_through)
 {
     struct rw_options options = three;
     struct rw_result r;
@@ -536,7 +520,6 @@ START_TEST(tombstones_are_walked_through)
     rw_expect_text(&r, "0/f [] live@3 4=a@3\n");
     rw_fini(&world);
 }
-END_TEST
 
 static void note_done(struct repl_read *read)
 {
@@ -544,7 +527,7 @@ static void note_done(struct repl_read *read)
 }
 
 /* A read may be closed at any time. */
-START_TEST(reads_end_at_any_time)
+TEST(reads_end_at_any_time)
 {
     unsigned early = 0;
     for (unsigned round = 0; round < test_rounds(300); round++) {
@@ -576,9 +559,8 @@ START_TEST(reads_end_at_any_time)
     }
     ck_assert_uint_gt(early, 0);
 }
-END_TEST
 
-START_TEST(a_node_that_stops_ends_its_reads)
+TEST(a_node_that_stops_ends_its_reads)
 {
     rw_init(&world, &three, 15);
     struct model_read cmd = rw_command(&world, 0);
@@ -595,10 +577,9 @@ START_TEST(a_node_that_stops_ends_its_reads)
     ck_assert(done);
     ck_assert_int_eq(read.outcome.rc, BASE_E_CLOSED);
 }
-END_TEST
 
 /* Replicas at a later epoch reject the read. The coordinator catches up and retries once. */
-START_TEST(a_coordinator_that_is_behind_tries_again)
+TEST(a_coordinator_that_is_behind_tries_again)
 {
     for (unsigned round = 0; round < 6; round++) {
         struct model_read cmd;
@@ -630,10 +611,9 @@ START_TEST(a_coordinator_that_is_behind_tries_again)
         rw_fini(&world);
     }
 }
-END_TEST
 
 /* Empty subranges are read concurrently, up to 32 at a time. */
-START_TEST(empty_ranges_are_walked_many_at_once)
+TEST(empty_ranges_are_walked_many_at_once)
 {
     struct rw_options options = {.nodes = 5, .rf = 2, .tokens = 16, .speculative_retry = "NONE"};
     struct rw_result r;
@@ -652,7 +632,6 @@ START_TEST(empty_ranges_are_walked_many_at_once)
     ck_assert_uint_lt(base_clock_mono(&world.clock.base).ns - before, 8000000);
     rw_fini(&world);
 }
-END_TEST
 
 static size_t dead;
 static void another_dies(void)
@@ -666,7 +645,7 @@ static void another_dies(void)
 
 /* A subrange served by a single replica is split when that replica dies, even in the middle of the
  * read (cluster_sim seed 5121). */
-START_TEST(ranges_are_split_when_replicas_die)
+TEST(ranges_are_split_when_replicas_die)
 {
     struct base_buf text;
     base_buf_init(&text, 1 << 16);
@@ -690,10 +669,9 @@ START_TEST(ranges_are_split_when_replicas_die)
     }
     base_buf_fini(&text);
 }
-END_TEST
 
 /* Subranges with enough rows are read one at a time. */
-START_TEST(full_ranges_are_asked_one_by_one)
+TEST(full_ranges_are_asked_one_by_one)
 {
     struct rw_options options = {.nodes = 3, .rf = 1, .tokens = 8, .speculative_retry = "NONE"};
     struct rw_result r;
@@ -714,9 +692,8 @@ START_TEST(full_ranges_are_asked_one_by_one)
     rw_expect_text(&r, "0/a [] live@3 4=a@3\n0/b [] live@3 4=a@3\n");
     rw_fini(&world);
 }
-END_TEST
 
-START_TEST(speculation_follows_the_option)
+TEST(speculation_follows_the_option)
 {
     rw_init(&world, &three, 14);
     struct repl *repl = world.nodes[0].repl;
@@ -746,40 +723,4 @@ START_TEST(speculation_follows_the_option)
                           cases[i].after_ns,
                       "%s", cases[i].text);
     rw_fini(&world);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("replication/reads");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 300);
-    tcase_add_test(tc, a_digest_match_is_one_page_and_a_digest);
-    tcase_add_test(tc, a_mismatch_is_merged_and_repaired_before_the_answer);
-    tcase_add_test(tc, a_serial_read_is_of_one_moment);
-    tcase_add_test(tc, a_repair_that_is_not_acknowledged_is_a_timeout);
-    tcase_add_loop_test(tc, a_full_replica_is_replaced_in_a_repair, 0, 2);
-    tcase_add_test(tc, tombstones_win);
-    tcase_add_test(tc, no_read_is_short);
-    tcase_add_loop_test(tc, row_limit_grows_past_outdated_rows, 0, 16);
-    tcase_add_test(tc, a_stale_replica_does_not_pass_a_filter);
-    tcase_add_test(tc, slow_replica_triggers_speculative_retry);
-    tcase_add_loop_test(tc, scan_avoids_a_silent_replica, 0, 2);
-    tcase_add_test(tc, a_range_read_returns_what_precedes_a_failure);
-    tcase_add_test(tc, a_dead_replica_is_replaced_or_missed);
-    tcase_add_test(tc, a_damaged_replica_is_named_or_replaced);
-    tcase_add_test(tc, replies_may_be_garbage);
-    tcase_add_test(tc, read_at_any_is_rejected);
-    tcase_add_test(tc, a_replica_checks_what_it_is_asked);
-    tcase_add_test(tc, wide_partitions_come_in_pages);
-    tcase_add_test(tc, tombstones_are_walked_through);
-    tcase_add_test(tc, reads_end_at_any_time);
-    tcase_add_test(tc, a_node_that_stops_ends_its_reads);
-    tcase_add_test(tc, a_coordinator_that_is_behind_tries_again);
-    tcase_add_test(tc, empty_ranges_are_walked_many_at_once);
-    tcase_add_test(tc, ranges_are_split_when_replicas_die);
-    tcase_add_test(tc, full_ranges_are_asked_one_by_one);
-    tcase_add_test(tc, speculation_follows_the_option);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

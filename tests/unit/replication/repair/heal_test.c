@@ -9,6 +9,7 @@
 #include "model/row/condition.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
+#include "tests/lib/ck.h"
 #include "tests/sim/cluster_corrupt.h"
 
 enum { ROWS = 300 };
@@ -125,7 +126,7 @@ static int count_read_errors(size_t coordinator, int level, struct base_err *err
     return errors;
 }
 
-START_TEST(reads_detect_and_do_not_fail)
+TEST_LOOP(reads_detect_and_do_not_fail, 0, 4)
 {
     static const int levels[] = {BASE_CL_ONE, BASE_CL_QUORUM, BASE_CL_LOCAL_QUORUM, BASE_CL_ALL};
     start((struct wt_options){.nodes = 3, .rf = 3});
@@ -139,10 +140,9 @@ START_TEST(reads_detect_and_do_not_fail)
     ck_assert_int_eq(count_rows(0), ROWS);
     wt_end();
 }
-END_TEST
 
 /* The rows are on nodes 0 and 1 only. Node 2 alone must not lift node 0's fence. */
-START_TEST(waits_for_a_quorum)
+TEST(waits_for_a_quorum)
 {
     start((struct wt_options){.nodes = 3, .rf = 3});
     stop(2);
@@ -163,10 +163,9 @@ START_TEST(waits_for_a_quorum)
     ck_assert_int_eq(count_rows(0), ROWS);
     wt_end();
 }
-END_TEST
 
 /* Nodes 0, 2 and 4 form one data centre. */
-START_TEST(needs_the_local_quorum_but_not_every_replica)
+TEST(needs_the_local_quorum_but_not_every_replica)
 {
     start((struct wt_options){.nodes = 6, .rf = 3, .dcs = 2});
     put_rows(0, value, BASE_CL_ALL);
@@ -179,9 +178,8 @@ START_TEST(needs_the_local_quorum_but_not_every_replica)
     ck_assert_int_eq(count_rows(0), ROWS);
     wt_end();
 }
-END_TEST
 
-START_TEST(every_replica_is_corrupt)
+TEST_LOOP(every_replica_is_corrupt, 0, 4)
 {
     const unsigned rf = _i / 2 ? 2 : 3;
     start((struct wt_options){.nodes = rf, .rf = rf});
@@ -194,10 +192,9 @@ START_TEST(every_replica_is_corrupt)
         ck_assert_int_eq(count_rows(node), ROWS);
     wt_end();
 }
-END_TEST
 
 /* With one replica, and with three that have lost the same block. */
-START_TEST(data_that_no_replica_has_stays_fenced)
+TEST_LOOP(data_that_no_replica_has_stays_fenced, 0, 2)
 {
     const unsigned rf = _i ? 3 : 1;
     struct base_err err;
@@ -211,7 +208,6 @@ START_TEST(data_that_no_replica_has_stays_fenced)
     ck_assert_msg(err.code == BASE_E_CORRUPT && strstr(err.text, "scrub"), "%s", err.text);
     wt_end();
 }
-END_TEST
 
 static void remove_sstable(size_t node)
 {
@@ -230,7 +226,7 @@ static void ignore_loss(void *ctx, const struct lsm_fence *fence)
 }
 
 /* All replicas lose one block. Node 0 also loses another block, or the whole file. */
-START_TEST(only_the_common_loss_stays_fenced)
+TEST_LOOP(only_the_common_loss_stays_fenced, 0, 4)
 {
     struct lsm_fence fences[3];
     struct base_err err;
@@ -263,10 +259,9 @@ START_TEST(only_the_common_loss_stays_fenced)
     ck_assert_int_eq(count_rows(0), count_rows(1));
     wt_end();
 }
-END_TEST
 
 /* Node 0 has lost every key, but no key is lost on both other nodes. */
-START_TEST(missing_file_heals_from_corrupt_replicas)
+TEST_LOOP(missing_file_heals_from_corrupt_replicas, 0, 2)
 {
     start((struct wt_options){.nodes = 3, .rf = 3});
     is_wide = _i;
@@ -279,7 +274,6 @@ START_TEST(missing_file_heals_from_corrupt_replicas)
         ck_assert_int_eq(count_rows(node), ROWS);
     wt_end();
 }
-END_TEST
 
 static void change_member(size_t coordinator, enum ring_change_kind kind, size_t node)
 {
@@ -293,7 +287,7 @@ static void change_member(size_t coordinator, enum ring_change_kind kind, size_t
 }
 
 /* Node 2 loses its file while node 1 is dead. Node 1 is then removed. */
-START_TEST(dead_node_blocks_only_its_own_ranges)
+TEST_LOOP(dead_node_blocks_only_its_own_ranges, 0, 2)
 {
     const unsigned rf = _i ? 3 : 2;
     bool on_dead[ROWS] = {0}, on_corrupt[ROWS] = {0};
@@ -331,7 +325,6 @@ START_TEST(dead_node_blocks_only_its_own_ranges)
     ck_assert(heals());
     wt_end();
 }
-END_TEST
 
 static void use_many_tokens(struct cluster_options *o)
 {
@@ -340,7 +333,7 @@ static void use_many_tokens(struct cluster_options *o)
 }
 
 /* The leaving node has fenced more ranges than another node copies at once. */
-START_TEST(blocked_copies_do_not_starve_the_others)
+TEST(blocked_copies_do_not_starve_the_others)
 {
     struct base_err err;
     wt_init(&(struct wt_options){.nodes = 2, .rf = 1, .tune = use_many_tokens});
@@ -355,7 +348,6 @@ START_TEST(blocked_copies_do_not_starve_the_others)
     ck_assert(!ring_is_stable(repl_ring(w.nodes[0].repl)));
     wt_end();
 }
-END_TEST
 
 static bool has_fetched(struct cluster_world *world, void *ctx)
 {
@@ -365,7 +357,7 @@ static bool has_fetched(struct cluster_world *world, void *ctx)
 }
 
 /* Node 1 reports that it has node 0's lost keys, and loses them before they are fetched. */
-START_TEST(source_loses_more_during_the_refetch)
+TEST(source_loses_more_during_the_refetch)
 {
     struct lsm_fence fence;
     struct base_err err;
@@ -384,10 +376,9 @@ START_TEST(source_loses_more_during_the_refetch)
     ck_assert_uint_eq(wt_stats(0)->fences_healed, 0);
     wt_end();
 }
-END_TEST
 
 /* Node 0 loses tombstones that the others have purged, but keeps the rows that they deleted. */
-START_TEST(deleted_rows_do_not_return)
+TEST(deleted_rows_do_not_return)
 {
     char path[CC_PATH_LEN];
     struct base_err err;
@@ -407,10 +398,9 @@ START_TEST(deleted_rows_do_not_return)
     ck_assert_uint_eq(wt_stats(0)->read_repairs, 0);
     wt_end();
 }
-END_TEST
 
 /* The other replicas never had the second row of each partition. */
-START_TEST(readable_rows_are_kept)
+TEST(readable_rows_are_kept)
 {
     start((struct wt_options){.nodes = 3, .rf = 3});
     put_rows(0, value, BASE_CL_ALL);
@@ -427,7 +417,6 @@ START_TEST(readable_rows_are_kept)
         ck_assert_str_eq(wt_get(0, k, 2), "only here");
     wt_end();
 }
-END_TEST
 
 static void end_repair(struct repl_repair *repair)
 {
@@ -451,7 +440,7 @@ static int repair(size_t node, bool full)
     return r.outcome.rc;
 }
 
-START_TEST(repair_succeeds_only_without_fences)
+TEST(repair_succeeds_only_without_fences)
 {
     start((struct wt_options){.nodes = 3, .rf = 3});
     put_rows(0, value, BASE_CL_ALL);
@@ -469,9 +458,8 @@ START_TEST(repair_succeeds_only_without_fences)
     ck_assert_int_eq(repair(0, false), BASE_E_CORRUPT);
     wt_end();
 }
-END_TEST
 
-START_TEST(corrupt_node_is_decommissioned)
+TEST(corrupt_node_is_decommissioned)
 {
     start((struct wt_options){.nodes = 4, .rf = 3});
     put_rows(0, value, BASE_CL_ALL);
@@ -481,7 +469,6 @@ START_TEST(corrupt_node_is_decommissioned)
         ck_assert_int_eq(count_rows(node), ROWS);
     wt_end();
 }
-END_TEST
 
 static void add(size_t coordinator, int level)
 {
@@ -494,7 +481,7 @@ static void add(size_t coordinator, int level)
 }
 
 /* Node 0 loses its shard, whose latest value only node 4 still has. */
-START_TEST(counter_shard_is_not_reused)
+TEST(counter_shard_is_not_reused)
 {
     start((struct wt_options){.nodes = 5, .rf = 5, .counters = true});
     add(0, BASE_CL_ALL);
@@ -513,9 +500,8 @@ START_TEST(counter_shard_is_not_reused)
     ck_assert_str_eq(wt_look(0, 0, BASE_CL_ALL), "13");
     wt_end();
 }
-END_TEST
 
-START_TEST(corrupt_hints_do_not_stall_delivery)
+TEST(corrupt_hints_do_not_stall_delivery)
 {
     struct wt_options options = {.nodes = 3, .rf = 3};
     memset(value, 'v', sizeof value - 1);
@@ -534,10 +520,9 @@ START_TEST(corrupt_hints_do_not_stall_delivery)
     ck_assert_uint_eq(wt_stats(0)->hints_bytes, 0);
     wt_end();
 }
-END_TEST
 
 /* The second SSTable of the batchlog holds the tombstone of the entry in the first. */
-START_TEST(batch_that_lost_its_tombstone_is_finished_again)
+TEST(batch_that_lost_its_tombstone_is_finished_again)
 {
     struct wt_write write;
     char first[CC_PATH_LEN], second[CC_PATH_LEN];
@@ -562,7 +547,6 @@ START_TEST(batch_that_lost_its_tombstone_is_finished_again)
     ck_assert_uint_eq(wt_count(1, repl_batches_table_id), 0);
     wt_end();
 }
-END_TEST
 
 /* Paxos. */
 
@@ -604,7 +588,7 @@ static void lose_paxos_state(size_t node)
 
 /* Nodes 0 and 1 accept a value, and both stop before they write it. Node 0 loses its Paxos
  * state. */
-START_TEST(acceptor_abstains_until_it_is_safe)
+TEST(acceptor_abstains_until_it_is_safe)
 {
     struct wt_look look;
     start((struct wt_options){.nodes = 3, .rf = 3, .coordinator_only_count = 1});
@@ -629,10 +613,9 @@ START_TEST(acceptor_abstains_until_it_is_safe)
     ck_assert_int_eq(insert_if_absent(2, 8, "third"), BASE_OK);
     wt_end();
 }
-END_TEST
 
 /* The open round cannot be completed without the node that has lost its state. */
-START_TEST(acceptor_recovers_with_two_replicas)
+TEST(acceptor_recovers_with_two_replicas)
 {
     start((struct wt_options){.nodes = 2, .rf = 2, .coordinator_only_count = 1});
     ck_assert_int_eq(insert_if_absent(2, 7, "first"), BASE_OK);
@@ -645,7 +628,6 @@ START_TEST(acceptor_recovers_with_two_replicas)
     ck_assert_int_eq(insert_if_absent(0, 7, "second"), BASE_E_CONDITION);
     wt_end();
 }
-END_TEST
 
 /* Leaves an insert that only `holder` has accepted, with a timestamp that would hide later ones.
  * Afterwards `holder` is down. */
@@ -668,7 +650,7 @@ static void leave_unchosen_value(size_t holder, size_t other, size_t third, int 
 }
 
 /* Nodes 0 and 2 have lost state and must vote, but only node 1 knows of the chosen value. */
-START_TEST(abstaining_majority_hears_the_intact_replica)
+TEST_LOOP(abstaining_majority_hears_the_intact_replica, 0, 6)
 {
     char path[CC_PATH_LEN];
     struct base_err err;
@@ -690,7 +672,6 @@ START_TEST(abstaining_majority_hears_the_intact_replica)
     ck_assert_str_eq(wt_look(0, 7, BASE_CL_SERIAL), "first");
     wt_end();
 }
-END_TEST
 
 /* Returns the instance of the node's only accepted value, or NULL if it holds none. */
 static const struct repli_instance *find_accepted(const struct repl *repl)
@@ -711,7 +692,7 @@ static bool may_complete_value(struct cluster_world *world, void *repl)
 
 /* Node 2 has lost state and holds a value that no other replica holds. Once both others have
  * responded, it votes in the round that completes the value, but not in an ordinary round. */
-START_TEST(abstaining_acceptor_completes_a_value_that_only_it_holds)
+TEST(abstaining_acceptor_completes_a_value_that_only_it_holds)
 {
     char path[CC_PATH_LEN];
     struct base_err err;
@@ -733,10 +714,9 @@ START_TEST(abstaining_acceptor_completes_a_value_that_only_it_holds)
     ck_assert_str_eq(wt_look(0, 7, BASE_CL_SERIAL), "unchosen");
     wt_end();
 }
-END_TEST
 
 /* A replica loses a chosen value and leaves, while the other replica that accepted it is down. */
-START_TEST(range_is_not_handed_over_with_lost_state)
+TEST(range_is_not_handed_over_with_lost_state)
 {
     struct wt_look look;
     size_t owners[3];
@@ -758,11 +738,10 @@ START_TEST(range_is_not_handed_over_with_lost_state)
     ck_assert_str_eq(wt_look(owners[2], 7, BASE_CL_SERIAL), "first");
     wt_end();
 }
-END_TEST
 
 /* A new replica must know which rounds are done, or it helps to choose a superseded value. In the
  * second case, the replica that it replaces has lost its records. */
-START_TEST(superseded_value_stays_dead_after_a_move)
+TEST_LOOP(superseded_value_stays_dead_after_a_move, 0, 2)
 {
     size_t owners[3];
     start((struct wt_options){.nodes = 5, .rf = 3, .coordinator_only_count = 1});
@@ -785,11 +764,10 @@ START_TEST(superseded_value_stays_dead_after_a_move)
     ck_assert_str_eq(wt_look(owners[1], 7, BASE_CL_SERIAL), "first");
     wt_end();
 }
-END_TEST
 
 /* Nodes 0, 2 and 4 form one data centre. Node 0 and the other data centre are a majority that does
  * not know the chosen value. */
-START_TEST(local_round_is_recovered_in_its_data_centre)
+TEST_LOOP(local_round_is_recovered_in_its_data_centre, 0, 2)
 {
     start((struct wt_options){.nodes = 6, .rf = 3, .dcs = 2});
     is_local_serial = true;
@@ -808,10 +786,9 @@ START_TEST(local_round_is_recovered_in_its_data_centre)
     ck_assert_str_eq(wt_look(0, 7, BASE_CL_LOCAL_SERIAL), "first");
     wt_end();
 }
-END_TEST
 
 /* The open local round cannot be completed without node 0, which has lost its state. */
-START_TEST(acceptor_recovers_with_two_local_replicas)
+TEST(acceptor_recovers_with_two_local_replicas)
 {
     start((struct wt_options){.nodes = 4, .rf = 2, .dcs = 2});
     ck_assert_int_eq(insert_if_absent(0, 1, "earlier"), BASE_OK);
@@ -822,38 +799,4 @@ START_TEST(acceptor_recovers_with_two_local_replicas)
     restart(2);
     ck_assert(heals());
     wt_end();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("heal");
-    TCase *tcase = tcase_create("heal");
-    tcase_add_loop_test(tcase, reads_detect_and_do_not_fail, 0, 4);
-    tcase_add_test(tcase, waits_for_a_quorum);
-    tcase_add_test(tcase, needs_the_local_quorum_but_not_every_replica);
-    tcase_add_loop_test(tcase, every_replica_is_corrupt, 0, 4);
-    tcase_add_loop_test(tcase, data_that_no_replica_has_stays_fenced, 0, 2);
-    tcase_add_loop_test(tcase, only_the_common_loss_stays_fenced, 0, 4);
-    tcase_add_loop_test(tcase, missing_file_heals_from_corrupt_replicas, 0, 2);
-    tcase_add_loop_test(tcase, dead_node_blocks_only_its_own_ranges, 0, 2);
-    tcase_add_test(tcase, blocked_copies_do_not_starve_the_others);
-    tcase_add_test(tcase, source_loses_more_during_the_refetch);
-    tcase_add_test(tcase, deleted_rows_do_not_return);
-    tcase_add_test(tcase, readable_rows_are_kept);
-    tcase_add_test(tcase, repair_succeeds_only_without_fences);
-    tcase_add_test(tcase, corrupt_node_is_decommissioned);
-    tcase_add_test(tcase, counter_shard_is_not_reused);
-    tcase_add_test(tcase, corrupt_hints_do_not_stall_delivery);
-    tcase_add_test(tcase, batch_that_lost_its_tombstone_is_finished_again);
-    tcase_add_test(tcase, acceptor_abstains_until_it_is_safe);
-    tcase_add_test(tcase, acceptor_recovers_with_two_replicas);
-    tcase_add_loop_test(tcase, abstaining_majority_hears_the_intact_replica, 0, 6);
-    tcase_add_test(tcase, abstaining_acceptor_completes_a_value_that_only_it_holds);
-    tcase_add_test(tcase, range_is_not_handed_over_with_lost_state);
-    tcase_add_loop_test(tcase, superseded_value_stays_dead_after_a_move, 0, 2);
-    tcase_add_loop_test(tcase, local_round_is_recovered_in_its_data_centre, 0, 2);
-    tcase_add_test(tcase, acceptor_recovers_with_two_local_replicas);
-    suite_add_tcase(suite, tcase);
-    return ck_main(suite);
 }

@@ -10,6 +10,7 @@
 #include "model/row/mutation.h"
 #include "model/type/key.h"
 #include "replication/replication.h"
+#include "tests/lib/ck.h"
 #include "tests/lib/make_table.h"
 #include "tests/lib/rng.h"
 
@@ -242,8 +243,10 @@ static void with_faults(struct cluster_options *o)
     o->late_max_ns = 3 * CLUSTER_S;
 }
 
+TEST_GROUP(.timeout_s = 600);
+
 /* Node 4 is a coordinator-only node, which accepts no requests. */
-START_TEST(reads_repairs_and_streaming_match_the_model)
+TEST_LOOP(reads_repairs_and_streaming_match_the_model, 0, 6)
 {
     begin(&(struct wt_options){.nodes = 4,
                                .coordinator_only_count = 1,
@@ -267,10 +270,9 @@ START_TEST(reads_repairs_and_streaming_match_the_model)
     ck_assert_uint_le(w.net.data_len_max, MESSAGE_BYTES);
     end();
 }
-END_TEST
 
 /* The pieces of a row take several times as long as a read or a repair may wait for a reply. */
-START_TEST(progress_postpones_the_deadline)
+TEST(progress_postpones_the_deadline)
 {
     begin(&(struct wt_options){.nodes = 3, .rf = 3, .tune = scale_down});
     write_without(2, false);
@@ -283,7 +285,6 @@ START_TEST(progress_postpones_the_deadline)
     ck_assert(is_stored(2, 1));
     end();
 }
-END_TEST
 
 static void without_pieces(struct cluster_options *o)
 {
@@ -292,7 +293,7 @@ static void without_pieces(struct cluster_options *o)
 }
 
 /* Before all members are upgraded, a large row cannot be repaired. */
-START_TEST(repair_skips_and_reports_a_bad_partition)
+TEST_LOOP(repair_skips_and_reports_a_bad_partition, 0, 3)
 {
     begin(&(struct wt_options){.nodes = 3, .rf = 3, .tune = without_pieces});
     write_without(2, false);
@@ -309,28 +310,13 @@ START_TEST(repair_skips_and_reports_a_bad_partition)
     ck_assert_uint_eq(w.net.by_verb[REPL_VERB_PIECE], 0);
     end();
 }
-END_TEST
 
 /* Each attempt succeeds with the page before the large row, which must not count as progress. */
-START_TEST(repair_ends_if_a_page_always_times_out)
+TEST(repair_ends_if_a_page_always_times_out)
 {
     begin(&(struct wt_options){.nodes = 3, .rf = 3, .tune = scale_down});
     write_without(2, false);
     w.options.lost_verb = REPL_VERB_PIECE;
     ck_assert_int_eq(repair(0, true).rc, BASE_E_TIMEOUT);
     end();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("large rows");
-    TCase *tcase = tcase_create("large rows");
-    tcase_set_timeout(tcase, 600);
-    tcase_add_loop_test(tcase, reads_repairs_and_streaming_match_the_model, 0, 6);
-    tcase_add_test(tcase, progress_postpones_the_deadline);
-    tcase_add_loop_test(tcase, repair_skips_and_reports_a_bad_partition, 0, 3);
-    tcase_add_test(tcase, repair_ends_if_a_page_always_times_out);
-    suite_add_tcase(suite, tcase);
-    return ck_main(suite);
 }

@@ -8,6 +8,7 @@
 #include "model/schema/schema.h"
 #include "replication/replication.h"
 #include "ring/members.h"
+#include "tests/lib/ck.h"
 
 enum { ROWS = 300 };
 
@@ -90,7 +91,7 @@ static void assert_equal(void)
     }
 }
 
-START_TEST(repair_makes_replicas_equal)
+TEST(repair_makes_replicas_equal)
 {
     differ();
     struct repl_repair done = repair(0, false);
@@ -102,10 +103,9 @@ START_TEST(repair_makes_replicas_equal)
     ck_assert_uint_eq(repair(1, false).repaired, 0);
     wt_end();
 }
-END_TEST
 
 /* Repairing each node's primary ranges covers the ring exactly once. */
-START_TEST(primary_ranges)
+TEST(primary_ranges)
 {
     differ();
     uint64_t repaired = 0;
@@ -115,9 +115,8 @@ START_TEST(primary_ranges)
     assert_equal();
     wt_end();
 }
-END_TEST
 
-START_TEST(repair_fails_if_a_replica_is_down)
+TEST(repair_fails_if_a_replica_is_down)
 {
     differ();
     cluster_node_kill(&w.nodes[1], false);
@@ -128,9 +127,8 @@ START_TEST(repair_fails_if_a_replica_is_down)
     ck_assert(strstr(done.outcome.err.text, "ALL"));
     wt_end();
 }
-END_TEST
 
-START_TEST(cancelled)
+TEST(cancelled)
 {
     differ();
     struct one one = {
@@ -149,7 +147,6 @@ START_TEST(cancelled)
     cluster_run(&w, 5 * CLUSTER_S);
     wt_end();
 }
-END_TEST
 
 /* Incremental repair does not compare repaired data again. */
 
@@ -174,7 +171,7 @@ static void restart(size_t node)
     wt_settle();
 }
 
-START_TEST(incremental_repair_skips_repaired_data)
+TEST(incremental_repair_skips_repaired_data)
 {
     wt_init(&(struct wt_options){.nodes = 3, .rf = 3, .tune = small_memtables});
     wt_start_all();
@@ -209,10 +206,9 @@ START_TEST(incremental_repair_skips_repaired_data)
     ck_assert_uint_lt(compared(0), first / 10);
     wt_end();
 }
-END_TEST
 
 /* Only a full repair detects that a replica has lost repaired data. */
-START_TEST(full)
+TEST(full)
 {
     struct base_err err;
     wt_init(&(struct wt_options){.nodes = 3, .rf = 3, .tune = small_memtables});
@@ -232,7 +228,6 @@ START_TEST(full)
     ck_assert_int_eq(count_rows(2, "old"), ROWS);
     wt_end();
 }
-END_TEST
 
 /* Auto repair and tombstone purging. */
 
@@ -255,7 +250,7 @@ static uint64_t tombstones(size_t node)
 
 /* The replication factor exceeds the number of members. Clients cannot use ALL, but manual and
  * automatic repair compare the replicas that exist, and still need every one of them. */
-START_TEST(fewer_members_than_the_replication_factor)
+TEST(fewer_members_than_the_replication_factor)
 {
     wt_init(&(struct wt_options){.nodes = 2, .rf = 3, .tune = often});
     wt_start_all();
@@ -272,11 +267,10 @@ START_TEST(fewer_members_than_the_replication_factor)
     ck_assert_int_gt(ring_repaired_s(repl_ring(w.nodes[0].repl)), 0);
     wt_end();
 }
-END_TEST
 
 /* A tombstone outlives gc_grace_seconds while a replica has not seen it, and is purged
  * afterwards. */
-START_TEST(tombstone_is_purged_after_repair)
+TEST(tombstone_is_purged_after_repair)
 {
     wt_init(&(struct wt_options){.nodes = 3, .rf = 3, .gc_grace_s = 40, .tune = often});
     wt_start_all();
@@ -301,7 +295,6 @@ START_TEST(tombstone_is_purged_after_repair)
     }
     wt_end();
 }
-END_TEST
 
 /* Returns whether all range movements have finished. */
 static bool is_whole(struct cluster_world *world, void *ctx)
@@ -329,7 +322,7 @@ static void leave_out(struct base_uuid host_id)
 /* Repair proceeds without an excluded node. That node returns, fails again before or while it
  * streams its rows, and then returns permanently. It must not resurrect rows whose tombstones were
  * purged meanwhile. */
-START_TEST(excluded)
+TEST_LOOP(excluded, 0, 8)
 {
     wt_init(&(struct wt_options){.nodes = 3, .rf = 3, .gc_grace_s = 40, .tune = often});
     wt_start_all();
@@ -353,34 +346,6 @@ START_TEST(excluded)
         ck_assert_int_eq(count_rows(node, "x"), ROWS - 2);
     wt_end();
 }
-END_TEST
-
-static void slowly(struct cluster_options *o)
-{
-    often(o);
-    o->config.repair_bytes_s = 10;
-}
-
-static bool is_repairing(struct cluster_world *world, void *ctx)
-{
-    (void)ctx;
-    return repl_repair_next(world->nodes[0].repl, NULL);
-}
-
-/* An ownership change invalidates a running auto repair, which stops and later restarts. */
-START_TEST(auto_repair_restarts_on_ownership_change)
-{
-    wt_init(&(struct wt_options){.nodes = 4, .rf = 2, .tune = slowly});
-    wt_start_all();
-    for (int k = 0; k < ROWS; k++)
-        put(0, k, "x", BASE_CL_ALL);
-    ck_assert(cluster_run_until(&w, is_repairing, NULL, 900 * CLUSTER_S));
-    wt_leave(3);
-    ck_assert(!is_repairing(&w, NULL));
-    ck_assert(cluster_run_until(&w, is_repairing, NULL, 900 * CLUSTER_S));
-    wt_end();
-}
-END_TEST
 
 static void short_hints(struct cluster_options *o)
 {
@@ -390,7 +355,7 @@ static void short_hints(struct cluster_options *o)
 
 /* A data centre is down for longer than the hint window and gc_grace_seconds. Without a manual
  * repair, it receives the writes that it missed and resurrects no deleted row. */
-START_TEST(data_centre_was_away)
+TEST(data_centre_was_away)
 {
     wt_init(
         &(struct wt_options){.nodes = 4, .dcs = 2, .rf = 2, .gc_grace_s = 40, .tune = short_hints});
@@ -419,11 +384,10 @@ START_TEST(data_centre_was_away)
     }
     wt_end();
 }
-END_TEST
 
 /* The tombstone_gc mode "timeout" purges by age without waiting for replicas, and "disabled" never
  * purges. */
-START_TEST(tombstone_gc_mode_is_respected)
+TEST_LOOP(tombstone_gc_mode_is_respected, 0, 2)
 {
     bool never = _i;
     wt_init(&(struct wt_options){.nodes = 3,
@@ -443,24 +407,29 @@ START_TEST(tombstone_gc_mode_is_respected)
     ck_assert_uint_eq(tombstones(1), never);
     wt_end();
 }
-END_TEST
 
-int main(void)
+static void slowly(struct cluster_options *o)
 {
-    Suite *suite = suite_create("repair");
-    TCase *tcase = tcase_create("repair");
-    tcase_add_test(tcase, repair_makes_replicas_equal);
-    tcase_add_test(tcase, primary_ranges);
-    tcase_add_test(tcase, repair_fails_if_a_replica_is_down);
-    tcase_add_test(tcase, cancelled);
-    tcase_add_test(tcase, incremental_repair_skips_repaired_data);
-    tcase_add_test(tcase, full);
-    tcase_add_test(tcase, fewer_members_than_the_replication_factor);
-    tcase_add_test(tcase, tombstone_is_purged_after_repair);
-    tcase_add_loop_test(tcase, excluded, 0, 8);
-    tcase_add_test(tcase, data_centre_was_away);
-    tcase_add_loop_test(tcase, tombstone_gc_mode_is_respected, 0, 2);
-    tcase_add_test(tcase, auto_repair_restarts_on_ownership_change);
-    suite_add_tcase(suite, tcase);
-    return ck_main(suite);
+    often(o);
+    o->config.repair_bytes_s = 10;
+}
+
+static bool is_repairing(struct cluster_world *world, void *ctx)
+{
+    (void)ctx;
+    return repl_repair_next(world->nodes[0].repl, NULL);
+}
+
+/* An ownership change invalidates a running auto repair, which stops and later restarts. */
+TEST(auto_repair_restarts_on_ownership_change)
+{
+    wt_init(&(struct wt_options){.nodes = 4, .rf = 2, .tune = slowly});
+    wt_start_all();
+    for (int k = 0; k < ROWS; k++)
+        put(0, k, "x", BASE_CL_ALL);
+    ck_assert(cluster_run_until(&w, is_repairing, NULL, 900 * CLUSTER_S));
+    wt_leave(3);
+    ck_assert(!is_repairing(&w, NULL));
+    ck_assert(cluster_run_until(&w, is_repairing, NULL, 900 * CLUSTER_S));
+    wt_end();
 }

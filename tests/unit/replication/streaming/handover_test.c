@@ -5,6 +5,7 @@
 #include "base/consistency.h"
 #include "replication/replication.h"
 #include "ring/members.h"
+#include "tests/lib/ck.h"
 
 enum { ROWS = 20 };
 
@@ -102,7 +103,7 @@ static const struct {
     {{"3", "0"}, {"1", "0"}, ALL_BUT_0, BASE_CL_ONE},
 };
 
-START_TEST(departing_replicas_hand_over_their_writes)
+TEST_LOOP(departing_replicas_hand_over_their_writes, 0, BASE_COUNT(changes))
 {
     start_cluster(changes[_i].before[0], changes[_i].before[1]);
     write_without(changes[_i].absent, changes[_i].consistency);
@@ -111,10 +112,9 @@ START_TEST(departing_replicas_hand_over_their_writes)
     check_every_replica();
     wt_end();
 }
-END_TEST
 
 /* The two nodes that acknowledged the writes are down, and the third node of dc1 is stale. */
-START_TEST(a_partly_down_dc_is_awaited)
+TEST(a_partly_down_dc_is_awaited)
 {
     enum { WRITERS = 0x05, STALE = 0x10 };
     start_cluster("3", "3");
@@ -127,9 +127,8 @@ START_TEST(a_partly_down_dc_is_awaited)
     check_every_replica();
     wt_end();
 }
-END_TEST
 
-START_TEST(a_dead_minority_is_not_awaited)
+TEST(a_dead_minority_is_not_awaited)
 {
     start_cluster("3", "3");
     write_without(DC2, BASE_CL_LOCAL_QUORUM);
@@ -139,7 +138,6 @@ START_TEST(a_dead_minority_is_not_awaited)
     check_every_replica();
     wt_end();
 }
-END_TEST
 
 static bool has_a_row(size_t node)
 {
@@ -151,7 +149,7 @@ static bool has_a_row(size_t node)
 
 /* Node 3 copies a range of which it will be the only replica. It then misses writes while it is one
  * of three future replicas, and becomes the only one again before it has announced its copy. */
-START_TEST(a_copy_restarts_when_the_future_replicas_change)
+TEST(a_copy_restarts_when_the_future_replicas_change)
 {
     const size_t node = 3;
     start_cluster("3", "0");
@@ -168,11 +166,10 @@ START_TEST(a_copy_restarts_when_the_future_replicas_change)
     check_every_replica();
     wt_end();
 }
-END_TEST
 
 /* A write that was planned for three replicas needs only two, so the one that remains may miss it.
  * It must therefore be rejected from the moment at which that replica can begin its copy. */
-START_TEST(a_change_of_the_future_replicas_raises_the_fence)
+TEST(a_change_of_the_future_replicas_raises_the_fence)
 {
     static const char *const factors[] = {"2", "1", "2"};
     start_cluster("3", "0");
@@ -186,7 +183,6 @@ START_TEST(a_change_of_the_future_replicas_raises_the_fence)
     await_moves();
     wt_end();
 }
-END_TEST
 
 static bool is_moving(struct cluster_world *world, void *ctx)
 {
@@ -201,7 +197,7 @@ static bool is_successor_down(struct cluster_world *world, void *ctx)
 
 /* Node 1 leaves and cannot reach its successor, which may already have copied the range. The write
  * must fail without hinted handoff (_i is 0), and must reach the successor with it. */
-START_TEST(a_departing_replica_alone_does_not_meet_any)
+TEST_LOOP(a_departing_replica_alone_does_not_meet_any, 0, 2)
 {
     size_t owners[2];
     int k = 0;
@@ -220,19 +216,4 @@ START_TEST(a_departing_replica_alone_does_not_meet_any)
     cluster_run(&w, 60 * CLUSTER_S);
     ck_assert_str_eq(wt_get(0, k, 2), _i ? "late" : "");
     wt_end();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("handover");
-    TCase *tcase = tcase_create("handover");
-    tcase_add_loop_test(tcase, departing_replicas_hand_over_their_writes, 0, BASE_COUNT(changes));
-    tcase_add_test(tcase, a_partly_down_dc_is_awaited);
-    tcase_add_test(tcase, a_dead_minority_is_not_awaited);
-    tcase_add_test(tcase, a_copy_restarts_when_the_future_replicas_change);
-    tcase_add_test(tcase, a_change_of_the_future_replicas_raises_the_fence);
-    tcase_add_loop_test(tcase, a_departing_replica_alone_does_not_meet_any, 0, 2);
-    suite_add_tcase(suite, tcase);
-    return ck_main(suite);
 }

@@ -9,6 +9,7 @@
 #include "lsm/lsm.h"
 #include "replication/replication.h"
 #include "ring/members.h"
+#include "tests/lib/ck.h"
 
 enum { ROWS = 600 };
 
@@ -39,7 +40,7 @@ static void begin(const struct wt_options *o, size_t row_bytes)
         ck_assert_int_eq(wt_put(0, k, 1, value, BASE_CL_ALL), BASE_OK);
 }
 
-START_TEST(full_disk)
+TEST(full_disk)
 {
     enum { ROW_BYTES = 2000 };
     struct base_err err;
@@ -61,7 +62,6 @@ START_TEST(full_disk)
     ck_assert(cluster_run_until(&w, cluster_all_members_serve, NULL, 300 * CLUSTER_S));
     wt_end();
 }
-END_TEST
 
 static bool is_out(struct cluster_world *world, void *ctx)
 {
@@ -84,7 +84,7 @@ static void slowly(struct cluster_options *o)
     o->config.stream_bytes_s = 20000;
 }
 
-START_TEST(restarted_bootstrap_drops_old_rows)
+TEST_LOOP(restarted_bootstrap_drops_old_rows, 0, 6)
 {
     begin(
         &(struct wt_options){
@@ -108,7 +108,6 @@ START_TEST(restarted_bootstrap_drops_old_rows)
         ck_assert_str_eq(wt_get(3, k, 1), "");
     wt_end();
 }
-END_TEST
 
 static void alone(struct cluster_options *o)
 {
@@ -119,7 +118,7 @@ static void alone(struct cluster_options *o)
 
 /* A resumed bootstrap must keep the ranges that it has received, because no other node owns them
  * any more. */
-START_TEST(resumed_bootstrap_keeps_rows)
+TEST_LOOP(resumed_bootstrap_keeps_rows, 0, 16)
 {
     begin(&(struct wt_options){.nodes = 4, .rf = 1, .tune = alone}, 200);
     w.nodes[3].outside = false;
@@ -133,7 +132,6 @@ START_TEST(resumed_bootstrap_keeps_rows)
         ck_assert_msg(wt_look(0, k, BASE_CL_ONE)[0] == 'x', "row %d is gone", k);
     wt_end();
 }
-END_TEST
 
 static bool is_range_moving(struct cluster_world *world, void *ctx)
 {
@@ -144,7 +142,7 @@ static bool is_range_moving(struct cluster_world *world, void *ctx)
 /* Without hints, a view update or a replayed batch is not complete while only the old replica of a
  * moving range has it. Otherwise its record would be deleted, and the write lost with that
  * replica. */
-START_TEST(settling_needs_the_new_replica)
+TEST(settling_needs_the_new_replica)
 {
     struct wt_write t;
     size_t owners[2];
@@ -166,17 +164,4 @@ START_TEST(settling_needs_the_new_replica)
     ck_assert_int_eq(wt_finish(&t), BASE_E_TIMEOUT);
     wt_write_fini(&t);
     wt_end();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("joins");
-    TCase *tcase = tcase_create("joins");
-    tcase_add_test(tcase, full_disk);
-    tcase_add_loop_test(tcase, restarted_bootstrap_drops_old_rows, 0, 6);
-    tcase_add_loop_test(tcase, resumed_bootstrap_keeps_rows, 0, 16);
-    tcase_add_test(tcase, settling_needs_the_new_replica);
-    suite_add_tcase(suite, tcase);
-    return ck_main(suite);
 }

@@ -12,6 +12,7 @@
 #include "replication/replication.h"
 #include "replication/write/write.h"
 #include "ring/members.h"
+#include "tests/lib/ck.h"
 #include "tests/lib/scale.h"
 #include "tests/lib/view_lib.h"
 #include "tests/sim/cluster_corrupt.h"
@@ -330,7 +331,9 @@ static void write_many(bool faults)
     writes_fini(count);
 }
 
-START_TEST(views_follow_base_table)
+TEST_GROUP(.name = "seeds", .setup = setup, .teardown = teardown, .timeout_s = 600);
+
+TEST(views_follow_base_table)
 {
     for (seed = test_seed(1); test_has_seed(seed, 20); seed++) {
         begin(BASE_COUNT(views), false);
@@ -340,11 +343,10 @@ START_TEST(views_follow_base_table)
         end();
     }
 }
-END_TEST
 
 /* If every member replicates every row, a view matches its base table immediately after each write,
  * and also after a power cut and commit log replay. */
-START_TEST(views_are_updated_synchronously)
+TEST(views_are_updated_synchronously)
 {
     copies = NODES;
     for (seed = test_seed(1); test_has_seed(seed, 5); seed++) {
@@ -366,9 +368,8 @@ START_TEST(views_are_updated_synchronously)
     }
     copies = 0;
 }
-END_TEST
 
-START_TEST(with_faults)
+TEST(with_faults)
 {
     for (seed = test_seed(1); test_has_seed(seed, 100); seed++) {
         begin(BASE_COUNT(views), true);
@@ -380,10 +381,33 @@ START_TEST(with_faults)
         end();
     }
 }
-END_TEST
+
+/* Builds views over existing rows while rows change and nodes crash. */
+TEST(views_are_built_during_writes)
+{
+    for (seed = test_seed(1); test_has_seed(seed, 60); seed++) {
+        begin(0, true);
+        write_many(true);
+        w.quiet_net = false;
+        for (size_t i = 0; i < BASE_COUNT(views); i++) {
+            change_schema(views[i]);
+            write_many(true);
+            w.quiet_net = i + 1 == BASE_COUNT(views);
+        }
+        ck_assert_msg(cluster_run_until(&w, are_built, NULL, 600 * CLUSTER_S),
+                      "seed %llu: the views are not built", (unsigned long long)seed);
+        settle();
+        run_repair(vl.table, true);
+        settle();
+        compare(NODES);
+        end();
+    }
+}
+
+TEST_GROUP(.name = "repairs", .setup = setup, .teardown = teardown, .timeout_s = 120);
 
 /* Repairing only the views brings a replica that missed writes up to date. */
-START_TEST(views_are_repaired)
+TEST(views_are_repaired)
 {
     copies = NODES;
     without_hints = vl.no_ttl = true;
@@ -404,30 +428,6 @@ START_TEST(views_are_repaired)
     copies = 0;
     without_hints = vl.no_ttl = false;
 }
-END_TEST
-
-/* Builds views over existing rows while rows change and nodes crash. */
-START_TEST(views_are_built_during_writes)
-{
-    for (seed = test_seed(1); test_has_seed(seed, 60); seed++) {
-        begin(0, true);
-        write_many(true);
-        w.quiet_net = false;
-        for (size_t i = 0; i < BASE_COUNT(views); i++) {
-            change_schema(views[i]);
-            write_many(true);
-            w.quiet_net = i + 1 == BASE_COUNT(views);
-        }
-        ck_assert_msg(cluster_run_until(&w, are_built, NULL, 600 * CLUSTER_S),
-                      "seed %llu: the views are not built", (unsigned long long)seed);
-        settle();
-        run_repair(vl.table, true);
-        settle();
-        compare(NODES);
-        end();
-    }
-}
-END_TEST
 
 /* Corrupts every SSTable of the base table on node 0, and waits until the node has healed. */
 static void lose_base_rows(void)
@@ -448,7 +448,7 @@ static void lose_base_rows(void)
 
 /* Node 0 builds the views from rows that the others have overwritten or deleted, and loses those
  * rows before it learns of that. */
-START_TEST(repair_deletes_superseded_rows)
+TEST(repair_deletes_superseded_rows)
 {
     without_hints = vl.no_ttl = true;
     for (seed = test_seed(1); test_has_seed(seed, 10); seed++) {
@@ -472,7 +472,6 @@ START_TEST(repair_deletes_superseded_rows)
     copies = 0;
     without_hints = vl.no_ttl = false;
 }
-END_TEST
 
 /* Starts a range movement in another keyspace. It cannot end, because all replicas are fenced. */
 static void stall_other_keyspace(void)
@@ -493,7 +492,7 @@ static void stall_other_keyspace(void)
 
 /* Node 0 loses writes that no other replica has. They are older than all surviving writes, so they
  * had only added rows and cells. */
-START_TEST(full_repair_deletes_lost_rows)
+TEST(full_repair_deletes_lost_rows)
 {
     copies = NODES;
     without_hints = true;
@@ -521,7 +520,8 @@ START_TEST(full_repair_deletes_lost_rows)
     copies = 0;
     without_hints = vl.no_ttl = false;
 }
-END_TEST
+
+TEST_GROUP(.name = "streaming", .setup = setup, .teardown = teardown, .timeout_s = 120);
 
 static bool is_range_moving(struct cluster_world *world, void *ctx)
 {
@@ -571,7 +571,7 @@ static void write_locally(struct cluster_node *node)
 }
 
 /* A joining node overwrites and deletes rows before it streams them from their only replica. */
-START_TEST(streamed_rows_update_views)
+TEST(streamed_rows_update_views)
 {
     copies = 1;
     last_node_joins = vl.no_ttl = true;
@@ -593,31 +593,4 @@ START_TEST(streamed_rows_update_views)
     }
     copies = 0;
     last_node_joins = vl.no_ttl = false;
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("views");
-    TCase *tcase = tcase_create("seeds");
-    tcase_add_checked_fixture(tcase, setup, teardown);
-    tcase_set_timeout(tcase, 600);
-    tcase_add_test(tcase, views_follow_base_table);
-    tcase_add_test(tcase, views_are_updated_synchronously);
-    tcase_add_test(tcase, with_faults);
-    tcase_add_test(tcase, views_are_built_during_writes);
-    suite_add_tcase(suite, tcase);
-    TCase *repairs = tcase_create("repairs");
-    tcase_add_checked_fixture(repairs, setup, teardown);
-    tcase_set_timeout(repairs, 120);
-    tcase_add_test(repairs, views_are_repaired);
-    tcase_add_test(repairs, repair_deletes_superseded_rows);
-    tcase_add_test(repairs, full_repair_deletes_lost_rows);
-    suite_add_tcase(suite, repairs);
-    TCase *streaming = tcase_create("streaming");
-    tcase_add_checked_fixture(streaming, setup, teardown);
-    tcase_set_timeout(streaming, 120);
-    tcase_add_test(streaming, streamed_rows_update_views);
-    suite_add_tcase(suite, streaming);
-    return ck_main(suite);
 }

@@ -6,6 +6,7 @@
 #include "base/consistency.h"
 #include "replication/core/verbs.h"
 #include "replication/replication.h"
+#include "tests/lib/ck.h"
 
 enum { PARTITIONS = 6 };
 
@@ -64,7 +65,7 @@ static size_t count_batchlog_entries(size_t node)
 
 /* A batch costs one message to each other replica and no extra round trip. Completions are sent
  * later, many per message. */
-START_TEST(batch_needs_no_extra_round_trip)
+TEST(batch_needs_no_extra_round_trip)
 {
     begin(3, 0, 3, 1);
     for (int i = 0; i < 50; i++)
@@ -84,11 +85,10 @@ START_TEST(batch_needs_no_extra_round_trip)
     ck_assert_uint_eq(wt_stats(0)->batches, 50);
     wt_end();
 }
-END_TEST
 
 /* Kills the coordinator, or cuts its power, at steps of 100 µs. Eventually either all replicas have
  * the whole batch or none has any of it, without read repair. */
-START_TEST(coordinator_dies)
+TEST_LOOP(coordinator_dies, 0, 4)
 {
     bool whole_seen = false, replayed = false;
     for (uint64_t step = 0; step < 24; step++) {
@@ -119,11 +119,10 @@ START_TEST(coordinator_dies)
     }
     ck_assert(whole_seen && replayed);
 }
-END_TEST
 
 /* All nodes lose power before every replica has the batch. A replica that has the writes also has
  * the batchlog entry, and replays it. */
-START_TEST(replica_restarts)
+TEST(replica_restarts)
 {
     struct wt_write t;
     begin(4, 0, 4, 1);
@@ -150,11 +149,10 @@ START_TEST(replica_restarts)
     wt_write_fini(&t);
     wt_end();
 }
-END_TEST
 
 /* A hint for a down replica is stored only after another replica has the batch. A replica that got
  * the batch only by a hint would have no batchlog entry, so the others might never receive it. */
-START_TEST(no_hint_before_a_replica_has_the_batch)
+TEST(no_hint_before_a_replica_has_the_batch)
 {
     struct wt_write t;
     size_t owners[4], other = 0, k = 0;
@@ -183,11 +181,10 @@ START_TEST(no_hint_before_a_replica_has_the_batch)
     wt_write_fini(&t);
     wt_end();
 }
-END_TEST
 
 /* With only one live replica, or at ANY, the batch uses the ordinary batchlog on two other
  * members. */
-START_TEST(falls_back_to_ordinary_batchlog)
+TEST_LOOP(falls_back_to_ordinary_batchlog, 0, 2)
 {
     begin(3, 0, _i ? 3 : 1, 1);
     ck_assert_int_eq(put_batch(0, 0, _i ? BASE_CL_ANY : BASE_CL_ONE), BASE_OK);
@@ -197,10 +194,9 @@ START_TEST(falls_back_to_ordinary_batchlog)
     ck_assert_uint_eq(count_batchlog_entries(0), 0);
     wt_end();
 }
-END_TEST
 
 /* A draining coordinator first notifies the batchlog endpoints, so nothing is replayed. */
-START_TEST(draining_coordinator_sends_completions)
+TEST_LOOP(draining_coordinator_sends_completions, 0, 2)
 {
     size_t coordinator = _i ? 3 : 0;
     begin(3, 1, 3, 1);
@@ -217,19 +213,4 @@ START_TEST(draining_coordinator_sends_completions)
         ck_assert_uint_eq(count_batchlog_entries(i), 0);
     }
     wt_end();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("batchlog");
-    TCase *tcase = tcase_create("batchlog");
-    tcase_add_test(tcase, batch_needs_no_extra_round_trip);
-    tcase_add_loop_test(tcase, coordinator_dies, 0, 4);
-    tcase_add_test(tcase, replica_restarts);
-    tcase_add_test(tcase, no_hint_before_a_replica_has_the_batch);
-    tcase_add_loop_test(tcase, falls_back_to_ordinary_batchlog, 0, 2);
-    tcase_add_loop_test(tcase, draining_coordinator_sends_completions, 0, 2);
-    suite_add_tcase(suite, tcase);
-    return ck_main(suite);
 }

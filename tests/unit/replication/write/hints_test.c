@@ -8,6 +8,7 @@
 #include "replication/core/verbs.h"
 #include "replication/replication.h"
 #include "ring/members.h"
+#include "tests/lib/ck.h"
 
 static void begin(const struct wt_options *o, unsigned started)
 {
@@ -47,7 +48,9 @@ static void short_window(struct cluster_options *o)
     o->config.max_hint_window_ns = 30 * CLUSTER_S;
 }
 
-START_TEST(no_hints_after_hint_window)
+TEST_GROUP(.name = "hints");
+
+TEST(no_hints_after_hint_window)
 {
     begin(&(struct wt_options){.nodes = 3, .rf = 3, .tune = short_window}, 3);
     cluster_node_kill(&w.nodes[2], false);
@@ -64,14 +67,13 @@ START_TEST(no_hints_after_hint_window)
     ck_assert_int_eq(count_rows(2, 3, 3), 0);
     wt_end();
 }
-END_TEST
 
 static void limit_hint_size(struct cluster_options *o)
 {
     o->config.hints_size_max = 1000;
 }
 
-START_TEST(hint_size_is_limited)
+TEST(hint_size_is_limited)
 {
     begin(&(struct wt_options){.nodes = 3, .rf = 3, .tune = limit_hint_size}, 2);
     put_many(0, 0, 50, BASE_CL_QUORUM);
@@ -90,14 +92,13 @@ START_TEST(hint_size_is_limited)
     ck_assert_uint_eq(wt_stats(0)->hints_created, created + 1);
     wt_end();
 }
-END_TEST
 
 static void no_handoff(struct cluster_options *o)
 {
     o->config.hinted_handoff_enabled = false;
 }
 
-START_TEST(no_hints_when_disabled)
+TEST(no_hints_when_disabled)
 {
     begin(&(struct wt_options){.nodes = 3, .rf = 3, .tune = no_handoff}, 2);
     put_many(0, 0, 3, BASE_CL_ANY);
@@ -105,10 +106,9 @@ START_TEST(no_hints_when_disabled)
     ck_assert(!repl_hints_enabled(w.nodes[0].repl));
     wt_end();
 }
-END_TEST
 
 /* A stored hint satisfies ANY. Without one, the write fails. */
-START_TEST(any_by_a_hint)
+TEST_LOOP(any_by_a_hint, 0, 2)
 {
     size_t owner = 0;
     int k = 0;
@@ -130,10 +130,9 @@ START_TEST(any_by_a_hint)
     }
     wt_end();
 }
-END_TEST
 
 /* The coordinator can store neither the write nor a hint, for itself or for a dead replica. */
-START_TEST(full_coordinator_forwards_its_hints)
+TEST(full_coordinator_forwards_its_hints)
 {
     begin(&(struct wt_options){.nodes = 3, .rf = 3}, 2);
     sim_fs_fail(w.nodes[0].fs, SIM_FS_WRITE, 0, UINT64_MAX, BASE_E_NOSPACE);
@@ -149,9 +148,8 @@ START_TEST(full_coordinator_forwards_its_hints)
     ck_assert_int_eq(count_rows(2, 0, 5), 5);
     wt_end();
 }
-END_TEST
 
-START_TEST(hints_do_not_circle_among_full_disks)
+TEST(hints_do_not_circle_among_full_disks)
 {
     begin(&(struct wt_options){.nodes = 3, .rf = 3}, 3);
     for (size_t i = 0; i < 3; i++)
@@ -163,11 +161,10 @@ START_TEST(hints_do_not_circle_among_full_disks)
         sim_fs_clear_faults(w.nodes[i].fs);
     wt_end();
 }
-END_TEST
 
 /* Hint delivery. */
 
-START_TEST(expiry)
+TEST(expiry)
 {
     begin(&(struct wt_options){.nodes = 3, .rf = 3, .gc_grace_s = 40}, 2);
     put_many(0, 0, 5, BASE_CL_QUORUM);
@@ -184,7 +181,6 @@ START_TEST(expiry)
     ck_assert_int_eq(count_rows(2, 5, 5), 5);
     wt_end();
 }
-END_TEST
 
 static void no_repair(struct cluster_options *o)
 {
@@ -192,7 +188,7 @@ static void no_repair(struct cluster_options *o)
 }
 
 /* The host returns after the hints have expired (0) or before (1), by their original age. */
-START_TEST(forwarded_hints_keep_their_age)
+TEST_LOOP(forwarded_hints_keep_their_age, 0, 2)
 {
     begin(
         &(struct wt_options){
@@ -214,9 +210,8 @@ START_TEST(forwarded_hints_keep_their_age)
     ck_assert_int_eq(wt_stats(0)->hints_dispatched + wt_stats(2)->hints_dispatched > 0, _i);
     wt_end();
 }
-END_TEST
 
-START_TEST(truncated_and_dropped)
+TEST_LOOP(truncated_and_dropped, 0, 2)
 {
     begin(&(struct wt_options){.nodes = 3, .rf = 3}, 2);
     put_many(0, 0, 5, BASE_CL_QUORUM);
@@ -241,7 +236,6 @@ START_TEST(truncated_and_dropped)
     }
     wt_end();
 }
-END_TEST
 
 static void put_at(int k, int64_t ts)
 {
@@ -255,7 +249,7 @@ static void put_at(int k, int64_t ts)
 
 /* A TRUNCATE removes the hints of earlier writes and keeps those of later ones, whatever their
  * timestamps are. */
-START_TEST(truncation_ignores_timestamps)
+TEST(truncation_ignores_timestamps)
 {
     begin(&(struct wt_options){.nodes = 3, .rf = 3}, 2);
     put_at(0, cluster_node_timestamp(&w.nodes[0]) + 3600000000);
@@ -273,12 +267,11 @@ START_TEST(truncation_ignores_timestamps)
     ck_assert_str_eq(wt_get(2, 1, 1), "x");
     wt_end();
 }
-END_TEST
 
 /* A replica that missed a TRUNCATE restarts, and its peers respond late. It immediately coordinates
  * a plain write (0) or a counter update (1), or receives a write from a coordinator-only node that
  * also missed the TRUNCATE (2). */
-START_TEST(write_after_a_missed_truncation_survives)
+TEST_LOOP(write_after_a_missed_truncation_survives, 0, 3)
 {
     const size_t coordinator = _i == 2 ? 3 : 2;
     struct wt_write t;
@@ -314,10 +307,9 @@ START_TEST(write_after_a_missed_truncation_survives)
     ck_assert_str_eq(wt_look(0, 1, BASE_CL_ALL), "7");
     wt_end();
 }
-END_TEST
 
 /* Delivered hints whose deletion failed are deleted later. (Found by tests/sim/cluster_sim.) */
-START_TEST(deletion_fails_for_a_while)
+TEST(deletion_fails_for_a_while)
 {
     begin(&(struct wt_options){.nodes = 3, .rf = 3}, 2);
     put_many(0, 0, 5, BASE_CL_QUORUM);
@@ -334,9 +326,8 @@ START_TEST(deletion_fails_for_a_while)
     ck_assert_uint_eq(hints_for(0, 2), 0);
     wt_end();
 }
-END_TEST
 
-START_TEST(paused_resumed_truncated)
+TEST_LOOP(paused_resumed_truncated, 0, 2)
 {
     begin(&(struct wt_options){.nodes = 3, .rf = 3}, 2);
     put_many(0, 0, 5, BASE_CL_QUORUM);
@@ -365,7 +356,6 @@ START_TEST(paused_resumed_truncated)
     ck_assert_int_eq(count_rows(2, 5, 5), 0);
     wt_end();
 }
-END_TEST
 
 static void slow_dispatch(struct cluster_options *o)
 {
@@ -377,7 +367,7 @@ static char large[2001];
 
 /* During a long hint delivery, the coordinator and the target crash, messages are lost and new
  * hints are created. Eventually all rows arrive and no hint remains. */
-START_TEST(delivery_survives_crashes)
+TEST_LOOP(delivery_survives_crashes, 0, 4)
 {
     begin(
         &(struct wt_options){.nodes = 3, .rf = 3, .tune = slow_dispatch, .seed = (uint64_t)_i + 1},
@@ -411,11 +401,10 @@ START_TEST(delivery_survives_crashes)
     }
     wt_end();
 }
-END_TEST
 
 /* A coordinator-only node forwards its hints to a member. */
 
-START_TEST(coordinator_only_node_forwards_hints)
+TEST(coordinator_only_node_forwards_hints)
 {
     begin(&(struct wt_options){.nodes = 3, .coordinator_only_count = 1, .rf = 3}, 2);
     wt_start(3);
@@ -430,7 +419,6 @@ START_TEST(coordinator_only_node_forwards_hints)
     ck_assert_str_eq(wt_get(2, 1, 1), "x");
     wt_end();
 }
-END_TEST
 
 /* A transport that drops forwarded hints. */
 static int send_no_hints(struct repl_transport *transport, struct base_slice address,
@@ -450,7 +438,7 @@ static void always_refused(struct cluster_options *o)
 /* A replica is found dead during the write, and no member stores its hint. The level is met, so the
  * client gets its response at the write timeout, not after a further timeout for each member
  * tried. */
-START_TEST(hint_forwarding_ends_at_write_timeout)
+TEST(hint_forwarding_ends_at_write_timeout)
 {
     struct repl_transport_ops ops = cluster_transport_ops;
     ops.send = send_no_hints;
@@ -475,7 +463,6 @@ START_TEST(hint_forwarding_ends_at_write_timeout)
     ck_assert_uint_le(longest, limit + 100 * CLUSTER_MS);
     wt_end();
 }
-END_TEST
 
 /* Hints must be stored early, because the coordinator may stop long before the write times out. */
 
@@ -487,7 +474,7 @@ static void long_writes(struct cluster_options *o)
 
 /* A replica is killed while a write to it is in flight. The coordinator sees the connection break
  * and stores a hint, without marking the replica down. */
-START_TEST(connection_breaks)
+TEST_LOOP(connection_breaks, 0, 3)
 {
     begin(&(struct wt_options){.nodes = 3, .rf = 3, .tune = long_writes}, 3);
     w.options.delay_min_ns = 100000; /* the write must not have arrived at the time of the kill */
@@ -510,10 +497,9 @@ START_TEST(connection_breaks)
     ck_assert_str_eq(wt_get(2, 1, 1), "x");
     wt_end();
 }
-END_TEST
 
 /* A node that drains while a replica hangs becomes idle once the hint is in its commit log. */
-START_TEST(drained_with_a_hint)
+TEST_LOOP(drained_with_a_hint, 0, 2)
 {
     begin(&(struct wt_options){.nodes = 3, .rf = 3, .tune = long_writes}, 3);
     wt_isolate(2, true);
@@ -540,7 +526,8 @@ START_TEST(drained_with_a_hint)
     ck_assert_str_eq(wt_get(2, 1, 1), "x");
     wt_end();
 }
-END_TEST
+
+TEST_GROUP(.name = "batchlog");
 
 /* The batchlog. */
 
@@ -575,7 +562,7 @@ static int batch_seen(int from, int n, size_t without)
     return seen;
 }
 
-START_TEST(batchlog_entry_is_stored_and_deleted)
+TEST(batchlog_entry_is_stored_and_deleted)
 {
     struct wt_write t;
     begin(&(struct wt_options){.nodes = 4, .rf = 2}, 4);
@@ -601,11 +588,10 @@ START_TEST(batchlog_entry_is_stored_and_deleted)
     wt_write_fini(&t);
     wt_end();
 }
-END_TEST
 
 /* Kills the coordinator at steps of 150 µs. Eventually the batch is applied completely or not at
  * all. */
-START_TEST(coordinator_dies)
+TEST_LOOP(coordinator_dies, 0, 4)
 {
     bool whole_seen = false, replayed = false, done_first = false;
     for (uint64_t step = 0; step < 24; step++) {
@@ -639,10 +625,9 @@ START_TEST(coordinator_dies)
     }
     ck_assert(whole_seen && replayed && done_first);
 }
-END_TEST
 
 /* A batchlog entry survives a crash of its endpoint. */
-START_TEST(batchlog_endpoint_restarts)
+TEST(batchlog_endpoint_restarts)
 {
     struct wt_write t;
     begin(&(struct wt_options){.nodes = 4, .rf = 2}, 4);
@@ -665,11 +650,10 @@ START_TEST(batchlog_endpoint_restarts)
     wt_write_fini(&t);
     wt_end();
 }
-END_TEST
 
 /* A batchlog endpoint is replaced if it refuses the connection (0) or does not respond (1). With
  * two silent endpoints (2), only the coordinator has the entry and the batch times out. */
-START_TEST(batchlog_endpoint_is_unreachable)
+TEST_LOOP(batchlog_endpoint_is_unreachable, 0, 3)
 {
     struct wt_write t;
     begin(&(struct wt_options){.nodes = 3, .rf = 2}, 3);
@@ -706,14 +690,13 @@ START_TEST(batchlog_endpoint_is_unreachable)
     wt_write_fini(&t);
     wt_end();
 }
-END_TEST
 
 static void small_batches(struct cluster_options *o)
 {
     o->config.batch_size_max = 1000;
 }
 
-START_TEST(batch_size)
+TEST(batch_size)
 {
     struct wt_write t;
     begin(&(struct wt_options){.nodes = 3, .rf = 3, .tune = small_batches}, 3);
@@ -724,38 +707,4 @@ START_TEST(batch_size)
     ck_assert_uint_eq(w.net.by_verb[REPL_VERB_BATCH], 0);
     wt_write_fini(&t);
     wt_end();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("hints");
-    TCase *tcase = tcase_create("hints");
-    tcase_add_test(tcase, no_hints_after_hint_window);
-    tcase_add_test(tcase, hint_size_is_limited);
-    tcase_add_test(tcase, no_hints_when_disabled);
-    tcase_add_loop_test(tcase, any_by_a_hint, 0, 2);
-    tcase_add_test(tcase, full_coordinator_forwards_its_hints);
-    tcase_add_test(tcase, hints_do_not_circle_among_full_disks);
-    tcase_add_test(tcase, expiry);
-    tcase_add_loop_test(tcase, forwarded_hints_keep_their_age, 0, 2);
-    tcase_add_loop_test(tcase, truncated_and_dropped, 0, 2);
-    tcase_add_test(tcase, truncation_ignores_timestamps);
-    tcase_add_loop_test(tcase, write_after_a_missed_truncation_survives, 0, 3);
-    tcase_add_test(tcase, deletion_fails_for_a_while);
-    tcase_add_loop_test(tcase, paused_resumed_truncated, 0, 2);
-    tcase_add_loop_test(tcase, delivery_survives_crashes, 0, 4);
-    tcase_add_test(tcase, coordinator_only_node_forwards_hints);
-    tcase_add_test(tcase, hint_forwarding_ends_at_write_timeout);
-    tcase_add_loop_test(tcase, connection_breaks, 0, 3);
-    tcase_add_loop_test(tcase, drained_with_a_hint, 0, 2);
-    suite_add_tcase(suite, tcase);
-    tcase = tcase_create("batchlog");
-    tcase_add_test(tcase, batchlog_entry_is_stored_and_deleted);
-    tcase_add_loop_test(tcase, coordinator_dies, 0, 4);
-    tcase_add_test(tcase, batchlog_endpoint_restarts);
-    tcase_add_loop_test(tcase, batchlog_endpoint_is_unreachable, 0, 3);
-    tcase_add_test(tcase, batch_size);
-    suite_add_tcase(suite, tcase);
-    return ck_main(suite);
 }

@@ -11,6 +11,7 @@
 #include "replication/core/core.h"
 #include "replication/replication.h"
 #include "ring/members.h"
+#include "tests/lib/ck.h"
 
 static void begin(unsigned nodes, unsigned rf, unsigned started)
 {
@@ -25,8 +26,10 @@ static void always_refused(struct cluster_options *o)
     o->refused_percent = 100;
 }
 
+TEST_GROUP(.name = "coordinator");
+
 /* Tries every level with one, two and three live replicas out of three. */
-START_TEST(every_level)
+TEST_LOOP(every_level, 0, 3)
 {
     static const struct {
         int level;
@@ -59,7 +62,6 @@ START_TEST(every_level)
     }
     wt_end();
 }
-END_TEST
 
 static bool has_all(struct cluster_world *world, void *ctx)
 {
@@ -70,7 +72,7 @@ static bool has_all(struct cluster_world *world, void *ctx)
     return wt_count(0, repl_hints_table_id) == 0 && *(size_t *)ctx == 2;
 }
 
-START_TEST(hints_are_handed_over)
+TEST(hints_are_handed_over)
 {
     begin(3, 3, 2);
     for (int k = 0; k < 20; k++)
@@ -86,11 +88,10 @@ START_TEST(hints_are_handed_over)
     ck_assert_uint_eq(wt_stats(0)->hints_bytes, 0);
     wt_end();
 }
-END_TEST
 
 /* Outcomes. */
 
-START_TEST(timeout_says_what_it_knows_and_the_hint_follows)
+TEST(timeout_says_what_it_knows_and_the_hint_follows)
 {
     begin(3, 3, 3);
     wt_isolate(1, true);
@@ -117,10 +118,9 @@ START_TEST(timeout_says_what_it_knows_and_the_hint_follows)
     ck_assert_uint_eq(wt_count(0, repl_hints_table_id), 0);
     wt_end();
 }
-END_TEST
 
 /* An unreachable replica does not delay a write whose level is met without it, and gets a hint. */
-START_TEST(late_replica_is_hinted_after_the_answer)
+TEST(late_replica_is_hinted_after_the_answer)
 {
     begin(3, 3, 3);
     wt_isolate(2, true);
@@ -134,7 +134,6 @@ START_TEST(late_replica_is_hinted_after_the_answer)
     ck_assert(repl_is_idle(w.nodes[0].repl));
     wt_end();
 }
-END_TEST
 
 /* Makes the node's commit log fail, so that it rejects writes with an error. */
 static void break_disk(size_t node)
@@ -142,7 +141,7 @@ static void break_disk(size_t node)
     sim_fs_fail(w.nodes[node].fs, SIM_FS_WRITE, 0, 1000, BASE_E_IO);
 }
 
-START_TEST(failing_replicas_are_no_timeout)
+TEST(failing_replicas_are_no_timeout)
 {
     begin(3, 3, 3);
     break_disk(1);
@@ -164,9 +163,8 @@ START_TEST(failing_replicas_are_no_timeout)
     ck_assert_uint_eq(wt_stats(0)->write_failures, 1);
     wt_end();
 }
-END_TEST
 
-START_TEST(damaged_and_unknown_are_refused)
+TEST(damaged_and_unknown_are_refused)
 {
     begin(1, 1, 1);
     struct wt_write t;
@@ -197,14 +195,13 @@ START_TEST(damaged_and_unknown_are_refused)
     ck_assert_uint_eq(wt_stats(0)->requests_in_flight, 0);
     wt_end();
 }
-END_TEST
 
 static void limit_request_bytes(struct cluster_options *o)
 {
     o->config.requests_max_bytes = 20000;
 }
 
-START_TEST(overload_is_refused_and_passes)
+TEST(overload_is_refused_and_passes)
 {
     struct wt_write t[64];
     unsigned refused = 0;
@@ -228,10 +225,9 @@ START_TEST(overload_is_refused_and_passes)
     ck_assert_int_eq(wt_put(0, 1, 1, "y", BASE_CL_ALL), BASE_OK);
     wt_end();
 }
-END_TEST
 
 /* A write of thousands of rows takes few messages, and each partition meets the level. */
-START_TEST(bulk_goes_in_few_messages)
+TEST(bulk_goes_in_few_messages)
 {
     wt_init(&(struct wt_options){.nodes = 4, .rf = 2});
     wt_start_all();
@@ -253,9 +249,8 @@ START_TEST(bulk_goes_in_few_messages)
     }
     wt_end();
 }
-END_TEST
 
-START_TEST(large_unlogged_is_cut)
+TEST(large_unlogged_is_cut)
 {
     static char value[20001];
     begin(2, 2, 2);
@@ -273,9 +268,8 @@ START_TEST(large_unlogged_is_cut)
     ck_assert_uint_le(messages, 6);
     wt_end();
 }
-END_TEST
 
-START_TEST(each_quorum_counts_by_data_centre)
+TEST(each_quorum_counts_by_data_centre)
 {
     wt_init(&(struct wt_options){.nodes = 6, .rf = 3, .dcs = 2});
     for (size_t i = 0; i < 6; i++) /* dc1 is 0, 2, 4; of dc2 only node 1 runs */
@@ -294,9 +288,28 @@ START_TEST(each_quorum_counts_by_data_centre)
     ck_assert_uint_ge(wt_outcome.received, 4); /* dc1's third reply may precede dc2's second */
     wt_end();
 }
-END_TEST
 
-START_TEST(closing_ends_requests)
+/* A replica has left and stopped, and the coordinator-only node has not been notified. */
+TEST_LOOP(coordinator_only_node_finds_new_owners, 0, 2)
+{
+    wt_init(&(struct wt_options){
+        .nodes = 3, .coordinator_only_count = 1, .rf = 2, .tune = always_refused});
+    wt_start_all();
+    for (int k = 0; k < 8; k++)
+        ck_assert_msg(wt_put(3, k, 1, "x", BASE_CL_QUORUM) == BASE_OK, "%s", wt_outcome.err.text);
+    wt_leave(2);
+    cluster_node_kill(&w.nodes[2], false);
+    for (int k = 0; k < 8; k++) {
+        if (_i == 0) /* its first request, a read or a write, refreshes the ring */
+            ck_assert_str_eq(wt_look(3, k, BASE_CL_QUORUM), "x");
+        else
+            ck_assert_msg(wt_put(3, k, 1, "y", BASE_CL_QUORUM) == BASE_OK, "%s",
+                          wt_outcome.err.text);
+    }
+    wt_end();
+}
+
+TEST(closing_ends_requests)
 {
     begin(3, 3, 3);
     wt_isolate(1, true);
@@ -319,7 +332,8 @@ START_TEST(closing_ends_requests)
     wt_write_fini(&t);
     wt_end();
 }
-END_TEST
+
+TEST_GROUP(.name = "garbage");
 
 /* Malformed requests. */
 
@@ -335,7 +349,7 @@ static void answered(struct repl *repl, struct repli_call *call, int rc,
 }
 
 /* Sends each verb every prefix of a valid body, and the body with each byte corrupted. */
-START_TEST(garbage_bodies)
+TEST_LOOP(garbage_bodies, 0, 9)
 {
     static const enum repl_verb verbs[] = {
         REPL_VERB_WRITE,      REPL_VERB_REPAIR,      REPL_VERB_HINTED,
@@ -395,49 +409,4 @@ START_TEST(garbage_bodies)
     base_buf_fini(&body);
     wt_write_fini(&t);
     wt_end();
-}
-END_TEST
-
-/* A replica has left and stopped, and the coordinator-only node has not been notified. */
-START_TEST(coordinator_only_node_finds_new_owners)
-{
-    wt_init(&(struct wt_options){
-        .nodes = 3, .coordinator_only_count = 1, .rf = 2, .tune = always_refused});
-    wt_start_all();
-    for (int k = 0; k < 8; k++)
-        ck_assert_msg(wt_put(3, k, 1, "x", BASE_CL_QUORUM) == BASE_OK, "%s", wt_outcome.err.text);
-    wt_leave(2);
-    cluster_node_kill(&w.nodes[2], false);
-    for (int k = 0; k < 8; k++) {
-        if (_i == 0) /* its first request, a read or a write, refreshes the ring */
-            ck_assert_str_eq(wt_look(3, k, BASE_CL_QUORUM), "x");
-        else
-            ck_assert_msg(wt_put(3, k, 1, "y", BASE_CL_QUORUM) == BASE_OK, "%s",
-                          wt_outcome.err.text);
-    }
-    wt_end();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("writes");
-    TCase *tcase = tcase_create("coordinator");
-    tcase_add_loop_test(tcase, every_level, 0, 3);
-    tcase_add_test(tcase, hints_are_handed_over);
-    tcase_add_test(tcase, timeout_says_what_it_knows_and_the_hint_follows);
-    tcase_add_test(tcase, late_replica_is_hinted_after_the_answer);
-    tcase_add_test(tcase, failing_replicas_are_no_timeout);
-    tcase_add_test(tcase, damaged_and_unknown_are_refused);
-    tcase_add_test(tcase, overload_is_refused_and_passes);
-    tcase_add_test(tcase, bulk_goes_in_few_messages);
-    tcase_add_test(tcase, large_unlogged_is_cut);
-    tcase_add_test(tcase, each_quorum_counts_by_data_centre);
-    tcase_add_loop_test(tcase, coordinator_only_node_finds_new_owners, 0, 2);
-    tcase_add_test(tcase, closing_ends_requests);
-    suite_add_tcase(suite, tcase);
-    tcase = tcase_create("garbage");
-    tcase_add_loop_test(tcase, garbage_bodies, 0, 9);
-    suite_add_tcase(suite, tcase);
-    return ck_main(suite);
 }

@@ -39,7 +39,9 @@ static const char *answer(const char *body)
     return (const char *)json.data;
 }
 
-START_TEST(statements_and_values)
+TEST_GROUP(.setup = setup, .teardown = teardown, .timeout_s = 60);
+
+TEST(statements_and_values)
 {
     ck_assert_str_eq(answer("{\"query\": \"CREATE TABLE lab.t (a int, b text, m map<text, int>, "
                             "PRIMARY KEY (a, b))\"}"),
@@ -57,9 +59,8 @@ START_TEST(statements_and_values)
                      "\"type\": \"map<text, int>\"}], "
                      "\"rows\": [{\"a\": 1, \"m\": {\"k\": 5}}, {\"a\": 1, \"m\": null}]}");
 }
-END_TEST
 
-START_TEST(a_page_at_a_time)
+TEST(a_page_at_a_time)
 {
     for (int i = 0; i < 5; i++)
         OK(fixture_write(fixture.session, "s1", i, 20 + i));
@@ -86,9 +87,8 @@ START_TEST(a_page_at_a_time)
     FAILS(BASE_E_INVALID, post("{\"query\": \"SELECT ts FROM lab.readings\", \"page_size\": 2, "
                                "\"paging_state\": \"00ff\"}"));
 }
-END_TEST
 
-START_TEST(malformed_bodies_are_refused)
+TEST(malformed_bodies_are_refused)
 {
     static const char *const bodies[] = {
         "",
@@ -116,10 +116,9 @@ START_TEST(malformed_bodies_are_refused)
         ck_assert_msg(fixture.err.text[0], "%s: no text", bodies[i]);
     }
 }
-END_TEST
 
 /* A traced statement runs on the event loop, which must not stall, so its length is limited. */
-START_TEST(a_long_traced_statement)
+TEST(a_long_traced_statement)
 {
     static char body[70000];
     int len = snprintf(body, sizeof body, "{\"trace\": true, \"query\": \"SELECT * FROM ");
@@ -127,19 +126,4 @@ START_TEST(a_long_traced_statement)
     snprintf(body + len + 66000, sizeof body - (size_t)len - 66000, "lab.readings\"}");
     FAILS(BASE_E_LIMIT, post(body));
     SAYS("limited to 65536 bytes over HTTP");
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("node/http_cql");
-    TCase *tc = tcase_create("all");
-    tcase_set_timeout(tc, 60);
-    tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, statements_and_values);
-    tcase_add_test(tc, a_page_at_a_time);
-    tcase_add_test(tc, malformed_bodies_are_refused);
-    tcase_add_test(tc, a_long_traced_statement);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -5,7 +5,7 @@
 #include "server/http/http_private.h"
 #include "tests/lib/ck.h"
 
-START_TEST(every_route_declares_its_access)
+TEST(every_route_declares_its_access)
 {
     for (size_t i = 0; i < serveri_route_count; i++) {
         const struct serveri_route *route = &serveri_routes[i];
@@ -17,9 +17,8 @@ START_TEST(every_route_declares_its_access)
             ck_assert_ptr_eq(serveri_route_find(base_slice_str(route->path)), route);
     }
 }
-END_TEST
 
-START_TEST(every_command_declares_its_access)
+TEST(every_command_declares_its_access)
 {
     static const char *const args[] = {"x"};
     const struct node_command_help *command;
@@ -28,18 +27,16 @@ START_TEST(every_command_declares_its_access)
                       "%s needs FOR_ANYONE, or FOR_SUPERUSER and CHANGES_STATE", command->name);
     ck_assert_int_eq(admin_get_access("unknown", NULL, 0), ADMIN_ACCESS_UNDECLARED);
 }
-END_TEST
 
-START_TEST(only_read_only_forms_are_public)
+TEST(only_read_only_forms_are_public)
 {
     static const char *const args[] = {"status", "--force"};
     ck_assert_int_eq(admin_get_access("removenode", args, 1), ADMIN_ACCESS_PUBLIC);
     ck_assert_int_eq(admin_get_access("removenode", args, 2), ADMIN_ACCESS_SUPERUSER);
     ck_assert_int_eq(admin_get_access("toppartitions", NULL, 0), ADMIN_ACCESS_SUPERUSER);
 }
-END_TEST
 
-START_TEST(an_undeclared_route_is_refused_to_everybody)
+TEST(an_undeclared_route_is_refused_to_everybody)
 {
     const struct serveri_sender anonymous = {0}, holder = {.has_secret = true};
     for (enum admin_access access = 0; access <= ADMIN_ACCESS_SUPERUSER; access++) {
@@ -49,17 +46,4 @@ START_TEST(an_undeclared_route_is_refused_to_everybody)
         ck_assert_int_eq(serveri_sender_check_access(&holder, access, &err),
                          access == ADMIN_ACCESS_UNDECLARED ? BASE_E_UNAUTHORIZED : BASE_OK);
     }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("server/http_routes");
-    TCase *tc = tcase_create("all");
-    tcase_add_test(tc, every_route_declares_its_access);
-    tcase_add_test(tc, every_command_declares_its_access);
-    tcase_add_test(tc, only_read_only_forms_are_public);
-    tcase_add_test(tc, an_undeclared_route_is_refused_to_everybody);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

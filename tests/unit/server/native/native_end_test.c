@@ -18,8 +18,31 @@
 
 static struct client c, d;
 
+TEST_GROUP(.teardown = daemons_teardown, .timeout_s = 60);
+
+/* Protocol versions 1 and 2 have an 8-byte header, and their clients expect the error response in
+ * that format. */
+TEST(ancient_versions)
+{
+    daemons_one();
+    for (uint8_t version = 1; version <= 2; version++) {
+        const uint8_t options[] = {version, 0, 7, CQL_OPCODE_OPTIONS, 0, 0, 0, 0};
+        uint8_t answer[256];
+        client_connect(&c, 0, 4);
+        client_send_raw(&c, options, sizeof options);
+        ssize_t len = recv(c.fd, answer, sizeof answer - 1, 0);
+        ck_assert_int_gt(len, 14);
+        ck_assert(answer[0] == (version | 0x80) && answer[2] == 7 && answer[3] == CQL_OPCODE_ERROR);
+        ck_assert_int_eq(len, 8 + (ssize_t)base_get_be32(answer + 4));
+        ck_assert_int_eq(base_get_be32(answer + 8), CQL_ERROR_PROTOCOL);
+        answer[len] = 0;
+        ck_assert_ptr_nonnull(strstr((char *)answer + 14, "supported versions are (3/v3"));
+        client_close(&c);
+    }
+}
+
 /* The node survives arbitrary input and retains no memory for it. */
-START_TEST(garbage)
+TEST(garbage)
 {
     struct rng rng = rng_seeded(11);
     client_tables(&c);
@@ -48,10 +71,9 @@ START_TEST(garbage)
     client_close(&c);
     UNTIL(native_bytes_held(0) == 0, "%zu bytes are kept", native_bytes_held(0));
 }
-END_TEST
 
 /* If a client disconnects with requests in flight, their memory is freed when they complete. */
-START_TEST(disconnect_frees_requests_in_flight)
+TEST(disconnect_frees_requests_in_flight)
 {
     struct base_buf body;
     base_buf_init(&body, 1024);
@@ -77,11 +99,10 @@ START_TEST(disconnect_frees_requests_in_flight)
     UNTIL(native_bytes_held(0) == 0, "%zu bytes are kept", native_bytes_held(0));
     base_buf_fini(&body);
 }
-END_TEST
 
 /* The node drains with clients connected. It completes the requests in flight and then closes the
  * connections. */
-START_TEST(shutdown_closes_connections)
+TEST(shutdown_closes_connections)
 {
     client_tables(&c);
     client_open(&c, 0, 4);
@@ -93,7 +114,6 @@ START_TEST(shutdown_closes_connections)
     client_close(&c);
     client_close(&d);
 }
-END_TEST
 
 /* A response queued in the event loop's last iteration is sent before its connection is closed. */
 static void answer_and_close(void *ctx, struct repl *repl)
@@ -108,7 +128,7 @@ static void answer_and_close(void *ctx, struct repl *repl)
     serveri_native_service.close(cluster);
 }
 
-START_TEST(last_response_is_sent_before_close)
+TEST(last_response_is_sent_before_close)
 {
     daemons_one();
     client_open(&c, 0, 5);
@@ -118,7 +138,6 @@ START_TEST(last_response_is_sent_before_close)
     client_expect_end(&c);
     client_close(&c);
 }
-END_TEST
 
 /* A schema change that waits for the event loop to reach its expected epoch must complete before
  * the node shuts down. */
@@ -143,7 +162,7 @@ static void start_waiting(void *ctx, struct repl *repl)
     nodei_change_start(daemons[0].node, &waiting, &change_ahead);
 }
 
-START_TEST(shutdown_completes_pending_schema_change)
+TEST(shutdown_completes_pending_schema_change)
 {
     daemons_one();
     OK(nodei_run_on_loop(daemons[0].node, start_waiting, NULL, &fixture.err));
@@ -151,43 +170,4 @@ START_TEST(shutdown_completes_pending_schema_change)
     daemon_close(0);
     ck_assert(has_ended);
     ck_assert_int_eq(waiting.repl.outcome.rc, BASE_E_CLOSED);
-}
-END_TEST
-
-/* Protocol versions 1 and 2 have an 8-byte header, and their clients expect the error response in
- * that format. */
-START_TEST(ancient_versions)
-{
-    daemons_one();
-    for (uint8_t version = 1; version <= 2; version++) {
-        const uint8_t options[] = {version, 0, 7, CQL_OPCODE_OPTIONS, 0, 0, 0, 0};
-        uint8_t answer[256];
-        client_connect(&c, 0, 4);
-        client_send_raw(&c, options, sizeof options);
-        ssize_t len = recv(c.fd, answer, sizeof answer - 1, 0);
-        ck_assert_int_gt(len, 14);
-        ck_assert(answer[0] == (version | 0x80) && answer[2] == 7 && answer[3] == CQL_OPCODE_ERROR);
-        ck_assert_int_eq(len, 8 + (ssize_t)base_get_be32(answer + 4));
-        ck_assert_int_eq(base_get_be32(answer + 8), CQL_ERROR_PROTOCOL);
-        answer[len] = 0;
-        ck_assert_ptr_nonnull(strstr((char *)answer + 14, "supported versions are (3/v3"));
-        client_close(&c);
-    }
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("native_end");
-    TCase *tc = tcase_create("all");
-    tcase_add_checked_fixture(tc, NULL, daemons_teardown);
-    tcase_set_timeout(tc, 60);
-    tcase_add_test(tc, ancient_versions);
-    tcase_add_test(tc, garbage);
-    tcase_add_test(tc, disconnect_frees_requests_in_flight);
-    tcase_add_test(tc, shutdown_closes_connections);
-    tcase_add_test(tc, last_response_is_sent_before_close);
-    tcase_add_test(tc, shutdown_completes_pending_schema_change);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -32,7 +32,9 @@ static void authenticate(struct client *client, const void *token, size_t len)
     base_buf_fini(&body);
 }
 
-START_TEST(passwords)
+TEST_GROUP(.teardown = daemons_teardown, .timeout_s = 60);
+
+TEST(passwords)
 {
     static const struct {
         const char *token;
@@ -77,9 +79,8 @@ START_TEST(passwords)
         client_close(&c);
     }
 }
-END_TEST
 
-START_TEST(public_address_requires_authentication)
+TEST(public_address_requires_authentication)
 {
     struct node_option options[] = {{"cql", "0.0.0.0:0"}, {"listen", with_port("127.0.0.1:@")}};
     char dir[128];
@@ -93,7 +94,6 @@ START_TEST(public_address_requires_authentication)
     FAILS(BASE_E_CONFIG, node_open(&config, &node, &fixture.err));
     SAYS("set authenticator: PasswordAuthenticator");
 }
-END_TEST
 
 /* Events. */
 
@@ -122,7 +122,7 @@ static void expect_event(struct client *client, const char *change, const char *
         target, keyspace, name);
 }
 
-START_TEST(schema_events)
+TEST(schema_events)
 {
     client_tables(&c);
     client_open(&c, 0, 5);
@@ -154,7 +154,6 @@ START_TEST(schema_events)
     client_close(&c);
     client_close(&d);
 }
-END_TEST
 
 static void expect_node(struct client *client, enum cql_event_kind kind, const char *change,
                         uint8_t last_byte, int32_t port)
@@ -186,7 +185,7 @@ static void announce(int i, uint16_t port)
     OK(nodei_run_on_loop(a.node, announce_on_loop, &a, &fixture.err));
 }
 
-START_TEST(events_of_members)
+TEST(events_of_members)
 {
     daemons_one();
     client_open(&c, 0, 4);
@@ -213,7 +212,6 @@ START_TEST(events_of_members)
     client_close(&c);
     client_close(&d);
 }
-END_TEST
 
 /* Simulates a full disk by redirecting the daemon's open commit log descriptors to /dev/full. */
 static void fill_disk(int daemon)
@@ -238,7 +236,7 @@ static void fill_disk(int daemon)
 
 /* When a replica fails a write, protocol v5 reports its address and the reason, and v4 only the
  * number of failures. */
-START_TEST(a_replica_that_fails)
+TEST(a_replica_that_fails)
 {
     daemons_setup();
     daemon_open(0, NULL);
@@ -270,20 +268,4 @@ START_TEST(a_replica_that_fails)
     ck_assert_int_eq(d.message.opcode, CQL_OPCODE_RESULT);
     client_close(&c);
     client_close(&d);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("native_events");
-    TCase *tc = tcase_create("all");
-    tcase_add_checked_fixture(tc, NULL, daemons_teardown);
-    tcase_set_timeout(tc, 60);
-    tcase_add_test(tc, passwords);
-    tcase_add_test(tc, public_address_requires_authentication);
-    tcase_add_test(tc, schema_events);
-    tcase_add_test(tc, events_of_members);
-    tcase_add_test(tc, a_replica_that_fails);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

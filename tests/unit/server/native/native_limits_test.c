@@ -93,9 +93,11 @@ static struct base_buf query_body(const char *text, int page_size)
     return body;
 }
 
+TEST_GROUP(.teardown = daemons_teardown, .timeout_s = 300);
+
 /* Unread responses stay within their memory limit. Clients at other addresses do not wait, and
  * clients at the same address do not wait forever. All responses arrive once the client reads. */
-START_TEST(unread_responses_are_bounded)
+TEST(unread_responses_are_bounded)
 {
     enum { COUNT = 600 };
     size_t most = 0;
@@ -133,11 +135,10 @@ START_TEST(unread_responses_are_bounded)
     client_close(&e);
     HELD_UNTIL(h.addresses == 0);
 }
-END_TEST
 
 /* An unpaged result that exceeds the memory budget is rejected with advice to use paging. With
  * paging all rows arrive, in pages shorter than requested. */
-START_TEST(results_that_are_too_large)
+TEST(results_that_are_too_large)
 {
     enum { ROWS = 100 };
     int next = 0, pages = 0;
@@ -179,7 +180,6 @@ START_TEST(results_that_are_too_large)
     base_buf_fini(&state);
     client_close(&c);
 }
-END_TEST
 
 static void send_part(struct client *client, struct base_slice frame, size_t from, size_t to)
 {
@@ -206,7 +206,7 @@ static struct base_buf long_frame(size_t len, int16_t stream)
 /* A partly received message is charged at its full size. Messages that exceed the budget wait, also
  * behind each other, and all get a response. Clients at other addresses do not wait. A client that
  * set THROW_ON_OVERLOAD gets an error instead of waiting. */
-START_TEST(partial_messages_are_charged_in_full)
+TEST(partial_messages_are_charged_in_full)
 {
     enum { COUNT = 6, LEN = 300000 };
     struct client many[COUNT];
@@ -262,10 +262,9 @@ START_TEST(partial_messages_are_charged_in_full)
     base_buf_fini(&frame);
     base_buf_fini(&shorter);
 }
-END_TEST
 
 /* An unauthenticated client may not even send the header of a long message. */
-START_TEST(long_message_before_startup_is_refused)
+TEST(long_message_before_startup_is_refused)
 {
     struct base_buf frame = long_frame(200000, 1);
     daemons_one();
@@ -277,7 +276,6 @@ START_TEST(long_message_before_startup_is_refused)
     client_close(&c);
     base_buf_fini(&frame);
 }
-END_TEST
 
 static void set_wait_limit(void *ctx, struct repl *repl)
 {
@@ -286,7 +284,7 @@ static void set_wait_limit(void *ctx, struct repl *repl)
 }
 
 /* A client cannot keep its connection forever by reading very slowly. */
-START_TEST(a_trickling_reader)
+TEST(a_trickling_reader)
 {
     enum { COUNT = 120 };
     uint64_t wait_limit_ns = 2000000000;
@@ -309,7 +307,6 @@ START_TEST(a_trickling_reader)
     base_buf_fini(&body);
     client_close(&c);
 }
-END_TEST
 
 static void push_events(void *ctx, struct repl *repl)
 {
@@ -322,7 +319,7 @@ static void push_events(void *ctx, struct repl *repl)
 }
 
 /* A client that never reads its events is disconnected, so they do not accumulate without bound. */
-START_TEST(events_that_are_not_read)
+TEST(events_that_are_not_read)
 {
     bool ended = false;
     daemons_one();
@@ -335,7 +332,6 @@ START_TEST(events_that_are_not_read)
     client_close(&c);
     HELD_UNTIL(h.answers == 0);
 }
-END_TEST
 
 /* A batch of many statements is processed on a worker thread while the event loop continues. */
 
@@ -364,7 +360,7 @@ static void put_batch(struct base_buf *body, size_t count, int32_t k)
     free(statements);
 }
 
-START_TEST(a_long_batch)
+TEST(a_long_batch)
 {
     bool seen = false;
     struct base_buf body;
@@ -394,28 +390,6 @@ START_TEST(a_long_batch)
     base_buf_fini(&body);
     client_close(&c);
 }
-END_TEST
-
-/* A batch that would need more memory than its address's share is rejected as invalid, so the
- * client does not retry it. */
-START_TEST(a_batch_that_is_too_large)
-{
-    struct base_buf body;
-    daemons_setup();
-    daemon_open(0, "native_transport_max_request_data_in_flight", "16MiB", NULL);
-    daemons_settle(1);
-    wide_partition(1, 1);
-    put_batch(&body, 7000, 7);
-    client_open(&c, 0, 4);
-    client_call(&c, CQL_OPCODE_BATCH, base_buf_view(&body));
-    client_expect_error(&c, CQL_ERROR_INVALID, "Batch too large");
-    client_query(&c, "SELECT c FROM lab.t WHERE k = 7");
-    ck_assert_uint_eq(client_rows(&c), 0);
-    HELD_UNTIL(h.requests == 0);
-    base_buf_fini(&body);
-    client_close(&c);
-}
-END_TEST
 
 static pthread_t loop_thread;
 static const struct cql_port_ops *loop_ops;
@@ -441,7 +415,7 @@ static void watch_transactions(void *ctx, struct repl *repl)
 }
 
 /* A long transaction is evaluated on another thread, but only the loop may use replication. */
-START_TEST(a_long_transaction)
+TEST(a_long_transaction)
 {
     static char text[SERVERI_LONG_REQUEST + 100];
     daemons_setup();
@@ -461,7 +435,26 @@ START_TEST(a_long_transaction)
     ck_assert_int_eq(client_int(&c, 0), 2);
     client_close(&c);
 }
-END_TEST
+
+/* A batch that would need more memory than its address's share is rejected as invalid, so the
+ * client does not retry it. */
+TEST(a_batch_that_is_too_large)
+{
+    struct base_buf body;
+    daemons_setup();
+    daemon_open(0, "native_transport_max_request_data_in_flight", "16MiB", NULL);
+    daemons_settle(1);
+    wide_partition(1, 1);
+    put_batch(&body, 7000, 7);
+    client_open(&c, 0, 4);
+    client_call(&c, CQL_OPCODE_BATCH, base_buf_view(&body));
+    client_expect_error(&c, CQL_ERROR_INVALID, "Batch too large");
+    client_query(&c, "SELECT c FROM lab.t WHERE k = 7");
+    ck_assert_uint_eq(client_rows(&c), 0);
+    HELD_UNTIL(h.requests == 0);
+    base_buf_fini(&body);
+    client_close(&c);
+}
 
 static const char password[] = "pass-word-that-must-go";
 
@@ -482,7 +475,7 @@ static void look_for_password(void *ctx, struct repl *repl)
 
 /* The buffers that held a login are wiped, whether it arrived uncompressed, compressed or in
  * segments, and in one piece or two. */
-START_TEST(logins_are_wiped)
+TEST(logins_are_wiped)
 {
     static const struct {
         uint8_t version;
@@ -521,7 +514,6 @@ START_TEST(logins_are_wiped)
         client_close(&c);
     }
 }
-END_TEST
 
 /* Limits on connection counts and message lengths. */
 
@@ -538,7 +530,7 @@ static size_t conn_count(void)
     return count;
 }
 
-START_TEST(connections_are_limited)
+TEST(connections_are_limited)
 {
     struct client many[4], more;
     daemons_setup();
@@ -556,10 +548,9 @@ START_TEST(connections_are_limited)
     for (int i = 0; i < 4; i++)
         client_close(&many[i]);
 }
-END_TEST
 
 /* An oversized message is rejected, and the connection remains usable for other requests. */
-START_TEST(messages_are_limited)
+TEST(messages_are_limited)
 {
     static char text[300000];
     memset(text, ' ', sizeof text - 1);
@@ -583,11 +574,10 @@ START_TEST(messages_are_limited)
     client_expect_end(&c);
     client_close(&c);
 }
-END_TEST
 
 /* A request that exceeds the limit on bytes in flight is rejected immediately, and the connection
  * remains usable. */
-START_TEST(overload_is_answered)
+TEST(overload_is_answered)
 {
     static char text[1200000];
     memset(text, ' ', sizeof text - 1);
@@ -598,28 +588,4 @@ START_TEST(overload_is_answered)
     client_fails(&c, text, CQL_ERROR_OVERLOADED, "overloaded");
     client_query(&c, "SELECT key FROM system.local");
     client_close(&c);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("native_limits");
-    TCase *tc = tcase_create("all");
-    tcase_add_checked_fixture(tc, NULL, daemons_teardown);
-    tcase_set_timeout(tc, 300);
-    tcase_add_test(tc, unread_responses_are_bounded);
-    tcase_add_test(tc, results_that_are_too_large);
-    tcase_add_test(tc, partial_messages_are_charged_in_full);
-    tcase_add_test(tc, long_message_before_startup_is_refused);
-    tcase_add_test(tc, a_trickling_reader);
-    tcase_add_test(tc, events_that_are_not_read);
-    tcase_add_test(tc, a_long_batch);
-    tcase_add_test(tc, a_long_transaction);
-    tcase_add_test(tc, a_batch_that_is_too_large);
-    tcase_add_test(tc, logins_are_wiped);
-    tcase_add_test(tc, connections_are_limited);
-    tcase_add_test(tc, messages_are_limited);
-    tcase_add_test(tc, overload_is_answered);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -28,7 +28,9 @@ static struct cql_value int_value(int32_t v)
 
 /* Connection startup. */
 
-START_TEST(each_version_and_compression)
+TEST_GROUP(.teardown = daemons_teardown, .timeout_s = 60);
+
+TEST(each_version_and_compression)
 {
     static const struct {
         uint8_t version;
@@ -66,9 +68,8 @@ START_TEST(each_version_and_compression)
         client_close(&c);
     }
 }
-END_TEST
 
-START_TEST(other_versions)
+TEST(other_versions)
 {
     static const struct {
         uint8_t version, flags;
@@ -94,10 +95,9 @@ START_TEST(other_versions)
         client_close(&c);
     }
 }
-END_TEST
 
 /* Drivers send OPTIONS to learn what the server supports, and only then choose a version. */
-START_TEST(version_chosen_after_options)
+TEST(version_chosen_after_options)
 {
     daemons_one();
     client_connect(&c, 0, 5);
@@ -116,9 +116,8 @@ START_TEST(version_chosen_after_options)
     client_expect_error(&c, CQL_ERROR_PROTOCOL, "Invalid message version");
     client_close(&c);
 }
-END_TEST
 
-START_TEST(out_of_order)
+TEST(out_of_order)
 {
     struct base_buf body;
     const struct cql_wire_pair no_version[] = {{S("X"), S("y")}},
@@ -160,11 +159,10 @@ START_TEST(out_of_order)
     client_close(&c);
     base_buf_fini(&body);
 }
-END_TEST
 
 /* Statements. */
 
-START_TEST(queries)
+TEST(queries)
 {
     client_tables(&c);
     client_open(&c, 0, 5);
@@ -228,9 +226,8 @@ START_TEST(queries)
     client_fails(&c, "CREATE TYPE lab.p (x int)", CQL_ERROR_INVALID, "p");
     client_close(&c);
 }
-END_TEST
 
-START_TEST(pages)
+TEST(pages)
 {
     char text[128];
     struct base_buf state;
@@ -271,7 +268,6 @@ START_TEST(pages)
     base_buf_fini(&state);
     client_close(&c);
 }
-END_TEST
 
 static void execute_ints(struct client *client, const uint8_t id[16], const uint8_t metadata_id[16],
                          size_t count, const int32_t *ints, bool skip_metadata)
@@ -289,7 +285,7 @@ static void execute_ints(struct client *client, const uint8_t id[16], const uint
     client_execute(client, &e);
 }
 
-START_TEST(prepared)
+TEST(prepared)
 {
     uint8_t insert[16], select[16], metadata[16], other[16] = {1};
     client_tables(&c);
@@ -327,9 +323,8 @@ START_TEST(prepared)
         client_close(&d);
     }
 }
-END_TEST
 
-START_TEST(prepared_while_the_schema_changes)
+TEST(prepared_while_the_schema_changes)
 {
     uint8_t select[16], metadata[16];
     client_tables(&c);
@@ -360,7 +355,6 @@ START_TEST(prepared_while_the_schema_changes)
     client_expect_error(&c, CQL_ERROR_UNPREPARED, "not found");
     client_close(&c);
 }
-END_TEST
 
 /* Statistics of the prepared statement cache: its entries, those that still hold a prepared form or
  * a schema, and the bytes that no entry accounts for. */
@@ -383,7 +377,7 @@ static void look_at_prepared(void *ctx, struct repl *repl)
 }
 
 /* Idle prepared statements do not pin old schema versions, and they remain valid. */
-START_TEST(prepared_releases_old_schemas)
+TEST(prepared_releases_old_schemas)
 {
     enum { COUNT = 5 };
     struct kept kept;
@@ -413,50 +407,12 @@ START_TEST(prepared_releases_old_schemas)
     ck_assert(kept.statements == COUNT && kept.prepared == COUNT && kept.bytes == 0);
     client_close(&c);
 }
-END_TEST
-
-/* Tests which schema changes invalidate a prepared statement and which do not. */
-START_TEST(changes_that_invalidate_statements)
-{
-    static const struct {
-        const char *text;
-        bool voids;
-    } changes[] = {
-        {"ALTER TABLE lab.o WITH comment = 'x'", false},
-        {"ALTER TABLE lab.o WITH gc_grace_seconds = 5", true},
-        {"ALTER TABLE lab.o WITH default_time_to_live = 500", true},
-        {"CREATE INDEX by_v ON lab.o (v)", true},
-        {"DROP INDEX lab.by_v", true},
-        {"ALTER TYPE lab.u ADD b int", true},
-        {"ALTER TABLE lab.o DROP w", true},
-        {"TRUNCATE lab.o", false},
-        {"ALTER KEYSPACE lab WITH durable_writes = false", false},
-        {"DROP TABLE lab.t", false},
-    };
-    uint8_t select[16], metadata[16] = {0};
-    client_tables(&c);
-    client_open(&c, 0, 4);
-    client_query(&c, "CREATE TYPE lab.u (a int)");
-    client_query(&c, "CREATE TABLE lab.o (k int PRIMARY KEY, v int, w int, u frozen<u>)");
-    for (size_t i = 0; i < sizeof changes / sizeof *changes; i++) {
-        client_prepare(&c, "SELECT v FROM lab.o WHERE k = ?");
-        memcpy(select, c.result.prepared.id.data, 16);
-        client_query(&c, changes[i].text);
-        execute_ints(&c, select, metadata, 1, (int32_t[]){1}, true);
-        if (changes[i].voids)
-            client_expect_error(&c, CQL_ERROR_UNPREPARED, "not found");
-        else
-            ck_assert_msg(c.message.opcode == CQL_OPCODE_RESULT, "%s", changes[i].text);
-    }
-    client_close(&c);
-}
-END_TEST
 
 /* Up to protocol v4, a result without metadata cannot signal that its columns have changed. A
  * client that prepared the statement before the change must therefore prepare it again, even if
  * another client has done so since. The same applies to the types of bind markers in all
  * versions. */
-START_TEST(changed_columns_require_reprepare)
+TEST(changed_columns_require_reprepare)
 {
     uint8_t select[16], insert[16], metadata[16] = {0};
     static const char select_text[] = "SELECT * FROM lab.moved WHERE k = ?";
@@ -502,11 +458,46 @@ START_TEST(changed_columns_require_reprepare)
         client_close(&d);
     }
 }
-END_TEST
+
+/* Tests which schema changes invalidate a prepared statement and which do not. */
+TEST(changes_that_invalidate_statements)
+{
+    static const struct {
+        const char *text;
+        bool voids;
+    } changes[] = {
+        {"ALTER TABLE lab.o WITH comment = 'x'", false},
+        {"ALTER TABLE lab.o WITH gc_grace_seconds = 5", true},
+        {"ALTER TABLE lab.o WITH default_time_to_live = 500", true},
+        {"CREATE INDEX by_v ON lab.o (v)", true},
+        {"DROP INDEX lab.by_v", true},
+        {"ALTER TYPE lab.u ADD b int", true},
+        {"ALTER TABLE lab.o DROP w", true},
+        {"TRUNCATE lab.o", false},
+        {"ALTER KEYSPACE lab WITH durable_writes = false", false},
+        {"DROP TABLE lab.t", false},
+    };
+    uint8_t select[16], metadata[16] = {0};
+    client_tables(&c);
+    client_open(&c, 0, 4);
+    client_query(&c, "CREATE TYPE lab.u (a int)");
+    client_query(&c, "CREATE TABLE lab.o (k int PRIMARY KEY, v int, w int, u frozen<u>)");
+    for (size_t i = 0; i < sizeof changes / sizeof *changes; i++) {
+        client_prepare(&c, "SELECT v FROM lab.o WHERE k = ?");
+        memcpy(select, c.result.prepared.id.data, 16);
+        client_query(&c, changes[i].text);
+        execute_ints(&c, select, metadata, 1, (int32_t[]){1}, true);
+        if (changes[i].voids)
+            client_expect_error(&c, CQL_ERROR_UNPREPARED, "not found");
+        else
+            ck_assert_msg(c.message.opcode == CQL_OPCODE_RESULT, "%s", changes[i].text);
+    }
+    client_close(&c);
+}
 
 /* Schema statements also use the keyspace of the request (v5) or of the PREPARE, rather than the
  * session's current keyspace. */
-START_TEST(a_request_has_its_keyspace)
+TEST(a_request_has_its_keyspace)
 {
     uint8_t create[16], metadata[16] = {0};
     client_tables(&c);
@@ -535,9 +526,8 @@ START_TEST(a_request_has_its_keyspace)
     client_query(&c, "SELECT * FROM other.plain");
     client_close(&c);
 }
-END_TEST
 
-START_TEST(prepared_cache_evicts_oldest)
+TEST(prepared_cache_evicts_oldest)
 {
     char text[128];
     uint8_t first[16], last[16], none[16] = {0};
@@ -557,9 +547,8 @@ START_TEST(prepared_cache_evicts_oldest)
     ck_assert_uint_eq(client_rows(&c), 1);
     client_close(&c);
 }
-END_TEST
 
-START_TEST(batches)
+TEST(batches)
 {
     uint8_t insert[16];
     struct base_buf body;
@@ -594,10 +583,9 @@ START_TEST(batches)
     base_buf_fini(&body);
     client_close(&c);
 }
-END_TEST
 
 /* Many requests can be in flight at once, and each response arrives on its request's stream. */
-START_TEST(many_in_flight)
+TEST(many_in_flight)
 {
     enum { COUNT = 5000 };
     static uint8_t answered[COUNT];
@@ -634,11 +622,10 @@ START_TEST(many_in_flight)
     }
     base_buf_fini(&body);
 }
-END_TEST
 
 /* The server stops reading from a client that does not read its responses, and other clients are
  * unaffected. All responses arrive once the client reads. */
-START_TEST(a_slow_reader)
+TEST(a_slow_reader)
 {
     enum { COUNT = 400 };
     static char text[20100];
@@ -677,7 +664,6 @@ START_TEST(a_slow_reader)
     client_close(&c);
     client_close(&d);
 }
-END_TEST
 
 static uint64_t now_ns(void)
 {
@@ -685,7 +671,7 @@ static uint64_t now_ns(void)
 }
 
 /* The server closes connections that exceed the idle timeout or never complete startup. */
-START_TEST(idle_connections_are_closed)
+TEST(idle_connections_are_closed)
 {
     daemons_setup();
     daemon_open(0, "native_transport_idle_timeout", "3s", NULL);
@@ -712,32 +698,4 @@ START_TEST(idle_connections_are_closed)
     client_expect_end(&d);
     client_close(&c);
     client_close(&d);
-}
-END_TEST
-
-int main(void)
-{
-    Suite *suite = suite_create("native");
-    TCase *tc = tcase_create("all");
-    tcase_add_checked_fixture(tc, NULL, daemons_teardown);
-    tcase_set_timeout(tc, 60);
-    tcase_add_test(tc, each_version_and_compression);
-    tcase_add_test(tc, other_versions);
-    tcase_add_test(tc, version_chosen_after_options);
-    tcase_add_test(tc, out_of_order);
-    tcase_add_test(tc, queries);
-    tcase_add_test(tc, pages);
-    tcase_add_test(tc, prepared);
-    tcase_add_test(tc, prepared_while_the_schema_changes);
-    tcase_add_test(tc, prepared_releases_old_schemas);
-    tcase_add_test(tc, changed_columns_require_reprepare);
-    tcase_add_test(tc, changes_that_invalidate_statements);
-    tcase_add_test(tc, a_request_has_its_keyspace);
-    tcase_add_test(tc, prepared_cache_evicts_oldest);
-    tcase_add_test(tc, batches);
-    tcase_add_test(tc, many_in_flight);
-    tcase_add_test(tc, a_slow_reader);
-    tcase_add_test(tc, idle_connections_are_closed);
-    suite_add_tcase(suite, tc);
-    return ck_main(suite);
 }

@@ -1,0 +1,2 @@
+# The unit tests of cdc/.
+c_tests += tests/unit/cdc/merge_test
