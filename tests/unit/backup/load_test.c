@@ -66,7 +66,8 @@ static void open_node(enum mode mode)
         struct node_location location;
         snprintf(url, sizeof url, "http://%s", listen);
         OK(node_location_parse(base_slice_str(url), &location, &fixture.err));
-        OK(node_open(&(struct node_config){.location = &location}, &client, &fixture.err));
+        OK(node_open(&(struct node_config){.features = fixture_features(), .location = &location},
+                     &client, &fixture.err));
     } else {
         client = node_acquire(fixture.node);
     }
