@@ -3,6 +3,7 @@
  * opening data that a newer one wrote, and a partial upgrade that cannot be rolled back. */
 #include "replication/replication.h"
 #include "ring/members.h"
+#include "tests/lib/ck.h"
 #include "tests/unit/replication/metadata/log_lib.h"
 
 static const struct base_versions first = {1, BASE_VERSION_GREATEST},
@@ -44,7 +45,9 @@ static struct log_change *make_made_up(size_t node, const char *name)
     return c;
 }
 
-START_TEST(rolling_upgrade_enables_features_last)
+TEST_GROUP(.timeout_s = 60);
+
+TEST(rolling_upgrade_enables_features_last)
 {
     struct base_err err;
     begin(3, 0);
@@ -75,11 +78,10 @@ START_TEST(rolling_upgrade_enables_features_last)
     ck_assert_int_eq(c->change.outcome.rc, BASE_OK);
     log_world_end();
 }
-END_TEST
 
 /* A node does not join while a member is below the oldest supported version. It joins when that
  * member has been upgraded, and replays the older entries. */
-START_TEST(joining_waits_for_an_unsupported_member)
+TEST(joining_waits_for_an_unsupported_member)
 {
     struct cluster_options o;
     cluster_options_init(&o);
@@ -100,9 +102,8 @@ START_TEST(joining_waits_for_an_unsupported_member)
     ck_assert_int_eq(repl_stage(lw.w.nodes[2].repl), REPL_MEMBER);
     log_world_end();
 }
-END_TEST
 
-START_TEST(rollback_works_until_all_are_upgraded)
+TEST(rollback_works_until_all_are_upgraded)
 {
     struct base_err err;
     begin(3, 0);
@@ -124,7 +125,6 @@ START_TEST(rollback_works_until_all_are_upgraded)
     log_run_until_all_serve(30 * CLUSTER_S);
     log_world_end();
 }
-END_TEST
 
 static bool is_refused(struct cluster_world *w, void *ctx)
 {
@@ -132,7 +132,7 @@ static bool is_refused(struct cluster_world *w, void *ctx)
     return repl_stage(((struct cluster_node *)ctx)->repl) == REPL_REFUSED;
 }
 
-START_TEST(joining_nodes_need_a_compatible_version)
+TEST(joining_nodes_need_a_compatible_version)
 {
     begin(4, 2);
     lw.w.nodes[2].versions = next; /* a new version joins old members */
@@ -148,18 +148,4 @@ START_TEST(joining_nodes_need_a_compatible_version)
     ck_assert_msg(strstr(repl_stage_text(old->repl), "upgrade"), "%s", repl_stage_text(old->repl));
     ck_assert_int_eq(ring_member_find(repl_ring(lw.w.nodes[0].repl), old->host_id), -1);
     log_world_end();
-}
-END_TEST
-
-int main(void)
-{
-    Suite *s = suite_create("versions of members");
-    TCase *tc = tcase_create("versions");
-    tcase_set_timeout(tc, 60);
-    tcase_add_test(tc, rolling_upgrade_enables_features_last);
-    tcase_add_test(tc, joining_waits_for_an_unsupported_member);
-    tcase_add_test(tc, rollback_works_until_all_are_upgraded);
-    tcase_add_test(tc, joining_nodes_need_a_compatible_version);
-    suite_add_tcase(s, tc);
-    return ck_main(s);
 }
