@@ -21,32 +21,27 @@
 
 void admini_put_u64(struct admini_call *call, const char *key, uint64_t value)
 {
-    base_json_key(&call->json, key);
-    base_json_u64(&call->json, value);
+    base_json_u64(&call->json, key, value);
 }
 
 void admini_put_str(struct admini_call *call, const char *key, const char *value)
 {
-    base_json_key(&call->json, key);
-    base_json_str(&call->json, value);
+    base_json_str(&call->json, key, value);
 }
 
 void admini_put_slice(struct admini_call *call, const char *key, struct base_slice value)
 {
-    base_json_key(&call->json, key);
-    base_json_string(&call->json, value);
+    base_json_string(&call->json, key, value);
 }
 
 void admini_put_bool(struct admini_call *call, const char *key, bool value)
 {
-    base_json_key(&call->json, key);
-    base_json_bool(&call->json, value);
+    base_json_bool(&call->json, key, value);
 }
 
 void admini_put_double(struct admini_call *call, const char *key, double value)
 {
-    base_json_key(&call->json, key);
-    base_json_double(&call->json, value);
+    base_json_double(&call->json, key, value);
 }
 
 void admini_put_ratio(struct admini_call *call, const char *key, uint64_t part, uint64_t whole)
@@ -121,7 +116,7 @@ static int put_help(struct base_json_writer *w, const struct node_command_help *
     int rc = base_buf_printf(&text, "%s\n", help->description);
     for (const struct node_command_flag *f = help->flags; rc == BASE_OK && f && f->syntax; f++)
         rc = base_buf_printf(&text, "  %s: %s\n", f->syntax, f->text);
-    base_json_string(w, base_buf_view(&text));
+    base_json_string(w, NULL, base_buf_view(&text));
     base_buf_fini(&text);
     return rc;
 }
@@ -131,7 +126,7 @@ int admin_list_commands(struct base_buf *json, struct base_err *err)
 {
     struct base_json_writer w;
     base_json_writer_init(&w, json);
-    base_json_open_array(&w);
+    base_json_open_array(&w, NULL);
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < admini_command_count; i++) {
         const struct admini_command *command = &admini_commands[i];
@@ -147,16 +142,14 @@ int admin_list_commands(struct base_buf *json, struct base_err *err)
                      {"local", NEEDS_STORE},
                      {"long", LONG_RUNNING},
                      {"final", IRREVERSIBLE}};
-        base_json_open_object(&w);
+        base_json_open_object(&w, NULL);
         for (size_t k = 0; k < BASE_COUNT(texts); k++) {
-            base_json_key(&w, texts[k].key);
-            base_json_str(&w, texts[k].text);
+            base_json_str(&w, texts[k].key, texts[k].text);
         }
         base_json_key(&w, "help");
         rc = put_help(&w, &command->about);
         for (size_t k = 0; k < BASE_COUNT(flags); k++) {
-            base_json_key(&w, flags[k].key);
-            base_json_bool(&w, command->flags & flags[k].flag);
+            base_json_bool(&w, flags[k].key, command->flags & flags[k].flag);
         }
         base_json_close_object(&w);
     }

@@ -45,7 +45,7 @@ int admini_checkpoint(struct admini_call *call)
                           "unknown step or flag; see `ringlet help checkpoint`");
     if (rc != BASE_OK)
         return rc;
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_str(call, "checkpoint", id);
     if (begins)
         admini_put_u64(call, "epoch", epoch);

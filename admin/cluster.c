@@ -280,8 +280,7 @@ static void put_messaging_versions(struct admini_call *call, const struct admini
     const unsigned greatest = nodei_versions().greatest;
     char text[512];
     admini_put_u64(call, "messages_version", snapshot->version);
-    base_json_key(&call->json, "messages_versions");
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, "messages_versions");
     for (unsigned version = snapshot->version; version <= UINT8_MAX; version++) {
         bool first = true;
         for (size_t i = 0; i < snapshot->member_count; i++) {
@@ -289,24 +288,22 @@ static void put_messaging_versions(struct admini_call *call, const struct admini
                 continue;
             if (first) {
                 snprintf(text, sizeof text, "%u", version);
-                base_json_key(&call->json, text);
-                base_json_open_array(&call->json);
+                base_json_open_array(&call->json, text);
             }
             first = false;
-            base_json_string(&call->json, snapshot->members[i].address);
+            base_json_string(&call->json, NULL, snapshot->members[i].address);
         }
         if (!first)
             base_json_close_array(&call->json);
     }
     base_json_close_object(&call->json);
-    base_json_key(&call->json, "features_waiting");
-    base_json_open_array(&call->json);
+    base_json_open_array(&call->json, "features_waiting");
     for (size_t i = 0; snapshot->ring && i < REPL_FEATURE_COUNT; i++) {
         const struct repl_feature_info *feature = &repl_features[i];
         if (feature->version > greatest || feature->version <= snapshot->version)
             continue;
         repl_list_members_below_version(snapshot->ring, feature->version, text, sizeof text);
-        base_json_open_object(&call->json);
+        base_json_open_object(&call->json, NULL);
         admini_put_str(call, "name", feature->name);
         admini_put_u64(call, "messages_version", feature->version);
         admini_put_str(call, "lacking", text);
@@ -328,13 +325,12 @@ static void put_degraded(struct admini_call *call, const struct admini_snapshot 
                                                  : 0;
     if (!states)
         return;
-    base_json_key(&call->json, "degraded");
-    base_json_open_array(&call->json);
+    base_json_open_array(&call->json, "degraded");
     for (enum base_degraded_state state = 0; state < BASE_DEGRADED_COUNT; state++) {
         const struct base_degraded_info *info = &base_degraded_states[state];
         if (!base_degraded_has(states, state))
             continue;
-        base_json_open_object(&call->json);
+        base_json_open_object(&call->json, NULL);
         admini_put_str(call, "state", info->name);
         admini_put_str(call, "cause",
                        member->self ? snapshot->degraded.causes[state] : info->cause);
@@ -355,7 +351,7 @@ static void put_member(struct admini_call *call, const struct admini_snapshot *s
                                               : 'N',
                             0};
     base_uuid_print(member->host_id, id);
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_slice(call, "datacenter", member->dc);
     admini_put_slice(call, "rack", member->rack);
     admini_put_slice(call, "address", member->address);
@@ -415,14 +411,13 @@ static int put_members(struct admini_call *call, const struct admini_snapshot *s
         return base_err_no_memory(call->err, NULL);
     int rc =
         admini_snapshot_get_ownership(snapshot, call->schema, keyspace, owns, &kind, call->err);
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_slice(call, "cluster_name", cluster_name(call, snapshot));
     admini_put_u64(call, "epoch", snapshot->epoch);
     if (keyspace)
         admini_put_slice(call, "keyspace", keyspace->name);
     admini_put_str(call, "ownership", kinds[kind]);
-    base_json_key(&call->json, "nodes");
-    base_json_open_array(&call->json);
+    base_json_open_array(&call->json, "nodes");
     for (size_t i = 0; rc == BASE_OK && i < snapshot->member_count; i++)
         put_member(call, snapshot, &snapshot->members[i], owns[i]);
     base_json_close_array(&call->json);
@@ -438,14 +433,13 @@ static void put_repair_blockers(struct admini_call *call, const struct admini_sn
     uint64_t interval_s = call->node->settings.repair_interval_ns / 1000000000;
     int64_t age_s = base_clock_wall_s(call->node->clock) - repaired_s;
     admini_put_u64(call, "repaired_at", repaired_s > 0 ? (uint64_t)repaired_s : 0);
-    base_json_key(&call->json, "repair_waits_for");
-    base_json_open_array(&call->json);
+    base_json_open_array(&call->json, "repair_waits_for");
     for (size_t i = 0; i < snapshot->member_count; i++) {
         const struct admini_member *m = &snapshot->members[i];
         if (!interval_s || m->info.alive || !m->token_count || m->excluded ||
             age_s < (int64_t)interval_s)
             continue;
-        base_json_open_object(&call->json);
+        base_json_open_object(&call->json, NULL);
         admini_put_slice(call, "address", m->address);
         admini_put_u64(call, "down_seconds",
                        m->info.down_since_ns && snapshot->now_ns > m->info.down_since_ns
@@ -468,8 +462,7 @@ static int put_warnings(struct admini_call *call, const struct admini_snapshot *
         if (!snapshot->members[i].leaving)
             backup_topology_add(&topology, snapshot->members[i].dc, false);
     base_buf_init(&text, SIZE_MAX / 2);
-    base_json_key(&call->json, "warnings");
-    base_json_open_array(&call->json);
+    base_json_open_array(&call->json, "warnings");
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < call->schema->keyspace_count; i++) {
         const struct model_keyspace *keyspace = &call->schema->keyspaces[i];
@@ -479,7 +472,7 @@ static int put_warnings(struct admini_call *call, const struct admini_snapshot *
         rc = backup_replication_put_warning(keyspace, &topology, &text);
         if (rc != BASE_OK || !text.len)
             continue;
-        base_json_open_object(&call->json);
+        base_json_open_object(&call->json, NULL);
         admini_put_slice(call, "keyspace", keyspace->name);
         admini_put_slice(call, "message", base_buf_view(&text));
         base_json_close_object(&call->json);
@@ -512,14 +505,12 @@ int admini_ring(struct admini_call *call)
     if (rc == BASE_OK)
         rc = put_members(call, &snapshot);
     if (rc == BASE_OK) {
-        base_json_key(&call->json, "ring");
-        base_json_open_array(&call->json);
+        base_json_open_array(&call->json, "ring");
         for (size_t i = 0; snapshot.ring && i < snapshot.ring->ring_count; i++) {
             size_t position = snapshot.ring_to_sorted[snapshot.ring->ring_members[i]];
             const struct admini_member *owner = &snapshot.members[position];
-            base_json_open_object(&call->json);
-            base_json_key(&call->json, "token");
-            base_json_i64(&call->json, snapshot.ring->ring[i].token);
+            base_json_open_object(&call->json, NULL);
+            base_json_i64(&call->json, "token", snapshot.ring->ring[i].token);
             admini_put_u64(call, "node", position); /* index in the "nodes" array */
             admini_put_slice(call, "address", owner->address);
             admini_put_slice(call, "datacenter", owner->dc);
@@ -539,11 +530,11 @@ int admini_ring(struct admini_call *call)
 static void put_addresses_at_epoch(struct admini_call *call, const struct admini_snapshot *snapshot,
                                    uint64_t epoch, bool alive)
 {
-    base_json_open_array(&call->json);
+    base_json_open_array(&call->json, NULL);
     for (size_t i = 0; i < snapshot->member_count; i++) {
         const struct admini_member *m = &snapshot->members[i];
         if (m->info.alive == alive && (!alive || m->info.epoch == epoch))
-            base_json_string(&call->json, m->address);
+            base_json_string(&call->json, NULL, m->address);
     }
     base_json_close_array(&call->json);
 }
@@ -553,8 +544,7 @@ static void put_schema_versions(struct admini_call *call, const struct admini_sn
 {
     size_t down = 0;
     char text[37];
-    base_json_key(&call->json, "schema_versions");
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, "schema_versions");
     for (size_t i = 0; i < snapshot->member_count; i++) {
         const struct admini_member *m = &snapshot->members[i];
         bool first = m->info.alive;
@@ -580,8 +570,7 @@ static void put_schema_versions(struct admini_call *call, const struct admini_sn
 /* Writes the number of members in each data centre, and how many of them are down. */
 static void put_datacenters(struct admini_call *call, const struct admini_snapshot *snapshot)
 {
-    base_json_key(&call->json, "datacenters");
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, "datacenters");
     for (size_t i = 0; i < snapshot->member_count; i++) {
         uint64_t nodes = 0, down = 0;
         bool first = true;
@@ -594,7 +583,7 @@ static void put_datacenters(struct admini_call *call, const struct admini_snapsh
         if (!first)
             continue;
         base_json_key_slice(&call->json, snapshot->members[i].dc);
-        base_json_open_object(&call->json);
+        base_json_open_object(&call->json, NULL);
         admini_put_u64(call, "nodes", nodes);
         admini_put_u64(call, "down", down);
         base_json_close_object(&call->json);
@@ -604,15 +593,14 @@ static void put_datacenters(struct admini_call *call, const struct admini_snapsh
 
 static void put_keyspaces(struct admini_call *call)
 {
-    base_json_key(&call->json, "keyspaces");
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, "keyspaces");
     for (size_t i = 0; i < call->schema->keyspace_count; i++) {
         const struct model_keyspace *keyspace = &call->schema->keyspaces[i];
         base_json_key_slice(&call->json, keyspace->name);
-        base_json_open_object(&call->json);
+        base_json_open_object(&call->json, NULL);
         for (size_t k = 0; k < keyspace->replication.count; k++) {
             base_json_key_slice(&call->json, keyspace->replication.items[k].key);
-            base_json_string(&call->json, keyspace->replication.items[k].value);
+            base_json_string(&call->json, NULL, keyspace->replication.items[k].value);
         }
         base_json_close_object(&call->json);
     }
@@ -631,7 +619,7 @@ int admini_describecluster(struct admini_call *call)
         joining += snapshot.members[i].joining;
         leaving += snapshot.members[i].leaving;
     }
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_slice(call, "name", cluster_name(call, &snapshot));
     admini_put_str(call, "snitch",
                    nodei_snitch_class(&call->node->settings) + strlen(NODEI_SNITCH_PACKAGE));
@@ -661,13 +649,13 @@ int admini_gossipinfo(struct admini_call *call)
     int rc = admini_snapshot_open(call->node, &snapshot, call->err);
     if (rc != BASE_OK)
         return rc;
-    base_json_open_array(&call->json);
+    base_json_open_array(&call->json, NULL);
     for (size_t i = 0; i < snapshot.member_count; i++) {
         const struct admini_member *m = &snapshot.members[i];
         uint64_t down_ns = m->info.down_since_ns && snapshot.now_ns > m->info.down_since_ns
                                ? snapshot.now_ns - m->info.down_since_ns
                                : 0;
-        base_json_open_object(&call->json);
+        base_json_open_object(&call->json, NULL);
         admini_put_slice(call, "address", m->address);
         admini_put_u64(call, "generation", m->info.generation);
         admini_put_u64(call, "heartbeat", m->info.version);
@@ -793,15 +781,16 @@ static int put_endpoints(const struct admini_snapshot *snapshot,
                                 snapshot->members[0].host_id, &placement, err);
     if (rc != BASE_OK)
         return rc;
-    base_json_open_array(json);
+    base_json_open_array(json, NULL);
     if (placement) {
         const struct ring_range *range = ring_placement_find(placement, token);
         for (size_t i = 0; i < range->read.count; i++)
             base_json_string(
-                json, snapshot->members[snapshot->ring_to_sorted[range->read.members[i]]].address);
+                json, NULL,
+                snapshot->members[snapshot->ring_to_sorted[range->read.members[i]]].address);
         ring_placement_release(placement);
     } else if (snapshot->member_count) {
-        base_json_string(json, snapshot->members[0].address);
+        base_json_string(json, NULL, snapshot->members[0].address);
     }
     base_json_close_array(json);
     return BASE_OK;
@@ -824,9 +813,8 @@ int admini_getendpoints(struct admini_call *call)
         rc = admini_snapshot_open(call->node, &snapshot, call->err);
     if (rc != BASE_OK)
         return rc;
-    base_json_open_object(&call->json);
-    base_json_key(&call->json, "token");
-    base_json_i64(&call->json, token);
+    base_json_open_object(&call->json, NULL);
+    base_json_i64(&call->json, "token", token);
     base_json_key(&call->json, "endpoints");
     rc = put_endpoints(&snapshot, keyspace, token, &call->json, call->err);
     if (rc == BASE_OK)

@@ -48,8 +48,7 @@ static void put_cache(struct admini_call *call, enum lsm_cache which)
 {
     struct lsm_cache_stats s;
     lsm_cache_get_stats(call->node->store, which, &s);
-    base_json_key(&call->json, cache_names[which].key);
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, cache_names[which].key);
     admini_put_u64(call, "entries", s.entries);
     admini_put_u64(call, "size_bytes", s.size_bytes);
     admini_put_u64(call, "capacity_bytes", s.capacity_bytes);
@@ -149,7 +148,7 @@ void admini_show_info(struct admini_renderer *l, struct base_slice json)
 static int invalidate_cache(struct admini_call *call, enum lsm_cache which)
 {
     lsm_cache_invalidate(call->node->store, which);
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     put_cache(call, which);
     base_json_close_object(&call->json);
     return BASE_OK;
@@ -183,7 +182,7 @@ int admini_setcachecapacity(struct admini_call *call)
                                 "invalid capacity \"%s\": expected a number of MiB from 0 to %d",
                                 text, CACHE_MIB_MAX);
     }
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     for (enum lsm_cache which = 0; which < LSM_CACHE_COUNT; which++) {
         lsm_cache_set_capacity(call->node->store, which, (uint64_t)mib[which] << 20);
         put_cache(call, which);
@@ -194,8 +193,7 @@ int admini_setcachecapacity(struct admini_call *call)
 
 static void put_store_stats(struct admini_call *call, const struct lsm_stats *s)
 {
-    base_json_key(&call->json, "block_cache");
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, "block_cache");
     admini_put_u64(call, "entries", s->cache_entries);
     admini_put_u64(call, "size_bytes", s->cache_bytes);
     admini_put_u64(call, "capacity_bytes", call->node->settings.file_cache_size);
@@ -203,8 +201,7 @@ static void put_store_stats(struct admini_call *call, const struct lsm_stats *s)
     admini_put_u64(call, "requests", s->cache_hits + s->cache_misses);
     admini_put_ratio(call, "hit_rate", s->cache_hits, s->cache_hits + s->cache_misses);
     base_json_close_object(&call->json);
-    base_json_key(&call->json, "commitlog");
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, "commitlog");
     admini_put_u64(call, "size_bytes", s->commitlog_bytes);
     admini_put_u64(call, "segments", s->commitlog_segments);
     admini_put_u64(call, "records", s->commitlog_records);
@@ -218,9 +215,9 @@ static void put_last_backup(struct admini_call *call)
     const int64_t now_s = node_now_s(call->node), skew_s = 600;
     base_json_key(&call->json, "last_backup_age_seconds");
     if (backup_s > 0 && backup_s <= now_s + skew_s) /* a wrong clock must not make it look fresh */
-        base_json_i64(&call->json, now_s > backup_s ? now_s - backup_s : 0);
+        base_json_i64(&call->json, NULL, now_s > backup_s ? now_s - backup_s : 0);
     else
-        base_json_null(&call->json);
+        base_json_null(&call->json, NULL);
 }
 
 int admini_info(struct admini_call *call)
@@ -230,7 +227,7 @@ int admini_info(struct admini_call *call)
     char id[37];
     lsm_get_stats(node->store, &s);
     base_uuid_print(node->identity.host_id, id);
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_str(call, "id", id);
     admini_put_str(call, "cluster_name", node->identity.cluster_name);
     admini_put_str(call, "release_version", PACKAGE_VERSION);
@@ -251,15 +248,12 @@ int admini_info(struct admini_call *call)
     admini_put_u64(call, "flushes", s.flushes);
     admini_put_u64(call, "compactions", s.compactions);
     put_last_backup(call);
-    base_json_key(&call->json, "writes_stopped");
-    base_json_bool(&call->json, s.stopped);
-    base_json_key(&call->json, "disk_full");
-    base_json_bool(&call->json, s.disk_full);
+    base_json_bool(&call->json, "writes_stopped", s.stopped);
+    base_json_bool(&call->json, "disk_full", s.disk_full);
     for (enum lsm_cache which = 0; which < LSM_CACHE_COUNT; which++)
         put_cache(call, which);
     put_store_stats(call, &s);
-    base_json_key(&call->json, "options");
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, "options");
     int rc = nodei_settings_each(&node->settings, put_option, call);
     base_json_close_object(&call->json);
     base_json_close_object(&call->json);
@@ -270,7 +264,7 @@ int admini_info(struct admini_call *call)
  * that this node supports. */
 int admini_version(struct admini_call *call)
 {
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_str(call, "release_version", PACKAGE_VERSION);
     admini_put_u64(call, "format_version", call->node->identity.format_version);
     admini_put_u64(call, "messages_least", nodei_versions().least);

@@ -163,7 +163,7 @@ static int put_result(struct admini_call *call, const char *what, int rc)
 {
     if (rc != BASE_OK)
         return rc;
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_str(call, "result", what);
     base_json_close_object(&call->json);
     return BASE_OK;
@@ -322,12 +322,11 @@ static int put_removal_status(struct admini_call *call)
 {
     struct admini_snapshot snapshot;
     int rc = open_snapshot(call, &snapshot);
-    base_json_open_object(&call->json);
-    base_json_key(&call->json, "waiting_for");
-    base_json_open_array(&call->json);
+    base_json_open_object(&call->json, NULL);
+    base_json_open_array(&call->json, "waiting_for");
     for (size_t i = 0; rc == BASE_OK && i < snapshot.ring->member_count; i++)
         if (is_restoring_replicas(snapshot.ring, i))
-            base_json_string(&call->json, snapshot.ring->members[i].address);
+            base_json_string(&call->json, NULL, snapshot.ring->members[i].address);
     base_json_close_array(&call->json);
     base_json_close_object(&call->json);
     admini_snapshot_close(&snapshot);

@@ -37,7 +37,7 @@ static void put_keyspace_loss(struct admini_call *call, const struct admini_snap
                                                    quorum_recovery->lost_count);
     snprintf(levels, sizeof levels, "%s%s%s%s", loss.one ? "ONE" : "", loss.two ? ", TWO" : "",
              loss.three ? ", THREE" : "", loss.quorum ? ", QUORUM" : "");
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_slice(call, "name", keyspace->name);
     admini_put_double(call, "rows_lost", loss.share);
     admini_put_str(call, "writes_at_risk", levels);
@@ -49,12 +49,11 @@ static void put_keyspace_loss(struct admini_call *call, const struct admini_snap
 static void put_result(struct admini_call *call, const struct admini_snapshot *snapshot,
                        const struct repl_quorum_recovery *quorum_recovery)
 {
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_bool(call, "done", !quorum_recovery->dry);
     admini_put_u64(call, "epoch", snapshot->epoch);
     for (int lost = 0; lost < 2; lost++) {
-        base_json_key(&call->json, lost ? "lost" : "living");
-        base_json_open_array(&call->json);
+        base_json_open_array(&call->json, lost ? "lost" : "living");
         for (size_t i = 0; i < snapshot->member_count; i++) {
             const struct admini_member *m = &snapshot->members[i];
             char id[37];
@@ -62,7 +61,7 @@ static void put_result(struct admini_call *call, const struct admini_snapshot *s
                                      m->host_id) != lost)
                 continue;
             base_uuid_print(m->host_id, id);
-            base_json_open_object(&call->json);
+            base_json_open_object(&call->json, NULL);
             admini_put_slice(call, "address", m->address);
             admini_put_slice(call, "dc", m->dc);
             admini_put_str(call, "host_id", id);
@@ -70,8 +69,7 @@ static void put_result(struct admini_call *call, const struct admini_snapshot *s
         }
         base_json_close_array(&call->json);
     }
-    base_json_key(&call->json, "keyspaces");
-    base_json_open_array(&call->json);
+    base_json_open_array(&call->json, "keyspaces");
     for (size_t i = 0; i < call->schema->keyspace_count; i++)
         put_keyspace_loss(call, snapshot, &call->schema->keyspaces[i], quorum_recovery);
     base_json_close_array(&call->json);

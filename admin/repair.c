@@ -176,7 +176,7 @@ int admini_repair(struct admini_call *call)
     if (rc != BASE_OK)
         return rc;
     const struct repl_repair *repair = &r.repair;
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "ranges", repair->ranges);
     admini_put_u64(call, "compared_bytes", repair->bytes_compared);
     admini_put_u64(call, "differences", repair->repaired);
@@ -227,7 +227,7 @@ int admini_rebuild(struct admini_call *call)
         rc = run_job(call, &r, "rebuild", start_rebuild);
     if (rc != BASE_OK)
         return rc;
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "ranges", r.repair.ranges);
     admini_put_u64(call, "received_bytes", r.repair.bytes_compared);
     base_json_close_object(&call->json);
@@ -246,9 +246,9 @@ void admini_show_rebuild(struct admini_renderer *l, struct base_slice json)
 static void put_repairs(void *ctx, struct repl *repl)
 {
     struct admini_call *call = ctx;
-    base_json_open_array(&call->json);
+    base_json_open_array(&call->json, NULL);
     for (const struct repl_repair *r = NULL; (r = repl_repair_next(repl, r)) != NULL;) {
-        base_json_open_object(&call->json);
+        base_json_open_object(&call->json, NULL);
         admini_put_u64(call, "id", r->number);
         admini_put_slice(call, "keyspace", r->keyspace);
         admini_put_u64(call, "ranges", r->ranges);

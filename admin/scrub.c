@@ -29,13 +29,11 @@ static void put_range(struct progress *progress, int64_t first, int64_t last)
 {
     struct admini_call *call = progress->call;
     progress->ranges++;
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_slice(call, "keyspace", progress->keyspace);
     admini_put_slice(call, "table", progress->table);
-    base_json_key(&call->json, "first_token");
-    base_json_i64(&call->json, first);
-    base_json_key(&call->json, "last_token");
-    base_json_i64(&call->json, last);
+    base_json_i64(&call->json, "first_token", first);
+    base_json_i64(&call->json, "last_token", last);
     base_json_close_object(&call->json);
 }
 
@@ -142,9 +140,8 @@ static int process_tables(struct admini_call *call, const char *const *options, 
         rc = admini_each_table(call, skip_table, NULL);
     if (rc != BASE_OK)
         return rc;
-    base_json_open_object(&call->json);
-    base_json_key(&call->json, ranges_key);
-    base_json_open_array(&call->json);
+    base_json_open_object(&call->json, NULL);
+    base_json_open_array(&call->json, ranges_key);
     rc = admini_each_table(call, fn, progress);
     if (rc == BASE_OK && fn == scrub_table && call->arg_count == 0 &&
         !nodei_is_clustered(call->node))

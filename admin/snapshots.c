@@ -87,10 +87,9 @@ static int parse_duration(struct admini_call *call, const char *option, const ch
 
 static void put_words(struct admini_call *call, const char *key, const struct operands *operands)
 {
-    base_json_key(&call->json, key);
-    base_json_open_array(&call->json);
+    base_json_open_array(&call->json, key);
     for (size_t i = 0; i < operands->count; i++)
-        base_json_str(&call->json, operands->words[i]);
+        base_json_str(&call->json, NULL, operands->words[i]);
     base_json_close_array(&call->json);
 }
 
@@ -240,7 +239,7 @@ int admini_snapshot(struct admini_call *call)
     if (rc == BASE_OK)
         rc = backup_snapshots_create(call->node, &request, &warning, call->err);
     if (rc == BASE_OK) {
-        base_json_open_object(&call->json);
+        base_json_open_object(&call->json, NULL);
         admini_put_str(call, "tag", request.tag);
         put_words(call, "requested", list ? &(struct operands){&list, 1} : &keyspaces);
         admini_put_u64(call, "tables", selection.count);
@@ -294,7 +293,7 @@ void admini_show_snapshot(struct admini_renderer *l, struct base_slice json)
 static void put_snapshot(struct admini_call *call, const struct nodei_table_snapshot *s)
 {
     char path[NODEI_PATH_LEN_MAX];
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_str(call, "tag", s->tag);
     admini_put_str(call, "keyspace", s->keyspace);
     admini_put_str(call, "table", s->table);
@@ -320,9 +319,8 @@ int admini_listsnapshots(struct admini_call *call)
         rc = base_err_set(call->err, BASE_E_SYNTAX, "unexpected argument %s", operands.words[0]);
     if (rc == BASE_OK)
         rc = backup_snapshots_list(call->node, &list, &true_size_bytes, call->err);
-    base_json_open_object(&call->json);
-    base_json_key(&call->json, "snapshots");
-    base_json_open_array(&call->json);
+    base_json_open_object(&call->json, NULL);
+    base_json_open_array(&call->json, "snapshots");
     for (size_t i = 0; rc == BASE_OK && i < list.count; i++)
         if (!no_ttl || !list.items[i].expires_ms)
             put_snapshot(call, &list.items[i]);
@@ -450,7 +448,7 @@ int admini_clearsnapshot(struct admini_call *call)
         rc = check_clearing(call, &c);
     if (rc == BASE_OK)
         rc = backup_snapshots_clear(call->node, is_to_be_cleared, &c, &count, call->err);
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     put_words(call, "requested", &c.keyspaces);
     put_optional(call, "tag", c.tag);
     put_optional(call, "older_than", c.age);
@@ -496,7 +494,7 @@ static int begin_import(struct admini_call *call, const char *const *names,
 static void put_import(struct admini_call *call, const struct backup_import *import,
                        const char *dir)
 {
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_slice(call, "keyspace", import->table->keyspace);
     admini_put_slice(call, "table", import->table->name);
     admini_put_u64(call, "sstables", import->sstable_count);

@@ -29,8 +29,7 @@ static const struct {
 static void put_histogram(struct admini_call *call, const char *name,
                           const struct base_histogram *h, uint64_t offset, double divisor)
 {
-    base_json_key(&call->json, name);
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, name);
     for (size_t i = 0; i < BASE_COUNT(points); i++) {
         const uint64_t value = base_histogram_percentile(h, points[i].quantile);
         admini_put_double(call, points[i].key,
@@ -47,7 +46,7 @@ static int put_table_histograms(struct admini_call *call, const struct model_tab
     struct base_histogram partition_sizes, cell_counts;
     (void)ctx;
     lsm_table_get_histograms(stored, &latencies, &partition_sizes, &cell_counts);
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_slice(call, "keyspace", table->keyspace);
     admini_put_slice(call, "table", table->name);
     put_histogram(call, "read_latency_micros", &latencies.read_ns, 0, 1000);
@@ -61,9 +60,8 @@ static int put_table_histograms(struct admini_call *call, const struct model_tab
 
 int admini_tablehistograms(struct admini_call *call)
 {
-    base_json_open_object(&call->json);
-    base_json_key(&call->json, "tables");
-    base_json_open_array(&call->json);
+    base_json_open_object(&call->json, NULL);
+    base_json_open_array(&call->json, "tables");
     const int rc = admini_each_table(call, put_table_histograms, NULL);
     base_json_close_array(&call->json);
     base_json_close_object(&call->json);
@@ -288,7 +286,7 @@ static void put_partition(struct admini_call *call, const struct model_table *ta
 {
     struct base_buf text;
     base_buf_init(&text, KEY_TEXT_SIZE_MAX);
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_slice(call, "keyspace", table->keyspace);
     admini_put_slice(call, "table", table->name);
     if (p->pkey_len <= sizeof p->pkey &&
@@ -299,8 +297,7 @@ static void put_partition(struct admini_call *call, const struct model_table *ta
         snprintf(token, sizeof token, "(token %lld)", (long long)p->token);
         admini_put_str(call, "partition", token);
     }
-    base_json_key(&call->json, "token");
-    base_json_i64(&call->json, p->token);
+    base_json_i64(&call->json, "token", p->token);
     admini_put_u64(call, "count", p->count);
     admini_put_u64(call, "error", p->error);
     base_json_close_object(&call->json);
@@ -312,12 +309,11 @@ static void put_sample(struct admini_call *call, const struct lsm_sample *sample
                        uint64_t top_count)
 {
     struct model_schema *schema = node_schema(call->node);
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     for (int kind = 0; kind < LSM_ACCESS_KINDS; kind++) {
         if (!sample->partitions[kind])
             continue;
-        base_json_key(&call->json, samplers[kind].key);
-        base_json_open_array(&call->json);
+        base_json_open_array(&call->json, samplers[kind].key);
         for (size_t i = 0, shown = 0; i < sample->counts[kind] && shown < top_count; i++) {
             const struct lsm_sampled_partition *p = &sample->partitions[kind][i];
             const struct model_table *table = model_schema_table_by_id(schema, p->table_id);
@@ -338,7 +334,7 @@ int admini_toppartitions(struct admini_call *call)
     if (rc != BASE_OK)
         return rc;
     if (r.stops) {
-        base_json_open_object(&call->json);
+        base_json_open_object(&call->json, NULL);
         admini_put_bool(call, "stopped", lsm_sampler_cancel(lsm_get_sampler(call->node->store)));
         base_json_close_object(&call->json);
         return BASE_OK;

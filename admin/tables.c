@@ -153,7 +153,7 @@ static int run_maintenance(struct admini_call *call, admini_table_fn fn, struct 
         rc = admini_each_table(call, add_to_totals, &after);
     if (rc != BASE_OK)
         return rc;
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "tables", before.tables);
     admini_put_u64(call, "sstables_before", before.sstables);
     admini_put_u64(call, "sstables_after", after.sstables);
@@ -273,7 +273,7 @@ static int rebuild_indexes(struct admini_call *call, const struct model_table *t
     lsm_table_get_stats(stored, &stats);
     for (size_t i = 0; i < count; i++)
         lsm_index_list_files(stored, ids[i], add_file_size, &bytes);
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "indexes", count);
     admini_put_u64(call, "sstables", stats.sstable_count);
     admini_put_u64(call, "bytes", bytes);
@@ -353,7 +353,7 @@ int admini_stop(struct admini_call *call)
                           name);
     if (rc != BASE_OK)
         return rc;
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     if (!is_verify)
         admini_put_u64(call, "stopped", count);
     base_json_close_object(&call->json);
@@ -375,7 +375,7 @@ static int put_auto_compaction(struct admini_call *call, const struct model_tabl
     status->tables++;
     status->enabled += is_enabled;
     if (status->lists_tables) {
-        base_json_open_object(&call->json);
+        base_json_open_object(&call->json, NULL);
         admini_put_slice(call, "keyspace", table->keyspace);
         admini_put_slice(call, "table", table->name);
         admini_put_bool(call, "running", is_enabled);
@@ -387,10 +387,9 @@ static int put_auto_compaction(struct admini_call *call, const struct model_tabl
 static int report_auto_compaction(struct admini_call *call, bool lists_tables)
 {
     struct auto_compaction status = {.lists_tables = lists_tables};
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     if (status.lists_tables) {
-        base_json_key(&call->json, "tables");
-        base_json_open_array(&call->json);
+        base_json_open_array(&call->json, "tables");
     }
     int rc = admini_each_table(call, put_auto_compaction, &status);
     if (status.lists_tables)
@@ -438,7 +437,7 @@ int admini_disableautocompaction(struct admini_call *call)
 
 static int report_throughput(struct admini_call *call)
 {
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "compaction_bytes_per_second", lsm_get_compaction_rate(call->node->store));
     base_json_close_object(&call->json);
     return BASE_OK;
@@ -475,8 +474,7 @@ static void put_indexes(struct admini_call *call, const struct model_table *tabl
     if (count == 0)
         return;
     uint64_t space = 0, built = 0;
-    base_json_key(&call->json, "secondary_indexes");
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, "secondary_indexes");
     for (size_t i = 0; i < count; i++) {
         const struct lsm_index_stats *s = &index_stats[i];
         struct base_slice name = BASE_SLICE_LIT("?");
@@ -484,7 +482,7 @@ static void put_indexes(struct admini_call *call, const struct model_table *tabl
             if (table->indexes[k].id == s->id)
                 name = table->indexes[k].name;
         base_json_key_slice(&call->json, name);
-        base_json_open_object(&call->json);
+        base_json_open_object(&call->json, NULL);
         admini_put_bool(call, "built", s->is_built);
         admini_put_u64(call, "space_used", s->disk_bytes);
         admini_put_u64(call, "entries", s->entry_count);
@@ -505,13 +503,12 @@ static int put_table(struct admini_call *call, const struct model_table *table,
     struct lsm_table_stats s;
     lsm_table_get_stats(stored, &s);
     base_json_key_slice(&call->json, table->name);
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "sstable_count", s.sstable_count);
     if (s.is_leveled) {
-        base_json_key(&call->json, "sstables_in_each_level");
-        base_json_open_array(&call->json);
+        base_json_open_array(&call->json, "sstables_in_each_level");
         for (size_t i = 0; i < LSM_LEVEL_COUNT; i++)
-            base_json_u64(&call->json, s.sstables_per_level[i]);
+            base_json_u64(&call->json, NULL, s.sstables_per_level[i]);
         base_json_close_array(&call->json);
     }
     admini_put_u64(call, "space_used_live", s.disk_bytes);
@@ -562,12 +559,11 @@ static int put_keyspace(struct admini_call *call, const struct model_keyspace *k
     struct lsm_table_stats sum = {0};
     int rc = for_each_table_in(call, keyspace, add_counts, &sum);
     base_json_key_slice(&call->json, keyspace->name);
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "read_count", sum.reads);
     admini_put_u64(call, "write_count", sum.writes);
     admini_put_u64(call, "space_used_total", sum.disk_bytes);
-    base_json_key(&call->json, "tables");
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, "tables");
     if (rc == BASE_OK)
         rc = only.len ? with_table(call, keyspace->name, only, put_table, NULL)
                       : for_each_table_in(call, keyspace, put_table, NULL);
@@ -580,7 +576,7 @@ static int put_keyspace(struct admini_call *call, const struct model_keyspace *k
 int admini_tablestats(struct admini_call *call)
 {
     int rc = BASE_OK;
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "total_number_of_tables", call->schema->table_count);
     for (size_t k = 0; call->arg_count == 0 && k < call->schema->keyspace_count && rc == BASE_OK;
          k++)
@@ -616,12 +612,10 @@ static int put_tasks(struct admini_call *call, const struct model_table *table,
     size_t count = lsm_table_get_tasks(stored, tasks);
     *(uint64_t *)ctx += count;
     for (size_t i = 0; i < count; i++) {
-        base_json_open_object(&call->json);
+        base_json_open_object(&call->json, NULL);
         admini_put_str(call, "kind", kinds[tasks[i].kind]);
-        base_json_key(&call->json, "keyspace");
-        base_json_string(&call->json, table->keyspace);
-        base_json_key(&call->json, "table");
-        base_json_string(&call->json, table->name);
+        base_json_string(&call->json, "keyspace", table->keyspace);
+        base_json_string(&call->json, "table", table->name);
         admini_put_u64(call, "completed", tasks[i].completed);
         admini_put_u64(call, "total", tasks[i].total);
         admini_put_str(call, "unit", "bytes");
@@ -636,9 +630,8 @@ int admini_compactionstats(struct admini_call *call)
 {
     uint64_t count = 0;
     struct lsm_stats s;
-    base_json_open_object(&call->json);
-    base_json_key(&call->json, "tasks");
-    base_json_open_array(&call->json);
+    base_json_open_object(&call->json, NULL);
+    base_json_open_array(&call->json, "tasks");
     int rc = admini_each_table(call, put_tasks, &count);
     base_json_close_array(&call->json);
     lsm_get_stats(call->node->store, &s);

@@ -45,11 +45,10 @@ int admini_viewbuildstatus(struct admini_call *call)
     if (call->node->cluster) /* on a standalone node, a view that exists is already built */
         rc = node_cql(call->session, base_slice_str(text), &rows, call->err);
     if (rc == BASE_OK) {
-        base_json_open_object(&call->json);
+        base_json_open_object(&call->json, NULL);
         admini_put_slice(call, "keyspace", view->keyspace);
         admini_put_slice(call, "view", view->name);
-        base_json_key(&call->json, "hosts");
-        base_json_raw(&call->json, rows.len ? base_buf_view(&rows) : BASE_SLICE_LIT("[]"));
+        base_json_raw(&call->json, "hosts", rows.len ? base_buf_view(&rows) : BASE_SLICE_LIT("[]"));
         admini_put_bool(call, "alone", !call->node->cluster);
         base_json_close_object(&call->json);
     }

@@ -18,7 +18,7 @@
 static void put_pool(struct admini_call *call, const struct nodei_stage_stats *pool,
                      uint64_t blocked)
 {
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_str(call, "name", pool->name);
     admini_put_u64(call, "active", pool->active);
     admini_put_u64(call, "pending", pool->pending);
@@ -45,8 +45,7 @@ static void copy_internode_stats(void *ctx, struct repl *repl)
 static void put_drops(struct admini_call *call, const struct admini_snapshot *snapshot,
                       const struct net_internode_stats *net)
 {
-    base_json_key(&call->json, "dropped");
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, "dropped");
     admini_put_u64(call, "expired", snapshot->stats.messages_expired + net->expired);
     admini_put_u64(call, "undelivered", net->undelivered);
     admini_put_u64(call, "queue_full", net->overloaded);
@@ -63,9 +62,8 @@ int admini_tpstats(struct admini_call *call)
     if (rc == BASE_OK && snapshot.clustered)
         rc = nodei_run_on_loop(call->node, copy_internode_stats, &drops, call->err);
     const struct repl_stats *s = &snapshot.stats;
-    base_json_open_object(&call->json);
-    base_json_key(&call->json, "pools");
-    base_json_open_array(&call->json);
+    base_json_open_object(&call->json, NULL);
+    base_json_open_array(&call->json, "pools");
     if (rc == BASE_OK && snapshot.clustered) {
         pool = (struct nodei_stage_stats){.name = "ClientRequest",
                                           .active = s->requests_in_flight,
@@ -120,19 +118,13 @@ static int put_peer(void *ctx, const struct net_internode_peer_stats *peer)
         completed += peer->lane_completed[i];
         dropped += peer->lane_dropped[i];
     }
-    base_json_open_object(&peers->json);
-    base_json_key(&peers->json, "address");
-    base_json_str(&peers->json, peer->address);
-    base_json_key(&peers->json, "connected");
-    base_json_bool(&peers->json, peer->connected);
-    base_json_key(&peers->json, "version");
-    base_json_u64(&peers->json, peer->version);
-    base_json_key(&peers->json, "pending");
-    base_json_u64(&peers->json, queued);
-    base_json_key(&peers->json, "completed");
-    base_json_u64(&peers->json, completed);
-    base_json_key(&peers->json, "dropped");
-    base_json_u64(&peers->json, dropped);
+    base_json_open_object(&peers->json, NULL);
+    base_json_str(&peers->json, "address", peer->address);
+    base_json_bool(&peers->json, "connected", peer->connected);
+    base_json_u64(&peers->json, "version", peer->version);
+    base_json_u64(&peers->json, "pending", queued);
+    base_json_u64(&peers->json, "completed", completed);
+    base_json_u64(&peers->json, "dropped", dropped);
     base_json_close_object(&peers->json);
     return 0;
 }
@@ -173,15 +165,13 @@ static const char *get_operation_mode(const struct admini_snapshot *snapshot, st
 static void put_traffic(struct admini_call *call, const struct admini_snapshot *snapshot,
                         const struct peers *peers)
 {
-    base_json_key(&call->json, "read_repair");
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, "read_repair");
     admini_put_u64(call, "attempted", snapshot->stats.digest_mismatches);
     admini_put_u64(call, "blocking", snapshot->stats.read_repairs);
     base_json_close_object(&call->json);
-    base_json_key(&call->json, "pools");
-    base_json_open_array(&call->json);
+    base_json_open_array(&call->json, "pools");
     for (int i = 0; i < NET_INTERNODE_LANES; i++) {
-        base_json_open_object(&call->json);
+        base_json_open_object(&call->json, NULL);
         admini_put_str(call, "name", lane_names[i]);
         admini_put_u64(call, "pending", peers->queued[i]);
         admini_put_u64(call, "completed", peers->completed[i]);
@@ -194,8 +184,7 @@ static void put_traffic(struct admini_call *call, const struct admini_snapshot *
     admini_put_u64(call, "frames_received", peers->net.frames_received);
     admini_put_u64(call, "bytes_sent", peers->net.bytes_sent);
     admini_put_u64(call, "bytes_received", peers->net.bytes_received);
-    base_json_key(&call->json, "peers");
-    base_json_raw(&call->json, base_buf_view(&peers->text));
+    base_json_raw(&call->json, "peers", base_buf_view(&peers->text));
 }
 
 /* Writes the progress of one incoming or outgoing stream session, which transfers whole SSTable
@@ -213,7 +202,7 @@ static void put_stream(struct admini_call *call, const struct admini_snapshot *s
     if (peer >= 0)
         snprintf(address, sizeof address, "%.*s",
                  BASE_SLICE_ARG(snapshot->ring->members[peer].address));
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_str(call, "direction", stream->sends ? "out" : "in");
     admini_put_str(call, "peer", address);
     admini_put_str(call, "table", name);
@@ -232,15 +221,13 @@ static void put_streams(struct admini_call *call, const struct admini_snapshot *
     uint64_t moving = 0;
     for (size_t g = 0; snapshot->ring && g < snapshot->ring->moves_count; g++)
         moving += snapshot->ring->moves[g].count * snapshot->ring->moves[g].keyspace_count;
-    base_json_key(&call->json, "streams");
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, "streams");
     admini_put_u64(call, "ranges_moving", moving);
     admini_put_u64(call, "ranges_left", snapshot->streaming.ranges_left);
     admini_put_u64(call, "ranges_received", snapshot->streaming.ranges_copied);
     admini_put_u64(call, "bytes_received", snapshot->streaming.bytes_received);
     admini_put_u64(call, "bytes_sent", snapshot->streaming.bytes_sent);
-    base_json_key(&call->json, "files");
-    base_json_open_array(&call->json);
+    base_json_open_array(&call->json, "files");
     for (size_t i = 0; i < snapshot->stream_count; i++)
         put_stream(call, snapshot, &snapshot->streams[i]);
     base_json_close_array(&call->json);
@@ -253,7 +240,7 @@ int admini_netstats(struct admini_call *call)
     struct admini_snapshot snapshot;
     base_buf_init(&peers.text, 16 << 20);
     base_json_writer_init(&peers.json, &peers.text);
-    base_json_open_array(&peers.json);
+    base_json_open_array(&peers.json, NULL);
     int rc = admini_snapshot_open(call->node, &snapshot, call->err);
     if (rc == BASE_OK && snapshot.clustered)
         rc = nodei_run_on_loop(call->node, copy_peer_stats, &peers, call->err);
@@ -261,7 +248,7 @@ int admini_netstats(struct admini_call *call)
     if (rc == BASE_OK && (rc = base_json_finish(&peers.json)) != BASE_OK)
         base_err_set(call->err, rc, "cannot encode the list of peers: %s", base_err_describe(rc));
     if (rc == BASE_OK) {
-        base_json_open_object(&call->json);
+        base_json_open_object(&call->json, NULL);
         admini_put_str(call, "mode", get_operation_mode(&snapshot, call->node->identity.host_id));
         admini_put_str(call, "mode_reason", snapshot.stage_text);
         put_streams(call, &snapshot);
@@ -280,17 +267,16 @@ int admini_netstats(struct admini_call *call)
  * between them. */
 static void put_buckets(struct admini_call *call, const struct base_histogram *h)
 {
-    base_json_key(&call->json, "buckets");
-    base_json_open_array(&call->json);
+    base_json_open_array(&call->json, "buckets");
     for (size_t i = 0; i < BASE_HISTOGRAM_BUCKETS; i++) {
         if (h->counts[i] == 0)
             continue;
-        base_json_open_array(&call->json);
+        base_json_open_array(&call->json, NULL);
         if (i + 1 < BASE_HISTOGRAM_BUCKETS)
-            base_json_u64(&call->json, base_histogram_bound(i));
+            base_json_u64(&call->json, NULL, base_histogram_bound(i));
         else
-            base_json_null(&call->json);
-        base_json_u64(&call->json, h->counts[i]);
+            base_json_null(&call->json, NULL);
+        base_json_u64(&call->json, NULL, h->counts[i]);
         base_json_close_array(&call->json);
     }
     base_json_close_array(&call->json);
@@ -304,8 +290,7 @@ static void put_histogram(struct admini_call *call, const char *name,
         double p;
     } points[] = {{"50%", 0.5},  {"75%", 0.75}, {"95%", 0.95},
                   {"98%", 0.98}, {"99%", 0.99}, {"min", 0}};
-    base_json_key(&call->json, name);
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, name);
     for (size_t i = 0; i < BASE_COUNT(points); i++)
         admini_put_u64(call, points[i].name,
                        h->count ? base_histogram_percentile(h, points[i].p) : 0);
@@ -322,13 +307,12 @@ int admini_proxyhistograms(struct admini_call *call)
     int rc = admini_snapshot_open(call->node, &snapshot, call->err);
     if (rc != BASE_OK)
         return rc;
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     put_histogram(call, "read", &snapshot.stats.read_latency);
     put_histogram(call, "write", &snapshot.stats.write_latency);
     put_histogram(call, "range", &snapshot.stats.range_latency);
     put_histogram(call, "cas_write", &snapshot.stats.conditional_latency);
-    base_json_key(&call->json, "errors");
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, "errors");
     admini_put_u64(call, "timeouts", snapshot.stats.read_timeouts + snapshot.stats.write_timeouts);
     admini_put_u64(call, "unavailables",
                    snapshot.stats.read_unavailables + snapshot.stats.write_unavailables);
@@ -351,7 +335,7 @@ int admini_statushandoff(struct admini_call *call)
         return rc;
     for (size_t i = 0; i < snapshot.member_count; i++)
         count += snapshot.members[i].info.hint_count;
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_bool(call, "running", snapshot.clustered && snapshot.hints_enabled);
     admini_put_bool(call, "paused", snapshot.hints_paused);
     admini_put_u64(call, "hints", count);
@@ -368,13 +352,13 @@ int admini_listpendinghints(struct admini_call *call)
     int rc = admini_snapshot_open(call->node, &snapshot, call->err);
     if (rc != BASE_OK)
         return rc;
-    base_json_open_array(&call->json);
+    base_json_open_array(&call->json, NULL);
     for (size_t i = 0; i < snapshot.member_count; i++) {
         const struct admini_member *m = &snapshot.members[i];
         if (m->info.hint_count == 0)
             continue;
         base_uuid_print(m->host_id, id);
-        base_json_open_object(&call->json);
+        base_json_open_object(&call->json, NULL);
         admini_put_str(call, "host_id", id);
         admini_put_slice(call, "address", m->address);
         admini_put_slice(call, "rack", m->rack);
@@ -407,7 +391,7 @@ int admini_getstreamthroughput(struct admini_call *call)
     int rc = nodei_run_on_loop(call->node, get_stream_rate, &rate, call->err);
     if (rc != BASE_OK)
         return rc;
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "stream_bytes_per_second", rate);
     base_json_close_object(&call->json);
     return BASE_OK;
@@ -493,7 +477,7 @@ int admini_truncatehints(struct admini_call *call)
                           "%s is not a member of the cluster; see `ringlet status`", t.unknown);
     if (rc != BASE_OK)
         return rc;
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_u64(call, "hosts", t.hosts);
     base_json_close_object(&call->json);
     return BASE_OK;
@@ -536,7 +520,7 @@ int admini_drain(struct admini_call *call)
     }
     if (rc != BASE_OK)
         return rc;
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_bool(call, "drained", true);
     admini_put_bool(call, "idle", idle);
     base_json_close_object(&call->json);

@@ -76,7 +76,10 @@ struct base_slice base_json_member(struct base_slice json, const char *key);
 BASE_MUST int base_json_put_string(struct base_buf *out, struct base_slice text);
 
 /* A writer that inserts commas and checks nesting. The first error is retained and returned by
- * base_json_finish(). */
+ * base_json_finish().
+ *
+ * A function that writes or opens a value takes the `key` of that member. Pass NULL for an array
+ * element, for the outermost value, and after base_json_key(), which writes only a key. */
 struct base_json_writer {
     struct base_buf *out;
     uint64_t has_member; /* one bit per nesting level, set if the next item needs a comma */
@@ -85,22 +88,22 @@ struct base_json_writer {
     int rc;         /* the first error, or BASE_OK */
 };
 void base_json_writer_init(struct base_json_writer *w, struct base_buf *out);
-void base_json_open_object(struct base_json_writer *w);
+void base_json_open_object(struct base_json_writer *w, const char *key);
 void base_json_close_object(struct base_json_writer *w);
-void base_json_open_array(struct base_json_writer *w);
+void base_json_open_array(struct base_json_writer *w, const char *key);
 void base_json_close_array(struct base_json_writer *w);
 void base_json_key(struct base_json_writer *w, const char *key);
 void base_json_key_slice(struct base_json_writer *w, struct base_slice key);
-void base_json_string(struct base_json_writer *w, struct base_slice text);
-void base_json_str(struct base_json_writer *w, const char *text);
-void base_json_i64(struct base_json_writer *w, int64_t value);
-void base_json_u64(struct base_json_writer *w, uint64_t value);
+void base_json_string(struct base_json_writer *w, const char *key, struct base_slice text);
+void base_json_str(struct base_json_writer *w, const char *key, const char *text);
+void base_json_i64(struct base_json_writer *w, const char *key, int64_t value);
+void base_json_u64(struct base_json_writer *w, const char *key, uint64_t value);
 /* Writes the shortest text that parses back to `value`, or null for NaN and infinities. */
-void base_json_double(struct base_json_writer *w, double value);
-void base_json_bool(struct base_json_writer *w, bool value);
-void base_json_null(struct base_json_writer *w);
+void base_json_double(struct base_json_writer *w, const char *key, double value);
+void base_json_bool(struct base_json_writer *w, const char *key, bool value);
+void base_json_null(struct base_json_writer *w, const char *key);
 /* Writes `json`, which must be one complete value, verbatim. */
-void base_json_raw(struct base_json_writer *w, struct base_slice json);
+void base_json_raw(struct base_json_writer *w, const char *key, struct base_slice json);
 /* Returns the first error, or BASE_OK. All objects and arrays must have been closed. */
 BASE_MUST int base_json_finish(struct base_json_writer *w);
 

@@ -84,9 +84,11 @@ static void put(struct base_json_writer *w, const char *bytes, size_t len)
         w->rc = base_buf_put(w->out, bytes, len);
 }
 
-/* Writes a comma if one is needed. Called before every value and key. */
-static void put_separator(struct base_json_writer *w)
+/* Writes what precedes a value: a comma if one is needed, and `key` unless it is NULL. */
+static void begin_value(struct base_json_writer *w, const char *key)
 {
+    if (key)
+        base_json_key(w, key);
     uint64_t bit = (uint64_t)1 << w->depth;
     if (!w->after_key && w->depth && (w->has_member & bit))
         put(w, ", ", 2);
@@ -94,9 +96,9 @@ static void put_separator(struct base_json_writer *w)
     w->after_key = false;
 }
 
-static void open_level(struct base_json_writer *w, const char *bracket)
+static void open_level(struct base_json_writer *w, const char *key, const char *bracket)
 {
-    put_separator(w);
+    begin_value(w, key);
     put(w, bracket, 1);
     BASE_ASSERT(w->depth < BASE_JSON_DEPTH_MAX - 1);
     w->depth++;
@@ -111,17 +113,17 @@ static void close_level(struct base_json_writer *w, const char *bracket)
     put(w, bracket, 1);
 }
 
-void base_json_open_object(struct base_json_writer *w)
+void base_json_open_object(struct base_json_writer *w, const char *key)
 {
-    open_level(w, "{");
+    open_level(w, key, "{");
 }
 void base_json_close_object(struct base_json_writer *w)
 {
     close_level(w, "}");
 }
-void base_json_open_array(struct base_json_writer *w)
+void base_json_open_array(struct base_json_writer *w, const char *key)
 {
-    open_level(w, "[");
+    open_level(w, key, "[");
 }
 void base_json_close_array(struct base_json_writer *w)
 {
@@ -130,9 +132,7 @@ void base_json_close_array(struct base_json_writer *w)
 
 void base_json_key_slice(struct base_json_writer *w, struct base_slice key)
 {
-    put_separator(w);
-    if (w->rc == BASE_OK)
-        w->rc = base_json_put_string(w->out, key);
+    base_json_string(w, NULL, key);
     put(w, ": ", 2);
     w->after_key = true;
 }
@@ -142,62 +142,62 @@ void base_json_key(struct base_json_writer *w, const char *key)
     base_json_key_slice(w, base_slice_str(key));
 }
 
-void base_json_string(struct base_json_writer *w, struct base_slice text)
+void base_json_string(struct base_json_writer *w, const char *key, struct base_slice text)
 {
-    put_separator(w);
+    begin_value(w, key);
     if (w->rc == BASE_OK)
         w->rc = base_json_put_string(w->out, text);
 }
 
-void base_json_str(struct base_json_writer *w, const char *text)
+void base_json_str(struct base_json_writer *w, const char *key, const char *text)
 {
-    base_json_string(w, base_slice_str(text));
+    base_json_string(w, key, base_slice_str(text));
 }
 
-void base_json_raw(struct base_json_writer *w, struct base_slice json)
+void base_json_raw(struct base_json_writer *w, const char *key, struct base_slice json)
 {
-    put_separator(w);
+    begin_value(w, key);
     put(w, (const char *)json.data, json.len);
 }
 
-static void put_text(struct base_json_writer *w, const char *text)
+static void put_text(struct base_json_writer *w, const char *key, const char *text)
 {
-    base_json_raw(w, base_slice_str(text));
+    base_json_raw(w, key, base_slice_str(text));
 }
 
-void base_json_i64(struct base_json_writer *w, int64_t value)
+void base_json_i64(struct base_json_writer *w, const char *key, int64_t value)
 {
     char text[24];
     snprintf(text, sizeof text, "%lld", (long long)value);
-    put_text(w, text);
+    put_text(w, key, text);
 }
 
-void base_json_u64(struct base_json_writer *w, uint64_t value)
+void base_json_u64(struct base_json_writer *w, const char *key, uint64_t value)
 {
     char text[24];
     snprintf(text, sizeof text, "%llu", (unsigned long long)value);
-    put_text(w, text);
+    put_text(w, key, text);
 }
 
-void base_json_double(struct base_json_writer *w, double value)
+void base_json_double(struct base_json_writer *w, const char *key, double value)
 {
     char text[32];
     if (!isfinite(value)) {
-        base_json_null(w);
+        base_json_null(w, key);
         return;
     }
     basei_double_print(value, text); /* independent of the host process's locale */
-    put_text(w, text);
+    put_text(w, key, text);
 }
 
-void base_json_bool(struct base_json_writer *w, bool value)
+void base_json_bool(struct base_json_writer *w, const char *key, bool value)
 {
-    put_text(w, value ? "true" : "false");
+    put_text(w, key, value ? "true" : "false");
 }
 
-void base_json_null(struct base_json_writer *w)
+void base_json_null(struct base_json_writer *w, const char *key)
 {
-    put_text(w, "null");
+    put_text(w, key, "null");
 }
 
 int base_json_finish(struct base_json_writer *w)

@@ -145,10 +145,9 @@ static int print_option(void *ctx, const struct node_option_info *option)
                                       {"default", option->default_value},
                                       {"source", option->source},
                                       {"what", option->what}};
-    base_json_open_object(&t->json);
+    base_json_open_object(&t->json, NULL);
     for (size_t i = 0; i < BASE_COUNT(members); i++) {
-        base_json_key(&t->json, members[i][0]);
-        base_json_str(&t->json, members[i][1]);
+        base_json_str(&t->json, members[i][0], members[i][1]);
     }
     base_json_close_object(&t->json);
     return BASE_OK;
@@ -166,7 +165,7 @@ int cli_config(const struct cli_options *options, const struct cli_command *comm
         return CLI_USAGE;
     base_buf_init(&t.json_text, (size_t)1 << 20);
     base_json_writer_init(&t.json, &t.json_text);
-    base_json_open_array(&t.json);
+    base_json_open_array(&t.json, NULL);
     int rc = node_config_list_options(&config, only, print_option, &t, &err);
     base_json_close_array(&t.json);
     if (rc == BASE_OK && t.as_json && (rc = base_json_finish(&t.json)) == BASE_OK)

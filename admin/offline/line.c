@@ -81,7 +81,7 @@ void admini_line_begin(struct admini_line *line, const char *type)
     line->is_list = 0;
     line->has_member = 1;
     if (line->is_json) {
-        base_json_open_object(&line->json);
+        base_json_open_object(&line->json, NULL);
         admini_line_str(line, "type", type);
     } else {
         put_str(line, type);
@@ -108,9 +108,7 @@ int admini_line_end(struct admini_line *line, struct base_err *err)
 void admini_line_open_object(struct admini_line *line, const char *name)
 {
     if (line->is_json) {
-        if (name)
-            base_json_key(&line->json, name);
-        base_json_open_object(&line->json);
+        base_json_open_object(&line->json, name);
         return;
     }
     put_name(line, name, "(");
@@ -131,9 +129,7 @@ void admini_line_close_object(struct admini_line *line)
 void admini_line_open_list(struct admini_line *line, const char *name)
 {
     if (line->is_json) {
-        if (name)
-            base_json_key(&line->json, name);
-        base_json_open_array(&line->json);
+        base_json_open_array(&line->json, name);
         return;
     }
     bool is_path = line->is_after_label; /* tags['a'] */
@@ -159,9 +155,7 @@ void admini_line_close_list(struct admini_line *line)
 static void put_scalar(struct admini_line *line, const char *name, const char *text)
 {
     if (line->is_json) {
-        if (name)
-            base_json_key(&line->json, name);
-        base_json_raw(&line->json, base_slice_str(text));
+        base_json_raw(&line->json, name, base_slice_str(text));
     } else {
         put_name(line, name, "=");
         put_str(line, text);
@@ -190,9 +184,7 @@ void admini_line_flag(struct admini_line *line, const char *name)
 void admini_line_text(struct admini_line *line, const char *name, struct base_slice text)
 {
     if (line->is_json) {
-        if (name)
-            base_json_key(&line->json, name);
-        base_json_string(&line->json, text);
+        base_json_string(&line->json, name, text);
     } else if (is_printable(text)) {
         put_name(line, name, "=");
         put_slice(line, text);
@@ -296,9 +288,7 @@ void admini_line_value(struct admini_line *line, const char *name, const struct 
         admini_line_str(line, name, line->is_json ? "" : "''");
     } else if (type && line->is_json &&
                model_value_to_json(type, value, &line->scratch, NULL) == BASE_OK) {
-        if (name)
-            base_json_key(&line->json, name);
-        base_json_raw(&line->json, base_buf_view(&line->scratch));
+        base_json_raw(&line->json, name, base_buf_view(&line->scratch));
     } else if (type && !line->is_json && put_literal(type, value, &line->scratch) == BASE_OK &&
                is_printable(base_buf_view(&line->scratch))) {
         put_name(line, name, "=");

@@ -151,11 +151,11 @@ static void put_statistic_json(struct base_json_writer *json, const struct admin
 {
     base_json_key(json, m->key);
     if (m->kind == ADMINI_U64)
-        base_json_u64(json, m->u64);
+        base_json_u64(json, NULL, m->u64);
     else if (m->kind == ADMINI_I64)
-        base_json_i64(json, m->i64);
+        base_json_i64(json, NULL, m->i64);
     else
-        base_json_str(json, m->text);
+        base_json_str(json, NULL, m->text);
 }
 
 static int put_statistic_text(struct base_buf *out, const struct admini_statistic *m)
@@ -184,9 +184,8 @@ static int print_file_metadata(struct tool *tool, const char *path)
     base_buf_init(&out, OUTPUT_SIZE_MAX);
     if (tool->json) {
         base_json_writer_init(&json, &out);
-        base_json_open_object(&json);
-        base_json_key(&json, "file");
-        base_json_str(&json, path);
+        base_json_open_object(&json, NULL);
+        base_json_str(&json, "file", path);
         for (size_t i = 0; i < n; i++)
             put_statistic_json(&json, &members[i]);
         base_json_close_object(&json);
@@ -217,14 +216,11 @@ static int print_verify_result(struct tool *tool, const char *path,
     if (tool->json) {
         struct base_json_writer json;
         base_json_writer_init(&json, &out);
-        base_json_open_object(&json);
-        base_json_key(&json, "file");
-        base_json_str(&json, path);
-        base_json_key(&json, "ok");
-        base_json_bool(&json, !corruption);
+        base_json_open_object(&json, NULL);
+        base_json_str(&json, "file", path);
+        base_json_bool(&json, "ok", !corruption);
         if (corruption) {
-            base_json_key(&json, "error");
-            base_json_str(&json, base_err_text(corruption));
+            base_json_str(&json, "error", base_err_text(corruption));
         }
         base_json_close_object(&json);
         rc = base_json_finish(&json);

@@ -138,8 +138,7 @@ static void put_slice(struct base_json_writer *w, const char *key, struct base_s
 {
     if (value.len == 0)
         return;
-    base_json_key(w, key);
-    base_json_string(w, clip(value, len_max));
+    base_json_string(w, key, clip(value, len_max));
 }
 
 static void put_text(struct base_json_writer *w, const char *key, const char *value)
@@ -148,18 +147,11 @@ static void put_text(struct base_json_writer *w, const char *key, const char *va
         put_slice(w, key, base_slice_str(value), BASE_ERR_TEXT_SIZE);
 }
 
-static void put_number(struct base_json_writer *w, const char *key, uint64_t value)
-{
-    base_json_key(w, key);
-    base_json_u64(w, value);
-}
-
 static void put_flag(struct base_json_writer *w, const char *key, bool is_set)
 {
     if (!is_set)
         return;
-    base_json_key(w, key);
-    base_json_bool(w, true);
+    base_json_bool(w, key, true);
 }
 
 static void put_time(struct base_json_writer *w, const char *key, int64_t us)
@@ -178,7 +170,7 @@ static void put_client(struct base_json_writer *w, const struct authi_audit_reco
     put_text(w, "via", client->via);
     put_slice(w, "address", base_slice_str(client->address), NAME_MAX_BYTES);
     if (client->port)
-        put_number(w, "port", client->port);
+        base_json_u64(w, "port", client->port);
     if (client->role)
         put_slice(w, "role", base_slice_str(record->hides_role ? BASE_REDACTED : client->role),
                   NAME_MAX_BYTES);
@@ -192,8 +184,7 @@ static void put_categories(struct base_json_writer *w, const char *key, uint64_t
         if (categories >> i & 1)
             len += (size_t)snprintf(list + len, sizeof list - len, "%s%s", len ? "," : "",
                                     nodei_audit_category_names[i]);
-    base_json_key(w, key);
-    base_json_str(w, list);
+    base_json_str(w, key, list);
 }
 
 void auth_audit_put_options(struct base_json_writer *w, const struct nodei_audit_options *options)
@@ -204,16 +195,13 @@ void auth_audit_put_options(struct base_json_writer *w, const struct nodei_audit
                                     {"excluded_keyspaces", options->excluded_keyspaces},
                                     {"included_users", options->included_users},
                                     {"excluded_users", options->excluded_users}};
-    base_json_open_object(w);
-    base_json_key(w, "enabled");
-    base_json_bool(w, options->enabled);
-    base_json_key(w, "block");
-    base_json_bool(w, options->block);
-    put_number(w, "max_log_size", options->log_size_max);
-    put_number(w, "max_queue_weight", options->queue_size_max);
+    base_json_open_object(w, NULL);
+    base_json_bool(w, "enabled", options->enabled);
+    base_json_bool(w, "block", options->block);
+    base_json_u64(w, "max_log_size", options->log_size_max);
+    base_json_u64(w, "max_queue_weight", options->queue_size_max);
     for (size_t i = 0; i < BASE_COUNT(texts); i++) {
-        base_json_key(w, texts[i][0]);
-        base_json_str(w, texts[i][1]);
+        base_json_str(w, texts[i][0], texts[i][1]);
     }
     put_categories(w, "included_categories", options->included_categories);
     put_categories(w, "excluded_categories", options->excluded_categories);
@@ -225,7 +213,7 @@ int authi_audit_record_format(const struct authi_audit_record *record, int64_t n
 {
     struct base_json_writer w;
     base_json_writer_init(&w, line);
-    base_json_open_object(&w);
+    base_json_open_object(&w, NULL);
     put_time(&w, "time", now_us);
     put_text(&w, "node", node);
     if (record->client)
@@ -245,8 +233,8 @@ int authi_audit_record_format(const struct authi_audit_record *record, int64_t n
     put_text(&w, "message", record->message);
     if (record->gap) {
         put_time(&w, "since", record->gap->since_us);
-        put_number(&w, "dropped", record->gap->dropped);
-        put_number(&w, "refused", record->gap->refused);
+        base_json_u64(&w, "dropped", record->gap->dropped);
+        base_json_u64(&w, "refused", record->gap->refused);
         put_flag(&w, "sync_failed", record->gap->has_failed_sync);
     }
     if (record->options) {

@@ -286,16 +286,13 @@ static int list_file(const struct file_list *list, const char *name)
     struct stat st;
     if (lstat(join(path, list->dir, name), &st) != 0)
         return base_err_set(list->err, base_err_from_errno(errno), "cannot examine %s", path);
-    base_json_open_object(list->json);
-    base_json_key(list->json, "path");
-    base_json_str(list->json, name);
-    base_json_key(list->json, "size");
-    base_json_u64(list->json, (uint64_t)st.st_size);
+    base_json_open_object(list->json, NULL);
+    base_json_str(list->json, "path", name);
+    base_json_u64(list->json, "size", (uint64_t)st.st_size);
     if (strncmp(name, "store/sst/", strlen("store/sst/")) == 0) {
         snprintf(tag, sizeof tag, "%llx%08lx", (unsigned long long)st.st_mtim.tv_sec,
                  (unsigned long)st.st_mtim.tv_nsec);
-        base_json_key(list->json, "tag");
-        base_json_str(list->json, tag);
+        base_json_str(list->json, "tag", tag);
     }
     base_json_close_object(list->json);
     return BASE_OK;
@@ -315,8 +312,7 @@ static int put_hex(struct base_json_writer *json, const char *key, struct base_b
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < bytes->len; i++)
         rc = base_buf_printf(&text, "%02x", bytes->data[i]);
-    base_json_key(json, key);
-    base_json_string(json, base_buf_view(&text));
+    base_json_string(json, key, base_buf_view(&text));
     base_buf_fini(&text);
     base_buf_reset(bytes);
     return rc;
@@ -333,8 +329,7 @@ static int describe_catalog(struct cat_catalog *catalog, struct base_json_writer
     if (rc != BASE_OK)
         return rc;
     base_buf_init(&bytes, SIZE_MAX);
-    base_json_key(json, "epoch");
-    base_json_u64(json, schema->epoch);
+    base_json_u64(json, "epoch", schema->epoch);
     if (model_schema_encode(schema, &bytes) != BASE_OK ||
         put_hex(json, "schema", &bytes) != BASE_OK)
         rc = base_err_no_memory(err, "describe the checkpoint");
@@ -344,8 +339,7 @@ static int describe_catalog(struct cat_catalog *catalog, struct base_json_writer
         base_err_clear(err);
         rc = BASE_OK;
     }
-    base_json_key(json, "members");
-    base_json_u64(json, ring ? ring->member_count : 1);
+    base_json_u64(json, "members", ring ? ring->member_count : 1);
     if (rc == BASE_OK && ring && put_hex(json, "ring", &bytes) != BASE_OK)
         rc = base_err_no_memory(err, "describe the checkpoint");
     ring_state_release(ring);
@@ -387,14 +381,10 @@ static void describe_node(const struct node *node, const struct backup_checkpoin
 {
     char host_id[37];
     base_uuid_print(node->identity.host_id, host_id);
-    base_json_key(json, "directory");
-    base_json_str(json, dir);
-    base_json_key(json, "cluster_name");
-    base_json_str(json, node->identity.cluster_name);
-    base_json_key(json, "host_id");
-    base_json_str(json, host_id);
-    base_json_key(json, "taken_us");
-    base_json_i64(json, c->taken_us);
+    base_json_str(json, "directory", dir);
+    base_json_str(json, "cluster_name", node->identity.cluster_name);
+    base_json_str(json, "host_id", host_id);
+    base_json_i64(json, "taken_us", c->taken_us);
 }
 
 static int write_directory(struct node *node, const struct backup_checkpoint *c, const char *dir,
@@ -406,12 +396,11 @@ static int write_directory(struct node *node, const struct backup_checkpoint *c,
         rc = base_fs_mkdir(node->fs, dir, err);
     if (rc == BASE_OK)
         rc = base_fs_mkdir(node->fs, join(path, dir, "store"), err);
-    base_json_open_object(json);
+    base_json_open_object(json, NULL);
     describe_node(node, c, dir, json);
     if (rc == BASE_OK)
         rc = write_catalog(c, dir, json, err);
-    base_json_key(json, "files");
-    base_json_open_array(json);
+    base_json_open_array(json, "files");
     struct file_list list = {dir, json, err};
     const struct lsm_snapshot_target target = {.dir = path, .visit = list_store_file, .ctx = &list};
     if (rc == BASE_OK)

@@ -302,9 +302,9 @@ void backup_put_json_time(struct base_json_writer *json, const char *key, int64_
     if (json->rc == BASE_OK)
         json->rc = rc;
     if (ms)
-        base_json_string(json, base_buf_view(&text));
+        base_json_string(json, NULL, base_buf_view(&text));
     else
-        base_json_null(json);
+        base_json_null(json, NULL);
     base_buf_fini(&text);
 }
 
@@ -369,7 +369,7 @@ static int add_sstable(void *ctx, const char *store_name)
                                  (uint64_t)st.st_mtim.tv_nsec};
     snprintf(name, sizeof name, "%.*s" DIGEST_FORMAT ".sst", (int)strcspn(store_name, "."),
              store_name, (unsigned long long)base_checksum(identity, sizeof identity));
-    base_json_str(list->json, name);
+    base_json_str(list->json, NULL, name);
     return base_fs_rename(list->node->fs, from, backupi_join_path(to, list->dir, name), list->err);
 }
 
@@ -382,9 +382,8 @@ static int save_rows(const struct backupi_snapshot_origin *origin, const struct 
     struct sstable_list list = {origin->node, dir, &json, err};
     const struct lsm_snapshot_target target = {dir, origin->skips_memtables, add_sstable, &list};
     base_json_writer_init(&json, text);
-    base_json_open_object(&json);
-    base_json_key(&json, "files");
-    base_json_open_array(&json);
+    base_json_open_object(&json, NULL);
+    base_json_open_array(&json, "files");
     int rc =
         table->view ? BASE_OK : lsm_snapshot_save_table(origin->pinned, table->id, &target, err);
     if (rc != BASE_OK)
@@ -392,8 +391,7 @@ static int save_rows(const struct backupi_snapshot_origin *origin, const struct 
     base_json_close_array(&json);
     backup_put_json_time(&json, "created_at", origin->created_ms);
     backup_put_json_time(&json, "expires_at", origin->expires_ms);
-    base_json_key(&json, "ephemeral");
-    base_json_bool(&json, false);
+    base_json_bool(&json, "ephemeral", false);
     base_json_close_object(&json);
     rc = base_json_finish(&json);
     return rc == BASE_OK ? rc

@@ -217,17 +217,11 @@ int backupi_manifest_decode(struct base_slice text, struct backup_set *backup, s
 
 /* Encoding. */
 
-static void put_text(struct base_json_writer *w, const char *key, const char *text)
-{
-    base_json_key(w, key);
-    base_json_str(w, text);
-}
-
 static void put_hash(struct base_json_writer *w, const char *key, uint64_t hash)
 {
     char text[17];
     snprintf(text, sizeof text, "%016" PRIx64, hash);
-    put_text(w, key, text);
+    base_json_str(w, key, text);
 }
 
 /* Writes the bytes in hexadecimal, and empties `bytes`. */
@@ -237,8 +231,7 @@ static int put_bytes(struct base_json_writer *w, const char *key, struct base_bu
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < len; i++)
         rc = base_buf_printf(bytes, "%02x", bytes->data[i]);
-    base_json_key(w, key);
-    base_json_string(w, base_slice(bytes->data + len, bytes->len - len));
+    base_json_string(w, key, base_slice(bytes->data + len, bytes->len - len));
     base_buf_reset(bytes);
     return rc;
 }
@@ -247,19 +240,17 @@ static void put_node(struct base_json_writer *w, const struct backup_node *node)
 {
     char host_id[37];
     base_uuid_print(node->host_id, host_id);
-    base_json_open_object(w);
-    put_text(w, "host_id", host_id);
-    put_text(w, "name", node->name);
-    base_json_key(w, "files");
-    base_json_open_array(w);
+    base_json_open_object(w, NULL);
+    base_json_str(w, "host_id", host_id);
+    base_json_str(w, "name", node->name);
+    base_json_open_array(w, "files");
     for (size_t i = 0; i < node->file_count; i++) {
         const struct backup_file *file = &node->files[i];
-        base_json_open_object(w);
-        put_text(w, "path", file->path);
-        base_json_key(w, "size");
-        base_json_u64(w, file->size_bytes);
+        base_json_open_object(w, NULL);
+        base_json_str(w, "path", file->path);
+        base_json_u64(w, "size", file->size_bytes);
         if (file->tag)
-            put_text(w, "tag", file->tag);
+            base_json_str(w, "tag", file->tag);
         put_hash(w, "checksum", file->checksum);
         base_json_close_object(w);
     }
@@ -273,21 +264,19 @@ static int encode_backup(const struct backup_set *b, struct base_buf *out)
     struct base_buf bytes;
     base_buf_init(&bytes, BACKUPI_MANIFEST_SIZE_MAX);
     base_json_writer_init(&w, out);
-    base_json_open_object(&w);
-    put_text(&w, "id", b->id);
-    put_text(&w, "source", b->source);
+    base_json_open_object(&w, NULL);
+    base_json_str(&w, "id", b->id);
+    base_json_str(&w, "source", b->source);
     put_hash(&w, "source_id", b->source_id);
-    put_text(&w, "cluster_name", b->cluster_name);
-    base_json_key(&w, "taken_us");
-    base_json_i64(&w, b->taken_us);
+    base_json_str(&w, "cluster_name", b->cluster_name);
+    base_json_i64(&w, "taken_us", b->taken_us);
     int rc = model_schema_encode(b->schema, &bytes);
     if (rc == BASE_OK)
         rc = put_bytes(&w, "schema", &bytes);
     if (rc == BASE_OK && b->ring && (rc = ring_state_encode(b->ring, &bytes)) == BASE_OK)
         rc = put_bytes(&w, "ring", &bytes);
     base_buf_fini(&bytes);
-    base_json_key(&w, "nodes");
-    base_json_open_array(&w);
+    base_json_open_array(&w, "nodes");
     for (size_t i = 0; i < b->node_count; i++)
         put_node(&w, &b->nodes[i]);
     base_json_close_array(&w);

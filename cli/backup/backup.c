@@ -12,32 +12,20 @@ enum { JSON_SIZE_MAX = 256 << 20, KEEP_MAX = 1000000, AGE_MAX = 1000000000 };
 
 /* Subcommands. */
 
-static void put_number(struct base_json_writer *json, const char *key, uint64_t value)
-{
-    base_json_key(json, key);
-    base_json_u64(json, value);
-}
-
-static void put_text(struct base_json_writer *json, const char *key, const char *text)
-{
-    base_json_key(json, key);
-    base_json_str(json, text);
-}
-
 void cli_backup_put_summary(struct base_json_writer *json, const struct backup_summary *b)
 {
     char time[32];
-    put_text(json, "id", b->id);
+    base_json_str(json, "id", b->id);
     if (b->error) {
-        put_text(json, "error", b->error);
+        base_json_str(json, "error", b->error);
         return;
     }
-    put_text(json, "source", b->source);
-    put_text(json, "cluster_name", b->cluster_name);
-    put_text(json, "taken_at", cli_backup_format_time(b->taken_us, time));
-    put_number(json, "nodes", b->node_count);
-    put_number(json, "members", b->member_count);
-    put_number(json, "total_bytes", b->size_bytes);
+    base_json_str(json, "source", b->source);
+    base_json_str(json, "cluster_name", b->cluster_name);
+    base_json_str(json, "taken_at", cli_backup_format_time(b->taken_us, time));
+    base_json_u64(json, "nodes", b->node_count);
+    base_json_u64(json, "members", b->member_count);
+    base_json_u64(json, "total_bytes", b->size_bytes);
 }
 
 static void print_table(const struct backup_summary *all, size_t count)
@@ -64,10 +52,9 @@ static int list_backups(const struct cli_backup_request *request, struct backup_
     base_arena_init(&arena);
     int rc = backup_list(dest, &arena, &all, &count, err);
     if (rc == BASE_OK) {
-        base_json_key(json, "backups");
-        base_json_open_array(json);
+        base_json_open_array(json, "backups");
         for (size_t i = 0; i < count; i++) {
-            base_json_open_object(json);
+            base_json_open_object(json, NULL);
             cli_backup_put_summary(json, &all[i]);
             base_json_close_object(json);
             bad_count += all[i].error != NULL;
@@ -95,9 +82,9 @@ static void report_problem(void *ctx, const char *id, const char *text)
         cli_backup_print_notice("%s", text);
         return;
     }
-    base_json_open_object(out->json);
-    put_text(out->json, "id", id);
-    put_text(out->json, "error", text);
+    base_json_open_object(out->json, NULL);
+    base_json_str(out->json, "id", id);
+    base_json_str(out->json, "error", text);
     base_json_close_object(out->json);
 }
 
@@ -108,8 +95,7 @@ static int verify_backups(const struct cli_backup_request *request, struct backu
     struct cli_progress progress;
     struct output out = {request, json};
     struct backup_verify verify = {.report = report_problem, .ctx = &out, .meter = &progress.meter};
-    base_json_key(json, "problems");
-    base_json_open_array(json);
+    base_json_open_array(json, "problems");
     struct backup_lock *lock;
     int rc = cli_backup_lock_for_reading(dest, &lock, err);
     cli_progress_begin(&progress, "verifying", 0, request->bytes_per_s);
@@ -120,9 +106,9 @@ static int verify_backups(const struct cli_backup_request *request, struct backu
     base_json_close_array(json);
     if (rc != BASE_OK)
         return rc;
-    put_number(json, "backups", verify.backup_count);
-    put_number(json, "damaged", verify.bad_count);
-    put_number(json, "read_bytes", verify.read_bytes);
+    base_json_u64(json, "backups", verify.backup_count);
+    base_json_u64(json, "damaged", verify.bad_count);
+    base_json_u64(json, "read_bytes", verify.read_bytes);
     if (verify.bad_count > 0)
         return base_err_set(err, BASE_E_CORRUPT,
                             "damaged backups: %zu of %zu; run `ringlet backup create --full`, so "
@@ -138,7 +124,7 @@ static int verify_backups(const struct cli_backup_request *request, struct backu
 static void report_removal(void *ctx, const struct backup_summary *backup)
 {
     const struct output *out = ctx;
-    base_json_str(out->json, backup->id);
+    base_json_str(out->json, NULL, backup->id);
     if (!out->request->options->json)
         printf("%s backup %s\n", out->request->is_dry_run ? "would remove" : "removed", backup->id);
 }
@@ -158,18 +144,16 @@ static int prune_backups(const struct cli_backup_request *request, struct backup
                                  .report = report_removal,
                                  .ctx = &out,
                                  .meter = &progress.meter};
-    base_json_key(json, "removed");
-    base_json_open_array(json);
+    base_json_open_array(json, "removed");
     cli_progress_begin(&progress, "removing", 0, 0);
     const int rc = backup_prune(dest, &prune, err);
     cli_progress_end(&progress);
     base_json_close_array(json);
     if (rc != BASE_OK)
         return rc;
-    put_number(json, "kept", prune.kept_count);
-    put_number(json, "freed_bytes", prune.freed_bytes);
-    base_json_key(json, "dry_run");
-    base_json_bool(json, prune.is_dry_run);
+    base_json_u64(json, "kept", prune.kept_count);
+    base_json_u64(json, "freed_bytes", prune.freed_bytes);
+    base_json_bool(json, "dry_run", prune.is_dry_run);
     if (!request->options->json)
         printf(prune.is_dry_run ? "would keep %zu backup%s and free %s\n"
                                 : "kept %zu backup%s and freed %s\n",
@@ -266,7 +250,7 @@ static int run_subcommand(const struct subcommand *subcommand,
     struct base_buf text;
     base_buf_init(&text, JSON_SIZE_MAX);
     base_json_writer_init(&json, &text);
-    base_json_open_object(&json);
+    base_json_open_object(&json, NULL);
     cli_backup_catch_signals(request->options);
     int rc = subcommand->run ? backup_objects_open(request->dest, false, cli_backup_check_cancelled,
                                                    &dest, &err)
@@ -275,7 +259,7 @@ static int run_subcommand(const struct subcommand *subcommand,
         rc = subcommand->run(request, dest, &json, &err);
     backup_objects_close(dest);
     if (rc != BASE_OK)
-        put_text(&json, "error", base_err_message(&err, rc));
+        base_json_str(&json, "error", base_err_message(&err, rc));
     base_json_close_object(&json);
     if (request->options->json) {
         const int print_rc = cli_backup_print_json(&json, rc == BASE_OK ? &err : NULL);

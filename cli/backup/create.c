@@ -178,7 +178,7 @@ static int take_checkpoints(struct job *job, struct base_err *err)
 static void warn(void *job, const char *text)
 {
     cli_backup_print_notice("warning: %s", text);
-    base_json_str(((struct job *)job)->warnings, text);
+    base_json_str(((struct job *)job)->warnings, NULL, text);
 }
 
 static void warn_of_member(struct job *job, const struct cli_member *m)
@@ -306,15 +306,12 @@ static void put_result(struct base_json_writer *json, const struct job *job,
     const struct backup_set *b = job->backup;
     const struct backup_summary summary = backup_summarize(b);
     cli_backup_put_summary(json, &summary);
-    base_json_key(json, "sent_bytes");
-    base_json_u64(json, copy->sent_bytes);
-    base_json_key(json, "reused_bytes");
-    base_json_u64(json, copy->reused_bytes);
-    base_json_key(json, "missing_nodes");
-    base_json_open_array(json);
+    base_json_u64(json, "sent_bytes", copy->sent_bytes);
+    base_json_u64(json, "reused_bytes", copy->reused_bytes);
+    base_json_open_array(json, "missing_nodes");
     for (size_t i = 0; i < job->member_count; i++)
         if (job->members[i].is_left_out)
-            base_json_str(json, job->members[i].name);
+            base_json_str(json, NULL, job->members[i].name);
     base_json_close_array(json);
 }
 
@@ -352,8 +349,7 @@ int cli_backup_create(const struct cli_backup_request *request, struct base_json
     if (rc != BASE_OK)
         return rc;
     job.members = cli_source_get_members(job.source, &job.member_count);
-    base_json_key(json, "warnings");
-    base_json_open_array(json);
+    base_json_open_array(json, "warnings");
     if (store.is_database)
         warn(&job, "the backup has only Ringlet's tables, not the SQLite database file; name the "
                    "-ringlet directory to avoid this warning, or copy both with ringlet_backup()");

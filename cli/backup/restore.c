@@ -53,7 +53,7 @@ static void begin_phase(struct restore *r, const char *verb, uint64_t total_byte
 static void report_warning(void *restore, const char *text)
 {
     struct restore *r = restore;
-    base_json_str(&r->json, text);
+    base_json_str(&r->json, NULL, text);
     if (!r->request.options->json)
         cli_backup_print_notice("warning: %s", text);
 }
@@ -373,29 +373,21 @@ static void put_result(struct restore *r)
 {
     struct base_json_writer *json = &r->json;
     char text[2 * MODEL_NAME_LEN_MAX + 2];
-    base_json_key(json, "id");
-    base_json_str(json, r->backup->id);
-    base_json_key(json, "taken_at");
-    base_json_str(json, cli_backup_format_time(r->backup->taken_us, text));
-    base_json_key(json, "method");
-    base_json_str(json, r->is_copy ? "copy" : "load");
-    base_json_key(json, "recovered_mutations");
-    base_json_u64(json, r->recovered_count);
+    base_json_str(json, "id", r->backup->id);
+    base_json_str(json, "taken_at", cli_backup_format_time(r->backup->taken_us, text));
+    base_json_str(json, "method", r->is_copy ? "copy" : "load");
+    base_json_u64(json, "recovered_mutations", r->recovered_count);
     if (!r->is_copy) {
-        base_json_key(json, "roles");
-        base_json_u64(json, r->role_count);
+        base_json_u64(json, "roles", r->role_count);
     }
-    base_json_key(json, "tables");
-    base_json_open_array(json);
+    base_json_open_array(json, "tables");
     for (size_t i = 0; i < r->selection.table_count; i++) {
         const struct cli_restore_table *t = &r->selection.tables[i];
         snprintf(text, sizeof text, CLI_RESTORE_NAME_FMT, CLI_RESTORE_NAME_ARG(t));
-        base_json_open_object(json);
-        base_json_key(json, "name");
-        base_json_str(json, text);
+        base_json_open_object(json, NULL);
+        base_json_str(json, "name", text);
         if (!r->is_copy && t->state != CLI_RESTORE_LOADED) {
-            base_json_key(json, "rows");
-            base_json_u64(json, t->row_count);
+            base_json_u64(json, "rows", t->row_count);
         }
         base_json_close_object(json);
     }
@@ -472,9 +464,8 @@ int cli_restore(const struct cli_options *options, const struct cli_command *com
     base_arena_init(&r.arena);
     base_buf_init(&text, JSON_SIZE_MAX);
     base_json_writer_init(&r.json, &text);
-    base_json_open_object(&r.json);
-    base_json_key(&r.json, "warnings");
-    base_json_open_array(&r.json);
+    base_json_open_object(&r.json, NULL);
+    base_json_open_array(&r.json, "warnings");
     cli_progress_begin(&r.progress, "starting", 0, 0);
     rc = run_restore(&r, &err);
     close_target(&r);
@@ -484,8 +475,7 @@ int cli_restore(const struct cli_options *options, const struct cli_command *com
     if (rc == BASE_OK) {
         put_result(&r);
     } else {
-        base_json_key(&r.json, "error");
-        base_json_str(&r.json, base_err_message(&err, rc));
+        base_json_str(&r.json, "error", base_err_message(&err, rc));
     }
     base_json_close_object(&r.json);
     if (options->json) {

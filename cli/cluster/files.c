@@ -69,18 +69,6 @@ static int write_file(const char *path, const void *data, size_t len, mode_t mod
 
 /* cluster.json. */
 
-static void put_str(struct base_json_writer *json, const char *key, const char *value)
-{
-    base_json_key(json, key);
-    base_json_str(json, value);
-}
-
-static void put_u64(struct base_json_writer *json, const char *key, uint64_t value)
-{
-    base_json_key(json, key);
-    base_json_u64(json, value);
-}
-
 int cli_cluster_save(const struct cli_cluster *cluster, struct base_err *err)
 {
     char path[CLI_CLUSTER_PATH_MAX];
@@ -88,20 +76,19 @@ int cli_cluster_save(const struct cli_cluster *cluster, struct base_err *err)
     struct base_buf text;
     base_buf_init(&text, FILE_SIZE_MAX);
     base_json_writer_init(&json, &text);
-    base_json_open_object(&json);
-    put_u64(&json, "ringlet_cluster", 1);
-    put_str(&json, "name", cluster->name);
-    put_u64(&json, "port", cluster->port);
-    put_u64(&json, "rf", cluster->rf);
-    put_str(&json, "settings", cluster->settings);
-    base_json_key(&json, "nodes");
-    base_json_open_array(&json);
+    base_json_open_object(&json, NULL);
+    base_json_u64(&json, "ringlet_cluster", 1);
+    base_json_str(&json, "name", cluster->name);
+    base_json_u64(&json, "port", cluster->port);
+    base_json_u64(&json, "rf", cluster->rf);
+    base_json_str(&json, "settings", cluster->settings);
+    base_json_open_array(&json, "nodes");
     for (size_t i = 0; i < cluster->node_count; i++) {
-        base_json_open_object(&json);
-        put_str(&json, "name", cluster->nodes[i].name);
-        put_str(&json, "address", cluster->nodes[i].address);
-        put_str(&json, "dc", cluster->nodes[i].dc);
-        put_str(&json, "rack", cluster->nodes[i].rack);
+        base_json_open_object(&json, NULL);
+        base_json_str(&json, "name", cluster->nodes[i].name);
+        base_json_str(&json, "address", cluster->nodes[i].address);
+        base_json_str(&json, "dc", cluster->nodes[i].dc);
+        base_json_str(&json, "rack", cluster->nodes[i].rack);
         base_json_close_object(&json);
     }
     base_json_close_array(&json);

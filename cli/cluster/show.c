@@ -11,17 +11,12 @@ void cli_cluster_show_json(const struct cli_cluster *cluster,
     struct base_buf text;
     base_buf_init(&text, 1 << 20);
     base_json_writer_init(&json, &text);
-    base_json_open_object(&json);
-    base_json_key(&json, "name");
-    base_json_str(&json, cluster->name);
-    base_json_key(&json, "directory");
-    base_json_str(&json, cluster->dir);
-    base_json_key(&json, "port");
-    base_json_u64(&json, cluster->port);
-    base_json_key(&json, "native_transport_port");
-    base_json_u64(&json, cli_cluster_cql_port(cluster));
-    base_json_key(&json, "nodes");
-    base_json_open_array(&json);
+    base_json_open_object(&json, NULL);
+    base_json_str(&json, "name", cluster->name);
+    base_json_str(&json, "directory", cluster->dir);
+    base_json_u64(&json, "port", cluster->port);
+    base_json_u64(&json, "native_transport_port", cli_cluster_cql_port(cluster));
+    base_json_open_array(&json, "nodes");
     for (size_t i = 0; i < cluster->node_count; i++) {
         const struct cli_cluster_node *node = &cluster->nodes[i];
         char address[48];
@@ -34,13 +29,11 @@ void cli_cluster_show_json(const struct cli_cluster *cluster,
                                   {"code", report->ring_status[i]},
                                   {"dc", node->dc},
                                   {"rack", node->rack}};
-        base_json_open_object(&json);
+        base_json_open_object(&json, NULL);
         for (size_t k = 0; k < BASE_COUNT(pairs); k++) {
-            base_json_key(&json, pairs[k][0]);
-            base_json_str(&json, pairs[k][1]);
+            base_json_str(&json, pairs[k][0], pairs[k][1]);
         }
-        base_json_key(&json, "process_id");
-        base_json_i64(&json, pid);
+        base_json_i64(&json, "process_id", pid);
         base_json_close_object(&json);
     }
     base_json_close_array(&json);

@@ -136,11 +136,9 @@ static int put_login(const struct cli_options *options, struct base_buf *body, s
     struct base_json_writer w;
     if ((rc = base_buf_reserve(body, body->len_max)) == BASE_OK) {
         base_json_writer_init(&w, body);
-        base_json_open_object(&w);
-        base_json_key(&w, "user");
-        base_json_str(&w, options->username);
-        base_json_key(&w, "password");
-        base_json_str(&w, password);
+        base_json_open_object(&w, NULL);
+        base_json_str(&w, "user", options->username);
+        base_json_str(&w, "password", password);
         base_json_close_object(&w);
         rc = base_json_finish(&w);
     }

@@ -144,27 +144,27 @@ static int put_row(struct result_printer *printer, struct base_buf *line)
     struct base_slice text;
     int rc = BASE_OK;
     base_json_writer_init(&w, line);
-    base_json_open_object(&w);
+    base_json_open_object(&w, NULL);
     for (int i = 0; i < printer->column_count && rc == BASE_OK; i++) {
         base_json_key_slice(&w, printer->names[i]);
         switch (sqlite3_column_type(printer->statement, i)) {
         case SQLITE_INTEGER:
-            base_json_i64(&w, sqlite3_column_int64(printer->statement, i));
+            base_json_i64(&w, NULL, sqlite3_column_int64(printer->statement, i));
             break;
         case SQLITE_FLOAT: {
             const double real = sqlite3_column_double(printer->statement, i);
             if (isinf(real))
-                base_json_raw(&w, base_slice_str(real > 0 ? "9e999" : "-9e999"));
+                base_json_raw(&w, NULL, base_slice_str(real > 0 ? "9e999" : "-9e999"));
             else
-                base_json_double(&w, real);
+                base_json_double(&w, NULL, real);
             break;
         }
         case SQLITE_NULL:
-            base_json_null(&w);
+            base_json_null(&w, NULL);
             break;
         default:
             rc = get_column_text(printer, i, &text);
-            base_json_string(&w, text);
+            base_json_string(&w, NULL, text);
         }
     }
     base_json_close_object(&w);
@@ -176,11 +176,10 @@ static int put_columns(const struct result_printer *printer, struct base_buf *li
     struct base_json_writer w;
     int rc = base_buf_put_str(line, ",\"columns\":");
     base_json_writer_init(&w, line);
-    base_json_open_array(&w);
+    base_json_open_array(&w, NULL);
     for (int i = 0; i < printer->column_count; i++) {
-        base_json_open_object(&w);
-        base_json_key(&w, "name");
-        base_json_string(&w, printer->names[i]);
+        base_json_open_object(&w, NULL);
+        base_json_string(&w, "name", printer->names[i]);
         base_json_close_object(&w);
     }
     base_json_close_array(&w);

@@ -211,15 +211,13 @@ static void put_double(struct base_json_writer *w, const char *key, double value
 {
     char text[64];
     snprintf(text, sizeof text, "%.6f", value);
-    base_json_key(w, key);
-    base_json_raw(w, base_slice_str(text));
+    base_json_raw(w, key, base_slice_str(text));
 }
 
 static void put_latencies(struct base_json_writer *w, const char *key,
                           const struct cli_histogram *h)
 {
-    base_json_key(w, key);
-    base_json_open_object(w);
+    base_json_open_object(w, key);
     put_double(w, "mean", cli_histogram_mean(h) / 1e6);
     put_double(w, "min", ns_to_ms(h->min));
     put_double(w, "p50", ns_to_ms(cli_histogram_percentile(h, 50)));
@@ -232,16 +230,13 @@ static void put_latencies(struct base_json_writer *w, const char *key,
 
 static void put_nodes(struct base_json_writer *w, const struct cli_stress_cluster *cluster)
 {
-    base_json_key(w, "nodes");
-    base_json_open_array(w);
+    base_json_open_array(w, "nodes");
     for (size_t i = 0; i < cluster->node_count; i++) {
         char address[300];
         snprintf(address, sizeof address, "%s:%u", cluster->nodes[i].host, cluster->nodes[i].port);
-        base_json_open_object(w);
-        base_json_key(w, "address");
-        base_json_str(w, address);
-        base_json_key(w, "answers");
-        base_json_u64(w, atomic_load(&cluster->nodes[i].responses));
+        base_json_open_object(w, NULL);
+        base_json_str(w, "address", address);
+        base_json_u64(w, "answers", atomic_load(&cluster->nodes[i].responses));
         base_json_close_object(w);
     }
     base_json_close_array(w);
@@ -256,18 +251,13 @@ static int show_json(const struct cli_stress_workload *work,
     uint64_t sum = operations(&r->total);
     base_buf_init(&out, 1 << 20);
     base_json_writer_init(&w, &out);
-    base_json_open_object(&w);
-    base_json_key(&w, "command");
-    base_json_str(&w, work->options->command);
-    base_json_key(&w, "protocol_version");
-    base_json_u64(&w, r->version);
-    base_json_key(&w, "operations");
-    base_json_u64(&w, sum);
-    base_json_key(&w, "operations_by_name");
-    base_json_open_object(&w);
+    base_json_open_object(&w, NULL);
+    base_json_str(&w, "command", work->options->command);
+    base_json_u64(&w, "protocol_version", r->version);
+    base_json_u64(&w, "operations", sum);
+    base_json_open_object(&w, "operations_by_name");
     for (size_t i = 0; i < work->statement_count; i++) {
-        base_json_key(&w, work->statements[i].name);
-        base_json_u64(&w, r->total.operations[i]);
+        base_json_u64(&w, work->statements[i].name, r->total.operations[i]);
     }
     base_json_close_object(&w);
     put_double(&w, "seconds", r->seconds);
@@ -275,16 +265,11 @@ static int show_json(const struct cli_stress_workload *work,
     put_latencies(&w, "latency_ms", &r->total.response);
     if (work->options->fixed)
         put_latencies(&w, "service_ms", &r->total.service);
-    base_json_key(&w, "rows");
-    base_json_u64(&w, r->total.rows);
-    base_json_key(&w, "errors");
-    base_json_u64(&w, r->total.errors);
-    base_json_key(&w, "missing");
-    base_json_u64(&w, r->total.missing);
-    base_json_key(&w, "wrong");
-    base_json_u64(&w, r->total.wrong);
-    base_json_key(&w, "routed");
-    base_json_u64(&w, r->total.routed);
+    base_json_u64(&w, "rows", r->total.rows);
+    base_json_u64(&w, "errors", r->total.errors);
+    base_json_u64(&w, "missing", r->total.missing);
+    base_json_u64(&w, "wrong", r->total.wrong);
+    base_json_u64(&w, "routed", r->total.routed);
     put_nodes(&w, cluster);
     if (work->options->pid_count) {
         put_double(&w, "server_cpu_seconds", r->server_cpu_s);

@@ -47,21 +47,9 @@ static void put_value(struct formatter *f, const struct model_type *type, struct
 {
     base_buf_reset(&f->text);
     if (f->rc == BASE_OK && check(f, modeli_value_put_json(type, value, f->style, &f->text, NULL)))
-        base_json_raw(&f->json, base_buf_view(&f->text));
+        base_json_raw(&f->json, NULL, base_buf_view(&f->text));
     else
-        base_json_null(&f->json);
-}
-
-static void put_integer_member(struct formatter *f, const char *name, int64_t value)
-{
-    base_json_key(&f->json, name);
-    base_json_i64(&f->json, value);
-}
-
-static void put_string_member(struct formatter *f, const char *name, struct base_slice text)
-{
-    base_json_key(&f->json, name);
-    base_json_string(&f->json, text);
+        base_json_null(&f->json, NULL);
 }
 
 static int put_hex(struct base_slice bytes, struct base_buf *out)
@@ -80,7 +68,7 @@ static void put_hex_member(struct formatter *f, const char *name, struct base_sl
     base_buf_reset(&f->text);
     check(f, put_hex(first, &f->text));
     check(f, put_hex(second, &f->text));
-    put_string_member(f, name, base_buf_view(&f->text));
+    base_json_string(&f->json, name, base_buf_view(&f->text));
 }
 
 static int put_id(const struct model_event_view *view, struct base_buf *out)
@@ -147,7 +135,7 @@ static void put_plain_component(struct formatter *f, const struct model_column *
 
 static void put_key(struct formatter *f)
 {
-    base_json_open_object(&f->json);
+    base_json_open_object(&f->json, NULL);
     put_key_columns(f, put_plain_component);
     base_json_close_object(&f->json);
 }
@@ -155,15 +143,14 @@ static void put_key(struct formatter *f)
 static void put_bound_component(struct formatter *f, const struct model_column *column,
                                 struct base_slice value)
 {
-    base_json_open_object(&f->json);
-    put_string_member(f, "name", column->name);
+    base_json_open_object(&f->json, NULL);
+    base_json_string(&f->json, "name", column->name);
     base_json_key(&f->json, "value");
     put_value(f, column->type, value);
     base_buf_reset(&f->text);
     check(f, model_type_print(column->type, &f->text));
-    put_string_member(f, "type", base_buf_view(&f->text));
-    base_json_key(&f->json, "descending");
-    base_json_bool(&f->json, column->descending);
+    base_json_string(&f->json, "type", base_buf_view(&f->text));
+    base_json_bool(&f->json, "descending", column->descending);
     base_json_close_object(&f->json);
 }
 
@@ -177,12 +164,10 @@ static void put_bound(struct formatter *f, struct base_slice bound, bool is_star
 {
     static const char *const methods[2][2] = {{"EXCL_END_BOUND", "INCL_END_BOUND"},
                                               {"EXCL_START_BOUND", "INCL_START_BOUND"}};
-    base_json_key(&f->json, is_start ? "_range_start" : "_range_end");
-    base_json_open_object(&f->json);
-    put_string_member(f, "method",
-                      base_slice_str(methods[is_start][is_inclusive(bound, is_start)]));
-    base_json_key(&f->json, "values");
-    base_json_open_array(&f->json);
+    base_json_open_object(&f->json, is_start ? "_range_start" : "_range_end");
+    base_json_string(&f->json, "method",
+                     base_slice_str(methods[is_start][is_inclusive(bound, is_start)]));
+    base_json_open_array(&f->json, "values");
     put_clustering(f, bound, (struct base_slice){0}, put_bound_component);
     base_json_close_array(&f->json);
     base_json_close_object(&f->json);
@@ -218,10 +203,10 @@ static bool is_live(const struct model_cell *cell)
 /* Writes the members that say when a live cell or a row marker was written and when it expires. */
 static void put_lifetime(struct formatter *f, const struct model_cell *cell)
 {
-    put_integer_member(f, "writetime", cell->ts);
+    base_json_i64(&f->json, "writetime", cell->ts);
     if (cell->flags & MODEL_CELL_EXPIRING) {
-        put_integer_member(f, "ttl", cell->ttl);
-        put_integer_member(f, "expires", cell->local_s);
+        base_json_i64(&f->json, "ttl", cell->ttl);
+        base_json_i64(&f->json, "expires", cell->local_s);
     }
 }
 
@@ -240,17 +225,16 @@ static void put_deletion_ts(struct formatter *f, int64_t ts)
 {
     base_json_key(&f->json, "deletion_ts");
     if (ts == MODEL_TS_NONE)
-        base_json_null(&f->json);
+        base_json_null(&f->json, NULL);
     else
-        base_json_i64(&f->json, ts);
+        base_json_i64(&f->json, NULL, ts);
 }
 
 /* Writes the members that follow the value in Debezium's representation of a column. */
 static void put_column_state(struct formatter *f, int64_t deletion_ts)
 {
     put_deletion_ts(f, deletion_ts);
-    base_json_key(&f->json, "set");
-    base_json_bool(&f->json, true);
+    base_json_bool(&f->json, "set", true);
 }
 
 static void put_shards(struct formatter *f, struct base_slice context)
@@ -258,14 +242,13 @@ static void put_shards(struct formatter *f, struct base_slice context)
     struct base_reader in = base_reader(context);
     struct model_counter_shard shard = {0};
     int more;
-    base_json_key(&f->json, "shards");
-    base_json_open_array(&f->json);
+    base_json_open_array(&f->json, "shards");
     while ((more = model_counter_next_shard(&in, &shard)) > 0) {
-        base_json_open_object(&f->json);
+        base_json_open_object(&f->json, NULL);
         base_json_key(&f->json, "id");
         put_value(f, model_type_scalar(MODEL_TYPE_UUID), shard.host);
-        put_integer_member(f, "clock", shard.clock);
-        put_integer_member(f, "total", shard.count);
+        base_json_i64(&f->json, "clock", shard.clock);
+        base_json_i64(&f->json, "total", shard.count);
         base_json_close_object(&f->json);
     }
     check_decoded(f, more == 0);
@@ -294,14 +277,14 @@ static void put_element(struct formatter *f, const struct model_type *type,
                                                  : type->params[0];
         value_type = type->params[type->param_count - 1];
     }
-    base_json_open_object(&f->json);
+    base_json_open_object(&f->json, NULL);
     base_json_key(&f->json, "key");
     put_value(f, key_type, key);
     base_json_key(&f->json, "value");
     if (is_live(cell))
         put_value(f, value_type, type->kind == MODEL_TYPE_SET ? key : cell->value);
     else
-        base_json_null(&f->json);
+        base_json_null(&f->json, NULL);
     put_deletion_ts(f, is_live(cell) ? MODEL_TS_NONE : cell->ts);
     if (is_live(cell))
         put_lifetime(f, cell);
@@ -314,8 +297,7 @@ static void put_element(struct formatter *f, const struct model_type *type,
 static void put_elements(struct formatter *f, struct column_cells cells)
 {
     struct model_cell cell;
-    base_json_key(&f->json, "elements");
-    base_json_open_array(&f->json);
+    base_json_open_array(&f->json, "elements");
     while (next_cell(&cells, &cell))
         if (!(cell.flags & MODEL_CELL_COMPLEX_DELETION))
             put_element(f, cells.column->type, &cell);
@@ -337,7 +319,7 @@ static void put_collection(struct formatter *f, struct column_cells cells)
         !is_null)
         put_value(f, cells.column->type, base_buf_view(&f->value));
     else
-        base_json_null(&f->json);
+        base_json_null(&f->json, NULL);
 }
 
 /* Returns the timestamp at which the whole column is deleted, given its first cell. */
@@ -354,10 +336,10 @@ static void put_written_value(struct formatter *f, struct column_cells cells,
     if (model_type_is_multicell(cells.column->type)) {
         put_collection(f, cells);
     } else if (!is_live(first)) {
-        base_json_null(&f->json);
+        base_json_null(&f->json, NULL);
     } else if (first->flags & MODEL_CELL_COUNTER) {
         check_decoded(f, model_counter_total(first->value, &total));
-        base_json_i64(&f->json, total);
+        base_json_i64(&f->json, NULL, total);
     } else {
         put_value(f, cells.column->type, first->value);
     }
@@ -381,7 +363,7 @@ static void put_plain_column(struct formatter *f, struct column_cells cells,
                              const struct model_cell *first)
 {
     if (first->path.len || (first->flags & MODEL_CELL_COUNTER)) {
-        base_json_open_object(&f->json);
+        base_json_open_object(&f->json, NULL);
         put_parts(f, cells, first);
         base_json_close_object(&f->json);
     } else {
@@ -393,7 +375,7 @@ static void put_plain_column(struct formatter *f, struct column_cells cells,
 static void put_detailed_column(struct formatter *f, struct column_cells cells,
                                 const struct model_cell *first)
 {
-    base_json_open_object(&f->json);
+    base_json_open_object(&f->json, NULL);
     base_json_key(&f->json, "value");
     put_written_value(f, cells, first);
     put_column_state(f, get_column_deletion_ts(first));
@@ -437,7 +419,7 @@ static void put_columns(struct formatter *f, put_column_fn *put)
 
 static void put_cells(struct formatter *f)
 {
-    base_json_open_object(&f->json);
+    base_json_open_object(&f->json, NULL);
     put_columns(f, put_plain_column);
     base_json_close_object(&f->json);
 }
@@ -448,7 +430,7 @@ static void put_detailed_component(struct formatter *f, const struct model_colum
                                    struct base_slice value)
 {
     base_json_key_slice(&f->json, column->name);
-    base_json_open_object(&f->json);
+    base_json_open_object(&f->json, NULL);
     base_json_key(&f->json, "value");
     put_value(f, column->type, value);
     put_column_state(f, model_event_has_cells(f->event) ? MODEL_TS_NONE : f->event->writetime_us);
@@ -460,15 +442,13 @@ static void put_mutation_members(struct formatter *f)
     const struct model_event *event = f->event;
     base_json_key(&f->json, "key");
     put_key(f);
-    put_integer_member(f, "writetime", event->writetime_us);
+    base_json_i64(&f->json, "writetime", event->writetime_us);
     if (event->op == MODEL_EVENT_INSERT) {
-        base_json_key(&f->json, "marker");
-        base_json_open_object(&f->json);
+        base_json_open_object(&f->json, "marker");
         put_lifetime(f, &event->marker);
         base_json_close_object(&f->json);
     }
-    base_json_key(&f->json, "after");
-    base_json_open_object(&f->json);
+    base_json_open_object(&f->json, "after");
     put_key_columns(f, put_detailed_component);
     if (model_event_has_cells(event))
         put_columns(f, put_detailed_column);
@@ -483,14 +463,12 @@ static void put_mutation_members(struct formatter *f)
 
 static void put_schema_members(struct formatter *f)
 {
-    base_json_key(&f->json, "epoch");
-    base_json_u64(&f->json, f->view->origin->epoch);
-    put_string_member(f, "ddl", f->view->origin->definition);
-    base_json_key(&f->json, "dropped");
-    base_json_open_object(&f->json);
+    base_json_u64(&f->json, "epoch", f->view->origin->epoch);
+    base_json_string(&f->json, "ddl", f->view->origin->definition);
+    base_json_open_object(&f->json, "dropped");
     for (size_t i = 0; i < f->table->dropped_count; i++) {
         base_json_key_slice(&f->json, f->table->dropped[i].name);
-        base_json_i64(&f->json, f->table->dropped[i].dropped_us);
+        base_json_i64(&f->json, NULL, f->table->dropped[i].dropped_us);
     }
     base_json_close_object(&f->json);
 }
@@ -511,27 +489,25 @@ static void put_envelope(struct formatter *f)
         [MODEL_EVENT_DELETE_PARTITION] = 'd', [MODEL_EVENT_TRUNCATE] = 't',
         [MODEL_EVENT_SCHEMA] = 's',
     };
-    base_json_open_object(&f->json);
-    put_string_member(f, "op", base_slice(&debezium_ops[f->event->op], 1));
-    put_string_member(f, "kind", base_slice_str(model_event_get_op_name(f->event->op)));
+    base_json_open_object(&f->json, NULL);
+    base_json_string(&f->json, "op", base_slice(&debezium_ops[f->event->op], 1));
+    base_json_string(&f->json, "kind", base_slice_str(model_event_get_op_name(f->event->op)));
     base_buf_reset(&f->text);
     check(f, put_id(f->view, &f->text));
-    put_string_member(f, "id", base_buf_view(&f->text));
-    put_integer_member(f, "ts_ms", f->view->origin->captured_us / 1000);
-    base_json_key(&f->json, "source");
-    base_json_open_object(&f->json);
-    put_string_member(f, "connector", BASE_SLICE_LIT("ringlet"));
-    put_string_member(f, "keyspace", f->table->keyspace);
-    put_string_member(f, "table", f->table->name);
-    put_integer_member(f, "ts_ms", get_time_ms(f));
+    base_json_string(&f->json, "id", base_buf_view(&f->text));
+    base_json_i64(&f->json, "ts_ms", f->view->origin->captured_us / 1000);
+    base_json_open_object(&f->json, "source");
+    base_json_string(&f->json, "connector", BASE_SLICE_LIT("ringlet"));
+    base_json_string(&f->json, "keyspace", f->table->keyspace);
+    base_json_string(&f->json, "table", f->table->name);
+    base_json_i64(&f->json, "ts_ms", get_time_ms(f));
     base_json_close_object(&f->json);
-    base_json_key(&f->json, "generation");
-    base_json_u64(&f->json, f->view->origin->truncated_epoch);
+    base_json_u64(&f->json, "generation", f->view->origin->truncated_epoch);
     if (model_event_has_key(f->event))
         put_mutation_members(f);
     else if (f->event->op == MODEL_EVENT_SCHEMA)
         put_schema_members(f);
-    put_string_member(f, "cursor", f->view->cursor);
+    base_json_string(&f->json, "cursor", f->view->cursor);
     base_json_close_object(&f->json);
 }
 
@@ -551,7 +527,7 @@ static void put_summary_bound(struct formatter *f, struct base_slice bound, bool
     if (bound.len == 1) /* the edge of the partition */
         return;
     put_text(f, words[is_start][is_inclusive(bound, is_start)]);
-    base_json_open_object(&f->json);
+    base_json_open_object(&f->json, NULL);
     put_clustering(f, bound, (struct base_slice){0}, put_plain_component);
     base_json_close_object(&f->json);
 }
@@ -576,7 +552,7 @@ static void put_summary(struct formatter *f)
         put_summary_bound(f, event->end_ckey, false);
     } else if (event->op == MODEL_EVENT_SCHEMA) {
         put_text(f, " ");
-        base_json_string(&f->json, f->view->origin->definition);
+        base_json_string(&f->json, NULL, f->view->origin->definition);
     }
     if (event->ttl_s)
         check(f, base_buf_printf(f->json.out, " ttl %" PRId32, event->ttl_s));

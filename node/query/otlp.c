@@ -147,8 +147,7 @@ static void put_hex(struct base_json_writer *json, const char *key, const uint8_
     char text[33];
     for (size_t i = 0; i < len; i++)
         snprintf(text + 2 * i, 3, "%02x", bytes[i]);
-    base_json_key(json, key);
-    base_json_str(json, text);
+    base_json_str(json, key, text);
 }
 
 /* 64-bit numbers are strings in protobuf's JSON. */
@@ -156,21 +155,17 @@ static void put_time(struct base_json_writer *json, const char *key, int64_t us)
 {
     char text[32];
     snprintf(text, sizeof text, "%lld000", (long long)us);
-    base_json_key(json, key);
-    base_json_str(json, text);
+    base_json_str(json, key, text);
 }
 
 static void put_attribute(struct base_json_writer *json, const char *key, struct base_slice value)
 {
     if (!value.len)
         return;
-    base_json_open_object(json);
-    base_json_key(json, "key");
-    base_json_str(json, key);
-    base_json_key(json, "value");
-    base_json_open_object(json);
-    base_json_key(json, "stringValue");
-    base_json_string(json, value);
+    base_json_open_object(json, NULL);
+    base_json_str(json, "key", key);
+    base_json_open_object(json, "value");
+    base_json_string(json, "stringValue", value);
     base_json_close_object(json);
     base_json_close_object(json);
 }
@@ -229,18 +224,15 @@ void nodei_span_enqueue(struct nodei_cluster *cluster, const struct nodei_span *
     if (rc == BASE_OK && before)
         rc = base_buf_put_u8(&s->queued, ',');
     base_json_writer_init(&json, &s->queued);
-    base_json_open_object(&json);
+    base_json_open_object(&json, NULL);
     put_hex(&json, "traceId", span->parent.trace, 16);
     put_hex(&json, "spanId", span->id, 8);
     put_hex(&json, "parentSpanId", span->parent.span, 8);
-    base_json_key(&json, "name");
-    base_json_string(&json, span->name);
-    base_json_key(&json, "kind");
-    base_json_u64(&json, span->query ? 2 : 3); /* SPAN_KIND_SERVER, SPAN_KIND_CLIENT */
+    base_json_string(&json, "name", span->name);
+    base_json_u64(&json, "kind", span->query ? 2 : 3); /* SPAN_KIND_SERVER, SPAN_KIND_CLIENT */
     put_time(&json, "startTimeUnixNano", span->began_us);
     put_time(&json, "endTimeUnixNano", span->ended_us);
-    base_json_key(&json, "attributes");
-    base_json_open_array(&json);
+    base_json_open_array(&json, "attributes");
     put_attribute(&json, "db.system.name", BASE_SLICE_LIT("cassandra"));
     put_attribute(&json, "db.query.text", base_buf_view(&query));
     put_attribute(&json, "cassandra.consistency.level", span->consistency);
@@ -248,12 +240,9 @@ void nodei_span_enqueue(struct nodei_cluster *cluster, const struct nodei_span *
     put_attribute(&json, "client.address", span->client);
     base_json_close_array(&json);
     if (span->error) {
-        base_json_key(&json, "status");
-        base_json_open_object(&json);
-        base_json_key(&json, "code");
-        base_json_u64(&json, 2);
-        base_json_key(&json, "message");
-        base_json_str(&json, span->error);
+        base_json_open_object(&json, "status");
+        base_json_u64(&json, "code", 2);
+        base_json_str(&json, "message", span->error);
         base_json_close_object(&json);
     }
     base_json_close_object(&json);

@@ -82,11 +82,9 @@ static void respond_with_usage_error(struct command *command)
     struct base_json_writer w;
     base_buf_reset(&command->call.response);
     base_json_writer_init(&w, &command->call.response);
-    base_json_open_object(&w);
-    base_json_key(&w, "error");
-    base_json_str(&w, base_err_text(&command->call.err));
-    base_json_key(&w, "usage");
-    base_json_bool(&w, true);
+    base_json_open_object(&w, NULL);
+    base_json_str(&w, "error", base_err_text(&command->call.err));
+    base_json_bool(&w, "usage", true);
     base_json_close_object(&w);
     if (base_json_finish(&w) == BASE_OK)
         net_http_respond(command->call.request, 400, "application/json",

@@ -218,16 +218,13 @@ static int put_columns(const struct cql_result *result, struct base_json_writer 
     struct base_buf type;
     int rc = BASE_OK;
     base_buf_init(&type, 1 << 20);
-    base_json_key(w, "columns");
-    base_json_open_array(w);
+    base_json_open_array(w, "columns");
     for (size_t i = 0; i < result->column_count && rc == BASE_OK; i++) {
         base_buf_reset(&type);
         rc = model_type_print(result->columns[i].type, &type);
-        base_json_open_object(w);
-        base_json_key(w, "name");
-        base_json_string(w, result->columns[i].name);
-        base_json_key(w, "type");
-        base_json_string(w, base_buf_view(&type));
+        base_json_open_object(w, NULL);
+        base_json_string(w, "name", result->columns[i].name);
+        base_json_string(w, "type", base_buf_view(&type));
         base_json_close_object(w);
     }
     base_json_close_array(w);
@@ -242,13 +239,12 @@ static int put_rows(const struct cql_result *result, struct base_json_writer *w,
     size_t at = 0;
     int rc = BASE_OK;
     base_buf_init(&row, w->out->len_max);
-    base_json_key(w, "rows");
-    base_json_open_array(w);
+    base_json_open_array(w, "rows");
     for (uint32_t i = 0; i < result->row_count && rc == BASE_OK; i++) {
         base_buf_reset(&row);
         rc = node_query_row_json(result, &at, &row, err);
         if (rc == BASE_OK)
-            base_json_raw(w, base_buf_view(&row));
+            base_json_raw(w, NULL, base_buf_view(&row));
     }
     base_json_close_array(w);
     base_buf_fini(&row);
@@ -263,8 +259,7 @@ static int put_paging_state(const struct cql_result *result, struct base_json_wr
     base_buf_init(&hex, 4u << 20);
     for (size_t i = 0; i < result->paging_state.len && rc == BASE_OK; i++)
         rc = base_buf_printf(&hex, "%02x", result->paging_state.data[i]);
-    base_json_key(w, "paging_state");
-    base_json_string(w, base_buf_view(&hex));
+    base_json_string(w, "paging_state", base_buf_view(&hex));
     base_buf_fini(&hex);
     return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_describe(rc));
 }
@@ -275,10 +270,9 @@ static void put_warnings(const struct node_query *query, struct base_json_writer
     size_t count = node_query_get_warnings(query, &texts);
     if (count == 0)
         return;
-    base_json_key(w, "warnings");
-    base_json_open_array(w);
+    base_json_open_array(w, "warnings");
     for (size_t i = 0; i < count; i++)
-        base_json_str(w, texts[i]);
+        base_json_str(w, NULL, texts[i]);
     base_json_close_array(w);
 }
 
@@ -288,7 +282,7 @@ static int put_result(struct request *r, const struct cql_result *result, struct
     struct base_json_writer w;
     int rc = BASE_OK;
     base_json_writer_init(&w, json);
-    base_json_open_object(&w);
+    base_json_open_object(&w, NULL);
     if (result->kind == CQL_RESULT_ROWS) {
         rc = put_columns(result, &w, err);
         if (rc == BASE_OK)
@@ -298,8 +292,7 @@ static int put_result(struct request *r, const struct cql_result *result, struct
     } else {
         base_buf_reset(&r->text);
         rc = node_query_text(r->query, result, &r->text, err);
-        base_json_key(&w, "result");
-        base_json_string(&w, base_buf_view(&r->text));
+        base_json_string(&w, "result", base_buf_view(&r->text));
     }
     if (rc != BASE_OK)
         return rc;
@@ -307,8 +300,7 @@ static int put_result(struct request *r, const struct cql_result *result, struct
     if (r->client.traced) {
         char id[37];
         base_uuid_print(r->client.trace_id, id);
-        base_json_key(&w, "trace_id");
-        base_json_str(&w, id);
+        base_json_str(&w, "trace_id", id);
     }
     base_json_close_object(&w);
     rc = base_json_finish(&w);

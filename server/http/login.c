@@ -209,20 +209,15 @@ static void respond_with_session(struct serveri_logins *logins, struct net_http_
     struct base_json_writer w;
     base_buf_init(&json, 4096);
     base_json_writer_init(&w, &json);
-    base_json_open_object(&w);
+    base_json_open_object(&w, NULL);
     if (token) {
-        base_json_key(&w, "token");
-        base_json_str(&w, token);
+        base_json_str(&w, "token", token);
     }
-    base_json_key(&w, "known");
-    base_json_bool(&w, rights != AUTH_RIGHTS_NONE);
-    base_json_key(&w, "superuser");
-    base_json_bool(&w, rights == AUTH_RIGHTS_SUPERUSER);
-    base_json_key(&w, "role");
-    base_json_str(&w,
+    base_json_bool(&w, "known", rights != AUTH_RIGHTS_NONE);
+    base_json_bool(&w, "superuser", rights == AUTH_RIGHTS_SUPERUSER);
+    base_json_str(&w, "role",
                   sender->principal && rights != AUTH_RIGHTS_NONE ? sender->principal->role : "");
-    base_json_key(&w, "roles_log_in");
-    base_json_bool(&w, nodei_auth_is_required(logins->cluster->node));
+    base_json_bool(&w, "roles_log_in", nodei_auth_is_required(logins->cluster->node));
     base_json_close_object(&w);
     if (base_json_finish(&w) == BASE_OK) {
         net_http_respond(request, 200, "application/json", base_buf_view(&json));

@@ -128,18 +128,15 @@ START_TEST(writer)
     struct base_json_writer w;
     base_buf_init(&out, 1000);
     base_json_writer_init(&w, &out);
-    base_json_open_object(&w);
-    base_json_key(&w, "a");
-    base_json_open_array(&w);
-    base_json_i64(&w, INT64_MIN);
-    base_json_double(&w, 0.1);
-    base_json_open_object(&w);
+    base_json_open_object(&w, NULL);
+    base_json_open_array(&w, "a");
+    base_json_i64(&w, NULL, INT64_MIN);
+    base_json_double(&w, NULL, 0.1);
+    base_json_open_object(&w, NULL);
     base_json_close_object(&w);
     base_json_close_array(&w);
-    base_json_key(&w, "b");
-    base_json_bool(&w, true);
-    base_json_key(&w, "c");
-    base_json_str(&w, "x");
+    base_json_bool(&w, "b", true);
+    base_json_str(&w, "c", "x");
     base_json_close_object(&w);
     ck_assert_int_eq(base_json_finish(&w), BASE_OK);
     ck_assert(base_slice_equal(
