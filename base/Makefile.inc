@@ -20,6 +20,8 @@ libbase_la_SOURCES = \
 	base/err.h \
 	base/executor.h \
 	base/fs.h \
+	base/hex.c \
+	base/hex.h \
 	base/json.c \
 	base/json.h \
 	base/json_write.c \

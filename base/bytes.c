@@ -1,6 +1,7 @@
 /* Growable buffers, shared bytes, varints, UUIDs and spelling suggestions. */
 #include "base/arena.h"
 #include "base/assert.h"
+#include "base/hex.h"
 
 #include <ctype.h>
 #include <stdatomic.h>
@@ -194,14 +195,6 @@ void base_uuid_print(struct base_uuid id, char *text)
     *text = 0;
 }
 
-static int hex_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9'   ? c - '0'
-           : c >= 'a' && c <= 'f' ? c - 'a' + 10
-           : c >= 'A' && c <= 'F' ? c - 'A' + 10
-                                  : -1;
-}
-
 bool base_uuid_parse(struct base_slice text, struct base_uuid *id)
 {
     *id = (struct base_uuid){{0}};
@@ -213,7 +206,7 @@ bool base_uuid_parse(struct base_slice text, struct base_uuid *id)
             if (text.data[at++] != '-')
                 return false;
         }
-        int hi = hex_digit(text.data[at]), lo = hex_digit(text.data[at + 1]);
+        int hi = base_hex_digit(text.data[at]), lo = base_hex_digit(text.data[at + 1]);
         if (hi < 0 || lo < 0) {
             *id = (struct base_uuid){{0}};
             return false;

@@ -4,6 +4,8 @@
  * Invariant: between tokens, `p` points to whitespace or to the first byte of a token. */
 #include "base/json.h"
 
+#include "base/hex.h"
+
 enum expect { VALUE, VALUE_OR_END, KEY, KEY_OR_END, COMMA_OR_END, DONE };
 
 void base_json_begin(struct base_json_reader *r, struct base_slice json)
@@ -49,14 +51,10 @@ static bool parse_hex4(const uint8_t *p, unsigned *out)
 {
     *out = 0;
     for (int i = 0; i < 4; i++) {
-        unsigned c = p[i], v;
-        if (c >= '0' && c <= '9')
-            v = c - '0';
-        else if ((c | 32) >= 'a' && (c | 32) <= 'f')
-            v = (c | 32) - 'a' + 10;
-        else
+        const int digit = base_hex_digit(p[i]);
+        if (digit < 0)
             return false;
-        *out = *out << 4 | v;
+        *out = *out << 4 | (unsigned)digit;
     }
     return true;
 }

@@ -96,6 +96,8 @@ void base_json_key(struct base_json_writer *w, const char *key);
 void base_json_key_slice(struct base_json_writer *w, struct base_slice key);
 void base_json_string(struct base_json_writer *w, const char *key, struct base_slice text);
 void base_json_str(struct base_json_writer *w, const char *key, const char *text);
+/* Writes `bytes` as a string of lowercase hexadecimal digits. */
+void base_json_hex(struct base_json_writer *w, const char *key, struct base_slice bytes);
 void base_json_i64(struct base_json_writer *w, const char *key, int64_t value);
 void base_json_u64(struct base_json_writer *w, const char *key, uint64_t value);
 /* Writes the shortest text that parses back to `value`, or null for NaN and infinities. */

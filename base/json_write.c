@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/digits.h"
+#include "base/hex.h"
 #include "base/json.h"
 
 /* Returns the length of the UTF-8 sequence at `p`, or 0 if it is invalid. */
@@ -152,6 +153,14 @@ void base_json_string(struct base_json_writer *w, const char *key, struct base_s
 void base_json_str(struct base_json_writer *w, const char *key, const char *text)
 {
     base_json_string(w, key, base_slice_str(text));
+}
+
+void base_json_hex(struct base_json_writer *w, const char *key, struct base_slice bytes)
+{
+    begin_value(w, key);
+    if (w->rc == BASE_OK)
+        w->rc = base_hex_put(w->out, "\"", bytes);
+    put(w, "\"", 1);
 }
 
 void base_json_raw(struct base_json_writer *w, const char *key, struct base_slice json)

@@ -8,6 +8,7 @@
  * 2. Output is written at the end of the loop iteration, or when the socket becomes writable.
  * 3. The timer is armed while the exchange waits for the client, and not while it waits for the
  *    owner's response. */
+#include "base/hex.h"
 #include "net/duplex.h"
 
 #include <errno.h>
@@ -195,20 +196,11 @@ static bool take_data(struct neti_duplex_server *server, struct base_slice bytes
     return true;
 }
 
-/* Returns the value of a hexadecimal digit, or -1. */
-static int get_digit_value(uint8_t byte)
-{
-    const int lower = byte | 0x20;
-    return byte >= '0' && byte <= '9'     ? byte - '0'
-           : lower >= 'a' && lower <= 'f' ? lower - 'a' + 10
-                                          : -1;
-}
-
 /* Consumes a byte of the chunked coding that is not data. Returns false if it is invalid, begins a
  * chunk extension, or ends the body. */
 static bool take_framing(struct neti_duplex_server *server, uint8_t byte)
 {
-    const int digit = get_digit_value(byte);
+    const int digit = base_hex_digit(byte);
     switch (server->part) {
     case CHUNK_SIZE:
         if (digit < 0) {

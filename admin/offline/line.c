@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "base/hex.h"
 #include "model/type/type.h"
 
 #define LINE_SIZE_MAX (256u << 20)
@@ -241,21 +242,12 @@ void admini_line_time_s(struct admini_line *line, const char *name, int64_t s)
 
 void admini_line_hex(struct admini_line *line, const char *name, struct base_slice bytes)
 {
-    static const char digits[] = "0123456789abcdef";
     base_buf_reset(&line->scratch);
-    int rc = base_buf_reserve(&line->scratch, 2 * bytes.len + 2);
+    int rc = base_hex_put(&line->scratch, "0x", bytes);
     if (rc != BASE_OK) {
         line->json.rc = line->json.rc ? line->json.rc : rc;
         return;
     }
-    uint8_t *at = line->scratch.data;
-    *at++ = '0';
-    *at++ = 'x';
-    for (size_t i = 0; i < bytes.len; i++) {
-        *at++ = (uint8_t)digits[bytes.data[i] >> 4];
-        *at++ = (uint8_t)digits[bytes.data[i] & 15];
-    }
-    line->scratch.len = 2 * bytes.len + 2;
     admini_line_text(line, name, base_buf_view(&line->scratch));
 }
 

@@ -304,20 +304,6 @@ static int list_store_file(void *list, const char *name)
     return list_file(list, join(path, "store", name));
 }
 
-/* Writes `key` with the bytes in hexadecimal, and empties `bytes`. */
-static int put_hex(struct base_json_writer *json, const char *key, struct base_buf *bytes)
-{
-    struct base_buf text;
-    base_buf_init(&text, SIZE_MAX);
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < bytes->len; i++)
-        rc = base_buf_printf(&text, "%02x", bytes->data[i]);
-    base_json_string(json, key, base_buf_view(&text));
-    base_buf_fini(&text);
-    base_buf_reset(bytes);
-    return rc;
-}
-
 /* Writes the members of the description that come from the checkpoint's catalog. */
 static int describe_catalog(struct cat_catalog *catalog, struct base_json_writer *json,
                             struct base_err *err)
@@ -330,9 +316,10 @@ static int describe_catalog(struct cat_catalog *catalog, struct base_json_writer
         return rc;
     base_buf_init(&bytes, SIZE_MAX);
     base_json_u64(json, "epoch", schema->epoch);
-    if (model_schema_encode(schema, &bytes) != BASE_OK ||
-        put_hex(json, "schema", &bytes) != BASE_OK)
+    if (model_schema_encode(schema, &bytes) != BASE_OK)
         rc = base_err_no_memory(err, "describe the checkpoint");
+    base_json_hex(json, "schema", base_buf_view(&bytes));
+    base_buf_reset(&bytes);
     if (rc == BASE_OK && (rc = cat_ring_load(catalog, &bytes, err)) == BASE_OK)
         rc = ring_state_decode(base_buf_view(&bytes), &ring, err);
     if (rc == BASE_E_NOTFOUND) { /* a standalone store */
@@ -340,8 +327,8 @@ static int describe_catalog(struct cat_catalog *catalog, struct base_json_writer
         rc = BASE_OK;
     }
     base_json_u64(json, "members", ring ? ring->member_count : 1);
-    if (rc == BASE_OK && ring && put_hex(json, "ring", &bytes) != BASE_OK)
-        rc = base_err_no_memory(err, "describe the checkpoint");
+    if (rc == BASE_OK && ring)
+        base_json_hex(json, "ring", base_buf_view(&bytes));
     ring_state_release(ring);
     model_schema_release(schema);
     base_buf_fini(&bytes);

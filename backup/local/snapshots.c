@@ -16,6 +16,7 @@
 #include "backup/local/snapshot_files.h"
 #include "base/container/listing.h"
 #include "base/fs.h"
+#include "base/hex.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "lsm/core/snapshot.h"
@@ -45,8 +46,7 @@ static struct nodei_table_snapshot name_snapshot(const struct model_table *table
     snprintf(s.tag, sizeof s.tag, "%s", tag);
     snprintf(s.keyspace, sizeof s.keyspace, "%.*s", BASE_SLICE_ARG(table->keyspace));
     snprintf(s.table, sizeof s.table, "%.*s", BASE_SLICE_ARG(table->name));
-    for (size_t i = 0; i < sizeof table->id.b; i++)
-        snprintf(s.table_id + 2 * i, 3, "%02x", table->id.b[i]);
+    base_hex_print(base_slice(table->id.b, sizeof table->id.b), s.table_id);
     return s;
 }
 

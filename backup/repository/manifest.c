@@ -4,6 +4,7 @@
 
 #include "backup/repository/backup_private.h"
 #include "base/checksum.h"
+#include "base/hex.h"
 #include "base/json.h"
 #include "model/schema/schema.h"
 #include "ring/members.h"
@@ -62,23 +63,14 @@ static uint64_t get_number(struct decoder *d, struct base_slice object, const ch
     return d->rc == BASE_OK ? value : 0;
 }
 
-static int parse_hex_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 static struct base_slice get_bytes(struct decoder *d, struct base_slice object, const char *key)
 {
     const struct base_slice quoted = base_json_member(object, key);
     check_member(d, quoted.len >= 2 && quoted.len % 2 == 0 && quoted.data[0] == '"', key);
     const size_t len = d->rc == BASE_OK ? quoted.len / 2 - 1 : 0;
     uint8_t *bytes = allocate(d, len);
-    for (size_t i = 0; d->rc == BASE_OK && i < len; i++) {
-        const int high = parse_hex_digit(quoted.data[2 * i + 1]),
-                  low = parse_hex_digit(quoted.data[2 * i + 2]);
-        check_member(d, high >= 0 && low >= 0, key);
-        bytes[i] = (uint8_t)(high * 16 + low);
-    }
+    if (d->rc == BASE_OK)
+        check_member(d, base_hex_parse(quoted.data + 1, bytes, len), key);
     return base_slice(bytes, d->rc == BASE_OK ? len : 0);
 }
 
@@ -224,18 +216,6 @@ static void put_hash(struct base_json_writer *w, const char *key, uint64_t hash)
     base_json_str(w, key, text);
 }
 
-/* Writes the bytes in hexadecimal, and empties `bytes`. */
-static int put_bytes(struct base_json_writer *w, const char *key, struct base_buf *bytes)
-{
-    const size_t len = bytes->len;
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < len; i++)
-        rc = base_buf_printf(bytes, "%02x", bytes->data[i]);
-    base_json_string(w, key, base_slice(bytes->data + len, bytes->len - len));
-    base_buf_reset(bytes);
-    return rc;
-}
-
 static void put_node(struct base_json_writer *w, const struct backup_node *node)
 {
     char host_id[37];
@@ -272,9 +252,10 @@ static int encode_backup(const struct backup_set *b, struct base_buf *out)
     base_json_i64(&w, "taken_us", b->taken_us);
     int rc = model_schema_encode(b->schema, &bytes);
     if (rc == BASE_OK)
-        rc = put_bytes(&w, "schema", &bytes);
+        base_json_hex(&w, "schema", base_buf_view(&bytes));
+    base_buf_reset(&bytes);
     if (rc == BASE_OK && b->ring && (rc = ring_state_encode(b->ring, &bytes)) == BASE_OK)
-        rc = put_bytes(&w, "ring", &bytes);
+        base_json_hex(&w, "ring", base_buf_view(&bytes));
     base_buf_fini(&bytes);
     base_json_open_array(&w, "nodes");
     for (size_t i = 0; i < b->node_count; i++)

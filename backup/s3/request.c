@@ -12,6 +12,7 @@
 #include <time.h>
 
 #include "backup/s3/s3_private.h"
+#include "base/hex.h"
 #include "config.h"
 #include "net/transfer.h"
 
@@ -132,8 +133,7 @@ static int hash_payload(struct exchange *x)
     uint8_t hash[32];
     if (gnutls_hash_fast(GNUTLS_DIG_SHA256, body.data, body.len, hash) != 0)
         return base_err_set(x->err, BASE_E_INTERNAL, "cannot compute SHA-256");
-    for (size_t i = 0; i < sizeof hash; i++)
-        snprintf(x->payload_sha256 + 2 * i, 3, "%02x", hash[i]);
+    base_hex_print(base_slice(hash, sizeof hash), x->payload_sha256);
     if (strcmp(x->request->method, "PUT") != 0 ||
         gnutls_hash_fast(GNUTLS_DIG_MD5, body.data, body.len, hash) != 0)
         return BASE_OK;

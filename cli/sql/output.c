@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/hex.h"
 #include "base/json.h"
 #include "base/redact/redact.h"
 #include "cli/sql/sql_private.h"
@@ -76,9 +77,7 @@ static int get_column_text(struct result_printer *printer, int column, struct ba
     if (!is_blob)
         return bytes ? BASE_OK : BASE_E_NOMEM;
     base_buf_reset(&printer->text);
-    int rc = base_buf_put_str(&printer->text, "0x");
-    for (size_t i = 0; i < len && rc == BASE_OK; i++)
-        rc = base_buf_printf(&printer->text, "%02x", bytes[i]);
+    const int rc = base_hex_put(&printer->text, "0x", *out);
     *out = base_buf_view(&printer->text);
     return rc;
 }

@@ -5,6 +5,7 @@
  * 2. Display width is counted as text is appended, so colour codes never affect column
  *    alignment. */
 #include "cli/text/format.h"
+#include "base/hex.h"
 #include "cql/core/execution.h"
 #include "model/type/arith.h"
 #include "model/type/type.h"
@@ -305,21 +306,11 @@ static int put_time(int64_t ns, struct cli_text *out)
 
 static int put_blob(struct base_slice value, struct cli_text *out)
 {
-    static const char digits[] = "0123456789abcdef";
     struct base_buf text;
     base_buf_init(&text, SIZE_MAX / 4);
-    int rc = base_buf_reserve(&text, 2 * value.len + 2);
-    if (rc == BASE_OK) {
-        uint8_t *p = text.data;
-        *p++ = '0';
-        *p++ = 'x';
-        for (size_t i = 0; i < value.len; i++) {
-            *p++ = (uint8_t)digits[value.data[i] >> 4];
-            *p++ = (uint8_t)digits[value.data[i] & 15];
-        }
-        text.len = 2 * value.len + 2;
+    int rc = base_hex_put(&text, "0x", value);
+    if (rc == BASE_OK)
         rc = cli_format_put(out, CLI_DARK_MAGENTA, base_buf_view(&text));
-    }
     base_buf_fini(&text);
     return rc;
 }

@@ -10,6 +10,7 @@
  *     opaque bytes. */
 #include "base/arena.h"
 #include "base/container/arena_array.h"
+#include "base/hex.h"
 #include "cql/core/message.h"
 #include "model/type/type.h"
 
@@ -19,14 +20,6 @@ static const char package[] = "org.apache.cassandra.db.marshal.";
 enum { PACKAGE_LEN = sizeof package - 1, FIELDS_MAX = 4096 };
 
 /* Formatting. */
-
-static int put_hex(struct base_buf *buf, struct base_slice s)
-{
-    int rc = BASE_OK;
-    for (size_t i = 0; i < s.len && rc == BASE_OK; i++)
-        rc = base_buf_printf(buf, "%02x", s.data[i]);
-    return rc;
-}
 
 /* Appends the class name of a type nested `depth` levels deep. A nested frozen collection or UDT is
  * wrapped in FrozenType(...). */
@@ -41,12 +34,12 @@ static int put_parameters(struct base_buf *buf, const struct model_type *type, u
         if (rc == BASE_OK)
             rc = base_buf_put_str(buf, ",");
         if (rc == BASE_OK)
-            rc = put_hex(buf, type->name);
+            rc = base_hex_put(buf, "", type->name);
     }
     for (uint32_t i = 0; i < type->param_count && rc == BASE_OK; i++) {
         rc = i > 0 || is_udt ? base_buf_put_str(buf, ",") : BASE_OK;
         if (rc == BASE_OK && is_udt)
-            rc = put_hex(buf, type->field_names[i]);
+            rc = base_hex_put(buf, "", type->field_names[i]);
         if (rc == BASE_OK && is_udt)
             rc = base_buf_put_str(buf, ":");
         if (rc == BASE_OK)
@@ -130,8 +123,7 @@ static int read_hex(struct parser *p, struct base_slice *out)
     if (hex.len % 2)
         return malformed_error(p);
     for (size_t i = 0; i < hex.len; i++) {
-        uint8_t c = hex.data[i], low = c | 0x20;
-        int digit = c >= '0' && c <= '9' ? c - '0' : low >= 'a' && low <= 'f' ? low - 'a' + 10 : -1;
+        const int digit = base_hex_digit(hex.data[i]);
         if (digit < 0)
             return malformed_error(p);
         bytes[i / 2] = (uint8_t)(i % 2 ? bytes[i / 2] << 4 | digit : digit);

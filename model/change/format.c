@@ -6,6 +6,7 @@
 
 #include <inttypes.h>
 
+#include "base/hex.h"
 #include "base/json.h"
 #include "model/row/cell_path.h"
 #include "model/row/counter_add.h"
@@ -52,22 +53,12 @@ static void put_value(struct formatter *f, const struct model_type *type, struct
         base_json_null(&f->json, NULL);
 }
 
-static int put_hex(struct base_slice bytes, struct base_buf *out)
-{
-    const int rc = base_buf_reserve(out, 2 * bytes.len);
-    for (size_t i = 0; rc == BASE_OK && i < bytes.len; i++) {
-        out->data[out->len++] = (uint8_t) "0123456789abcdef"[bytes.data[i] >> 4];
-        out->data[out->len++] = (uint8_t) "0123456789abcdef"[bytes.data[i] & 15];
-    }
-    return rc;
-}
-
 static void put_hex_member(struct formatter *f, const char *name, struct base_slice first,
                            struct base_slice second)
 {
     base_buf_reset(&f->text);
-    check(f, put_hex(first, &f->text));
-    check(f, put_hex(second, &f->text));
+    check(f, base_hex_put(&f->text, "", first));
+    check(f, base_hex_put(&f->text, "", second));
     base_json_string(&f->json, name, base_buf_view(&f->text));
 }
 
@@ -218,7 +209,7 @@ static void put_bytes(struct formatter *f, const struct model_type *type, struct
         [MODEL_TYPE_TINYINT] = true, [MODEL_TYPE_SMALLINT] = true, [MODEL_TYPE_INT] = true,
         [MODEL_TYPE_BIGINT] = true,  [MODEL_TYPE_COUNTER] = true};
     if (!is_evident[type->kind])
-        put_hex_member(f, "bytes", value, (struct base_slice){0});
+        base_json_hex(&f->json, "bytes", value);
 }
 
 static void put_deletion_ts(struct formatter *f, int64_t ts)
@@ -290,7 +281,7 @@ static void put_element(struct formatter *f, const struct model_type *type,
         put_lifetime(f, cell);
     if (is_live(cell) && type->kind != MODEL_TYPE_SET)
         put_bytes(f, value_type, cell->value);
-    put_hex_member(f, "position", cell->path, (struct base_slice){0});
+    base_json_hex(&f->json, "position", cell->path);
     base_json_close_object(&f->json);
 }
 
@@ -581,8 +572,9 @@ int model_event_format(const struct model_event_view *view, enum model_event_for
         break;
     case MODEL_EVENT_POSITION:
     case MODEL_EVENT_END_POSITION:
-        check(&f, put_hex(f.event->pkey, out));
-        check(&f, put_hex(form == MODEL_EVENT_POSITION ? f.event->ckey : f.event->end_ckey, out));
+        check(&f, base_hex_put(out, "", f.event->pkey));
+        check(&f, base_hex_put(out, "",
+                               form == MODEL_EVENT_POSITION ? f.event->ckey : f.event->end_ckey));
         break;
     case MODEL_EVENT_ENVELOPE:
         put_envelope(&f);

@@ -1,4 +1,5 @@
 /* The inet type: a 4-byte IPv4 address or a 16-byte IPv6 address. */
+#include "base/hex.h"
 #include "model/type/kind.h"
 
 #include <arpa/inet.h>
@@ -12,12 +13,8 @@ static const char *invalid_reason(struct base_slice value)
 /* Sets Cassandra's error message for an invalid address and returns INVALID. */
 static int report_invalid(struct base_slice value, struct base_err *err)
 {
-    char hex[2 * 64 + 1] = "";
-    for (size_t i = 0; i < value.len && i < 64; i++) {
-        hex[2 * i] = "0123456789abcdef"[value.data[i] >> 4];
-        hex[2 * i + 1] = "0123456789abcdef"[value.data[i] & 15];
-        hex[2 * i + 2] = 0;
-    }
+    char hex[2 * 64 + 1];
+    base_hex_print(base_slice(value.data, value.len < 64 ? value.len : 64), hex);
     return base_err_set(err, BASE_E_INVALID, "Expected 4 or 16 byte inetaddress; got %s", hex);
 }
 

@@ -176,8 +176,6 @@ static inline bool modeli_is_digit(uint8_t c)
 {
     return c >= '0' && c <= '9';
 }
-/* Appends "0x" followed by the bytes in hexadecimal. */
-BASE_MUST int modeli_put_hex(struct base_buf *out, struct base_slice bytes);
 
 /* Writes `value` with each 00 escaped as 00 FF, followed by the terminator 00 01. `p` must have
  * space for 2 * value.len + 2 bytes. Returns the end of the output. */

@@ -1,5 +1,6 @@
 /* The text, ascii and blob types, and byte-string helpers for all codecs: hexadecimal, escaping,
  * and formatting for error messages. */
+#include "base/hex.h"
 #include "model/type/kind.h"
 
 #include <stdio.h>
@@ -20,31 +21,6 @@ struct base_slice modeli_trim(struct base_slice text)
     return text;
 }
 
-static int hex_digit(uint8_t c)
-{
-    if (modeli_is_digit(c))
-        return c - '0';
-    c |= 0x20;
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
-int modeli_put_hex(struct base_buf *out, struct base_slice bytes)
-{
-    static const char digits[] = "0123456789abcdef";
-    int rc = bytes.len > SIZE_MAX / 4 ? BASE_E_LIMIT : base_buf_reserve(out, 2 + 2 * bytes.len);
-    if (rc != BASE_OK)
-        return rc;
-    uint8_t *p = out->data + out->len;
-    *p++ = '0';
-    *p++ = 'x';
-    for (size_t i = 0; i < bytes.len; i++) {
-        *p++ = (uint8_t)digits[bytes.data[i] >> 4];
-        *p++ = (uint8_t)digits[bytes.data[i] & 15];
-    }
-    out->len = (size_t)(p - out->data);
-    return BASE_OK;
-}
-
 static int blob_from_text(const struct modeli_kind *kind, struct base_slice text,
                           struct base_buf *out)
 {
@@ -56,7 +32,7 @@ static int blob_from_text(const struct modeli_kind *kind, struct base_slice text
         return rc;
     uint8_t *p = out->data + out->len;
     for (size_t i = 2; i < text.len; i += 2) {
-        int hi = hex_digit(text.data[i]), lo = hex_digit(text.data[i + 1]);
+        int hi = base_hex_digit(text.data[i]), lo = base_hex_digit(text.data[i + 1]);
         if (hi < 0 || lo < 0)
             return BASE_E_INVALID;
         *p++ = (uint8_t)(hi << 4 | lo);
@@ -186,7 +162,7 @@ static int blob_to_text(const struct modeli_kind *kind, struct base_slice value,
                         struct base_buf *out)
 {
     (void)kind;
-    return modeli_put_hex(out, value);
+    return base_hex_put(out, "0x", value);
 }
 
 /* These two append a test value derived from the random words `a` and `b`. */

@@ -8,6 +8,7 @@
 #include <ctype.h>
 #include <stdio.h>
 
+#include "base/hex.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "base/redact/redact.h"
@@ -117,37 +118,15 @@ bool nodei_is_span_export_enabled(const struct nodei_cluster *cluster)
     return get_spans(cluster) != NULL;
 }
 
-static bool from_hex(const uint8_t *text, uint8_t *out, size_t len)
-{
-    for (size_t i = 0; i < 2 * len; i++) {
-        const int c = text[i], digit = isdigit(c)             ? c - '0'
-                                       : c >= 'a' && c <= 'f' ? c - 'a' + 10
-                                                              : -1;
-        if (digit < 0)
-            return false;
-        out[i / 2] = (uint8_t)(out[i / 2] << 4 | digit);
-    }
-    return true;
-}
-
 bool nodei_span_parent(struct base_slice text, struct nodei_span_parent *out)
 {
     enum { LEN = 55, TRACE = 3, SPAN = 36, FLAGS = 53 }; /* 00-TRACE-SPAN-FLAGS */
     uint8_t flags = 0;
     *out = (struct nodei_span_parent){0};
     return text.len >= LEN && text.data[2] == '-' && text.data[SPAN - 1] == '-' &&
-           text.data[FLAGS - 1] == '-' && from_hex(text.data + TRACE, out->trace, 16) &&
-           from_hex(text.data + SPAN, out->span, 8) && from_hex(text.data + FLAGS, &flags, 1) &&
-           flags & 1;
-}
-
-static void put_hex(struct base_json_writer *json, const char *key, const uint8_t *bytes,
-                    size_t len)
-{
-    char text[33];
-    for (size_t i = 0; i < len; i++)
-        snprintf(text + 2 * i, 3, "%02x", bytes[i]);
-    base_json_str(json, key, text);
+           text.data[FLAGS - 1] == '-' && base_hex_parse(text.data + TRACE, out->trace, 16) &&
+           base_hex_parse(text.data + SPAN, out->span, 8) &&
+           base_hex_parse(text.data + FLAGS, &flags, 1) && flags & 1;
 }
 
 /* 64-bit numbers are strings in protobuf's JSON. */
@@ -225,9 +204,9 @@ void nodei_span_enqueue(struct nodei_cluster *cluster, const struct nodei_span *
         rc = base_buf_put_u8(&s->queued, ',');
     base_json_writer_init(&json, &s->queued);
     base_json_open_object(&json, NULL);
-    put_hex(&json, "traceId", span->parent.trace, 16);
-    put_hex(&json, "spanId", span->id, 8);
-    put_hex(&json, "parentSpanId", span->parent.span, 8);
+    base_json_hex(&json, "traceId", base_slice(span->parent.trace, 16));
+    base_json_hex(&json, "spanId", base_slice(span->id, 8));
+    base_json_hex(&json, "parentSpanId", base_slice(span->parent.span, 8));
     base_json_string(&json, "name", span->name);
     base_json_u64(&json, "kind", span->query ? 2 : 3); /* SPAN_KIND_SERVER, SPAN_KIND_CLIENT */
     put_time(&json, "startTimeUnixNano", span->began_us);

@@ -12,6 +12,7 @@
 #include <stdio.h>
 
 #include "base/consistency.h"
+#include "base/hex.h"
 #include "model/row/read.h"
 #include "model/schema/sql_definition.h"
 #include "node/client.h"
@@ -47,8 +48,7 @@ struct node_cql_name node_make_provisional_name(const char *sql_name, struct bas
     struct node_cql_name name = fold_name(sql_name, STEM_LEN_MAX);
     size_t len = strlen(name.text);
     name.text[len++] = '_';
-    for (size_t i = 0; i < ID_SUFFIX_BYTES; i++, len += 2)
-        snprintf(name.text + len, 3, "%02x", id.b[i]);
+    base_hex_print(base_slice(id.b, ID_SUFFIX_BYTES), name.text + len);
     return name;
 }
 

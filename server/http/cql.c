@@ -12,6 +12,7 @@
  * With `trace`, the response also has "trace_id", the key of a row that will appear in
  * system_traces.sessions. */
 #include "base/consistency.h"
+#include "base/hex.h"
 #include "base/json.h"
 #include "cql/exec.h"
 #include "model/type/type.h"
@@ -102,11 +103,6 @@ static int parse_page_size(struct request *r, const struct base_json_walk *walk,
     return BASE_OK;
 }
 
-static int hex_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 static int parse_paging_state(struct request *r, const struct base_json_walk *walk,
                               struct base_err *err)
 {
@@ -114,14 +110,9 @@ static int parse_paging_state(struct request *r, const struct base_json_walk *wa
     uint8_t *bytes = base_arena_alloc(&r->arena, hex.len / 2 + 1);
     if (!bytes)
         return base_err_no_memory(err, NULL);
-    if (walk->first.kind != BASE_JSON_STRING || hex.len % 2)
+    if (walk->first.kind != BASE_JSON_STRING || hex.len % 2 ||
+        !base_hex_parse(hex.data, bytes, hex.len / 2))
         return invalid_field_error(err, "paging_state");
-    for (size_t i = 0; i < hex.len / 2; i++) {
-        int high = hex_digit(hex.data[2 * i]), low = hex_digit(hex.data[2 * i + 1]);
-        if (high < 0 || low < 0)
-            return invalid_field_error(err, "paging_state");
-        bytes[i] = (uint8_t)(high << 4 | low);
-    }
     r->options.paging_state = base_slice(bytes, hex.len / 2);
     return BASE_OK;
 }
@@ -251,19 +242,6 @@ static int put_rows(const struct cql_result *result, struct base_json_writer *w,
     return rc;
 }
 
-static int put_paging_state(const struct cql_result *result, struct base_json_writer *w,
-                            struct base_err *err)
-{
-    struct base_buf hex;
-    int rc = BASE_OK;
-    base_buf_init(&hex, 4u << 20);
-    for (size_t i = 0; i < result->paging_state.len && rc == BASE_OK; i++)
-        rc = base_buf_printf(&hex, "%02x", result->paging_state.data[i]);
-    base_json_string(w, "paging_state", base_buf_view(&hex));
-    base_buf_fini(&hex);
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_describe(rc));
-}
-
 static void put_warnings(const struct node_query *query, struct base_json_writer *w)
 {
     const char *const *texts;
@@ -288,7 +266,7 @@ static int put_result(struct request *r, const struct cql_result *result, struct
         if (rc == BASE_OK)
             rc = put_rows(result, &w, err);
         if (rc == BASE_OK && result->has_more)
-            rc = put_paging_state(result, &w, err);
+            base_json_hex(&w, "paging_state", base_buf_view(&result->paging_state));
     } else {
         base_buf_reset(&r->text);
         rc = node_query_text(r->query, result, &r->text, err);

@@ -1,5 +1,6 @@
 /* Encoding of responses: results, warnings and errors. Requests are started and ended in
  * request.c. */
+#include "base/hex.h"
 #include "cql/exec.h"
 #include "server/native/native_private.h"
 
@@ -38,8 +39,7 @@ void serveri_request_respond_error(struct serveri_native_request *r, int rc,
 void serveri_request_respond_unprepared(struct serveri_native_request *r, struct base_slice id)
 {
     char hex[2 * BASE_DIGEST_LEN + 1] = "", text[128];
-    for (size_t i = 0; i < id.len && i < BASE_DIGEST_LEN; i++)
-        snprintf(hex + 2 * i, 3, "%02x", id.data[i]);
+    base_hex_print(base_slice(id.data, id.len < BASE_DIGEST_LEN ? id.len : BASE_DIGEST_LEN), hex);
     snprintf(text, sizeof text, "Prepared query with ID %s not found", hex);
     serveri_audit_request(r, BASE_E_NOTFOUND, NULL);
     const struct cql_error error = {

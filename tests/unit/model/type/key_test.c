@@ -3,6 +3,7 @@
  * could miss stored rows. */
 
 #include "base/arena.h"
+#include "base/hex.h"
 #include "model/type/key.h"
 #include "model/type/kind.h"
 #include "tests/lib/ck.h"
@@ -134,12 +135,13 @@ START_TEST(format_known_answers)
                                                MODEL_JSON_OF_SQL, &value, NULL),
                          BASE_OK);
         component(type, known[i].descending, base_buf_view(&value), &key, &exact);
-        ck_assert_int_eq(modeli_put_hex(&hex, base_buf_view(&key)) | base_buf_put_u8(&hex, 0), 0);
+        ck_assert_int_eq(base_hex_put(&hex, "0x", base_buf_view(&key)) | base_buf_put_u8(&hex, 0),
+                         0);
         ck_assert_str_eq((const char *)hex.data, known[i].hex);
     }
     key.len = hex.len = 0;
     ck_assert_int_eq(model_pkey_put(base_slice("\0\0\0\1", 4), &key), BASE_OK);
-    ck_assert_int_eq(modeli_put_hex(&hex, base_buf_view(&key)) | base_buf_put_u8(&hex, 0), 0);
+    ck_assert_int_eq(base_hex_put(&hex, "0x", base_buf_view(&key)) | base_buf_put_u8(&hex, 0), 0);
     ck_assert_int_eq(model_token_get(key.data), -4069959284402364209LL);
     ck_assert_str_eq((const char *)hex.data, "0x478499982ae4e0cf00ff00ff00ff010001");
     base_arena_fini(&arena);
@@ -201,8 +203,8 @@ static void check_decode(const struct model_type *type, bool descending, struct 
     char text[200];
     struct base_buf hex;
     base_buf_init(&hex, 1 << 20);
-    ck_assert_int_eq(modeli_put_hex(&hex, value) | base_buf_put(&hex, " ", 1) |
-                         modeli_put_hex(&hex, got) | base_buf_put_u8(&hex, 0),
+    ck_assert_int_eq(base_hex_put(&hex, "0x", value) | base_buf_put(&hex, " ", 1) |
+                         base_hex_put(&hex, "0x", got) | base_buf_put_u8(&hex, 0),
                      0);
     ck_assert_msg(exact == base_slice_equal(got, value), "%s %d: %s",
                   modeli_format_type(type, text, sizeof text), exact, (char *)hex.data);
@@ -238,8 +240,9 @@ static void check_pair(const struct model_type *type, struct base_slice a, struc
             char text[200];
             struct base_buf hex;
             base_buf_init(&hex, 1 << 20);
-            ck_assert_int_eq(
-                modeli_put_hex(&hex, a) | base_buf_put(&hex, " ", 1) | modeli_put_hex(&hex, b), 0);
+            ck_assert_int_eq(base_hex_put(&hex, "0x", a) | base_buf_put(&hex, " ", 1) |
+                                 base_hex_put(&hex, "0x", b),
+                             0);
             ck_abort_msg("%s %s: order %d, keys %d", modeli_format_type(type, text, sizeof text),
                          (char *)hex.data, want, got);
         }

@@ -5,6 +5,7 @@
 
 #include "base/arena.h"
 #include "base/digits.h"
+#include "base/hex.h"
 #include "model/type/key.h"
 #include "model/type/kind.h"
 #include "tests/lib/ck.h"
@@ -183,7 +184,7 @@ static const char *show(const struct model_sql_value *v, struct base_buf *buf)
     else if (v->kind == MODEL_SQL_REAL)
         rc |= basei_double_print(v->real, number) ? base_buf_printf(buf, " %s", number) : 1;
     else if (v->kind == MODEL_SQL_BLOB)
-        rc |= base_buf_put_u8(buf, ' ') | modeli_put_hex(buf, v->bytes);
+        rc |= base_buf_put_u8(buf, ' ') | base_hex_put(buf, "0x", v->bytes);
     else if (v->kind != MODEL_SQL_NULL)
         rc |= base_buf_printf(buf, " %.*s", BASE_SLICE_ARG(v->bytes));
     ck_assert_int_eq(rc, 0);
