@@ -65,7 +65,7 @@ static void show_caches(struct admini_renderer *l, struct base_slice json)
 {
     for (size_t i = 0; i < LSM_CACHE_COUNT; i++) {
         const struct base_slice cache = base_json_member(json, cache_names[i].key);
-        char size[32], capacity[32], rate[32] = "NaN";
+        char rate[32] = "NaN";
         if (!cache.len)
             continue;
         if (admini_get_number(cache, "requests") > 0)
@@ -74,10 +74,9 @@ static void show_caches(struct admini_renderer *l, struct base_slice json)
                    "%-23s: entries %.0f, size %s, capacity %s, %.0f hits, %.0f requests, %s recent "
                    "hit rate, %.0f save period in seconds\n",
                    cache_names[i].title, admini_get_number(cache, "entries"),
-                   admini_format_size(admini_get_number(cache, "size_bytes"), size, sizeof size),
-                   admini_format_size(admini_get_number(cache, "capacity_bytes"), capacity,
-                                      sizeof capacity),
-                   admini_get_number(cache, "hits"), admini_get_number(cache, "requests"), rate,
+                   admini_get_size(cache, "size_bytes").text,
+                   admini_get_size(cache, "capacity_bytes").text, admini_get_number(cache, "hits"),
+                   admini_get_number(cache, "requests"), rate,
                    admini_get_number(cache, "save_period_seconds"));
     }
 }
@@ -95,7 +94,6 @@ static void show_last_backup(struct admini_renderer *l, struct base_slice json)
 
 void admini_show_info(struct admini_renderer *l, struct base_slice json)
 {
-    char a[32], b[32];
     struct base_slice cache = base_json_member(json, "block_cache"),
                       log = base_json_member(json, "commitlog");
     if (!cache.len || !log.len) {
@@ -110,14 +108,11 @@ void admini_show_info(struct admini_renderer *l, struct base_slice json)
     admini_put_line(l, "Cluster", base_json_member(json, "cluster_name"));
     admini_put_line(l, "Data directory", base_json_member(json, "data_directory"));
     admini_put_line(l, "Process", base_json_member(json, "process_id"));
-    admini_put(l, "%-23s: %s\n", "Load",
-               admini_format_size(admini_get_number(json, "load_bytes"), a, sizeof a));
+    admini_put(l, "%-23s: %s\n", "Load", admini_get_size(json, "load_bytes").text);
     admini_put_line(l, "Generation No", base_json_member(json, "generation"));
     admini_put_line(l, "Uptime (seconds)", base_json_member(json, "uptime_seconds"));
-    admini_put(l, "%-23s: %s\n", "Memory (resident)",
-               admini_format_size(admini_get_number(json, "resident_bytes"), a, sizeof a));
-    admini_put(l, "%-23s: %s\n", "Memtables",
-               admini_format_size(admini_get_number(json, "memtable_bytes"), a, sizeof a));
+    admini_put(l, "%-23s: %s\n", "Memory (resident)", admini_get_size(json, "resident_bytes").text);
+    admini_put(l, "%-23s: %s\n", "Memtables", admini_get_size(json, "memtable_bytes").text);
     admini_put_line(l, "Data Center", base_json_member(json, "data_center"));
     admini_put_line(l, "Rack", base_json_member(json, "rack"));
     admini_put_line(l, "Schema epoch", base_json_member(json, "schema_epoch"));
@@ -127,14 +122,12 @@ void admini_show_info(struct admini_renderer *l, struct base_slice json)
     admini_put(
         l, "%-23s: entries %.0f, size %s, capacity %s, %.0f hits, %.0f requests, %.3f hit rate\n",
         "Block Cache", admini_get_number(cache, "entries"),
-        admini_format_size(admini_get_number(cache, "size_bytes"), a, sizeof a),
-        admini_format_size(admini_get_number(cache, "capacity_bytes"), b, sizeof b),
+        admini_get_size(cache, "size_bytes").text, admini_get_size(cache, "capacity_bytes").text,
         admini_get_number(cache, "hits"), admini_get_number(cache, "requests"),
         admini_get_number(cache, "hit_rate"));
     admini_put(l, "%-23s: %s in %.0f segment%s, %.0f record%s, %.0f sync%s\n", "Commit Log",
-               admini_format_size(admini_get_number(log, "size_bytes"), a, sizeof a),
-               ADMINI_COUNT_ARG(log, "segments"), ADMINI_COUNT_ARG(log, "records"),
-               ADMINI_COUNT_ARG(log, "syncs"));
+               admini_get_size(log, "size_bytes").text, ADMINI_COUNT_ARG(log, "segments"),
+               ADMINI_COUNT_ARG(log, "records"), ADMINI_COUNT_ARG(log, "syncs"));
     show_last_backup(l, json);
     if (admini_is_true(json, "disk_full"))
         admini_put(l, "%-23s: FULL; operations that need space are retried until it is available\n",

@@ -136,21 +136,15 @@ int admini_recover(struct admini_call *call)
 
 static void show_members(struct admini_renderer *l, struct base_slice members)
 {
-    struct base_json_walk m;
-    base_json_walk_begin(&m, members);
-    while (admini_next_member(l, &m)) {
-        char address[96];
-        admini_format_address(base_json_member(m.value, "address"), address, sizeof address);
-        admini_put(l, "  %-22s ", address);
-        admini_put_column(l, 16, base_json_member(m.value, "dc"));
-        admini_put_scalar(l, base_json_member(m.value, "host_id"));
-        admini_put(l, "\n");
+    ADMINI_FOREACH (l, m, members) {
+        const struct admini_text address = admini_get_address(m.value, "address");
+        admini_put(l, "  %-22s ", address.text);
+        admini_put_members(l, m.value, "{dc:16}{host_id}\n");
     }
 }
 
 void admini_show_recover(struct admini_renderer *l, struct base_slice json)
 {
-    struct base_json_walk k;
     bool done = admini_is_true(json, "done");
     admini_put(l, "These members are up and %s the new metadata group:\n",
                done ? "are" : "would be");
@@ -165,14 +159,12 @@ void admini_show_recover(struct admini_renderer *l, struct base_slice json)
                "Data lost with these nodes:\n"
                "  schema and membership changes after epoch %.0f that only they had received\n",
                admini_get_number(json, "epoch"));
-    base_json_walk_begin(&k, base_json_member(json, "keyspaces"));
-    while (admini_next_member(l, &k)) {
+    ADMINI_FOREACH (l, k, base_json_member(json, "keyspaces")) {
         double share = admini_get_number(k.value, "rows_lost");
         struct base_slice levels = base_json_member(k.value, "writes_at_risk");
         if (share <= 0 && levels.len <= 2)
             continue;
-        admini_put(l, "  keyspace ");
-        admini_put_scalar(l, base_json_member(k.value, "name"));
+        admini_put_members(l, k.value, "  keyspace {name}");
         if (share > 0)
             admini_put(l, ": %.1f%% of its rows have no live replica", 100 * share);
         if (levels.len > 2) {

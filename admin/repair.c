@@ -186,10 +186,8 @@ int admini_repair(struct admini_call *call)
 
 void admini_show_repair(struct admini_renderer *l, struct base_slice json)
 {
-    char size[32];
     admini_put(l, "repaired %.0f range%s: %s compared, %.0f difference%s repaired\n",
-               ADMINI_COUNT_ARG(json, "ranges"),
-               admini_format_size(admini_get_number(json, "compared_bytes"), size, sizeof size),
+               ADMINI_COUNT_ARG(json, "ranges"), admini_get_size(json, "compared_bytes").text,
                ADMINI_COUNT_ARG(json, "differences"));
 }
 
@@ -236,9 +234,8 @@ int admini_rebuild(struct admini_call *call)
 
 void admini_show_rebuild(struct admini_renderer *l, struct base_slice json)
 {
-    char size[32];
     admini_put(l, "rebuilt %.0f range%s: %s received\n", ADMINI_COUNT_ARG(json, "ranges"),
-               admini_format_size(admini_get_number(json, "received_bytes"), size, sizeof size));
+               admini_get_size(json, "received_bytes").text);
 }
 
 /* The repair_admin command. */
@@ -294,7 +291,6 @@ int admini_repair_admin(struct admini_call *call)
 void admini_show_repair_admin(struct admini_renderer *l, struct base_slice json)
 {
     struct base_json_walk r;
-    char size[32];
     base_json_walk_begin(&r, json);
     for (bool first = true; admini_next_member(l, &r); first = false) {
         double ranges = admini_get_number(r.value, "ranges");
@@ -304,11 +300,10 @@ void admini_show_repair_admin(struct admini_renderer *l, struct base_slice json)
         struct base_slice keyspace = base_json_member(r.value, "keyspace");
         admini_put(l, "%-6.0f ", admini_get_number(r.value, "id"));
         admini_put_column(l, 20, keyspace.len > 2 ? keyspace : BASE_SLICE_LIT("\"(all)\""));
-        admini_put(
-            l, " %10.0f %10.0f %14s %12.0f %.1f%%\n", ranges,
-            admini_get_number(r.value, "ranges_failed"),
-            admini_format_size(admini_get_number(r.value, "compared_bytes"), size, sizeof size),
-            admini_get_number(r.value, "differences"),
-            ranges > 0 ? 100 * admini_get_number(r.value, "ranges_done") / ranges : 100);
+        admini_put(l, " %10.0f %10.0f %14s %12.0f %.1f%%\n", ranges,
+                   admini_get_number(r.value, "ranges_failed"),
+                   admini_get_size(r.value, "compared_bytes").text,
+                   admini_get_number(r.value, "differences"),
+                   ranges > 0 ? 100 * admini_get_number(r.value, "ranges_done") / ranges : 100);
     }
 }

@@ -192,12 +192,9 @@ int admini_scrub(struct admini_call *call)
 static void show_findings(struct admini_renderer *l, struct base_slice json, const char *verb,
                           const char *ranges_key, const char *label)
 {
-    struct base_json_walk range;
-    char size[32];
     admini_put(l, "%s %.0f table%s: %.0f SSTable%s, %.0f index file%s, %s\n", verb,
                ADMINI_COUNT_ARG(json, "tables"), ADMINI_COUNT_ARG(json, "sstables"),
-               ADMINI_COUNT_ARG(json, "index_files"),
-               admini_format_size(admini_get_number(json, "bytes"), size, sizeof size));
+               ADMINI_COUNT_ARG(json, "index_files"), admini_get_size(json, "bytes").text);
     double sstables = admini_get_number(json, "corrupt_sstables");
     double index_files = admini_get_number(json, "corrupt_index_files");
     if (sstables > 0)
@@ -205,12 +202,9 @@ static void show_findings(struct admini_renderer *l, struct base_slice json, con
     if (index_files > 0)
         admini_put(l, "Corrupt or missing index files: %.0f (they are being rebuilt)\n",
                    index_files);
-    base_json_walk_begin(&range, base_json_member(json, ranges_key));
-    while (admini_next_member(l, &range)) {
+    ADMINI_FOREACH (l, range, base_json_member(json, ranges_key)) {
         admini_put(l, "%s: ", label);
-        admini_put_scalar(l, base_json_member(range.value, "keyspace"));
-        admini_put(l, ".");
-        admini_put_scalar(l, base_json_member(range.value, "table"));
+        admini_put_members(l, range.value, "{keyspace}.{table}");
         admini_put(l, ", tokens %.*s to %.*s\n",
                    BASE_SLICE_ARG(base_json_member(range.value, "first_token")),
                    BASE_SLICE_ARG(base_json_member(range.value, "last_token")));

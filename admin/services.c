@@ -212,10 +212,8 @@ int admini_setlogginglevel(struct admini_call *call)
 /* Prints the levels with the same columns as nodetool. */
 void admini_show_logginglevels(struct admini_renderer *l, struct base_slice json)
 {
-    struct base_json_walk logger;
     admini_put(l, "\n%-50s%10s\n", "Logger Name", "Log Level");
-    base_json_walk_begin(&logger, json);
-    while (admini_next_member(l, &logger))
+    ADMINI_FOREACH (l, logger, json)
         admini_put(l, "%-50.*s%10.*s\n", BASE_SLICE_ARG(logger.key.text), (int)logger.value.len - 2,
                    (const char *)logger.value.data + 1);
 }
@@ -298,9 +296,7 @@ int admini_disableauditlog(struct admini_call *call)
 
 void admini_show_auditlog(struct admini_renderer *l, struct base_slice json)
 {
-    struct base_json_walk option;
-    base_json_walk_begin(&option, json);
-    while (admini_next_member(l, &option)) {
+    ADMINI_FOREACH (l, option, json) {
         admini_put(l, "%-21.*s", BASE_SLICE_ARG(option.key.text));
         admini_put_scalar(l, option.value);
         admini_put(l, "\n");

@@ -267,11 +267,9 @@ static void show_member(struct admini_renderer *l, struct base_slice json, const
 
 static void show_request(struct admini_renderer *l, struct base_slice json, const char *verb)
 {
-    struct base_json_walk walk;
     size_t count = 0;
     admini_put(l, "Requested %s snapshot(s) for [", verb);
-    base_json_walk_begin(&walk, base_json_member(json, "requested"));
-    while (admini_next_member(l, &walk)) {
+    ADMINI_FOREACH (l, walk, base_json_member(json, "requested")) {
         admini_put(l, "%s", count++ ? ", " : "");
         admini_put_scalar(l, walk.value);
     }
@@ -346,13 +344,10 @@ static size_t show_cell(struct admini_renderer *l, struct base_slice snapshot, s
 {
     const size_t start = l->out->len;
     const struct base_slice value = base_json_member(snapshot, columns[column].key);
-    char size[32];
     if (!snapshot.len)
         admini_put(l, "%s", columns[column].heading);
     else if (columns[column].is_size)
-        admini_put(l, "%s",
-                   admini_format_size(admini_get_number(snapshot, columns[column].key), size,
-                                      sizeof size));
+        admini_put(l, "%s", admini_get_size(snapshot, columns[column].key).text);
     else if (!base_slice_equal(value, BASE_SLICE_LIT("null")))
         admini_put_scalar(l, value);
     return l->out->len - start;
@@ -374,7 +369,6 @@ static void show_line(struct admini_renderer *l, struct base_slice snapshot, siz
 void admini_show_listsnapshots(struct admini_renderer *l, struct base_slice json)
 {
     size_t widths[BASE_COUNT(columns)] = {0}, count = 0;
-    char size[32];
     admini_put(l, "Snapshot Details: \n");
     const size_t start = l->out->len;
     for (int pass = 0; pass < 2; pass++) { /* the first only finds the widths */
@@ -390,8 +384,7 @@ void admini_show_listsnapshots(struct admini_renderer *l, struct base_slice json
         admini_put(l, "There are no snapshots\n");
         return;
     }
-    admini_put(l, "\nTotal TrueDiskSpaceUsed: %s\n",
-               admini_format_size(admini_get_number(json, "true_size"), size, sizeof size));
+    admini_put(l, "\nTotal TrueDiskSpaceUsed: %s\n", admini_get_size(json, "true_size").text);
 }
 
 /* The clearsnapshot command. */

@@ -78,9 +78,7 @@ static void show_table_histograms(struct admini_renderer *l, struct base_slice t
                    {"sstables_per_read", 2},
                    {"partition_size_bytes", 0},
                    {"cell_count", 0}};
-    admini_put_scalar(l, base_json_member(table, "keyspace"));
-    admini_put(l, "/");
-    admini_put_scalar(l, base_json_member(table, "table"));
+    admini_put_members(l, table, "{keyspace}/{table}");
     admini_put(l, " histograms\n%-10s%18s%18s%18s%18s%18s\n", "Percentile", "Read Latency",
                "Write Latency", "SSTables", "Partition Size", "Cell Count");
     admini_put(l, "%-10s%18s%18s%18s%18s\n", "", "(micros)", "(micros)", "", "(bytes)");
@@ -96,9 +94,7 @@ static void show_table_histograms(struct admini_renderer *l, struct base_slice t
 
 void admini_show_tablehistograms(struct admini_renderer *l, struct base_slice json)
 {
-    struct base_json_walk walk;
-    base_json_walk_begin(&walk, base_json_member(json, "tables"));
-    while (admini_next_member(l, &walk))
+    ADMINI_FOREACH (l, walk, base_json_member(json, "tables"))
         show_table_histograms(l, walk.value);
 }
 
@@ -374,10 +370,8 @@ static int get_text_len(struct base_slice object, const char *key)
 
 static void show_partitions(struct admini_renderer *l, struct base_slice list)
 {
-    struct base_json_walk walk;
     int name_width = 0, key_width = (int)strlen("Partition");
-    base_json_walk_begin(&walk, list);
-    while (admini_next_member(l, &walk)) {
+    ADMINI_FOREACH (l, walk, list) {
         const int name_len =
                       get_text_len(walk.value, "keyspace") + 1 + get_text_len(walk.value, "table"),
                   key_len = get_text_len(walk.value, "partition");
@@ -391,8 +385,7 @@ static void show_partitions(struct admini_renderer *l, struct base_slice list)
     name_width = name_width < 5 ? 5 : name_width;
     admini_put(l, "\t%-*s %-*s %10s %10s\n", name_width, "Table", key_width, "Partition", "Count",
                "+/-");
-    base_json_walk_begin(&walk, list);
-    while (admini_next_member(l, &walk)) {
+    ADMINI_FOREACH (l, walk, list) {
         admini_put(l, "\t%.*s.%-*.*s ", TEXT_ARG(walk.value, "keyspace"),
                    name_width - get_text_len(walk.value, "keyspace") - 1,
                    TEXT_ARG(walk.value, "table"));

@@ -65,18 +65,13 @@ void admini_show_viewbuildstatus(struct admini_renderer *l, struct base_slice js
     for (; admini_next_member(l, &host); any = true)
         done &=
             base_slice_equal(base_json_member(host.value, "status"), BASE_SLICE_LIT("\"SUCCESS\""));
-    admini_put_scalar(l, base_json_member(json, "keyspace"));
-    admini_put(l, ".");
-    admini_put_scalar(l, base_json_member(json, "view"));
+    admini_put_members(l, json, "{keyspace}.{view}");
     admini_put(l, any && done ? " has finished building\n"
                               : " has not finished building; node status is below.\n\n");
     base_json_walk_begin(&host, hosts);
     for (bool first = true; !(any && done) && admini_next_member(l, &host); first = false) {
         if (first)
             admini_put(l, "%-38s Info\n", "Host");
-        admini_put_column(l, 38, base_json_member(host.value, "host_id"));
-        admini_put(l, " ");
-        admini_put_scalar(l, base_json_member(host.value, "status"));
-        admini_put(l, "\n");
+        admini_put_members(l, host.value, "{host_id:38} {status}\n");
     }
 }

@@ -52,6 +52,13 @@ void admini_put(struct admini_renderer *l, const char *fmt, ...)
         l->rc = base_buf_put_str(l->out, line);
 }
 
+struct base_json_walk admini_begin_walk(struct base_slice json)
+{
+    struct base_json_walk walk;
+    base_json_walk_begin(&walk, json);
+    return walk;
+}
+
 bool admini_next_member(struct admini_renderer *l, struct base_json_walk *walk)
 {
     bool more = false;
@@ -94,19 +101,50 @@ void admini_put_column(struct admini_renderer *l, size_t width, struct base_slic
 {
     size_t start = l->out->len;
     admini_put_scalar(l, value);
-    for (size_t used =
-             l->rc == BASE_OK ? count_characters(l->out->data + start, l->out->len - start) : width;
-         used < width; used++)
+    if (l->rc != BASE_OK || width == 0)
+        return;
+    for (size_t n = count_characters(l->out->data + start, l->out->len - start); n < width; n++)
         admini_put(l, " ");
 }
 
-void admini_format_address(struct base_slice json_string, char *text, size_t size)
+void admini_put_members(struct admini_renderer *l, struct base_slice object, const char *pattern)
 {
-    size_t len = json_string.len >= 2 ? json_string.len - 2 : 0;
-    snprintf(text, size, "%.*s", (int)len, len ? (const char *)json_string.data + 1 : "");
-    char *port = strrchr(text, ':');
+    for (const char *open; (open = strchr(pattern, '{'));) {
+        char key[32];
+        const char *name = open + 1, *close = strchr(name, '}');
+        const size_t len = strcspn(name, ":}");
+        BASE_ASSERT(close && len < sizeof key);
+        snprintf(key, sizeof key, "%.*s", (int)len, name);
+        const size_t width = name[len] == ':' ? strtoul(name + len + 1, NULL, 10) : 0;
+        admini_put(l, "%.*s", (int)(open - pattern), pattern);
+        admini_put_column(l, width, base_json_member(object, key));
+        pattern = close + 1;
+    }
+    admini_put(l, "%s", pattern);
+}
+
+void admini_put_key(struct admini_renderer *l, const char *prefix,
+                    const struct base_json_walk *walk)
+{
+    admini_put(l, "%s", prefix);
+    if (l->rc == BASE_OK)
+        l->rc = base_json_unescape(&walk->key, l->out);
+}
+
+struct admini_text admini_format_address(struct base_slice json_string)
+{
+    struct admini_text out;
+    const int len = json_string.len >= 2 ? (int)json_string.len - 2 : 0;
+    snprintf(out.text, sizeof out.text, "%.*s", len, len ? (const char *)json_string.data + 1 : "");
+    char *port = strrchr(out.text, ':');
     if (port && strcmp(port, ":7000") == 0)
         *port = 0;
+    return out;
+}
+
+struct admini_text admini_get_address(struct base_slice object, const char *key)
+{
+    return admini_format_address(base_json_member(object, key));
 }
 
 static double parse_number(struct base_slice value)
@@ -122,15 +160,19 @@ double admini_get_number(struct base_slice object, const char *key)
     return parse_number(base_json_member(object, key));
 }
 
-/* Formats a size in `text` as a number of bytes followed by `suffix`, or with a unit if the
- * renderer uses units. Returns `text`. */
-static const char *format_bytes(const struct admini_renderer *l, double bytes, const char *suffix,
-                                char text[32])
+struct admini_text admini_get_size(struct base_slice object, const char *key)
 {
-    if (l->uses_units)
-        return admini_format_size(bytes, text, 32);
-    snprintf(text, 32, "%.0f%s", bytes, suffix);
-    return text;
+    return admini_format_size(admini_get_number(object, key));
+}
+
+/* Formats a size as a number of bytes followed by `suffix`, or with a unit if the renderer uses
+ * units. */
+static struct admini_text format_bytes(const struct admini_renderer *l, double bytes,
+                                       const char *suffix)
+{
+    struct admini_text out;
+    snprintf(out.text, sizeof out.text, "%.0f%s", bytes, suffix);
+    return l->uses_units ? admini_format_size(bytes) : out;
 }
 
 bool admini_is_true(struct base_slice object, const char *key)
@@ -166,49 +208,30 @@ static void put_stat(struct admini_renderer *l, const char *indent, const struct
         admini_put(l, "%s%s: ", indent, text);
     else
         admini_put(l, "%s%.*s: ", indent, BASE_SLICE_ARG(m->key.text));
-    char size[32];
     if (l->uses_units && is_size(m))
-        admini_put(l, "%s", admini_format_size(parse_number(m->value), size, sizeof size));
+        admini_put(l, "%s", admini_format_size(parse_number(m->value)).text);
     else
         admini_put_scalar(l, m->value);
     admini_put(l, "\n");
 }
 
-/* Prints a line that consists of `prefix` and the key of the JSON member `m`. */
-static void put_heading(struct admini_renderer *l, const char *prefix,
-                        const struct base_json_walk *m)
-{
-    admini_put(l, "%s", prefix);
-    if (l->rc == BASE_OK)
-        l->rc = base_json_unescape(&m->key, l->out);
-    admini_put(l, "\n");
-}
-
 static void put_indexes(struct admini_renderer *l, struct base_slice indexes)
 {
-    struct base_json_walk index;
-    char size[32];
-    base_json_walk_begin(&index, indexes);
-    while (admini_next_member(l, &index)) {
-        admini_put(l, "\t\tSecondary index ");
-        if (l->rc == BASE_OK)
-            l->rc = base_json_unescape(&index.key, l->out);
+    ADMINI_FOREACH (l, index, indexes) {
+        admini_put_key(l, "\t\tSecondary index ", &index);
         admini_put(l, ": %s, %s, %.0f entries\n",
                    admini_is_true(index.value, "built") ? "built" : "being built",
-                   format_bytes(l, admini_get_number(index.value, "space_used"), " bytes", size),
+                   format_bytes(l, admini_get_number(index.value, "space_used"), " bytes").text,
                    admini_get_number(index.value, "entries"));
     }
 }
 
 static void put_tables(struct admini_renderer *l, struct base_slice tables)
 {
-    struct base_json_walk table;
-    base_json_walk_begin(&table, tables);
-    while (admini_next_member(l, &table)) {
-        put_heading(l, "\t\tTable: ", &table);
-        struct base_json_walk stat;
-        base_json_walk_begin(&stat, table.value);
-        while (admini_next_member(l, &stat)) {
+    ADMINI_FOREACH (l, table, tables) {
+        admini_put_key(l, "\t\tTable: ", &table);
+        admini_put(l, "\n");
+        ADMINI_FOREACH (l, stat, table.value) {
             if (admini_is_key(&stat, "secondary_indexes"))
                 put_indexes(l, stat.value);
             else
@@ -220,18 +243,15 @@ static void put_tables(struct admini_renderer *l, struct base_slice tables)
 
 void admini_show_tablestats(struct admini_renderer *l, struct base_slice json)
 {
-    struct base_json_walk keyspace;
-    base_json_walk_begin(&keyspace, json);
-    while (admini_next_member(l, &keyspace)) {
+    ADMINI_FOREACH (l, keyspace, json) {
         if (admini_is_key(&keyspace, "total_number_of_tables")) {
             admini_put(l, "Total number of tables: %.*s\n", BASE_SLICE_ARG(keyspace.value));
             continue;
         }
         admini_put(l, "----------------\n");
-        put_heading(l, "Keyspace: ", &keyspace);
-        struct base_json_walk stat;
-        base_json_walk_begin(&stat, keyspace.value);
-        while (admini_next_member(l, &stat)) {
+        admini_put_key(l, "Keyspace: ", &keyspace);
+        admini_put(l, "\n");
+        ADMINI_FOREACH (l, stat, keyspace.value) {
             if (admini_is_key(&stat, "tables"))
                 put_tables(l, stat.value);
             else
@@ -250,7 +270,7 @@ void admini_put_line(struct admini_renderer *l, const char *label, struct base_s
     admini_put(l, "\n");
 }
 
-const char *admini_format_size(double bytes, char *text, size_t size)
+struct admini_text admini_format_size(double bytes)
 {
     static const char *const units[] = {"bytes", "KiB", "MiB", "GiB", "TiB"};
     size_t unit = 0;
@@ -258,8 +278,9 @@ const char *admini_format_size(double bytes, char *text, size_t size)
         bytes /= 1024;
         unit++;
     }
-    snprintf(text, size, unit ? "%.2f %s" : "%.0f %s", bytes, units[unit]);
-    return text;
+    struct admini_text out;
+    snprintf(out.text, sizeof out.text, unit ? "%.2f %s" : "%.0f %s", bytes, units[unit]);
+    return out;
 }
 
 /* The commands for flushes and compactions, and version. */
@@ -292,39 +313,30 @@ void admini_show_compact(struct admini_renderer *l, struct base_slice json)
 
 void admini_show_rebuild_index(struct admini_renderer *l, struct base_slice json)
 {
-    char size[32];
     const double indexes = admini_get_number(json, "indexes");
     admini_put(l, "rebuilt %.0f %s of %.0f SSTable%s: %s\n", indexes,
                indexes == 1 ? "index" : "indexes", ADMINI_COUNT_ARG(json, "sstables"),
-               admini_format_size(admini_get_number(json, "bytes"), size, sizeof size));
+               admini_get_size(json, "bytes").text);
 }
 
 void admini_show_rewrite(struct admini_renderer *l, struct base_slice json)
 {
-    char before[32], after[32];
     admini_put(l, "processed %.0f table%s: %s in %.0f SSTable%s before, %s in %.0f now\n",
-               ADMINI_COUNT_ARG(json, "tables"),
-               admini_format_size(admini_get_number(json, "bytes_before"), before, sizeof before),
-               ADMINI_COUNT_ARG(json, "sstables_before"),
-               admini_format_size(admini_get_number(json, "bytes_after"), after, sizeof after),
+               ADMINI_COUNT_ARG(json, "tables"), admini_get_size(json, "bytes_before").text,
+               ADMINI_COUNT_ARG(json, "sstables_before"), admini_get_size(json, "bytes_after").text,
                admini_get_number(json, "sstables_after"));
 }
 
 void admini_show_autocompaction(struct admini_renderer *l, struct base_slice json)
 {
     const struct base_slice tables = base_json_member(json, "tables");
-    struct base_json_walk table;
     if (!tables.len) {
-        admini_put_scalar(l, base_json_member(json, "status"));
-        admini_put(l, "\n");
+        admini_put_members(l, json, "{status}\n");
         return;
     }
     admini_put(l, "%-24s %-32s %s\n", "Keyspace", "Table", "Status");
-    base_json_walk_begin(&table, tables);
-    while (admini_next_member(l, &table)) {
-        admini_put_column(l, 24, base_json_member(table.value, "keyspace"));
-        admini_put(l, " ");
-        admini_put_column(l, 32, base_json_member(table.value, "table"));
+    ADMINI_FOREACH (l, table, tables) {
+        admini_put_members(l, table.value, "{keyspace:24} {table:32}");
         admini_put(l, " %s\n", admini_is_true(table.value, "running") ? "running" : "not running");
     }
 }
@@ -339,12 +351,11 @@ void admini_show_compactionthroughput(struct admini_renderer *l, struct base_sli
 void admini_show_compactionstats(struct admini_renderer *l, struct base_slice json)
 {
     struct base_json_walk task;
-    char a[32], b[32];
     admini_put(l, "concurrent compactors %10.0f\n", admini_get_number(json, "concurrent_tasks"));
     admini_put(l, "compactions completed %10.0f\n",
                admini_get_number(json, "compactions_completed"));
     admini_put(l, "data compacted %23s\n",
-               format_bytes(l, admini_get_number(json, "data_compacted"), " bytes", a));
+               format_bytes(l, admini_get_number(json, "data_compacted"), " bytes").text);
     base_json_walk_begin(&task, base_json_member(json, "tasks"));
     for (bool first = true; admini_next_member(l, &task); first = false) {
         double completed = admini_get_number(task.value, "completed"),
@@ -352,19 +363,14 @@ void admini_show_compactionstats(struct admini_renderer *l, struct base_slice js
         if (first)
             admini_put(l, "%-22s %-20s %-20s %14s %14s %-6s %s\n", "compaction type", "keyspace",
                        "table", "completed", "total", "unit", "progress");
-        admini_put_column(l, 22, base_json_member(task.value, "kind"));
-        admini_put(l, " ");
-        admini_put_column(l, 20, base_json_member(task.value, "keyspace"));
-        admini_put(l, " ");
-        admini_put_column(l, 20, base_json_member(task.value, "table"));
-        admini_put(l, " %14s %14s %-6s %.2f%%\n", format_bytes(l, completed, "", a),
-                   format_bytes(l, total, "", b), "bytes", total > 0 ? 100 * completed / total : 0);
+        admini_put_members(l, task.value, "{kind:22} {keyspace:20} {table:20}");
+        admini_put(l, " %14s %14s %-6s %.2f%%\n", format_bytes(l, completed, "").text,
+                   format_bytes(l, total, "").text, "bytes",
+                   total > 0 ? 100 * completed / total : 0);
     }
 }
 
 void admini_show_version(struct admini_renderer *l, struct base_slice json)
 {
-    admini_put(l, "ReleaseVersion: ");
-    admini_put_scalar(l, base_json_member(json, "release_version"));
-    admini_put(l, "\n");
+    admini_put_members(l, json, "ReleaseVersion: {release_version}\n");
 }

@@ -20,14 +20,22 @@ void admini_put(struct admini_renderer *l, const char *fmt, ...) BASE_PRINTF(2, 
 void admini_put_scalar(struct admini_renderer *l, struct base_slice value);
 /* Appends a JSON scalar, left-aligned in a column of `width` characters. */
 void admini_put_column(struct admini_renderer *l, size_t width, struct base_slice value);
+/* Appends `pattern`, a literal in which {key} stands for that scalar member of `object`, and
+ * {key:20} for the same in a column of 20 characters. */
+void admini_put_members(struct admini_renderer *l, struct base_slice object, const char *pattern);
+/* Appends `prefix` and the unescaped key of the walk's current member. */
+void admini_put_key(struct admini_renderer *l, const char *prefix,
+                    const struct base_json_walk *walk);
+/* Declares `walk` and loops over the members or elements of `json`, until an error occurs. */
+#define ADMINI_FOREACH(l, walk, json)                                                              \
+    for (struct base_json_walk walk = admini_begin_walk(json); admini_next_member(l, &walk);)
+/* Returns a walk that is positioned before the first member or element of `json`. */
+struct base_json_walk admini_begin_walk(struct base_slice json);
 /* Advances to the next object member or array element. Returns false at the end or after an
  * error. */
 bool admini_next_member(struct admini_renderer *l, struct base_json_walk *walk);
 /* Returns true if the current member of the walk has the key `name`. */
 bool admini_is_key(const struct base_json_walk *walk, const char *name);
-/* Copies an address from a JSON string to `text`, omitting the default port: "127.0.0.1:7000"
- * becomes 127.0.0.1. */
-void admini_format_address(struct base_slice json_string, char *text, size_t size);
 /* Returns the numeric member `key` of a JSON object, or 0 if it is missing or not a number. */
 double admini_get_number(struct base_slice object, const char *key);
 /* Returns true if the member `key` of a JSON object is the literal true. */
@@ -36,8 +44,19 @@ bool admini_is_true(struct base_slice object, const char *key);
  * plural suffix for that number. */
 #define ADMINI_COUNT_ARG(object, key)                                                              \
     admini_get_number(object, key), admini_get_number(object, key) == 1 ? "" : "s"
-/* Formats a size in `text`, for example as "1.50 MiB", and returns `text`. */
-const char *admini_format_size(double bytes, char *text, size_t size);
+
+/* A formatted value. The `text` of a function's result is valid until the end of the full
+ * expression, so it can be an argument of admini_put(). */
+struct admini_text {
+    char text[128];
+};
+/* Formats a size, for example as "1.50 MiB". */
+struct admini_text admini_format_size(double bytes);
+/* Unquotes an address and omits the default port: "127.0.0.1:7000" becomes 127.0.0.1. */
+struct admini_text admini_format_address(struct base_slice json_string);
+/* These functions do the same for the member `key` of a JSON object. */
+struct admini_text admini_get_size(struct base_slice object, const char *key);
+struct admini_text admini_get_address(struct base_slice object, const char *key);
 
 /* Appends a line with a label and a scalar, as in the output of info. */
 void admini_put_line(struct admini_renderer *l, const char *label, struct base_slice value);

@@ -16,24 +16,16 @@ static size_t max_size(size_t a, size_t b)
     return a > b ? a : b;
 }
 
-static void format_load(struct base_slice node, char *text, size_t size)
-{
-    admini_format_size(admini_get_number(node, "load_bytes"), text, size);
-}
-
 /* Returns the column widths that fit the headings and all of `nodes`. */
 static struct widths measure_columns(struct admini_renderer *l, struct base_slice nodes)
 {
     struct widths w = {sizeof "Address" - 1, sizeof "Rack" - 1, sizeof "Load" - 1};
-    struct base_json_walk node;
-    base_json_walk_begin(&node, nodes);
-    while (admini_next_member(l, &node)) {
-        char address[128], load[32];
+    ADMINI_FOREACH (l, node, nodes) {
         struct base_slice rack = base_json_member(node.value, "rack");
-        admini_format_address(base_json_member(node.value, "address"), address, sizeof address);
-        format_load(node.value, load, sizeof load);
-        w.address = max_size(w.address, strlen(address));
-        w.load = max_size(w.load, strlen(load));
+        const struct admini_text address = admini_get_address(node.value, "address");
+        const struct admini_text load = admini_get_size(node.value, "load_bytes");
+        w.address = max_size(w.address, strlen(address.text));
+        w.load = max_size(w.load, strlen(load.text));
         w.rack = max_size(w.rack, rack.len > 2 ? rack.len - 2 : 0);
     }
     return w;
@@ -54,9 +46,8 @@ static void each_datacenter(struct admini_renderer *l, struct base_slice nodes, 
                             void (*each)(struct admini_renderer *l, struct base_slice dc,
                                          void *ctx))
 {
-    struct base_json_walk node, before;
-    base_json_walk_begin(&node, nodes);
-    while (admini_next_member(l, &node)) {
+    struct base_json_walk before;
+    ADMINI_FOREACH (l, node, nodes) {
         struct base_slice dc = base_json_member(node.value, "datacenter");
         bool first = true;
         base_json_walk_begin(&before, nodes);
@@ -90,31 +81,26 @@ struct table {
 
 static void put_status_row(struct admini_renderer *l, const struct table *t, struct base_slice node)
 {
-    char address[128], load[32], owns[16];
-    admini_format_address(base_json_member(node, "address"), address, sizeof address);
-    format_load(node, load, sizeof load);
+    char owns[16];
+    const struct admini_text address = admini_get_address(node, "address");
+    const struct admini_text load = admini_get_size(node, "load_bytes");
     format_ownership(node, 1, owns, sizeof owns);
-    admini_put_scalar(l, base_json_member(node, "code"));
-    admini_put(l, "  %-*s  %-*s  %-6.0f  %-*s  ", (int)t->w.address, address, (int)t->w.load, load,
-               admini_get_number(node, "tokens"), t->effective ? 16 : 6, owns);
-    admini_put_column(l, 36, base_json_member(node, "host_id"));
-    admini_put(l, "  ");
-    admini_put_scalar(l, base_json_member(node, "rack"));
-    admini_put(l, "\n");
+    admini_put_members(l, node, "{code}");
+    admini_put(l, "  %-*s  %-*s  %-6.0f  %-*s  ", (int)t->w.address, address.text, (int)t->w.load,
+               load.text, admini_get_number(node, "tokens"), t->effective ? 16 : 6, owns);
+    admini_put_members(l, node, "{host_id:36}  {rack}\n");
 }
 
 static void put_status_datacenter(struct admini_renderer *l, struct base_slice dc, void *ctx)
 {
     const struct table *t = ctx;
-    struct base_json_walk node;
     put_title(l, dc);
     admini_put(l,
                "Status=Up/Down\n|/ State=Normal/Leaving/Joining/Moving\n--  %-*s  %-*s  Tokens  "
                "%-*s  %-36s  Rack\n",
                (int)t->w.address, "Address", (int)t->w.load, "Load", t->effective ? 16 : 6,
                t->effective ? "Owns (effective)" : "Owns", "Host ID");
-    base_json_walk_begin(&node, t->nodes);
-    while (admini_next_member(l, &node))
+    ADMINI_FOREACH (l, node, t->nodes)
         if (base_slice_equal(base_json_member(node.value, "datacenter"), dc))
             put_status_row(l, t, node.value);
     admini_put(l, "\n");
@@ -135,49 +121,40 @@ static struct table make_table(struct admini_renderer *l, struct base_slice json
 /* Prints a note for each member that is excluded from repair. */
 static void put_excluded_members(struct admini_renderer *l, struct base_slice nodes)
 {
-    struct base_json_walk node;
-    base_json_walk_begin(&node, nodes);
-    while (admini_next_member(l, &node)) {
-        char address[128];
+    ADMINI_FOREACH (l, node, nodes) {
         if (!admini_is_true(node.value, "left_out"))
             continue;
-        admini_format_address(base_json_member(node.value, "address"), address, sizeof address);
+        const struct admini_text address = admini_get_address(node.value, "address");
         admini_put(l,
                    "Note: %s is excluded from repair; all its rows will be streamed again when it "
                    "returns\n",
-                   address);
+                   address.text);
     }
 }
 
 /* Prints a note for each member that is leaving but down, and so cannot stream its data. */
 static void put_down_leaving_members(struct admini_renderer *l, struct base_slice nodes)
 {
-    struct base_json_walk node;
-    base_json_walk_begin(&node, nodes);
-    while (admini_next_member(l, &node)) {
-        char address[128];
+    ADMINI_FOREACH (l, node, nodes) {
         if (!base_slice_equal(base_json_member(node.value, "code"), BASE_SLICE_LIT("\"DL\"")))
             continue;
-        admini_format_address(base_json_member(node.value, "address"), address, sizeof address);
+        const struct admini_text address = admini_get_address(node.value, "address");
         admini_put(l,
                    "Note: %s is leaving but is down; ranges with fewer than two other replicas are "
                    "waiting for it. If it is permanently lost, run `removenode %s`\n",
-                   address, address);
+                   address.text, address.text);
     }
 }
 
 /* Prints a warning for each member whose clock is skewed. */
 static void put_clock_warnings(struct admini_renderer *l, struct base_slice nodes)
 {
-    struct base_json_walk node;
-    base_json_walk_begin(&node, nodes);
-    while (admini_next_member(l, &node)) {
-        char address[128];
+    ADMINI_FOREACH (l, node, nodes) {
         double ahead = admini_get_number(node.value, "clock_offset_seconds");
         if (!admini_is_true(node.value, "clock_wrong"))
             continue;
-        admini_format_address(base_json_member(node.value, "address"), address, sizeof address);
-        admini_put(l, "Note: the clock of %s is %.3f s %s the cluster's\n", address,
+        const struct admini_text address = admini_get_address(node.value, "address");
+        admini_put(l, "Note: the clock of %s is %.3f s %s the cluster's\n", address.text,
                    ahead < 0 ? -ahead : ahead, ahead < 0 ? "behind" : "ahead of");
     }
 }
@@ -185,23 +162,14 @@ static void put_clock_warnings(struct admini_renderer *l, struct base_slice node
 /* Prints each health problem that a member reports, with its cause and remedy. */
 static void put_degraded(struct admini_renderer *l, struct base_slice nodes)
 {
-    struct base_json_walk node, state;
-    base_json_walk_begin(&node, nodes);
-    while (admini_next_member(l, &node)) {
-        char address[128];
+    ADMINI_FOREACH (l, node, nodes) {
         struct base_slice states = base_json_member(node.value, "degraded");
         if (states.len == 0)
             continue;
-        admini_format_address(base_json_member(node.value, "address"), address, sizeof address);
-        base_json_walk_begin(&state, states);
-        while (admini_next_member(l, &state)) {
-            admini_put(l, "Degraded: %s: ", address);
-            admini_put_scalar(l, base_json_member(state.value, "state"));
-            admini_put(l, ": ");
-            admini_put_scalar(l, base_json_member(state.value, "cause"));
-            admini_put(l, ". ");
-            admini_put_scalar(l, base_json_member(state.value, "remedy"));
-            admini_put(l, "\n");
+        const struct admini_text address = admini_get_address(node.value, "address");
+        ADMINI_FOREACH (l, state, states) {
+            admini_put(l, "Degraded: %s: ", address.text);
+            admini_put_members(l, state.value, "{state}: {cause}. {remedy}\n");
         }
     }
 }
@@ -217,34 +185,26 @@ static void put_ownership_note(struct admini_renderer *l, struct base_slice json
  * tombstones. */
 static void put_repair_blockers(struct admini_renderer *l, struct base_slice json)
 {
-    struct base_json_walk member;
     struct base_slice waits_for = base_json_member(json, "repair_waits_for");
     if (waits_for.len == 0) /* older nodes do not report this */
         return;
-    base_json_walk_begin(&member, waits_for);
-    while (admini_next_member(l, &member)) {
-        char address[128];
-        admini_format_address(base_json_member(member.value, "address"), address, sizeof address);
+    ADMINI_FOREACH (l, member, waits_for) {
+        const struct admini_text address = admini_get_address(member.value, "address");
         admini_put(l,
                    "Note: tombstones are kept until %s, down for %.0f s, has been repaired. If it "
                    "will stay down, run `repair --without %s`; if it is permanently lost, run "
                    "`removenode` or start a node with --replace\n",
-                   address, admini_get_number(member.value, "down_seconds"), address);
+                   address.text, admini_get_number(member.value, "down_seconds"), address.text);
     }
 }
 
 static void put_warnings(struct admini_renderer *l, struct base_slice json)
 {
-    struct base_json_walk warning;
     struct base_slice warnings = base_json_member(json, "warnings");
     if (warnings.len == 0) /* older nodes do not report this */
         return;
-    base_json_walk_begin(&warning, warnings);
-    while (admini_next_member(l, &warning)) {
-        admini_put(l, "Warning: ");
-        admini_put_scalar(l, base_json_member(warning.value, "message"));
-        admini_put(l, "\n");
-    }
+    ADMINI_FOREACH (l, warning, warnings)
+        admini_put_members(l, warning.value, "Warning: {message}\n");
 }
 
 void admini_show_status(struct admini_renderer *l, struct base_slice json)
@@ -263,17 +223,14 @@ void admini_show_status(struct admini_renderer *l, struct base_slice json)
 static void put_ring_row(struct admini_renderer *l, const struct table *t, struct base_slice node,
                          struct base_slice token)
 {
-    char address[128], load[32], owns[16];
-    admini_format_address(base_json_member(node, "address"), address, sizeof address);
-    format_load(node, load, sizeof load);
+    char owns[16];
+    const struct admini_text address = admini_get_address(node, "address");
+    const struct admini_text load = admini_get_size(node, "load_bytes");
     format_ownership(node, 2, owns, sizeof owns);
-    admini_put(l, "%-*s  ", (int)t->w.address, address);
+    admini_put(l, "%-*s  ", (int)t->w.address, address.text);
     admini_put_column(l, t->w.rack, base_json_member(node, "rack"));
-    admini_put(l, "  ");
-    admini_put_column(l, 6, base_json_member(node, "status"));
-    admini_put(l, "  ");
-    admini_put_column(l, 7, base_json_member(node, "state"));
-    admini_put(l, "  %-*s  %-*s  %.*s\n", (int)t->w.load, load, t->effective ? 16 : 8, owns,
+    admini_put_members(l, node, "  {status:6}  {state:7}");
+    admini_put(l, "  %-*s  %-*s  %.*s\n", (int)t->w.load, load.text, t->effective ? 16 : 8, owns,
                BASE_SLICE_ARG(token));
 }
 
@@ -331,47 +288,25 @@ void admini_show_ring(struct admini_renderer *l, struct base_slice json)
 /* Prints an array of addresses as "[a, b, c]". */
 static void put_addresses(struct admini_renderer *l, struct base_slice array)
 {
-    struct base_json_walk walk;
     const char *before = "[";
-    base_json_walk_begin(&walk, array);
-    while (admini_next_member(l, &walk)) {
-        char address[128];
-        admini_format_address(walk.value, address, sizeof address);
-        admini_put(l, "%s%s", before, address);
+    ADMINI_FOREACH (l, walk, array) {
+        const struct admini_text address = admini_format_address(walk.value);
+        admini_put(l, "%s%s", before, address.text);
         before = ", ";
     }
     admini_put(l, "%s]\n", before[0] == '[' ? "[" : "");
 }
 
-static void put_key(struct admini_renderer *l, const struct base_json_walk *walk)
-{
-    if (l->rc == BASE_OK)
-        l->rc = base_json_unescape(&walk->key, l->out);
-}
-
-static void put_field(struct admini_renderer *l, const char *label, struct base_slice value)
-{
-    admini_put(l, "%s", label);
-    admini_put_scalar(l, value);
-    admini_put(l, "\n");
-}
-
 static void put_replications(struct admini_renderer *l, struct base_slice keyspaces)
 {
-    struct base_json_walk keyspace, option;
-    base_json_walk_begin(&keyspace, keyspaces);
-    while (admini_next_member(l, &keyspace)) {
+    ADMINI_FOREACH (l, keyspace, keyspaces) {
         const char *before = " {";
-        admini_put(l, "\t");
-        put_key(l, &keyspace);
-        admini_put(l, " -> Replication class: ");
-        admini_put_scalar(l, base_json_member(keyspace.value, "class"));
-        base_json_walk_begin(&option, keyspace.value);
-        while (admini_next_member(l, &option)) {
+        admini_put_key(l, "\t", &keyspace);
+        admini_put_members(l, keyspace.value, " -> Replication class: {class}");
+        ADMINI_FOREACH (l, option, keyspace.value) {
             if (admini_is_key(&option, "class"))
                 continue;
-            admini_put(l, "%s", before);
-            put_key(l, &option);
+            admini_put_key(l, before, &option);
             admini_put(l, "=");
             admini_put_scalar(l, option.value);
             before = ", ";
@@ -389,42 +324,36 @@ static void put_messaging_versions(struct admini_renderer *l, struct base_slice 
     size_t count = 0;
     if (!versions.len) /* nodes older than 0.2.0 do not report this */
         return;
-    put_field(l, "\tMessages version: ", base_json_member(json, "messages_version"));
+    admini_put_members(l, json, "\tMessages version: {messages_version}\n");
     for (base_json_walk_begin(&walk, versions); admini_next_member(l, &walk); count++)
         continue;
     base_json_walk_begin(&walk, versions);
     while (count > 1 && admini_next_member(l, &walk)) {
-        admini_put(l, "\t\t");
-        put_key(l, &walk);
+        admini_put_key(l, "\t\t", &walk);
         admini_put(l, ": ");
         put_addresses(l, walk.value);
     }
     base_json_walk_begin(&walk, base_json_member(json, "features_waiting"));
     while (admini_next_member(l, &walk)) {
-        admini_put(l, "\tWaiting until all members are upgraded: ");
-        admini_put_scalar(l, base_json_member(walk.value, "name"));
-        admini_put(l, " (lacking: ");
-        admini_put_scalar(l, base_json_member(walk.value, "lacking"));
-        admini_put(l, ")\n");
+        admini_put_members(
+            l, walk.value,
+            "\tWaiting until all members are upgraded: {name} (lacking: {lacking})\n");
     }
 }
 
 void admini_show_describecluster(struct admini_renderer *l, struct base_slice json)
 {
-    struct base_json_walk walk;
     admini_put(l, "Cluster Information:\n");
-    put_field(l, "\tName: ", base_json_member(json, "name"));
-    put_field(l, "\tSnitch: ", base_json_member(json, "snitch"));
+    admini_put_members(l, json, "\tName: {name}\n");
+    admini_put_members(l, json, "\tSnitch: {snitch}\n");
     admini_put(l, "\tDynamicEndPointSnitch: %s\n",
                admini_is_true(json, "dynamic_snitch") ? "enabled" : "disabled");
-    put_field(l, "\tPartitioner: ", base_json_member(json, "partitioner"));
-    put_field(l, "\tEpoch: ", base_json_member(json, "epoch"));
+    admini_put_members(l, json, "\tPartitioner: {partitioner}\n");
+    admini_put_members(l, json, "\tEpoch: {epoch}\n");
     put_messaging_versions(l, json);
     admini_put(l, "\tSchema versions:\n");
-    base_json_walk_begin(&walk, base_json_member(json, "schema_versions"));
-    while (admini_next_member(l, &walk)) {
-        admini_put(l, "\t\t");
-        put_key(l, &walk);
+    ADMINI_FOREACH (l, walk, base_json_member(json, "schema_versions")) {
+        admini_put_key(l, "\t\t", &walk);
         admini_put(l, ": ");
         put_addresses(l, walk.value);
     }
@@ -433,10 +362,8 @@ void admini_show_describecluster(struct admini_renderer *l, struct base_slice js
                "%.0f\n\tUnreachable: %.0f\n\nData Centers:\n",
                admini_get_number(json, "live"), admini_get_number(json, "joining"),
                admini_get_number(json, "leaving"), admini_get_number(json, "unreachable"));
-    base_json_walk_begin(&walk, base_json_member(json, "datacenters"));
-    while (admini_next_member(l, &walk)) {
-        admini_put(l, "\t");
-        put_key(l, &walk);
+    ADMINI_FOREACH (l, walk, base_json_member(json, "datacenters")) {
+        admini_put_key(l, "\t", &walk);
         admini_put(l, " #Nodes: %.0f #Down: %.0f\n", admini_get_number(walk.value, "nodes"),
                    admini_get_number(walk.value, "down"));
     }
@@ -463,29 +390,24 @@ void admini_show_gossipinfo(struct admini_renderer *l, struct base_slice json)
         {"HINTS", "hint_count"},
         {"HINTS_BYTES", "hints_bytes"},
     };
-    struct base_json_walk node;
-    base_json_walk_begin(&node, json);
-    while (admini_next_member(l, &node)) {
-        char address[128];
-        admini_format_address(base_json_member(node.value, "address"), address, sizeof address);
-        admini_put(l, "/%s\n", address);
-        put_field(l, "  generation:", base_json_member(node.value, "generation"));
-        put_field(l, "  heartbeat:", base_json_member(node.value, "heartbeat"));
+    ADMINI_FOREACH (l, node, json) {
+        const struct admini_text address = admini_get_address(node.value, "address");
+        admini_put(l, "/%s\n", address.text);
+        admini_put_members(l, node.value, "  generation:{generation}\n");
+        admini_put_members(l, node.value, "  heartbeat:{heartbeat}\n");
         for (size_t i = 0; i < BASE_COUNT(fields); i++) {
             admini_put(l, "  %s:", fields[i][0]);
-            put_field(l, "", base_json_member(node.value, fields[i][1]));
+            admini_put_scalar(l, base_json_member(node.value, fields[i][1]));
+            admini_put(l, "\n");
         }
     }
 }
 
 void admini_show_getendpoints(struct admini_renderer *l, struct base_slice json)
 {
-    struct base_json_walk walk;
-    base_json_walk_begin(&walk, base_json_member(json, "endpoints"));
-    while (admini_next_member(l, &walk)) {
-        char address[128];
-        admini_format_address(walk.value, address, sizeof address);
-        admini_put(l, "%s\n", address);
+    ADMINI_FOREACH (l, walk, base_json_member(json, "endpoints")) {
+        const struct admini_text address = admini_format_address(walk.value);
+        admini_put(l, "%s\n", address.text);
     }
 }
 
@@ -493,12 +415,10 @@ void admini_show_getendpoints(struct admini_renderer *l, struct base_slice json)
 
 void admini_show_tpstats(struct admini_renderer *l, struct base_slice json)
 {
-    struct base_json_walk walk;
     admini_put(l, "%-30s %10s %10s %14s %17s %8s %12s\n", "Pool Name", "Active", "Pending",
                "Completed", "All time blocked", "Threads", "Max threads");
-    base_json_walk_begin(&walk, base_json_member(json, "pools"));
-    while (admini_next_member(l, &walk)) {
-        admini_put_column(l, 30, base_json_member(walk.value, "name"));
+    ADMINI_FOREACH (l, walk, base_json_member(json, "pools")) {
+        admini_put_members(l, walk.value, "{name:30}");
         admini_put(l, " %10.0f %10.0f %14.0f %17.0f", admini_get_number(walk.value, "active"),
                    admini_get_number(walk.value, "pending"),
                    admini_get_number(walk.value, "completed"),
@@ -509,8 +429,7 @@ void admini_show_tpstats(struct admini_renderer *l, struct base_slice json)
         admini_put(l, "\n");
     }
     admini_put(l, "\n%-30s %10s\n", "Messages dropped", "Count");
-    base_json_walk_begin(&walk, base_json_member(json, "dropped"));
-    while (admini_next_member(l, &walk))
+    ADMINI_FOREACH (l, walk, base_json_member(json, "dropped"))
         admini_put(l, "%-30.*s %10.*s\n", BASE_SLICE_ARG(walk.key.text),
                    BASE_SLICE_ARG(walk.value));
 }
@@ -518,19 +437,18 @@ void admini_show_tpstats(struct admini_renderer *l, struct base_slice json)
 /* Prints a stream session as nodetool does, but with the table name instead of file names. */
 static void show_stream(struct admini_renderer *l, struct base_slice stream)
 {
-    char address[128];
     bool in = base_slice_equal(base_json_member(stream, "direction"), BASE_SLICE_LIT("\"in\""));
     double files = admini_get_number(stream, "files"),
            files_done = admini_get_number(stream, "files_done"),
            bytes = admini_get_number(stream, "bytes"),
            bytes_done = admini_get_number(stream, "bytes_done");
     struct base_slice table = base_json_member(stream, "table");
-    admini_format_address(base_json_member(stream, "peer"), address, sizeof address);
+    const struct admini_text address = admini_get_address(stream, "peer");
     bytes = bytes < bytes_done ? bytes_done : bytes; /* the total is an estimate */
     admini_put(l,
                "    /%s\n        %s %.0f files, %.0f bytes total. Already %s %.0f files (%.2f%%), "
                "%.0f bytes total (%.2f%%): %.*s\n",
-               address, in ? "Receiving" : "Sending", files, bytes, in ? "received" : "sent",
+               address.text, in ? "Receiving" : "Sending", files, bytes, in ? "received" : "sent",
                files_done, files > 0 ? 100 * files_done / files : 100, bytes_done,
                bytes > 0 ? 100 * bytes_done / bytes : 100, (int)(table.len > 2 ? table.len - 2 : 0),
                (const char *)table.data + 1);
@@ -538,17 +456,15 @@ static void show_stream(struct admini_renderer *l, struct base_slice stream)
 
 void admini_show_netstats(struct admini_renderer *l, struct base_slice json)
 {
-    char sent[32], received[32], copied[32];
     struct base_json_walk walk;
     struct base_slice repair = base_json_member(json, "read_repair");
-    put_field(l, "Mode: ", base_json_member(json, "mode"));
+    admini_put_members(l, json, "Mode: {mode}\n");
     struct base_slice streams = base_json_member(json, "streams");
     if (admini_get_number(streams, "ranges_left") > 0)
         admini_put(l, "Receiving %.0f range%s; %.0f already received, %s\n",
                    ADMINI_COUNT_ARG(streams, "ranges_left"),
                    admini_get_number(streams, "ranges_received"),
-                   admini_format_size(admini_get_number(streams, "bytes_received"), copied,
-                                      sizeof copied));
+                   admini_get_size(streams, "bytes_received").text);
     else if (admini_get_number(streams, "ranges_moving") > 0)
         admini_put(l, "Streaming %.0f range%s between other nodes\n",
                    ADMINI_COUNT_ARG(streams, "ranges_moving"));
@@ -564,22 +480,19 @@ void admini_show_netstats(struct admini_renderer *l, struct base_slice json)
                "Dropped");
     base_json_walk_begin(&walk, base_json_member(json, "pools"));
     while (admini_next_member(l, &walk)) {
-        admini_put_column(l, 24, base_json_member(walk.value, "name"));
+        admini_put_members(l, walk.value, "{name:24}");
         admini_put(
             l, " %10s %10.0f %14.0f %10.0f\n", "n/a", admini_get_number(walk.value, "pending"),
             admini_get_number(walk.value, "completed"), admini_get_number(walk.value, "dropped"));
     }
-    admini_put(
-        l, "Sent: %s, %.0f messages in %.0f requests; received: %s, %.0f messages\n",
-        admini_format_size(admini_get_number(json, "bytes_sent"), sent, sizeof sent),
-        admini_get_number(json, "frames_sent"), admini_get_number(json, "posts_sent"),
-        admini_format_size(admini_get_number(json, "bytes_received"), received, sizeof received),
-        admini_get_number(json, "frames_received"));
+    admini_put(l, "Sent: %s, %.0f messages in %.0f requests; received: %s, %.0f messages\n",
+               admini_get_size(json, "bytes_sent").text, admini_get_number(json, "frames_sent"),
+               admini_get_number(json, "posts_sent"), admini_get_size(json, "bytes_received").text,
+               admini_get_number(json, "frames_received"));
     base_json_walk_begin(&walk, base_json_member(json, "peers"));
     while (admini_next_member(l, &walk)) {
-        char address[128];
-        admini_format_address(base_json_member(walk.value, "address"), address, sizeof address);
-        admini_put(l, "/%-23s %10s %10.0f %14.0f %10.0f\n", address,
+        const struct admini_text address = admini_get_address(walk.value, "address");
+        admini_put(l, "/%-23s %10s %10.0f %14.0f %10.0f\n", address.text,
                    admini_is_true(walk.value, "connected") ? "connected" : "-",
                    admini_get_number(walk.value, "pending"),
                    admini_get_number(walk.value, "completed"),
@@ -616,24 +529,20 @@ void admini_show_proxyhistograms(struct admini_renderer *l, struct base_slice js
 
 void admini_show_result(struct admini_renderer *l, struct base_slice json)
 {
-    admini_put_scalar(l, base_json_member(json, "result"));
-    admini_put(l, "\n");
+    admini_put_members(l, json, "{result}\n");
 }
 
 void admini_show_streamthroughput(struct admini_renderer *l, struct base_slice json)
 {
-    char size[32];
     double rate = admini_get_number(json, "stream_bytes_per_second");
     admini_put(l, "Current stream throughput: %s%s\n",
-               rate > 0 ? admini_format_size(rate, size, sizeof size) : "unlimited",
-               rate > 0 ? "/s" : "");
+               rate > 0 ? admini_format_size(rate).text : "unlimited", rate > 0 ? "/s" : "");
 }
 
 /* Hinted handoff and drain commands. */
 
 void admini_show_handoff(struct admini_renderer *l, struct base_slice json)
 {
-    char size[32];
     admini_put(l, "Hinted handoff is %s\n",
                !admini_is_true(json, "running") ? "not running"
                : admini_is_true(json, "paused") ? "paused"
@@ -641,26 +550,21 @@ void admini_show_handoff(struct admini_renderer *l, struct base_slice json)
     const double hints = admini_get_number(json, "hints");
     if (hints > 0)
         admini_put(l, "%.0f %s pending (%s)\n", hints, hints == 1 ? "hint is" : "hints are",
-                   admini_format_size(admini_get_number(json, "hints_bytes"), size, sizeof size));
+                   admini_get_size(json, "hints_bytes").text);
 }
 
 void admini_show_listpendinghints(struct admini_renderer *l, struct base_slice json)
 {
-    struct base_json_walk walk;
     bool any = false;
-    base_json_walk_begin(&walk, json);
-    while (admini_next_member(l, &walk)) {
-        char address[128];
+    ADMINI_FOREACH (l, walk, json) {
         if (!any)
             admini_put(l, "%-36s %-16s %-10s %-14s %-6s %11s %12s\n", "Host ID", "Address", "Rack",
                        "DC", "Status", "Total hints", "Total bytes");
         any = true;
-        admini_format_address(base_json_member(walk.value, "address"), address, sizeof address);
-        admini_put_column(l, 36, base_json_member(walk.value, "host_id"));
-        admini_put(l, " %-16s ", address);
-        admini_put_column(l, 11, base_json_member(walk.value, "rack"));
-        admini_put_column(l, 15, base_json_member(walk.value, "datacenter"));
-        admini_put_column(l, 6, base_json_member(walk.value, "status"));
+        const struct admini_text address = admini_get_address(walk.value, "address");
+        admini_put_members(l, walk.value, "{host_id:36}");
+        admini_put(l, " %-16s ", address.text);
+        admini_put_members(l, walk.value, "{rack:11}{datacenter:15}{status:6}");
         admini_put(l, " %11.0f %12.0f\n", admini_get_number(walk.value, "hints"),
                    admini_get_number(walk.value, "hints_bytes"));
     }
