@@ -15,39 +15,22 @@
 
 /* Cache of prepared terms. */
 
-/* Returns the slot that holds `term`, or the empty slot for it, by linear probing. `size` is a
- * power of two. */
-static size_t memo_slot(const struct cqli_memo *memo, size_t size, const struct cql_term *term)
-{
-    size_t at = ((uintptr_t)term >> 4) * 0x9E3779B97F4A7C15u & (size - 1);
-    while (memo[at].term && memo[at].term != term)
-        at = (at + 1) & (size - 1);
-    return at;
-}
-
 static const struct cqli_expr *memo_find(const struct cqli_scope *scope,
                                          const struct cql_term *term)
 {
-    return scope->memo_size ? scope->memo[memo_slot(scope->memo, scope->memo_size, term)].expr
-                            : NULL;
+    struct base_hash_entry *entry = base_hash_find(&scope->memo, (uintptr_t)term);
+    return entry ? BASE_CONTAINER(entry, struct cqli_memo, in_table)->expr : NULL;
 }
 
 static int memo_put(struct cqli_scope *scope, const struct cql_term *term,
                     const struct cqli_expr *expr)
 {
-    if (scope->memo_count * 2 >= scope->memo_size) {
-        size_t size = scope->memo_size ? scope->memo_size * 2 : 16;
-        struct cqli_memo *memo = base_arena_zalloc(scope->p->arena, size * sizeof *memo);
-        if (!memo)
-            return cqli_prepare_no_memory(scope->p);
-        for (size_t i = 0; i < scope->memo_size; i++)
-            if (scope->memo[i].term)
-                memo[memo_slot(memo, size, scope->memo[i].term)] = scope->memo[i];
-        scope->memo = memo;
-        scope->memo_size = size;
-    }
-    scope->memo[memo_slot(scope->memo, scope->memo_size, term)] = (struct cqli_memo){term, expr};
-    scope->memo_count++;
+    struct cqli_memo *memo = base_arena_alloc(scope->p->arena, sizeof *memo);
+    if (!memo)
+        return cqli_prepare_no_memory(scope->p);
+    memo->expr = expr;
+    scope->memo.arena = scope->p->arena;
+    base_hash_insert(&scope->memo, &memo->in_table, (uintptr_t)term);
     return BASE_OK;
 }
 

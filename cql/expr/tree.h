@@ -9,6 +9,7 @@
 #ifndef CQL_EXPR_TREE_H
 #define CQL_EXPR_TREE_H
 
+#include "base/container/hash_table.h"
 #include "cql/core/execution.h"
 #include "model/type/type.h"
 
@@ -83,15 +84,14 @@ struct cqli_receiver {
 /* An entry of a scope's cache of prepared terms. Each tree has one scope, so a call is prepared
  * only once however often its type is needed. */
 struct cqli_memo {
-    const struct cql_term *term;
+    struct base_hash_entry in_table; /* its hash is the address of the term */
     const struct cqli_expr *expr;
 };
 /* The context in which one expression tree is prepared. */
 struct cqli_scope {
     struct cqli_prepare *p;
-    bool selection;         /* in a selector, where columns and aggregates are allowed */
-    struct cqli_memo *memo; /* hash table keyed by term */
-    size_t memo_count, memo_size;
+    bool selection;              /* in a selector, where columns and aggregates are allowed */
+    struct base_hash_table memo; /* of struct cqli_memo, in the arena of `p` */
 };
 
 /* Type matching and literals (type.c). */

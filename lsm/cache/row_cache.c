@@ -1,7 +1,7 @@
 /* The row cache's container (lsm/cache/row_cache.h): a sharded hash table with LRU eviction.
  *
  * Invariants, for each shard under its lock:
- *  1. An entry is in one bucket and in the LRU list, and the cache holds one reference to it.
+ *  1. An entry is in the hash table and in the LRU list, and the cache holds one reference to it.
  *  2. size_bytes is the sum of the entries' costs, and at most the shard's share of the capacity.
  *     An evicted entry lives on, uncounted, until the reads that use it are closed. */
 #include "lsm/cache/row_cache.h"
@@ -14,17 +14,14 @@
 
 enum {
     SHARDS = 8,
-    BUCKETS_MIN = 16,
     ENTRY_OVERHEAD = 32,     /* bytes for the allocator's header and the entry's buckets */
     ENTRY_SIZE_MAX = 4 << 20 /* bounds the work that one read spends on filling the cache */
 };
 
 struct shard {
     _Alignas(64) pthread_mutex_t lock;
-    struct lsmi_row_entry **buckets; /* NULL until the first insertion */
-    size_t bucket_count;             /* a power of two */
-    struct lsmi_row_entry *oldest, *newest;
-    size_t entries;
+    struct base_hash_table table;
+    TAILQ_HEAD(, lsmi_row_entry) lru; /* least recently used first */
     uint64_t size_bytes;
     _Atomic uint64_t hits, misses;
 };
@@ -66,45 +63,20 @@ static uint64_t get_cost(const struct lsmi_row_entry *entry)
     return entry->size + ENTRY_OVERHEAD;
 }
 
-static void unlink_from_lru(struct shard *s, struct lsmi_row_entry *entry)
-{
-    *(entry->older ? &entry->older->newer : &s->oldest) = entry->newer;
-    *(entry->newer ? &entry->newer->older : &s->newest) = entry->older;
-}
-
-static void link_as_newest(struct shard *s, struct lsmi_row_entry *entry)
-{
-    entry->older = s->newest;
-    entry->newer = NULL;
-    *(s->newest ? &s->newest->newer : &s->oldest) = entry;
-    s->newest = entry;
-}
-
-static void link_to_bucket(struct shard *s, struct lsmi_row_entry *entry)
-{
-    struct lsmi_row_entry **bucket = &s->buckets[entry->hash & (s->bucket_count - 1)];
-    entry->next_in_bucket = *bucket;
-    *bucket = entry;
-}
-
 static struct lsmi_row_entry *find_entry(const struct shard *s, uint64_t hash,
                                          struct base_uuid table_id, struct base_slice pkey)
 {
-    struct lsmi_row_entry *entry = s->buckets ? s->buckets[hash & (s->bucket_count - 1)] : NULL;
-    while (entry && !(entry->hash == hash && base_uuid_equal(entry->table_id, table_id) &&
-                      base_slice_equal(entry->partition.pkey, pkey)))
-        entry = entry->next_in_bucket;
-    return entry;
+    BASE_HASH_FOREACH_MATCH (struct lsmi_row_entry, entry, &s->table, hash, in_table)
+        if (base_uuid_equal(entry->table_id, table_id) &&
+            base_slice_equal(entry->partition.pkey, pkey))
+            return entry;
+    return NULL;
 }
 
 static void remove_entry(struct shard *s, struct lsmi_row_entry *entry)
 {
-    struct lsmi_row_entry **link = &s->buckets[entry->hash & (s->bucket_count - 1)];
-    while (*link != entry)
-        link = &(*link)->next_in_bucket;
-    *link = entry->next_in_bucket;
-    unlink_from_lru(s, entry);
-    s->entries--;
+    base_hash_remove(&s->table, &entry->in_table);
+    TAILQ_REMOVE(&s->lru, entry, in_lru);
     s->size_bytes -= get_cost(entry);
     lsmi_row_entry_release(entry);
 }
@@ -112,24 +84,7 @@ static void remove_entry(struct shard *s, struct lsmi_row_entry *entry)
 static void shrink_shard(struct shard *s, uint64_t size_bytes)
 {
     while (s->size_bytes > size_bytes)
-        remove_entry(s, s->oldest);
-}
-
-/* Grows the hash table if necessary to hold one more entry. Returns false if out of memory. */
-static bool reserve_bucket(struct shard *s)
-{
-    if (s->entries < s->bucket_count)
-        return true;
-    const size_t count = s->bucket_count ? s->bucket_count * 2 : BUCKETS_MIN;
-    struct lsmi_row_entry **buckets = calloc(count, sizeof *buckets);
-    if (!buckets)
-        return false;
-    free(s->buckets);
-    s->buckets = buckets;
-    s->bucket_count = count;
-    for (struct lsmi_row_entry *entry = s->oldest; entry; entry = entry->newer)
-        link_to_bucket(s, entry);
-    return true;
+        remove_entry(s, TAILQ_FIRST(&s->lru));
 }
 
 struct lsmi_row_cache *lsmi_row_cache_new(void)
@@ -138,8 +93,10 @@ struct lsmi_row_cache *lsmi_row_cache_new(void)
     if (!cache)
         return NULL;
     memset(cache, 0, sizeof *cache);
-    for (size_t i = 0; i < SHARDS; i++)
+    for (size_t i = 0; i < SHARDS; i++) {
         pthread_mutex_init(&cache->shards[i].lock, NULL);
+        TAILQ_INIT(&cache->shards[i].lru);
+    }
     return cache;
 }
 
@@ -149,8 +106,8 @@ void lsmi_row_cache_free(struct lsmi_row_cache *cache)
         return;
     for (struct shard *s = cache->shards; s < cache->shards + SHARDS; s++) {
         shrink_shard(s, 0);
-        BASE_ASSERT(s->entries == 0);
-        free(s->buckets);
+        BASE_ASSERT(s->table.count == 0);
+        base_hash_fini(&s->table);
         pthread_mutex_destroy(&s->lock);
     }
     free(cache);
@@ -181,8 +138,8 @@ struct lsmi_row_entry *lsmi_row_cache_find(struct lsmi_row_cache *cache, struct 
     struct lsmi_row_entry *entry = find_entry(s, hash, table_id, pkey);
     if (entry) {
         atomic_fetch_add_explicit(&entry->refs, 1, memory_order_relaxed);
-        unlink_from_lru(s, entry);
-        link_as_newest(s, entry);
+        TAILQ_REMOVE(&s->lru, entry, in_lru);
+        TAILQ_INSERT_TAIL(&s->lru, entry, in_lru);
     }
     pthread_mutex_unlock(&s->lock);
     return entry;
@@ -192,18 +149,17 @@ void lsmi_row_cache_insert(struct lsmi_row_cache *cache, struct lsmi_row_entry *
 {
     const struct base_slice pkey = entry->partition.pkey;
     struct shard *s = get_shard(cache, pkey);
-    entry->hash = hash_key(entry->table_id, pkey);
+    const uint64_t hash = hash_key(entry->table_id, pkey);
     pthread_mutex_lock(&s->lock);
-    struct lsmi_row_entry *previous = find_entry(s, entry->hash, entry->table_id, pkey);
+    struct lsmi_row_entry *previous = find_entry(s, hash, entry->table_id, pkey);
     if (previous)
         remove_entry(s, previous);
     const uint64_t limit = get_shard_limit(cache), cost = get_cost(entry);
-    if (cost <= limit && reserve_bucket(s)) {
+    if (cost <= limit) {
         shrink_shard(s, limit - cost);
         atomic_fetch_add_explicit(&entry->refs, 1, memory_order_relaxed);
-        link_to_bucket(s, entry);
-        link_as_newest(s, entry);
-        s->entries++;
+        base_hash_insert(&s->table, &entry->in_table, hash);
+        TAILQ_INSERT_TAIL(&s->lru, entry, in_lru);
         s->size_bytes += cost;
     }
     pthread_mutex_unlock(&s->lock);
@@ -213,8 +169,8 @@ void lsmi_row_cache_evict(struct lsmi_row_cache *cache, const struct base_uuid *
 {
     for (struct shard *s = cache->shards; s < cache->shards + SHARDS; s++) {
         pthread_mutex_lock(&s->lock);
-        for (struct lsmi_row_entry *entry = s->oldest, *next; entry; entry = next) {
-            next = entry->newer;
+        for (struct lsmi_row_entry *entry = TAILQ_FIRST(&s->lru), *next; entry; entry = next) {
+            next = TAILQ_NEXT(entry, in_lru);
             if (!table_id || base_uuid_equal(entry->table_id, *table_id))
                 remove_entry(s, entry);
         }
@@ -228,7 +184,8 @@ void lsmi_row_cache_visit(struct lsmi_row_cache *cache,
     bool more = true;
     for (struct shard *s = cache->shards; more && s < cache->shards + SHARDS; s++) {
         pthread_mutex_lock(&s->lock);
-        for (const struct lsmi_row_entry *entry = s->oldest; more && entry; entry = entry->newer)
+        for (const struct lsmi_row_entry *entry = TAILQ_FIRST(&s->lru); more && entry;
+             entry = TAILQ_NEXT(entry, in_lru))
             more = visit(ctx, entry);
         pthread_mutex_unlock(&s->lock);
     }
@@ -245,7 +202,7 @@ void lsmi_row_cache_get_stats(struct lsmi_row_cache *cache, struct lsm_cache_sta
     *stats = (struct lsm_cache_stats){.capacity_bytes = lsmi_row_cache_get_capacity(cache)};
     for (struct shard *s = cache->shards; s < cache->shards + SHARDS; s++) {
         pthread_mutex_lock(&s->lock);
-        stats->entries += s->entries;
+        stats->entries += s->table.count;
         stats->size_bytes += s->size_bytes;
         pthread_mutex_unlock(&s->lock);
         const uint64_t hits = atomic_load_explicit(&s->hits, memory_order_relaxed);

@@ -4,7 +4,9 @@
 #define LSM_CACHE_ROW_CACHE_H
 
 #include <stdatomic.h>
+#include <sys/queue.h>
 
+#include "base/container/hash_table.h"
 #include "model/row/merge.h"
 
 struct lsm_cache_stats;
@@ -22,8 +24,8 @@ struct lsmi_row_item {
  * is freed with its last reference. */
 struct lsmi_row_entry {
     /* Owned by the cache, under the lock of the entry's shard: */
-    struct lsmi_row_entry *next_in_bucket, *older, *newer;
-    uint64_t hash;
+    struct base_hash_entry in_table;
+    TAILQ_ENTRY(lsmi_row_entry) in_lru;
 
     _Atomic uint32_t refs;
     size_t size; /* bytes allocated */

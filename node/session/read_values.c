@@ -7,6 +7,7 @@
 #include "node/session/read_values.h"
 
 #include "base/checksum.h"
+#include "base/container/hash_table.h"
 #include "model/row/condition.h"
 #include "model/row/multicell.h"
 #include "model/row/read.h"
@@ -24,8 +25,7 @@ struct noted_value {
 };
 
 struct noted_row {
-    struct noted_row *next; /* in its bucket */
-    uint64_t hash;
+    struct base_hash_entry in_table;
     struct base_uuid table_id;
     struct base_slice pkey, ckey; /* `ckey` is empty for the static row */
     struct noted_value *values;
@@ -43,9 +43,8 @@ struct unnoted_column {
 
 struct nodei_read_values {
     struct base_arena arena;
-    size_t size_bytes, row_count;
-    struct noted_row **buckets;
-    size_t bucket_count; /* a power of two */
+    size_t size_bytes;
+    struct base_hash_table rows; /* of struct noted_row, in `arena` */
     struct unnoted_column *unnoted;
     uint64_t list_number;
 };
@@ -98,13 +97,14 @@ static uint64_t hash_row(struct base_uuid table_id, struct base_slice pkey, stru
 static struct noted_row *find_row(const struct nodei_read_values *all, struct base_uuid table_id,
                                   struct base_slice pkey, struct base_slice ckey)
 {
-    if (!all || !all->row_count)
+    if (!all || !all->rows.count)
         return NULL;
-    struct noted_row *row = all->buckets[hash_row(table_id, pkey, ckey) & (all->bucket_count - 1)];
-    while (row && !(base_uuid_equal(row->table_id, table_id) && base_slice_equal(row->pkey, pkey) &&
-                    base_slice_equal(row->ckey, ckey)))
-        row = row->next;
-    return row;
+    const uint64_t hash = hash_row(table_id, pkey, ckey);
+    BASE_HASH_FOREACH_MATCH (struct noted_row, row, &all->rows, hash, in_table)
+        if (base_uuid_equal(row->table_id, table_id) && base_slice_equal(row->pkey, pkey) &&
+            base_slice_equal(row->ckey, ckey))
+            return row;
+    return NULL;
 }
 
 static bool has_value(const struct noted_row *row, uint32_t column)
@@ -125,43 +125,16 @@ static bool is_unnoted(const struct nodei_read_values *all, struct base_uuid tab
     return at != NULL;
 }
 
-static void link_row(struct nodei_read_values *all, struct noted_row *row)
-{
-    struct noted_row **bucket = &all->buckets[row->hash & (all->bucket_count - 1)];
-    row->next = *bucket;
-    *bucket = row;
-}
-
-static bool grow_buckets(struct nodei_read_values *all)
-{
-    struct noted_row **old = all->buckets;
-    const size_t old_count = all->bucket_count, count = old_count ? 4 * old_count : 16;
-    struct noted_row **buckets = base_arena_zalloc(&all->arena, count * sizeof *buckets);
-    if (!buckets)
-        return false;
-    all->buckets = buckets;
-    all->bucket_count = count;
-    for (size_t i = 0; i < old_count; i++)
-        for (struct noted_row *row = old[i], *next; row; row = next) {
-            next = row->next;
-            link_row(all, row);
-        }
-    return true;
-}
-
 /* Returns a new row without values, or NULL if memory runs out. */
 static struct noted_row *add_row(struct nodei_read_values *all, struct base_uuid table_id,
                                  struct base_slice pkey, struct base_slice ckey)
 {
     struct noted_row *row = base_arena_zalloc(&all->arena, sizeof *row);
-    if (!row || (all->row_count == all->bucket_count && !grow_buckets(all)) ||
-        base_arena_copy(&all->arena, pkey, &row->pkey) != BASE_OK ||
+    if (!row || base_arena_copy(&all->arena, pkey, &row->pkey) != BASE_OK ||
         base_arena_copy(&all->arena, ckey, &row->ckey) != BASE_OK)
         return NULL;
     row->table_id = table_id;
-    row->hash = hash_row(table_id, pkey, ckey);
-    link_row(all, row);
-    all->row_count++;
+    base_hash_insert(&all->rows, &row->in_table, hash_row(table_id, pkey, ckey));
     all->size_bytes += sizeof *row + pkey.len + ckey.len;
     return row;
 }
@@ -263,6 +236,7 @@ int node_txn_note_values(struct node_session *session, const struct model_table 
         if (!(session->values = calloc(1, sizeof *session->values)))
             return base_err_no_memory(err, "read");
         base_arena_init(&session->values->arena);
+        session->values->rows.arena = &session->values->arena;
     }
     int rc = note_column(session, table, row, column, err);
     for (size_t i = table->partition_key_count + table->clustering_count;
@@ -274,8 +248,8 @@ int node_txn_note_values(struct node_session *session, const struct model_table 
 bool node_txn_has_read(const struct node_session *session, struct base_uuid table_id)
 {
     const struct nodei_read_values *all = session->values;
-    for (size_t i = 0; all && i < all->bucket_count; i++)
-        for (const struct noted_row *row = all->buckets[i]; row; row = row->next)
+    if (all)
+        BASE_HASH_FOREACH (struct noted_row, row, &all->rows, in_table)
             if (base_uuid_equal(row->table_id, table_id))
                 return true;
     return nodei_find_first_read(&session->reads, nodei_identify_table(table_id)) != INT64_MAX;
