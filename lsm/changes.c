@@ -615,14 +615,14 @@ static void stop_capture(struct lsm_table *table)
     c->failing_since_ns = 0;
 }
 
-void lsmi_changes_stop(struct lsm_table *table, bool removes_logs)
+void lsmi_changes_stop(struct lsm_table *table)
 {
     struct lsmi_changes *changes = &table->store->changes;
     if (!atomic_load(&table->capture.is_on))
         return;
     pthread_mutex_lock(&changes->io_lock);
     stop_capture(table);
-    for (struct lsmi_change_log **link = &changes->logs; removes_logs && *link;)
+    for (struct lsmi_change_log **link = &changes->logs; *link;)
         if (base_uuid_equal((*link)->table_id, table->id))
             remove_log(table->store, link);
         else
@@ -683,7 +683,7 @@ void lsmi_changes_init(struct lsm_store *store)
 int lsm_changes_configure(struct lsm_store *store, const struct lsm_changes_options *options,
                           struct base_err *err)
 {
-    BASE_ASSERT(!store->changes.is_configured && store->table_count == 0);
+    BASE_ASSERT(!store->changes.is_configured && store->tables.count == 0);
     return lsmi_changes_open(&store->changes, &store->options, options, err);
 }
 

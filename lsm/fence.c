@@ -416,10 +416,7 @@ size_t lsm_fences_list(struct lsm_store *store, struct lsm_fence *out, size_t ma
     if (atomic_load(&store->fenced_tables) == 0)
         return 0;
     pthread_rwlock_rdlock(&store->switch_lock);
-    for (size_t slot = 0; slot < store->table_cap; slot++) {
-        struct lsm_table *table = store->tables[slot];
-        if (!table)
-            continue;
+    BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store) {
         const struct lsmi_fences *sets[] = {&table->salvaged, &table->pending};
         pthread_mutex_lock(&table->lock);
         for (size_t k = 0; k < BASE_COUNT(sets); k++)

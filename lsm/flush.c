@@ -119,9 +119,8 @@ uint64_t lsmi_find_oldest_needed_position(struct lsm_store *store,
                                           const struct lsm_table *except_table)
 {
     uint64_t low = lsmi_store_position(store);
-    for (size_t i = 0; i < store->table_cap; i++) {
-        struct lsm_table *table = store->tables[i];
-        if (!table || table == except_table)
+    BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store) {
+        if (table == except_table)
             continue;
         pthread_mutex_lock(&table->lock);
         for (size_t k = 0; k < table->version->memtable_count; k++) {
@@ -144,10 +143,7 @@ static struct lsm_table *choose_table(struct lsm_store *store, bool for_log)
     struct lsm_table *chosen = NULL;
     uint64_t best = 0, oldest = lsmi_store_position(store) >> 32 << 32;
     pthread_rwlock_rdlock(&store->switch_lock);
-    for (size_t i = 0; i < store->table_cap; i++) {
-        struct lsm_table *table = store->tables[i];
-        if (!table)
-            continue;
+    BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store) {
         uint64_t size = lsmi_memtable_size(table->memtable),
                  from = atomic_load(&table->memtable->log_from);
         if (for_log ? from < oldest : size > best) {

@@ -288,10 +288,7 @@ size_t lsm_stop_tasks(struct lsm_store *store, unsigned kinds)
 {
     size_t count = 0;
     pthread_rwlock_rdlock(&store->switch_lock);
-    for (size_t i = 0; i < store->table_cap; i++) {
-        struct lsm_table *table = store->tables[i];
-        if (!table)
-            continue;
+    BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store) {
         pthread_mutex_lock(&table->lock);
         count += stop_table_tasks(table, kinds);
         pthread_mutex_unlock(&table->lock);

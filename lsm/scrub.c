@@ -45,9 +45,8 @@ static void select_sstable(struct pass *pass)
     lsmi_table_release(pass->table);
     pass->bytes_total = pass->bytes_done;
     pthread_rwlock_rdlock(&store->switch_lock); /* prevents version changes */
-    for (size_t slot = 0; slot < store->table_cap; slot++) {
-        struct lsm_table *candidate = store->tables[slot];
-        if (!candidate || (pass->only_table && candidate != pass->only_table))
+    BASE_HASH_FOREACH (struct lsm_table, candidate, &store->tables, in_store) {
+        if (pass->only_table && candidate != pass->only_table)
             continue;
         for (size_t i = 0; i < candidate->version->sstable_count; i++) {
             struct lsm_sstable *sst = candidate->version->sstables[i];

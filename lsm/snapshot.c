@@ -53,12 +53,14 @@ static int pin_tables(struct lsm_snapshot *s, const struct base_uuid *ids, size_
 {
     struct lsm_store *store = s->store;
     int rc = lsmi_apply_deferred_groups(store, err);
-    for (size_t i = 0; rc == BASE_OK && i < (ids ? count : store->table_cap); i++) {
-        struct lsm_table *table = ids ? lsmi_table_lookup(store, ids[i]) : store->tables[i];
-        if (table)
-            rc = pin_table(s, table, err);
-        else if (ids)
-            rc = base_err_set(err, BASE_E_NOTFOUND, "the table has been dropped");
+    if (!ids)
+        BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store)
+            if (rc == BASE_OK)
+                rc = pin_table(s, table, err);
+    for (size_t i = 0; ids && rc == BASE_OK && i < count; i++) {
+        struct lsm_table *table = lsmi_table_lookup(store, ids[i]);
+        rc = table ? pin_table(s, table, err)
+                   : base_err_set(err, BASE_E_NOTFOUND, "the table has been dropped");
     }
     return rc;
 }
@@ -71,7 +73,7 @@ int lsm_snapshot_open(struct lsm_store *store, const struct base_uuid *table_ids
         return base_err_set(err, BASE_E_READONLY, "the store is open read-only");
     lsmi_lock_exclusive(store);
     struct lsm_snapshot *s =
-        calloc(1, sizeof *s + (table_ids ? count : store->table_count) * sizeof *s->tables);
+        calloc(1, sizeof *s + (table_ids ? count : store->tables.count) * sizeof *s->tables);
     int rc = s ? BASE_OK : base_err_no_memory(err, "take a snapshot");
     if (s) {
         s->store = store;

@@ -239,7 +239,7 @@ static void store_free(struct lsm_store *store)
     pthread_mutex_destroy(&store->manifest_lock);
     pthread_rwlock_destroy(&store->write_gate);
     pthread_rwlock_destroy(&store->switch_lock);
-    free(store->tables);
+    base_hash_fini(&store->tables);
     free(store->dir);
     free(store);
 }
@@ -404,10 +404,7 @@ static int wait_for_memtable_space(struct lsm_store *store, struct base_err *err
     while (atomic_load(&store->memtable_bytes) >= store->options.memtable_size_max) {
         struct lsm_table *stuck = NULL;
         struct base_err cause = {0};
-        for (size_t i = 0; i < store->table_cap; i++) {
-            struct lsm_table *table = store->tables[i];
-            if (!table)
-                continue;
+        BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store) {
             pthread_mutex_lock(&table->lock);
             if (table->flush.job.posted && table->flush.job.failures > 3)
                 stuck = table, cause = table->flush.job.err;
@@ -550,9 +547,9 @@ void lsm_expect_log_end(struct lsm_store *store, uint64_t position)
 static int fence_all_tables(struct lsm_store *store, struct base_err *err)
 {
     int rc = BASE_OK;
-    for (size_t i = 0; i < store->table_cap && rc == BASE_OK; i++)
-        if (store->tables[i])
-            rc = lsm_fence_add(store, store->tables[i]->id, INT64_MIN, INT64_MAX, err);
+    BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store)
+        if (rc == BASE_OK)
+            rc = lsm_fence_add(store, table->id, INT64_MIN, INT64_MAX, err);
     return rc;
 }
 
@@ -571,10 +568,9 @@ static int salvage_log(struct lsm_store *store, struct base_err *err)
         rc = lsmi_changes_note_salvage(store, err);
     if (rc == BASE_OK)
         rc = lsmi_log_salvage(store->log, &sink, flushed_upto, &end, err);
-    for (size_t i = 0; i < store->table_cap && rc == BASE_OK; i++)
-        if (store->tables[i] &&
-            (rc = lsmi_table_switch_memtable(store->tables[i], NULL, err)) == BASE_OK)
-            rc = lsmi_table_job_wait(&store->tables[i]->flush.job, NULL, err);
+    BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store)
+        if (rc == BASE_OK && (rc = lsmi_table_switch_memtable(table, NULL, err)) == BASE_OK)
+            rc = lsmi_table_job_wait(&table->flush.job, NULL, err);
     if (rc != BASE_OK)
         return rc;
     struct base_buf edit;
@@ -699,8 +695,8 @@ int lsm_close(struct lsm_store *store, uint64_t flush_over_bytes, struct base_er
         base_executor_wait(store->options.executor, LSMI_WAIT_NS);
     lsmi_changes_close(store);
     lsm_save_caches(store);
-    for (size_t i = 0; i < store->table_cap; i++)
-        lsmi_table_release(store->tables[i]);
+    BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store)
+        lsmi_table_release(table);
     struct base_err cause = {0};
     if (store->replayed && !store->options.read_only &&
         lsmi_manifest_consolidate(&store->manifest, &cause) != BASE_OK)

@@ -24,6 +24,7 @@
 #include <stdatomic.h>
 
 #include "base/arena.h"
+#include "base/container/hash_table.h"
 #include "base/executor.h"
 #include "lsm/activity/activity.h"
 #include "lsm/cache/caches.h"
@@ -245,6 +246,7 @@ struct lsmi_timer {
 
 struct lsm_table {
     struct lsm_store *store;
+    struct base_hash_entry in_store;
     struct base_uuid id;
     atomic_int refs; /* one for the store and one for each posted job */
     /* Log records before this position were already in SSTables when the table was opened. */
@@ -313,10 +315,8 @@ struct lsm_store {
      * repair. Protected by manifest_lock. */
     uint64_t repair_instance_id;
     pthread_rwlock_t write_gate, switch_lock;
-    _Atomic uint64_t held_until_ns; /* monotonic end of lsm_hold_writes, or 0 */
-    /* hash table by id with open addressing; table_cap is a power of two */
-    struct lsm_table **tables;
-    size_t table_count, table_cap;
+    _Atomic uint64_t held_until_ns;   /* monotonic end of lsm_hold_writes, or 0 */
+    struct base_hash_table tables;    /* of struct lsm_table, by id */
     atomic_bool replayed;             /* the commit log has been replayed, so writes are accepted */
     _Atomic uint64_t replay_position; /* during replay, the end of the last applied group */
     /* A Bloom filter of the ids of dropped tables whose records the commit log may still have. */
@@ -592,7 +592,7 @@ void lsmi_changes_close(struct lsm_store *store);      /* drains the tables and 
 void lsmi_changes_fini(struct lsm_store *store);
 /* These start and end capturing the table's changes, if necessary. The caller holds no lock. */
 BASE_MUST int lsmi_changes_start(struct lsm_table *table, struct base_err *err);
-void lsmi_changes_stop(struct lsm_table *table, bool removes_logs);
+void lsmi_changes_stop(struct lsm_table *table);
 
 /* Drains the buffers for a writer that found lsmi_changes_needs_drain true, and holds no lock. */
 BASE_MUST int lsmi_changes_make_room(struct lsm_store *store, struct base_err *err);

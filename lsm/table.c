@@ -127,63 +127,17 @@ void lsmi_desc_release(struct lsmi_desc *desc)
 
 /* The map of tables. */
 
-static size_t hash_to_slot(const struct lsm_store *store, struct base_uuid id)
+static uint64_t hash_id(struct base_uuid id)
 {
-    uint64_t hash = (base_get_le64(id.b) ^ base_get_le64(id.b + 8)) * UINT64_C(0x9e3779b97f4a7c15);
-    return (size_t)(hash >> 32) & (store->table_cap - 1);
+    return base_get_le64(id.b) ^ base_get_le64(id.b + 8);
 }
 
 struct lsm_table *lsmi_table_lookup(struct lsm_store *store, struct base_uuid id)
 {
-    if (store->table_cap == 0)
-        return NULL;
-    for (size_t at = hash_to_slot(store, id); store->tables[at];
-         at = (at + 1) & (store->table_cap - 1))
-        if (base_uuid_equal(store->tables[at]->id, id))
-            return store->tables[at];
+    BASE_HASH_FOREACH_MATCH (struct lsm_table, table, &store->tables, hash_id(id), in_store)
+        if (base_uuid_equal(table->id, id))
+            return table;
     return NULL;
-}
-
-static void map_put(struct lsm_store *store, struct lsm_table *table)
-{
-    size_t at = hash_to_slot(store, table->id);
-    while (store->tables[at])
-        at = (at + 1) & (store->table_cap - 1);
-    store->tables[at] = table;
-}
-
-/* Ensures that the map stays at most half full after one more insertion. Returns false if memory
- * runs out. */
-static bool map_grow(struct lsm_store *store)
-{
-    if ((store->table_count + 1) * 2 <= store->table_cap)
-        return true;
-    size_t cap_old = store->table_cap, cap = cap_old ? cap_old * 2 : 16;
-    struct lsm_table **old = store->tables, **larger = calloc(cap, sizeof *larger);
-    if (!larger)
-        return false;
-    store->tables = larger;
-    store->table_cap = cap;
-    for (size_t i = 0; i < cap_old; i++)
-        if (old[i])
-            map_put(store, old[i]);
-    free(old);
-    return true;
-}
-
-static void map_remove(struct lsm_store *store, struct lsm_table *table)
-{
-    size_t mask = store->table_cap - 1, at = hash_to_slot(store, table->id);
-    while (store->tables[at] != table)
-        at = (at + 1) & mask;
-    store->tables[at] = NULL;
-    /* rehash the following entries */
-    for (at = (at + 1) & mask; store->tables[at]; at = (at + 1) & mask) {
-        struct lsm_table *moved = store->tables[at];
-        store->tables[at] = NULL;
-        map_put(store, moved);
-    }
-    store->table_count--;
 }
 
 struct lsm_table *lsm_table_find(struct lsm_store *store, struct base_uuid id)
@@ -209,13 +163,12 @@ struct lsm_table **lsmi_tables_snapshot(struct lsm_store *store, size_t *count)
     *count = 0;
     pthread_rwlock_rdlock(&store->switch_lock);
     /* The extra element keeps the result non-NULL for a store without tables. */
-    struct lsm_table **tables = malloc((store->table_count + 1) * sizeof(struct lsm_table *));
-    for (size_t i = 0; i < store->table_cap && tables; i++) {
-        if (!store->tables[i])
-            continue;
-        atomic_fetch_add(&store->tables[i]->refs, 1);
-        tables[(*count)++] = store->tables[i];
-    }
+    struct lsm_table **tables = malloc((store->tables.count + 1) * sizeof(struct lsm_table *));
+    if (tables)
+        BASE_HASH_FOREACH (struct lsm_table, table, &store->tables, in_store) {
+            atomic_fetch_add(&table->refs, 1);
+            tables[(*count)++] = table;
+        }
     pthread_rwlock_unlock(&store->switch_lock);
     return tables;
 }
@@ -440,22 +393,11 @@ int lsm_table_open(struct lsm_store *store, const struct lsm_table_desc *desc,
         return base_err_wrap(err, rc, "open table %s", desc->name);
     }
     lsmi_lock_exclusive(store);
-    bool ok = map_grow(store);
-    if (ok) {
-        map_put(store, table);
-        store->table_count++;
-    }
+    base_hash_insert(&store->tables, &table->in_store, hash_id(table->id));
     lsmi_unlock_exclusive(store);
-    if (ok) {
-        pthread_mutex_lock(&store->manifest_lock);
-        lsmi_repair_state_publish(table);
-        pthread_mutex_unlock(&store->manifest_lock);
-    }
-    if (!ok) {
-        lsmi_changes_stop(table, store->replayed);
-        lsmi_table_release(table);
-        return base_err_set(err, BASE_E_NOMEM, "open table %s: out of memory", desc->name);
-    }
+    pthread_mutex_lock(&store->manifest_lock);
+    lsmi_repair_state_publish(table);
+    pthread_mutex_unlock(&store->manifest_lock);
     *out = table;
     if (store->replayed) {
         lsmi_compact_schedule(table);
@@ -506,7 +448,7 @@ int lsm_table_alter(struct lsm_table *table, const struct lsm_table_desc *desc,
     pthread_mutex_unlock(&store->manifest_lock);
     lsmi_desc_release(old);
     if (!desc->captures_changes)
-        lsmi_changes_stop(table, true);
+        lsmi_changes_stop(table);
     else if (lsmi_changes_start(table, err) != BASE_OK)
         rc = BASE_E_NOMEM;
     lsmi_compact_schedule(table);
@@ -551,7 +493,7 @@ int lsm_table_drop(struct lsm_store *store, struct lsm_table *table, struct base
         table->dropped = true;
         lsmi_note_dropped_table(store, table->id);
         lsmi_fences_replace(table, NULL);
-        map_remove(store, table);
+        base_hash_remove(&store->tables, &table->in_store);
         unaccount_memtables(store, table->version, 0);
         for (size_t i = 0; i < table->version->sstable_count; i++)
             lsmi_sst_mark_removed(table->version->sstables[i]);
@@ -563,7 +505,7 @@ int lsm_table_drop(struct lsm_store *store, struct lsm_table *table, struct base
         return base_err_wrap(err, rc, "drop table");
     if (store->replayed)
         lsmi_log_discard(store->log, low);
-    lsmi_changes_stop(table, true);
+    lsmi_changes_stop(table);
     lsmi_table_evict_rows(table);
     lsmi_table_release(table);
     return BASE_OK;
