@@ -29,6 +29,7 @@ libbase_la_SOURCES = \
 	base/log.h \
 	base/message.h \
 	base/container/arena_array.h \
+	base/container/compare.h \
 	base/container/hash_table.c \
 	base/container/hash_table.h \
 	base/container/histogram.c \

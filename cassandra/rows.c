@@ -76,20 +76,6 @@ static int put_ckey(struct cassi_page *rows, const struct cql_value *cells, stru
                                                                 : base_err_no_memory(err, "row");
 }
 
-static bool is_in_slices(const struct model_slices *slices, struct base_slice ckey)
-{
-    size_t lo = 0, hi = slices->count;
-    while (lo < hi) { /* find the first slice that does not end before ckey */
-        size_t mid = (lo + hi) / 2;
-        struct base_slice end = slices->ranges[mid].hi;
-        if (end.len && base_slice_compare(end, ckey) < 0)
-            lo = mid + 1;
-        else
-            hi = mid;
-    }
-    return lo < slices->count && base_slice_compare(slices->ranges[lo].lo, ckey) <= 0;
-}
-
 /* Sets the timestamp and expiry of `cell` from the results of WRITETIME and TTL. An empty result
  * stands for null: the timestamp is unknown, or the cell does not expire. */
 static void set_times(struct model_cell *cell, struct base_slice writetime, struct base_slice ttl,
@@ -257,7 +243,7 @@ static int append_result_row(struct cassi_page *rows, const struct cql_value *ce
         base_slice_compare(base_buf_view(&rows->pkey), rows->cmd->start_pkey) < 0)
         return BASE_OK;
     /* A row outside the slices still contributes the static row. */
-    is_row = is_row && is_in_slices(&rows->cmd->slices, base_buf_view(&rows->ckey));
+    is_row = is_row && model_slices_contain(&rows->cmd->slices, base_buf_view(&rows->ckey));
     struct base_slice pkey = selection->key_count ? base_buf_view(&rows->pkey) : rows->cmd->pkey;
     if (!base_slice_equal(pkey, base_buf_view(current_pkey))) {
         rc = encode_row(rows, cells, MODEL_COLUMN_STATIC, err);

@@ -193,21 +193,6 @@ static int peek_row_key(struct lsmi_index_read *r, struct base_err *err)
     return BASE_OK;
 }
 
-static bool is_in_slices(const struct model_slices *slices, struct base_slice ckey)
-{
-    size_t from = 0, upto = slices->count; /* find the first range with hi >= ckey */
-    while (from < upto) {
-        size_t mid = from + (upto - from) / 2;
-        struct base_slice hi = slices->ranges[mid].hi;
-        if (hi.len && base_slice_compare(hi, ckey) < 0)
-            from = mid + 1;
-        else
-            upto = mid;
-    }
-    return from < slices->count &&
-           (!slices->ranges[from].lo.len || base_slice_compare(slices->ranges[from].lo, ckey) <= 0);
-}
-
 /* Adds the row `ckey` to the current batch. Returns false if memory runs out. */
 static bool add_row_to_batch(struct lsmi_index_read *r, struct base_slice ckey)
 {
@@ -239,7 +224,7 @@ static int collect_row_batch(struct lsmi_index_read *r, struct base_err *err)
         if (r->range_count == max && !r->cmd->reversed)
             break;
         r->reads_whole_partition = r->next.ckey.len == 0 || r->range_count == max;
-        if (!r->reads_whole_partition && is_in_slices(&r->cmd->slices, r->next.ckey) &&
+        if (!r->reads_whole_partition && model_slices_contain(&r->cmd->slices, r->next.ckey) &&
             !add_row_to_batch(r, r->next.ckey))
             return base_err_no_memory(err, "read by index");
         r->has_next = false;

@@ -19,6 +19,7 @@
  *     RING_VOTERS_MAX voters, each NORMAL or excluded from repair. A cluster without members has
  *     neither id nor name. */
 #include "base/checksum.h"
+#include "base/container/compare.h"
 #include "base/json.h"
 #include "ring/members.h"
 #include "ring/ring.h"
@@ -266,11 +267,6 @@ const char *ringi_validate_member(const struct ring_member *m)
                : "token list is empty, too long or unsorted";
 }
 
-static int compare_slices(const void *a, const void *b)
-{
-    return base_slice_compare(*(const struct base_slice *)a, *(const struct base_slice *)b);
-}
-
 /* Checks the invariants that span members. Sets *problem to an error message, or to NULL if they
  * hold. Returns NOMEM on failure. */
 static int validate_membership(const struct ring_state *state, const char **problem)
@@ -289,7 +285,7 @@ static int validate_membership(const struct ring_state *state, const char **prob
         if (i && memcmp(m[-1].host_id.b, m->host_id.b, sizeof m->host_id.b) >= 0)
             *problem = "members are not sorted by host id";
     }
-    qsort(addresses, address_count, sizeof *addresses, compare_slices);
+    qsort(addresses, address_count, sizeof *addresses, base_compare_slices);
     for (size_t i = 1; i < address_count; i++)
         if (base_slice_equal(addresses[i - 1], addresses[i]))
             *problem = "two members have the same address";

@@ -449,12 +449,6 @@ static int put_range(struct base_buf *out, size_t at, bool is_full_key, bool des
     return rc;
 }
 
-static int compare_ranges(const void *a, const void *b)
-{
-    return base_slice_compare(((const struct model_range *)a)->lo,
-                              ((const struct model_range *)b)->lo);
-}
-
 /* Converts the offsets to request->ranges, dropping empty ranges, sorting the rest and removing
  * duplicates. */
 static int finish_ranges(struct vtabi_request *request, const struct range_span *spans,
@@ -472,9 +466,9 @@ static int finish_ranges(struct vtabi_request *request, const struct range_span 
             request->ranges[n++] = range;
     }
     if (n > 1)
-        qsort(request->ranges, n, sizeof request->ranges[0], compare_ranges);
+        qsort(request->ranges, n, sizeof request->ranges[0], model_compare_ranges);
     for (size_t i = 0; i < n; i++)
-        if (kept == 0 || compare_ranges(&request->ranges[kept - 1], &request->ranges[i]) != 0)
+        if (kept == 0 || model_compare_ranges(&request->ranges[kept - 1], &request->ranges[i]) != 0)
             request->ranges[kept++] = request->ranges[i];
     request->range_count = kept;
     return BASE_OK;

@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "backup/restore/restore_private.h"
+#include "base/container/compare.h"
 #include "lsm/inspect/inspect.h"
 #include "lsm/lsm.h"
 
@@ -89,12 +90,6 @@ static int ignore_gap(void *ctx, uint64_t offset, uint64_t len, bool is_corrupt)
     return BASE_OK;
 }
 
-static int compare_numbers(const void *a, const void *b)
-{
-    const uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-    return (x > y) - (x < y);
-}
-
 static bool is_needed_sstable(const struct needed *needed, const struct backup_file *file)
 {
     char *suffix;
@@ -102,7 +97,7 @@ static bool is_needed_sstable(const struct needed *needed, const struct backup_f
         return false;
     const uint64_t number = strtoull(file->path + strlen(SSTABLE_PREFIX), &suffix, 10);
     return strcmp(suffix, ".sst") == 0 &&
-           bsearch(&number, needed->numbers, needed->count, sizeof number, compare_numbers);
+           bsearch(&number, needed->numbers, needed->count, sizeof number, base_compare_u64);
 }
 
 /* Adds the needed SSTables of a node, whose manifest has been fetched. */
@@ -123,7 +118,7 @@ static int add_sstables(struct fetcher *f, size_t index)
         base_err_set(f->err, rc, "read the list of SSTables of %s: %s", node->name,
                      base_err_message(f->err, rc));
     if (needed.count > 1)
-        qsort(needed.numbers, needed.count, sizeof *needed.numbers, compare_numbers);
+        qsort(needed.numbers, needed.count, sizeof *needed.numbers, base_compare_u64);
     for (size_t i = 0; rc == BASE_OK && i < node->file_count; i++)
         if (is_needed_sstable(&needed, &node->files[i]))
             rc = add_job(f, index, &node->files[i]);
@@ -186,8 +181,8 @@ static void *run_worker(void *fetcher)
 
 static int compare_sizes(const void *a, const void *b)
 {
-    return compare_numbers(&((const struct job *)b)->file->size_bytes,
-                           &((const struct job *)a)->file->size_bytes);
+    return base_compare_u64(&((const struct job *)b)->file->size_bytes,
+                            &((const struct job *)a)->file->size_bytes);
 }
 
 /* Runs and removes the jobs. The largest files come first, so that the workers end together. */

@@ -19,8 +19,6 @@ void cli_backup_catch_signals(const struct cli_options *options);
 BASE_MUST int cli_backup_check_cancelled(struct base_err *err);
 /* Sleeps for `duration_ns`, unless the command is cancelled. It is thread-safe. */
 BASE_MUST int cli_backup_sleep(uint64_t duration_ns, struct base_err *err);
-/* Returns the monotonic time. */
-uint64_t cli_backup_now_ns(void);
 
 /* Progress and throttling (progress.c). */
 

@@ -6,6 +6,7 @@
 #include "backup/repository/write.h"
 #include "cli/backup/restore_private.h"
 #include "cli/backup/source.h"
+#include "cli/core/wait.h"
 
 #define MILLISECOND_NS UINT64_C(1000000)
 #define RENEW_NS (60000 * MILLISECOND_NS)
@@ -124,7 +125,7 @@ static int try_checkpoints(struct job *job, struct base_err *err)
     if (rc == BASE_OK && holds &&
         (rc = run_step(job, "resume", NULL, PROBE_TIMEOUT_MS, err)) == BASE_OK)
         rc = check_step(job, true, err);
-    job->renewed_ns = cli_backup_now_ns();
+    job->renewed_ns = cli_now_ns();
     if (rc == BASE_OK && (rc = run_step(job, "write", NULL, WRITE_TIMEOUT_MS, err)) == BASE_OK)
         rc = check_step(job, false, err);
     for (size_t i = 0; rc == BASE_OK && i < job->member_count; i++) {
@@ -247,9 +248,9 @@ static int read_file(void *ctx, size_t worker, const struct backup_node *node,
 static void renew_checkpoints(void *ctx)
 {
     struct job *job = ctx;
-    if (cli_backup_now_ns() - job->renewed_ns < RENEW_NS)
+    if (cli_now_ns() - job->renewed_ns < RENEW_NS)
         return;
-    job->renewed_ns = cli_backup_now_ns();
+    job->renewed_ns = cli_now_ns();
     (void)run_step(job, "renew", NULL, PROBE_TIMEOUT_MS, NULL);
 }
 

@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "cli/backup/backup_private.h"
+#include "cli/core/wait.h"
 
 #define SECOND_NS UINT64_C(1000000000)
 #define POLL_NS (SECOND_NS / 20)
@@ -44,17 +45,10 @@ int cli_backup_check_cancelled(struct base_err *err)
                                       number == SIGALRM ? "--timeout has expired" : "interrupted");
 }
 
-uint64_t cli_backup_now_ns(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * SECOND_NS + (uint64_t)now.tv_nsec;
-}
-
 int cli_backup_sleep(uint64_t duration_ns, struct base_err *err)
 {
-    const uint64_t end_ns = cli_backup_now_ns() + duration_ns;
-    for (uint64_t now_ns; !caught_signal && (now_ns = cli_backup_now_ns()) < end_ns;) {
+    const uint64_t end_ns = cli_now_ns() + duration_ns;
+    for (uint64_t now_ns; !caught_signal && (now_ns = cli_now_ns()) < end_ns;) {
         const uint64_t step_ns = end_ns - now_ns < POLL_NS ? end_ns - now_ns : POLL_NS;
         nanosleep(&(struct timespec){.tv_nsec = (long)step_ns}, NULL);
     }
@@ -77,7 +71,7 @@ static int advance(struct backup_meter *meter, uint64_t bytes, struct base_err *
 {
     struct cli_progress *p = BASE_CONTAINER(meter, struct cli_progress, meter);
     pthread_mutex_lock(&p->mutex);
-    const uint64_t now_ns = cli_backup_now_ns();
+    const uint64_t now_ns = cli_now_ns();
     p->done_bytes += bytes;
     if (p->bytes_per_s > 0) {
         if (p->due_ns + BURST_NS < now_ns)
@@ -102,7 +96,7 @@ static void expect(struct backup_meter *meter, uint64_t total_bytes)
 void cli_progress_begin(struct cli_progress *progress, const char *verb, uint64_t total_bytes,
                         uint64_t bytes_per_s)
 {
-    const uint64_t now_ns = cli_backup_now_ns();
+    const uint64_t now_ns = cli_now_ns();
     *progress = (struct cli_progress){.meter = {advance, expect},
                                       .verb = verb,
                                       .total_bytes = total_bytes,

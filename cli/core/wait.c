@@ -19,7 +19,7 @@ static struct {
     char notice[MESSAGE_SIZE], timed_out[MESSAGE_SIZE], interrupted[MESSAGE_SIZE];
     volatile sig_atomic_t is_notice_next; /* the next alarm is for the notice, not the timeout */
     unsigned after_notice_s;              /* from the notice to the timeout; 0 if there is none */
-    struct timespec began;                /* when the current wait began */
+    uint64_t began_ns;                    /* when the current wait began */
     double waited_s;                      /* the total length of the waits that have ended */
     struct sigaction previous[BASE_COUNT(signals)];
 } state;
@@ -59,11 +59,18 @@ static void format_messages(unsigned timeout_s, const char *what, const char *ou
              erase, what, outcome);
 }
 
+uint64_t cli_now_ns(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
+}
+
 void cli_wait_begin(const struct cli_options *options, const char *what, const char *outcome)
 {
     const unsigned timeout_s = options->timeout_s;
     format_messages(timeout_s, what, outcome);
-    clock_gettime(CLOCK_MONOTONIC, &state.began);
+    state.began_ns = cli_now_ns();
     state.is_notice_next = !options->json && (timeout_s == 0 || timeout_s > NOTICE_AFTER_S);
     state.after_notice_s = timeout_s > NOTICE_AFTER_S ? timeout_s - NOTICE_AFTER_S : 0;
     for (size_t i = 0; i < BASE_COUNT(signals); i++) {
@@ -77,11 +84,8 @@ void cli_wait_begin(const struct cli_options *options, const char *what, const c
 
 void cli_wait_end(void)
 {
-    struct timespec now;
     alarm(0);
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    state.waited_s += (double)(now.tv_sec - state.began.tv_sec) +
-                      (double)(now.tv_nsec - state.began.tv_nsec) / 1e9;
+    state.waited_s += (double)(cli_now_ns() - state.began_ns) / 1e9;
     for (size_t i = 0; i < BASE_COUNT(signals); i++)
         sigaction(signals[i], &state.previous[i], NULL);
 }

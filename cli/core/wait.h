@@ -3,7 +3,12 @@
 #ifndef CLI_CORE_WAIT_H
 #define CLI_CORE_WAIT_H
 
+#include <stdint.h>
+
 struct cli_options;
+
+/* Returns the monotonic time. Unlike the other functions, any thread may call it. */
+uint64_t cli_now_ns(void);
 
 /* Begins a wait for `what`, such as "repair on 10.0.0.1:7000". `outcome` is a clause that tells the
  * user whether the operation continues without this program. Both texts are copied.

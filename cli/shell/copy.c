@@ -1,5 +1,6 @@
 /* cqlsh's COPY command: parses the statement and its options, resolves the table's columns and
  * reports progress. See copy_private.h. */
+#include "cli/core/wait.h"
 #include "cli/shell/copy_private.h"
 #include "cli/shell/shell_private.h"
 #include "cli/text/statement.h"
@@ -8,21 +9,13 @@
 #include <ctype.h>
 #include <errno.h>
 #include <strings.h>
-#include <time.h>
 #include <unistd.h>
-
-uint64_t cli_copy_now_ns(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000000000u + (uint64_t)t.tv_nsec;
-}
 
 /* Progress. */
 
 double cli_copy_elapsed_seconds(const struct cli_copy *c)
 {
-    double s = (double)(cli_copy_now_ns() - c->started_ns) / 1e9;
+    double s = (double)(cli_now_ns() - c->started_ns) / 1e9;
     return s > 0.0005 ? s : 0.0005;
 }
 
@@ -59,7 +52,7 @@ void cli_copy_print_status(const struct cli_copy *c, const char *fmt, ...)
 
 void cli_copy_report_progress(struct cli_copy *c, uint64_t rows, bool last)
 {
-    uint64_t now_ns = cli_copy_now_ns();
+    uint64_t now_ns = cli_now_ns();
     double span = (double)(now_ns - c->reported_ns) / 1e9,
            average = (double)rows / cli_copy_elapsed_seconds(c);
     if (!last && span < c->report_s)
@@ -372,7 +365,6 @@ static bool choose_columns(struct cli_copy *c, const char *const *names, size_t 
         *column = all[at];
         column->skip = !c->is_export && is_listed(c->skip_columns, column->name);
         used += !column->skip;
-        c->keys_given += !column->skip && column->kind != CLI_COPY_REGULAR;
     }
     for (size_t i = 0; !c->is_export && i < count && all[i].kind != CLI_COPY_REGULAR; i++) {
         bool given = false;
@@ -514,7 +506,7 @@ void cli_shell_copy(struct cli_shell *shell, struct base_slice statement)
             first = false;
         }
         cli_copy_print_status(c, "].\n");
-        c->started_ns = c->reported_ns = cli_copy_now_ns();
+        c->started_ns = c->reported_ns = cli_now_ns();
         if (c->is_export)
             cli_copy_to(c);
         else

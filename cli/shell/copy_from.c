@@ -6,6 +6,7 @@
  * 2. After a transient error a row is retried with the same values. A counter update that may have
  *    been applied is never retried.
  * 3. Ctrl-C stops reading the input, but the import still waits for the requests in flight. */
+#include "cli/core/wait.h"
 #include "cli/shell/copy_private.h"
 #include "cli/shell/shell_private.h"
 
@@ -493,7 +494,7 @@ static int handle_response(struct import *im, struct cql_message *m, struct base
         if (!overloaded)
             return send_row(im, (int16_t)index, err);
         unsigned shift = f->attempts < 7 ? (unsigned)f->attempts : 7;
-        f->retry_at_ns = cli_copy_now_ns() + (BACKOFF_NS << shift);
+        f->retry_at_ns = cli_now_ns() + (BACKOFF_NS << shift);
         im->backoff_count++;
         return BASE_OK;
     }
@@ -532,7 +533,7 @@ static int submit_rows(struct import *im, struct base_err *err)
 /* Resends the rows that were rejected as OVERLOADED and whose backoff has expired. */
 static int resend_due_rows(struct import *im, struct base_err *err)
 {
-    uint64_t now_ns = im->backoff_count ? cli_copy_now_ns() : 0;
+    uint64_t now_ns = im->backoff_count ? cli_now_ns() : 0;
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && im->backoff_count && i < im->slot_count; i++) {
         struct row_slot *f = &im->slots[i];
@@ -577,7 +578,7 @@ static int poll_connection(struct import *im, struct base_err *err)
  * row completes within REQUESTTIMEOUT. */
 static int import_rows(struct import *im, struct base_err *err)
 {
-    uint64_t last_progress_ns = cli_copy_now_ns(), last_completed = 0;
+    uint64_t last_progress_ns = cli_now_ns(), last_completed = 0;
     bool more;
     struct base_err input_err = {0};
     int input_rc = BASE_OK, rc = open_next_file(im, &more, err);
@@ -593,10 +594,10 @@ static int import_rows(struct import *im, struct base_err *err)
         uint64_t completed = im->imported + im->insert_errors + im->parse_errors;
         if (completed != last_completed || im->in_flight == 0) {
             last_completed = completed;
-            last_progress_ns = cli_copy_now_ns();
+            last_progress_ns = cli_now_ns();
         }
         if (rc == BASE_OK &&
-            (double)(cli_copy_now_ns() - last_progress_ns) / 1e9 > im->copy->request_timeout_s)
+            (double)(cli_now_ns() - last_progress_ns) / 1e9 > im->copy->request_timeout_s)
             rc = base_err_set(err, BASE_E_TIMEOUT, "No records inserted in %g seconds, aborting",
                               im->copy->request_timeout_s);
         cli_copy_report_progress(im->copy, completed, false);

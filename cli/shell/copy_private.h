@@ -27,7 +27,7 @@ struct cli_copy {
     struct cli_copy_column columns[CLI_COPY_COLUMNS_MAX]; /* the file's columns, in order */
     size_t column_count;
     const struct cli_copy_column *keys; /* the table's primary key columns, in key order */
-    size_t key_count, keys_given;       /* primary key columns in the table, and in the file */
+    size_t key_count;                   /* primary key columns in the table */
     struct cli_csv_dialect dialect;
     bool header; /* the first line holds the column names */
     /* Values of the text options, which are described in help.c. */
@@ -59,7 +59,5 @@ void cli_copy_format_elapsed(const struct cli_copy *copy, char text[96]);
 void cli_copy_to(struct cli_copy *copy);
 /* Imports CSV records into the table. Reports errors through cli_shell_fail(). */
 void cli_copy_from(struct cli_copy *copy);
-/* Returns the monotonic clock in nanoseconds. */
-uint64_t cli_copy_now_ns(void);
 
 #endif

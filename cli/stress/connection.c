@@ -10,6 +10,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
+#include "cli/core/wait.h"
 #include "cli/stress/worker.h"
 #include "node/client.h"
 
@@ -97,7 +98,7 @@ int cli_stress_connect(struct cli_stress_worker *w, struct base_err *err)
                 return base_err_set(err, rc, "%s", w->err.text);
         } else if (rc == BASE_E_UNAVAILABLE || rc == BASE_E_TIMEOUT || rc == BASE_E_CLOSED ||
                    rc == BASE_E_IO) {
-            w->targets[c->node].reconnect_at_ns = cli_stress_now_ns();
+            w->targets[c->node].reconnect_at_ns = cli_now_ns();
             last = why;
             report_node_lost(node_of(w, c), why.text);
         } else {
@@ -121,7 +122,7 @@ void cli_stress_fail_connection(struct cli_stress_worker *w, struct cli_stress_c
     target->in_flight -= c->in_flight;
     target->open--;
     if (--w->open == 0)
-        w->disconnected_ns = cli_stress_now_ns();
+        w->disconnected_ns = cli_now_ns();
     cass_close(&c->cql);
     if (atomic_fetch_sub(&node->open, 1) == 1)
         report_node_lost(node, w->err.text);
@@ -146,13 +147,12 @@ static bool reconnect_all(struct cli_stress_worker *w)
         struct base_err err = {0};
         if (atomic_load_explicit(&c->state, memory_order_acquire) != CLI_STRESS_LOST)
             continue;
-        if (cli_stress_now_ns() >= w->targets[c->node].reconnect_at_ns) {
+        if (cli_now_ns() >= w->targets[c->node].reconnect_at_ns) {
             if (open_connection(w, c, &err) == BASE_OK) {
                 atomic_store_explicit(&c->state, CLI_STRESS_READY, memory_order_release);
                 continue;
             }
-            w->targets[c->node].reconnect_at_ns =
-                cli_stress_now_ns() + RECONNECT_DELAY_MS * 1000000ull;
+            w->targets[c->node].reconnect_at_ns = cli_now_ns() + RECONNECT_DELAY_MS * 1000000ull;
         }
         more = true;
     }
@@ -210,7 +210,7 @@ static void close_timed_out(struct cli_stress_worker *w, uint64_t now_ns)
 
 int cli_stress_maintain_connections(struct cli_stress_worker *w)
 {
-    uint64_t now_ns = cli_stress_now_ns();
+    uint64_t now_ns = cli_now_ns();
     close_timed_out(w, now_ns);
     if (w->open == w->connection_count)
         return BASE_OK;

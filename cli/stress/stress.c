@@ -101,7 +101,7 @@ static int run_phase(struct cli_stress_run *run, struct cli_stress_worker **work
     struct cli_stress_counts *interval = calloc(1, sizeof *interval);
     int rc = interval ? BASE_OK : base_err_set(err, BASE_E_NOMEM, "counts");
     double cpu_s = cpu_seconds(o);
-    run->start_ns = cli_stress_now_ns();
+    run->start_ns = cli_now_ns();
     run->end_ns =
         run->phase.duration_s > 0 ? run->start_ns + (uint64_t)(run->phase.duration_s * 1e9) : 0;
     for (size_t i = 0; i < run->cluster->node_count; i++)
@@ -119,7 +119,7 @@ static int run_phase(struct cli_stress_run *run, struct cli_stress_worker **work
         atomic_store(&run->stop, true);
     while (rc == BASE_OK && atomic_load(&run->running) > 0) {
         usleep(10000);
-        ended_ns = cli_stress_now_ns();
+        ended_ns = cli_now_ns();
         if (interrupted)
             atomic_store(&run->stop, true);
         if ((double)(ended_ns - shown_ns) < o->interval_s * 1e9)
@@ -139,7 +139,7 @@ static int run_phase(struct cli_stress_run *run, struct cli_stress_worker **work
             rc = base_err_set(err, failed, "%s", why.text);
         cli_stress_worker_collect_counts(workers[i], &result->total);
     }
-    result->seconds = (double)(cli_stress_now_ns() - run->start_ns) / 1e9;
+    result->seconds = (double)(cli_now_ns() - run->start_ns) / 1e9;
     result->server_cpu_s = cpu_seconds(o) - cpu_s;
     free(interval);
     return rc;

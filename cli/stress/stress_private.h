@@ -241,7 +241,6 @@ int cli_stress_worker_join(struct cli_stress_worker *worker, struct base_err *er
 /* Adds the worker's statistics to `into` and resets them. May be called from any thread. */
 void cli_stress_worker_collect_counts(struct cli_stress_worker *worker,
                                       struct cli_stress_counts *into);
-uint64_t cli_stress_now_ns(void); /* monotonic */
 uint64_t cli_stress_wall_us(void);
 
 #endif

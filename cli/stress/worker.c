@@ -16,19 +16,13 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "cli/core/wait.h"
 #include "cli/stress/worker.h"
 #include "model/type/key.h"
 #include "node/client.h"
 
 enum { EVENTS_MAX = 64, VALUES_MAX = 64 };
 #define SECOND_NS CLI_STRESS_SECOND_NS
-
-uint64_t cli_stress_now_ns(void)
-{
-    struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * SECOND_NS + (uint64_t)t.tv_nsec;
-}
 
 uint64_t cli_stress_wall_us(void)
 {
@@ -285,7 +279,7 @@ static bool send_due_requests(struct cli_stress_worker *w, uint64_t *wait_ns)
     struct cli_stress_run *run = w->run;
     double rate = run->options->rate / (double)w->of;
     struct cli_stress_connection *c;
-    uint64_t number, now_ns = cli_stress_now_ns();
+    uint64_t number, now_ns = cli_now_ns();
     *wait_ns = SECOND_NS / 10;
     while (w->rc == BASE_OK && w->in_flight < w->in_flight_max &&
            (c = pick_any_connection(w)) != NULL) {
@@ -447,7 +441,7 @@ static int read_responses(struct cli_stress_worker *w, struct cli_stress_connect
         cli_stress_fail_connection(w, c);
         return BASE_OK;
     }
-    uint64_t now_ns = cli_stress_now_ns();
+    uint64_t now_ns = cli_now_ns();
     for (;;) {
         struct cql_message message;
         enum cql_wire_step step = cass_next_message(&c->cql, &message, &w->err);

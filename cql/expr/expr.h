@@ -66,6 +66,13 @@ struct cqli_prepare {
 };
 /* Records an allocation failure in p->err and returns NOMEM. */
 int cqli_prepare_no_memory(struct cqli_prepare *p);
+/* Formats the name that Cassandra gives to the bind marker for part of a column, such as
+ * "value(c)", in p->arena. Fails with NOMEM. */
+BASE_MUST int cqli_format_marker_name(struct cqli_prepare *p, const char *part,
+                                      struct base_slice column, struct base_slice *out);
+/* Looks up a column of p->table. Fails with "Undefined column name x in table ks.t". */
+BASE_MUST int cqli_column_find(struct cqli_prepare *p, struct base_slice name,
+                               const struct model_column **out);
 /* Looks up the table of a data statement in the user and system schemas. An unqualified name refers
  * to the session's keyspace. Returns INVALID, with Cassandra's message, if no keyspace is specified
  * or if the keyspace or table does not exist. */

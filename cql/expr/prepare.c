@@ -2,11 +2,30 @@
 #include "cql/core/ast.h"
 #include "cql/core/context.h"
 #include "cql/expr/expr.h"
+#include "cql/parse/parse.h"
 #include "model/schema/schema.h"
 
 int cqli_prepare_no_memory(struct cqli_prepare *p)
 {
     return base_err_no_memory(p->err, NULL);
+}
+
+int cqli_format_marker_name(struct cqli_prepare *p, const char *part, struct base_slice column,
+                            struct base_slice *out)
+{
+    struct base_buf text;
+    base_buf_init_in_arena(&text, p->arena, MODEL_COLUMN_NAME_LEN_MAX + 32);
+    if (base_buf_printf(&text, "%s(%.*s)", part, BASE_SLICE_ARG(column)) != BASE_OK)
+        return cqli_prepare_no_memory(p);
+    *out = base_buf_view(&text);
+    return BASE_OK;
+}
+
+int cqli_column_find(struct cqli_prepare *p, struct base_slice name,
+                     const struct model_column **out)
+{
+    *out = model_table_column(p->table, name);
+    return *out ? BASE_OK : cqli_undefined_column_error(p->err, p->table, name);
 }
 
 static int find_table(struct cqli_prepare *p, struct base_slice keyspace, struct base_slice name,

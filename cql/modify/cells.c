@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "base/container/arena_array.h"
+#include "base/container/compare.h"
 #include "cql/expr/row.h"
 #include "cql/modify/modify_private.h"
 #include "model/row/cell_path.h"
@@ -319,11 +320,6 @@ static int set_or_delete_at_index(struct cell_collector *g, const struct cqli_op
     return add_cell(g, &cell);
 }
 
-static int by_bytes(const void *a, const void *b)
-{
-    return base_slice_compare(*(const struct base_slice *)a, *(const struct base_slice *)b);
-}
-
 /* Handles list = list - v by deleting every element whose bytes equal an element of `value`. */
 static int remove_values(struct cell_collector *g, const struct cqli_operation *op,
                          struct base_slice value)
@@ -341,11 +337,12 @@ static int remove_values(struct cell_collector *g, const struct cqli_operation *
             return invalid(g->u, "Invalid list value");
         count += !is_null;
     }
-    qsort(values, count, sizeof *values, by_bytes);
+    qsort(values, count, sizeof *values, base_compare_slices);
     for (size_t i = 0; i < g->existing_count; i++) {
         struct model_cell cell = dead_cell(g->u, g->column->id);
         cell.path = g->existing[i].path;
-        bool found = bsearch(&g->existing[i].value, values, count, sizeof *values, by_bytes);
+        bool found =
+            bsearch(&g->existing[i].value, values, count, sizeof *values, base_compare_slices);
         int rc = found ? add_cell(g, &cell) : BASE_OK;
         if (rc != BASE_OK)
             return rc;

@@ -32,31 +32,11 @@ static const char *operator_text(enum model_condition_op op)
     return "?";
 }
 
-static bool has_duration(const struct model_type *type)
-{
-    bool has = type->kind == MODEL_TYPE_DURATION;
-    for (uint32_t i = 0; !has && i < type->param_count; i++)
-        has = has_duration(type->params[i]);
-    return has;
-}
-
 /* Preparation. */
 
 static int column_error(struct cqli_prepare *p, const char *text, struct base_slice column)
 {
     return base_err_set(p->err, BASE_E_INVALID, "%s %.*s", text, BASE_SLICE_ARG(column));
-}
-
-/* Formats the name of a bind marker for part of a column, such as "key(c)". */
-static int format_marker_name(struct cqli_prepare *p, const char *part, struct base_slice column,
-                              struct base_slice *out)
-{
-    struct base_buf text;
-    base_buf_init_in_arena(&text, p->arena, MODEL_COLUMN_NAME_LEN_MAX + 32);
-    if (base_buf_printf(&text, "%s(%.*s)", part, BASE_SLICE_ARG(column)) != BASE_OK)
-        return cqli_prepare_no_memory(p);
-    *out = base_buf_view(&text);
-    return BASE_OK;
 }
 
 /* Resolves the element c[k] or the field c.f that a condition compares. */
@@ -86,7 +66,7 @@ static int prepare_part(struct cqli_prepare *p, const struct cql_relation *parse
     if (type->kind == MODEL_TYPE_SET)
         return column_error(p, "Invalid element access syntax for set column", c->column->name);
     bool list = type->kind == MODEL_TYPE_LIST;
-    int rc = format_marker_name(p, list ? "idx" : "key", c->column->name, &name);
+    int rc = cqli_format_marker_name(p, list ? "idx" : "key", c->column->name, &name);
     if (rc == BASE_OK)
         rc = cqli_expr_prepare(p, parsed->element, name,
                                list ? model_type_scalar(MODEL_TYPE_INT) : type->params[0], &key);
@@ -119,7 +99,7 @@ static int check_operator(struct cqli_prepare *p, const struct cql_relation *par
     }
     bool slice = c->op == MODEL_CONDITION_LT || c->op == MODEL_CONDITION_LE ||
                  c->op == MODEL_CONDITION_GT || c->op == MODEL_CONDITION_GE;
-    if (slice && has_duration(type))
+    if (slice && model_type_has_duration(type))
         return base_err_set(
             p->err, BASE_E_INVALID,
             type->kind == MODEL_TYPE_DURATION ? "Slice conditions are not supported on durations"
@@ -143,7 +123,7 @@ static int prepare_list_marker(struct cqli_prepare *p, const struct cql_relation
         return cqli_prepare_no_memory(p);
     *list = (struct model_type){
         .kind = MODEL_TYPE_LIST, .frozen = true, .param_count = 1, .params = item};
-    int rc = format_marker_name(p, "in", c->column->name, &name);
+    int rc = cqli_format_marker_name(p, "in", c->column->name, &name);
     if (rc == BASE_OK)
         rc = cqli_expr_prepare(p, parsed->value, name, list, &expr);
     if (rc != BASE_OK)

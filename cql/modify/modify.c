@@ -19,13 +19,6 @@ static int invalid(struct cqli_prepare *p, const char *text)
     return base_err_set(p->err, BASE_E_INVALID, "%s", text);
 }
 
-int cqli_column_find(struct cqli_prepare *p, struct base_slice name,
-                     const struct model_column **out)
-{
-    *out = model_table_column(p->table, name);
-    return *out ? BASE_OK : cqli_undefined_column_error(p->err, p->table, name);
-}
-
 /* USING TIMESTAMP and USING TTL. */
 
 int cqli_using_prepare(struct cqli_prepare *p, struct cqli_modify *m)

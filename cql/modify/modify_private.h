@@ -122,9 +122,6 @@ struct cqli_modify {
 BASE_MUST int cqli_operations_prepare(struct cqli_prepare *p, struct cqli_modify *m);
 /* Prepares the IF conditions on columns into m->conditions. */
 BASE_MUST int cqli_conditions_prepare(struct cqli_prepare *p, struct cqli_modify *m);
-/* Looks up a column of p->table. Fails with "Undefined column name x in table ks.t". */
-BASE_MUST int cqli_column_find(struct cqli_prepare *p, struct base_slice name,
-                               const struct model_column **out);
 /* Prepares USING TIMESTAMP and USING TTL into m->timestamp and m->ttl. */
 BASE_MUST int cqli_using_prepare(struct cqli_prepare *p, struct cqli_modify *m);
 

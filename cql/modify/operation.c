@@ -5,19 +5,6 @@
 #include "model/schema/schema.h"
 #include "model/type/type.h"
 
-/* Formats the name that Cassandra gives to the bind marker for part of a column, such as
- * "value(c)". */
-static int format_marker_name(struct cqli_prepare *p, const char *part,
-                              const struct model_column *column, struct base_slice *out)
-{
-    struct base_buf text;
-    base_buf_init_in_arena(&text, p->arena, MODEL_COLUMN_NAME_LEN_MAX + 32);
-    if (base_buf_printf(&text, "%s(%.*s)", part, BASE_SLICE_ARG(column->name)) != BASE_OK)
-        return cqli_prepare_no_memory(p);
-    *out = base_buf_view(&text);
-    return BASE_OK;
-}
-
 /* Prepares the map key, set element or list index in c[term]. `part` is the prefix of its bind
  * marker's name. */
 static int prepare_part(struct cqli_prepare *p, const char *part, const struct model_column *column,
@@ -26,7 +13,7 @@ static int prepare_part(struct cqli_prepare *p, const char *part, const struct m
 {
     struct base_slice name;
     struct cqli_expr *expr = NULL;
-    int rc = format_marker_name(p, part, column, &name);
+    int rc = cqli_format_marker_name(p, part, column->name, &name);
     if (rc == BASE_OK)
         rc = cqli_expr_prepare(p, term, name, type, &expr);
     *out = expr;
@@ -96,7 +83,7 @@ static int prepare_element_assignment(struct cqli_prepare *p, const struct cql_a
     int rc = prepare_part(p, list ? "idx" : "key", op->column, parsed->element,
                           list ? model_type_scalar(MODEL_TYPE_INT) : type->params[0], &op->element);
     if (rc == BASE_OK)
-        rc = format_marker_name(p, "value", op->column, &name);
+        rc = cqli_format_marker_name(p, "value", op->column->name, &name);
     return rc == BASE_OK ? prepare_value(p, parsed->value, name, type->params[list ? 0 : 1], op)
                          : rc;
 }

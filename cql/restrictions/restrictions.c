@@ -13,18 +13,6 @@
 
 /* Bind marker names. */
 
-/* Concatenates `before`, `name` and `after` into a marker name such as "value(tags)". */
-static int format_marker_name(struct cqli_prepare *p, const char *before, struct base_slice name,
-                              const char *after, struct base_slice *out)
-{
-    struct base_buf text;
-    base_buf_init_in_arena(&text, p->arena, 1 << 18);
-    if (base_buf_printf(&text, "%s%.*s%s", before, BASE_SLICE_ARG(name), after) != BASE_OK)
-        return cqli_prepare_no_memory(p);
-    *out = base_buf_view(&text);
-    return BASE_OK;
-}
-
 /* Builds a marker name from a range of columns, such as "(a,b)" or "in(a)". */
 static int format_tuple_marker_name(struct cqli_prepare *p, const char *before, uint32_t first,
                                     uint32_t count, const char *after, struct base_slice *out)
@@ -137,21 +125,10 @@ static int prepare_in(struct cqli_prepare *p, struct cqli_restriction *r,
 
 /* Column relations. */
 
-static bool holds_duration(const struct model_type *type)
-{
-    if (type->kind == MODEL_TYPE_DURATION)
-        return true;
-    for (uint32_t i = 0; i < type->param_count; i++) {
-        if (holds_duration(type->params[i]))
-            return true;
-    }
-    return false;
-}
-
 static int check_slice_type(struct cqli_prepare *p, const struct model_column *column)
 {
     const struct model_type *type = column->type;
-    if (!holds_duration(type))
+    if (!model_type_has_duration(type))
         return BASE_OK;
     const char *what = type->kind == MODEL_TYPE_DURATION ? "duration columns"
                        : type->kind == MODEL_TYPE_TUPLE  ? "tuples containing durations"
@@ -225,9 +202,9 @@ static int prepare_contains(struct cqli_prepare *p, const struct cql_relation *r
         return cqli_prepare_no_memory(p);
     r->kind = CQLI_RESTRICTION_CONTAINS;
     r->contains = c;
-    int rc = format_marker_name(p, "key(", column->name, ")", &key_name);
+    int rc = cqli_format_marker_name(p, "key", column->name, &key_name);
     if (rc == BASE_OK)
-        rc = format_marker_name(p, "value(", column->name, ")", &value_name);
+        rc = cqli_format_marker_name(p, "value", column->name, &value_name);
     if (rc != BASE_OK)
         return rc;
     switch (relation->op) {

@@ -270,21 +270,15 @@ static int add_prefix_ranges(struct slice_builder *s, const struct prefixes *pre
     return rc;
 }
 
-static int compare_ranges(const void *a, const void *b)
-{
-    return base_slice_compare(((const struct model_range *)a)->lo,
-                              ((const struct model_range *)b)->lo);
-}
-
 /* Sorts the ranges, drops duplicates, joins adjacent ones and stores the result in out->slices. */
 static void merge_ranges(struct slice_builder *s, struct cqli_target *out)
 {
     size_t n = 0;
     if (s->count > 1)
-        qsort(s->ranges, s->count, sizeof *s->ranges, compare_ranges);
+        qsort(s->ranges, s->count, sizeof *s->ranges, model_compare_ranges);
     for (size_t i = 0; i < s->count; i++) {
         struct model_range *last = n ? &s->ranges[n - 1] : NULL;
-        if (last && compare_ranges(last, &s->ranges[i]) == 0)
+        if (last && model_compare_ranges(last, &s->ranges[i]) == 0)
             continue;
         if (last && last->hi.len && base_slice_equal(last->hi, s->ranges[i].lo))
             last->hi = s->ranges[i].hi;

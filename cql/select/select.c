@@ -14,13 +14,6 @@
 
 /* Selectors. */
 
-static int find_column(struct cqli_prepare *p, struct base_slice name,
-                       const struct model_column **out)
-{
-    *out = model_table_column(p->table, name);
-    return *out ? BASE_OK : cqli_undefined_column_error(p->err, p->table, name);
-}
-
 static void add_fetched_column(void *ctx, const struct model_column *column)
 {
     cqli_fetch_add(ctx, column);
@@ -43,7 +36,7 @@ static int prepare_selector(struct cqli_prepare *p, struct cqli_select *select,
     int rc;
     *spec = (struct cql_column_spec){.keyspace = p->table->keyspace, .table = p->table->name};
     if (selector->term->kind == CQL_TERM_COLUMN) {
-        rc = find_column(p, selector->term->text, &out->column);
+        rc = cqli_column_find(p, selector->term->text, &out->column);
         if (rc != BASE_OK)
             return rc;
         cqli_fetch_add(&select->fetch, out->column);

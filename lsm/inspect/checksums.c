@@ -5,6 +5,7 @@
  * byte escapes a checksum, whatever the index says. */
 #include "lsm/inspect/checksums.h"
 
+#include "base/container/compare.h"
 #include "lsm/sstable/block.h"
 #include "lsm/sstable/format.h"
 
@@ -118,12 +119,6 @@ static int add_blocks(struct lsm_verifier *v, lsm_verifier_read_fn *read, void *
     return rc;
 }
 
-static int compare_offsets(const void *a, const void *b)
-{
-    const uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-    return (x > y) - (x < y);
-}
-
 static int find_frames(struct lsm_verifier *v, lsm_verifier_read_fn *read, void *ctx,
                        struct base_err *err)
 {
@@ -140,7 +135,7 @@ static int find_frames(struct lsm_verifier *v, lsm_verifier_read_fn *read, void 
     if (rc == BASE_OK)
         rc = add_end(v, v->size_bytes - LSMI_FOOTER_LEN, err);
     if (rc == BASE_OK && (rc = add_end(v, v->size_bytes, err)) == BASE_OK)
-        qsort(v->ends, v->count, sizeof *v->ends, compare_offsets);
+        qsort(v->ends, v->count, sizeof *v->ends, base_compare_u64);
     return rc;
 }
 

@@ -238,12 +238,6 @@ bool model_conditions_check_current_rows(struct base_slice current)
 
 /* Slices to read. */
 
-static int compare_lower_bounds(const void *a, const void *b)
-{
-    return base_slice_compare(((const struct model_range *)a)->lo,
-                              ((const struct model_range *)b)->lo);
-}
-
 int model_conditions_compute_slices(struct base_arena *arena, struct base_slice conditions,
                                     struct base_slice mutation, struct model_slices *out,
                                     struct base_err *err)
@@ -274,7 +268,7 @@ int model_conditions_compute_slices(struct base_arena *arena, struct base_slice 
         ranges[n++] = (struct model_range){ckey, ckey};
     }
     if (n)
-        qsort(ranges, n, sizeof *ranges, compare_lower_bounds);
+        qsort(ranges, n, sizeof *ranges, model_compare_ranges);
     for (size_t i = 0; i < n; i++)
         if (kept == 0 || !base_slice_equal(ranges[kept - 1].lo, ranges[i].lo))
             ranges[kept++] = ranges[i];

@@ -26,6 +26,26 @@
 const struct model_slices model_slices_all = {.ranges = &(const struct model_range){{0}, {0}},
                                               .count = 1};
 
+int model_compare_ranges(const void *a, const void *b)
+{
+    return base_slice_compare(((const struct model_range *)a)->lo,
+                              ((const struct model_range *)b)->lo);
+}
+
+bool model_slices_contain(const struct model_slices *slices, struct base_slice ckey)
+{
+    size_t lo = 0, hi = slices->count;
+    while (lo < hi) { /* find the first slice that does not end before ckey */
+        size_t mid = (lo + hi) / 2;
+        struct base_slice end = slices->ranges[mid].hi;
+        if (end.len && base_slice_compare(end, ckey) < 0)
+            lo = mid + 1;
+        else
+            hi = mid;
+    }
+    return lo < slices->count && base_slice_compare(slices->ranges[lo].lo, ckey) <= 0;
+}
+
 struct input {
     struct model_source *src;
     struct model_partition partition; /* current partition; pkey is empty at the end */

@@ -98,6 +98,10 @@ struct model_slices {
     size_t count;
 };
 extern const struct model_slices model_slices_all;
+/* Returns true if one of the ranges contains the clustering key. */
+bool model_slices_contain(const struct model_slices *slices, struct base_slice ckey);
+/* Compares two struct model_range by their lower bounds, for qsort(). */
+int model_compare_ranges(const void *a, const void *b);
 
 /* Merge. */
 

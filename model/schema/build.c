@@ -9,6 +9,7 @@
  * 3. Each user type is one object per keyspace, plus one frozen variant. Types form an acyclic
  *    graph no deeper than MODEL_TYPE_DEPTH_MAX and are copied once each, so size and recursion stay
  *    bounded however they are nested. */
+#include "base/container/compare.h"
 #include "model/schema/schema.h"
 #include "model/schema/schema_private.h"
 #include "model/type/key.h"
@@ -254,15 +255,10 @@ static int copy_type(struct build *b, const struct model_type *from, struct type
 
 static const struct type_mode mode_plain = {.depth = MODEL_TYPE_DEPTH_MAX};
 
-static int compare_names(const void *a, const void *b)
-{
-    return base_slice_compare(*(const struct base_slice *)a, *(const struct base_slice *)b);
-}
-
 /* Checks that `names` has no duplicates, and sorts it as a side effect. */
 static int check_unique(struct build *b, struct base_slice *names, size_t count, const char *what)
 {
-    qsort(names, count, sizeof *names, compare_names);
+    qsort(names, count, sizeof *names, base_compare_slices);
     for (size_t i = 1; i < count; i++)
         if (base_slice_equal(names[i - 1], names[i]))
             return base_err_set(b->err, BASE_E_INVALID, "duplicate %s %.*s", what,
@@ -423,12 +419,6 @@ static int build_dropped_columns(struct build *b, const struct model_table *from
     return BASE_OK;
 }
 
-static int compare_u64(const void *a, const void *b)
-{
-    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-    return (x > y) - (x < y);
-}
-
 /* Builds table->gone, sorted by id. A live column may share the id of a dropped one only if it is
  * the same column added again. */
 static int build_drop_filters(struct build *b, struct model_table *table)
@@ -467,7 +457,7 @@ static int build_column_ids(struct build *b, struct model_table *table)
         ids[i] = (uint64_t)table->columns[i].id << 32 | i;
     for (size_t i = 0; i < table->dropped_count; i++)
         ids[table->column_count + i] = (uint64_t)table->dropped[i].id << 32 | UINT32_MAX;
-    qsort(ids, total, sizeof *ids, compare_u64);
+    qsort(ids, total, sizeof *ids, base_compare_u64);
     for (size_t i = 0; i < total; i++) {
         uint32_t id = (uint32_t)(ids[i] >> 32), index = (uint32_t)ids[i];
         bool is_duplicate = i && ids[i - 1] >> 32 == id &&

@@ -4,6 +4,7 @@
  *    index cannot be mistaken for those of a later one. An index's column, target and analysis
  *    never change, because they determine its stored terms.
  * 2. Index names are unique within a keyspace. */
+#include "base/container/compare.h"
 #include "model/schema/index_options.h"
 #include "model/schema/schema_private.h"
 #include "model/text/analyzer.h"
@@ -146,11 +147,6 @@ int modeli_indexes_check(const struct model_table *table, struct base_err *err)
     return BASE_OK;
 }
 
-static int compare_names(const void *a, const void *b)
-{
-    return base_slice_compare(*(const struct base_slice *)a, *(const struct base_slice *)b);
-}
-
 int modeli_index_names_check(const struct model_keyspace *keyspace, struct base_arena *scratch,
                              struct base_err *err)
 {
@@ -165,7 +161,7 @@ int modeli_index_names_check(const struct model_keyspace *keyspace, struct base_
     for (size_t i = 0; i < keyspace->table_count; i++)
         for (size_t k = 0; k < keyspace->tables[i]->index_count; k++)
             names[n++] = keyspace->tables[i]->indexes[k].name;
-    qsort(names, n, sizeof *names, compare_names);
+    qsort(names, n, sizeof *names, base_compare_slices);
     for (size_t i = 1; i < n; i++)
         if (base_slice_equal(names[i - 1], names[i]))
             return base_err_set(err, BASE_E_INVALID, "Index '%.*s' already exists",

@@ -70,9 +70,8 @@ bool neti_replay_window_accept(struct neti_replay_window *window, uint64_t seque
  * after it has been replaced or has expired. */
 struct neti_session {
     uint8_t id[NETI_SESSION_ID_LEN];
-    struct base_uuid peer;    /* host id of the other node */
-    uint32_t peer_generation; /* the number of times that the other node has started */
-    uint8_t version;          /* highest message version that both sides support */
+    struct base_uuid peer; /* host id of the other node */
+    uint8_t version;       /* highest message version that both sides support */
     unsigned refs;
     void *mac_to_server, *mac_to_client; /* gnutls_hmac_hd_t: keyed, reset after each use */
     /* Client side: the sequence number of the last POST on each lane. */

@@ -254,7 +254,6 @@ int neti_hello_end(struct neti_hello *hello, const struct net_internode_config *
     }
     memcpy(session->id, response_body.data + 24, NETI_SESSION_ID_LEN);
     memcpy(session->peer.b, response_body.data + 8, 16);
-    session->peer_generation = base_get_le32(response_body.data + 4);
     session->version = version;
     session->accepts_duplex =
         response_body.len > RESPONSE_LEN && (response_body.data[FEATURES_AT] & FEATURE_DUPLEX);
@@ -471,7 +470,6 @@ int neti_hello_respond(struct neti_sessions *sessions, const struct net_internod
     }
     memcpy(session->id, p + 24, NETI_SESSION_ID_LEN);
     memcpy(session->peer.b, request.data + 8, 16);
-    session->peer_generation = base_get_le32(request.data + 4);
     session->version = version;
     session->used_ns = now_ns;
     session->table = sessions;

@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "base/consistency.h"
+#include "base/container/compare.h"
 #include "base/log.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
@@ -47,18 +48,13 @@ static void done(struct nodei_query *query)
 
 /* Bound values. These functions return an unset value if they are out of memory. */
 
-static int compare_slices(const void *a, const void *b)
-{
-    return base_slice_compare(*(const struct base_slice *)a, *(const struct base_slice *)b);
-}
-
 /* Sorts `items` in place and encodes them as a CQL set, without duplicates. */
 static struct cql_value encode_text_set(struct history *h, struct base_slice *items, size_t count)
 {
     size_t size = 4, n = 0, at = 4;
     if (!items)
         return (struct cql_value){.state = CQL_VALUE_UNSET};
-    qsort(items, count, sizeof *items, compare_slices);
+    qsort(items, count, sizeof *items, base_compare_slices);
     for (size_t i = 0; i < count; i++)
         size += 4 + items[i].len;
     uint8_t *bytes = base_arena_alloc(&h->arena, size);

@@ -25,11 +25,6 @@
 
 /* Choosing the filters. */
 
-static bool is_key_column(const struct model_column *column)
-{
-    return column->kind == MODEL_COLUMN_PARTITION_KEY || column->kind == MODEL_COLUMN_CLUSTERING;
-}
-
 /* Returns how many lookups in indexes the command's filters allow. Adjacent bounds on a column are
  * one lookup. */
 static size_t count_lookups(const struct model_table *table, const struct model_read *cmd)
@@ -58,7 +53,7 @@ static bool can_push_with(const struct repli_fetch *f, const struct model_filter
     if (filter == index_filter || f->required == 1 ||
         model_index_bounds_same_column(filter, index_filter))
         return true;
-    return column && is_key_column(column) &&
+    return column && model_column_is_key(column) &&
            (index_column->kind != MODEL_COLUMN_STATIC ||
             column->kind == MODEL_COLUMN_PARTITION_KEY);
 }

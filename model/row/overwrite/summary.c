@@ -6,18 +6,12 @@
 
 #define SUMMARY_LEN_MAX ((size_t)16 << 20)
 
-static int compare_lower_bounds(const void *a, const void *b)
-{
-    return base_slice_compare(((const struct model_range *)a)->lo,
-                              ((const struct model_range *)b)->lo);
-}
-
 /* Sorts the ranges and joins those that overlap. Returns how many are left. */
 static size_t join_ranges(struct model_range *ranges, size_t count)
 {
     size_t n = 0;
     if (count > 1)
-        qsort(ranges, count, sizeof *ranges, compare_lower_bounds);
+        qsort(ranges, count, sizeof *ranges, model_compare_ranges);
     for (size_t i = 0; i < count; i++) {
         if (n == 0 || base_slice_compare(ranges[i].lo, ranges[n - 1].hi) > 0)
             ranges[n++] = ranges[i];
