@@ -48,8 +48,7 @@ static void put_cache(struct admini_call *call, enum lsm_cache which)
 {
     struct lsm_cache_stats s;
     lsm_cache_get_stats(call->node->store, which, &s);
-    base_json_key(&call->json, cache_names[which].key);
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, cache_names[which].key);
     admini_put_u64(call, "entries", s.entries);
     admini_put_u64(call, "size_bytes", s.size_bytes);
     admini_put_u64(call, "capacity_bytes", s.capacity_bytes);
@@ -66,7 +65,7 @@ static void show_caches(struct admini_renderer *l, struct base_slice json)
 {
     for (size_t i = 0; i < LSM_CACHE_COUNT; i++) {
         const struct base_slice cache = base_json_member(json, cache_names[i].key);
-        char size[32], capacity[32], rate[32] = "NaN";
+        char rate[32] = "NaN";
         if (!cache.len)
             continue;
         if (admini_get_number(cache, "requests") > 0)
@@ -75,10 +74,9 @@ static void show_caches(struct admini_renderer *l, struct base_slice json)
                    "%-23s: entries %.0f, size %s, capacity %s, %.0f hits, %.0f requests, %s recent "
                    "hit rate, %.0f save period in seconds\n",
                    cache_names[i].title, admini_get_number(cache, "entries"),
-                   admini_format_size(admini_get_number(cache, "size_bytes"), size, sizeof size),
-                   admini_format_size(admini_get_number(cache, "capacity_bytes"), capacity,
-                                      sizeof capacity),
-                   admini_get_number(cache, "hits"), admini_get_number(cache, "requests"), rate,
+                   admini_get_size(cache, "size_bytes").text,
+                   admini_get_size(cache, "capacity_bytes").text, admini_get_number(cache, "hits"),
+                   admini_get_number(cache, "requests"), rate,
                    admini_get_number(cache, "save_period_seconds"));
     }
 }
@@ -96,7 +94,6 @@ static void show_last_backup(struct admini_renderer *l, struct base_slice json)
 
 void admini_show_info(struct admini_renderer *l, struct base_slice json)
 {
-    char a[32], b[32];
     struct base_slice cache = base_json_member(json, "block_cache"),
                       log = base_json_member(json, "commitlog");
     if (!cache.len || !log.len) {
@@ -111,14 +108,11 @@ void admini_show_info(struct admini_renderer *l, struct base_slice json)
     admini_put_line(l, "Cluster", base_json_member(json, "cluster_name"));
     admini_put_line(l, "Data directory", base_json_member(json, "data_directory"));
     admini_put_line(l, "Process", base_json_member(json, "process_id"));
-    admini_put(l, "%-23s: %s\n", "Load",
-               admini_format_size(admini_get_number(json, "load_bytes"), a, sizeof a));
+    admini_put(l, "%-23s: %s\n", "Load", admini_get_size(json, "load_bytes").text);
     admini_put_line(l, "Generation No", base_json_member(json, "generation"));
     admini_put_line(l, "Uptime (seconds)", base_json_member(json, "uptime_seconds"));
-    admini_put(l, "%-23s: %s\n", "Memory (resident)",
-               admini_format_size(admini_get_number(json, "resident_bytes"), a, sizeof a));
-    admini_put(l, "%-23s: %s\n", "Memtables",
-               admini_format_size(admini_get_number(json, "memtable_bytes"), a, sizeof a));
+    admini_put(l, "%-23s: %s\n", "Memory (resident)", admini_get_size(json, "resident_bytes").text);
+    admini_put(l, "%-23s: %s\n", "Memtables", admini_get_size(json, "memtable_bytes").text);
     admini_put_line(l, "Data Center", base_json_member(json, "data_center"));
     admini_put_line(l, "Rack", base_json_member(json, "rack"));
     admini_put_line(l, "Schema epoch", base_json_member(json, "schema_epoch"));
@@ -128,14 +122,12 @@ void admini_show_info(struct admini_renderer *l, struct base_slice json)
     admini_put(
         l, "%-23s: entries %.0f, size %s, capacity %s, %.0f hits, %.0f requests, %.3f hit rate\n",
         "Block Cache", admini_get_number(cache, "entries"),
-        admini_format_size(admini_get_number(cache, "size_bytes"), a, sizeof a),
-        admini_format_size(admini_get_number(cache, "capacity_bytes"), b, sizeof b),
+        admini_get_size(cache, "size_bytes").text, admini_get_size(cache, "capacity_bytes").text,
         admini_get_number(cache, "hits"), admini_get_number(cache, "requests"),
         admini_get_number(cache, "hit_rate"));
     admini_put(l, "%-23s: %s in %.0f segment%s, %.0f record%s, %.0f sync%s\n", "Commit Log",
-               admini_format_size(admini_get_number(log, "size_bytes"), a, sizeof a),
-               ADMINI_COUNT_ARG(log, "segments"), ADMINI_COUNT_ARG(log, "records"),
-               ADMINI_COUNT_ARG(log, "syncs"));
+               admini_get_size(log, "size_bytes").text, ADMINI_COUNT_ARG(log, "segments"),
+               ADMINI_COUNT_ARG(log, "records"), ADMINI_COUNT_ARG(log, "syncs"));
     show_last_backup(l, json);
     if (admini_is_true(json, "disk_full"))
         admini_put(l, "%-23s: FULL; operations that need space are retried until it is available\n",
@@ -149,7 +141,7 @@ void admini_show_info(struct admini_renderer *l, struct base_slice json)
 static int invalidate_cache(struct admini_call *call, enum lsm_cache which)
 {
     lsm_cache_invalidate(call->node->store, which);
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     put_cache(call, which);
     base_json_close_object(&call->json);
     return BASE_OK;
@@ -183,7 +175,7 @@ int admini_setcachecapacity(struct admini_call *call)
                                 "invalid capacity \"%s\": expected a number of MiB from 0 to %d",
                                 text, CACHE_MIB_MAX);
     }
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     for (enum lsm_cache which = 0; which < LSM_CACHE_COUNT; which++) {
         lsm_cache_set_capacity(call->node->store, which, (uint64_t)mib[which] << 20);
         put_cache(call, which);
@@ -194,8 +186,7 @@ int admini_setcachecapacity(struct admini_call *call)
 
 static void put_store_stats(struct admini_call *call, const struct lsm_stats *s)
 {
-    base_json_key(&call->json, "block_cache");
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, "block_cache");
     admini_put_u64(call, "entries", s->cache_entries);
     admini_put_u64(call, "size_bytes", s->cache_bytes);
     admini_put_u64(call, "capacity_bytes", call->node->settings.file_cache_size);
@@ -203,8 +194,7 @@ static void put_store_stats(struct admini_call *call, const struct lsm_stats *s)
     admini_put_u64(call, "requests", s->cache_hits + s->cache_misses);
     admini_put_ratio(call, "hit_rate", s->cache_hits, s->cache_hits + s->cache_misses);
     base_json_close_object(&call->json);
-    base_json_key(&call->json, "commitlog");
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, "commitlog");
     admini_put_u64(call, "size_bytes", s->commitlog_bytes);
     admini_put_u64(call, "segments", s->commitlog_segments);
     admini_put_u64(call, "records", s->commitlog_records);
@@ -218,9 +208,9 @@ static void put_last_backup(struct admini_call *call)
     const int64_t now_s = node_now_s(call->node), skew_s = 600;
     base_json_key(&call->json, "last_backup_age_seconds");
     if (backup_s > 0 && backup_s <= now_s + skew_s) /* a wrong clock must not make it look fresh */
-        base_json_i64(&call->json, now_s > backup_s ? now_s - backup_s : 0);
+        base_json_i64(&call->json, NULL, now_s > backup_s ? now_s - backup_s : 0);
     else
-        base_json_null(&call->json);
+        base_json_null(&call->json, NULL);
 }
 
 int admini_info(struct admini_call *call)
@@ -230,7 +220,7 @@ int admini_info(struct admini_call *call)
     char id[37];
     lsm_get_stats(node->store, &s);
     base_uuid_print(node->identity.host_id, id);
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_str(call, "id", id);
     admini_put_str(call, "cluster_name", node->identity.cluster_name);
     admini_put_str(call, "release_version", PACKAGE_VERSION);
@@ -251,15 +241,12 @@ int admini_info(struct admini_call *call)
     admini_put_u64(call, "flushes", s.flushes);
     admini_put_u64(call, "compactions", s.compactions);
     put_last_backup(call);
-    base_json_key(&call->json, "writes_stopped");
-    base_json_bool(&call->json, s.stopped);
-    base_json_key(&call->json, "disk_full");
-    base_json_bool(&call->json, s.disk_full);
+    base_json_bool(&call->json, "writes_stopped", s.stopped);
+    base_json_bool(&call->json, "disk_full", s.disk_full);
     for (enum lsm_cache which = 0; which < LSM_CACHE_COUNT; which++)
         put_cache(call, which);
     put_store_stats(call, &s);
-    base_json_key(&call->json, "options");
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, "options");
     int rc = nodei_settings_each(&node->settings, put_option, call);
     base_json_close_object(&call->json);
     base_json_close_object(&call->json);
@@ -270,7 +257,7 @@ int admini_info(struct admini_call *call)
  * that this node supports. */
 int admini_version(struct admini_call *call)
 {
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_str(call, "release_version", PACKAGE_VERSION);
     admini_put_u64(call, "format_version", call->node->identity.format_version);
     admini_put_u64(call, "messages_least", nodei_versions().least);

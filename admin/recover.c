@@ -37,7 +37,7 @@ static void put_keyspace_loss(struct admini_call *call, const struct admini_snap
                                                    quorum_recovery->lost_count);
     snprintf(levels, sizeof levels, "%s%s%s%s", loss.one ? "ONE" : "", loss.two ? ", TWO" : "",
              loss.three ? ", THREE" : "", loss.quorum ? ", QUORUM" : "");
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_slice(call, "name", keyspace->name);
     admini_put_double(call, "rows_lost", loss.share);
     admini_put_str(call, "writes_at_risk", levels);
@@ -49,12 +49,11 @@ static void put_keyspace_loss(struct admini_call *call, const struct admini_snap
 static void put_result(struct admini_call *call, const struct admini_snapshot *snapshot,
                        const struct repl_quorum_recovery *quorum_recovery)
 {
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_bool(call, "done", !quorum_recovery->dry);
     admini_put_u64(call, "epoch", snapshot->epoch);
     for (int lost = 0; lost < 2; lost++) {
-        base_json_key(&call->json, lost ? "lost" : "living");
-        base_json_open_array(&call->json);
+        base_json_open_array(&call->json, lost ? "lost" : "living");
         for (size_t i = 0; i < snapshot->member_count; i++) {
             const struct admini_member *m = &snapshot->members[i];
             char id[37];
@@ -62,7 +61,7 @@ static void put_result(struct admini_call *call, const struct admini_snapshot *s
                                      m->host_id) != lost)
                 continue;
             base_uuid_print(m->host_id, id);
-            base_json_open_object(&call->json);
+            base_json_open_object(&call->json, NULL);
             admini_put_slice(call, "address", m->address);
             admini_put_slice(call, "dc", m->dc);
             admini_put_str(call, "host_id", id);
@@ -70,8 +69,7 @@ static void put_result(struct admini_call *call, const struct admini_snapshot *s
         }
         base_json_close_array(&call->json);
     }
-    base_json_key(&call->json, "keyspaces");
-    base_json_open_array(&call->json);
+    base_json_open_array(&call->json, "keyspaces");
     for (size_t i = 0; i < call->schema->keyspace_count; i++)
         put_keyspace_loss(call, snapshot, &call->schema->keyspaces[i], quorum_recovery);
     base_json_close_array(&call->json);
@@ -138,21 +136,15 @@ int admini_recover(struct admini_call *call)
 
 static void show_members(struct admini_renderer *l, struct base_slice members)
 {
-    struct base_json_walk m;
-    base_json_walk_begin(&m, members);
-    while (admini_next_member(l, &m)) {
-        char address[96];
-        admini_format_address(base_json_member(m.value, "address"), address, sizeof address);
-        admini_put(l, "  %-22s ", address);
-        admini_put_column(l, 16, base_json_member(m.value, "dc"));
-        admini_put_scalar(l, base_json_member(m.value, "host_id"));
-        admini_put(l, "\n");
+    ADMINI_FOREACH (l, m, members) {
+        const struct admini_text address = admini_get_address(m.value, "address");
+        admini_put(l, "  %-22s ", address.text);
+        admini_put_members(l, m.value, "{dc:16}{host_id}\n");
     }
 }
 
 void admini_show_recover(struct admini_renderer *l, struct base_slice json)
 {
-    struct base_json_walk k;
     bool done = admini_is_true(json, "done");
     admini_put(l, "These members are up and %s the new metadata group:\n",
                done ? "are" : "would be");
@@ -167,14 +159,12 @@ void admini_show_recover(struct admini_renderer *l, struct base_slice json)
                "Data lost with these nodes:\n"
                "  schema and membership changes after epoch %.0f that only they had received\n",
                admini_get_number(json, "epoch"));
-    base_json_walk_begin(&k, base_json_member(json, "keyspaces"));
-    while (admini_next_member(l, &k)) {
+    ADMINI_FOREACH (l, k, base_json_member(json, "keyspaces")) {
         double share = admini_get_number(k.value, "rows_lost");
         struct base_slice levels = base_json_member(k.value, "writes_at_risk");
         if (share <= 0 && levels.len <= 2)
             continue;
-        admini_put(l, "  keyspace ");
-        admini_put_scalar(l, base_json_member(k.value, "name"));
+        admini_put_members(l, k.value, "  keyspace {name}");
         if (share > 0)
             admini_put(l, ": %.1f%% of its rows have no live replica", 100 * share);
         if (levels.len > 2) {

@@ -15,7 +15,7 @@
 
 static int put_running(struct admini_call *call, bool is_running)
 {
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_bool(call, "running", is_running);
     base_json_close_object(&call->json);
     return BASE_OK;
@@ -122,7 +122,7 @@ int admini_gettraceprobability(struct admini_call *call)
     int rc = nodei_run_on_loop(call->node, get_probability, &task, call->err);
     if (rc != BASE_OK)
         return rc;
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_double(call, "trace_probability", task.probability);
     base_json_close_object(&call->json);
     return BASE_OK;
@@ -160,7 +160,7 @@ int admini_stopdaemon(struct admini_call *call)
                             "this node is embedded in an application, not run by `ringlet node`; "
                             "stop the application instead");
     kill(getpid(), SIGTERM);
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_str(call, "result", "the node is shutting down");
     base_json_close_object(&call->json);
     return BASE_OK;
@@ -179,7 +179,7 @@ int admini_getlogginglevels(struct admini_call *call)
 {
     if (!call->node->log)
         return report_missing_log(call);
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     for (size_t i = 0; i < BASE_LOGGER_COUNT; i++) {
         char name[32];
         const char *level = base_log_explicit_level(call->node->log, i, name);
@@ -212,10 +212,8 @@ int admini_setlogginglevel(struct admini_call *call)
 /* Prints the levels with the same columns as nodetool. */
 void admini_show_logginglevels(struct admini_renderer *l, struct base_slice json)
 {
-    struct base_json_walk logger;
     admini_put(l, "\n%-50s%10s\n", "Logger Name", "Log Level");
-    base_json_walk_begin(&logger, json);
-    while (admini_next_member(l, &logger))
+    ADMINI_FOREACH (l, logger, json)
         admini_put(l, "%-50.*s%10.*s\n", BASE_SLICE_ARG(logger.key.text), (int)logger.value.len - 2,
                    (const char *)logger.value.data + 1);
 }
@@ -298,9 +296,7 @@ int admini_disableauditlog(struct admini_call *call)
 
 void admini_show_auditlog(struct admini_renderer *l, struct base_slice json)
 {
-    struct base_json_walk option;
-    base_json_walk_begin(&option, json);
-    while (admini_next_member(l, &option)) {
+    ADMINI_FOREACH (l, option, json) {
         admini_put(l, "%-21.*s", BASE_SLICE_ARG(option.key.text));
         admini_put_scalar(l, option.value);
         admini_put(l, "\n");

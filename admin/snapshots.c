@@ -87,10 +87,9 @@ static int parse_duration(struct admini_call *call, const char *option, const ch
 
 static void put_words(struct admini_call *call, const char *key, const struct operands *operands)
 {
-    base_json_key(&call->json, key);
-    base_json_open_array(&call->json);
+    base_json_open_array(&call->json, key);
     for (size_t i = 0; i < operands->count; i++)
-        base_json_str(&call->json, operands->words[i]);
+        base_json_str(&call->json, NULL, operands->words[i]);
     base_json_close_array(&call->json);
 }
 
@@ -240,7 +239,7 @@ int admini_snapshot(struct admini_call *call)
     if (rc == BASE_OK)
         rc = backup_snapshots_create(call->node, &request, &warning, call->err);
     if (rc == BASE_OK) {
-        base_json_open_object(&call->json);
+        base_json_open_object(&call->json, NULL);
         admini_put_str(call, "tag", request.tag);
         put_words(call, "requested", list ? &(struct operands){&list, 1} : &keyspaces);
         admini_put_u64(call, "tables", selection.count);
@@ -268,11 +267,9 @@ static void show_member(struct admini_renderer *l, struct base_slice json, const
 
 static void show_request(struct admini_renderer *l, struct base_slice json, const char *verb)
 {
-    struct base_json_walk walk;
     size_t count = 0;
     admini_put(l, "Requested %s snapshot(s) for [", verb);
-    base_json_walk_begin(&walk, base_json_member(json, "requested"));
-    while (admini_next_member(l, &walk)) {
+    ADMINI_FOREACH (l, walk, base_json_member(json, "requested")) {
         admini_put(l, "%s", count++ ? ", " : "");
         admini_put_scalar(l, walk.value);
     }
@@ -294,7 +291,7 @@ void admini_show_snapshot(struct admini_renderer *l, struct base_slice json)
 static void put_snapshot(struct admini_call *call, const struct nodei_table_snapshot *s)
 {
     char path[NODEI_PATH_LEN_MAX];
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_str(call, "tag", s->tag);
     admini_put_str(call, "keyspace", s->keyspace);
     admini_put_str(call, "table", s->table);
@@ -320,9 +317,8 @@ int admini_listsnapshots(struct admini_call *call)
         rc = base_err_set(call->err, BASE_E_SYNTAX, "unexpected argument %s", operands.words[0]);
     if (rc == BASE_OK)
         rc = backup_snapshots_list(call->node, &list, &true_size_bytes, call->err);
-    base_json_open_object(&call->json);
-    base_json_key(&call->json, "snapshots");
-    base_json_open_array(&call->json);
+    base_json_open_object(&call->json, NULL);
+    base_json_open_array(&call->json, "snapshots");
     for (size_t i = 0; rc == BASE_OK && i < list.count; i++)
         if (!no_ttl || !list.items[i].expires_ms)
             put_snapshot(call, &list.items[i]);
@@ -348,13 +344,10 @@ static size_t show_cell(struct admini_renderer *l, struct base_slice snapshot, s
 {
     const size_t start = l->out->len;
     const struct base_slice value = base_json_member(snapshot, columns[column].key);
-    char size[32];
     if (!snapshot.len)
         admini_put(l, "%s", columns[column].heading);
     else if (columns[column].is_size)
-        admini_put(l, "%s",
-                   admini_format_size(admini_get_number(snapshot, columns[column].key), size,
-                                      sizeof size));
+        admini_put(l, "%s", admini_get_size(snapshot, columns[column].key).text);
     else if (!base_slice_equal(value, BASE_SLICE_LIT("null")))
         admini_put_scalar(l, value);
     return l->out->len - start;
@@ -376,7 +369,6 @@ static void show_line(struct admini_renderer *l, struct base_slice snapshot, siz
 void admini_show_listsnapshots(struct admini_renderer *l, struct base_slice json)
 {
     size_t widths[BASE_COUNT(columns)] = {0}, count = 0;
-    char size[32];
     admini_put(l, "Snapshot Details: \n");
     const size_t start = l->out->len;
     for (int pass = 0; pass < 2; pass++) { /* the first only finds the widths */
@@ -392,8 +384,7 @@ void admini_show_listsnapshots(struct admini_renderer *l, struct base_slice json
         admini_put(l, "There are no snapshots\n");
         return;
     }
-    admini_put(l, "\nTotal TrueDiskSpaceUsed: %s\n",
-               admini_format_size(admini_get_number(json, "true_size"), size, sizeof size));
+    admini_put(l, "\nTotal TrueDiskSpaceUsed: %s\n", admini_get_size(json, "true_size").text);
 }
 
 /* The clearsnapshot command. */
@@ -450,7 +441,7 @@ int admini_clearsnapshot(struct admini_call *call)
         rc = check_clearing(call, &c);
     if (rc == BASE_OK)
         rc = backup_snapshots_clear(call->node, is_to_be_cleared, &c, &count, call->err);
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     put_words(call, "requested", &c.keyspaces);
     put_optional(call, "tag", c.tag);
     put_optional(call, "older_than", c.age);
@@ -496,7 +487,7 @@ static int begin_import(struct admini_call *call, const char *const *names,
 static void put_import(struct admini_call *call, const struct backup_import *import,
                        const char *dir)
 {
-    base_json_open_object(&call->json);
+    base_json_open_object(&call->json, NULL);
     admini_put_slice(call, "keyspace", import->table->keyspace);
     admini_put_slice(call, "table", import->table->name);
     admini_put_u64(call, "sstables", import->sstable_count);

@@ -45,11 +45,10 @@ int admini_viewbuildstatus(struct admini_call *call)
     if (call->node->cluster) /* on a standalone node, a view that exists is already built */
         rc = node_cql(call->session, base_slice_str(text), &rows, call->err);
     if (rc == BASE_OK) {
-        base_json_open_object(&call->json);
+        base_json_open_object(&call->json, NULL);
         admini_put_slice(call, "keyspace", view->keyspace);
         admini_put_slice(call, "view", view->name);
-        base_json_key(&call->json, "hosts");
-        base_json_raw(&call->json, rows.len ? base_buf_view(&rows) : BASE_SLICE_LIT("[]"));
+        base_json_raw(&call->json, "hosts", rows.len ? base_buf_view(&rows) : BASE_SLICE_LIT("[]"));
         admini_put_bool(call, "alone", !call->node->cluster);
         base_json_close_object(&call->json);
     }
@@ -66,18 +65,13 @@ void admini_show_viewbuildstatus(struct admini_renderer *l, struct base_slice js
     for (; admini_next_member(l, &host); any = true)
         done &=
             base_slice_equal(base_json_member(host.value, "status"), BASE_SLICE_LIT("\"SUCCESS\""));
-    admini_put_scalar(l, base_json_member(json, "keyspace"));
-    admini_put(l, ".");
-    admini_put_scalar(l, base_json_member(json, "view"));
+    admini_put_members(l, json, "{keyspace}.{view}");
     admini_put(l, any && done ? " has finished building\n"
                               : " has not finished building; node status is below.\n\n");
     base_json_walk_begin(&host, hosts);
     for (bool first = true; !(any && done) && admini_next_member(l, &host); first = false) {
         if (first)
             admini_put(l, "%-38s Info\n", "Host");
-        admini_put_column(l, 38, base_json_member(host.value, "host_id"));
-        admini_put(l, " ");
-        admini_put_scalar(l, base_json_member(host.value, "status"));
-        admini_put(l, "\n");
+        admini_put_members(l, host.value, "{host_id:38} {status}\n");
     }
 }

@@ -20,6 +20,8 @@ libbase_la_SOURCES = \
 	base/err.h \
 	base/executor.h \
 	base/fs.h \
+	base/hex.c \
+	base/hex.h \
 	base/json.c \
 	base/json.h \
 	base/json_write.c \
@@ -27,6 +29,7 @@ libbase_la_SOURCES = \
 	base/log.h \
 	base/message.h \
 	base/container/arena_array.h \
+	base/container/compare.h \
 	base/container/hash_table.c \
 	base/container/hash_table.h \
 	base/container/histogram.c \

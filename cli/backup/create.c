@@ -6,6 +6,7 @@
 #include "backup/repository/write.h"
 #include "cli/backup/restore_private.h"
 #include "cli/backup/source.h"
+#include "cli/core/wait.h"
 
 #define MILLISECOND_NS UINT64_C(1000000)
 #define RENEW_NS (60000 * MILLISECOND_NS)
@@ -124,7 +125,7 @@ static int try_checkpoints(struct job *job, struct base_err *err)
     if (rc == BASE_OK && holds &&
         (rc = run_step(job, "resume", NULL, PROBE_TIMEOUT_MS, err)) == BASE_OK)
         rc = check_step(job, true, err);
-    job->renewed_ns = cli_backup_now_ns();
+    job->renewed_ns = cli_now_ns();
     if (rc == BASE_OK && (rc = run_step(job, "write", NULL, WRITE_TIMEOUT_MS, err)) == BASE_OK)
         rc = check_step(job, false, err);
     for (size_t i = 0; rc == BASE_OK && i < job->member_count; i++) {
@@ -178,7 +179,7 @@ static int take_checkpoints(struct job *job, struct base_err *err)
 static void warn(void *job, const char *text)
 {
     cli_backup_print_notice("warning: %s", text);
-    base_json_str(((struct job *)job)->warnings, text);
+    base_json_str(((struct job *)job)->warnings, NULL, text);
 }
 
 static void warn_of_member(struct job *job, const struct cli_member *m)
@@ -247,9 +248,9 @@ static int read_file(void *ctx, size_t worker, const struct backup_node *node,
 static void renew_checkpoints(void *ctx)
 {
     struct job *job = ctx;
-    if (cli_backup_now_ns() - job->renewed_ns < RENEW_NS)
+    if (cli_now_ns() - job->renewed_ns < RENEW_NS)
         return;
-    job->renewed_ns = cli_backup_now_ns();
+    job->renewed_ns = cli_now_ns();
     (void)run_step(job, "renew", NULL, PROBE_TIMEOUT_MS, NULL);
 }
 
@@ -306,15 +307,12 @@ static void put_result(struct base_json_writer *json, const struct job *job,
     const struct backup_set *b = job->backup;
     const struct backup_summary summary = backup_summarize(b);
     cli_backup_put_summary(json, &summary);
-    base_json_key(json, "sent_bytes");
-    base_json_u64(json, copy->sent_bytes);
-    base_json_key(json, "reused_bytes");
-    base_json_u64(json, copy->reused_bytes);
-    base_json_key(json, "missing_nodes");
-    base_json_open_array(json);
+    base_json_u64(json, "sent_bytes", copy->sent_bytes);
+    base_json_u64(json, "reused_bytes", copy->reused_bytes);
+    base_json_open_array(json, "missing_nodes");
     for (size_t i = 0; i < job->member_count; i++)
         if (job->members[i].is_left_out)
-            base_json_str(json, job->members[i].name);
+            base_json_str(json, NULL, job->members[i].name);
     base_json_close_array(json);
 }
 
@@ -352,8 +350,7 @@ int cli_backup_create(const struct cli_backup_request *request, struct base_json
     if (rc != BASE_OK)
         return rc;
     job.members = cli_source_get_members(job.source, &job.member_count);
-    base_json_key(json, "warnings");
-    base_json_open_array(json);
+    base_json_open_array(json, "warnings");
     if (store.is_database)
         warn(&job, "the backup has only Ringlet's tables, not the SQLite database file; name the "
                    "-ringlet directory to avoid this warning, or copy both with ringlet_backup()");

@@ -10,6 +10,7 @@
  *     opaque bytes. */
 #include "base/arena.h"
 #include "base/container/arena_array.h"
+#include "base/hex.h"
 #include "cql/core/message.h"
 #include "model/type/type.h"
 
@@ -19,12 +20,6 @@ static const char package[] = "org.apache.cassandra.db.marshal.";
 enum { PACKAGE_LEN = sizeof package - 1, FIELDS_MAX = 4096 };
 
 /* Formatting. */
-
-static void put_hex(struct base_buf *buf, struct base_slice s)
-{
-    for (size_t i = 0; i < s.len; i++)
-        base_buf_addf(buf, "%02x", s.data[i]);
-}
 
 /* Appends the class name of a type nested `depth` levels deep. A nested frozen collection or UDT is
  * wrapped in FrozenType(...). */
@@ -37,14 +32,14 @@ static void put_parameters(struct base_buf *buf, const struct model_type *type, 
     if (is_udt) {
         base_buf_add_slice(buf, type->keyspace);
         base_buf_add_str(buf, ",");
-        put_hex(buf, type->name);
+        base_buf_record(buf, base_hex_put(buf, "", type->name));
     }
     /* Nested user types can expand exponentially, so the loop stops at the limit. */
     for (uint32_t i = 0; i < type->param_count && !buf->failure; i++) {
         if (i > 0 || is_udt)
             base_buf_add_str(buf, ",");
         if (is_udt) {
-            put_hex(buf, type->field_names[i]);
+            base_buf_record(buf, base_hex_put(buf, "", type->field_names[i]));
             base_buf_add_str(buf, ":");
         }
         base_buf_record(buf, put_class(buf, type->params[i], depth + 1));
@@ -129,8 +124,7 @@ static int read_hex(struct parser *p, struct base_slice *out)
     if (hex.len % 2)
         return malformed_error(p);
     for (size_t i = 0; i < hex.len; i++) {
-        uint8_t c = hex.data[i], low = c | 0x20;
-        int digit = c >= '0' && c <= '9' ? c - '0' : low >= 'a' && low <= 'f' ? low - 'a' + 10 : -1;
+        const int digit = base_hex_digit(hex.data[i]);
         if (digit < 0)
             return malformed_error(p);
         bytes[i / 2] = (uint8_t)(i % 2 ? bytes[i / 2] << 4 | digit : digit);

@@ -12,6 +12,7 @@
  * With `trace`, the response also has "trace_id", the key of a row that will appear in
  * system_traces.sessions. */
 #include "base/consistency.h"
+#include "base/hex.h"
 #include "base/json.h"
 #include "cql/exec.h"
 #include "model/type/type.h"
@@ -102,11 +103,6 @@ static int parse_page_size(struct request *r, const struct base_json_walk *walk,
     return BASE_OK;
 }
 
-static int hex_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 static int parse_paging_state(struct request *r, const struct base_json_walk *walk,
                               struct base_err *err)
 {
@@ -114,14 +110,9 @@ static int parse_paging_state(struct request *r, const struct base_json_walk *wa
     uint8_t *bytes = base_arena_alloc(&r->arena, hex.len / 2 + 1);
     if (!bytes)
         return base_err_no_memory(err, NULL);
-    if (walk->first.kind != BASE_JSON_STRING || hex.len % 2)
+    if (walk->first.kind != BASE_JSON_STRING || hex.len % 2 ||
+        !base_hex_parse(hex.data, bytes, hex.len / 2))
         return invalid_field_error(err, "paging_state");
-    for (size_t i = 0; i < hex.len / 2; i++) {
-        int high = hex_digit(hex.data[2 * i]), low = hex_digit(hex.data[2 * i + 1]);
-        if (high < 0 || low < 0)
-            return invalid_field_error(err, "paging_state");
-        bytes[i] = (uint8_t)(high << 4 | low);
-    }
     r->options.paging_state = base_slice(bytes, hex.len / 2);
     return BASE_OK;
 }
@@ -218,16 +209,13 @@ static int put_columns(const struct cql_result *result, struct base_json_writer 
     struct base_buf type;
     int rc = BASE_OK;
     base_buf_init(&type, 1 << 20);
-    base_json_key(w, "columns");
-    base_json_open_array(w);
+    base_json_open_array(w, "columns");
     for (size_t i = 0; i < result->column_count && rc == BASE_OK; i++) {
         base_buf_reset(&type);
         rc = model_type_print(result->columns[i].type, &type);
-        base_json_open_object(w);
-        base_json_key(w, "name");
-        base_json_string(w, result->columns[i].name);
-        base_json_key(w, "type");
-        base_json_string(w, base_buf_view(&type));
+        base_json_open_object(w, NULL);
+        base_json_string(w, "name", result->columns[i].name);
+        base_json_string(w, "type", base_buf_view(&type));
         base_json_close_object(w);
     }
     base_json_close_array(w);
@@ -242,31 +230,16 @@ static int put_rows(const struct cql_result *result, struct base_json_writer *w,
     size_t at = 0;
     int rc = BASE_OK;
     base_buf_init(&row, w->out->len_max);
-    base_json_key(w, "rows");
-    base_json_open_array(w);
+    base_json_open_array(w, "rows");
     for (uint32_t i = 0; i < result->row_count && rc == BASE_OK; i++) {
         base_buf_reset(&row);
         rc = node_query_row_json(result, &at, &row, err);
         if (rc == BASE_OK)
-            base_json_raw(w, base_buf_view(&row));
+            base_json_raw(w, NULL, base_buf_view(&row));
     }
     base_json_close_array(w);
     base_buf_fini(&row);
     return rc;
-}
-
-static int put_paging_state(const struct cql_result *result, struct base_json_writer *w,
-                            struct base_err *err)
-{
-    struct base_buf hex;
-    int rc = BASE_OK;
-    base_buf_init(&hex, 4u << 20);
-    for (size_t i = 0; i < result->paging_state.len && rc == BASE_OK; i++)
-        rc = base_buf_printf(&hex, "%02x", result->paging_state.data[i]);
-    base_json_key(w, "paging_state");
-    base_json_string(w, base_buf_view(&hex));
-    base_buf_fini(&hex);
-    return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_describe(rc));
 }
 
 static void put_warnings(const struct node_query *query, struct base_json_writer *w)
@@ -275,10 +248,9 @@ static void put_warnings(const struct node_query *query, struct base_json_writer
     size_t count = node_query_get_warnings(query, &texts);
     if (count == 0)
         return;
-    base_json_key(w, "warnings");
-    base_json_open_array(w);
+    base_json_open_array(w, "warnings");
     for (size_t i = 0; i < count; i++)
-        base_json_str(w, texts[i]);
+        base_json_str(w, NULL, texts[i]);
     base_json_close_array(w);
 }
 
@@ -288,18 +260,17 @@ static int put_result(struct request *r, const struct cql_result *result, struct
     struct base_json_writer w;
     int rc = BASE_OK;
     base_json_writer_init(&w, json);
-    base_json_open_object(&w);
+    base_json_open_object(&w, NULL);
     if (result->kind == CQL_RESULT_ROWS) {
         rc = put_columns(result, &w, err);
         if (rc == BASE_OK)
             rc = put_rows(result, &w, err);
         if (rc == BASE_OK && result->has_more)
-            rc = put_paging_state(result, &w, err);
+            base_json_hex(&w, "paging_state", base_buf_view(&result->paging_state));
     } else {
         base_buf_reset(&r->text);
         rc = node_query_text(r->query, result, &r->text, err);
-        base_json_key(&w, "result");
-        base_json_string(&w, base_buf_view(&r->text));
+        base_json_string(&w, "result", base_buf_view(&r->text));
     }
     if (rc != BASE_OK)
         return rc;
@@ -307,8 +278,7 @@ static int put_result(struct request *r, const struct cql_result *result, struct
     if (r->client.traced) {
         char id[37];
         base_uuid_print(r->client.trace_id, id);
-        base_json_key(&w, "trace_id");
-        base_json_str(&w, id);
+        base_json_str(&w, "trace_id", id);
     }
     base_json_close_object(&w);
     rc = base_json_finish(&w);
