@@ -102,6 +102,9 @@ static void cursor_detach(struct cursor *c)
         return;
     BASE_ASSERT(c->link->cursor_count > 0);
     c->link->cursor_count--;
+    c->link->scan_count -= c->is_open_scan;
+    get_table(c)->scan_count -= c->is_open_scan;
+    c->is_open_scan = false;
     c->link = NULL;
 }
 
@@ -704,6 +707,18 @@ static bool is_range_of_delete(const struct cursor *c)
            vtabi_is_deleting(get_table(c)->host->db);
 }
 
+/* An application may write in a loop over a SELECT that it began outside a transaction. */
+static void count_open_scan(struct cursor *c)
+{
+    if (c->is_open_scan || c->plan.unique || !c->is_standalone || c->link->joined_count ||
+        base_table_has_counters(c->binding->table) || !sqlite3_get_autocommit(c->link->host->db))
+        return;
+    c->is_open_scan = true;
+    get_table(c)->scan_count++;
+    if (c->link->scan_count++ == 0)
+        node_session_begin_scans(c->link->session);
+}
+
 int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *idx_str, int argc,
                         sqlite3_value **argv)
 {
@@ -733,6 +748,7 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
         c->cmd.reversed = c->plan.reversed;
         c->cmd.times = c->plan.times;
         c->is_standalone = node_is_standalone(c->link->node);
+        count_open_scan(c);
         c->notes_values = vtabi_txn_must_note_values(c->link, c->binding->table);
         c->cmd.prefers_own_writes = c->notes_values;
         c->cmd.values = c->plan.kind == VTABI_PLAN_PARTITION && !c->notes_values;

@@ -46,6 +46,7 @@ struct cursor {
     int64_t now_s;              /* 0 until the clock is first read */
     bool eof;
     bool is_standalone;    /* of the store, when xFilter began */
+    bool is_open_scan;     /* later transactions depend on it (node_txn_adopt_scan()) */
     bool notes_values;     /* see vtabi_txn_must_note_values() */
     bool accepts_batches;  /* batches provide all that the statement reads */
     uint64_t filter_calls; /* xFilter calls since the cursor was opened */

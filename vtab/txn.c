@@ -107,6 +107,15 @@ int vtabi_txn_check_cluster_alias(const struct vtabi_table *table, struct base_e
     return BASE_OK;
 }
 
+static int adopt_scans(struct vtabi_link *link, struct base_err *err)
+{
+    int rc = BASE_OK;
+    for (struct vtabi_table *t = link->host->tables; t && rc == BASE_OK; t = t->next)
+        if (t->scan_count && t->link == link && t->binding)
+            rc = node_txn_adopt_scan(link->session, t->binding->table, err);
+    return rc;
+}
+
 int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
 {
     struct vtabi_link *link = table->link;
@@ -114,6 +123,9 @@ int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
         return BASE_OK;
     vtabi_txn_end_statement(link);
     int rc = check_single_store(link, vtabi_txn_has_reads(link), err);
+    if (rc == BASE_OK && BASE_UNLIKELY(link->scan_count) && !link->joined_count &&
+        node_is_standalone(link->node))
+        rc = adopt_scans(link, err);
     if (rc == BASE_OK)
         rc = node_txn_begin(link->session, err);
     if (rc != BASE_OK)

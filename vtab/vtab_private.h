@@ -110,6 +110,7 @@ struct vtabi_link {
     bool is_looking_up_rows; /* a cursor is opening a read by whole primary key */
     /* stands for the link in the transaction of ringlet_enlist (txn.c); NULL until it is needed */
     struct vtabi_table *participant;
+    unsigned scan_count;                       /* the sum of those of its tables */
     struct vtabi_owned_changes *owned_changes; /* DDL that has yet to reach the store (owned.c) */
     bool is_recovered;                         /* vtabi_owned_recover() has run */
 };
@@ -251,6 +252,7 @@ struct vtabi_table {
     /* What UPDATE has added to each static counter since the latest scan, by partition. */
     struct vtabi_key_set static_increments;
     struct vtabi_writer writer;
+    unsigned scan_count;          /* of the cursors with `is_open_scan` */
     struct cursor *spare_cursor;  /* a closed cursor, reused to avoid allocation */
     struct cursor *newest_cursor; /* the most recently opened cursor, while it is open */
 };

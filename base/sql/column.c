@@ -18,12 +18,26 @@ static bool has_four_digit_year(double day)
     return day >= (double)BASE_YEAR_0_DAY && day < (double)BASE_YEAR_10000_DAY;
 }
 
+/* Returns true if the digits could be YYYYMMDDhhmm or YYYYMMDDhhmmss between 1900 and 2099. */
+static bool is_compact_time(double n)
+{
+    if (n >= 1900e10 && fmod(n, 100) < 60)
+        n /= 100;
+    if (n < 1900e8 || n >= 2100e8)
+        return false;
+    const int64_t digits = (int64_t)n, month = digits / 1000000 % 100, day = digits / 10000 % 100;
+    return month >= 1 && month <= 12 && day >= 1 && day <= 31 && digits / 100 % 100 < 24 &&
+           digits % 100 < 60;
+}
+
 /* Returns what to write instead of a number that is ambiguous for the type, or NULL if it is not.
  * Zero means the same in every unit. */
 static const char *get_remedy(const struct base_type *type, double n)
 {
     switch (type->kind) {
     case BASE_TYPE_TIMESTAMP:
+        if (is_compact_time(n))
+            return "text such as '2026-01-01 10:00:00', because its digits also spell a date";
         return n == 0 || (fabs(n) >= BASE_AMBIGUOUS_TIME_END &&
                           has_four_digit_year(n / (double)BASE_DAY_MS))
                    ? NULL

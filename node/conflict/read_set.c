@@ -104,6 +104,27 @@ int nodei_track_read(struct node_session *session, const struct base_table *tabl
     return rc;
 }
 
+void node_session_begin_scans(struct node_session *session)
+{
+    session->scans_began_us = take_read_time(session->node);
+}
+
+int node_txn_adopt_scan(struct node_session *session, const struct base_table *table,
+                        struct base_err *err)
+{
+    struct nodei_read_set *reads = &session->reads;
+    const struct nodei_row_id id =
+        nodei_identify_table(table->view ? table->view->table_id : table->id);
+    size_t at;
+    if (!session->scans_began_us)
+        return BASE_OK;
+    const int rc = add_read(session, id, NODE_TRACK_RECORDED, err);
+    /* The history recognizes a transaction's own writes by first_us. */
+    if (rc == BASE_OK && find_entry(reads, id, &at))
+        reads->first_us = reads->all[at].at_us = session->scans_began_us;
+    return rc;
+}
+
 void nodei_track_write(struct node_session *session, struct base_slice mutations)
 {
     struct nodei_read_set *reads = &session->reads;

@@ -441,8 +441,9 @@ struct node_session {
     void *tracker_ctx;
     struct nodei_read_set reads;
     struct nodei_read_values *values; /* what SQL has read from a cluster, or NULL */
-    bool is_committing;  /* the current write is the commit of `txn`, to which `reads` applies */
-    bool skips_tracking; /* the current read is protected in another way */
+    bool is_committing;     /* the current write is the commit of `txn`, to which `reads` applies */
+    int64_t scans_began_us; /* see node_session_begin_scans(); or 0 */
+    bool skips_tracking;    /* the current read is protected in another way */
     struct node_read *existence_read;     /* for conditional inserts; kept for reuse */
     struct node_session *prev, *next;     /* links in node->sessions */
     char keyspace[BASE_NAME_LEN_MAX + 1]; /* set by USE */

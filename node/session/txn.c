@@ -368,6 +368,8 @@ int nodei_write(struct node_session *session, const struct base_table *table,
             err, BASE_E_INVALID,
             "cannot modify materialized view %.*s.%.*s directly; write to its base table",
             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+    if (!session->txn.open)
+        session->scans_began_us = 0;
     bool needs_validation = false;
     if (rc == BASE_OK && BASE_UNLIKELY(table->options.transactional))
         rc = nodei_prepare_transactional_access(session, table, true, &needs_validation, err);
@@ -407,6 +409,7 @@ int nodei_transact(struct node_session *session, struct base_transaction *spec,
     int rc = nodei_reject_unvalidated_read(session, NULL, "CQL BEGIN TRANSACTION", err);
     if (rc == BASE_OK)
         rc = nodei_check_not_aborted(session, err);
+    session->scans_began_us = 0;
     return rc == BASE_OK ? nodei_transact_now(session, spec, err) : rc;
 }
 

@@ -52,6 +52,8 @@ SELECT count(*) FROM m WHERE p = 1 AND v <> '2026-02-01';
 SELECT count(*) FROM m WHERE p = 1 AND id < unixepoch('2026-02-01');
 SELECT count(*) FROM m WHERE p = 1 AND id < '30 days ago';
 -- A number whose unit is in doubt is refused. SQLite's own comparison cannot fail, and gets the likely unit.
+SELECT ringlet_min_timeuuid('20260201103000');
+SELECT ringlet_min_timeuuid(202602011030);
 CREATE VIRTUAL TABLE w USING ringlet(keyspace='lab', p INT, at DATETIME, ts TIMESTAMP, day DATE, t TIME, l LIST<TIMESTAMP>,
   u UUID, b BLOB, n NUMERIC, PRIMARY KEY (p, at));
 INSERT INTO w(p, at) VALUES (1, unixepoch('2026-02-01'));
