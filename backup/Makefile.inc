@@ -17,9 +17,18 @@ libbackup_la_SOURCES = \
 	backup/local/snapshot_files.h \
 	backup/local/snapshots.c \
 	backup/local/snapshots.h
-# Only the program has these directories, so that the extension does not depend on Expat.
+# Only the program has these directories, so that the extension links neither Expat nor SQLite.
 noinst_LTLIBRARIES += librepository.la
 librepository_la_SOURCES = \
+	backup/copy/column.c \
+	backup/copy/copy.h \
+	backup/copy/copy_private.h \
+	backup/copy/difference.c \
+	backup/copy/parts.c \
+	backup/copy/passes.c \
+	backup/copy/row.c \
+	backup/copy/schema.c \
+	backup/copy/written.c \
 	backup/objects/directory.c \
 	backup/objects/objects.c \
 	backup/objects/objects.h \
@@ -46,12 +55,22 @@ librepository_la_SOURCES = \
 	backup/s3/s3.h \
 	backup/s3/s3_private.h \
 	backup/s3/upload.c \
-	backup/s3/xml.c
-librepository_la_CPPFLAGS = $(AM_CPPFLAGS) $(EXPAT_CFLAGS)
-librepository_la_LIBADD = $(EXPAT_LIBS)
+	backup/s3/xml.c \
+	backup/target/names.c \
+	backup/target/replication.c \
+	backup/target/roles.c \
+	backup/target/schema.c \
+	backup/target/selection.c \
+	backup/target/steps.c \
+	backup/target/target.h \
+	backup/target/target_private.h
+librepository_la_CPPFLAGS = $(AM_CPPFLAGS) $(EXPAT_CFLAGS) $(SQLITE_CFLAGS)
+librepository_la_LIBADD = $(EXPAT_LIBS) $(SQLITE_LIBS)
 EXTRA_DIST += \
 	backup/README.md \
+	backup/copy/README.md \
 	backup/local/README.md \
 	backup/repository/README.md \
 	backup/restore/README.md \
-	backup/s3/README.md
+	backup/s3/README.md \
+	backup/target/README.md

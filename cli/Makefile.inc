@@ -6,15 +6,10 @@ ringlet_SOURCES = \
 	cli/backup/backup.c \
 	cli/backup/backup.h \
 	cli/backup/backup_private.h \
+	cli/backup/copy.c \
 	cli/backup/create.c \
 	cli/backup/progress.c \
 	cli/backup/restore.c \
-	cli/backup/restore_names.c \
-	cli/backup/restore_private.h \
-	cli/backup/restore_replication.c \
-	cli/backup/restore_roles.c \
-	cli/backup/restore_schema.c \
-	cli/backup/restore_selection.c \
 	cli/backup/source.c \
 	cli/backup/source.h \
 	cli/backup/store.c \
@@ -30,15 +25,6 @@ ringlet_SOURCES = \
 	cli/cluster/show.c \
 	cli/command_table.h \
 	cli/commands.c \
-	cli/copy/column.c \
-	cli/copy/copy.c \
-	cli/copy/copy.h \
-	cli/copy/copy_private.h \
-	cli/copy/difference.c \
-	cli/copy/parts.c \
-	cli/copy/row.c \
-	cli/copy/schema.c \
-	cli/copy/written.c \
 	cli/core/command.h \
 	cli/core/http.c \
 	cli/core/http.h \
@@ -103,6 +89,5 @@ EXTRA_DIST += \
 	cli/README.md \
 	cli/backup/README.md \
 	cli/cluster/README.md \
-	cli/copy/README.md \
 	cli/shell/README.md \
 	cli/stress/README.md

@@ -6,7 +6,6 @@
 #include "cli/backup/backup.h"
 #include "cli/cdc/cdc.h"
 #include "cli/command_table.h"
-#include "cli/copy/copy.h"
 #include "cli/core/command.h"
 #include "cli/shell/shell.h"
 #include "cli/sql/sql.h"

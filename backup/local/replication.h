@@ -13,6 +13,11 @@ struct backup_topology {
     size_t dc_count;
 };
 
+struct node_session;
+/* Sets *out to the topology of the session's cluster, allocated in `arena`. */
+typedef int backup_topology_fn(struct node_session *session, struct base_arena *arena,
+                               struct backup_topology *out, struct base_err *err);
+
 /* Counts a member of the data centre `dc`, which is borrowed. The array must have room for another
  * data centre. */
 void backup_topology_add(struct backup_topology *topology, struct base_slice dc, bool is_down);

@@ -1,4 +1,4 @@
-/* The entry points of `ringlet backup` and `ringlet restore`. */
+/* The entry points of `ringlet backup`, `ringlet restore` and `ringlet copy`. */
 #ifndef CLI_BACKUP_BACKUP_H
 #define CLI_BACKUP_BACKUP_H
 
@@ -11,5 +11,8 @@ int cli_backup(const struct cli_options *options, const struct cli_command *comm
 /* Runs a restore, and returns the exit code. */
 int cli_restore(const struct cli_options *options, const struct cli_command *command, int argc,
                 char **argv);
+/* Runs a copy, and returns the exit code, which is CLI_FAILED if the two sides still differ. */
+int cli_copy(const struct cli_options *options, const struct cli_command *command, int argc,
+             char **argv);
 
 #endif

@@ -6,6 +6,7 @@
 #include <pthread.h>
 
 #include "backup/repository/write.h"
+#include "backup/target/target.h"
 #include "base/json.h"
 #include "cli/core/command.h"
 #include "node/client.h"
@@ -62,8 +63,6 @@ BASE_MUST int cli_backup_lock(struct backup_objects *dest, enum backup_lock_kind
  * read-only credentials, it prints a notice and sets *out to NULL. */
 BASE_MUST int cli_backup_lock_for_reading(struct backup_objects *dest, struct backup_lock **out,
                                           struct base_err *err);
-
-#define CLI_STORE_SUFFIX "-ringlet"
 
 struct cli_store {
     bool is_cluster;

@@ -4,7 +4,6 @@
 
 #include "backup/local/copy.h"
 #include "backup/repository/write.h"
-#include "cli/backup/restore_private.h"
 #include "cli/backup/source.h"
 #include "cli/core/wait.h"
 
@@ -280,7 +279,8 @@ static int write_backup(struct job *job, const struct cli_backup_request *reques
         for (size_t i = 0; i < job->member_count; i++)
             if (job->members[i].is_left_out)
                 warn_of_member(job, &job->members[i]);
-        cli_restore_warn_of_uncommitted(job->store, job->backup, warn, job);
+        if (!job->store->is_cluster)
+            backup_warn_of_uncommitted(job->store->dir, job->backup, warn, job);
         cli_progress_begin(&progress, "copying", 0, request->bytes_per_s);
         copy->meter = &progress.meter;
         rc = backup_write(job->dest, lock, job->backup, copy, err);
@@ -291,7 +291,7 @@ static int write_backup(struct job *job, const struct cli_backup_request *reques
         (void)!backup_check_coverage(job->backup, warn, job, NULL);
     for (size_t i = 0; rc == BASE_OK && i < job->backup->schema->table_count; i++)
         if (!job->backup->schema->tables_by_id[i]->view)
-            cli_restore_warn_if_incomplete(job->backup->schema->tables_by_id[i], warn, job);
+            backup_warn_if_incomplete(job->backup->schema->tables_by_id[i], warn, job);
     if (job->backup)
         end_checkpoints(job, rc == BASE_OK);
     backup_lock_release(lock);

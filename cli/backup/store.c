@@ -59,7 +59,7 @@ int cli_store_parse(const char *name, struct cli_store *out, struct base_err *er
         return base_err_set(err, BASE_E_INVALID,
                             "%s is neither a data directory nor a SQLite database file", name);
     if (!name[0] || snprintf(out->dir, sizeof out->dir, "%s%s", name,
-                             out->is_database ? CLI_STORE_SUFFIX : "") >= (int)sizeof out->dir)
+                             out->is_database ? BACKUP_STORE_SUFFIX : "") >= (int)sizeof out->dir)
         return base_err_set(err, BASE_E_INVALID,
                             "the path of the data directory is empty or too long");
     return backup_check_directory_name(name, out->dir, err);

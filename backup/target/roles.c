@@ -1,4 +1,4 @@
-/* Restoring roles with their memberships and grants (restore_private.h).
+/* Restoring roles with their memberships and grants (target_private.h).
  *
  * Rows are written one by one with new timestamps, and the target's other roles stay. Truncating
  * the tables instead would give the default superuser its default password for a while.
@@ -11,8 +11,8 @@
 
 #include "auth/auth.h"
 #include "backup/local/load.h"
+#include "backup/target/target_private.h"
 #include "base/consistency.h"
-#include "cli/backup/restore_private.h"
 #include "cql/auth/permission.h"
 #include "cql/core/execution.h"
 #include "cql/cql.h"
@@ -65,15 +65,13 @@ struct row {
 struct auth_restore {
     struct node_session *session;
     struct backup_restore *files;
-    const struct cli_restore_selection *selection;
+    const struct backupi_selection *selection;
     struct base_arena arena; /* holds the values */
     struct base_buf roles;   /* an array of struct row, sorted by name */
     /* Arrays of struct row: the grants that this run has written, and the target's rows that
      * were read last. */
     struct base_buf written_grants, found;
     struct backup_load_notes *notes;
-    void (*warn)(void *ctx, const char *text);
-    void *ctx;
     struct base_err *err;
 };
 
@@ -405,7 +403,7 @@ static int warn_of_omission(struct auth_restore *r, const struct row *holder,
     if (rc == BASE_OK && (rc = base_buf_printf(&text, " TO ")) == BASE_OK &&
         (rc = cql_put_identifier(role.name, &text)) == BASE_OK &&
         (rc = base_buf_put(&text, "", 1)) == BASE_OK)
-        r->warn(r->ctx, (const char *)text.data);
+        r->selection->target->warn(r->selection->target->ctx, (const char *)text.data);
     base_buf_fini(&text);
     return rc == BASE_OK ? rc : base_err_no_memory(r->err, "restore roles");
 }
@@ -445,7 +443,7 @@ static bool is_in_schema(const struct cql_resource *resource)
 }
 
 /* Returns true if each table of the target's `keyspace` is being restored. */
-static bool has_only_restored_tables(const struct cli_restore_selection *s,
+static bool has_only_restored_tables(const struct backupi_selection *s,
                                      const struct model_keyspace *keyspace)
 {
     size_t count = 0, restored_count = 0;
@@ -458,8 +456,8 @@ static bool has_only_restored_tables(const struct cli_restore_selection *s,
 
 static enum fate get_keyspace_fate(const struct auth_restore *r, struct base_slice name)
 {
-    const struct cli_restore_selection *s = r->selection;
-    const struct cli_restore_keyspace *k = s->keyspaces, *end = k + s->keyspace_count;
+    const struct backupi_selection *s = r->selection;
+    const struct backupi_target_keyspace *k = s->keyspaces, *end = k + s->keyspace_count;
     while (k < end && !(k->is_whole && base_slice_equal(k->name, name)))
         k++;
     if (k == end)
@@ -467,7 +465,7 @@ static enum fate get_keyspace_fate(const struct auth_restore *r, struct base_sli
     struct model_schema *schema = node_schema(node_session_node(r->session));
     const struct model_keyspace *keyspace = model_schema_keyspace(schema, name);
     const bool is_created =
-        keyspace && (cli_restore_is_successor(keyspace->id, k->from) ||
+        keyspace && (backupi_is_successor(keyspace->id, k->from) ||
                      (s->may_overwrite && has_only_restored_tables(s, keyspace)));
     model_schema_release(schema);
     return is_created ? FATE_CREATED : FATE_FILLED;
@@ -477,7 +475,7 @@ static enum fate get_keyspace_fate(const struct auth_restore *r, struct base_sli
  * target. */
 static enum fate follow_restore(const struct auth_restore *r, struct cql_resource *resource)
 {
-    const struct cli_restore_selection *s = r->selection;
+    const struct backupi_selection *s = r->selection;
     if (resource->kind != CQL_RESOURCE_TABLE)
         return get_keyspace_fate(r, resource->keyspace);
     const struct model_table *from = model_schema_table_by_id(s->backup->schema, resource->id);
@@ -654,8 +652,8 @@ static int restore_role(struct auth_restore *r, const struct row *role)
 
 /* Entry points. */
 
-int cli_restore_check_roles(struct node_session *session, struct backup_restore *restore,
-                            const struct cli_restore_selection *selection, struct base_err *err)
+int backupi_check_roles(struct node_session *session, struct backup_restore *restore,
+                        const struct backupi_selection *selection, struct base_err *err)
 {
     struct auth_restore r = {
         .session = session, .files = restore, .selection = selection, .err = err};
@@ -673,19 +671,12 @@ int cli_restore_check_roles(struct node_session *session, struct backup_restore 
     return rc;
 }
 
-int cli_restore_write_roles(struct node_session *session, struct backup_restore *restore,
-                            const struct cli_restore_selection *selection, uint64_t *role_count,
-                            struct backup_load_notes *notes,
-                            void (*warn)(void *ctx, const char *text), void *ctx,
-                            struct base_err *err)
+int backupi_write_roles(struct node_session *session, struct backup_restore *restore,
+                        const struct backupi_selection *selection, uint64_t *role_count,
+                        struct backup_load_notes *notes, struct base_err *err)
 {
-    struct auth_restore r = {.session = session,
-                             .files = restore,
-                             .selection = selection,
-                             .notes = notes,
-                             .warn = warn,
-                             .ctx = ctx,
-                             .err = err};
+    struct auth_restore r = {
+        .session = session, .files = restore, .selection = selection, .notes = notes, .err = err};
     size_t count;
     int rc = load_roles(&r);
     const struct row *roles = get_rows(&r.roles, &count);

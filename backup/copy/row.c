@@ -4,13 +4,13 @@
  * Every cell keeps its write time and TTL (column.c). A cassandra:// source does not report the row
  * marker (cassandra/README.md), so the copied marker gets the latest write time in the row, or
  * the time of the copy if none is known, and expires with the last cell if all cells expire. If the
- * target already has the row (struct cli_row_overwrite), only the differences are written. The
+ * target already has the row (struct backupi_row_overwrite), only the differences are written. The
  * row's "floor" is the latest write time at which target data yields to the source. README.md
  * explains the timestamps. */
 #include <stdlib.h>
 
+#include "backup/copy/copy_private.h"
 #include "base/checksum.h"
-#include "cli/copy/copy_private.h"
 #include "model/row/multicell.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
@@ -26,18 +26,18 @@ struct row_times {
     struct model_cell last_to_expire; /* zero if no cell expires */
 };
 
-int cli_row_copy_init(struct cli_row_copy *copy, const struct model_table *from,
-                      const struct model_table *to, int64_t now_us, struct base_err *err)
+int backupi_row_copy_init(struct backupi_row_copy *copy, const struct model_table *from,
+                          const struct model_table *to, int64_t now_us, struct base_err *err)
 {
-    *copy = (struct cli_row_copy){.to = to,
-                                  .now_us = now_us,
-                                  .has_counters = model_table_has_counters(to),
-                                  .span_count = from->next_column_id,
-                                  .target_span_count = to->next_column_id,
-                                  .pairs = calloc(to->column_count, sizeof *copy->pairs),
-                                  .spans = calloc(from->next_column_id, sizeof *copy->spans),
-                                  .target_spans =
-                                      calloc(to->next_column_id, sizeof *copy->target_spans)};
+    *copy = (struct backupi_row_copy){.to = to,
+                                      .now_us = now_us,
+                                      .has_counters = model_table_has_counters(to),
+                                      .span_count = from->next_column_id,
+                                      .target_span_count = to->next_column_id,
+                                      .pairs = calloc(to->column_count, sizeof *copy->pairs),
+                                      .spans = calloc(from->next_column_id, sizeof *copy->spans),
+                                      .target_spans =
+                                          calloc(to->next_column_id, sizeof *copy->target_spans)};
     base_buf_init(&copy->row, SIZE_MAX / 2);
     base_buf_init(&copy->scratch, SIZE_MAX / 2);
     node_random(copy->list_node, sizeof copy->list_node);
@@ -48,7 +48,7 @@ int cli_row_copy_init(struct cli_row_copy *copy, const struct model_table *from,
         if (column->kind != MODEL_COLUMN_STATIC && column->kind != MODEL_COLUMN_REGULAR)
             continue;
         const bool is_multicell = model_type_is_multicell(column->type);
-        copy->pairs[copy->pair_count++] = (struct cli_column_pair){
+        copy->pairs[copy->pair_count++] = (struct backupi_column_pair){
             .type = column->type,
             .from = model_table_column(from, column->name)->id,
             .to = column->id,
@@ -58,7 +58,7 @@ int cli_row_copy_init(struct cli_row_copy *copy, const struct model_table *from,
     return BASE_OK;
 }
 
-void cli_row_copy_fini(struct cli_row_copy *copy)
+void backupi_row_copy_fini(struct backupi_row_copy *copy)
 {
     free(copy->pairs);
     free(copy->spans);
@@ -69,8 +69,8 @@ void cli_row_copy_fini(struct cli_row_copy *copy)
 
 /* Decodes a row, which may be empty, and finds each column's cells and their times. Returns false
  * if the row is corrupt. */
-static bool scan_row(struct base_slice encoded, struct model_row *row, struct cli_cell_span *spans,
-                     uint32_t span_count, struct row_times *times)
+static bool scan_row(struct base_slice encoded, struct model_row *row,
+                     struct backupi_cell_span *spans, uint32_t span_count, struct row_times *times)
 {
     *row = (struct model_row){.deletion = MODEL_DELETION_NONE, .row_ts = MODEL_TS_UNKNOWN};
     *times = (struct row_times){.oldest = INT64_MAX, .newest = MODEL_TS_UNKNOWN};
@@ -85,7 +85,7 @@ static bool scan_row(struct base_slice encoded, struct model_row *row, struct cl
     for (; (more = model_cells_next(&it, &cell)) > 0; before = it) {
         if (cell.column >= span_count)
             return false;
-        struct cli_cell_span *span = &spans[cell.column];
+        struct backupi_cell_span *span = &spans[cell.column];
         if (!span->count++) {
             span->at = before;
             span->oldest = span->newest = cell.ts;
@@ -108,7 +108,7 @@ static bool scan_row(struct base_slice encoded, struct model_row *row, struct cl
 
 /* Row markers. */
 
-static bool has_marker(const struct cli_row_copy *copy, const struct model_row *row)
+static bool has_marker(const struct backupi_row_copy *copy, const struct model_row *row)
 {
     return row->flags & MODEL_ROW_LIVENESS && !copy->has_counters;
 }
@@ -138,26 +138,26 @@ struct both_rows {
 /* Begins the row with its marker, or with the deletion of the target's marker. Sets *differs if the
  * row must be written even when no cell differs. A marker that cannot be compared is written along
  * with any cell. */
-static int put_marker(struct cli_row_copy *copy, const struct both_rows *rows,
-                      struct cli_row_overwrite *overwrite, struct model_row_builder *out,
+static int put_marker(struct backupi_row_copy *copy, const struct both_rows *rows,
+                      struct backupi_row_overwrite *overwrite, struct model_row_builder *out,
                       bool *differs)
 {
     const struct model_cell source = get_marker(&rows->source, &rows->source_times);
     const struct model_cell target = get_marker(&rows->target, &rows->target_times);
     const bool at_target = has_marker(copy, &rows->target);
-    const int64_t ts = cli_row_write_time(copy, overwrite, source.ts);
+    const int64_t ts = backupi_row_write_time(copy, overwrite, source.ts);
     int rc = model_row_begin(out, &copy->row, ts);
     *differs = false;
     if (rc == BASE_OK && has_marker(copy, &rows->source)) {
         *differs =
-            !overwrite || cli_cell_needs_write(&source, at_target ? &target : NULL, overwrite);
+            !overwrite || backupi_cell_needs_write(&source, at_target ? &target : NULL, overwrite);
         if (!*differs && source.ts != MODEL_TS_UNKNOWN && target.ts != MODEL_TS_UNKNOWN)
             return BASE_OK;
         copy->written_us = ts;
         return model_row_put_liveness(out, source.ttl, source.local_s);
     }
     if (rc != BASE_OK || !at_target || target.ts == MODEL_TS_UNKNOWN ||
-        !cli_cell_needs_delete(&target, overwrite))
+        !backupi_cell_needs_delete(&target, overwrite))
         return rc;
     /* Only a row deletion removes a marker, and it must not shadow the cells that stay. */
     *differs = target.ts < rows->source_times.oldest;
@@ -167,25 +167,25 @@ static int put_marker(struct cli_row_copy *copy, const struct both_rows *rows,
 }
 
 /* Counts the ways in which this row cannot be copied or compared exactly. */
-static void count_caveats(struct cli_row_copy *copy, const struct both_rows *rows)
+static void count_caveats(struct backupi_row_copy *copy, const struct both_rows *rows)
 {
     const struct row_times *times = &rows->source_times;
-    copy->caveats[CLI_CAVEAT_SOURCE_ELEMENTS] += times->has_untimed;
-    copy->caveats[CLI_CAVEAT_TARGET_ELEMENTS] += rows->target_times.has_untimed;
+    copy->caveats[BACKUP_CAVEAT_SOURCE_ELEMENTS] += times->has_untimed;
+    copy->caveats[BACKUP_CAVEAT_TARGET_ELEMENTS] += rows->target_times.has_untimed;
     if (!has_marker(copy, &rows->source))
         return;
     if (times->has_permanent)
-        copy->caveats[CLI_CAVEAT_MARKER_ASSUMED] += rows->source.row_ts == MODEL_TS_UNKNOWN;
+        copy->caveats[BACKUP_CAVEAT_MARKER_ASSUMED] += rows->source.row_ts == MODEL_TS_UNKNOWN;
     else if (rows->source.row_ts == MODEL_TS_UNKNOWN)
-        copy->caveats[times->has_cells ? CLI_CAVEAT_ALL_EXPIRE : CLI_CAVEAT_KEY_ONLY]++;
+        copy->caveats[times->has_cells ? BACKUP_CAVEAT_ALL_EXPIRE : BACKUP_CAVEAT_KEY_ONLY]++;
     else if (has_marker(copy, &rows->target) && rows->target.row_ts == MODEL_TS_UNKNOWN)
-        copy->caveats[CLI_CAVEAT_TARGET_MARKER]++;
+        copy->caveats[BACKUP_CAVEAT_TARGET_MARKER]++;
 }
 
 /* Counters. */
 
 /* Sets *total to the value of a counter column in `row`, or to 0 if it has none. */
-static int read_counter(struct cli_row_copy *copy, struct base_slice row, uint32_t column,
+static int read_counter(struct backupi_row_copy *copy, struct base_slice row, uint32_t column,
                         const struct model_type *type, uint64_t *total)
 {
     struct base_slice value;
@@ -197,8 +197,8 @@ static int read_counter(struct cli_row_copy *copy, struct base_slice row, uint32
 }
 
 /* Appends an increment by the difference between the two sides, because a counter cannot be set. */
-static int put_counter(struct cli_row_copy *copy, const struct cli_column_pair *pair,
-                       struct base_slice row, const struct cli_row_overwrite *overwrite,
+static int put_counter(struct backupi_row_copy *copy, const struct backupi_column_pair *pair,
+                       struct base_slice row, const struct backupi_row_overwrite *overwrite,
                        struct model_row_builder *out)
 {
     const bool is_new = copy->spans[pair->from].count && !copy->target_spans[pair->to].count;
@@ -222,8 +222,9 @@ static int put_counter(struct cli_row_copy *copy, const struct cli_column_pair *
 /* Mutations. */
 
 /* Builds the row in copy->row, and sets *differs if it contains anything to write. */
-static int put_row(struct cli_row_copy *copy, struct base_slice encoded,
-                   const struct both_rows *rows, struct cli_row_overwrite *overwrite, bool *differs)
+static int put_row(struct backupi_row_copy *copy, struct base_slice encoded,
+                   const struct both_rows *rows, struct backupi_row_overwrite *overwrite,
+                   bool *differs)
 {
     struct model_row_builder out;
     base_buf_reset(&copy->row);
@@ -233,10 +234,10 @@ static int put_row(struct cli_row_copy *copy, struct base_slice encoded,
         rc = model_row_put_originals(&out, rows->source.originals);
     const size_t head_len = copy->row.len;
     for (size_t i = 0; rc == BASE_OK && i < copy->pair_count; i++) {
-        const struct cli_column_pair *pair = &copy->pairs[i];
+        const struct backupi_column_pair *pair = &copy->pairs[i];
         rc = pair->type->kind == MODEL_TYPE_COUNTER
                  ? put_counter(copy, pair, encoded, overwrite, &out)
-                 : cli_column_copy(copy, pair, overwrite, &out);
+                 : backupi_column_copy(copy, pair, overwrite, &out);
     }
     *differs |= copy->row.len > head_len;
     if (rc == BASE_OK)
@@ -244,7 +245,7 @@ static int put_row(struct cli_row_copy *copy, struct base_slice encoded,
     return rc;
 }
 
-static int put_mutation(const struct cli_row_copy *copy, struct base_slice pkey,
+static int put_mutation(const struct backupi_row_copy *copy, struct base_slice pkey,
                         struct base_slice ckey, struct base_buf *out)
 {
     struct base_slice row = base_buf_view(&copy->row);
@@ -253,9 +254,10 @@ static int put_mutation(const struct cli_row_copy *copy, struct base_slice pkey,
                                          NULL, 0);
 }
 
-int cli_row_copy_put(struct cli_row_copy *copy, struct base_slice pkey, struct base_slice ckey,
-                     struct base_slice encoded, struct cli_row_overwrite *overwrite,
-                     struct base_buf *out, bool *put, struct base_err *err)
+int backupi_row_copy_put(struct backupi_row_copy *copy, struct base_slice pkey,
+                         struct base_slice ckey, struct base_slice encoded,
+                         struct backupi_row_overwrite *overwrite, struct base_buf *out, bool *put,
+                         struct base_err *err)
 {
     struct both_rows rows;
     *put = false;
@@ -274,18 +276,19 @@ int cli_row_copy_put(struct cli_row_copy *copy, struct base_slice pkey, struct b
 }
 
 /* Returns true if the target's row is about to expire. Its original may have expired already. */
-static bool expires_soon(const struct cli_row_copy *copy, const struct model_row *row,
-                         const struct row_times *times, const struct cli_row_overwrite *overwrite)
+static bool expires_soon(const struct backupi_row_copy *copy, const struct model_row *row,
+                         const struct row_times *times,
+                         const struct backupi_row_overwrite *overwrite)
 {
-    const int64_t soon_s = overwrite->now_s + CLI_COPY_EXPIRY_SLACK_S;
+    const int64_t soon_s = overwrite->now_s + BACKUPI_EXPIRY_SLACK_S;
     const struct model_cell marker = get_marker(row, times);
     return !times->has_permanent && times->last_to_expire.local_s <= soon_s &&
            (!has_marker(copy, row) || (marker.ttl && marker.local_s <= soon_s));
 }
 
-int cli_row_copy_delete(struct cli_row_copy *copy, struct base_slice pkey, struct base_slice ckey,
-                        struct cli_row_overwrite *overwrite, struct base_buf *out, bool *put,
-                        struct base_err *err)
+int backupi_row_copy_delete(struct backupi_row_copy *copy, struct base_slice pkey,
+                            struct base_slice ckey, struct backupi_row_overwrite *overwrite,
+                            struct base_buf *out, bool *put, struct base_err *err)
 {
     struct model_row row;
     struct model_row_builder builder;
@@ -315,9 +318,9 @@ int cli_row_copy_delete(struct cli_row_copy *copy, struct base_slice pkey, struc
     return rc == BASE_OK ? rc : base_err_set(err, rc, "delete row: %s", base_err_describe(rc));
 }
 
-int cli_row_add_checksum(const struct model_table *table, const struct model_live_row *live,
-                         bool statics, struct base_buf *scratch, uint64_t *sum,
-                         struct base_err *err)
+int backupi_row_add_checksum(const struct model_table *table, const struct model_live_row *live,
+                             bool statics, struct base_buf *scratch, uint64_t *sum,
+                             struct base_err *err)
 {
     int rc = BASE_OK;
     for (uint32_t i = 0; rc == BASE_OK && i < table->column_count; i++) {

@@ -1,9 +1,8 @@
 /* Schema copy. Creates the objects that the target lacks by executing the statements that DESCRIBE
  * prints for the source. */
-#include "admin/admin.h"
 #include "auth/auth.h"
+#include "backup/copy/copy_private.h"
 #include "backup/local/load.h"
-#include "cli/copy/copy_private.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
 #include "model/schema/sql_definition.h"
@@ -34,7 +33,7 @@ static bool matches_name(const char *name, struct base_slice keyspace, struct ba
            (!table.len || base_slice_equal(base_slice(rest.data + 1, rest.len - 1), table));
 }
 
-static bool is_selected(const struct cli_names *names, struct base_slice keyspace,
+static bool is_selected(const struct backup_copy_names *names, struct base_slice keyspace,
                         struct base_slice table)
 {
     bool wanted = names->count == 0 && !is_system(keyspace);
@@ -43,14 +42,15 @@ static bool is_selected(const struct cli_names *names, struct base_slice keyspac
     return wanted;
 }
 
-bool cli_copy_is_table_selected(const struct cli_names *names, const struct model_table *table)
+bool backupi_copy_is_table_selected(const struct backup_copy_names *names,
+                                    const struct model_table *table)
 {
     return !table->view && is_selected(names, table->keyspace, table->name);
 }
 
 /* Returns NOTFOUND unless every name is a keyspace or table of the source. */
-static int check_names(const struct cli_side *from, const struct model_schema *schema,
-                       const struct cli_names *names, struct base_err *err)
+static int check_names(const struct backup_copy_side *from, const struct model_schema *schema,
+                       const struct backup_copy_names *names, struct base_err *err)
 {
     for (size_t i = 0; i < names->count; i++) {
         bool found = false;
@@ -72,26 +72,26 @@ static int check_names(const struct cli_side *from, const struct model_schema *s
  * generating the statement. If a keyspace, table or view exists, it was created in the meantime,
  * perhaps by an earlier run that was killed, and the function waits for the schema to be
  * refreshed. */
-static int execute_ddl(const struct cli_side *to, int describe_rc, struct base_buf *text,
+static int execute_ddl(const struct backup_copy_job *job, int describe_rc, struct base_buf *text,
                        struct base_err *err)
 {
     struct base_buf result;
     base_buf_init(&result, 1u << 20);
     int rc = describe_rc == BASE_OK
-                 ? node_cql(to->session, base_buf_view(text), &result, err)
+                 ? node_cql(job->to.session, base_buf_view(text), &result, err)
                  : base_err_set(err, describe_rc, "%s", base_err_describe(describe_rc));
     if (rc == BASE_E_EXISTS) {
         usleep(SCHEMA_REFRESH_US);
-        rc = node_wait_ready(to->session, err);
+        rc = node_wait_ready(job->to.session, err);
     }
     base_buf_fini(&result);
     base_buf_reset(text);
     return rc;
 }
 
-static bool has_type(const struct cli_side *to, const struct model_user_type *type)
+static bool has_type(const struct backup_copy_job *job, const struct model_user_type *type)
 {
-    struct model_schema *schema = node_schema(to->node);
+    struct model_schema *schema = node_schema(job->to.node);
     bool found = model_schema_type(schema, type->keyspace, type->name) != NULL;
     model_schema_release(schema);
     return found;
@@ -99,19 +99,19 @@ static bool has_type(const struct cli_side *to, const struct model_user_type *ty
 
 /* Creates the missing user-defined types. Types can depend on each other, so the loop retries the
  * failed ones as long as it makes progress. */
-static int create_types(const struct cli_side *to, const struct model_keyspace *keyspace,
+static int create_types(const struct backup_copy_job *job, const struct model_keyspace *keyspace,
                         struct base_buf *text, struct base_err *err)
 {
     int rc = BASE_OK;
     for (size_t made = 1, missing = 1; made && missing;) {
         made = missing = 0;
         for (size_t i = 0; i < keyspace->type_count; i++) {
-            if (has_type(to, &keyspace->types[i]))
+            if (has_type(job, &keyspace->types[i]))
                 continue;
-            int one = execute_ddl(to, cql_describe_type(&keyspace->types[i], text), text, err);
+            int one = execute_ddl(job, cql_describe_type(&keyspace->types[i], text), text, err);
             /* The protocol has no code for a type that exists. */
-            if (one == BASE_E_INVALID && node_wait_ready(to->session, NULL) == BASE_OK &&
-                has_type(to, &keyspace->types[i]))
+            if (one == BASE_E_INVALID && node_wait_ready(job->to.session, NULL) == BASE_OK &&
+                has_type(job, &keyspace->types[i]))
                 one = BASE_OK;
             made += one == BASE_OK;
             missing += one != BASE_OK;
@@ -123,70 +123,69 @@ static int create_types(const struct cli_side *to, const struct model_keyspace *
 }
 
 /* Tells the user which replication a new keyspace of a cluster has. */
-static void report_replication(const struct model_keyspace *keyspace,
+static void report_replication(const struct backup_copy_job *job,
+                               const struct model_keyspace *keyspace,
                                const struct backup_topology *topology, struct base_buf *text)
 {
     if (topology->dc_count && cql_describe_map(&keyspace->replication, text) == BASE_OK)
-        fprintf(stderr,
-                "created keyspace %.*s with the replication %.*s" BACKUP_REPLICATION_ADVICE "\n",
-                BASE_SLICE_ARG(keyspace->name), BASE_SLICE_ARG(base_buf_view(text)));
+        job->notify("created keyspace %.*s with the replication %.*s" BACKUP_REPLICATION_ADVICE
+                    "\n",
+                    BASE_SLICE_ARG(keyspace->name), BASE_SLICE_ARG(base_buf_view(text)));
     base_buf_reset(text);
     if (backup_replication_put_warning(keyspace, topology, text) == BASE_OK && text->len)
-        fprintf(stderr, "warning: %.*s\n", BASE_SLICE_ARG(base_buf_view(text)));
+        job->notify("warning: %.*s\n", BASE_SLICE_ARG(base_buf_view(text)));
     base_buf_reset(text);
 }
 
 /* Creates an empty keyspace like `source`. It keeps a replication that a user has chosen, and
  * otherwise gets the target's default. */
-static int add_keyspace(const struct cli_side *from, const struct cli_side *to,
-                        const struct model_keyspace *source, struct base_buf *text,
-                        struct base_err *err)
+static int add_keyspace(const struct backup_copy_job *job, const struct model_keyspace *source,
+                        struct base_buf *text, struct base_err *err)
 {
     struct model_keyspace keyspace = *source;
     struct backup_topology origin, topology;
     struct base_arena arena;
     base_arena_init(&arena);
-    int rc = admin_get_topology(from->session, &arena, &origin, err);
+    int rc = job->get_topology(job->from.session, &arena, &origin, err);
     if (rc == BASE_OK)
-        rc = admin_get_topology(to->session, &arena, &topology, err);
+        rc = job->get_topology(job->to.session, &arena, &topology, err);
     keyspace.id = (struct base_uuid){{0}};
     keyspace.grows = backup_replication_is_default(source, backup_topology_count_members(&origin));
     if (rc == BASE_OK && keyspace.grows &&
         backup_replication_get_default(&topology, &arena, &keyspace.replication) != BASE_OK)
         rc = base_err_no_memory(err, NULL);
     if (rc == BASE_OK) /* CQL cannot create a keyspace that grows. */
-        rc = keyspace.grows && !node_is_foreign(to->node)
-                 ? auth_create_keyspace(to->session, &keyspace, err)
-                 : execute_ddl(to, cql_describe_keyspace(&keyspace, text), text, err);
+        rc = keyspace.grows && !node_is_foreign(job->to.node)
+                 ? auth_create_keyspace(job->to.session, &keyspace, err)
+                 : execute_ddl(job, cql_describe_keyspace(&keyspace, text), text, err);
     if (rc == BASE_OK)
-        report_replication(&keyspace, &topology, text);
+        report_replication(job, &keyspace, &topology, text);
     base_arena_fini(&arena);
     return rc;
 }
 
 /* Creates the keyspace, its types and its selected tables, where the target lacks them. */
-static int create_keyspace(const struct cli_side *from, const struct cli_side *to,
-                           const struct model_keyspace *keyspace, const struct cli_names *names,
+static int create_keyspace(const struct backup_copy_job *job, const struct model_keyspace *keyspace,
                            struct base_buf *text, struct base_err *err)
 {
-    struct model_schema *existing = node_schema(to->node);
+    struct model_schema *existing = node_schema(job->to.node);
     const struct model_keyspace *found = model_schema_keyspace(existing, keyspace->name);
     int rc = BASE_OK;
     if (!found) {
-        rc = add_keyspace(from, to, keyspace, text, err);
+        rc = add_keyspace(job, keyspace, text, err);
         if (rc != BASE_OK)
             rc = base_err_wrap(err, rc,
                                "cannot create keyspace %.*s in %s (create "
                                "it there with suitable replication, then copy again)",
-                               BASE_SLICE_ARG(keyspace->name), to->name);
+                               BASE_SLICE_ARG(keyspace->name), job->to.name);
     }
     if (rc == BASE_OK)
-        rc = create_types(to, keyspace, text, err);
+        rc = create_types(job, keyspace, text, err);
     for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++) {
         const struct model_table *table = keyspace->tables[i];
-        if (cli_copy_is_table_selected(names, table) &&
+        if (backupi_copy_is_table_selected(&job->names, table) &&
             !model_schema_table(existing, table->keyspace, table->name))
-            rc = execute_ddl(to, cql_describe_table_as_declared(table, text), text, err);
+            rc = execute_ddl(job, cql_describe_table_as_declared(table, text), text, err);
         if (rc == BASE_E_INVALID && model_table_has_counters(table))
             rc = BASE_OK; /* some member does not support counters; copy_table() reports it */
     }
@@ -194,24 +193,23 @@ static int create_keyspace(const struct cli_side *from, const struct cli_side *t
     return rc;
 }
 
-int cli_copy_schema(const struct cli_side *from, const struct cli_side *to,
-                    const struct cli_names *names, struct base_err *err)
+int backupi_copy_schema(const struct backup_copy_job *job, struct base_err *err)
 {
-    struct model_schema *schema = node_schema(from->node);
+    struct model_schema *schema = node_schema(job->from.node);
     struct base_buf text;
     base_buf_init(&text, 64u << 20);
-    int rc = check_names(from, schema, names, err);
+    int rc = check_names(&job->from, schema, &job->names, err);
     for (size_t i = 0; rc == BASE_OK && i < schema->keyspace_count; i++)
-        if (is_selected(names, schema->keyspaces[i].name, (struct base_slice){0}))
-            rc = create_keyspace(from, to, &schema->keyspaces[i], names, &text, err);
+        if (is_selected(&job->names, schema->keyspaces[i].name, (struct base_slice){0}))
+            rc = create_keyspace(job, &schema->keyspaces[i], &text, err);
     base_buf_fini(&text);
     model_schema_release(schema);
     return rc;
 }
 
-void cli_copy_indexes(const struct cli_side *to, const struct model_table *table)
+void backupi_copy_indexes(const struct backup_copy_job *job, const struct model_table *table)
 {
-    struct model_schema *existing = node_schema(to->node);
+    struct model_schema *existing = node_schema(job->to.node);
     const struct model_table *target = model_schema_table(existing, table->keyspace, table->name);
     struct base_buf text;
     base_buf_init(&text, 1u << 20);
@@ -222,24 +220,25 @@ void cli_copy_indexes(const struct cli_side *to, const struct model_table *table
         for (size_t k = 0; k < target->index_count && !found; k++)
             found = base_slice_equal(target->indexes[k].name, index->name);
         if (!found &&
-            execute_ddl(to, cql_describe_index(table, index, &text), &text, &err) != BASE_OK)
-            fprintf(stderr, "cannot create index %.*s in %s: %s\n", BASE_SLICE_ARG(index->name),
-                    to->name, err.text);
+            execute_ddl(job, cql_describe_index(table, index, &text), &text, &err) != BASE_OK)
+            job->notify("cannot create index %.*s in %s: %s\n", BASE_SLICE_ARG(index->name),
+                        job->to.name, err.text);
     }
     for (size_t i = 0; target && i < table->view_count; i++) {
         const struct model_table *view = table->views[i];
         struct base_err err = {0};
         if (!model_schema_table(existing, view->keyspace, view->name) &&
-            execute_ddl(to, cql_describe_view(view, table, &text), &text, &err) != BASE_OK)
-            fprintf(stderr, "cannot create materialized view %.*s in %s: %s\n",
-                    BASE_SLICE_ARG(view->name), to->name, err.text);
+            execute_ddl(job, cql_describe_view(view, table, &text), &text, &err) != BASE_OK)
+            job->notify("cannot create materialized view %.*s in %s: %s\n",
+                        BASE_SLICE_ARG(view->name), job->to.name, err.text);
     }
     base_buf_fini(&text);
     model_schema_release(existing);
 }
 
-int cli_copy_find_target_table(const struct model_schema *schema, const struct model_table *table,
-                               const struct model_table **out, struct base_err *err)
+int backupi_copy_find_target_table(const struct model_schema *schema,
+                                   const struct model_table *table, const struct model_table **out,
+                                   struct base_err *err)
 {
     const struct model_table *existing = model_schema_table(schema, table->keyspace, table->name);
     bool same = existing && existing->column_count == table->column_count;
@@ -262,74 +261,77 @@ static struct base_slice get_declared_name(const struct model_table *table, size
     return table->columns[table->columns_by_id[position]].name;
 }
 
-static void print_declared_order(const struct model_table *table)
+static void report_declared_order(const struct backup_copy_job *job,
+                                  const struct model_table *table)
 {
     for (size_t i = 0; i < table->column_count; i++)
-        fprintf(stderr, "%s%.*s", i ? ", " : "", BASE_SLICE_ARG(get_declared_name(table, i)));
+        job->notify("%s%.*s", i ? ", " : "", BASE_SLICE_ARG(get_declared_name(table, i)));
 }
 
-void cli_copy_check_column_order(const struct cli_side *to, const struct model_table *source,
-                                 const struct model_table *target)
+void backupi_copy_check_column_order(const struct backup_copy_job *job,
+                                     const struct model_table *source,
+                                     const struct model_table *target)
 {
     bool same = true;
     for (size_t i = 0; i < source->column_count && same; i++)
         same = base_slice_equal(get_declared_name(source, i), get_declared_name(target, i));
     if (same)
         return;
-    fprintf(stderr, "warning: %.*s.%.*s: the column order in %s is (",
-            BASE_SLICE_ARG(source->keyspace), BASE_SLICE_ARG(source->name), to->name);
-    print_declared_order(target);
-    fputs(") instead of (", stderr);
-    print_declared_order(source);
-    fputs("); name the columns in every SQL INSERT and SELECT\n", stderr);
+    job->notify("warning: %.*s.%.*s: the column order in %s is (", BASE_SLICE_ARG(source->keyspace),
+                BASE_SLICE_ARG(source->name), job->to.name);
+    report_declared_order(job, target);
+    job->notify(") instead of (");
+    report_declared_order(job, source);
+    job->notify("); name the columns in every SQL INSERT and SELECT\n");
 }
 
-void cli_copy_definition(const struct cli_side *to, const struct model_table *source,
-                         const struct model_table *target)
+void backupi_copy_definition(const struct backup_copy_job *job, const struct model_table *source,
+                             const struct model_table *target)
 {
     const struct base_slice wanted = model_table_get_sql_definition(source),
                             found = model_table_get_sql_definition(target);
     struct base_err err = {0};
     if (!wanted.len && !found.len && node_has_table_owner(source))
-        fprintf(stderr,
-                "warning: %.*s.%.*s: its constraints and declared types are only in its database "
-                "file; query it there once with this release, and copy it again\n",
-                BASE_SLICE_ARG(source->keyspace), BASE_SLICE_ARG(source->name));
+        job->notify(
+            "warning: %.*s.%.*s: its constraints and declared types are only in its database "
+            "file; query it there once with this release, and copy it again\n",
+            BASE_SLICE_ARG(source->keyspace), BASE_SLICE_ARG(source->name));
     if (!wanted.len || base_slice_equal(wanted, found))
         return;
     const int rc = found.len ? base_err_set(&err, BASE_E_EXISTS, "the table there has another one")
-                             : node_store_definition(to->session, target, wanted, &err);
+                             : node_store_definition(job->to.session, target, wanted, &err);
     if (rc != BASE_OK)
-        fprintf(stderr,
-                "warning: %.*s.%.*s: its SQL definition was not copied to %s: %s; to keep its "
-                "constraints and declared types, list them in CREATE VIRTUAL TABLE: %.*s\n",
-                BASE_SLICE_ARG(source->keyspace), BASE_SLICE_ARG(source->name), to->name,
-                base_err_message(&err, rc), BASE_SLICE_ARG(wanted));
+        job->notify("warning: %.*s.%.*s: its SQL definition was not copied to %s: %s; to keep its "
+                    "constraints and declared types, list them in CREATE VIRTUAL TABLE: %.*s\n",
+                    BASE_SLICE_ARG(source->keyspace), BASE_SLICE_ARG(source->name), job->to.name,
+                    base_err_message(&err, rc), BASE_SLICE_ARG(wanted));
 }
 
-void cli_copy_check_namesakes(const struct model_schema *target, const struct model_table *source)
+void backupi_copy_check_namesakes(const struct backup_copy_job *job,
+                                  const struct model_schema *target,
+                                  const struct model_table *source)
 {
     const struct base_slice stem = node_get_name_stem(source);
     for (size_t i = 0; stem.len && i < target->table_count; i++) {
         const struct model_table *other = target->tables_by_id[i];
         if (base_slice_equal(node_get_name_stem(other), stem) &&
             !base_slice_equal(other->name, source->name))
-            fprintf(stderr,
-                    "warning: the rows go to %.*s, but a virtual table of the target uses %.*s; if "
-                    "it should have them instead of its own, drop it and create it again\n",
-                    BASE_SLICE_ARG(source->name), BASE_SLICE_ARG(other->name));
+            job->notify(
+                "warning: the rows go to %.*s, but a virtual table of the target uses %.*s; if "
+                "it should have them instead of its own, drop it and create it again\n",
+                BASE_SLICE_ARG(source->name), BASE_SLICE_ARG(other->name));
     }
 }
 
-void cli_copy_check_default_ttl(const struct cli_side *to, const struct model_table *source,
-                                const struct model_table *target)
+void backupi_copy_check_default_ttl(const struct backup_copy_job *job,
+                                    const struct model_table *source,
+                                    const struct model_table *target)
 {
     const long wanted = source->options.default_time_to_live_s,
                found = target->options.default_time_to_live_s;
     if (found != wanted)
-        fprintf(stderr,
-                "warning: %.*s.%.*s: default_time_to_live in %s is %ld instead of %ld, which "
-                "applies to new rows there; change it with ALTER TABLE\n",
-                BASE_SLICE_ARG(source->keyspace), BASE_SLICE_ARG(source->name), to->name, found,
-                wanted);
+        job->notify("warning: %.*s.%.*s: default_time_to_live in %s is %ld instead of %ld, which "
+                    "applies to new rows there; change it with ALTER TABLE\n",
+                    BASE_SLICE_ARG(source->keyspace), BASE_SLICE_ARG(source->name), job->to.name,
+                    found, wanted);
 }

@@ -1,8 +1,9 @@
-/* The keyspaces and tables that the arguments of a restore name (restore_private.h). */
+/* The keyspaces and tables that the arguments of a restore name (target_private.h). */
+#include <stdarg.h>
 #include <stdio.h>
 
+#include "backup/target/target_private.h"
 #include "base/checksum.h"
-#include "cli/backup/restore_private.h"
 
 /* Splits KEYSPACE[.TABLE]. The data of *table is NULL if there is no dot. */
 static struct base_slice split_name(const char *text, struct base_slice *table)
@@ -12,41 +13,41 @@ static struct base_slice split_name(const char *text, struct base_slice *table)
     return dot ? base_slice(text, (size_t)(dot - text)) : base_slice_str(text);
 }
 
-static void add_table(struct cli_restore_selection *s, const struct model_table *table)
+static void add_table(struct backupi_selection *s, const struct model_table *table)
 {
     for (size_t i = 0; i < s->table_count; i++)
         if (s->tables[i].from == table)
             return;
-    s->tables[s->table_count++] =
-        (struct cli_restore_table){.from = table, .keyspace = table->keyspace, .name = table->name};
+    s->tables[s->table_count++] = (struct backup_target_table){
+        .from = table, .keyspace = table->keyspace, .name = table->name};
 }
 
 /* Adds one table of the keyspace, or all of them if `table` is NULL. */
-static void add_keyspace(struct cli_restore_selection *s, const struct model_keyspace *keyspace,
+static void add_keyspace(struct backupi_selection *s, const struct model_keyspace *keyspace,
                          const struct model_table *table)
 {
-    if (base_slice_equal(keyspace->name, CLI_RESTORE_AUTH_KEYSPACE)) {
+    if (base_slice_equal(keyspace->name, BACKUPI_AUTH_KEYSPACE)) {
         s->roles = model_schema_table(s->backup->schema, keyspace->name, BASE_SLICE_LIT("roles"));
         if (s->roles && model_table_column(s->roles, BASE_SLICE_LIT("id")))
             s->grants = model_schema_table(s->backup->schema, keyspace->name,
                                            BASE_SLICE_LIT("role_permissions"));
         return;
     }
-    struct cli_restore_keyspace *k = s->keyspaces;
+    struct backupi_target_keyspace *k = s->keyspaces;
     while (k < s->keyspaces + s->keyspace_count && k->from != keyspace)
         k++;
     if (k == s->keyspaces + s->keyspace_count)
         s->keyspaces[s->keyspace_count++] =
-            (struct cli_restore_keyspace){.from = keyspace, .name = keyspace->name};
+            (struct backupi_target_keyspace){.from = keyspace, .name = keyspace->name};
     k->is_whole |= !table;
     for (size_t i = 0; i < keyspace->table_count; i++)
         if (table ? keyspace->tables[i] == table
-                  : !keyspace->tables[i]->view && !cli_restore_is_staged(keyspace->tables[i]))
+                  : !keyspace->tables[i]->view && !backupi_is_staged(keyspace->tables[i]))
             add_table(s, keyspace->tables[i]);
 }
 
 /* Reports that the backup lacks the table `text`, and lists the first tables of its keyspace. */
-static int report_missing_table(const struct cli_restore_selection *s,
+static int report_missing_table(const struct backupi_selection *s,
                                 const struct model_keyspace *keyspace, const char *text,
                                 struct base_err *err)
 {
@@ -70,7 +71,7 @@ static int report_missing_table(const struct cli_restore_selection *s,
                         s->backup->id, text, names, rest);
 }
 
-static int add_name(struct cli_restore_selection *s, const char *text, struct base_err *err)
+static int add_name(struct backupi_selection *s, const char *text, struct base_err *err)
 {
     const struct model_schema *schema = s->backup->schema;
     struct base_slice name;
@@ -92,18 +93,18 @@ static int add_name(struct cli_restore_selection *s, const char *text, struct ba
     if (table && table->view)
         return base_err_set(
             err, BASE_E_INVALID,
-            "%s is a materialized view; restore its base table " CLI_RESTORE_NAME_FMT
+            "%s is a materialized view; restore its base table " BACKUP_NAME_FMT
             ", which brings the view back",
-            text, CLI_RESTORE_NAME_ARG(model_schema_table_by_id(schema, table->view->table_id)));
+            text, BACKUP_NAME_ARG(model_schema_table_by_id(schema, table->view->table_id)));
     add_keyspace(s, keyspace, table);
     return BASE_OK;
 }
 
-static int apply_new_name(struct cli_restore_selection *s, const char *text, struct base_err *err)
+static int apply_new_name(struct backupi_selection *s, const char *text, struct base_err *err)
 {
     if (s->keyspace_count == 0)
         return base_err_set(err, BASE_E_INVALID, "roles cannot be restored under another name");
-    struct cli_restore_keyspace *k = &s->keyspaces[0];
+    struct backupi_target_keyspace *k = &s->keyspaces[0];
     struct base_slice table, keyspace = split_name(text, &table);
     if (!k->is_whole && !table.data) {
         table = keyspace;
@@ -116,8 +117,7 @@ static int apply_new_name(struct cli_restore_selection *s, const char *text, str
                             "name, not \"%s\"",
                             k->is_whole ? "KEYSPACE" : "[KEYSPACE.]TABLE", MODEL_NAME_LEN_MAX,
                             text);
-    if (base_slice_equal(keyspace, CLI_RESTORE_AUTH_KEYSPACE) ||
-        model_keyspace_is_diagnostic(keyspace))
+    if (base_slice_equal(keyspace, BACKUPI_AUTH_KEYSPACE) || model_keyspace_is_diagnostic(keyspace))
         return base_err_set(err, BASE_E_INVALID, "--as cannot name a system keyspace");
     k->name = keyspace;
     for (size_t i = 0; i < s->table_count; i++) {
@@ -127,12 +127,12 @@ static int apply_new_name(struct cli_restore_selection *s, const char *text, str
     return BASE_OK;
 }
 
-int cli_restore_select(const struct backup_set *backup, char *const *names, size_t name_count,
-                       const char *new_name, struct base_arena *arena,
-                       struct cli_restore_selection *s, struct base_err *err)
+int backupi_select(const struct backup_set *backup, char *const *names, size_t name_count,
+                   const char *new_name, struct base_arena *arena, struct backupi_selection *s,
+                   struct base_err *err)
 {
     const struct model_schema *schema = backup->schema;
-    *s = (struct cli_restore_selection){
+    *s = (struct backupi_selection){
         .backup = backup,
         .has_new_name = new_name != NULL,
         .keyspaces = base_arena_alloc(arena, (schema->keyspace_count + 1) * sizeof *s->keyspaces),
@@ -146,10 +146,20 @@ int cli_restore_select(const struct backup_set *backup, char *const *names, size
     if (rc == BASE_OK && new_name)
         rc = apply_new_name(s, new_name, err);
     for (size_t i = 0; rc == BASE_OK && i < s->table_count; i++) {
-        const struct cli_restore_table *t = &s->tables[i];
+        const struct backup_target_table *t = &s->tables[i];
         s->hash = base_checksum_seeded(&t->from->id, sizeof t->from->id, s->hash);
         s->hash = base_checksum_seeded(t->keyspace.data, t->keyspace.len, s->hash);
         s->hash = base_checksum_seeded(t->name.data, t->name.len, s->hash);
     }
     return rc;
+}
+
+void backupi_warn(const struct backupi_selection *s, const char *fmt, ...)
+{
+    char text[512 + 8 * MODEL_NAME_LEN_MAX];
+    va_list args;
+    va_start(args, fmt);
+    vsnprintf(text, sizeof text, fmt, args);
+    va_end(args);
+    s->target->warn(s->target->ctx, text);
 }

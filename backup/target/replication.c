@@ -1,8 +1,8 @@
-/* The replication of the keyspaces that a restore creates (restore_private.h). A factor above the
+/* The replication of the keyspaces that a restore creates (target_private.h). A factor above the
  * number of nodes could make QUORUM unreachable, and an unknown data centre would hold no data. */
 #include <stdio.h>
 
-#include "cli/backup/restore_private.h"
+#include "backup/target/target_private.h"
 #include "cql/ddl/describe.h"
 
 #define CLASS_KEY BASE_SLICE_LIT("class")
@@ -32,9 +32,9 @@ static int compare_options(const void *a, const void *b)
                               ((const struct model_option *)b)->key);
 }
 
-int cli_restore_fit_replication(const struct model_options *from,
-                                const struct backup_topology *topology, struct base_arena *arena,
-                                struct model_options *out)
+int backupi_fit_replication(const struct model_options *from,
+                            const struct backup_topology *topology, struct base_arena *arena,
+                            struct model_options *out)
 {
     struct model_option *items = base_arena_alloc(arena, (topology->dc_count + 2) * sizeof *items);
     const struct base_slice class = model_options_get(from, "class");
@@ -70,10 +70,9 @@ int cli_restore_fit_replication(const struct model_options *from,
     return rc;
 }
 
-void cli_restore_report_replication(const struct model_keyspace *from,
-                                    const struct model_keyspace *to,
-                                    const struct backup_topology *topology,
-                                    void (*warn)(void *ctx, const char *text), void *ctx)
+void backupi_report_replication(const struct backupi_selection *s,
+                                const struct model_keyspace *from, const struct model_keyspace *to,
+                                const struct backup_topology *topology)
 {
     struct base_buf text;
     base_buf_init(&text, TEXT_SIZE_MAX);
@@ -84,16 +83,16 @@ void cli_restore_report_replication(const struct model_keyspace *from,
         base_buf_printf(&text, " instead of ") == BASE_OK &&
         cql_describe_map(&from->replication, &text) == BASE_OK &&
         base_buf_put(&text, BACKUP_REPLICATION_ADVICE, sizeof BACKUP_REPLICATION_ADVICE) == BASE_OK)
-        warn(ctx, (const char *)text.data);
+        s->target->warn(s->target->ctx, (const char *)text.data);
     base_buf_reset(&text);
     if (backup_replication_put_warning(to, topology, &text) == BASE_OK && text.len &&
         base_buf_put(&text, "", 1) == BASE_OK)
-        warn(ctx, (const char *)text.data);
+        s->target->warn(s->target->ctx, (const char *)text.data);
     base_buf_fini(&text);
 }
 
-int cli_restore_check_quorum(const struct model_options *replication,
-                             const struct backup_topology *topology, struct base_err *err)
+int backupi_check_quorum(const struct model_options *replication,
+                         const struct backup_topology *topology, struct base_err *err)
 {
     unsigned replica_count = 0, down_count = 0; /* of the token range that is affected most */
     for (size_t k = 0; k < replication->count; k++) {

@@ -4,8 +4,8 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "backup/copy/copy_private.h"
 #include "base/checksum.h"
-#include "cli/copy/copy_private.h"
 
 #define ROWS_INITIAL ((size_t)1 << 12)
 #define ROWS_MAX ((size_t)1 << 26) /* 2 GiB, at most half full */
@@ -14,7 +14,7 @@ struct written_row {
     uint64_t key;      /* 0 marks a free slot */
     int64_t newest_us; /* the latest timestamp with which the row was written */
 };
-struct cli_written {
+struct backupi_written {
     pthread_mutex_t mutex;
     int64_t began_us;
     struct written_row *rows; /* `size` slots, a power of two */
@@ -22,15 +22,15 @@ struct cli_written {
     atomic_size_t count;
 };
 
-int cli_written_new(int64_t began_us, struct cli_written **out, struct base_err *err)
+int backupi_written_new(int64_t began_us, struct backupi_written **out, struct base_err *err)
 {
-    struct cli_written *w = calloc(1, sizeof *w);
+    struct backupi_written *w = calloc(1, sizeof *w);
     *out = w;
     if (w) {
-        *w = (struct cli_written){.mutex = PTHREAD_MUTEX_INITIALIZER,
-                                  .began_us = began_us,
-                                  .rows = calloc(ROWS_INITIAL, sizeof *w->rows),
-                                  .size = ROWS_INITIAL};
+        *w = (struct backupi_written){.mutex = PTHREAD_MUTEX_INITIALIZER,
+                                      .began_us = began_us,
+                                      .rows = calloc(ROWS_INITIAL, sizeof *w->rows),
+                                      .size = ROWS_INITIAL};
         if (w->rows)
             return BASE_OK;
     }
@@ -39,7 +39,7 @@ int cli_written_new(int64_t began_us, struct cli_written **out, struct base_err 
     return base_err_no_memory(err, "copy");
 }
 
-void cli_written_free(struct cli_written *w)
+void backupi_written_free(struct backupi_written *w)
 {
     if (w)
         free(w->rows);
@@ -65,7 +65,7 @@ static struct written_row *find_slot(struct written_row *rows, size_t size, uint
     return &rows[at];
 }
 
-static int grow(struct cli_written *w, struct base_err *err)
+static int grow(struct backupi_written *w, struct base_err *err)
 {
     const size_t size = w->size * 2;
     if (size > ROWS_MAX)
@@ -85,8 +85,8 @@ static int grow(struct cli_written *w, struct base_err *err)
     return BASE_OK;
 }
 
-int64_t cli_written_floor(struct cli_written *w, const struct model_table *table,
-                          struct base_slice pkey, struct base_slice ckey)
+int64_t backupi_written_floor(struct backupi_written *w, const struct model_table *table,
+                              struct base_slice pkey, struct base_slice ckey)
 {
     if (!atomic_load(&w->count)) /* the common case */
         return w->began_us - 1;
@@ -99,7 +99,7 @@ int64_t cli_written_floor(struct cli_written *w, const struct model_table *table
 }
 
 /* Inserts the key or raises its time to `ts`. Sets *found if the key was already present. */
-static int insert(struct cli_written *w, uint64_t key, int64_t ts, bool *found,
+static int insert(struct backupi_written *w, uint64_t key, int64_t ts, bool *found,
                   struct base_err *err)
 {
     int rc = BASE_OK;
@@ -118,17 +118,17 @@ static int insert(struct cli_written *w, uint64_t key, int64_t ts, bool *found,
     return rc;
 }
 
-int cli_written_record(struct cli_written *w, const struct model_table *table,
-                       struct base_slice pkey, struct base_slice ckey, int64_t ts,
-                       struct base_err *err)
+int backupi_written_record(struct backupi_written *w, const struct model_table *table,
+                           struct base_slice pkey, struct base_slice ckey, int64_t ts,
+                           struct base_err *err)
 {
     bool found;
     return ts < w->began_us ? BASE_OK : insert(w, hash_row_key(table, pkey, ckey), ts, &found, err);
 }
 
-int cli_written_add_attempt(struct cli_written *attempts, const struct model_table *table,
-                            struct base_slice pkey, struct base_slice ckey, bool *repeated,
-                            struct base_err *err)
+int backupi_written_add_attempt(struct backupi_written *attempts, const struct model_table *table,
+                                struct base_slice pkey, struct base_slice ckey, bool *repeated,
+                                struct base_err *err)
 {
     return insert(attempts, hash_row_key(table, pkey, ckey), 0, repeated, err);
 }

@@ -1,4 +1,4 @@
-/* The schema of a restore's target (restore_private.h).
+/* The schema of a restore's target (target_private.h).
  *
  * Tables and views are created from their stored definitions, because CQL may no longer accept what
  * an older release did. The other changes are CQL statements. The check makes the same changes to a
@@ -22,9 +22,9 @@
 
 #include "auth/auth.h"
 #include "backup/local/load.h"
+#include "backup/target/target_private.h"
 #include "base/checksum.h"
 #include "base/consistency.h"
-#include "cli/backup/restore_private.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
 #include "model/row/read.h"
@@ -41,24 +41,24 @@
 enum { MARK_SIZE = BACKUP_ID_SIZE + 64, TEXT_SIZE_MAX = 16 << 20 };
 
 struct editor {
+    const struct backup_target *target;
     struct node_session *session;
-    const struct cli_restore_selection *selection;
+    const struct backupi_selection *selection;
     bool is_dry_run;
     bool is_staging; /* never in a dry run, which checks the final state */
     bool ignores_cancellation;
     struct model_schema *schema; /* of the target; each statement replaces it */
     struct backup_topology topology;
     struct base_arena arena;
-    struct base_buf text;                      /* the next statement */
-    void (*warn)(void *ctx, const char *text); /* may be NULL */
-    void *ctx;
+    struct base_buf text; /* the next statement */
     struct base_err *err;
 };
 
 static void init_editor(struct editor *e, struct node_session *session,
-                        const struct cli_restore_selection *selection, struct base_err *err)
+                        const struct backupi_selection *selection, struct base_err *err)
 {
-    *e = (struct editor){.session = session,
+    *e = (struct editor){.target = selection->target,
+                         .session = session,
                          .selection = selection,
                          .is_staging = selection->is_staged,
                          .schema = node_schema(node_session_node(session)),
@@ -92,21 +92,21 @@ static const struct model_table *find_staged(const struct model_schema *schema,
     return model_schema_table(schema, keyspace, make_staged_name(name, text));
 }
 
-const struct model_table *cli_restore_find_table(const struct model_schema *schema,
-                                                 const struct cli_restore_selection *selection,
-                                                 const struct cli_restore_table *t)
+const struct model_table *backupi_find_table(const struct model_schema *schema,
+                                             const struct backupi_selection *selection,
+                                             const struct backup_target_table *t)
 {
     return (selection->is_staged ? find_staged : model_schema_table)(schema, t->keyspace, t->name);
 }
 
 /* Returns the target's table, which is valid until the next statement, or NULL. */
 static const struct model_table *find_table(const struct editor *e,
-                                            const struct cli_restore_table *t)
+                                            const struct backup_target_table *t)
 {
     return (e->is_staging ? find_staged : model_schema_table)(e->schema, t->keyspace, t->name);
 }
 
-static int get_table(const struct editor *e, const struct cli_restore_table *t,
+static int get_table(const struct editor *e, const struct backup_target_table *t,
                      const struct model_table **out)
 {
     *out = find_table(e, t);
@@ -164,7 +164,7 @@ static int run_statement(struct editor *e, int rc)
     struct model_schema *after = NULL;
     if (rc != BASE_OK)
         return base_err_set(e->err, rc, "compose a statement: %s", base_err_describe(rc));
-    rc = e->ignores_cancellation ? BASE_OK : cli_backup_check_cancelled(e->err);
+    rc = e->ignores_cancellation ? BASE_OK : e->target->check_cancelled(e->err);
     if (rc == BASE_OK)
         rc = e->is_dry_run ? simulate_statement(e, &after) : execute_statement(e, &after);
     base_buf_reset(&e->text);
@@ -240,7 +240,7 @@ static int add_definition(struct editor *e, struct model_table table)
     }
     table.columns = columns;
     has_memory = has_memory && (!e->is_staging || stage_definition(e, &table) == BASE_OK);
-    int rc = has_memory ? cli_backup_check_cancelled(e->err) : base_err_no_memory(e->err, NULL);
+    int rc = has_memory ? e->target->check_cancelled(e->err) : base_err_no_memory(e->err, NULL);
     if (rc == BASE_OK && e->is_dry_run) {
         const struct model_change change = {.kind = MODEL_CHANGE_TABLE_CREATE,
                                             .expected_epoch = e->schema->epoch,
@@ -260,7 +260,7 @@ static int add_definition(struct editor *e, struct model_table table)
 /* Begins a statement such as DROP TABLE. Names of tables need no escaping. */
 static int put_command(struct editor *e, const char *command, const struct model_table *table)
 {
-    return base_buf_printf(&e->text, "%s \"%.*s\".\"%.*s\"", command, CLI_RESTORE_NAME_ARG(table));
+    return base_buf_printf(&e->text, "%s \"%.*s\".\"%.*s\"", command, BACKUP_NAME_ARG(table));
 }
 
 /* Marks. */
@@ -294,7 +294,7 @@ static bool has_mark(const struct editor *e, const struct model_table *table, co
     return mark.len >= start.len && memcmp(mark.data, start.data, start.len) == 0;
 }
 
-int64_t cli_restore_get_start_us(struct node_session *session, const struct model_table *table)
+int64_t backupi_get_start_us(struct node_session *session, const struct model_table *table)
 {
     const struct base_slice mark = get_mark(table);
     const int64_t now_us = node_cluster_timestamp(node_session_node(session));
@@ -317,7 +317,7 @@ static bool is_loaded(const struct editor *e, const struct model_table *table)
     return table && base_slice_equal(get_mark(table), format_loaded_mark(e, table, text));
 }
 
-bool cli_restore_is_staged(const struct model_table *table)
+bool backupi_is_staged(const struct model_table *table)
 {
     const size_t len = strlen(STAGED_PREFIX), digit_count = 8;
     return get_mark(table).len && table->name.len > len + digit_count &&
@@ -325,26 +325,26 @@ bool cli_restore_is_staged(const struct model_table *table)
            table->name.data[len + digit_count] == '_';
 }
 
-bool cli_restore_has_marks(const struct model_schema *schema, const struct cli_restore_selection *s)
+bool backupi_has_marks(const struct model_schema *schema, const struct backupi_selection *s)
 {
     for (size_t i = 0; i < s->table_count; i++)
-        if (get_mark(cli_restore_find_table(schema, s, &s->tables[i])).len)
+        if (get_mark(backupi_find_table(schema, s, &s->tables[i])).len)
             return true;
     return false;
 }
 
-void cli_restore_warn_if_incomplete(const struct model_table *table,
-                                    void (*warn)(void *ctx, const char *text), void *ctx)
+void backup_warn_if_incomplete(const struct model_table *table,
+                               void (*warn)(void *ctx, const char *text), void *ctx)
 {
     const struct base_slice mark = get_mark(table);
     char text[256 + 2 * MODEL_NAME_LEN_MAX];
     if (!mark.len || memmem(mark.data, mark.len, LOADED, strlen(LOADED)) ||
-        cli_restore_is_staged(table))
+        backupi_is_staged(table))
         return;
     snprintf(text, sizeof text,
-             "table " CLI_RESTORE_NAME_FMT " may be incomplete in this backup, because a restore "
+             "table " BACKUP_NAME_FMT " may be incomplete in this backup, because a restore "
              "had not finished loading it; finish that restore and make a new backup",
-             CLI_RESTORE_NAME_ARG(table));
+             BACKUP_NAME_ARG(table));
     warn(ctx, text);
 }
 
@@ -354,7 +354,7 @@ static int replace_mark(struct editor *e, struct model_options *extensions, stru
     return node_set_extension(&e->arena, extensions, BASE_SLICE_LIT(MARK_KEY), mark);
 }
 
-static int write_mark(struct editor *e, const struct cli_restore_table *t, struct base_slice mark)
+static int write_mark(struct editor *e, const struct backup_target_table *t, struct base_slice mark)
 {
     const struct model_table *table;
     int rc = get_table(e, t, &table);
@@ -375,16 +375,15 @@ static int write_mark(struct editor *e, const struct cli_restore_table *t, struc
     return run_statement(e, rc == BASE_OK ? cql_describe_map(&extensions, &e->text) : rc);
 }
 
-static int name_table(const struct editor *e, const struct cli_restore_table *t, int rc)
+static int name_table(const struct editor *e, const struct backup_target_table *t, int rc)
 {
-    return rc == BASE_OK ? rc
-                         : base_err_wrap(e->err, rc, "restore table " CLI_RESTORE_NAME_FMT,
-                                         CLI_RESTORE_NAME_ARG(t));
+    return rc == BASE_OK
+               ? rc
+               : base_err_wrap(e->err, rc, "restore table " BACKUP_NAME_FMT, BACKUP_NAME_ARG(t));
 }
 
-int cli_restore_mark_loaded(struct node_session *session,
-                            const struct cli_restore_selection *selection,
-                            const struct cli_restore_table *t, struct base_err *err)
+int backupi_mark_loaded(struct node_session *session, const struct backupi_selection *selection,
+                        const struct backup_target_table *t, struct base_err *err)
 {
     struct editor e;
     char text[MARK_SIZE];
@@ -431,14 +430,14 @@ static struct base_uuid make_successor_id(struct base_uuid id, const struct mode
     return id;
 }
 
-bool cli_restore_is_successor(struct base_uuid id, const struct model_keyspace *from)
+bool backupi_is_successor(struct base_uuid id, const struct model_keyspace *from)
 {
     return base_uuid_equal(id, make_successor_id(id, from));
 }
 
 /* Creates `keyspace` for `k`. If grants may follow, it gets an ID by which a repeated run
  * recognizes it. The backup's own ID would revive the grants that a DROP has left behind. */
-static int add_keyspace(struct editor *e, const struct cli_restore_keyspace *k,
+static int add_keyspace(struct editor *e, const struct backupi_target_keyspace *k,
                         struct model_keyspace keyspace)
 {
     const bool needs_id = e->selection->grants && k->is_whole && !model_uuid_is_zero(k->from->id);
@@ -446,13 +445,13 @@ static int add_keyspace(struct editor *e, const struct cli_restore_keyspace *k,
         return run_statement(e, cql_describe_keyspace(&keyspace, &e->text));
     node_random(&keyspace.id, sizeof keyspace.id);
     keyspace.id = needs_id ? make_successor_id(keyspace.id, k->from) : (struct base_uuid){{0}};
-    int rc = cli_backup_check_cancelled(e->err);
+    int rc = e->target->check_cancelled(e->err);
     if (rc == BASE_OK)
         rc = auth_create_keyspace(e->session, &keyspace, e->err);
     return adopt_schema(e, rc == BASE_OK ? node_schema(node_session_node(e->session)) : NULL, rc);
 }
 
-static int create_keyspace(struct editor *e, const struct cli_restore_keyspace *k)
+static int create_keyspace(struct editor *e, const struct backupi_target_keyspace *k)
 {
     int rc = BASE_OK;
     if (!model_schema_keyspace(e->schema, k->name)) {
@@ -461,15 +460,15 @@ static int create_keyspace(struct editor *e, const struct cli_restore_keyspace *
         keyspace.grows = backup_replication_is_default(k->from, e->selection->backup->member_count);
         rc = keyspace.grows
                  ? backup_replication_get_default(&e->topology, &e->arena, &keyspace.replication)
-                 : cli_restore_fit_replication(&k->from->replication, &e->topology, &e->arena,
-                                               &keyspace.replication);
+                 : backupi_fit_replication(&k->from->replication, &e->topology, &e->arena,
+                                           &keyspace.replication);
         rc = rc == BASE_OK ? add_keyspace(e, k, keyspace) : base_err_no_memory(e->err, NULL);
-        if (rc == BASE_OK && e->warn)
-            cli_restore_report_replication(k->from, &keyspace, &e->topology, e->warn, e->ctx);
+        if (rc == BASE_OK && !e->is_dry_run)
+            backupi_report_replication(e->selection, k->from, &keyspace, &e->topology);
     }
     if (rc == BASE_OK && e->is_dry_run)
-        rc = cli_restore_check_quorum(&model_schema_keyspace(e->schema, k->name)->replication,
-                                      &e->topology, e->err);
+        rc = backupi_check_quorum(&model_schema_keyspace(e->schema, k->name)->replication,
+                                  &e->topology, e->err);
     for (size_t i = 0; rc == BASE_OK && k->is_whole && i < k->from->type_count; i++)
         rc = create_types(e, k->name, k->from->types[i].type);
     return rc == BASE_OK
@@ -481,7 +480,7 @@ static int create_keyspace(struct editor *e, const struct cli_restore_keyspace *
 
 /* Writes the name of an index or view in the target. These names are unique in a keyspace, so they
  * follow the name from --as: t_v_idx becomes new_v_idx, and by_v becomes new_by_v. */
-static struct base_slice derive_name(const struct cli_restore_table *t, struct base_slice name,
+static struct base_slice derive_name(const struct backup_target_table *t, struct base_slice name,
                                      char text[2 * MODEL_INDEX_NAME_LEN_MAX])
 {
     const struct base_slice old = t->from->name;
@@ -508,7 +507,7 @@ static bool has_equivalent_index(const struct model_table *table, const struct m
 }
 
 /* Sets *out to t->from with the names that it and its indexes have in the target. */
-static int rename_table(struct editor *e, const struct cli_restore_table *t,
+static int rename_table(struct editor *e, const struct backup_target_table *t,
                         struct model_table *out)
 {
     char text[2 * MODEL_INDEX_NAME_LEN_MAX];
@@ -536,7 +535,7 @@ static bool has_same_columns(const struct model_table *a, const struct model_tab
 }
 
 /* Returns EXISTS if a table in the target's keyspace has an index called `name`. */
-static int check_index_name(const struct editor *e, const struct cli_restore_table *t,
+static int check_index_name(const struct editor *e, const struct backup_target_table *t,
                             struct base_slice name)
 {
     const struct model_keyspace *keyspace = model_schema_keyspace(e->schema, t->keyspace);
@@ -546,10 +545,10 @@ static int check_index_name(const struct editor *e, const struct cli_restore_tab
             if (base_slice_equal(table->indexes[j].name, name))
                 return base_err_set(
                     e->err, BASE_E_EXISTS,
-                    "the name of its index %.*s is taken by an index of " CLI_RESTORE_NAME_FMT
+                    "the name of its index %.*s is taken by an index of " BACKUP_NAME_FMT
                     "; drop that index, or choose another "
                     "name for the table with --as",
-                    BASE_SLICE_ARG(name), CLI_RESTORE_NAME_ARG(table));
+                    BASE_SLICE_ARG(name), BACKUP_NAME_ARG(table));
     }
     return BASE_OK;
 }
@@ -563,15 +562,15 @@ static int check_view_name(const struct editor *e, const struct model_table *vie
     const struct model_table *table =
         holder->view ? model_schema_table_by_id(e->schema, holder->view->table_id) : holder;
     return base_err_set(e->err, BASE_E_EXISTS,
-                        "the name of its view %.*s is taken by %s " CLI_RESTORE_NAME_FMT "; drop "
+                        "the name of its view %.*s is taken by %s " BACKUP_NAME_FMT "; drop "
                         "that %s, or choose another name for the restored table with --as",
                         BASE_SLICE_ARG(view->name), holder->view ? "a view of" : "the table",
-                        CLI_RESTORE_NAME_ARG(table), holder->view ? "view" : "table");
+                        BACKUP_NAME_ARG(table), holder->view ? "view" : "table");
 }
 
 /* The next two functions create an index or view of `renamed`, unless the target's table has it. */
 
-static int create_index(struct editor *e, const struct cli_restore_table *t,
+static int create_index(struct editor *e, const struct backup_target_table *t,
                         const struct model_table *renamed, const struct model_index *index)
 {
     const struct model_table *table;
@@ -582,7 +581,7 @@ static int create_index(struct editor *e, const struct cli_restore_table *t,
     return rc == BASE_OK ? run_statement(e, cql_describe_index(renamed, index, &e->text)) : rc;
 }
 
-static int create_view(struct editor *e, const struct cli_restore_table *t,
+static int create_view(struct editor *e, const struct backup_target_table *t,
                        const struct model_table *renamed, struct model_table view)
 {
     char text[2 * MODEL_INDEX_NAME_LEN_MAX];
@@ -609,7 +608,7 @@ static int create_view(struct editor *e, const struct cli_restore_table *t,
 
 /* Tables. */
 
-static int drop_table(struct editor *e, const struct cli_restore_table *t)
+static int drop_table(struct editor *e, const struct backup_target_table *t)
 {
     int rc = BASE_OK;
     for (const struct model_table *table; rc == BASE_OK && (table = find_table(e, t)) != NULL;) {
@@ -620,12 +619,12 @@ static int drop_table(struct editor *e, const struct cli_restore_table *t)
     return rc;
 }
 
-static int check_rows_fit(const struct editor *e, const struct cli_restore_table *t,
+static int check_rows_fit(const struct editor *e, const struct backup_target_table *t,
                           const struct model_table *table)
 {
     const int rc = backup_load_check_tables(t->from, table, e->err);
     /* A new table can differ from the backup only in the user types, which it shares. */
-    if (rc != BASE_OK && (t->state == CLI_RESTORE_MISSING || t->state == CLI_RESTORE_REPLACED))
+    if (rc != BASE_OK && (t->state == BACKUP_TARGET_MISSING || t->state == BACKUP_TARGET_REPLACED))
         base_err_set(e->err, rc,
                      "%s; a user type has changed, so choose another keyspace with --as",
                      base_err_text(e->err));
@@ -635,16 +634,16 @@ static int check_rows_fit(const struct editor *e, const struct cli_restore_table
 }
 
 /* Creates the table or makes it ready for loading, and marks it. */
-static int prepare_table(struct editor *e, const struct cli_restore_table *t,
+static int prepare_table(struct editor *e, const struct backup_target_table *t,
                          struct model_table renamed)
 {
     char text[MARK_SIZE], stage[40];
     snprintf(stage, sizeof stage, "%s" SINCE "%" PRId64,
-             t->state == CLI_RESTORE_EMPTY ? EMPTIED : CREATED,
+             t->state == BACKUP_TARGET_EMPTY ? EMPTIED : CREATED,
              node_cluster_timestamp(node_session_node(e->session)));
     const struct base_slice mark = format_mark(e, stage, text);
     int rc = BASE_OK;
-    if (t->state == CLI_RESTORE_EMPTY)
+    if (t->state == BACKUP_TARGET_EMPTY)
         return write_mark(e, t, mark);
     for (size_t i = 0; rc == BASE_OK && !e->is_staging && i < renamed.index_count; i++)
         rc = check_index_name(e, t, renamed.indexes[i].name);
@@ -664,11 +663,11 @@ static void warn_of_removal(const struct editor *e, const char *kind, struct bas
     char text[128 + MODEL_INDEX_NAME_LEN_MAX];
     snprintf(text, sizeof text, "the %s %.*s is not in the backup, so --overwrite drops it", kind,
              BASE_SLICE_ARG(name));
-    e->warn(e->ctx, text);
+    e->target->warn(e->target->ctx, text);
 }
 
 /* Warns of the indexes and views of the table that `renamed` replaces, unless it has them too. */
-static void warn_of_later_objects(const struct editor *e, const struct cli_restore_table *t,
+static void warn_of_later_objects(const struct editor *e, const struct backup_target_table *t,
                                   const struct model_table *renamed)
 {
     const struct model_table *old = model_schema_table(e->schema, t->keyspace, t->name);
@@ -690,21 +689,21 @@ static void warn_of_later_objects(const struct editor *e, const struct cli_resto
     }
 }
 
-static int create_table(struct editor *e, const struct cli_restore_table *t)
+static int create_table(struct editor *e, const struct backup_target_table *t)
 {
     struct model_table renamed;
     const struct model_table *table;
-    if (t->state == CLI_RESTORE_LOADED)
+    if (t->state == BACKUP_TARGET_LOADED)
         return BASE_OK;
-    if (e->warn) {
-        cli_restore_warn_if_unused(e->selection, t, e->warn, e->ctx);
-        cli_restore_warn_of_successors(e->selection, t, e->schema, e->warn, e->ctx);
-        cli_restore_warn_of_migrations(t, e->schema, e->warn, e->ctx);
+    if (!e->is_dry_run) {
+        backupi_warn_if_unused(e->selection, t);
+        backupi_warn_of_successors(e->selection, t, e->schema);
+        backupi_warn_of_migrations(e->selection, t, e->schema);
     }
     int rc = rename_table(e, t, &renamed);
-    if (rc == BASE_OK && e->warn && t->state == CLI_RESTORE_REPLACED)
+    if (rc == BASE_OK && !e->is_dry_run && t->state == BACKUP_TARGET_REPLACED)
         warn_of_later_objects(e, t, &renamed);
-    if (rc == BASE_OK && t->state != CLI_RESTORE_LOADING)
+    if (rc == BASE_OK && t->state != BACKUP_TARGET_LOADING)
         rc = prepare_table(e, t, renamed);
     if (rc == BASE_OK && (rc = get_table(e, t, &table)) == BASE_OK)
         rc = check_rows_fit(e, t, table);
@@ -719,19 +718,19 @@ static int create_table(struct editor *e, const struct cli_restore_table *t)
  * the restored rows. Outside a dry run, only staged tables are in the way. */
 static int clear_tables(struct editor *e)
 {
-    const struct cli_restore_selection *s = e->selection;
+    const struct backupi_selection *s = e->selection;
     int rc = BASE_OK;
-    for (const struct cli_restore_table *t = s->tables;
+    for (const struct backup_target_table *t = s->tables;
          rc == BASE_OK && t < s->tables + s->table_count; t++) {
         const struct model_table *table = find_table(e, t);
         if (e->is_staging && table && !get_mark(table).len)
             rc = base_err_set(e->err, BASE_E_EXISTS,
-                              "the restore needs the name of the table " CLI_RESTORE_NAME_FMT
+                              "the restore needs the name of the table " BACKUP_NAME_FMT
                               "; move its rows elsewhere and drop it",
-                              CLI_RESTORE_NAME_ARG(table));
+                              BACKUP_NAME_ARG(table));
         else if (s->is_staged)
             rc = drop_table(e, t);
-        else if (t->state == CLI_RESTORE_EMPTY && (rc = get_table(e, t, &table)) == BASE_OK)
+        else if (t->state == BACKUP_TARGET_EMPTY && (rc = get_table(e, t, &table)) == BASE_OK)
             rc = run_statement(e, put_command(e, "TRUNCATE", table));
         rc = name_table(e, t, rc);
     }
@@ -740,8 +739,8 @@ static int clear_tables(struct editor *e)
 
 static int create_schema(struct editor *e)
 {
-    const struct cli_restore_selection *s = e->selection;
-    int rc = admin_get_topology(e->session, &e->arena, &e->topology, e->err);
+    const struct backupi_selection *s = e->selection;
+    int rc = e->target->get_topology(e->session, &e->arena, &e->topology, e->err);
     /* What a guardrail can refuse comes first. So do all drops, because one table's index may have
      * the name of another's. */
     if (rc == BASE_OK && e->is_staging)
@@ -755,15 +754,11 @@ static int create_schema(struct editor *e)
     return rc;
 }
 
-int cli_restore_create_schema(struct node_session *session,
-                              const struct cli_restore_selection *selection,
-                              void (*warn)(void *ctx, const char *text), void *ctx,
-                              struct base_err *err)
+int backupi_create_schema(struct node_session *session, const struct backupi_selection *selection,
+                          struct base_err *err)
 {
     struct editor e;
     init_editor(&e, session, selection, err);
-    e.warn = warn;
-    e.ctx = ctx;
     const int rc = create_schema(&e);
     fini_editor(&e);
     return rc;
@@ -790,7 +785,7 @@ static int make_final_definition(struct editor *e, const struct model_table *sta
 }
 
 /* Writes the final definitions of `t` and its views to `out`. */
-static int describe_replacement(struct editor *e, const struct cli_restore_table *t,
+static int describe_replacement(struct editor *e, const struct backup_target_table *t,
                                 struct model_table *out)
 {
     char text[2 * MODEL_INDEX_NAME_LEN_MAX];
@@ -818,11 +813,11 @@ static int describe_replacement(struct editor *e, const struct cli_restore_table
 
 static int replace_tables(struct editor *e)
 {
-    const struct cli_restore_selection *s = e->selection;
+    const struct backupi_selection *s = e->selection;
     struct model_table *tables =
         base_arena_alloc(&e->arena, s->backup->schema->table_count * sizeof *tables);
     size_t count = 0;
-    int rc = tables ? cli_backup_check_cancelled(e->err) : base_err_no_memory(e->err, NULL);
+    int rc = tables ? e->target->check_cancelled(e->err) : base_err_no_memory(e->err, NULL);
     for (size_t i = 0; rc == BASE_OK && i < s->table_count; i++) {
         rc = name_table(e, &s->tables[i], describe_replacement(e, &s->tables[i], tables + count));
         count += 1 + s->tables[i].from->view_count;
@@ -830,8 +825,8 @@ static int replace_tables(struct editor *e)
     return rc == BASE_OK ? backup_load_replace_tables(e->session, tables, count, e->err) : rc;
 }
 
-int cli_restore_finish_tables(struct node_session *session,
-                              const struct cli_restore_selection *selection, struct base_err *err)
+int backupi_finish_tables(struct node_session *session, const struct backupi_selection *selection,
+                          struct base_err *err)
 {
     struct editor e;
     init_editor(&e, session, selection, err);
@@ -843,8 +838,8 @@ int cli_restore_finish_tables(struct node_session *session,
     return rc;
 }
 
-int cli_restore_drop_staged(struct node_session *session,
-                            const struct cli_restore_selection *selection, struct base_err *err)
+int backupi_drop_staged(struct node_session *session, const struct backupi_selection *selection,
+                        struct base_err *err)
 {
     struct editor e;
     BASE_ASSERT(selection->is_staged);
@@ -886,27 +881,27 @@ static int check_is_empty(struct editor *e, const struct model_table *table)
                         "--overwrite to replace the table");
 }
 
-static int find_state(struct editor *e, struct cli_restore_table *t)
+static int find_state(struct editor *e, struct backup_target_table *t)
 {
-    const struct cli_restore_selection *s = e->selection;
+    const struct backupi_selection *s = e->selection;
     const struct model_table *table = find_table(e, t);
     const bool is_finishing = is_loaded(e, find_table(e, &s->tables[s->table_count - 1]));
     if (!table)
-        t->state = CLI_RESTORE_MISSING;
+        t->state = BACKUP_TARGET_MISSING;
     else if (s->may_overwrite)
-        t->state = CLI_RESTORE_REPLACED;
+        t->state = BACKUP_TARGET_REPLACED;
     else if (is_loading(e, table))
-        t->state = CLI_RESTORE_LOADING;
+        t->state = BACKUP_TARGET_LOADING;
     else if (is_loaded(e, table) || (is_finishing && !get_mark(table).data))
-        t->state = CLI_RESTORE_LOADED;
+        t->state = BACKUP_TARGET_LOADED;
     else
-        t->state = CLI_RESTORE_EMPTY;
+        t->state = BACKUP_TARGET_EMPTY;
     t->is_created = !table || s->may_overwrite || has_mark(e, table, CREATED);
-    return t->state == CLI_RESTORE_EMPTY ? check_is_empty(e, table) : BASE_OK;
+    return t->state == BACKUP_TARGET_EMPTY ? check_is_empty(e, table) : BASE_OK;
 }
 
-int cli_restore_check_schema(struct node_session *session, struct cli_restore_selection *selection,
-                             struct base_err *err)
+int backupi_check_schema(struct node_session *session, struct backupi_selection *selection,
+                         struct base_err *err)
 {
     struct editor e;
     int rc = node_refresh_schema(session, true, err);
@@ -914,12 +909,11 @@ int cli_restore_check_schema(struct node_session *session, struct cli_restore_se
     e.is_dry_run = true;
     e.is_staging = selection->is_staged = false;
     for (size_t i = 0; rc == BASE_OK && i < selection->table_count; i++)
-        rc =
-            name_table(&e, &selection->tables[i],
-                       cli_restore_identify_table(selection, &selection->tables[i], e.schema, err));
+        rc = name_table(&e, &selection->tables[i],
+                        backupi_identify_table(selection, &selection->tables[i], e.schema, err));
     for (size_t i = 0; rc == BASE_OK && i < selection->table_count; i++) {
         rc = name_table(&e, &selection->tables[i], find_state(&e, &selection->tables[i]));
-        selection->is_staged |= selection->tables[i].state == CLI_RESTORE_REPLACED;
+        selection->is_staged |= selection->tables[i].state == BACKUP_TARGET_REPLACED;
     }
     if (rc == BASE_OK)
         rc = create_schema(&e);

@@ -1,13 +1,13 @@
 /* Copies one column of a row, cell by cell.
  *
  * A cell is a single value, a collection element or a UDT field. Each keeps its own write time and
- * expiry. If the target has the row already (struct cli_row_overwrite), only the cells that differ
- * are written, and elements that the source lacks get tombstones of their own: deleting the whole
- * collection would also shadow the older elements that must stay.
+ * expiry. If the target has the row already (struct backupi_row_overwrite), only the cells that
+ * differ are written, and elements that the source lacks get tombstones of their own: deleting the
+ * whole collection would also shadow the older elements that must stay.
  *
  * The row's "floor" is the latest write time at which target data yields to the source. Anything
  * later was written by another client during the copy. README.md explains the timestamps. */
-#include "cli/copy/copy_private.h"
+#include "backup/copy/copy_private.h"
 #include "model/row/cell_path.h"
 #include "model/row/multicell.h"
 #include "model/type/type.h"
@@ -24,10 +24,10 @@ struct cursor {
 };
 
 struct column_copy {
-    struct cli_row_copy *copy;
-    const struct cli_column_pair *pair;
-    const struct cli_cell_span *source, *target;
-    struct cli_row_overwrite *overwrite; /* NULL if the target was not read */
+    struct backupi_row_copy *copy;
+    const struct backupi_column_pair *pair;
+    const struct backupi_cell_span *source, *target;
+    struct backupi_row_overwrite *overwrite; /* NULL if the target was not read */
     struct model_row_builder *out;
 };
 
@@ -37,7 +37,7 @@ static void advance(struct cursor *c)
     c->left -= c->valid;
 }
 
-static struct cursor open_cursor(const struct cli_cell_span *span)
+static struct cursor open_cursor(const struct backupi_cell_span *span)
 {
     struct cursor c = {.cells = span->at, .left = span->count};
     advance(&c);
@@ -52,13 +52,13 @@ static bool are_write_times_known(const struct model_cell *a, const struct model
     return a->ts != MODEL_TS_UNKNOWN && b->ts != MODEL_TS_UNKNOWN;
 }
 
-/* Returns true if neither cell expires, or both do within CLI_COPY_EXPIRY_SLACK_S of each other. */
+/* Returns true if neither cell expires, or both do within BACKUPI_EXPIRY_SLACK_S of each other. */
 static bool have_same_expiry(const struct model_cell *a, const struct model_cell *b)
 {
     if (!(a->flags & b->flags & MODEL_CELL_EXPIRING))
         return !((a->flags | b->flags) & MODEL_CELL_EXPIRING);
-    return a->local_s - b->local_s <= CLI_COPY_EXPIRY_SLACK_S &&
-           b->local_s - a->local_s <= CLI_COPY_EXPIRY_SLACK_S;
+    return a->local_s - b->local_s <= BACKUPI_EXPIRY_SLACK_S &&
+           b->local_s - a->local_s <= BACKUPI_EXPIRY_SLACK_S;
 }
 
 /* Returns true if the target's cell has the source's value and expiry, and is not older. */
@@ -72,7 +72,7 @@ static bool is_copy_of(const struct model_cell *target, const struct model_cell 
 
 /* Sets over->retimed if the write times of two otherwise equal cells differ. */
 static void note_write_time(const struct model_cell *source, const struct model_cell *target,
-                            struct cli_row_overwrite *overwrite)
+                            struct backupi_row_overwrite *overwrite)
 {
     overwrite->has_later_time |= are_write_times_known(source, target) && source->ts != target->ts;
 }
@@ -82,8 +82,8 @@ static bool expires_by(const struct model_cell *cell, int64_t time_s)
     return cell->flags & MODEL_CELL_EXPIRING && cell->local_s <= time_s;
 }
 
-bool cli_cell_needs_write(const struct model_cell *source, const struct model_cell *target,
-                          struct cli_row_overwrite *overwrite)
+bool backupi_cell_needs_write(const struct model_cell *source, const struct model_cell *target,
+                              struct backupi_row_overwrite *overwrite)
 {
     if (!target) /* It may have expired between the two reads. */
         return !expires_by(source, overwrite->now_s + 1);
@@ -96,9 +96,10 @@ bool cli_cell_needs_write(const struct model_cell *source, const struct model_ce
     return !keeps_target;
 }
 
-bool cli_cell_needs_delete(const struct model_cell *target, struct cli_row_overwrite *overwrite)
+bool backupi_cell_needs_delete(const struct model_cell *target,
+                               struct backupi_row_overwrite *overwrite)
 {
-    if (!overwrite->deletes || expires_by(target, overwrite->now_s + CLI_COPY_EXPIRY_SLACK_S))
+    if (!overwrite->deletes || expires_by(target, overwrite->now_s + BACKUPI_EXPIRY_SLACK_S))
         return false;
     overwrite->kept |= target->ts > overwrite->floor;
     return target->ts <= overwrite->floor;
@@ -106,8 +107,8 @@ bool cli_cell_needs_delete(const struct model_cell *target, struct cli_row_overw
 
 /* Writing cells. */
 
-int64_t cli_row_write_time(const struct cli_row_copy *copy,
-                           const struct cli_row_overwrite *overwrite, int64_t ts)
+int64_t backupi_row_write_time(const struct backupi_row_copy *copy,
+                               const struct backupi_row_overwrite *overwrite, int64_t ts)
 {
     ts = ts == MODEL_TS_UNKNOWN ? copy->default_us : ts;
     return overwrite && overwrite->raises_timestamps && ts <= overwrite->floor
@@ -127,8 +128,8 @@ static int put_cell(const struct column_copy *c, struct model_cell cell)
  * neither reports nor accepts the paths of a list. */
 static int put_value(const struct column_copy *c, struct model_cell cell)
 {
-    struct cli_row_copy *copy = c->copy;
-    cell.ts = cli_row_write_time(copy, c->overwrite, cell.ts);
+    struct backupi_row_copy *copy = c->copy;
+    cell.ts = backupi_row_write_time(copy, c->overwrite, cell.ts);
     if (c->pair->is_list) {
         const struct base_uuid position = model_list_position(++copy->list_ticks, copy->list_node);
         base_buf_reset(&copy->scratch);
@@ -164,12 +165,12 @@ static int replace_column(const struct column_copy *c)
     bool needed = !c->overwrite;
     int rc = BASE_OK;
     for (struct cursor s = open_cursor(c->source); s.valid && !needed; advance(&s))
-        needed = cli_cell_needs_write(&s.cell, NULL, c->overwrite);
+        needed = backupi_cell_needs_write(&s.cell, NULL, c->overwrite);
     if (!needed)
         return BASE_OK;
     if (c->pair->is_multicell)
         rc = put_tombstone(c, NULL,
-                           cli_row_write_time(c->copy, c->overwrite, c->source->oldest) - 1);
+                           backupi_row_write_time(c->copy, c->overwrite, c->source->oldest) - 1);
     for (struct cursor s = open_cursor(c->source); rc == BASE_OK && s.valid; advance(&s))
         rc = put_value(c, s.cell);
     return rc;
@@ -180,7 +181,7 @@ static int delete_column(const struct column_copy *c)
 {
     bool needed = false;
     for (struct cursor t = open_cursor(c->target); t.valid; advance(&t))
-        needed |= cli_cell_needs_delete(&t.cell, c->overwrite);
+        needed |= backupi_cell_needs_delete(&t.cell, c->overwrite);
     return needed ? put_tombstone(c, NULL, c->overwrite->floor) : BASE_OK;
 }
 
@@ -192,9 +193,10 @@ static int merge_by_path(const struct column_copy *c)
     while (rc == BASE_OK && (s.valid || t.valid)) {
         const int order =
             s.valid && t.valid ? base_slice_compare(s.cell.path, t.cell.path) : t.valid - s.valid;
-        if (order <= 0 && cli_cell_needs_write(&s.cell, order == 0 ? &t.cell : NULL, c->overwrite))
+        if (order <= 0 &&
+            backupi_cell_needs_write(&s.cell, order == 0 ? &t.cell : NULL, c->overwrite))
             rc = put_value(c, s.cell);
-        else if (order > 0 && cli_cell_needs_delete(&t.cell, c->overwrite))
+        else if (order > 0 && backupi_cell_needs_delete(&t.cell, c->overwrite))
             rc = put_tombstone(c, &t.cell, c->overwrite->floor);
         if (order <= 0)
             advance(&s);
@@ -207,16 +209,16 @@ static int merge_by_path(const struct column_copy *c)
 /* Advances both cursors over the list elements that the target can keep. Returns true if `t` stops
  * at an element that must be deleted, and false at the end of the target's list. */
 static bool find_surplus_element(struct cursor *s, struct cursor *t,
-                                 struct cli_row_overwrite *overwrite)
+                                 struct backupi_row_overwrite *overwrite)
 {
     for (;;) {
         if (s->valid && t->valid && is_copy_of(&t->cell, &s->cell)) {
             note_write_time(&s->cell, &t->cell, overwrite);
             advance(s);
             advance(t);
-        } else if (t->valid && expires_by(&t->cell, overwrite->now_s + CLI_COPY_EXPIRY_SLACK_S)) {
+        } else if (t->valid && expires_by(&t->cell, overwrite->now_s + BACKUPI_EXPIRY_SLACK_S)) {
             advance(t);
-        } else if (s->valid && !cli_cell_needs_write(&s->cell, NULL, overwrite)) {
+        } else if (s->valid && !backupi_cell_needs_write(&s->cell, NULL, overwrite)) {
             advance(s);
         } else {
             return t->valid;
@@ -232,7 +234,8 @@ static bool must_keep_list(const struct column_copy *c)
     for (; find_surplus_element(&s, &t, c->overwrite); advance(&t))
         newest = t.cell.ts > newest ? t.cell.ts : newest;
     if (!c->overwrite->deletes)
-        return !s.valid || newest > cli_row_write_time(c->copy, c->overwrite, c->source->newest);
+        return !s.valid ||
+               newest > backupi_row_write_time(c->copy, c->overwrite, c->source->newest);
     const bool keeps_target = newest > c->overwrite->floor && newest > c->source->newest;
     c->overwrite->kept |= keeps_target;
     return keeps_target;
@@ -241,7 +244,7 @@ static bool must_keep_list(const struct column_copy *c)
 /* Makes the next new list element sort after `element` of the target. */
 static int skip_past_element(const struct column_copy *c, const struct model_cell *element)
 {
-    struct cli_row_copy *copy = c->copy;
+    struct backupi_row_copy *copy = c->copy;
     struct base_slice bytes;
     struct base_uuid position;
     base_buf_reset(&copy->scratch);
@@ -274,8 +277,8 @@ static int merge_list(const struct column_copy *c)
     return rc;
 }
 
-int cli_column_copy(struct cli_row_copy *copy, const struct cli_column_pair *pair,
-                    struct cli_row_overwrite *overwrite, struct model_row_builder *out)
+int backupi_column_copy(struct backupi_row_copy *copy, const struct backupi_column_pair *pair,
+                        struct backupi_row_overwrite *overwrite, struct model_row_builder *out)
 {
     const struct column_copy c = {
         copy, pair, &copy->spans[pair->from], &copy->target_spans[pair->to], overwrite, out};

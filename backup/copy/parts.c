@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "cli/copy/copy_private.h"
+#include "backup/copy/copy_private.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
@@ -19,21 +19,13 @@
 #define PROGRESS_INTERVAL_US 100000     /* interval between progress updates */
 #define CLOCK_SKEW_US 1000000 /* how far the clock of a writer at the source may be ahead */
 
-volatile sig_atomic_t cli_copy_interrupted;
-
 struct pool { /* state shared by the workers; `next` is the next part to claim */
-    struct cli_table_copy *copy;
+    struct backup_table_copy *copy;
     pthread_mutex_t mutex;
     unsigned next, working;
     int rc; /* the first error */
     struct base_err *err;
 };
-
-bool cli_copy_is_interrupted(void *ctx)
-{
-    (void)ctx;
-    return cli_copy_interrupted != 0;
-}
 
 static struct model_read make_part_read(const struct model_table *table, unsigned part)
 {
@@ -41,14 +33,14 @@ static struct model_read make_part_read(const struct model_table *table, unsigne
     cmd.table_id = table->id;
     cmd.slices = model_slices_all;
     cmd.times = true;
-    model_token_get_subrange(part, CLI_COPY_PARTS, &cmd.token_after, &cmd.token_upto);
+    model_token_get_subrange(part, BACKUP_COPY_PARTS, &cmd.token_after, &cmd.token_upto);
     return cmd;
 }
 
 /* Copying. */
 
 struct target_write {
-    struct cli_copy_worker *worker;
+    struct backupi_copy_worker *worker;
     size_t count; /* mutations in each write */
     struct base_err *err;
 };
@@ -57,17 +49,17 @@ struct target_write {
 static int write_mutations(void *ctx, struct base_slice mutations)
 {
     const struct target_write *write = ctx;
-    const struct cli_table_copy *copy = write->worker->copy;
+    const struct backup_table_copy *copy = write->worker->copy;
     const struct model_write spec = {.mutations = mutations,
                                      .mutation_count = write->count,
-                                     .consistency = copy->consistency,
+                                     .consistency = copy->job->consistency,
                                      /* counters are copied as increments */
                                      .keeps_timestamps = !model_table_has_counters(copy->target)};
     return node_write(write->worker->to, copy->target, &spec, NULL, write->err);
 }
 
 /* Writes the buffered mutations to the target, in parts if one has a large row. */
-static int flush(struct cli_copy_worker *w, struct base_err *err)
+static int flush(struct backupi_copy_worker *w, struct base_err *err)
 {
     const bool is_large = w->mutations.len > MODEL_SPLIT_BYTES;
     struct target_write write = {w, is_large ? 1 : w->count, err};
@@ -85,13 +77,13 @@ static int flush(struct cli_copy_worker *w, struct base_err *err)
     return rc;
 }
 
-int cli_copy_count_mutation(struct cli_copy_worker *w, struct base_err *err)
+int backupi_copy_count_mutation(struct backupi_copy_worker *w, struct base_err *err)
 {
-    const struct cli_table_copy *copy = w->copy;
+    const struct backup_table_copy *copy = w->copy;
     if (w->row.written_us > w->accepted_us)
-        w->accepted_us = copy->accepts_future
+        w->accepted_us = copy->job->accepts_future
                              ? INT64_MAX
-                             : node_cluster_timestamp(copy->to->node) + CLOCK_SKEW_US;
+                             : node_cluster_timestamp(copy->job->to.node) + CLOCK_SKEW_US;
     if (w->row.written_us > w->accepted_us)
         return base_err_set(err, BASE_E_INVALID,
                             "a row has a write time %lld s ahead of the target's clock, so UPDATE "
@@ -102,22 +94,23 @@ int cli_copy_count_mutation(struct cli_copy_worker *w, struct base_err *err)
     return w->count == WRITE_ROWS || w->mutations.len > WRITE_BYTES ? flush(w, err) : BASE_OK;
 }
 
-static int add_row(struct cli_copy_worker *w, struct base_slice pkey, struct base_slice ckey,
+static int add_row(struct backupi_copy_worker *w, struct base_slice pkey, struct base_slice ckey,
                    struct base_slice row, struct base_err *err)
 {
     bool put;
-    int rc = cli_row_copy_put(&w->row, pkey, ckey, row, NULL, &w->mutations, &put, err);
-    return rc == BASE_OK && put ? cli_copy_count_mutation(w, err) : rc;
+    int rc = backupi_row_copy_put(&w->row, pkey, ckey, row, NULL, &w->mutations, &put, err);
+    return rc == BASE_OK && put ? backupi_copy_count_mutation(w, err) : rc;
 }
 
 /* Writes every source row of a part to the target, without reading the target. */
-static int copy_part(struct cli_copy_worker *w, unsigned part, struct base_err *err)
+static int copy_part(struct backupi_copy_worker *w, unsigned part, struct base_err *err)
 {
-    struct cli_table_copy *copy = w->copy;
+    struct backup_table_copy *copy = w->copy;
     struct model_read cmd = make_part_read(copy->source, part);
     struct model_live_row live = {0};
     struct base_buf *last = &w->scratch; /* key of the last partition whose static row was copied */
-    int rc = node_read_open(w->from, copy->source, &cmd, copy->consistency, &w->read_from, err);
+    int rc =
+        node_read_open(w->from, copy->source, &cmd, copy->job->consistency, &w->read_from, err);
     base_buf_reset(last);
     while (rc == BASE_OK && (rc = node_read_next(w->read_from, &live, err)) == BASE_OK &&
            live.pkey.len) {
@@ -135,56 +128,59 @@ static int copy_part(struct cli_copy_worker *w, unsigned part, struct base_err *
     return rc == BASE_OK ? flush(w, err) : rc;
 }
 
-static int copy_differences(struct cli_copy_worker *w, unsigned part, struct base_err *err)
+static int copy_differences(struct backupi_copy_worker *w, unsigned part, struct base_err *err)
 {
     const struct model_read from = make_part_read(w->copy->source, part);
     const struct model_read to = make_part_read(w->copy->target, part);
     const uint64_t before = w->different;
-    int rc = cli_copy_differences(w, &from, &to, err);
+    int rc = backupi_copy_differences(w, &from, &to, err);
     w->copy->different += rc == BASE_OK && w->different != before;
     return rc == BASE_OK ? flush(w, err) : rc;
 }
 
 /* Worker threads. */
 
-static int open_worker(struct cli_copy_worker *w, struct base_err *err)
+static int open_worker(struct backupi_copy_worker *w, struct base_err *err)
 {
-    const struct cli_table_copy *copy = w->copy;
-    int rc = node_session_new(copy->from->node, &w->from, err);
+    const struct backup_table_copy *copy = w->copy;
+    int rc = node_session_new(copy->job->from.node, &w->from, err);
     if (rc == BASE_OK)
-        rc = node_session_new(copy->to->node, &w->to, err);
+        rc = node_session_new(copy->job->to.node, &w->to, err);
     if (rc == BASE_OK)
-        rc = cli_row_copy_init(&w->row, copy->source, copy->target, copy->now_us, err);
+        rc = backupi_row_copy_init(&w->row, copy->source, copy->target, copy->now_us, err);
     if (rc == BASE_OK) {
-        node_session_on_interrupt(w->from, cli_copy_is_interrupted, NULL);
-        node_session_on_interrupt(w->to, cli_copy_is_interrupted, NULL);
+        node_session_on_interrupt(w->from, copy->job->is_interrupted, copy->job->ctx);
+        node_session_on_interrupt(w->to, copy->job->is_interrupted, copy->job->ctx);
     }
     return rc;
 }
 
-static void close_worker(struct cli_copy_worker *w)
+static void close_worker(struct backupi_copy_worker *w)
 {
-    for (int i = 0; i < CLI_CAVEAT_COUNT; i++)
+    for (int i = 0; i < BACKUP_CAVEAT_COUNT; i++)
         w->copy->caveats[i] += w->row.caveats[i];
     node_read_free(w->read_from);
     node_read_free(w->read_to);
     node_session_free(w->from);
     node_session_free(w->to);
-    cli_row_copy_fini(&w->row);
+    backupi_row_copy_fini(&w->row);
     base_buf_fini(&w->mutations);
     base_buf_fini(&w->scratch);
 }
 
-/* Claims the next part. Returns CLI_COPY_PARTS if none is left, or after an error or a signal. */
+/* Claims the next part. Returns BACKUP_COPY_PARTS if none is left, or after an error or a
+ * signal. */
 static unsigned claim_part(struct pool *pool)
 {
+    const struct backup_copy_job *job = pool->copy->job;
     pthread_mutex_lock(&pool->mutex);
-    while (pool->next < CLI_COPY_PARTS && pool->copy->done[pool->next]) {
+    while (pool->next < BACKUP_COPY_PARTS && pool->copy->done[pool->next]) {
         pool->next++;
         pool->copy->parts_done++;
     }
-    unsigned part = pool->rc != BASE_OK || cli_copy_interrupted ? CLI_COPY_PARTS : pool->next;
-    pool->next += part < CLI_COPY_PARTS;
+    unsigned part =
+        pool->rc != BASE_OK || job->is_interrupted(job->ctx) ? BACKUP_COPY_PARTS : pool->next;
+    pool->next += part < BACKUP_COPY_PARTS;
     pthread_mutex_unlock(&pool->mutex);
     return part;
 }
@@ -193,7 +189,7 @@ static unsigned claim_part(struct pool *pool)
  * error. */
 static void finish_part(struct pool *pool, unsigned part, int rc, const struct base_err *err)
 {
-    struct cli_table_copy *copy = pool->copy;
+    struct backup_table_copy *copy = pool->copy;
     pthread_mutex_lock(&pool->mutex);
     if (rc == BASE_OK) {
         copy->parts_done++;
@@ -211,7 +207,7 @@ static void finish_part(struct pool *pool, unsigned part, int rc, const struct b
 static void *work(void *ctx)
 {
     struct pool *pool = ctx;
-    struct cli_copy_worker w = {.copy = pool->copy};
+    struct backupi_copy_worker w = {.copy = pool->copy};
     struct base_err err = {0};
     unsigned part = 0;
     base_buf_init(&w.mutations, SIZE_MAX / 2);
@@ -219,9 +215,9 @@ static void *work(void *ctx)
     int rc = open_worker(&w, &err);
     if (rc != BASE_OK)
         finish_part(pool, part, rc, &err);
-    while (rc == BASE_OK && (part = claim_part(pool)) < CLI_COPY_PARTS) {
-        rc = w.copy->work == CLI_COPY_ROWS ? copy_part(&w, part, &err)
-                                           : copy_differences(&w, part, &err);
+    while (rc == BASE_OK && (part = claim_part(pool)) < BACKUP_COPY_PARTS) {
+        rc = w.copy->work == BACKUP_COPY_ROWS ? copy_part(&w, part, &err)
+                                              : copy_differences(&w, part, &err);
         finish_part(pool, part, rc, &err);
     }
     close_worker(&w);
@@ -231,52 +227,45 @@ static void *work(void *ctx)
     return NULL;
 }
 
-/* Waits until all workers have finished, and meanwhile shows a progress line if stderr is a
- * terminal. */
-static void wait_showing_progress(struct pool *pool)
+/* Waits until all workers have finished, and meanwhile reports their progress. */
+static void wait_for_workers(struct pool *pool)
 {
-    const struct cli_table_copy *copy = pool->copy;
-    const bool is_terminal = isatty(STDERR_FILENO);
+    const struct backup_table_copy *copy = pool->copy;
     const int64_t began_us = node_wall_us();
     for (unsigned working = 1; working;) {
         usleep(PROGRESS_INTERVAL_US);
         pthread_mutex_lock(&pool->mutex);
         working = pool->working;
         pthread_mutex_unlock(&pool->mutex);
-        double seconds = (double)(node_wall_us() - began_us) / 1e6;
-        if (is_terminal)
-            fprintf(stderr, "\r%s: %s %u %%, %llu rows, %.0f rows/s \033[K", copy->name,
-                    copy->work == CLI_COPY_ROWS ? "copied" : "compared",
-                    copy->parts_done * 100 / CLI_COPY_PARTS, (unsigned long long)copy->rows,
-                    (double)copy->rows / seconds);
+        if (copy->job->on_progress)
+            copy->job->on_progress(copy, (double)(node_wall_us() - began_us) / 1e6, !working);
     }
-    if (is_terminal)
-        fputs("\r\033[K", stderr);
 }
 
-int cli_copy_parts(struct cli_table_copy *copy, struct base_err *err)
+int backupi_copy_parts(struct backup_table_copy *copy, struct base_err *err)
 {
     struct pool pool = {.copy = copy, .mutex = PTHREAD_MUTEX_INITIALIZER, .err = err};
-    pthread_t threads[CLI_COPY_JOBS_MAX];
+    pthread_t threads[BACKUP_COPY_JOBS_MAX];
     unsigned count = 0;
     copy->rows = 0;
     copy->parts_done = 0;
     copy->different = 0;
-    for (int i = 0; i < CLI_CAVEAT_COUNT; i++)
+    for (int i = 0; i < BACKUP_CAVEAT_COUNT; i++)
         copy->caveats[i] = 0;
-    pool.working = copy->jobs;
+    pool.working = copy->job->jobs;
     int errnum = 0;
-    while (count < copy->jobs && (errnum = pthread_create(&threads[count], NULL, work, &pool)) == 0)
+    while (count < copy->job->jobs &&
+           (errnum = pthread_create(&threads[count], NULL, work, &pool)) == 0)
         count++;
     pthread_mutex_lock(&pool.mutex);
-    pool.working -= copy->jobs - count;
+    pool.working -= copy->job->jobs - count;
     pthread_mutex_unlock(&pool.mutex);
     if (count == 0)
         return node_report_thread_failure("copy", errnum, err);
-    wait_showing_progress(&pool);
+    wait_for_workers(&pool);
     while (count)
         pthread_join(threads[--count], NULL);
-    if (pool.rc == BASE_OK && cli_copy_interrupted)
+    if (pool.rc == BASE_OK && copy->job->is_interrupted(copy->job->ctx))
         return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
     return pool.rc;
 }

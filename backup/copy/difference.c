@@ -3,7 +3,7 @@
  *
  * A row's "floor" is the latest write time at which target data yields to the source. It is just
  * before the start of the copy, unless the copy has since written the row (README.md). */
-#include "cli/copy/copy_private.h"
+#include "backup/copy/copy_private.h"
 #include "model/row/mutation.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
@@ -24,7 +24,7 @@ struct deletion_run {
 };
 
 struct comparison {
-    struct cli_copy_worker *w;
+    struct backupi_copy_worker *w;
     struct side from, to;
     struct base_slice pkey;    /* the current partition; points into w->scratch */
     bool is_target_only;       /* only the target has this partition */
@@ -49,7 +49,7 @@ static int checksum_row(struct comparison *c, const struct model_table *table,
     struct model_live_row live = {.pkey = c->pkey, .ckey = ckey};
     *(ckey.len ? &live.row : &live.static_row) = row;
     *sum = 0;
-    return cli_row_add_checksum(table, &live, !ckey.len, &c->values, sum, c->err);
+    return backupi_row_add_checksum(table, &live, !ckey.len, &c->values, sum, c->err);
 }
 
 /* Counts a differing row and adds it to the pass's checksum, which shows whether two passes found
@@ -68,7 +68,7 @@ static int count_difference(struct comparison *c, const struct model_table *tabl
 static int count_mismatch(struct comparison *c, struct base_slice ckey, struct base_slice row,
                           struct base_slice target_row)
 {
-    struct cli_table_copy *copy = c->w->copy;
+    struct backup_table_copy *copy = c->w->copy;
     uint64_t source, target;
     int rc = checksum_row(c, copy->source, ckey, row, &source);
     if (rc == BASE_OK)
@@ -82,14 +82,14 @@ static int count_mismatch(struct comparison *c, struct base_slice ckey, struct b
 }
 
 /* Returns the rules for overwriting the target's row `target_row`, including its floor. */
-static struct cli_row_overwrite make_overwrite_rules(const struct comparison *c,
-                                                     struct base_slice ckey,
-                                                     struct base_slice target_row)
+static struct backupi_row_overwrite make_overwrite_rules(const struct comparison *c,
+                                                         struct base_slice ckey,
+                                                         struct base_slice target_row)
 {
-    const struct cli_table_copy *copy = c->w->copy;
-    return (struct cli_row_overwrite){
+    const struct backup_table_copy *copy = c->w->copy;
+    return (struct backupi_row_overwrite){
         .row = target_row,
-        .floor = cli_written_floor(copy->written, copy->target, c->pkey, ckey),
+        .floor = backupi_written_floor(copy->job->written, copy->target, c->pkey, ckey),
         .deletes = copy->deletes,
         .now_s = node_wall_us() / 1000000};
 }
@@ -97,37 +97,39 @@ static struct cli_row_overwrite make_overwrite_rules(const struct comparison *c,
 /* Replaces the mutation at offset `at` by one with raised timestamps if an earlier pass has already
  * written this row, which means that newer data at the target shadows the source's cells. */
 static int raise_if_repeated(struct comparison *c, struct base_slice ckey, struct base_slice row,
-                             struct cli_row_overwrite *overwrite, size_t at, bool *put)
+                             struct backupi_row_overwrite *overwrite, size_t at, bool *put)
 {
-    struct cli_copy_worker *w = c->w;
-    struct cli_table_copy *copy = w->copy;
-    int rc = copy->attempts ? cli_written_add_attempt(copy->attempts, copy->target, c->pkey, ckey,
-                                                      &overwrite->raises_timestamps, c->err)
-                            : BASE_OK;
+    struct backupi_copy_worker *w = c->w;
+    struct backup_table_copy *copy = w->copy;
+    int rc = copy->attempts
+                 ? backupi_written_add_attempt(copy->attempts, copy->target, c->pkey, ckey,
+                                               &overwrite->raises_timestamps, c->err)
+                 : BASE_OK;
     copy->first_attempts += !overwrite->raises_timestamps;
     if (rc != BASE_OK || !overwrite->raises_timestamps)
         return rc;
     w->mutations.len = at;
-    return cli_row_copy_put(&w->row, c->pkey, ckey, row, overwrite, &w->mutations, put, c->err);
+    return backupi_row_copy_put(&w->row, c->pkey, ckey, row, overwrite, &w->mutations, put, c->err);
 }
 
 /* Makes the target's row `target_row` equal to the source's `row`. An empty `ckey` denotes the
- * static row. With CLI_COPY_CHECK it only counts a difference. */
+ * static row. With BACKUP_COPY_CHECK it only counts a difference. */
 static int append_difference(struct comparison *c, struct base_slice ckey, struct base_slice row,
                              struct base_slice target_row)
 {
-    struct cli_copy_worker *w = c->w;
-    struct cli_table_copy *copy = w->copy;
-    struct cli_row_overwrite overwrite = make_overwrite_rules(c, ckey, target_row);
+    struct backupi_copy_worker *w = c->w;
+    struct backup_table_copy *copy = w->copy;
+    struct backupi_row_overwrite overwrite = make_overwrite_rules(c, ckey, target_row);
     const size_t at = w->mutations.len;
     bool put;
-    int rc = cli_row_copy_put(&w->row, c->pkey, ckey, row, &overwrite, &w->mutations, &put, c->err);
+    int rc =
+        backupi_row_copy_put(&w->row, c->pkey, ckey, row, &overwrite, &w->mutations, &put, c->err);
     if (overwrite.has_later_time && copy->target->options.transactional &&
-        node_is_foreign(copy->to->node)) {
-        w->row.caveats[CLI_CAVEAT_COMMIT_TIMES]++;
+        node_is_foreign(copy->job->to.node)) {
+        w->row.caveats[BACKUP_CAVEAT_COMMIT_TIMES]++;
         overwrite.has_later_time = false;
     }
-    if (rc == BASE_OK && copy->work == CLI_COPY_CHECK) {
+    if (rc == BASE_OK && copy->work == BACKUP_COPY_CHECK) {
         w->mutations.len = at;
         return put || overwrite.kept || overwrite.has_later_time
                    ? count_mismatch(c, ckey, row, target_row)
@@ -136,22 +138,22 @@ static int append_difference(struct comparison *c, struct base_slice ckey, struc
     if (rc == BASE_OK && put)
         rc = raise_if_repeated(c, ckey, row, &overwrite, at, &put);
     copy->kept += rc == BASE_OK && overwrite.kept;
-    w->row.caveats[CLI_CAVEAT_LATER_WRITE_TIMES] += overwrite.has_later_time && copy->deletes;
+    w->row.caveats[BACKUP_CAVEAT_LATER_WRITE_TIMES] += overwrite.has_later_time && copy->deletes;
     if (rc != BASE_OK || !put)
         return rc;
     copy->changed++;
     rc = row.len ? count_difference(c, copy->source, ckey, row)
                  : count_difference(c, copy->target, ckey, target_row);
     if (rc == BASE_OK)
-        rc = cli_written_record(copy->written, copy->target, c->pkey, ckey, w->row.written_us,
-                                c->err);
-    return rc == BASE_OK ? cli_copy_count_mutation(w, c->err) : rc;
+        rc = backupi_written_record(copy->job->written, copy->target, c->pkey, ckey,
+                                    w->row.written_us, c->err);
+    return rc == BASE_OK ? backupi_copy_count_mutation(w, c->err) : rc;
 }
 
 /* Queues the pending deletion of consecutive rows, as a range tombstone if there are several. */
 static int end_deletion_run(struct comparison *c)
 {
-    struct cli_copy_worker *w = c->w;
+    struct backupi_copy_worker *w = c->w;
     struct deletion_run *deletion_run = &c->deletion_run;
     int rc = BASE_OK;
     if (deletion_run->count == 0)
@@ -162,13 +164,13 @@ static int end_deletion_run(struct comparison *c)
         const struct model_range_deletion range = {
             .lo = base_buf_view(&deletion_run->first),
             .hi = base_buf_view(&deletion_run->last),
-            .deletion = {w->copy->began_us - 1, w->copy->now_us / 1000000}};
+            .deletion = {w->copy->job->began_us - 1, w->copy->now_us / 1000000}};
         w->mutations.len = deletion_run->at;
         rc = model_mutation_put(&w->mutations, w->copy->target->id, c->pkey, MODEL_DELETION_NONE,
                                 (struct base_slice){0}, &range, 1, NULL, 0);
     }
     deletion_run->count = 0;
-    return rc == BASE_OK ? cli_copy_count_mutation(w, c->err)
+    return rc == BASE_OK ? backupi_copy_count_mutation(w, c->err)
                          : base_err_set(c->err, rc, "delete range: %s", base_err_describe(rc));
 }
 
@@ -193,31 +195,31 @@ static int extend_deletion_run(struct comparison *c, struct base_slice ckey, siz
 /* Deletes the current partition, which the source no longer has, with one tombstone. */
 static int delete_partition(struct comparison *c)
 {
-    struct cli_copy_worker *w = c->w;
-    const struct model_deletion before = {w->copy->began_us - 1, w->copy->now_us / 1000000};
+    struct backupi_copy_worker *w = c->w;
+    const struct model_deletion before = {w->copy->job->began_us - 1, w->copy->now_us / 1000000};
     c->is_partition_deleted = true;
     int rc = model_mutation_put(&w->mutations, w->copy->target->id, c->pkey, before,
                                 (struct base_slice){0}, NULL, 0, NULL, 0);
-    return rc == BASE_OK ? cli_copy_count_mutation(w, c->err)
+    return rc == BASE_OK ? backupi_copy_count_mutation(w, c->err)
                          : base_err_set(c->err, rc, "delete partition: %s", base_err_describe(rc));
 }
 
 /* Deletes a row that only the target has, as part of a range or partition tombstone where possible.
- * With CLI_COPY_CHECK it only counts the difference. */
+ * With BACKUP_COPY_CHECK it only counts the difference. */
 static int delete_row(struct comparison *c, const struct model_live_row *live)
 {
-    struct cli_copy_worker *w = c->w;
-    struct cli_table_copy *copy = w->copy;
-    struct cli_row_overwrite overwrite = make_overwrite_rules(c, live->ckey, live->row);
+    struct backupi_copy_worker *w = c->w;
+    struct backup_table_copy *copy = w->copy;
+    struct backupi_row_overwrite overwrite = make_overwrite_rules(c, live->ckey, live->row);
     /* This run wrote the row, so its deletion needs a timestamp of its own. */
-    const bool was_written_by_copy = overwrite.floor >= copy->began_us;
+    const bool was_written_by_copy = overwrite.floor >= copy->job->began_us;
     bool put;
     int rc = was_written_by_copy ? end_deletion_run(c) : BASE_OK;
     const size_t at = w->mutations.len;
     if (rc == BASE_OK)
-        rc = cli_row_copy_delete(&w->row, c->pkey, live->ckey, &overwrite, &w->mutations, &put,
-                                 c->err);
-    if (rc == BASE_OK && copy->work == CLI_COPY_CHECK) {
+        rc = backupi_row_copy_delete(&w->row, c->pkey, live->ckey, &overwrite, &w->mutations, &put,
+                                     c->err);
+    if (rc == BASE_OK && copy->work == BACKUP_COPY_CHECK) {
         w->mutations.len = at;
         return put || overwrite.kept
                    ? count_mismatch(c, live->ckey, (struct base_slice){0}, live->row)
@@ -229,10 +231,10 @@ static int delete_row(struct comparison *c, const struct model_live_row *live)
     copy->deleted++;
     rc = count_difference(c, copy->target, live->ckey, live->row);
     if (rc != BASE_OK || was_written_by_copy)
-        return rc == BASE_OK ? cli_copy_count_mutation(w, c->err) : rc;
+        return rc == BASE_OK ? backupi_copy_count_mutation(w, c->err) : rc;
     if (!c->is_target_only)
         return c->deletion_run.is_possible ? extend_deletion_run(c, live->ckey, at)
-                                           : cli_copy_count_mutation(w, c->err);
+                                           : backupi_copy_count_mutation(w, c->err);
     w->mutations.len = at;
     return c->is_partition_deleted ? BASE_OK : delete_partition(c);
 }
@@ -300,18 +302,19 @@ static bool can_delete_ranges(const struct model_table *table)
     return same;
 }
 
-int cli_copy_differences(struct cli_copy_worker *w, const struct model_read *from,
-                         const struct model_read *to, struct base_err *err)
+int backupi_copy_differences(struct backupi_copy_worker *w, const struct model_read *from,
+                             const struct model_read *to, struct base_err *err)
 {
-    const struct cli_table_copy *copy = w->copy;
+    const struct backup_table_copy *copy = w->copy;
     struct comparison c = {
         .w = w, .deletion_run.is_possible = can_delete_ranges(copy->target), .err = err};
-    int rc = node_read_open(w->from, copy->source, from, copy->consistency, &w->read_from, err);
+    int rc =
+        node_read_open(w->from, copy->source, from, copy->job->consistency, &w->read_from, err);
     base_buf_init(&c.values, SIZE_MAX / 2);
     base_buf_init(&c.deletion_run.first, SIZE_MAX / 2);
     base_buf_init(&c.deletion_run.last, SIZE_MAX / 2);
     if (rc == BASE_OK)
-        rc = node_read_open(w->to, copy->target, to, copy->consistency, &w->read_to, err);
+        rc = node_read_open(w->to, copy->target, to, copy->job->consistency, &w->read_to, err);
     c.from.read = w->read_from;
     c.to.read = w->read_to;
     if (rc == BASE_OK)

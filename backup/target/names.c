@@ -1,4 +1,4 @@
-/* The names and original IDs of the owned tables that a restore loads (restore_private.h).
+/* The names and original IDs of the owned tables that a restore loads (target_private.h).
  *
  * The registry knows a definition's table by its original ID, which a loaded table inherits
  * (docs/decisions/0057). A table gets the name that the registry has for that ID. Neither a restore
@@ -8,14 +8,14 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "backup/target/target_private.h"
 #include "base/checksum.h"
-#include "cli/backup/restore_private.h"
 #include "model/schema/sql_definition.h"
 #include "node/query/owned_tables.h"
 
 enum { BUSY_TIMEOUT_MS = 5000, RECORDS_SIZE_MAX = 16 << 20 };
 
-struct cli_restore_record {
+struct backupi_registry_record {
     struct base_uuid id;
     struct node_cql_name name;
 };
@@ -25,20 +25,20 @@ struct cli_restore_record {
 /* Sets `path` to the database file that `dir` is named after, and returns whether that exists. */
 static bool find_database(const char *dir, char path[PATH_MAX])
 {
-    const size_t suffix_len = strlen(CLI_STORE_SUFFIX);
+    const size_t suffix_len = strlen(BACKUP_STORE_SUFFIX);
     struct stat st;
     size_t len = strlen(dir);
     while (len > 0 && dir[len - 1] == '/')
         len--;
-    if (len <= suffix_len || memcmp(dir + len - suffix_len, CLI_STORE_SUFFIX, suffix_len) != 0)
+    if (len <= suffix_len || memcmp(dir + len - suffix_len, BACKUP_STORE_SUFFIX, suffix_len) != 0)
         return false;
     snprintf(path, PATH_MAX, "%.*s", (int)(len - suffix_len), dir);
     return stat(path, &st) == 0 && S_ISREG(st.st_mode);
 }
 
 /* Returns the last record that has the original ID of `table`, or NULL. */
-static const struct cli_restore_record *find_record(const struct cli_restore_selection *s,
-                                                    const struct model_table *table)
+static const struct backupi_registry_record *find_record(const struct backupi_selection *s,
+                                                         const struct model_table *table)
 {
     const struct base_uuid id = node_get_original_id(table);
     for (size_t i = s->record_count; node_has_table_owner(table) && i-- > 0;)
@@ -53,7 +53,7 @@ static int read_records(sqlite3_stmt *query, struct base_buf *records)
     while (sqlite3_step(query) == SQLITE_ROW) {
         const char *id = (const char *)sqlite3_column_text(query, 0);
         const char *name = (const char *)sqlite3_column_text(query, 1);
-        struct cli_restore_record record;
+        struct backupi_registry_record record;
         if (!id || !name || !base_uuid_parse(base_slice_str(id), &record.id))
             return SQLITE_CORRUPT;
         record.name = node_make_preferred_name(name, record.id);
@@ -64,8 +64,8 @@ static int read_records(sqlite3_stmt *query, struct base_buf *records)
 }
 
 /* Appends the file's live records to `records`, and makes `s` refer to that array. */
-static int read_database(const char *path, struct base_buf *records,
-                         struct cli_restore_selection *s, struct base_err *err)
+static int read_database(const char *path, struct base_buf *records, struct backupi_selection *s,
+                         struct base_err *err)
 {
     const struct model_schema *schema = s->backup->schema;
     const size_t first = s->record_count;
@@ -84,10 +84,10 @@ static int read_database(const char *path, struct base_buf *records,
     }
     if (query)
         code = read_records(query, records);
-    s->records = (const struct cli_restore_record *)records->data;
+    s->records = (const struct backupi_registry_record *)records->data;
     s->record_count = records->len / sizeof *s->records;
     for (size_t i = 0; query && i < schema->table_count; i++) {
-        const struct cli_restore_record *record = find_record(s, schema->tables_by_id[i]);
+        const struct backupi_registry_record *record = find_record(s, schema->tables_by_id[i]);
         /* The record of a DROP is no guide, because later DDL removes it. */
         s->may_repeat_drop |= node_has_table_owner(schema->tables_by_id[i]) &&
                               (!record || record < s->records + first);
@@ -105,46 +105,44 @@ static int read_database(const char *path, struct base_buf *records,
 }
 
 /* Returns true if the selection includes a keyspace in which the backup has an owned table. */
-static bool may_involve_definitions(const struct cli_restore_selection *s)
+static bool may_involve_definitions(const struct backupi_selection *s)
 {
-    for (const struct cli_restore_keyspace *k = s->keyspaces; k < s->keyspaces + s->keyspace_count;
-         k++)
+    for (const struct backupi_target_keyspace *k = s->keyspaces;
+         k < s->keyspaces + s->keyspace_count; k++)
         for (size_t i = 0; i < k->from->table_count; i++)
             if (node_has_table_owner(k->from->tables[i]))
                 return true;
     return false;
 }
 
-static int read_registry(const struct cli_store *store, struct base_arena *arena,
-                         struct cli_restore_selection *s, struct base_err *err)
+static int read_registry(const char *dir, struct base_arena *arena, struct backupi_selection *s,
+                         struct base_err *err)
 {
     char resolved[PATH_MAX], path[PATH_MAX];
     struct base_buf records;
-    if (store->is_cluster)
-        return BASE_OK;
     base_buf_init_in_arena(&records, arena, RECORDS_SIZE_MAX);
     /* The path as it was given is read last, so that its records prevail. */
-    const int rc = realpath(store->dir, resolved) && find_database(resolved, path)
+    const int rc = realpath(dir, resolved) && find_database(resolved, path)
                        ? read_database(path, &records, s, err)
                        : BASE_OK;
-    return rc == BASE_OK && find_database(store->dir, path) ? read_database(path, &records, s, err)
-                                                            : rc;
+    return rc == BASE_OK && find_database(dir, path) ? read_database(path, &records, s, err) : rc;
 }
 
-int cli_restore_read_registry(const struct cli_store *target, struct base_arena *arena,
-                              struct cli_restore_selection *s, struct base_err *err)
+int backupi_read_registry(struct base_arena *arena, struct backupi_selection *s,
+                          struct base_err *err)
 {
-    return may_involve_definitions(s) ? read_registry(target, arena, s, err) : BASE_OK;
+    return !s->target->is_cluster && may_involve_definitions(s)
+               ? read_registry(s->target->name, arena, s, err)
+               : BASE_OK;
 }
 
-void cli_restore_warn_of_uncommitted(const struct cli_store *source,
-                                     const struct backup_set *backup,
-                                     void (*warn)(void *ctx, const char *text), void *ctx)
+void backup_warn_of_uncommitted(const char *dir, const struct backup_set *backup,
+                                void (*warn)(void *ctx, const char *text), void *ctx)
 {
-    struct cli_restore_selection s = {.backup = backup};
+    struct backupi_selection s = {.backup = backup};
     struct base_arena arena;
     base_arena_init(&arena);
-    const bool is_read = read_registry(source, &arena, &s, NULL) == BASE_OK && s.has_database;
+    const bool is_read = read_registry(dir, &arena, &s, NULL) == BASE_OK && s.has_database;
     for (size_t i = 0; is_read && i < backup->schema->table_count; i++) {
         const struct model_table *table = backup->schema->tables_by_id[i];
         char text[256 + 2 * MODEL_NAME_LEN_MAX];
@@ -152,10 +150,10 @@ void cli_restore_warn_of_uncommitted(const struct cli_store *source,
         if (!node_has_table_owner(table) || node_is_restored_table(table) || find_record(&s, table))
             continue;
         snprintf(text, sizeof text,
-                 "the database file has no committed record of " CLI_RESTORE_NAME_FMT "; if a "
+                 "the database file has no committed record of " BACKUP_NAME_FMT "; if a "
                  "migration is in progress, the backup may lack that table's rows, so make a new "
                  "backup after it has committed",
-                 CLI_RESTORE_NAME_ARG(table));
+                 BACKUP_NAME_ARG(table));
         warn(ctx, text);
     }
     base_arena_fini(&arena);
@@ -164,8 +162,8 @@ void cli_restore_warn_of_uncommitted(const struct cli_store *source,
 /* Choosing the names. */
 
 /* Returns the record of the definition that has the name which `t` is to get, or NULL. */
-static const struct cli_restore_record *find_definition(const struct cli_restore_selection *s,
-                                                        const struct cli_restore_table *t)
+static const struct backupi_registry_record *find_definition(const struct backupi_selection *s,
+                                                             const struct backup_target_table *t)
 {
     if (!base_slice_equal(t->keyspace, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)))
         return NULL;
@@ -175,65 +173,56 @@ static const struct cli_restore_record *find_definition(const struct cli_restore
     return NULL;
 }
 
-void cli_restore_warn_if_unused(const struct cli_restore_selection *s,
-                                const struct cli_restore_table *t,
-                                void (*warn)(void *ctx, const char *text), void *ctx)
+void backupi_warn_if_unused(const struct backupi_selection *s, const struct backup_target_table *t)
 {
-    char text[256 + 4 * MODEL_NAME_LEN_MAX];
     if (!s->has_database || !node_has_table_owner(t->from) || find_definition(s, t))
         return;
-    snprintf(text, sizeof text,
-             "no definition uses " CLI_RESTORE_NAME_FMT ", unless it attaches that table; to give "
-             "the rows to the virtual table NAME, restore with `" CLI_RESTORE_NAME_FMT
-             " --as NAME --overwrite`",
-             CLI_RESTORE_NAME_ARG(t), CLI_RESTORE_NAME_ARG(t->from));
-    warn(ctx, text);
+    backupi_warn(s,
+                 "no definition uses " BACKUP_NAME_FMT ", unless it attaches that table; to give "
+                 "the rows to the virtual table NAME, restore with `" BACKUP_NAME_FMT
+                 " --as NAME --overwrite`",
+                 BACKUP_NAME_ARG(t), BACKUP_NAME_ARG(t->from));
 }
 
 /* Returns EXISTS if `id`, the original ID of the table that has the name of `t`, is that of another
  * owned table of the backup. */
-static int check_taker(const struct cli_restore_selection *s, const struct cli_restore_table *t,
+static int check_taker(const struct backupi_selection *s, const struct backup_target_table *t,
                        struct base_uuid id, struct base_err *err)
 {
     const struct model_table *taker = node_find_by_original_id(s->backup->schema, id);
     if (!taker || taker == t->from || !node_has_table_owner(taker))
         return BASE_OK;
-    return base_err_set(
-        err, BASE_E_EXISTS,
-        "after the backup, its name was given to " CLI_RESTORE_NAME_FMT "; if that "
-        "table had its rows at the time of the backup, restore `" CLI_RESTORE_NAME_FMT
-        " --overwrite`, and keep the dropped table with `" CLI_RESTORE_NAME_FMT
-        " --as NAME`; if a migration was still filling it, the backup lacks its "
-        "rows, so restore `" CLI_RESTORE_NAME_FMT " --as %.*s --overwrite` instead; "
-        "in both cases, restore the other tables by naming them",
-        CLI_RESTORE_NAME_ARG(taker), CLI_RESTORE_NAME_ARG(taker), CLI_RESTORE_NAME_ARG(t->from),
-        CLI_RESTORE_NAME_ARG(t->from), BASE_SLICE_ARG(t->name));
+    return base_err_set(err, BASE_E_EXISTS,
+                        "after the backup, its name was given to " BACKUP_NAME_FMT "; if that "
+                        "table had its rows at the time of the backup, restore `" BACKUP_NAME_FMT
+                        " --overwrite`, and keep the dropped table with `" BACKUP_NAME_FMT
+                        " --as NAME`; if a migration was still filling it, the backup lacks its "
+                        "rows, so restore `" BACKUP_NAME_FMT " --as %.*s --overwrite` instead; "
+                        "in both cases, restore the other tables by naming them",
+                        BACKUP_NAME_ARG(taker), BACKUP_NAME_ARG(taker), BACKUP_NAME_ARG(t->from),
+                        BACKUP_NAME_ARG(t->from), BASE_SLICE_ARG(t->name));
 }
 
-int cli_restore_follow_renames(struct cli_restore_selection *s,
-                               void (*warn)(void *ctx, const char *text), void *ctx,
-                               struct base_err *err)
+int backupi_follow_renames(struct backupi_selection *s, struct base_err *err)
 {
     int rc = BASE_OK;
     for (size_t i = 0; !s->has_new_name && rc == BASE_OK && i < s->table_count; i++) {
-        struct cli_restore_table *t = &s->tables[i];
-        const struct cli_restore_record *record = find_record(s, t->from);
+        struct backup_target_table *t = &s->tables[i];
+        const struct backupi_registry_record *record = find_record(s, t->from);
         const struct base_slice name = record ? base_slice_str(record->name.text) : t->name;
-        char text[128 + 4 * MODEL_NAME_LEN_MAX];
         t->was_renamed = !base_slice_equal(name, t->name);
         if (t->was_renamed) {
             t->name = name;
             s->hash = base_checksum_seeded(&t->from->id, sizeof t->from->id, s->hash);
             s->hash = base_checksum_seeded(name.data, name.len, s->hash);
-            snprintf(text, sizeof text,
-                     CLI_RESTORE_NAME_FMT " was renamed after the backup, so its rows go "
-                                          "to " CLI_RESTORE_NAME_FMT,
-                     CLI_RESTORE_NAME_ARG(t->from), CLI_RESTORE_NAME_ARG(t));
-            warn(ctx, text);
+            backupi_warn(s,
+                         BACKUP_NAME_FMT " was renamed after the backup, so its rows go "
+                                         "to " BACKUP_NAME_FMT,
+                         BACKUP_NAME_ARG(t->from), BACKUP_NAME_ARG(t));
         }
         record = find_definition(s, t);
         if (record && (rc = check_taker(s, t, record->id, err)) != BASE_OK)
-            base_err_wrap(err, rc, "restore table " CLI_RESTORE_NAME_FMT, CLI_RESTORE_NAME_ARG(t));
+            base_err_wrap(err, rc, "restore table " BACKUP_NAME_FMT, BACKUP_NAME_ARG(t));
     }
     return rc;
 }
@@ -242,7 +231,7 @@ int cli_restore_follow_renames(struct cli_restore_selection *s,
 
 /* Returns CONFLICT if the target has the table with the original ID `id` under another name than
  * `t` is to get. `is_recorded` tells whether the registry gives it the name of `t`. */
-static int check_same_name(const struct cli_restore_table *t, const struct model_schema *target,
+static int check_same_name(const struct backup_target_table *t, const struct model_schema *target,
                            struct base_uuid id, bool is_recorded, struct base_err *err)
 {
     const struct model_table *table = node_find_by_original_id(target, id);
@@ -250,22 +239,22 @@ static int check_same_name(const struct cli_restore_table *t, const struct model
         return BASE_OK;
     if (is_recorded)
         return base_err_set(err, BASE_E_CONFLICT,
-                            "the store still calls it " CLI_RESTORE_NAME_FMT "; read one of the "
+                            "the store still calls it " BACKUP_NAME_FMT "; read one of the "
                             "Ringlet tables in a connection that may write to the database file, "
                             "which completes the rename, and repeat the command",
-                            CLI_RESTORE_NAME_ARG(table));
+                            BACKUP_NAME_ARG(table));
     return base_err_set(err, BASE_E_CONFLICT,
-                        "it has been renamed to " CLI_RESTORE_NAME_FMT "; restore it by itself "
-                        "with `" CLI_RESTORE_NAME_FMT " --as %.*s`, and the other tables by naming "
+                        "it has been renamed to " BACKUP_NAME_FMT "; restore it by itself "
+                        "with `" BACKUP_NAME_FMT " --as %.*s`, and the other tables by naming "
                         "them",
-                        CLI_RESTORE_NAME_ARG(table), CLI_RESTORE_NAME_ARG(t->from),
+                        BACKUP_NAME_ARG(table), BACKUP_NAME_ARG(t->from),
                         BASE_SLICE_ARG(table->name));
 }
 
-int cli_restore_identify_table(const struct cli_restore_selection *s, struct cli_restore_table *t,
-                               const struct model_schema *target, struct base_err *err)
+int backupi_identify_table(const struct backupi_selection *s, struct backup_target_table *t,
+                           const struct model_schema *target, struct base_err *err)
 {
-    const struct cli_restore_record *record = find_definition(s, t);
+    const struct backupi_registry_record *record = find_definition(s, t);
     const struct model_table *holder = model_schema_table(target, t->keyspace, t->name);
     const bool is_owned = node_has_table_owner(t->from);
     const bool replaces_owned = holder && node_has_table_owner(holder);
@@ -281,47 +270,42 @@ int cli_restore_identify_table(const struct cli_restore_selection *s, struct cli
     return rc;
 }
 
-void cli_restore_warn_of_successors(const struct cli_restore_selection *selection,
-                                    const struct cli_restore_table *t,
-                                    const struct model_schema *target,
-                                    void (*warn)(void *ctx, const char *text), void *ctx)
+void backupi_warn_of_successors(const struct backupi_selection *s,
+                                const struct backup_target_table *t,
+                                const struct model_schema *target)
 {
     const struct base_slice stem = node_get_name_stem(t->from);
     if (!stem.len || !base_slice_equal(t->name, t->from->name))
         return;
     for (size_t i = 0; i < target->table_count; i++) {
         const struct model_table *other = target->tables_by_id[i];
-        char text[512 + 8 * MODEL_NAME_LEN_MAX];
         if (!base_slice_equal(other->keyspace, t->keyspace) ||
             !base_slice_equal(node_get_name_stem(other), stem) ||
-            model_schema_table(selection->backup->schema, other->keyspace, other->name))
+            model_schema_table(s->backup->schema, other->keyspace, other->name))
             continue;
-        snprintf(text, sizeof text,
-                 "the rows go to " CLI_RESTORE_NAME_FMT ", but a virtual table that was created "
-                 "after the backup uses " CLI_RESTORE_NAME_FMT "; to give it the rows, restore "
-                 "again with `" CLI_RESTORE_NAME_FMT " --as %.*s --overwrite`",
-                 CLI_RESTORE_NAME_ARG(t), CLI_RESTORE_NAME_ARG(other),
-                 CLI_RESTORE_NAME_ARG(t->from), BASE_SLICE_ARG(other->name));
-        warn(ctx, text);
+        backupi_warn(s,
+                     "the rows go to " BACKUP_NAME_FMT ", but a virtual table that was created "
+                     "after the backup uses " BACKUP_NAME_FMT "; to give it the rows, restore "
+                     "again with `" BACKUP_NAME_FMT " --as %.*s --overwrite`",
+                     BACKUP_NAME_ARG(t), BACKUP_NAME_ARG(other), BACKUP_NAME_ARG(t->from),
+                     BASE_SLICE_ARG(other->name));
     }
 }
 
-void cli_restore_warn_of_migrations(const struct cli_restore_table *t,
-                                    const struct model_schema *target,
-                                    void (*warn)(void *ctx, const char *text), void *ctx)
+void backupi_warn_of_migrations(const struct backupi_selection *s,
+                                const struct backup_target_table *t,
+                                const struct model_schema *target)
 {
     const struct model_table *old = model_schema_table(target, t->keyspace, t->name);
-    char text[256 + 2 * MODEL_NAME_LEN_MAX];
-    if (!old || t->state != CLI_RESTORE_REPLACED ||
+    if (!old || t->state != BACKUP_TARGET_REPLACED ||
         (old->options.default_time_to_live_s == t->from->options.default_time_to_live_s &&
          base_slice_equal(model_table_get_sql_definition(old),
                           model_table_get_sql_definition(t->from))))
         return;
-    snprintf(
-        text, sizeof text,
-        CLI_RESTORE_NAME_FMT
+    backupi_warn(
+        s,
+        BACKUP_NAME_FMT
         " has changed since the backup, and gets back the constraints and the default TTL that "
         "the backup has stored; repeat the later migrations",
-        CLI_RESTORE_NAME_ARG(t));
-    warn(ctx, text);
+        BACKUP_NAME_ARG(t));
 }

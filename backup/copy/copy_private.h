@@ -1,0 +1,193 @@
+/* Private declarations of `ringlet copy`.
+ *
+ * Copied cells keep their write times. A row's "floor" is the latest write time at which target
+ * data still yields to the source: the microsecond before this run started, or the timestamp with
+ * which this run last wrote the row, if that is later. Target data above the floor was written by
+ * another client. README.md explains the timestamp rules. */
+#ifndef BACKUP_COPY_COPY_PRIVATE_H
+#define BACKUP_COPY_COPY_PRIVATE_H
+
+#include "backup/copy/copy.h"
+#include "model/row/row.h"
+
+struct model_live_row;
+struct model_read;
+struct node_read;
+
+/* Schema (schema.c).
+ *
+ * Returns true if `names` selects the table. Materialized views are never selected, because the
+ * target rebuilds their rows from the base table. */
+bool backupi_copy_is_table_selected(const struct backup_copy_names *names,
+                                    const struct model_table *table);
+/* Creates the selected keyspaces, types and tables that the target lacks. Returns NOTFOUND if a
+ * name does not exist at the source. */
+BASE_MUST int backupi_copy_schema(const struct backup_copy_job *job, struct base_err *err);
+/* Creates the indexes and materialized views of `table` that the target lacks. One that cannot be
+ * created is reported and skipped. */
+void backupi_copy_indexes(const struct backup_copy_job *job, const struct model_table *table);
+/* Finds the table in `schema` that has the same name as `table`. Returns EXISTS if it is missing or
+ * has different columns. */
+BASE_MUST int backupi_copy_find_target_table(const struct model_schema *schema,
+                                             const struct model_table *table,
+                                             const struct model_table **out, struct base_err *err);
+/* Warns if SQL sees the columns of the two tables in different orders. */
+void backupi_copy_check_column_order(const struct backup_copy_job *job,
+                                     const struct model_table *source,
+                                     const struct model_table *target);
+/* Stores the SQL definition of `source` with a target that has none. Warns if the target
+ * cannot store it or has another. */
+void backupi_copy_definition(const struct backup_copy_job *job, const struct model_table *source,
+                             const struct model_table *target);
+/* Warns if `target` has a table that may belong to the same SQL name as `source`. */
+void backupi_copy_check_namesakes(const struct backup_copy_job *job,
+                                  const struct model_schema *target,
+                                  const struct model_table *source);
+/* Warns if the two tables have different default TTLs. */
+void backupi_copy_check_default_ttl(const struct backup_copy_job *job,
+                                    const struct model_table *source,
+                                    const struct model_table *target);
+
+/* CQL conveys an expiry as the remaining TTL in whole seconds, so a copy can expire later than its
+ * original by the rounding and the latency. Expiries within this many seconds count as equal. */
+#define BACKUPI_EXPIRY_SLACK_S 10
+
+/* Row conversion (row.c). */
+struct backupi_column_pair { /* a non-key column and its ids at the source and the target */
+    const struct model_type *type;
+    uint32_t from, to;
+    bool is_multicell;
+    bool is_list; /* a multi-cell list */
+};
+struct backupi_cell_span { /* the cells of one column in the current row, starting at `at` */
+    struct model_cells at;
+    uint32_t count;
+    int64_t oldest, newest; /* write times; MODEL_TS_UNKNOWN if not reported */
+};
+/* The state of converting rows of the source table to mutations of the target table `to`. */
+struct backupi_row_copy {
+    const struct model_table *to;
+    int64_t now_us;
+    struct backupi_column_pair *pairs; /* sorted by `to` */
+    size_t pair_count;
+    /* The cells of each column in the source's and the target's row, indexed by that side's column
+     * id. */
+    struct backupi_cell_span *spans, *target_spans;
+    uint32_t span_count, target_span_count;
+    bool has_counters;
+    struct base_buf row, scratch; /* `row` holds the row being built. */
+    int64_t written_us;           /* the latest write time in the last row appended */
+    int64_t default_us;           /* the write time for cells of the current row that have none */
+    int64_t list_ticks;   /* the position of the last list element written (model_list_position) */
+    uint8_t list_node[8]; /* random node bytes for the timeuuid paths of new list elements */
+    uint64_t caveats[BACKUP_CAVEAT_COUNT]; /* numbers of affected rows */
+};
+/* Prepares the conversion of rows of `from` to rows of `to`. The tables must have the same column
+ * names. Call backupi_row_copy_fini() afterwards, even if this returns NOMEM. */
+BASE_MUST int backupi_row_copy_init(struct backupi_row_copy *copy, const struct model_table *from,
+                                    const struct model_table *to, int64_t now_us,
+                                    struct base_err *err);
+void backupi_row_copy_fini(struct backupi_row_copy *copy);
+/* The existing row at the target and the rules for overwriting it (see README.md). */
+struct backupi_row_overwrite {
+    struct base_slice row;  /* the target's row; may be empty */
+    int64_t floor;          /* target data up to this write time yields to the source */
+    bool raises_timestamps; /* write source cells that are not above the floor at floor + 1 */
+    bool deletes;           /* delete the cells that only the target has */
+    int64_t now_s;          /* a time after both rows were read */
+    bool kept;              /* out: the target has a newer write of its own, which stays */
+    bool has_later_time;    /* out: an equal cell has a later write time at the target, and stays */
+};
+/* Appends a mutation to `out` that writes the source's `row`, or the static row if `ckey` is empty.
+ * If `overwrite` is not NULL, the mutation contains only the differences. Sets *put to false if
+ * there is nothing to write. Returns CORRUPT if a row cannot be decoded. */
+BASE_MUST int backupi_row_copy_put(struct backupi_row_copy *copy, struct base_slice pkey,
+                                   struct base_slice ckey, struct base_slice row,
+                                   struct backupi_row_overwrite *overwrite, struct base_buf *out,
+                                   bool *put, struct base_err *err);
+/* Appends a deletion at the floor for a row that only the target has. Appends nothing and sets *put
+ * to false if the row is about to expire or was written entirely after the floor. */
+BASE_MUST int backupi_row_copy_delete(struct backupi_row_copy *copy, struct base_slice pkey,
+                                      struct base_slice ckey,
+                                      struct backupi_row_overwrite *overwrite, struct base_buf *out,
+                                      bool *put, struct base_err *err);
+/* Adds a checksum of the row's key and values to *sum. Write times are ignored, so rows with equal
+ * values have equal checksums on both sides. `statics` includes the static columns. */
+BASE_MUST int backupi_row_add_checksum(const struct model_table *table,
+                                       const struct model_live_row *live, bool statics,
+                                       struct base_buf *scratch, uint64_t *sum,
+                                       struct base_err *err);
+
+/* Cells of one column (column.c). */
+/* Returns true if `source` must be written. `target` is the cell with the same path, or NULL.
+ * Sets over->kept or over->retimed if a difference remains. */
+bool backupi_cell_needs_write(const struct model_cell *source, const struct model_cell *target,
+                              struct backupi_row_overwrite *overwrite);
+/* Returns true if `target`, which the source lacks, must be deleted. May set over->kept. */
+bool backupi_cell_needs_delete(const struct model_cell *target,
+                               struct backupi_row_overwrite *overwrite);
+/* Returns the timestamp for the copy of a cell that was written at `ts`. `overwrite` may be
+ * NULL. */
+int64_t backupi_row_write_time(const struct backupi_row_copy *copy,
+                               const struct backupi_row_overwrite *overwrite, int64_t ts);
+/* Appends the cells and tombstones that make the target's column equal to the source's, as
+ * copy->spans and copy->there describe them. The column must not be a counter. Can fail with
+ * CORRUPT, NOMEM or LIMIT. */
+BASE_MUST int backupi_column_copy(struct backupi_row_copy *copy,
+                                  const struct backupi_column_pair *pair,
+                                  struct backupi_row_overwrite *overwrite,
+                                  struct model_row_builder *out);
+
+/* The set of rows that this run wrote to the target with a timestamp at or after its start, and the
+ * latest such timestamp of each (written.c). An entry takes 16 bytes. Thread-safe. */
+struct backupi_written;
+/* Creates an empty set for a run that started at `began_us`. Free it with
+ * backupi_written_free(). */
+BASE_MUST int backupi_written_new(int64_t began_us, struct backupi_written **out,
+                                  struct base_err *err);
+void backupi_written_free(struct backupi_written *written);
+/* Returns the row's floor: the latest timestamp recorded for it, or else the microsecond before the
+ * run started. Target data up to the floor yields to the source. An empty `ckey` denotes the static
+ * row. */
+int64_t backupi_written_floor(struct backupi_written *written, const struct model_table *table,
+                              struct base_slice pkey, struct base_slice ckey);
+/* Records that the row is written with timestamp `ts`, unless `ts` precedes the run. Call this
+ * before sending the write. Can fail with LIMIT or NOMEM. */
+BASE_MUST int backupi_written_record(struct backupi_written *written,
+                                     const struct model_table *table, struct base_slice pkey,
+                                     struct base_slice ckey, int64_t ts, struct base_err *err);
+/* Records that the row was found different, and returns in *repeated whether it had been recorded
+ * before. `attempts` must be a separate set that is used only for this function. Can fail with
+ * LIMIT or NOMEM. */
+BASE_MUST int backupi_written_add_attempt(struct backupi_written *attempts,
+                                          const struct model_table *table, struct base_slice pkey,
+                                          struct base_slice ckey, bool *repeated,
+                                          struct base_err *err);
+
+/* Parallel copy of one table, split into token ranges called parts (parts.c). */
+/* Performs copy->work on every part that is not marked done, using the job's threads, and waits
+ * for them. Returns the first error of any thread, or INTERRUPTED if the job is interrupted. */
+BASE_MUST int backupi_copy_parts(struct backup_table_copy *copy, struct base_err *err);
+
+/* The state of one worker thread. */
+struct backupi_copy_worker {
+    struct backup_table_copy *copy;
+    struct node_session *from, *to;
+    struct node_read *read_from, *read_to;
+    struct backupi_row_copy row;
+    struct base_buf mutations, scratch;
+    size_t count;        /* number of buffered mutations */
+    uint64_t different;  /* rows that differed, over all parts */
+    int64_t accepted_us; /* write times up to this one need no comparison with the clock */
+};
+/* Counts a mutation that the caller appended to w->mutations, and writes the buffer to the target
+ * if it is full. Returns INVALID if w->row is so far ahead of the target's clock that later writes
+ * would have no effect. */
+BASE_MUST int backupi_copy_count_mutation(struct backupi_copy_worker *w, struct base_err *err);
+
+/* Compares the token range that the reads `from` and `to` select, and queues mutations for the
+ * differences. With BACKUP_COPY_CHECK it only counts them (difference.c). */
+BASE_MUST int backupi_copy_differences(struct backupi_copy_worker *w, const struct model_read *from,
+                                       const struct model_read *to, struct base_err *err);
+
+#endif

@@ -1,0 +1,319 @@
+/* The arguments and the output of `ringlet copy`. backup/copy/ does the work.
+ *
+ * Progress is recorded in a file in the user's state directory, one line per completed part, so
+ * that an interrupted run can resume. The file is deleted when the copy is complete. */
+#include <errno.h>
+#include <getopt.h>
+#include <limits.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "admin/admin.h"
+#include "backup/copy/copy.h"
+#include "backup/local/copy.h"
+#include "base/checksum.h"
+#include "base/consistency.h"
+#include "cli/backup/backup.h"
+#include "cli/core/command.h"
+#include "cli/core/wait.h"
+#include "node/client.h"
+#include "server/server.h"
+
+/* The arguments and the state that the job itself does not need. */
+struct request {
+    const struct cli_options *options;
+    const char *from_secret, *to_secret;
+    char progress_path[CLI_STATE_PATH_MAX]; /* empty if there is no progress file */
+};
+
+static volatile sig_atomic_t interrupted;
+
+static bool is_interrupted(void *ctx)
+{
+    (void)ctx;
+    return interrupted != 0;
+}
+
+static void handle_interrupt(int signal)
+{
+    (void)signal;
+    interrupted = 1;
+}
+
+/* Source and target. */
+
+/* Returns an error unless `name` can be that of a data directory, which must hold a store if
+ * `must_exist` is set. */
+static int check_directory(const char *name, bool must_exist, struct base_err *err)
+{
+    char store[PATH_MAX];
+    const int rc = backup_check_directory_name(name, name, err);
+    if (rc != BASE_OK)
+        return rc;
+    if (cli_is_database_file(name))
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "%s names a SQLite database file; specify its data directory, %s-ringlet", name, name);
+    snprintf(store, sizeof store, "%s/store", name);
+    if (must_exist && access(store, F_OK) != 0 && errno != EACCES) /* opening would create it */
+        return base_err_set(err, BASE_E_NOTFOUND, "%s: no such data directory", name);
+    return BASE_OK;
+}
+
+/* Opens a cluster or data directory and waits until it is ready. A missing directory is created
+ * unless `must_exist` is set. */
+static int open_side(const struct request *request, struct backup_copy_side *side,
+                     const char *secret, bool must_exist, struct base_err *err)
+{
+    struct node_location location;
+    struct node_config config = {
+        .dir = side->name,
+        .features = &server_features,
+        .credentials = {.secret_file = secret,
+                        .ca = request->options->cacert,
+                        .certificate = request->options->cert,
+                        .key = request->options->key,
+                        .uses_environment = true},
+    };
+    int rc;
+    if (node_is_url(base_slice_str(side->name))) {
+        rc = node_location_parse(base_slice_str(side->name), &location, err);
+        config.location = &location;
+    } else {
+        rc = check_directory(side->name, must_exist, err);
+    }
+    if (rc == BASE_OK)
+        rc = node_open(&config, &side->node, err);
+    if (rc == BASE_OK)
+        rc = node_session_new(side->node, &side->session, err);
+    if (rc != BASE_OK)
+        return rc;
+    node_session_on_interrupt(side->session, is_interrupted, NULL);
+    return node_wait_ready(side->session, err);
+}
+
+static void close_side(struct backup_copy_side *side)
+{
+    node_session_free(side->session);
+    node_release(side->node);
+}
+
+/* The progress file. */
+
+/* Opens the progress file, whose name is derived from the source and the target. */
+static int open_progress_file(struct backup_copy_job *job, struct base_err *err)
+{
+    struct request *request = job->ctx;
+    char name[64];
+    struct base_buf both;
+    base_buf_init(&both, 1u << 20);
+    int rc = base_buf_printf(&both, "%s %s", job->from.name, job->to.name);
+    snprintf(name, sizeof name, "copy_%016llx",
+             (unsigned long long)base_checksum(both.data, both.len));
+    base_buf_fini(&both);
+    if (rc == BASE_OK)
+        rc = cli_prepare_state_file(name, request->progress_path, err);
+    if (rc != BASE_OK) {
+        request->progress_path[0] = 0;
+        return rc;
+    }
+    job->state = fopen(request->progress_path, "a+e");
+    return job->state ? BASE_OK : base_err_set(err, BASE_E_IO, "%s", strerror(errno));
+}
+
+/* Output. */
+
+static BASE_PRINTF(1, 2) void print_notice(const char *fmt, ...)
+{
+    va_list args;
+    va_start(args, fmt);
+    vfprintf(stderr, fmt, args);
+    va_end(args);
+}
+
+static void show_progress(const struct backup_table_copy *copy, double elapsed_s, bool is_last)
+{
+    fprintf(stderr, "\r%s: %s %u %%, %llu rows, %.0f rows/s \033[K", copy->name,
+            copy->work == BACKUP_COPY_ROWS ? "copied" : "compared",
+            copy->parts_done * 100 / BACKUP_COPY_PARTS, (unsigned long long)copy->rows,
+            (double)copy->rows / elapsed_s);
+    if (is_last)
+        fputs("\r\033[K", stderr);
+}
+
+static void print_table_result(const struct backup_copy_job *job,
+                               const struct backup_table_copy *copy,
+                               const struct backup_copy_pass *pass)
+{
+    const struct request *request = job->ctx;
+    const double seconds = (double)(node_wall_us() - copy->now_us) / 1e6;
+    const unsigned long long rows = copy->rows, changed = copy->changed, deleted = copy->deleted;
+    const char *state = job->skips_check   ? "copied"
+                        : !copy->different ? "copied, equal"
+                                           : "different";
+    if (job->follows && request->options->json)
+        printf("{\"pass\": %u, \"table\": \"%s\", \"rows\": %llu, \"seconds\": %.3f, "
+               "\"written\": %llu, \"deleted\": %llu, \"kept\": %llu}\n",
+               pass->number, copy->name, rows, seconds, changed, deleted,
+               (unsigned long long)copy->kept);
+    else if (job->follows && (pass->number == 1 || copy->different))
+        printf("%s: %llu row%s in %.1f s, %llu written, %llu deleted\n", copy->name, rows,
+               rows == 1 ? "" : "s", seconds, changed, deleted);
+    else if (!job->follows && request->options->json)
+        printf("{\"table\": \"%s\", \"rows\": %llu, \"seconds\": %.3f, \"different\": %u}\n",
+               copy->name, rows, seconds, copy->different);
+    else if (!job->follows)
+        printf("%s: %llu row%s in %.1f s, %s\n", copy->name, rows, rows == 1 ? "" : "s", seconds,
+               state);
+    (void)!fflush(stdout);
+    if (copy->value_mismatches || copy->time_mismatches)
+        fprintf(stderr, "%s: rows that differ: %llu in values, %llu only in write times or TTLs\n",
+                copy->name, (unsigned long long)copy->value_mismatches,
+                (unsigned long long)copy->time_mismatches);
+}
+
+static void print_follow_result(const struct backup_copy_job *job,
+                                const struct backup_copy_pass *pass, bool equal)
+{
+    const struct request *request = job->ctx;
+    const unsigned long long kept = pass->kept;
+    if (request->options->json)
+        printf("{\"passes\": %u, \"equal\": %s, \"kept\": %llu}\n", pass->number,
+               equal && !kept ? "true" : "false", kept);
+    else if (equal && !kept)
+        printf("equal after %u pass%s\n", pass->number, pass->number == 1 ? "" : "es");
+    else if (equal)
+        printf("after %u passes only %llu rows differ; they were written to the target after the "
+               "copy began and are kept\n",
+               pass->number, kept);
+    else
+        printf(
+            "after %u passes %llu rows still differ because of concurrent writes to the target\n",
+            pass->number, (unsigned long long)(pass->changed + pass->deleted) + kept);
+}
+
+/* The command. */
+
+/* Opens both sides and copies. Keeps the progress file only if a failed run can be resumed. */
+static int run(struct backup_copy_job *job, struct base_err *err)
+{
+    struct request *request = job->ctx;
+    struct base_err ignored = {0};
+    cli_wait_begin(request->options, "the source and the target to open", "nothing was copied");
+    int rc = open_side(request, &job->from, request->from_secret, true, err);
+    if (rc == BASE_OK)
+        rc = open_side(request, &job->to, request->to_secret, false, err);
+    cli_wait_end();
+    cli_limit_time(request->options, "the copy to finish",
+                   "run the same command again to resume it");
+    if (rc == BASE_OK && job->from.node == job->to.node)
+        rc = base_err_set(err, BASE_E_INVALID, "the source and the target are the same");
+    if (rc == BASE_OK && open_progress_file(job, &ignored) != BASE_OK)
+        fprintf(stderr, "warning: the copy cannot be resumed if it is interrupted: %s\n",
+                ignored.text);
+    if (rc == BASE_OK)
+        rc = backup_copy_run(job, err);
+    bool can_resume = rc != BASE_OK && job->state && ftell(job->state) > 0;
+    if (job->state)
+        fclose(job->state);
+    if (can_resume)
+        fprintf(stderr, "Run the same command again to resume the copy.\n");
+    else if (request->progress_path[0])
+        unlink(request->progress_path);
+    close_side(&job->from);
+    close_side(&job->to);
+    return rc;
+}
+
+static int parse_arguments(struct backup_copy_job *job, const struct cli_command *command, int argc,
+                           char **argv)
+{
+    struct request *request = job->ctx;
+    static const struct option options[] = {
+        {"jobs", required_argument, NULL, 'j'},
+        {"consistency", required_argument, NULL, 'c'},
+        {"from-secret", required_argument, NULL, 'f'},
+        {"to-secret", required_argument, NULL, 't'},
+        {"follow", no_argument, NULL, 'F'},
+        {"keep-timestamps", no_argument, NULL, 'k'},
+        {"no-check", no_argument, NULL, 'n'},
+        {NULL, 0, NULL, 0},
+    };
+    char **words = argv - 1; /* getopt_long() skips the first element */
+    int option;
+    optind = 0;
+    while ((option = getopt_long(argc + 1, words, "j:", options, NULL)) != -1) {
+        switch (option) {
+        case 'j':
+            job->jobs = (unsigned)strtoul(optarg, NULL, 10);
+            if (job->jobs < 1 || job->jobs > BACKUP_COPY_JOBS_MAX)
+                return cli_usage(command, "--jobs must be a number from 1 to %d",
+                                 BACKUP_COPY_JOBS_MAX);
+            break;
+        case 'c':
+            job->consistency = base_consistency_parse(base_slice_str(optarg));
+            if (job->consistency < 0)
+                return cli_usage(command, "unknown consistency level %s", optarg);
+            break;
+        case 'f':
+            request->from_secret = optarg;
+            break;
+        case 't':
+            request->to_secret = optarg;
+            break;
+        case 'F':
+            job->follows = true;
+            break;
+        case 'k':
+            job->accepts_future = true;
+            break;
+        case 'n':
+            job->skips_check = true;
+            break;
+        default:
+            return cli_reject_option(command, words);
+        }
+    }
+    if (job->follows && job->skips_check)
+        return cli_usage(command,
+                         "--no-check cannot be used with --follow, which requires the comparison");
+    if (argc + 1 - optind < 2)
+        return cli_usage(command, "FROM and TO are required");
+    job->from.name = words[optind];
+    job->to.name = words[optind + 1];
+    job->names = (struct backup_copy_names){words + optind + 2, (size_t)(argc + 1 - optind - 2)};
+    return CLI_OK;
+}
+
+int cli_copy(const struct cli_options *options, const struct cli_command *command, int argc,
+             char **argv)
+{
+    struct base_err err = {0};
+    struct request request = {.options = options};
+    struct backup_copy_job job = {.jobs = 4,
+                                  .consistency = BASE_CL_LOCAL_QUORUM,
+                                  .get_topology = admin_get_topology,
+                                  .is_interrupted = is_interrupted,
+                                  .notify = print_notice,
+                                  .on_progress = isatty(STDERR_FILENO) ? show_progress : NULL,
+                                  .on_table_done = print_table_result,
+                                  .on_follow_done = print_follow_result,
+                                  .ctx = &request};
+    int code = parse_arguments(&job, command, argc, argv);
+    if (code != CLI_OK)
+        return code;
+    struct sigaction action = {.sa_handler = handle_interrupt};
+    sigaction(SIGINT, &action, NULL);
+    sigaction(SIGTERM, &action, NULL);
+    if (run(&job, &err) != BASE_OK)
+        return cli_fail(&err);
+    if (job.different == 0)
+        return CLI_OK;
+    if (!job.follows)
+        fprintf(stderr, "The source and the target differ because of concurrent writes or an "
+                        "error; run the copy again.\n");
+    return CLI_FAILED;
+}
