@@ -36,28 +36,3 @@ int nodei_handle_available(struct nodei_handler *handler, struct base_reader *in
         rc = base_err_no_memory(err, "availability check");
     return rc;
 }
-
-int nodei_check_available_at_owner(struct node_session *session, const struct model_table *table,
-                                   struct base_slice pkey, int consistency,
-                                   struct nodei_availability *out, struct base_err *err)
-{
-    const uint8_t head[] = {NODEI_REQUEST_AVAILABLE, (uint8_t)consistency, out->all_partitions};
-    const struct base_slice parts[] = {
-        {head, sizeof head}, {table->id.b, sizeof table->id.b}, pkey};
-    struct base_buf response;
-    struct base_slice body = {0};
-    uint8_t all_partitions;
-    base_buf_init(&response, SIZE_MAX / 2);
-    int rc = nodei_call_owner(session->node, session, parts, BASE_COUNT(parts), true, &response,
-                              &body, err);
-    struct base_reader in = base_reader(body);
-    if (rc == BASE_OK && base_get_u8(&in, &all_partitions) &&
-        base_get_varint(&in, &out->cluster_size_max)) {
-        out->all_partitions = all_partitions != 0;
-    } else if (rc == BASE_OK) {
-        rc = base_err_set(err, BASE_E_CORRUPT,
-                          "availability check: the owner's response is truncated");
-    }
-    base_buf_fini(&response);
-    return rc;
-}

@@ -14,6 +14,8 @@
 /* Page limits: about as much as a scan consumes while the owner produces the next page. */
 #define NODEI_IPC_PAGE_ROWS 4000u
 #define NODEI_IPC_PAGE_BYTES ((uint64_t)128 << 10)
+/* Limit for each scan of a transaction, whose rows must fit in a single page. */
+#define NODEI_TXN_PAGE_BYTES ((uint64_t)16 << 20)
 
 /* The first byte of a request. A response consists of a BASE_E_* code (one byte), an error message
  * (varint length, bytes) unless the code is OK, and a body. The comments below give the format as
@@ -54,6 +56,7 @@ enum {
     NODEI_WRITE_KEEPS_TIMESTAMPS = 8,
     NODEI_WRITE_CLOCK_TIMESTAMPS = 16 /* it is a commit without txn.has_given_timestamps */
 };
+enum { NODEI_TXN_HAS_DIGEST = 0x01, NODEI_TXN_LEVEL_SHIFT = 4 }; /* flags of a TRANSACTION */
 
 /* Header of the handshake message that each side sends on the socket. It is followed by `text_len`
  * bytes: the client's options, or the owner's error message. */
@@ -116,30 +119,22 @@ BASE_MUST int nodei_secondary_handle(struct nodei_secondary *s, const struct nod
 /* Tests whether an owner that runs as `server` serves processes of the user `client`. (owner.c) */
 bool nodei_ipc_is_user_allowed(const struct node *node, uid_t server, uid_t client);
 
-/* Sends a request to the owner and waits for the complete response. *body points into `response`.
- * If the owner exits while it has the request, resends it to the next owner when `can_resend` is
- * set, and returns UNKNOWN otherwise. `session` is checked for interrupts and may be NULL.
- * (client.c) */
-BASE_MUST int nodei_call_owner(struct node *node, struct node_session *session,
-                               const struct base_slice *parts, size_t count, bool can_resend,
-                               struct base_buf *response, struct base_slice *body,
-                               struct base_err *err);
 /* Appends the head of a COMMIT request to `out` if the session is committing a transaction that has
  * a read set or guards, and otherwise nothing. Returns NOMEM, or VERSION if the owner cannot
- * validate the reads. (write.c) */
+ * validate the reads. (requests.c) */
 BASE_MUST int nodei_put_commit_head(const struct node_session *session, struct base_buf *out,
                                     struct base_err *err);
-/* Implements nodei_backend.write. (write.c) */
+/* Implements nodei_backend.write. (requests.c) */
 BASE_MUST int nodei_write_at_owner(struct node_session *session, const struct model_table *table,
                                    const struct model_write *what, bool durable,
                                    struct base_buf *current, struct base_err *err);
-/* The owner's and the client's side of nodei_backend.transact. (transact.c) */
+/* The two sides of nodei_backend.transact. (transact.c, requests.c) */
 BASE_MUST int nodei_handle_transaction(struct nodei_handler *handler, struct base_reader *in,
                                        struct base_buf *out, struct base_err *err);
 BASE_MUST int nodei_transact_at_owner(struct node_session *session, struct model_transaction *spec,
                                       struct base_err *err);
 
-/* The owner's and the client's side of nodei_backend.check_available. (availability.c) */
+/* The two sides of nodei_backend.check_available. (availability.c, requests.c) */
 BASE_MUST int nodei_handle_available(struct nodei_handler *handler, struct base_reader *in,
                                      struct base_buf *out, struct base_err *err);
 BASE_MUST int nodei_check_available_at_owner(struct node_session *session,
@@ -147,7 +142,7 @@ BASE_MUST int nodei_check_available_at_owner(struct node_session *session,
                                              struct base_slice pkey, int consistency,
                                              struct nodei_availability *out, struct base_err *err);
 
-/* The owner's and the client's side of nodei_backend.call_logs. (change_logs.c) */
+/* The two sides of nodei_backend.call_logs. (change_logs.c, requests.c) */
 BASE_MUST int nodei_handle_log_calls(struct nodei_handler *handler, struct base_reader *in,
                                      struct base_buf *out, struct base_err *err);
 BASE_MUST int nodei_call_logs_at_owner(struct node_session *session, struct nodei_log_call *calls,

@@ -27,15 +27,6 @@
 #include "node/client.h"
 #include "node/session/session.h"
 
-#include <unistd.h>
-
-/* Limit for each scan of a transaction, whose rows must fit in a single page. */
-#define PAGES_BYTES_MAX ((uint64_t)16 << 20)
-
-enum { HAS_DIGEST = 0x01, LEVEL_SHIFT = 4 };
-
-/* Owner side. */
-
 struct txn_request {
     struct model_transaction spec;
     const uint8_t *known; /* digest of the pages that the client has seen, or NULL */
@@ -53,7 +44,7 @@ static int put_page(struct txn_request *txn_request, const struct model_transact
     struct model_page_limits limits = BASE_CONTAINER(cmd, const struct model_command, cmd)->limits;
     struct model_page_end end = {0};
     struct base_buf page;
-    limits.bytes_max = model_command_names_rows(cmd) ? UINT64_MAX : PAGES_BYTES_MAX;
+    limits.bytes_max = model_command_names_rows(cmd) ? UINT64_MAX : NODEI_TXN_PAGE_BYTES;
     base_buf_init(&page, SIZE_MAX / 2);
     int rc =
         model_page_write(read->rows, cmd->reversed, cmd->now_s, INT64_MIN, &limits, &page, err);
@@ -62,7 +53,7 @@ static int put_page(struct txn_request *txn_request, const struct model_transact
         rc = base_err_set(
             err, BASE_E_LIMIT,
             "a transaction in a process that does not own the directory can read at most %llu MiB",
-            (unsigned long long)(PAGES_BYTES_MAX >> 20));
+            (unsigned long long)(NODEI_TXN_PAGE_BYTES >> 20));
     if (rc == BASE_OK && base_buf_put_bytes(txn_request->out, base_buf_view(&page)) != BASE_OK)
         rc = base_err_no_memory(err, "transaction's rows");
     base_buf_fini(&page);
@@ -166,12 +157,12 @@ int nodei_handle_transaction(struct nodei_handler *handler, struct base_reader *
     struct base_slice digest;
     uint8_t flags;
     txn_request.spec.ctx = &txn_request;
-    if (!base_get_u8(in, &flags) || flags % (1 << LEVEL_SHIFT) > HAS_DIGEST ||
-        (flags & HAS_DIGEST && !base_get_raw(in, BASE_DIGEST_LEN, &digest)))
+    if (!base_get_u8(in, &flags) || flags % (1 << NODEI_TXN_LEVEL_SHIFT) > NODEI_TXN_HAS_DIGEST ||
+        (flags & NODEI_TXN_HAS_DIGEST && !base_get_raw(in, BASE_DIGEST_LEN, &digest)))
         return base_err_set(err, BASE_E_CORRUPT, "transaction: truncated request");
-    txn_request.known = flags & HAS_DIGEST ? digest.data : NULL;
+    txn_request.known = flags & NODEI_TXN_HAS_DIGEST ? digest.data : NULL;
     txn_request.spec.consistency =
-        flags >> LEVEL_SHIFT ? flags >> LEVEL_SHIFT : BASE_CL_LOCAL_QUORUM;
+        flags >> NODEI_TXN_LEVEL_SHIFT ? flags >> NODEI_TXN_LEVEL_SHIFT : BASE_CL_LOCAL_QUORUM;
     struct model_schema *schema = node_schema(handler->node);
     int rc = decode_reads(handler, schema, in, &txn_request.spec, err);
     if (rc == BASE_OK)
@@ -179,110 +170,5 @@ int nodei_handle_transaction(struct nodei_handler *handler, struct base_reader *
     if (rc == BASE_OK)
         rc = handler->backend->transact(handler->session, &txn_request.spec, err);
     model_schema_release(schema);
-    return rc;
-}
-
-/* Client side. */
-
-/* Appends the count and the encoded commands of the transaction's reads to `out`. */
-static int put_reads(const struct model_transaction *t, struct base_buf *out, struct base_err *err)
-{
-    struct base_buf one;
-    base_buf_init(&one, SIZE_MAX / 2);
-    int rc = base_buf_put_varint(out, t->read_count);
-    for (size_t i = 0; rc == BASE_OK && i < t->read_count; i++) {
-        const struct model_read *cmd = t->reads[i].cmd;
-        const bool filtered = cmd->filter_count > 0;
-        const struct model_command command = {
-            .cmd = *cmd,
-            .limits = {.rows_max = filtered ? UINT64_MAX : cmd->row_limit,
-                       .partition_rows_max = filtered ? UINT64_MAX : cmd->partition_row_limit,
-                       .bytes_max = PAGES_BYTES_MAX,
-                       .count_static_only = model_page_counts_static_only(cmd)}};
-        base_buf_reset(&one);
-        rc = model_command_encode(&command, &one);
-        if (rc == BASE_OK)
-            rc = base_buf_put_bytes(out, base_buf_view(&one));
-    }
-    base_buf_fini(&one);
-    return rc == BASE_OK ? rc : base_err_set(err, rc, "transaction: %s", base_err_describe(rc));
-}
-
-/* Consumes the next page of the response and opens read->rows on it. */
-static int open_rows(struct model_transaction_read *read, struct base_reader *in,
-                     struct base_err *err)
-{
-    const struct model_merge_options options = {
-        .reversed = read->cmd->reversed,
-        .purge = {.now_s = read->cmd->now_s, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN}};
-    struct model_page_end end;
-    struct model_source *source;
-    struct base_slice page;
-    if (!base_get_bytes(in, &page) || !model_page_check(page, read->cmd->reversed, &end))
-        return base_err_set(err, BASE_E_CORRUPT,
-                            "malformed response from the process that owns the data directory");
-    int rc = model_page_open_source(page, read->cmd->reversed, NULL, &source, err);
-    return rc == BASE_OK ? model_merge_open(&source, 1, &options, &read->rows, err) : rc;
-}
-
-/* Evaluates the transaction on the pages that the owner returned, which sets its mutations. */
-static int decide(struct model_transaction *t, struct base_slice pages, struct base_err *err)
-{
-    struct base_reader in = base_reader(pages);
-    int rc = BASE_OK;
-    for (size_t i = 0; rc == BASE_OK && i < t->read_count; i++)
-        rc = open_rows(&t->reads[i], &in, err);
-    if (rc == BASE_OK)
-        rc = t->decide(t, err);
-    model_transaction_close_rows(t);
-    return rc;
-}
-
-int nodei_transact_at_owner(struct node_session *session, struct model_transaction *t,
-                            struct base_err *err)
-{
-    struct node *node = session->node;
-    const uint64_t end = base_clock_mono(node->clock).ns + node->settings.write_request_timeout_ns;
-    uint8_t head[2 + BASE_DIGEST_LEN] = {NODEI_REQUEST_TRANSACTION}, count[BASE_VARINT_LEN_MAX];
-    struct base_buf commit, reads, response;
-    struct base_slice body = BASE_SLICE_LIT("\0"); /* a response without pages */
-    base_buf_init(&commit, SIZE_MAX / 2);
-    base_buf_init(&reads, SIZE_MAX / 2);
-    base_buf_init(&response, SIZE_MAX / 2);
-    t->mutation_count = 0;
-    int rc = put_reads(t, &reads, err);
-    if (rc == BASE_OK)
-        rc = nodei_put_commit_head(session, &commit, err);
-    while (rc == BASE_OK) {
-        const bool known = head[1];
-        const struct base_slice parts[] = {
-            base_buf_view(&commit),
-            {head, known ? sizeof head : 2},
-            base_buf_view(&reads),
-            {count, (size_t)(base_put_varint(count, t->mutation_count) - count)},
-            known ? t->mutations : (struct base_slice){0}};
-        if (known || t->read_count > 0) /* a cluster rejects a transaction without partitions */
-            rc = nodei_call_owner(node, session, parts, BASE_COUNT(parts), !known, &response, &body,
-                                  err);
-        if (rc == BASE_OK && body.len == 0)
-            rc = base_err_set(err, BASE_E_CORRUPT,
-                              "malformed response from the process that owns the data directory");
-        if (rc != BASE_OK || body.data[0])
-            break;
-        head[1] = HAS_DIGEST;
-        if (t->consistency != BASE_CL_LOCAL_QUORUM)
-            head[1] |= (uint8_t)(t->consistency << LEVEL_SHIFT);
-        base_digest(body.data + 1, body.len - 1, head + 2);
-        rc = decide(t, base_slice(body.data + 1, body.len - 1), err);
-        if (rc != BASE_OK || t->mutation_count == 0)
-            break;
-        if (base_clock_mono(node->clock).ns > end)
-            rc = base_err_set(err, BASE_E_TIMEOUT,
-                              "timed out: every attempt conflicted with concurrent writes to the "
-                              "same rows; nothing was written");
-    }
-    base_buf_fini(&commit);
-    base_buf_fini(&reads);
-    base_buf_fini(&response);
     return rc;
 }
