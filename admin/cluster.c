@@ -508,12 +508,12 @@ int admini_ring(struct admini_call *call)
         base_json_open_array(&call->json, "ring");
         for (size_t i = 0; snapshot.ring && i < snapshot.ring->ring_count; i++) {
             size_t position = snapshot.ring_to_sorted[snapshot.ring->ring_members[i]];
-            const struct admini_member *owner = &snapshot.members[position];
+            const struct admini_member *primary = &snapshot.members[position];
             base_json_open_object(&call->json, NULL);
             base_json_i64(&call->json, "token", snapshot.ring->ring[i].token);
             admini_put_u64(call, "node", position); /* index in the "nodes" array */
-            admini_put_slice(call, "address", owner->address);
-            admini_put_slice(call, "datacenter", owner->dc);
+            admini_put_slice(call, "address", primary->address);
+            admini_put_slice(call, "datacenter", primary->dc);
             base_json_close_object(&call->json);
         }
         base_json_close_array(&call->json);

@@ -113,8 +113,8 @@ static int propose_topology_change(struct admini_call *call, enum ring_change_ki
 }
 
 /* Blocks until the member has left the ring, which happens once its data has reached the new
- * owners. Returns BASE_E_CLOSED if this node is drained first, because a shutdown waits for running
- * commands. */
+ * replicas. Returns BASE_E_CLOSED if this node is drained first, because a shutdown waits for
+ * running commands. */
 static int wait_until_removed(struct admini_call *call, struct base_uuid host_id)
 {
     for (;;) {

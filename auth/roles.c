@@ -232,7 +232,7 @@ static bool drops_default_role(const struct role_op *op)
     return kind_of(op) == CQL_DROP_ROLE && strcmp(op->name, AUTHI_DEFAULT_ROLE) == 0;
 }
 
-/* Deletes the role's row. The default superuser gets a marker row instead, because it exists
+/* Deletes the role's row. The default superuser gets a placeholder row instead, because it exists
  * implicitly when it has no row. */
 static enum cql_progress write_drop(struct role_op *op)
 {
@@ -263,8 +263,9 @@ static int check_exists(struct role_op *op, bool *must_write)
     *must_write = role->exists != create;
     if (!*must_write && conditional) {
         /* DROP ROLE IF EXISTS normally has nothing to write here. But a dropped default superuser
-         * is represented by a marker row, and if that row was given a TTL, the role and its default
-         * password would return when it expires. The marker is therefore written again. */
+         * is represented by a placeholder row, and if that row was given a TTL, the role and its
+         * default password would return when it expires. The placeholder is therefore written
+         * again. */
         *must_write = drops_default_role(op);
         return BASE_OK;
     }

@@ -17,7 +17,7 @@
 #include <stdint.h>
 
 enum base_step {
-    BASE_STEP_DONE,  /* finished; the owner may free the job or post it again */
+    BASE_STEP_DONE,  /* finished; the submitter may free the job or post it again */
     BASE_STEP_AGAIN, /* call again soon */
     BASE_STEP_WAIT,  /* call again no earlier than job->delay_ns from now */
 };

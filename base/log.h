@@ -73,7 +73,7 @@ enum base_logger {
 #define BASE_LOG_MODULE root
 #endif
 
-/* A log sink. Each owner (node, store) has its own; there is no process-wide state. */
+/* A log sink. Each node or store has its own; there is no process-wide state. */
 struct base_log {
     /* Receives one line, truncated to 1,000 bytes. Must be thread-safe. */
     void (*write)(struct base_log *log, enum base_log_level level, const char *text);

@@ -1,5 +1,5 @@
 /* Preload library that bench/rowpath uses with a build whose functions are instrumented. Every copy
- * of bytes that contain the marker logs a line with the call stack, outermost frame first. A frame
+ * of bytes that contain the pattern logs a line with the call stack, outermost frame first. A frame
  * has the form CALL:FILE:OFFSET, where CALL is the sequence number of the call. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -13,7 +13,7 @@
 #define QUIET __attribute__((no_instrument_function))
 #define DEPTH_MAX 4096
 
-static const char marker[] = "ROWPATHrowpathROWPATHrow";
+static const char pattern[] = "ROWPATHrowpathROWPATHrow";
 static _Thread_local void *functions[DEPTH_MAX];
 static _Thread_local unsigned long calls[DEPTH_MAX];
 static _Thread_local int depth;
@@ -70,8 +70,8 @@ QUIET void *memmove(void *to, const void *from, size_t len)
     else
         for (size_t i = len; i--;)
             t[i] = f[i];
-    for (size_t i = 0; !writing && i + sizeof marker - 1 <= len; i++)
-        if (t[i] == marker[0] && memcmp(t + i, marker, sizeof marker - 1) == 0) {
+    for (size_t i = 0; !writing && i + sizeof pattern - 1 <= len; i++)
+        if (t[i] == pattern[0] && memcmp(t + i, pattern, sizeof pattern - 1) == 0) {
             note_copy(len);
             break;
         }

@@ -17,7 +17,7 @@
 struct row_translator {
     struct base_arena *arena;
     int64_t now_s;
-    bool has_marker;
+    bool has_row_marker;
     struct cassi_list_ends *ends;
     struct model_cells it; /* positioned after `cell` */
     struct model_cell cell;
@@ -42,7 +42,7 @@ static void advance_cell(struct row_translator *a)
 {
     a->more = model_cells_next(&a->it, &a->cell);
     /* The shortest TTL would bring back a part of a row that has expired since its UPDATE. */
-    if (a->cell.flags & MODEL_CELL_EXPIRING && a->cell.local_s <= a->now_s && !a->has_marker)
+    if (a->cell.flags & MODEL_CELL_EXPIRING && a->cell.local_s <= a->now_s && !a->has_row_marker)
         a->cell.flags |= MODEL_CELL_DEAD;
 }
 
@@ -340,7 +340,7 @@ int cassi_build_assignments(struct base_arena *arena, const struct model_table *
 {
     struct row_translator a = {.arena = arena,
                                .now_s = now_s,
-                               .has_marker = row->flags & MODEL_ROW_LIVENESS,
+                               .has_row_marker = row->flags & MODEL_ROW_LIVENESS,
                                .ends = ends,
                                .it = model_cells_begin(row),
                                .err = err};

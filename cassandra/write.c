@@ -434,20 +434,20 @@ static int translate_conditional_row(struct write_state *w, const struct model_t
     if (!model_row_decode(encoded, &row))
         return corrupt_mutation(w);
     select_conditions(w, ckey);
-    const bool has_marker = row.flags & MODEL_ROW_LIVENESS;
-    if (!has_marker && !row.cells.len) {
+    const bool has_row_marker = row.flags & MODEL_ROW_LIVENESS;
+    if (!has_row_marker && !row.cells.len) {
         const int rc = translate_row(w, table, pkey, ckey, encoded);
         return rc == BASE_OK ? put_conditions(w, table, kind, &w->statements[w->count - 1]) : rc;
     }
     base_arena_reset(&w->arena);
-    const bool needs_update = w->row_from < w->row_upto && !(w->if_absent && has_marker);
+    const bool needs_update = w->row_from < w->row_upto && !(w->if_absent && has_row_marker);
     int rc =
         cassi_build_assignments(&w->arena, table, &row, w->now_s, &w->ends, &all, &count, w->err);
-    /* A guarded row that has only a marker is a renewal of one whose columns are all null. */
+    /* A guarded row that has only a row marker is a renewal of one whose columns are all null. */
     if (rc == BASE_OK && !w->if_absent &&
         (!model_deletion_is_none(row.deletion) || (needs_update && count == 0)))
         rc = assign_nulls(w, table, row.row_ts, &all, &count);
-    if (rc == BASE_OK && has_marker)
+    if (rc == BASE_OK && has_row_marker)
         rc = add_insert(w, table, pkey, ckey, &row, all, needs_update ? 0 : count);
     const size_t first_update = w->count;
     if (rc == BASE_OK)

@@ -33,14 +33,14 @@ static const struct repl_log_info *find_listed(const struct cdci_survey *survey,
                : NULL;
 }
 
-/* An adopted log may lack the last schema changes that its first owner logged before it left. */
+/* An adopted log may lack the last schema changes that its first writer logged before it left. */
 static bool is_rewound(const struct cdci_cursor_log *entry, const struct repl_log_info *log)
 {
     return !log->is_adopted && log->end < entry->position;
 }
 
 /* Returns how many former members have no log that the pass can read, modulo 2^64. A log counts as
- * adopted once its first owner has left, and need not be readable if `cursor` has finished it. */
+ * adopted once its first writer has left, and need not be readable if `cursor` has finished it. */
 static uint64_t count_unlisted(const struct cdci_cursor *cursor, const struct cdci_survey *survey)
 {
     uint64_t count = survey->cluster.former_member_count;

@@ -258,17 +258,17 @@ int lsmi_fence_sstable(struct lsm_table *table, struct lsm_sstable *sst, int64_t
 /* Handles a corruption report from lsmi_sst_report_corruption: fences the tokens and adds the
  * fence's message to `err`. If there is no memory for the fence, the next read reports the block
  * again. */
-static void handle_corruption_report(void *owner, struct lsm_sstable *sst, int64_t first,
+static void handle_corruption_report(void *store, struct lsm_sstable *sst, int64_t first,
                                      int64_t last, struct base_err *err)
 {
-    struct lsm_table *table = lsmi_table_acquire(owner, sst->info.table_id);
+    struct lsm_table *table = lsmi_table_acquire(store, sst->info.table_id);
     if (!table)
         return;
     (void)!lsmi_fence_sstable(table, sst, first, last, err);
     if (err && first <= last) {
         struct lsmi_desc *desc = lsmi_desc_acquire(table);
         struct base_err fenced = {0};
-        lsmi_fence_error(owner, desc->desc.name, &(struct lsm_fence){.first = first, .last = last},
+        lsmi_fence_error(store, desc->desc.name, &(struct lsm_fence){.first = first, .last = last},
                          &fenced);
         base_err_wrap(err, BASE_E_CORRUPT, "%s", fenced.text);
         lsmi_desc_release(desc);
@@ -279,7 +279,7 @@ static void handle_corruption_report(void *owner, struct lsm_sstable *sst, int64
 void lsmi_sstable_watch(struct lsm_store *store, struct lsm_sstable *sst)
 {
     sst->on_corrupt = handle_corruption_report;
-    sst->owner = store;
+    sst->corrupt_ctx = store;
 }
 
 /* The manifest. */

@@ -116,7 +116,7 @@ void lsm_expect_log_end(struct lsm_store *store, uint64_t position);
 
 /* Starts one pass of the background scrubber, which does what lsm_verify does for all tables at
  * about `rate_bytes_s` (> 0). Does nothing during a pass, in a read-only store, or without memory.
- * The store has no timer, so its owner decides when a pass is due. [loop] */
+ * The store has no timer, so its caller decides when a pass is due. [loop] */
 void lsm_scrubber_start(struct lsm_store *store, uint64_t rate_bytes_s);
 /* Ends the current pass soon, and interrupts running calls of lsm_verify and lsm_scrub. [loop] */
 void lsm_scrubber_cancel(struct lsm_store *store);

@@ -1,11 +1,11 @@
 /* Plain and TLS server connections on the event loop.
  *
  * Invariants:
- *  1. A stream's descriptor is watched for the events that its owner requested or, during a TLS
- *     handshake, for those that GnuTLS needs. The owner is called only for the former.
- *  2. Data that GnuTLS has decrypted but the owner has not read does not make the descriptor
- *     readable. If such data exists and the owner wants to read, the owner is called at the end of
- *     the loop iteration.
+ *  1. A stream's descriptor is watched for the events that its caller requested or, during a TLS
+ *     handshake, for those that GnuTLS needs. The caller is notified only for the former.
+ *  2. Data that GnuTLS has decrypted but the caller has not read does not make the descriptor
+ *     readable. If such data exists and the caller wants to read, the caller is notified at the end
+ *     of the loop iteration.
  *  3. Accepting pauses when the process runs out of descriptors, so that the loop does not spin. */
 #include "net/byte_stream.h"
 
@@ -203,7 +203,7 @@ uint16_t net_stream_server_port(const struct net_stream_server *server)
 
 /* TLS. */
 
-/* Notifies the owner of decrypted data that GnuTLS has buffered (invariant 2). */
+/* Notifies the caller of decrypted data that GnuTLS has buffered (invariant 2). */
 static void on_buffered_data(struct net_hook *hook)
 {
     struct net_stream *stream = BASE_CONTAINER(hook, struct net_stream_tls, hook)->stream;
@@ -267,7 +267,7 @@ static bool is_transient(int code)
     return code == GNUTLS_E_AGAIN || code == GNUTLS_E_INTERRUPTED;
 }
 
-/* Advances the handshake. Returns true when it has finished. A failure is reported to the owner as
+/* Advances the handshake. Returns true when it has finished. A failure is reported to the caller as
  * end of stream on the next read. */
 static bool advance_handshake(struct net_stream *stream)
 {
@@ -294,7 +294,7 @@ static bool advance_handshake(struct net_stream *stream)
 /* Connections. */
 
 /* Selects plain or TLS by peeking at the first byte. Returns false if that has not arrived yet. If
- * the connection has ended instead, returns true and the owner reads end of stream. */
+ * the connection has ended instead, returns true and the caller reads end of stream. */
 static bool detect_tls(struct net_stream *stream)
 {
     uint8_t first = 0;
@@ -357,7 +357,7 @@ static void on_accepted(struct neti_acceptor *acceptor, int fd, const union neti
         else
             shutdown(fd, SHUT_RDWR);
         stream->handshaking = false;
-        stream->ready(stream, NET_READABLE); /* the owner reads end of stream */
+        stream->ready(stream, NET_READABLE); /* the caller reads end of stream */
     }
 }
 

@@ -1,4 +1,4 @@
-/* A TCP listener with plain or TLS connections, driven by the event loop. The owner implements the
+/* A TCP listener with plain or TLS connections, driven by the event loop. The caller implements the
  * protocol on top (the CQL native protocol). All functions must be called on the loop's thread. */
 #ifndef NET_BYTE_STREAM_H
 #define NET_BYTE_STREAM_H
@@ -10,7 +10,7 @@
 struct net_stream_server;
 struct net_stream_tls; /* per-connection TLS state */
 
-/* A connection. The owner provides the storage, which must stay valid from the `accepted` callback
+/* A connection. The caller provides the storage, which must stay valid from the `accepted` callback
  * until net_stream_close(). A plain connection allocates nothing else. */
 struct net_stream {
     struct net_watch watch;
@@ -20,7 +20,7 @@ struct net_stream {
      * again. Reports the events requested with net_stream_set_interest(), initially NET_READABLE.
      * May close the stream. */
     void (*ready)(struct net_stream *stream, int events);
-    uint8_t wanted;   /* enum net_event mask requested by the owner */
+    uint8_t wanted;   /* enum net_event mask requested by the caller */
     uint8_t watched;  /* enum net_event mask registered with the loop */
     bool undecided;   /* the first byte received will select plain or TLS */
     bool handshaking; /* the TLS handshake is in progress */
@@ -74,7 +74,7 @@ ssize_t net_stream_write(struct net_stream *stream, const struct iovec *pieces, 
 BASE_MUST int net_stream_set_interest(struct net_stream *stream, int events, struct base_err *err);
 bool net_stream_is_tls(const struct net_stream *stream);
 /* Closes the connection. May be called at any time, including from `ready`, which is not called
- * again. The owner may then reuse the storage. */
+ * again. The caller may then reuse the storage. */
 void net_stream_close(struct net_stream *stream);
 
 #endif

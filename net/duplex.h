@@ -29,15 +29,15 @@ enum neti_duplex_flag {
 struct neti_duplex_server;
 struct neti_duplex_server_config {
     struct net_loop *loop;
-    int fd;                   /* a non-blocking socket, which the owner closes */
+    int fd;                   /* a non-blocking socket, which the caller closes */
     gnutls_session_t tls;     /* NULL for a plain connection */
     uint64_t idle_timeout_ns; /* limit on waiting for the client; 0 for none */
-    /* Called for each request. `body` is borrowed. The owner responds, now or later, with
+    /* Called for each request. `body` is borrowed. The caller responds, now or later, with
      * neti_duplex_server_put(). */
     void (*on_request)(void *ctx, struct base_slice body, struct base_mono_ns arrived);
     void (*on_response_sent)(void *ctx);
     /* Called once, when the exchange has ended or failed, and never from within a function below.
-     * The owner then calls neti_duplex_server_free(), but not from within this callback. */
+     * The caller then calls neti_duplex_server_free(), but not from within this callback. */
     void (*on_end)(void *ctx);
     void *ctx;
 };
@@ -60,7 +60,7 @@ enum neti_duplex_state {
     NETI_DUPLEX_RETIRED, /* accepts no request, and is about to be closed */
 };
 
-/* The owner zeroes the struct and sets its first five members. It also provides `transfer.easy`,
+/* The caller zeroes the struct and sets its first five members. It also provides `transfer.easy`,
  * configured for a POST with the header "Transfer-Encoding: chunked". */
 struct neti_duplex_client {
     struct net_loop *loop;

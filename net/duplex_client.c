@@ -5,7 +5,7 @@
  * 1. The timer is armed unless the exchange is CLOSED. libcurl's callbacks cannot cancel their
  *    transfer, so they leave that to the timer.
  * 2. A response is accepted only after libcurl has taken the whole request, so libcurl never reads
- *    a body that its owner has released. */
+ *    a body that its caller has released. */
 #include "net/duplex.h"
 
 /* Shorter than the server's timeouts, so that it does not close an exchange that is still used. */

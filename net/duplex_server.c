@@ -7,7 +7,7 @@
  *    before it has received the previous response is disconnected.
  * 2. Output is written at the end of the loop iteration, or when the socket becomes writable.
  * 3. The timer is armed while the exchange waits for the client, and not while it waits for the
- *    owner's response. */
+ *    caller's response. */
 #include "base/hex.h"
 #include "net/duplex.h"
 

@@ -10,10 +10,10 @@
  * 4. An iteration runs events, timers, tasks and hooks, in that order. A hook scheduled by another
  *    hook runs in the same iteration, for at most HOOK_ROUNDS_MAX rounds. Remaining hooks run in
  *    the next iteration, which polls the descriptors without sleeping.
- * 5. The owner is the thread in net_loop_run(). It may lend the loop, between two iterations, to a
+ * 5. The runner is the thread in net_loop_run(). It may lend the loop, between two iterations, to a
  *    thread in net_loop_await(), which saves two context switches per wait. `holder` says who may
  *    run the loop, and `lock` orders each transfer.
- * 6. The owner takes the loop back when it is recalled, or when no borrower has run an iteration
+ * 6. The runner takes the loop back when it is recalled, or when no borrower has run an iteration
  *    for LOAN_NS. An ordinary task recalls it, and so does a second waiting thread. */
 #include "net/net_private.h"
 
@@ -32,7 +32,7 @@ enum { EVENTS_PER_ITERATION = 64, HOOK_ROUNDS_MAX = 4 };
 #define SHARED_NS UINT64_C(20000000) /* no loans for so long after two threads waited at once */
 
 enum holder {
-    HOLDER_OWNER,
+    HOLDER_RUNNER,
     HOLDER_BORROWER,
     HOLDER_NOBODY, /* between two loans */
 };
@@ -40,12 +40,12 @@ enum holder {
 /* The state of lending (invariants 5 and 6), protected by the loop's lock. */
 struct loan {
     bool is_allowed;
-    bool has_owner; /* a thread is in net_loop_run() */
+    bool has_runner; /* a thread is in net_loop_run() */
     enum holder holder;
-    pthread_t owner, borrower;
-    bool is_requested; /* `borrower` waits for the end of the owner's iteration */
+    pthread_t runner, borrower;
+    bool is_requested; /* `borrower` waits for the end of the runner's iteration */
     bool is_recalled;
-    bool is_owner_asleep;  /* the owner waits without a timeout for a long loan to end */
+    bool is_runner_asleep; /* the runner waits without a timeout for a long loan to end */
     unsigned waiter_count; /* threads in net_loop_await() */
     uint64_t return_count; /* loans that have ended */
     uint64_t last_wait_ns; /* when a thread last left net_loop_await() */
@@ -145,10 +145,10 @@ void net_loop_stop(struct net_loop *loop)
     wake(loop);
 }
 
-/* Makes the owner take the loop back, if it is lent or about to be. The caller holds the lock. */
+/* Makes the runner take the loop back, if it is lent or about to be. The caller holds the lock. */
 static void recall(struct loan *loan)
 {
-    if (loan->holder != HOLDER_OWNER || loan->is_requested)
+    if (loan->holder != HOLDER_RUNNER || loan->is_requested)
         loan->is_recalled = true;
     if (loan->holder == HOLDER_NOBODY)
         pthread_cond_broadcast(&loan->changed);
@@ -355,7 +355,7 @@ static int iterate(struct net_loop *loop, uint64_t until_ns, struct base_err *er
     return BASE_OK;
 }
 
-/* The owner. */
+/* The runner. */
 
 /* Sleeps while the loop is lent (invariant 6). The caller holds the lock. */
 static void wait_for_return(struct net_loop *loop)
@@ -370,13 +370,13 @@ static void wait_for_return(struct net_loop *loop)
         const bool is_unchanged = loan->return_count == return_count;
         if (loan->holder == HOLDER_NOBODY && (loan->is_recalled || is_unchanged))
             return;
-        loan->is_owner_asleep = is_unchanged;
-        while (loan->is_owner_asleep)
+        loan->is_runner_asleep = is_unchanged;
+        while (loan->is_runner_asleep)
             pthread_cond_wait(&loan->changed, &loop->lock);
     }
 }
 
-/* Lends the loop if a thread has asked for it, and returns true once the owner has it again. Tasks
+/* Lends the loop if a thread has asked for it, and returns true once the runner has it again. Tasks
  * may then be queued for which no wake-up is pending. */
 static bool lend_if_requested(struct net_loop *loop)
 {
@@ -388,20 +388,20 @@ static bool lend_if_requested(struct net_loop *loop)
         loan->holder = HOLDER_BORROWER;
         pthread_cond_broadcast(&loan->changed);
         wait_for_return(loop);
-        loan->holder = HOLDER_OWNER;
+        loan->holder = HOLDER_RUNNER;
         loan->is_recalled = false;
     }
     pthread_mutex_unlock(&loop->lock);
     return is_requested;
 }
 
-/* Records that the calling thread has become the owner, or that it no longer is. */
-static void set_owner(struct net_loop *loop, bool has_owner)
+/* Records that the calling thread has become the runner, or that it no longer is. */
+static void set_runner(struct net_loop *loop, bool has_runner)
 {
     struct loan *loan = &loop->loan;
     pthread_mutex_lock(&loop->lock);
-    loan->has_owner = has_owner;
-    loan->owner = pthread_self();
+    loan->has_runner = has_runner;
+    loan->runner = pthread_self();
     loan->is_requested = loan->is_recalled = false;
     pthread_cond_broadcast(&loan->changed);
     pthread_mutex_unlock(&loop->lock);
@@ -410,7 +410,7 @@ static void set_owner(struct net_loop *loop, bool has_owner)
 int net_loop_run(struct net_loop *loop, struct base_err *err)
 {
     int rc = BASE_OK;
-    set_owner(loop, true);
+    set_runner(loop, true);
     while (rc == BASE_OK && !atomic_load(&loop->stop)) {
         const bool was_lent = loop->loan.is_allowed && lend_if_requested(loop);
         rc = iterate(loop, was_lent ? 0 : UINT64_MAX, err);
@@ -420,7 +420,7 @@ int net_loop_run(struct net_loop *loop, struct base_err *err)
         run_hooks(loop);
         atomic_store(&loop->stop, false);
     }
-    set_owner(loop, false);
+    set_runner(loop, false);
     return rc;
 }
 
@@ -436,13 +436,14 @@ bool net_loop_is_current(struct net_loop *loop)
     const struct loan *loan = &loop->loan;
     pthread_mutex_lock(&loop->lock);
     const bool is_current =
-        loan->has_owner && loan->holder != HOLDER_NOBODY &&
-        pthread_equal(pthread_self(), loan->holder == HOLDER_OWNER ? loan->owner : loan->borrower);
+        loan->has_runner && loan->holder != HOLDER_NOBODY &&
+        pthread_equal(pthread_self(),
+                      loan->holder == HOLDER_RUNNER ? loan->runner : loan->borrower);
     pthread_mutex_unlock(&loop->lock);
     return is_current;
 }
 
-/* Returns true if the calling thread has borrowed the loop. Taking it from the owner costs as much
+/* Returns true if the calling thread has borrowed the loop. Taking it from the runner costs as much
  * as a loan saves, so a thread does that only if it has just waited before. The caller holds the
  * lock. */
 static bool borrow(struct net_loop *loop, uint64_t now_ns)
@@ -452,8 +453,8 @@ static bool borrow(struct net_loop *loop, uint64_t now_ns)
         loan->shared_until_ns = now_ns + SHARED_NS;
     if (now_ns < loan->shared_until_ns)
         recall(loan);
-    if (now_ns < loan->shared_until_ns || loan->is_recalled || !loan->has_owner ||
-        (loan->holder == HOLDER_OWNER && now_ns > loan->last_wait_ns + LOAN_NS))
+    if (now_ns < loan->shared_until_ns || loan->is_recalled || !loan->has_runner ||
+        (loan->holder == HOLDER_RUNNER && now_ns > loan->last_wait_ns + LOAN_NS))
         return false;
     loan->borrower = pthread_self();
     if (loan->holder == HOLDER_NOBODY) {
@@ -475,7 +476,7 @@ static bool run_borrowed(struct net_loop *loop, sem_t *done, uint64_t until_ns)
     struct loan *loan = &loop->loan;
     bool is_done, is_late;
     do {
-        /* No wake-up is pending for a task that was posted between two loans. The owner may also
+        /* No wake-up is pending for a task that was posted between two loans. The runner may also
          * have posted `done` just before it lent the loop. */
         int posted = 0;
         sem_getvalue(done, &posted);
@@ -489,9 +490,9 @@ static bool run_borrowed(struct net_loop *loop, sem_t *done, uint64_t until_ns)
     } while (!is_done && !is_late && !loan->is_recalled);
     loan->holder = HOLDER_NOBODY;
     loan->return_count++;
-    if (loan->is_recalled || loan->is_owner_asleep)
+    if (loan->is_recalled || loan->is_runner_asleep)
         pthread_cond_broadcast(&loan->changed);
-    loan->is_owner_asleep = false;
+    loan->is_runner_asleep = false;
     return is_done;
 }
 

@@ -22,7 +22,7 @@ union neti_address {
     struct sockaddr_in v4;
     struct sockaddr_in6 v6;
 };
-/* Accepts connections from a listening socket. The owner zeroes it and sets the callbacks before
+/* Accepts connections from a listening socket. The caller zeroes it and sets the callbacks before
  * neti_acceptor_start(). It is used on the loop's thread. */
 struct neti_acceptor {
     /* Takes over `fd`, a non-blocking socket. May call neti_acceptor_stop. */

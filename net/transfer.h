@@ -11,7 +11,7 @@
 struct net_http_client;
 struct net_tls_config;
 
-/* One HTTP request and response on a client's multi handle. The owner provides the storage and the
+/* One HTTP request and response on a client's multi handle. The caller provides the storage and the
  * `easy` handle, sets all options except CURLOPT_PRIVATE, and may reuse both for later
  * transfers. */
 struct neti_transfer {

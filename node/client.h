@@ -124,15 +124,15 @@ void node_session_use_default_keyspace(struct node_session *session);
 bool node_is_standalone(const struct node *node);
 
 /* Owned tables (docs/decisions/0057) are tables of the default keyspace of a standalone store that
- * record an owner, which is an arbitrary string. */
+ * record their owning database as an arbitrary string. */
 
-bool node_is_table_owner(const struct model_table *table, const char *owner);
+bool node_is_owned_by(const struct model_table *table, const char *owning_db);
 /* These drop a table with its materialized views, and rename a table. They succeed without effect
- * if the table does not exist or has another owner, or if the node is not standalone. The table
- * keeps its name if the new one is taken. The caller must have checked that it may write. */
-BASE_MUST int node_drop_owned_table(struct node *node, struct base_uuid id, const char *owner,
+ * if the table does not exist or has another owning database, or if the node is not standalone. The
+ * table keeps its name if the new one is taken. The caller must have checked that it may write. */
+BASE_MUST int node_drop_owned_table(struct node *node, struct base_uuid id, const char *owning_db,
                                     struct base_err *err);
-BASE_MUST int node_rename_owned_table(struct node *node, struct base_uuid id, const char *owner,
+BASE_MUST int node_rename_owned_table(struct node *node, struct base_uuid id, const char *owning_db,
                                       struct base_slice name, struct base_err *err);
 /* Sets *is_empty if a table of a standalone store has no committed rows. */
 BASE_MUST int node_test_table_empty(struct node *node, const struct model_table *table,

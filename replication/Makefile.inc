@@ -49,7 +49,7 @@ libreplication_la_SOURCES = \
 	replication/lwt/single_replica.c \
 	replication/metadata/acceptor.c \
 	replication/metadata/apply.c \
-	replication/metadata/checkpoint.c \
+	replication/metadata/snapshot.c \
 	replication/metadata/coordinator_only.c \
 	replication/metadata/discovery.c \
 	replication/metadata/divergence.c \

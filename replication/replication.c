@@ -94,8 +94,8 @@ void repl_on_unanswered(struct repl *repl, uint64_t id)
     repli_event_end(repl);
 }
 
-/* The subsystem that handles each verb. `waits` is set if the request names tables or owners as of
- * the sender's epoch, or requests a vote on the next log entry. Such a request is deferred until
+/* The subsystem that handles each verb. `waits` is set if the request names tables or replicas as
+ * of the sender's epoch, or requests a vote on the next log entry. Such a request is deferred until
  * this node has reached that epoch. */
 static const struct verb {
     const struct repli_subsystem *subsystem;

@@ -3,8 +3,8 @@
  *
  * A `struct repl` belongs to one thread. Every function here must be called from that thread, and
  * none blocks. The module opens no socket, starts no thread and reads no clock except through the
- * ports (injected interfaces) in replication/core/ports.h, which its owner supplies. The ports have
- * two implementations: node/cluster/cluster.c (sockets, disk, threads) and
+ * ports (injected interfaces) in replication/core/ports.h, which its embedder supplies. The ports
+ * have two implementations: node/cluster/cluster.c (sockets, disk, threads) and
  * tests/sim/cluster_world.c (a simulation driven by one seed).
  *
  * A port call returns DONE or PENDING. After DONE the result is already in the operation, and
@@ -32,10 +32,10 @@ struct repl;
 
 /* Internal tables, which are accessed through the store port (lsm/). */
 
-/* IDs of the internal tables, which the owner opens in every node's store at startup. They are in
- * no schema, have gc_grace 0, and have one regular column (id 1, a blob). Their keys are described
- * in replication/write/hints.c, replication/write/batchlog.c, replication/paxos/state_table.c and
- * replication/view/progress.c. */
+/* IDs of the internal tables, which the embedder opens in every node's store at startup. They are
+ * in no schema, have gc_grace 0, and have one regular column (id 1, a blob). Their keys are
+ * described in replication/write/hints.c, replication/write/batchlog.c,
+ * replication/paxos/state_table.c and replication/view/progress.c. */
 extern const struct base_uuid repl_hints_table_id, repl_batches_table_id, repl_paxos_table_id,
     repl_paxos_done_table_id, repl_views_table_id;
 
@@ -78,7 +78,7 @@ BASE_MUST bool repl_entry_get(struct base_reader *in, uint64_t *epoch, struct ba
 
 /* Adds `entry`, which led from the ring snapshot `before` to the new snapshot `after`, to the log
  * history of `after`. The history holds hashes of log entries, by which nodes detect that their
- * metadata logs have diverged. It is passed on in checkpoints once all members support that.
+ * metadata logs have diverged. It is passed on in metadata snapshots once all members support that.
  * Returns NOMEM on failure. */
 BASE_MUST int repl_entry_record(const struct ring_state *before, struct base_slice entry,
                                 struct ring_state *after);
@@ -100,7 +100,7 @@ void repl_start(struct repl *repl);
  * with CLOSED, and their `done` is called. */
 void repl_close(struct repl *repl);
 
-/* Events that the owner delivers. */
+/* Events that the embedder delivers. */
 
 void repl_tick(struct repl *repl); /* fires the due timers; call it when the alarm expires */
 /* Handles a peer's request. `in` is returned through the transport's `reply` or `drop`. */
@@ -120,7 +120,7 @@ void repl_on_unanswered(struct repl *repl, uint64_t id);
 void repl_on_fences(struct repl *repl);
 
 /* Seeds that are host names. A name may have several addresses, but the transport connects to only
- * one of them, which may not be that of a running member. The owner therefore resolves the names
+ * one of them, which may not be that of a running member. The embedder therefore resolves the names
  * itself and supplies all their addresses, for as long as repl_needs_seeds() returns true. */
 
 /* Returns true while this node is in no cluster or has no contact with some member. */

@@ -46,12 +46,12 @@ struct list { /* a range's replicas */
     uint16_t count;
 };
 /* The working state of one allocation. An entry is a token of the data centre's ring; `tokens`,
- * `owners` and `replica_lists` have one element per entry. A walk follows the ring from an entry to
- * find the replicas of its range. */
+ * `primaries` and `replica_lists` have one element per entry. A walk follows the ring from an entry
+ * to find the replicas of its range. */
 struct allocator {
     size_t entry_count;
     int64_t *tokens;            /* the data centre's ring, ascending */
-    uint16_t *owners;           /* the member that has each token */
+    uint16_t *primaries;        /* the member that has each token */
     struct list *replica_lists; /* replicas of the range that ends at each token */
     size_t member_count;        /* members of the data centre; the new member is the last */
     uint16_t *racks;            /* rack number per member */
@@ -105,7 +105,7 @@ static void find_replicas(struct allocator *a, size_t at, size_t new_token_entry
         if (at == new_token_entry)
             add_replica(a, new_member, &repeats, list);
         if (list->count < wanted)
-            add_replica(a, a->owners[at], &repeats, list);
+            add_replica(a, a->primaries[at], &repeats, list);
         at = at + 1 < a->entry_count ? at + 1 : 0;
         a->work++;
     }
@@ -205,7 +205,7 @@ static struct candidate score_range(struct allocator *a, size_t entry)
     range_score.touched_count = 0;
     range_score.cost = 0;
     struct list list;
-    uint16_t new_member = (uint16_t)(a->member_count - 1), owner = a->owners[entry];
+    uint16_t new_member = (uint16_t)(a->member_count - 1), primary = a->primaries[entry];
     score_preceding_ranges(a, entry, &range_score);
     find_replicas(a, entry, entry, &list);
     /* Let x be the token's distance from the start of the range. The first x units of the range
@@ -223,9 +223,9 @@ static struct candidate score_range(struct allocator *a, size_t entry)
             square++;
             slope -= excess_load(a, a->replica_lists[entry].members[i]);
         }
-    if (owner != new_member) {
+    if (primary != new_member) {
         square += 2;
-        slope += excess_ownership(a, new_member) - excess_ownership(a, owner);
+        slope += excess_ownership(a, new_member) - excess_ownership(a, primary);
     }
     int64_t range_units = to_load_units(range_width(a, entry));
     square += 2; /* the two parts of the split range: x² + (`range_units` - x)² */
@@ -262,16 +262,16 @@ static void insert_token(struct allocator *a, size_t at, int64_t token)
     struct list list = a->replica_lists[at < a->entry_count ? at : 0];
     size_t tail_count = a->entry_count - at;
     memmove(a->tokens + at + 1, a->tokens + at, tail_count * sizeof *a->tokens);
-    memmove(a->owners + at + 1, a->owners + at, tail_count * sizeof *a->owners);
+    memmove(a->primaries + at + 1, a->primaries + at, tail_count * sizeof *a->primaries);
     memmove(a->replica_lists + at + 1, a->replica_lists + at,
             tail_count * sizeof *a->replica_lists);
     a->tokens[at] = token;
-    a->owners[at] = new_member;
+    a->primaries[at] = new_member;
     a->replica_lists[at] = list; /* start with the replicas of the range that was split */
     a->entry_count++;
     a->has_new_token = true;
     int64_t w = to_load_units(range_width(a, at));
-    a->owned[a->owners[at + 1 < a->entry_count ? at + 1 : 0]] -= w;
+    a->owned[a->primaries[at + 1 < a->entry_count ? at + 1 : 0]] -= w;
     a->owned[new_member] += w;
     for (size_t step = 0; step < a->entry_count; step++) {
         find_replicas(a, at, SIZE_MAX, &list);
@@ -362,7 +362,7 @@ static void choose_token(struct allocator *a, const struct ring_state *state, si
 static void allocator_fini(struct allocator *a)
 {
     free(a->tokens);
-    free(a->owners);
+    free(a->primaries);
     free(a->replica_lists);
     free(a->racks);
     free(a->weights);
@@ -379,7 +379,7 @@ static int allocator_init(struct allocator *a, size_t entries, size_t members)
 {
     *a = (struct allocator){.member_count = members};
     a->tokens = calloc(entries, sizeof *a->tokens);
-    a->owners = calloc(entries, sizeof *a->owners);
+    a->primaries = calloc(entries, sizeof *a->primaries);
     a->replica_lists = calloc(entries, sizeof *a->replica_lists);
     a->racks = calloc(members, sizeof *a->racks);
     a->weights = calloc(members, sizeof *a->weights);
@@ -388,7 +388,7 @@ static int allocator_init(struct allocator *a, size_t entries, size_t members)
     a->delta = calloc(members, sizeof *a->delta);
     a->member_seen = calloc(members, sizeof *a->member_seen);
     a->rack_seen = calloc(members, sizeof *a->rack_seen);
-    if (a->tokens && a->owners && a->replica_lists && a->racks && a->weights && a->loads &&
+    if (a->tokens && a->primaries && a->replica_lists && a->racks && a->weights && a->loads &&
         a->owned && a->delta && a->member_seen && a->rack_seen)
         return BASE_OK;
     allocator_fini(a);
@@ -472,14 +472,14 @@ static int build_dc_ring(struct allocator *a, const struct ring_state *state, st
     qsort(all, entries, sizeof *all, compare_tokens);
     for (size_t i = 0; i < entries; i++) {
         a->tokens[i] = all[i].token;
-        a->owners[i] = all[i].member;
+        a->primaries[i] = all[i].member;
     }
     free(all);
     for (size_t i = 0; i < entries; i++) {
         struct list list;
         find_replicas(a, i, SIZE_MAX, &list);
         replace_replicas(a, i, &list);
-        a->owned[a->owners[i]] += to_load_units(range_width(a, i));
+        a->owned[a->primaries[i]] += to_load_units(range_width(a, i));
     }
     return BASE_OK;
 }
@@ -522,7 +522,7 @@ static int allocate_balanced(const struct ring_state *state, struct base_slice d
         choose_token(&a, state, i, WORK_MAX / count);
     }
     for (size_t i = 0, k = 0; i < a.entry_count; i++)
-        if (a.owners[i] == members)
+        if (a.primaries[i] == members)
             tokens[k++] = a.tokens[i];
 out:
     allocator_fini(&a);

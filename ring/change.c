@@ -3,8 +3,8 @@
  * A voter is a member that acts as a Paxos acceptor of the metadata log. A `gone` member has left
  * and the cluster does not wait for its data. An `excluded` member is excluded from repair: the
  * others purge tombstones without it, so it must stream its data again. A move is a pending range,
- * and a span is a token range of one keyspace. A snapshot's `fence` is the last epoch at which a
- * read set or write set changed.
+ * and a span is a token range of one keyspace. A snapshot's `placement_epoch` is the last epoch at
+ * which a read set or write set changed.
  *
  * Invariants:
  *  1. A decoded change is well-formed. ring_state_apply() decides whether it is valid for a given
@@ -388,7 +388,7 @@ static int check_repair_record(const struct ring_state *state, const struct ring
     int rc = find_member(state, c->host_id, &member, err);
     if (rc == BASE_OK && c->since > state->epoch)
         return base_err_set(err, BASE_E_INVALID, "the repair's start epoch is in the future");
-    if (rc == BASE_OK && (c->since < state->fence || !ring_is_stable(state)))
+    if (rc == BASE_OK && (c->since < state->placement_epoch || !ring_is_stable(state)))
         return base_err_set(err, BASE_E_BUSY, "range ownership has changed since the repair began");
     return rc;
 }
@@ -558,7 +558,7 @@ static void apply_member_change(struct ring_state *next, const struct ring_chang
 /* Copies an unchanged ring, translating the member indexes through `map`. */
 static int copy_ring(const struct ring_state *state, const uint16_t *map, struct ring_state *next)
 {
-    struct ring_owner *ring =
+    struct ring_token_entry *ring =
         base_arena_alloc(&next->arena, (state->ring_count + 1) * sizeof *ring);
     uint16_t *members = base_arena_alloc(&next->arena, (state->ring_count + 1) * sizeof *members);
     if (!ring || !members)
@@ -598,7 +598,7 @@ static void reset_repair_times(const struct ringi_transition *step)
     struct ring_state *next = step->next;
     int64_t least = ring_repaired_s(step->before);
     for (size_t i = 0; i < next->member_count; i++)
-        if (step->may_change_placement || next->fence == next->epoch)
+        if (step->may_change_placement || next->placement_epoch == next->epoch)
             mutable_members(next)[i].repaired_s = least;
 }
 
@@ -617,9 +617,9 @@ static void drop_members(struct ring_state *next, const bool *involved, uint16_t
     if (count == next->member_count)
         return;
     next->member_count = count;
-    uint16_t *owners = (uint16_t *)next->ring_members;
+    uint16_t *primaries = (uint16_t *)next->ring_members;
     for (size_t i = 0; i < next->ring_count; i++)
-        owners[i] = map[owners[i]];
+        primaries[i] = map[primaries[i]];
     for (size_t g = 0; g < next->moves_count; g++)
         for (size_t i = 0; i < next->moves[g].count; i++) {
             const struct ring_move *move = &next->moves[g].moves[i];
@@ -718,7 +718,7 @@ static int fill_snapshot(struct ringi_transition *step, const struct ring_member
 
 /* Returns whether the change, which may be NULL, removes a member whose change logs a feed needs.
  * One that is still joining for the first time counts only if it has handed them over, because the
- * previous owners of its ranges have captured its writes. */
+ * previous replicas of its ranges have captured its writes. */
 static bool loses_member(const struct ring_state *state, const struct ring_change *c)
 {
     enum { COUNTS_LOSSES_VERSION = 4, COUNTS_HANDOVERS_VERSION = 5 };

@@ -24,7 +24,7 @@ struct model_schema;
 struct ring_dc_rf;
 struct ring_move;
 struct ring_moves;
-struct ring_owner;
+struct ring_token_entry;
 
 #define RING_MEMBERS_MAX 4096
 #define RING_VOTERS_MAX 5    /* acceptors of the metadata log */
@@ -69,8 +69,8 @@ struct ring_state {
     struct base_slice cluster_name;
     const struct ring_member *members; /* ascending by host id */
     size_t member_count;
-    const struct ring_owner *ring; /* all members' tokens, ascending */
-    const uint16_t *ring_members;  /* for each entry of `ring`, its member's index */
+    const struct ring_token_entry *ring; /* all members' tokens, ascending */
+    const uint16_t *ring_members;        /* for each entry of `ring`, its member's index */
     size_t ring_count;
     /* The pending ranges. Each element serves the keyspaces whose pending ranges are identical, and
      * the elements are sorted by their first keyspace. */
@@ -78,7 +78,7 @@ struct ring_state {
     size_t moves_count;
     /* The last epoch at which any read set, write set or target of a move changed. Replicas reject
      * requests planned at an earlier epoch, and the coordinator plans them again. */
-    uint64_t fence;
+    uint64_t placement_epoch;
     /* The number of members that have left change logs behind (docs/decisions/0077). It counts
      * those that were removed or replaced from cluster version 4 on, and those that have handed
      * over their logs from version 5 on. */

@@ -25,9 +25,9 @@
  *  5. If replicas leave a range and no new ones take their place, every remaining replica lacks
  *     data. A write at ONE, or at LOCAL_QUORUM in a data centre that is being removed, may exist
  *     only on the departing replicas.
- *  6. The fence advances when a move gets another target, even if the same members receive the
- *     writes. A write that was planned earlier does not wait for a quorum of the new target, whose
- *     members could miss it both as a write and in the data that they stream. */
+ *  6. The placement epoch advances when a move gets another target, even if the same members
+ *     receive the writes. A write that was planned earlier does not wait for a quorum of the new
+ *     target, whose members could miss it both as a write and in the data that they stream. */
 #include "model/schema/schema.h"
 #include "ring/members.h"
 #include "ring/ring_private.h"
@@ -37,7 +37,7 @@
  * derive different moves from the same log, against invariant 4. */
 #define VERSION_WITH_DEPARTURE_STREAMING 3u
 /* The message version that introduced invariant 6, which is restricted for the same reason. */
-#define VERSION_WITH_TARGET_FENCE 4u
+#define VERSION_WITH_TARGET_EPOCH 4u
 
 const struct ring_moves *ring_find_keyspace_moves(const struct ring_state *state,
                                                   struct base_slice keyspace)
@@ -405,7 +405,7 @@ static bool changes_target(struct move_builder *m, const struct ring_range *old)
 {
     set_assign_mapped(m, &m->previous_to, old->move ? &old->move->to : &old->read);
     return !same_set(&m->previous_to.set, &m->to.set) &&
-           ring_cluster_version(m->step->before) >= VERSION_WITH_TARGET_FENCE;
+           ring_cluster_version(m->step->before) >= VERSION_WITH_TARGET_EPOCH;
 }
 
 /* Returns true if the change alters the range's read set, write set or target. `moves` is true if
@@ -678,10 +678,10 @@ int ringi_compute_moves(struct ringi_transition *step)
         rc = all && inputs ? compute_all_moves(&m, inputs, all, count) : BASE_E_NOMEM;
     if (rc == BASE_OK)
         rc = store_move_groups(step, all, count);
-    step->next->fence = step->before->fence;
+    step->next->placement_epoch = step->before->placement_epoch;
     for (size_t i = 0; all && i < count; i++) {
         if (all[i].changes_replicas)
-            step->next->fence = step->next->epoch;
+            step->next->placement_epoch = step->next->epoch;
         free(all[i].moves);
     }
     free(all);

@@ -98,7 +98,7 @@ static void walk_fini(struct walk *w)
  * Returns NOMEM on failure. */
 static int walk_init(struct walk *w, const struct ring_state *state, bool by_dc)
 {
-    size_t count = state->member_count, owners = 0, racks = 0;
+    size_t count = state->member_count, holder_count = 0, racks = 0;
     *w = (struct walk){.state = state, .by_dc = by_dc};
     struct rack *all = calloc(count + 1, sizeof *all);
     w->dcs = calloc(count + 1, sizeof *w->dcs);
@@ -113,10 +113,11 @@ static int walk_init(struct walk *w, const struct ring_state *state, bool by_dc)
     }
     for (size_t i = 0; i < count; i++)
         if (state->members[i].token_count)
-            all[owners++] = by_dc ? (struct rack){state->members[i].dc, state->members[i].rack, i}
-                                  : (struct rack){.member = i};
-    qsort(all, owners, sizeof *all, compare_racks);
-    for (size_t i = 0; i < owners; i++) {
+            all[holder_count++] =
+                by_dc ? (struct rack){state->members[i].dc, state->members[i].rack, i}
+                      : (struct rack){.member = i};
+    qsort(all, holder_count, sizeof *all, compare_racks);
+    for (size_t i = 0; i < holder_count; i++) {
         bool new_dc = i == 0 || !base_slice_equal(all[i].dc, all[i - 1].dc);
         bool new_rack = !by_dc || new_dc || !base_slice_equal(all[i].name, all[i - 1].name);
         if (new_dc)

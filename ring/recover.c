@@ -4,7 +4,7 @@
  *
  * The effect is that of removing each lost member in turn, with two differences. The epoch jumps to
  * the change's `since`, which has a higher group number in its high bits (see ring_group()). The
- * snapshot's `fence` is set to that epoch, so all requests planned at earlier epochs are
+ * snapshot's `placement_epoch` is set to that epoch, so all requests planned at earlier epochs are
  * rejected. */
 #include "ring/members.h"
 #include "ring/ring_private.h"
@@ -86,7 +86,7 @@ int ringi_apply_recovery(const struct ring_state *state, const struct ring_chang
     }
     /* The last removal created this snapshot and no other thread has seen it, so it may still be
      * modified. */
-    before->fence = c->since;
+    before->placement_epoch = c->since;
     *out = before;
     return BASE_OK;
 }

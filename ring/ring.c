@@ -14,7 +14,7 @@ void ring_allocate_evenly_spaced(size_t count, int64_t *tokens)
     BASE_ASSERT(tokens[count - 1] == INT64_MAX);
 }
 
-bool ring_check(const struct ring_owner *ring, size_t count)
+bool ring_check(const struct ring_token_entry *ring, size_t count)
 {
     for (size_t i = 1; i < count; i++)
         if (ring[i - 1].token >= ring[i].token)
@@ -22,7 +22,8 @@ bool ring_check(const struct ring_owner *ring, size_t count)
     return count > 0;
 }
 
-const struct ring_owner *ring_lookup(const struct ring_owner *ring, size_t count, int64_t token)
+const struct ring_token_entry *ring_lookup(const struct ring_token_entry *ring, size_t count,
+                                           int64_t token)
 {
     BASE_ASSERT(count > 0);
     size_t low = 0, high = count;
@@ -36,7 +37,7 @@ const struct ring_owner *ring_lookup(const struct ring_owner *ring, size_t count
     return &ring[low < count ? low : 0];
 }
 
-double ring_get_ownership(const struct ring_owner *ring, size_t count, struct base_uuid host)
+double ring_get_ownership(const struct ring_token_entry *ring, size_t count, struct base_uuid host)
 {
     double owned = 0;
     if (count == 1) /* the distance would wrap to 0, but is the whole ring */

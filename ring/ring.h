@@ -15,7 +15,7 @@
 #define RING_TOKENS_DEFAULT 16 /* num_tokens, as Cassandra since 4.0 */
 #define RING_TOKENS_MAX 1536   /* per host; Cassandra's limit for num_tokens */
 
-struct ring_owner {
+struct ring_token_entry {
     int64_t token;
     struct base_uuid host;
 };
@@ -25,11 +25,12 @@ struct ring_owner {
  * key. */
 void ring_allocate_evenly_spaced(size_t count, int64_t *tokens);
 /* Returns true if the ring is non-empty and its tokens are strictly ascending. */
-bool ring_check(const struct ring_owner *ring, size_t count);
+bool ring_check(const struct ring_token_entry *ring, size_t count);
 /* Returns the entry that owns `token`: the first whose token is not less, wrapping around to entry
  * 0. `count` must be positive. */
-const struct ring_owner *ring_lookup(const struct ring_owner *ring, size_t count, int64_t token);
+const struct ring_token_entry *ring_lookup(const struct ring_token_entry *ring, size_t count,
+                                           int64_t token);
 /* Returns the fraction of the ring that the host owns, from 0 to 1. */
-double ring_get_ownership(const struct ring_owner *ring, size_t count, struct base_uuid host);
+double ring_get_ownership(const struct ring_token_entry *ring, size_t count, struct base_uuid host);
 
 #endif

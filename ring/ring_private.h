@@ -9,7 +9,7 @@ struct base_err;
 struct model_schema;
 struct ring_change;
 struct ring_member;
-struct ring_owner;
+struct ring_token_entry;
 struct ring_set;
 struct ring_state;
 
@@ -86,9 +86,9 @@ struct ringi_transition { /* the transition from one snapshot to the next */
      * for keyspaces whose replication options are unchanged. */
     bool may_change_placement;
 };
-/* Computes the pending ranges of step->next, and its `fence`: the last epoch at which a read set or
- * write set changed. Replicas reject requests that were planned before that epoch. (It is unrelated
- * to the fences of a store, which are quarantined key ranges.) Returns NOMEM on failure. */
+/* Computes the pending ranges of step->next, and its `placement_epoch`: the last epoch at which a
+ * read set or write set changed. Replicas reject requests that were planned before that epoch.
+ * Returns NOMEM on failure. */
 BASE_MUST int ringi_compute_moves(struct ringi_transition *step);
 
 /* Returns true for the kinds of change that exclude a member from repair: EXCLUDE is requested

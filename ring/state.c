@@ -11,8 +11,8 @@
  *     LEAVING have distinct addresses.
  *  2. A member's tokens are ascending, belong to no other member, and are not INT64_MIN. Only a
  *     LEAVING member has none.
- *  3. `ring` holds exactly the members' tokens in ascending order, and ring_members gives the owner
- *     of each.
+ *  3. `ring` holds exactly the members' tokens in ascending order, and ring_members gives the
+ *     primary replica of each.
  *  4. A keyspace is in at most one group of moves. Moves are ascending and disjoint, their sets
  *     contain no member twice, and `lacking` is a subset of `to`.
  *  5. A cluster with members has an id, a name, at least one NORMAL member, and 1 to
@@ -318,14 +318,14 @@ int ringi_member_copy(struct base_arena *arena, const struct ring_member *from,
     return BASE_OK;
 }
 
-struct token_owner {
+struct member_token {
     int64_t token;
     uint16_t member;
 };
 
 static int compare_tokens(const void *a, const void *b)
 {
-    const struct token_owner *x = a, *y = b;
+    const struct member_token *x = a, *y = b;
     return (x->token > y->token) - (x->token < y->token);
 }
 
@@ -334,19 +334,19 @@ int ringi_build_ring(struct ring_state *state, bool *distinct)
     size_t count = 0, at = 0;
     for (size_t i = 0; i < state->member_count; i++)
         count += state->members[i].token_count;
-    struct token_owner *all = malloc((count + 1) * sizeof *all);
-    struct ring_owner *ring = base_arena_alloc(&state->arena, (count + 1) * sizeof *ring);
+    struct member_token *all = malloc((count + 1) * sizeof *all);
+    struct ring_token_entry *ring = base_arena_alloc(&state->arena, (count + 1) * sizeof *ring);
     uint16_t *members = base_arena_alloc(&state->arena, (count + 1) * sizeof *members);
     int rc = all && ring && members ? BASE_OK : BASE_E_NOMEM;
     *distinct = true;
     for (size_t i = 0; rc == BASE_OK && i < state->member_count; i++)
         for (size_t k = 0; k < state->members[i].token_count; k++)
-            all[at++] = (struct token_owner){state->members[i].tokens[k], (uint16_t)i};
+            all[at++] = (struct member_token){state->members[i].tokens[k], (uint16_t)i};
     if (rc == BASE_OK)
         qsort(all, count, sizeof *all, compare_tokens);
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
         *distinct &= i == 0 || all[i].token != all[i - 1].token;
-        ring[i] = (struct ring_owner){all[i].token, state->members[all[i].member].host_id};
+        ring[i] = (struct ring_token_entry){all[i].token, state->members[all[i].member].host_id};
         members[i] = all[i].member;
     }
     if (rc == BASE_OK) {
@@ -458,7 +458,7 @@ int ring_state_encode(const struct ring_state *state, struct base_buf *out)
     base_buf_add_varint(out, state->member_count);
     for (size_t i = 0; i < state->member_count; i++)
         put_member(out, &state->members[i]);
-    base_buf_add_varint(out, state->fence);
+    base_buf_add_varint(out, state->placement_epoch);
     base_buf_add_varint(out, state->moves_count);
     for (size_t i = 0; i < state->moves_count; i++)
         put_move_group(out, &state->moves[i]);
@@ -626,12 +626,12 @@ static bool moves_valid(const struct ring_state *state)
     return true;
 }
 
-/* Decodes and validates the pending ranges and `fence`, the last epoch at which a read set or write
- * set changed. */
+/* Decodes and validates the pending ranges and `placement_epoch`, the last epoch at which a read
+ * set or write set changed. */
 static int get_all_moves(struct base_reader *in, struct ring_state *state, struct base_err *err)
 {
     uint64_t count;
-    int rc = base_get_varint(in, &state->fence) && base_get_varint(in, &count) &&
+    int rc = base_get_varint(in, &state->placement_epoch) && base_get_varint(in, &count) &&
                      count <= base_reader_left(in)
                  ? BASE_OK
                  : BASE_E_CORRUPT;
@@ -643,7 +643,7 @@ static int get_all_moves(struct base_reader *in, struct ring_state *state, struc
         for (; rc == BASE_OK && state->moves_count < count; state->moves_count++)
             rc = get_move_group(in, state, &moves[state->moves_count]);
     }
-    if (rc == BASE_OK && (!moves_valid(state) || state->fence > state->epoch))
+    if (rc == BASE_OK && (!moves_valid(state) || state->placement_epoch > state->epoch))
         rc = BASE_E_CORRUPT;
     return rc == BASE_OK ? rc
                          : base_err_set(err, rc, "ring: pending ranges: %s", base_err_describe(rc));
@@ -726,7 +726,8 @@ out:
 
 /* Invariant check. */
 
-/* Returns true if the ring holds exactly the members' tokens, each with the right owner. */
+/* Returns true if the ring holds exactly the members' tokens, each with the right primary
+ * replica. */
 static bool ring_matches_members(const struct ring_state *state)
 {
     size_t count = 0;
@@ -759,5 +760,5 @@ bool ring_state_check(const struct ring_state *state)
             return false;
     return __atomic_load_n(&state->refs, __ATOMIC_RELAXED) > 0 &&
            validate_membership(state, &problem) == BASE_OK && !problem && moves_valid(state) &&
-           state->fence <= state->epoch && ring_matches_members(state);
+           state->placement_epoch <= state->epoch && ring_matches_members(state);
 }

@@ -28,7 +28,8 @@ enum backup_copy_caveat {
     BACKUP_CAVEAT_KEY_ONLY,        /* unknown row marker and no cells: copied as permanent */
     BACKUP_CAVEAT_ALL_EXPIRE,      /* unknown row marker, assumed to expire with the last cell */
     BACKUP_CAVEAT_MARKER_ASSUMED,  /* unknown row marker, assumed to exist and to be permanent */
-    BACKUP_CAVEAT_TARGET_MARKER,   /* the marker decides the row's life, but cannot be read back */
+    /* the row marker decides the row's life, but cannot be read back */
+    BACKUP_CAVEAT_TARGET_MARKER,
     BACKUP_CAVEAT_LATER_WRITE_TIMES, /* equal values, but the target has later write times */
     BACKUP_CAVEAT_COMMIT_TIMES,      /* the target has replaced the write times by its own */
     BACKUP_CAVEAT_COUNT

@@ -108,25 +108,25 @@ static bool scan_row(struct base_slice encoded, struct model_row *row,
 
 /* Row markers. */
 
-static bool has_marker(const struct backupi_row_copy *copy, const struct model_row *row)
+static bool has_row_marker(const struct backupi_row_copy *copy, const struct model_row *row)
 {
     return row->flags & MODEL_ROW_LIVENESS && !copy->has_counters;
 }
 
 /* Returns the row marker as a cell without a value. If its timestamp is unknown, its expiry is
  * inferred from the row's cells. */
-static struct model_cell get_marker(const struct model_row *row, const struct row_times *times)
+static struct model_cell get_row_marker(const struct model_row *row, const struct row_times *times)
 {
-    struct model_cell marker = {.ts = row->row_ts};
+    struct model_cell row_marker = {.ts = row->row_ts};
     if (row->row_ts == MODEL_TS_UNKNOWN && !times->has_permanent) {
-        marker.ttl = times->last_to_expire.ttl;
-        marker.local_s = times->last_to_expire.local_s;
+        row_marker.ttl = times->last_to_expire.ttl;
+        row_marker.local_s = times->last_to_expire.local_s;
     } else if (row->flags & MODEL_ROW_LIVENESS_TTL) {
-        marker.ttl = row->ttl;
-        marker.local_s = row->expires_s;
+        row_marker.ttl = row->ttl;
+        row_marker.local_s = row->expires_s;
     }
-    marker.flags = marker.ttl ? MODEL_CELL_EXPIRING : 0;
-    return marker;
+    row_marker.flags = row_marker.ttl ? MODEL_CELL_EXPIRING : 0;
+    return row_marker;
 }
 
 /* A row at the source and the same row at the target. Either may be empty. */
@@ -135,20 +135,20 @@ struct both_rows {
     struct row_times source_times, target_times;
 };
 
-/* Begins the row with its marker, or with the deletion of the target's marker. Sets *differs if the
- * row must be written even when no cell differs. A marker that cannot be compared is written along
- * with any cell. */
-static int put_marker(struct backupi_row_copy *copy, const struct both_rows *rows,
-                      struct backupi_row_overwrite *overwrite, struct model_row_builder *out,
-                      bool *differs)
+/* Begins the row with its row marker, or with the deletion of the target's marker. Sets *differs if
+ * the row must be written even when no cell differs. A marker that cannot be compared is written
+ * along with any cell. */
+static int put_row_marker(struct backupi_row_copy *copy, const struct both_rows *rows,
+                          struct backupi_row_overwrite *overwrite, struct model_row_builder *out,
+                          bool *differs)
 {
-    const struct model_cell source = get_marker(&rows->source, &rows->source_times);
-    const struct model_cell target = get_marker(&rows->target, &rows->target_times);
-    const bool at_target = has_marker(copy, &rows->target);
+    const struct model_cell source = get_row_marker(&rows->source, &rows->source_times);
+    const struct model_cell target = get_row_marker(&rows->target, &rows->target_times);
+    const bool at_target = has_row_marker(copy, &rows->target);
     const int64_t ts = backupi_row_write_time(copy, overwrite, source.ts);
     int rc = model_row_begin(out, &copy->row, ts);
     *differs = false;
-    if (rc == BASE_OK && has_marker(copy, &rows->source)) {
+    if (rc == BASE_OK && has_row_marker(copy, &rows->source)) {
         *differs =
             !overwrite || backupi_cell_needs_write(&source, at_target ? &target : NULL, overwrite);
         if (!*differs && source.ts != MODEL_TS_UNKNOWN && target.ts != MODEL_TS_UNKNOWN)
@@ -159,7 +159,7 @@ static int put_marker(struct backupi_row_copy *copy, const struct both_rows *row
     if (rc != BASE_OK || !at_target || target.ts == MODEL_TS_UNKNOWN ||
         !backupi_cell_needs_delete(&target, overwrite))
         return rc;
-    /* Only a row deletion removes a marker, and it must not shadow the cells that stay. */
+    /* Only a row deletion removes a row marker, and it must not shadow the cells that stay. */
     *differs = target.ts < rows->source_times.oldest;
     overwrite->has_later_time |= !*differs;
     const struct model_deletion deletion = {target.ts, copy->now_us / 1000000};
@@ -172,13 +172,13 @@ static void count_caveats(struct backupi_row_copy *copy, const struct both_rows 
     const struct row_times *times = &rows->source_times;
     copy->caveats[BACKUP_CAVEAT_SOURCE_ELEMENTS] += times->has_untimed;
     copy->caveats[BACKUP_CAVEAT_TARGET_ELEMENTS] += rows->target_times.has_untimed;
-    if (!has_marker(copy, &rows->source))
+    if (!has_row_marker(copy, &rows->source))
         return;
     if (times->has_permanent)
         copy->caveats[BACKUP_CAVEAT_MARKER_ASSUMED] += rows->source.row_ts == MODEL_TS_UNKNOWN;
     else if (rows->source.row_ts == MODEL_TS_UNKNOWN)
         copy->caveats[times->has_cells ? BACKUP_CAVEAT_ALL_EXPIRE : BACKUP_CAVEAT_KEY_ONLY]++;
-    else if (has_marker(copy, &rows->target) && rows->target.row_ts == MODEL_TS_UNKNOWN)
+    else if (has_row_marker(copy, &rows->target) && rows->target.row_ts == MODEL_TS_UNKNOWN)
         copy->caveats[BACKUP_CAVEAT_TARGET_MARKER]++;
 }
 
@@ -229,7 +229,7 @@ static int put_row(struct backupi_row_copy *copy, struct base_slice encoded,
     struct model_row_builder out;
     base_buf_reset(&copy->row);
     copy->written_us = MODEL_TS_NONE;
-    int rc = put_marker(copy, rows, overwrite, &out, differs);
+    int rc = put_row_marker(copy, rows, overwrite, &out, differs);
     if (rc == BASE_OK)
         rc = model_row_put_originals(&out, rows->source.originals);
     const size_t head_len = copy->row.len;
@@ -281,9 +281,9 @@ static bool expires_soon(const struct backupi_row_copy *copy, const struct model
                          const struct backupi_row_overwrite *overwrite)
 {
     const int64_t soon_s = overwrite->now_s + BACKUPI_EXPIRY_SLACK_S;
-    const struct model_cell marker = get_marker(row, times);
+    const struct model_cell row_marker = get_row_marker(row, times);
     return !times->has_permanent && times->last_to_expire.local_s <= soon_s &&
-           (!has_marker(copy, row) || (marker.ttl && marker.local_s <= soon_s));
+           (!has_row_marker(copy, row) || (row_marker.ttl && row_marker.local_s <= soon_s));
 }
 
 int backupi_row_copy_delete(struct backupi_row_copy *copy, struct base_slice pkey,

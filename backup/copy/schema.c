@@ -291,7 +291,7 @@ void backupi_copy_definition(const struct backup_copy_job *job, const struct mod
     const struct base_slice wanted = model_table_get_sql_definition(source),
                             found = model_table_get_sql_definition(target);
     struct base_err err = {0};
-    if (!wanted.len && !found.len && node_has_table_owner(source))
+    if (!wanted.len && !found.len && node_is_owned_table(source))
         job->notify(
             "warning: %.*s.%.*s: its constraints and declared types are only in its database "
             "file; query it there once with this release, and copy it again\n",

@@ -396,15 +396,15 @@ static int save_rows(const struct backupi_snapshot_origin *origin, const struct 
                                         base_err_describe(rc));
 }
 
-/* The script keeps the table's ID, so it must not name an owner: a database file that has dropped
- * that ID would drop the recreated table too. */
+/* The script keeps the table's ID, so it must not name an owning database: a database file that has
+ * dropped that ID would drop the recreated table too. */
 static int describe_table(const struct model_schema *schema, const struct model_table *table,
                           struct base_buf *out)
 {
     struct model_table unowned = *table;
     struct base_arena arena;
     base_arena_init(&arena);
-    int rc = node_remove_table_owner(&arena, &unowned);
+    int rc = node_remove_owning_db(&arena, &unowned);
     if (rc == BASE_OK)
         rc = cql_describe_table_script(schema, &unowned, out);
     base_arena_fini(&arena);

@@ -108,16 +108,16 @@ static const char *get_entry_path(const struct node *node, const char *dir,
 
 /* Directories. */
 
-/* Creates a directory, unless it exists, that the owner of the data directory can use. */
+/* Creates a directory, unless it exists, that the user who owns the data directory can use. */
 static int make_directory(const struct node *node, const char *path, struct base_err *err)
 {
-    struct stat owner;
+    struct stat like;
     const int rc = nodei_guarded_fs_check(&node->guard, err);
     if (rc != BASE_OK)
         return rc;
-    if (stat(node->dir, &owner) != 0)
+    if (stat(node->dir, &like) != 0)
         return base_err_errno(err, "examine", node->dir);
-    return nodei_create_directory(path, &owner, 0700 | (owner.st_mode & 0077), err);
+    return nodei_create_directory(path, &like, 0700 | (like.st_mode & 0077), err);
 }
 
 static int remove_scratch(const struct node *node, struct base_err *err)

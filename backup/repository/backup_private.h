@@ -44,9 +44,9 @@ void backupi_listing_fini(struct backupi_listing *listing);
 /* Returns the object with this key, or NULL. */
 const struct backup_object_info *backupi_listing_find(const struct backupi_listing *listing,
                                                       const char *key);
-/* Returns the checksum marker of the file with this key and sets *checksum, or returns NULL. */
-const struct backup_object_info *backupi_listing_find_marker(const struct backupi_listing *listing,
-                                                             const char *key, uint64_t *checksum);
+/* Returns the checksum sidecar of the file with this key and sets *checksum, or returns NULL. */
+const struct backup_object_info *backupi_listing_find_sidecar(const struct backupi_listing *listing,
+                                                              const char *key, uint64_t *checksum);
 
 /* Manifests (manifest.c). */
 

@@ -1,10 +1,10 @@
 /* Creating a backup (write.h).
  *
  * 1. The manifest is stored last, and only while the lock has kept prune out.
- * 2. A file's checksum marker is stored after the file. A file is reused only if both exist, so an
+ * 2. A file's checksum sidecar is stored after the file. A file is reused only if both exist, so an
  *    interrupted run loses no more than the files that it was sending.
- * 3. A file that has a marker is only ever replaced by the same contents, so a source that has been
- *    corrupted cannot spoil the earlier backups that share the file.
+ * 3. A file that has a sidecar is only ever replaced by the same contents, so a source that has
+ *    been corrupted cannot spoil the earlier backups that share the file.
  * 4. An SSTable is verified as it is sent, so a corrupt one fails before its object exists. */
 #include <ctype.h>
 #include <inttypes.h>
@@ -129,7 +129,7 @@ int backup_add_node(struct backup_set *backup, const char *name, struct base_sli
 struct transfer {
     size_t node;
     struct backup_file *file;
-    bool has_marker; /* file->checksum is already known */
+    bool has_sidecar; /* file->checksum is already known */
 };
 
 struct node_state {
@@ -178,12 +178,13 @@ static int plan_node(struct copier *c, size_t index, uint64_t *bytes, struct bas
         struct backup_file *file = &node->files[i];
         backupi_get_file_key(c->backup, node, file, key);
         const struct backup_object_info *object = backupi_listing_find(&stored, key);
-        const bool has_marker = backupi_listing_find_marker(&stored, key, &file->checksum) != NULL;
-        if (has_marker && object && object->size_bytes == file->size_bytes && !c->copy->is_full) {
+        const bool has_sidecar =
+            backupi_listing_find_sidecar(&stored, key, &file->checksum) != NULL;
+        if (has_sidecar && object && object->size_bytes == file->size_bytes && !c->copy->is_full) {
             c->nodes[index].reused_bytes += file->size_bytes;
         } else if (base_array_reserve((void **)&c->transfers, &c->transfer_capacity,
                                       c->transfer_count + 1, sizeof *c->transfers) == BASE_OK) {
-            c->transfers[c->transfer_count++] = (struct transfer){index, file, has_marker};
+            c->transfers[c->transfer_count++] = (struct transfer){index, file, has_sidecar};
             *bytes += file->size_bytes;
         } else {
             rc = base_err_no_memory(err, "plan the backup");
@@ -223,7 +224,7 @@ static int read_piece(struct worker *w, void *buf, size_t len, struct base_err *
         XXH3_64bits_update(w->hash, buf, len);
         w->offset += len;
     }
-    if (rc == BASE_OK && w->offset == t->file->size_bytes && t->has_marker &&
+    if (rc == BASE_OK && w->offset == t->file->size_bytes && t->has_sidecar &&
         XXH3_64bits_digest(w->hash) != t->file->checksum)
         rc = base_err_set(err, BASE_E_CORRUPT,
                           "it has changed since an earlier backup; check the source with `ringlet "
@@ -262,7 +263,7 @@ static int send_file(struct worker *w, const struct transfer *t, struct base_err
     if (w->has_source_error)
         return base_err_wrap(err, rc, "read %s of %s", t->file->path, node->name);
     t->file->checksum = XXH3_64bits_digest(w->hash);
-    if (rc == BASE_OK && t->file->tag && !t->has_marker) {
+    if (rc == BASE_OK && t->file->tag && !t->has_sidecar) {
         const size_t len = strlen(key);
         snprintf(key + len, sizeof key - len, ".%016" PRIx64, t->file->checksum);
         rc = backup_objects_put_bytes(c->store, key, BASE_SLICE_LIT(""), err);

@@ -92,7 +92,7 @@ static int mark_files(struct pruner *p, const struct backup_summary *summary, st
         for (size_t k = 0; k < b->nodes[i].file_count; k++) {
             backupi_get_file_key(b, &b->nodes[i], &b->nodes[i].files[k], key);
             mark_object(p, backupi_listing_find(&p->files, key));
-            mark_object(p, backupi_listing_find_marker(&p->files, key, &checksum));
+            mark_object(p, backupi_listing_find_sidecar(&p->files, key, &checksum));
         }
     }
     backup_free(b);

@@ -117,17 +117,17 @@ const struct backup_object_info *backupi_listing_find(const struct backupi_listi
     return object && strcmp(object->key, key) == 0 ? object : NULL;
 }
 
-const struct backup_object_info *backupi_listing_find_marker(const struct backupi_listing *listing,
-                                                             const char *key, uint64_t *checksum)
+const struct backup_object_info *backupi_listing_find_sidecar(const struct backupi_listing *listing,
+                                                              const char *key, uint64_t *checksum)
 {
     char prefix[BACKUPI_KEY_SIZE + 1];
     snprintf(prefix, sizeof prefix, "%s.", key);
-    const struct backup_object_info *marker = find_prefix(listing, prefix);
-    const char *digits = marker ? marker->key + strlen(prefix) : "";
+    const struct backup_object_info *sidecar = find_prefix(listing, prefix);
+    const char *digits = sidecar ? sidecar->key + strlen(prefix) : "";
     if (strspn(digits, "0123456789abcdef") != 16 || digits[16])
         return NULL;
     *checksum = strtoull(digits, NULL, 16);
-    return marker;
+    return sidecar;
 }
 
 /* Manifests. */

@@ -43,8 +43,8 @@ struct backup_restore {
 const char *backupi_restore_join(char out[NODEI_PATH_LEN_MAX], const char *dir, const char *name);
 /* Returns whether the table with this ID is one of input.tables. */
 bool backupi_restore_is_selected(const struct backup_restore *restore, struct base_uuid table_id);
-/* Syncs a file or directory of a copy. If the caller is root, it first gives it to the owner of the
- * target. */
+/* Syncs a file or directory of a copy. If the caller is root, it first gives it to the owning user
+ * of the target. */
 BASE_MUST int backupi_restore_sync(const struct backup_restore *restore, const char *path,
                                    struct base_err *err);
 

@@ -276,11 +276,11 @@ const char *backup_restore_get_staged_dir(const struct backup_restore *r)
 
 int backupi_restore_sync(const struct backup_restore *r, const char *path, struct base_err *err)
 {
-    const struct stat *owner = &r->target_stat;
+    const struct stat *like = &r->target_stat;
     const int fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0)
         return base_err_errno(err, "open", path);
-    const int rc = geteuid() == 0 && owner->st_uid != 0 && fchown(fd, owner->st_uid, owner->st_gid)
+    const int rc = geteuid() == 0 && like->st_uid != 0 && fchown(fd, like->st_uid, like->st_gid)
                        ? base_err_errno(err, "change the owner of", path)
                    : fsync(fd) != 0 ? base_err_errno(err, "sync", path)
                                     : BASE_OK;

@@ -41,7 +41,7 @@ static const struct backupi_registry_record *find_record(const struct backupi_se
                                                          const struct model_table *table)
 {
     const struct base_uuid id = node_get_original_id(table);
-    for (size_t i = s->record_count; node_has_table_owner(table) && i-- > 0;)
+    for (size_t i = s->record_count; node_is_owned_table(table) && i-- > 0;)
         if (base_uuid_equal(s->records[i].id, id))
             return &s->records[i];
     return NULL;
@@ -89,7 +89,7 @@ static int read_database(const char *path, struct base_buf *records, struct back
     for (size_t i = 0; query && i < schema->table_count; i++) {
         const struct backupi_registry_record *record = find_record(s, schema->tables_by_id[i]);
         /* The record of a DROP is no guide, because later DDL removes it. */
-        s->may_repeat_drop |= node_has_table_owner(schema->tables_by_id[i]) &&
+        s->may_repeat_drop |= node_is_owned_table(schema->tables_by_id[i]) &&
                               (!record || record < s->records + first);
     }
     sqlite3_finalize(query);
@@ -110,7 +110,7 @@ static bool may_involve_definitions(const struct backupi_selection *s)
     for (const struct backupi_target_keyspace *k = s->keyspaces;
          k < s->keyspaces + s->keyspace_count; k++)
         for (size_t i = 0; i < k->from->table_count; i++)
-            if (node_has_table_owner(k->from->tables[i]))
+            if (node_is_owned_table(k->from->tables[i]))
                 return true;
     return false;
 }
@@ -147,7 +147,7 @@ void backup_warn_of_uncommitted(const char *dir, const struct backup_set *backup
         const struct model_table *table = backup->schema->tables_by_id[i];
         char text[256 + 2 * MODEL_NAME_LEN_MAX];
         /* A restored table lacks a record if its definition was dropped before the restore. */
-        if (!node_has_table_owner(table) || node_is_restored_table(table) || find_record(&s, table))
+        if (!node_is_owned_table(table) || node_is_restored_table(table) || find_record(&s, table))
             continue;
         snprintf(text, sizeof text,
                  "the database file has no committed record of " BACKUP_NAME_FMT "; if a "
@@ -175,7 +175,7 @@ static const struct backupi_registry_record *find_definition(const struct backup
 
 void backupi_warn_if_unused(const struct backupi_selection *s, const struct backup_target_table *t)
 {
-    if (!s->has_database || !node_has_table_owner(t->from) || find_definition(s, t))
+    if (!s->has_database || !node_is_owned_table(t->from) || find_definition(s, t))
         return;
     backupi_warn(s,
                  "no definition uses " BACKUP_NAME_FMT ", unless it attaches that table; to give "
@@ -190,7 +190,7 @@ static int check_taker(const struct backupi_selection *s, const struct backup_ta
                        struct base_uuid id, struct base_err *err)
 {
     const struct model_table *taker = node_find_by_original_id(s->backup->schema, id);
-    if (!taker || taker == t->from || !node_has_table_owner(taker))
+    if (!taker || taker == t->from || !node_is_owned_table(taker))
         return BASE_OK;
     return base_err_set(err, BASE_E_EXISTS,
                         "after the backup, its name was given to " BACKUP_NAME_FMT "; if that "
@@ -256,8 +256,8 @@ int backupi_identify_table(const struct backupi_selection *s, struct backup_targ
 {
     const struct backupi_registry_record *record = find_definition(s, t);
     const struct model_table *holder = model_schema_table(target, t->keyspace, t->name);
-    const bool is_owned = node_has_table_owner(t->from);
-    const bool replaces_owned = holder && node_has_table_owner(holder);
+    const bool is_owned = node_is_owned_table(t->from);
+    const bool replaces_owned = holder && node_is_owned_table(holder);
     /* The table belongs to the definition that gets its rows, even if that is not the one that it
      * had. A further copy that --as makes must not be mistaken for the original. */
     t->original_id = record ? record->id : node_get_original_id(replaces_owned ? holder : t->from);

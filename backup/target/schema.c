@@ -15,8 +15,8 @@
  *     without a mark is therefore complete.
  *
  * A restore that replaces a table is staged (docs/decisions/0079). Its tables, indexes and views
- * have other names and no owner until step 3, which is then a single schema change that also drops
- * the old tables. */
+ * have other names and no owning database until step 3, which is then a single schema change that
+ * also drops the old tables. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -224,7 +224,7 @@ static int stage_definition(struct editor *e, struct model_table *table)
         return rc;
     qsort(indexes, table->index_count, sizeof *indexes, compare_indexes);
     table->options.allow_auto_snapshot = false;
-    return node_remove_table_owner(&e->arena, table);
+    return node_remove_owning_db(&e->arena, table);
 }
 
 /* Creates a table or view of the backup, which already has its name in the target. */

@@ -1,7 +1,7 @@
 /* Replica placement by Cassandra's rules, computed on the client (token_map.h).
  *
  * 1. A node owns the range from its predecessor's token (exclusive) to its own (inclusive).
- * 2. SimpleStrategy selects the owner and the next distinct nodes on the ring.
+ * 2. SimpleStrategy selects the primary replica and the next distinct nodes on the ring.
  * 3. NetworkTopologyStrategy does the same in each data center, but skips racks that already have a
  *    replica. Racks are repeated only as often as the replication factor exceeds the number of
  *    racks. */

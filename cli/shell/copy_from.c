@@ -142,7 +142,7 @@ static void count_insert_error(struct import *im, const char *kind, const char *
 static int make_statement(struct import *im, struct base_buf *text)
 {
     const struct cli_copy *c = im->copy;
-    size_t marker = 0;
+    size_t bind = 0;
     int rc = base_buf_printf(
         text, im->has_counter ? "UPDATE \"%s\".\"%s\"" : "INSERT INTO \"%s\".\"%s\" (", c->keyspace,
         c->table);
@@ -150,10 +150,10 @@ static int make_statement(struct import *im, struct base_buf *text)
         for (size_t i = 0; rc == BASE_OK && i < c->column_count; i++) {
             if (c->columns[i].skip)
                 continue;
-            rc = base_buf_printf(text, "%s%s", marker ? ", " : "", c->columns[i].cql);
-            im->bind_columns[marker++] = i;
+            rc = base_buf_printf(text, "%s%s", bind ? ", " : "", c->columns[i].cql);
+            im->bind_columns[bind++] = i;
         }
-        for (size_t i = 0; rc == BASE_OK && i < marker; i++)
+        for (size_t i = 0; rc == BASE_OK && i < bind; i++)
             rc = base_buf_printf(text, "%s?", i ? ", " : ") VALUES (");
         if (rc == BASE_OK)
             rc = base_buf_printf(text, ")");
@@ -170,7 +170,7 @@ static int make_statement(struct import *im, struct base_buf *text)
             const char *before = first ? (keys ? " WHERE" : " SET") : keys ? " AND" : ",";
             rc = keys ? base_buf_printf(text, "%s %s = ?", before, column->cql)
                       : base_buf_printf(text, "%s %s = %s + ?", before, column->cql, column->cql);
-            im->bind_columns[marker++] = i;
+            im->bind_columns[bind++] = i;
             first = false;
         }
     }
@@ -352,7 +352,7 @@ static int format_raw_record(struct import *im, struct base_buf *raw)
     return rc;
 }
 
-/* Converts the field for marker `bind` and appends it to `f->values`. The value is null if the
+/* Converts the field for bind marker `bind` and appends it to `f->values`. The value is null if the
  * field equals the NULL option, or if it is empty and the type has no empty representation. */
 static int convert_field(struct import *im, struct row_slot *f, size_t bind, struct base_err *err)
 {

@@ -51,7 +51,7 @@ static void describe_keyspaces(const struct cql_value *cells, size_t columns, si
  * by range_ownership (map<text, list<text>>) if a keyspace is in use. */
 static void describe_cluster(const struct cass_reply *reply, const struct cql_value *cells)
 {
-    struct model_elements owners, hosts;
+    struct model_elements ranges, hosts;
     struct base_slice token, list, host;
     bool is_null;
     printf("\nCluster: %.*s\nPartitioner: %.*s\nSnitch: %.*s\n\n", BASE_SLICE_ARG(cells[0].bytes),
@@ -60,11 +60,11 @@ static void describe_cluster(const struct cass_reply *reply, const struct cql_va
         reply->result.columns[3].type->kind != MODEL_TYPE_MAP)
         return;
     const struct model_type *type = reply->result.columns[3].type;
-    if (!model_elements_begin(&owners, type, cells[3].bytes))
+    if (!model_elements_begin(&ranges, type, cells[3].bytes))
         return;
     puts("Range ownership:");
-    while (owners.left && model_elements_next(&owners, &token, &is_null) &&
-           model_elements_next(&owners, &list, &is_null)) {
+    while (ranges.left && model_elements_next(&ranges, &token, &is_null) &&
+           model_elements_next(&ranges, &list, &is_null)) {
         printf(" %39.*s  [", BASE_SLICE_ARG(token));
         bool first = true;
         for (bool good = model_elements_begin(&hosts, type->params[1], list); good && hosts.left;

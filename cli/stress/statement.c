@@ -272,8 +272,8 @@ static int build_columns(struct cli_stress_workload *w, const struct columns *co
     return *out ? BASE_OK : BASE_E_NOMEM;
 }
 
-/* Records which markers form the partition key, if the node reported them (protocol 4 and later)
- * and the statement uses the keyspace whose replicas are known. */
+/* Records which bind markers form the partition key, if the node reported them (protocol 4 and
+ * later) and the statement uses the keyspace whose replicas are known. */
 static void set_routing_key(const struct cli_stress_workload *w, struct cli_stress_statement *s,
                             const struct cql_prepared_info *p)
 {

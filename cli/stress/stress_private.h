@@ -151,7 +151,7 @@ BASE_MUST int cli_stress_generate_value(const struct model_type *type, uint64_t 
 /* Returns the seed for the column's value in row `row` of partition `partition`. */
 uint64_t cli_stress_value_seed(const struct cli_stress_column *column, uint64_t partition,
                                uint64_t row);
-/* Appends the value to bind to a marker for row `row` of partition `partition`. */
+/* Appends the value of a bind marker for row `row` of partition `partition`. */
 BASE_MUST int cli_stress_put_bind(const struct cli_stress_options *o,
                                   const struct cli_stress_column *column, uint64_t partition,
                                   uint64_t row, struct base_buf *out);

@@ -39,7 +39,7 @@ struct cli_csv_formats {                /* text formats of values */
     char decimal_separator;             /* 0 if there is none */
     const char *thousands_separator;    /* NULL or "" if there is none */
     const char *true_text, *false_text; /* true and false, matched in any case */
-    const char *null;                   /* null marker inside a tuple or UDT */
+    const char *null;                   /* text for null inside a tuple or UDT */
     const char *date_time_format;       /* strptime() format; NULL for the CQL formats */
 };
 /* Parses `field` as a value of `type` and appends the serialized value to `out`. Accepts what COPY

@@ -107,7 +107,7 @@ struct cql_term {
     struct base_slice text;
     struct cql_name name;    /* CALL: the function */
     char op;                 /* BINARY: + - * / % */
-    uint32_t number;         /* BIND: the marker's position */
+    uint32_t number;         /* BIND: the bind marker's position */
     uint32_t depth;          /* number of term levels below this one */
     struct base_slice field; /* in an item of a UDT literal: the field name */
     uint32_t item_count;

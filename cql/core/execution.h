@@ -236,7 +236,7 @@ struct cql_exec {
     struct base_arena *arena; /* used only by this execution */
     const struct cql_prepared *prepared;
     struct cql_ports *ports;
-    const struct cql_value *values; /* by marker number; the executor validates their types */
+    const struct cql_value *values; /* by bind marker number; the executor validates their types */
     size_t value_count;
     int consistency, serial_consistency;
     bool has_timestamp; /* the client supplied `timestamp_us` as the default write timestamp */
@@ -297,7 +297,7 @@ struct cql_prepared {
     /* descriptions of the bind markers and the result columns */
     const struct cql_column_spec *binds, *columns;
     size_t bind_count, column_count;
-    const uint16_t *pk_binds; /* numbers of the markers that form the partition key */
+    const uint16_t *pk_binds; /* numbers of the bind markers that form the partition key */
     size_t pk_bind_count;
     const struct cqli_select *select; /* CQL_SELECT */
     const struct cqli_modify *modify; /* INSERT, UPDATE, DELETE, BATCH */

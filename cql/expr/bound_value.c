@@ -1,4 +1,4 @@
-/* Validation and normalization of the values that a client binds to markers.
+/* Validation and normalization of the values that a client supplies for bind markers.
  *
  * model_value_validate() decides whether a value is valid for the marker's type. An invalid value
  * is scanned a second time to produce Cassandra's error message. */

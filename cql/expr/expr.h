@@ -57,7 +57,8 @@ struct cqli_prepare {
     const struct cql_statement *statement;
     const struct cql_context *context;
     const struct model_table *table; /* may be NULL */
-    /* bind_count entries, indexed by marker number. `type` is NULL until the marker is prepared. */
+    /* bind_count entries, indexed by bind marker number. `type` is NULL until the marker is
+     * prepared. */
     struct cql_column_spec *binds;
     size_t bind_count;
     const struct cqli_function_library *calls;
@@ -68,8 +69,8 @@ struct cqli_prepare {
 int cqli_prepare_no_memory(struct cqli_prepare *p);
 /* Formats the name that Cassandra gives to the bind marker for part of a column, such as
  * "value(c)", in p->arena. Fails with NOMEM. */
-BASE_MUST int cqli_format_marker_name(struct cqli_prepare *p, const char *part,
-                                      struct base_slice column, struct base_slice *out);
+BASE_MUST int cqli_format_bind_name(struct cqli_prepare *p, const char *part,
+                                    struct base_slice column, struct base_slice *out);
 /* Looks up a column of p->table. Fails with "Undefined column name x in table ks.t". */
 BASE_MUST int cqli_column_find(struct cqli_prepare *p, struct base_slice name,
                                const struct model_column **out);

@@ -10,8 +10,8 @@ int cqli_prepare_no_memory(struct cqli_prepare *p)
     return base_err_no_memory(p->err, NULL);
 }
 
-int cqli_format_marker_name(struct cqli_prepare *p, const char *part, struct base_slice column,
-                            struct base_slice *out)
+int cqli_format_bind_name(struct cqli_prepare *p, const char *part, struct base_slice column,
+                          struct base_slice *out)
 {
     struct base_buf text;
     base_buf_init_in_arena(&text, p->arena, MODEL_COLUMN_NAME_LEN_MAX + 32);

@@ -409,9 +409,9 @@ static int infer_operand_types(struct cqli_scope *scope, const struct cql_term *
         }
     if (count == 1)
         return BASE_OK;
-    const bool marker =
+    const bool is_bind_marker =
         term->items->kind == CQL_TERM_BIND || (binary && term->items->next->kind == CQL_TERM_BIND);
-    if (count && to && !marker) { /* a null operand: try the receiver's type for all */
+    if (count && to && !is_bind_marker) { /* a null operand: try the receiver's type for all */
         struct operation o = {.types = {to->type, binary ? to->type : NULL}};
         int rc = operands_fit(scope, term, to, &o, &fit);
         *out = o;

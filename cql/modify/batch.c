@@ -9,8 +9,8 @@
 
 /* Preparing BEGIN BATCH ... APPLY BATCH. */
 
-/* Exposes the first statement's partition key markers so that drivers can route the batch, unless
- * the batch spans several tables. */
+/* Exposes the first statement's partition key bind markers so that drivers can route the batch,
+ * unless the batch spans several tables. */
 static void inherit_pk_binds(const struct cqli_modify *m, struct cql_prepared *out)
 {
     for (size_t i = 1; i < m->child_count; i++)

@@ -66,7 +66,7 @@ static int prepare_part(struct cqli_prepare *p, const struct cql_relation *parse
     if (type->kind == MODEL_TYPE_SET)
         return column_error(p, "Invalid element access syntax for set column", c->column->name);
     bool list = type->kind == MODEL_TYPE_LIST;
-    int rc = cqli_format_marker_name(p, list ? "idx" : "key", c->column->name, &name);
+    int rc = cqli_format_bind_name(p, list ? "idx" : "key", c->column->name, &name);
     if (rc == BASE_OK)
         rc = cqli_expr_prepare(p, parsed->element, name,
                                list ? model_type_scalar(MODEL_TYPE_INT) : type->params[0], &key);
@@ -111,9 +111,9 @@ static int check_operator(struct cqli_prepare *p, const struct cql_relation *par
     return BASE_OK;
 }
 
-/* Prepares IN ?, whose marker is bound to a list of operands. */
-static int prepare_list_marker(struct cqli_prepare *p, const struct cql_relation *parsed,
-                               struct cqli_condition *c)
+/* Prepares IN ?, whose bind marker is bound to a list of operands. */
+static int prepare_bound_list(struct cqli_prepare *p, const struct cql_relation *parsed,
+                              struct cqli_condition *c)
 {
     struct model_type *list = base_arena_zalloc(p->arena, sizeof *list);
     const struct model_type **item = base_arena_alloc(p->arena, sizeof(*item));
@@ -123,7 +123,7 @@ static int prepare_list_marker(struct cqli_prepare *p, const struct cql_relation
         return cqli_prepare_no_memory(p);
     *list = (struct model_type){
         .kind = MODEL_TYPE_LIST, .frozen = true, .param_count = 1, .params = item};
-    int rc = cqli_format_marker_name(p, "in", c->column->name, &name);
+    int rc = cqli_format_bind_name(p, "in", c->column->name, &name);
     if (rc == BASE_OK)
         rc = cqli_expr_prepare(p, parsed->value, name, list, &expr);
     if (rc != BASE_OK)
@@ -145,7 +145,7 @@ static int prepare_operands(struct cqli_prepare *p, const struct cql_relation *p
     if (!c->operands)
         return cqli_prepare_no_memory(p);
     if (parsed->op == CQL_OP_IN && !in)
-        return prepare_list_marker(p, parsed, c);
+        return prepare_bound_list(p, parsed, c);
     for (size_t i = 0; i < count; i++, term = term->next) {
         struct cqli_expr *expr;
         int rc = cqli_expr_prepare(p, term, c->column->name, c->type, &expr);

@@ -13,7 +13,7 @@ static int prepare_part(struct cqli_prepare *p, const char *part, const struct m
 {
     struct base_slice name;
     struct cqli_expr *expr = NULL;
-    int rc = cqli_format_marker_name(p, part, column->name, &name);
+    int rc = cqli_format_bind_name(p, part, column->name, &name);
     if (rc == BASE_OK)
         rc = cqli_expr_prepare(p, term, name, type, &expr);
     *out = expr;
@@ -83,7 +83,7 @@ static int prepare_element_assignment(struct cqli_prepare *p, const struct cql_a
     int rc = prepare_part(p, list ? "idx" : "key", op->column, parsed->element,
                           list ? model_type_scalar(MODEL_TYPE_INT) : type->params[0], &op->element);
     if (rc == BASE_OK)
-        rc = cqli_format_marker_name(p, "value", op->column->name, &name);
+        rc = cqli_format_bind_name(p, "value", op->column->name, &name);
     return rc == BASE_OK ? prepare_value(p, parsed->value, name, type->params[list ? 0 : 1], op)
                          : rc;
 }

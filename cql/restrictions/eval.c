@@ -82,8 +82,8 @@ int cqli_operand_eval(const struct cqli_restrictions *r, uint32_t first,
 }
 
 /* Evaluates "IN ?", whose bound value is a list of values or tuples. */
-static int eval_in_list_marker(const struct cqli_restrictions *r, const struct cqli_restriction *c,
-                               struct cqli_eval *eval, struct cqli_alternatives *out)
+static int eval_bound_list(const struct cqli_restrictions *r, const struct cqli_restriction *c,
+                           struct cqli_eval *eval, struct cqli_alternatives *out)
 {
     const struct model_column *column = &r->table->columns[c->first];
     const struct model_type *type = cqli_expr_type(c->list);
@@ -128,7 +128,7 @@ int cqli_alternatives(const struct cqli_restrictions *r, const struct cqli_restr
     BASE_ASSERT(c->kind == CQLI_RESTRICTION_EQ || c->kind == CQLI_RESTRICTION_IN);
     *out = (struct cqli_alternatives){.width = c->count};
     if (c->list)
-        return eval_in_list_marker(r, c, eval, out);
+        return eval_bound_list(r, c, eval, out);
     out->values =
         base_arena_alloc(eval->arena, (c->operand_count * c->count + 1) * sizeof *out->values);
     if (!out->values)

@@ -13,9 +13,9 @@
 
 /* Bind marker names. */
 
-/* Builds a marker name from a range of columns, such as "(a,b)" or "in(a)". */
-static int format_tuple_marker_name(struct cqli_prepare *p, const char *before, uint32_t first,
-                                    uint32_t count, const char *after, struct base_slice *out)
+/* Builds a bind marker name from a range of columns, such as "(a,b)" or "in(a)". */
+static int format_tuple_bind_name(struct cqli_prepare *p, const char *before, uint32_t first,
+                                  uint32_t count, const char *after, struct base_slice *out)
 {
     struct base_buf text;
     base_buf_init_in_arena(&text, p->arena, 1 << 20);
@@ -69,7 +69,7 @@ static int prepare_operand(struct cqli_prepare *p, const struct cqli_restriction
     if (r->multi && term->kind != CQL_TERM_TUPLE) {
         int rc = column_type(p, r->first, r->count, true, &type);
         if (rc == BASE_OK)
-            rc = format_tuple_marker_name(p, "(", r->first, r->count, ")", &name);
+            rc = format_tuple_bind_name(p, "(", r->first, r->count, ")", &name);
         return rc == BASE_OK ? cqli_expr_prepare(p, term, name, type, &out->whole) : rc;
     }
     if (r->multi && term->item_count != r->count)
@@ -105,7 +105,7 @@ static int prepare_in(struct cqli_prepare *p, struct cqli_restriction *r,
         if (rc == BASE_OK)
             rc = make_type(p, MODEL_TYPE_LIST, params, 1, &type);
         if (rc == BASE_OK)
-            rc = format_tuple_marker_name(p, "in(", r->first, r->count, ")", &name);
+            rc = format_tuple_bind_name(p, "in(", r->first, r->count, ")", &name);
         return rc == BASE_OK ? cqli_expr_prepare(p, term, name, type, &r->list) : rc;
     }
     r->operands = base_arena_zalloc(p->arena, (term->item_count + 1) * sizeof *r->operands);
@@ -201,9 +201,9 @@ static int prepare_contains(struct cqli_prepare *p, const struct cql_relation *r
         return cqli_prepare_no_memory(p);
     r->kind = CQLI_RESTRICTION_CONTAINS;
     r->contains = c;
-    int rc = cqli_format_marker_name(p, "key", column->name, &key_name);
+    int rc = cqli_format_bind_name(p, "key", column->name, &key_name);
     if (rc == BASE_OK)
-        rc = cqli_format_marker_name(p, "value", column->name, &value_name);
+        rc = cqli_format_bind_name(p, "value", column->name, &value_name);
     if (rc != BASE_OK)
         return rc;
     switch (relation->op) {

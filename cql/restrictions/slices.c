@@ -34,7 +34,7 @@ static const struct model_column *clustering_column(const struct slice_builder *
 }
 
 /* Encodes a key from `prefix`, the values of `count` columns starting at `first`, and the position
- * marker `position` unless it is 0. */
+ * byte `position` unless it is 0. */
 static int make_key(struct slice_builder *s, struct base_slice prefix, uint32_t first,
                     uint32_t count, const struct base_slice *values, uint8_t position,
                     struct base_slice *out)
@@ -210,7 +210,7 @@ static int eval_bound(struct slice_builder *s, const struct cqli_restriction *c,
 /* Prefixes. */
 
 struct prefix {
-    struct base_slice key; /* encoded, without a position marker */
+    struct base_slice key; /* encoded, without a position byte */
     size_t len;            /* total length of its values in bytes */
 };
 struct prefixes {

@@ -52,7 +52,7 @@ static int eval_limit(struct cqli_select_run *run, struct cqli_eval *eval, struc
     return BASE_OK;
 }
 
-/* Copies `ckey` and replaces its last byte, the position marker, with `position`. */
+/* Copies `ckey` and replaces its last byte with `position`. */
 static int copy_with_position(struct cqli_select_run *run, struct base_slice ckey, uint8_t position,
                               struct base_slice *out)
 {

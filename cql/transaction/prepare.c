@@ -58,13 +58,13 @@ static int begin_inner_statement(const struct cqli_prepare *p,
 
 /* Reads. */
 
-/* Returns true if the statement has LIMIT 1 or LIMIT ?. In the second case it sets *marker, and the
+/* Returns true if the statement has LIMIT 1 or LIMIT ?. In the second case it sets *bind, and the
  * bound value is checked at execution. */
-static bool has_limit_one(const struct cql_statement *statement, int *marker)
+static bool has_limit_one(const struct cql_statement *statement, int *bind)
 {
     const struct cql_term *limit = statement->select.limit;
     if (limit && limit->kind == CQL_TERM_BIND)
-        *marker = (int)limit->number;
+        *bind = (int)limit->number;
     return limit &&
            (limit->kind == CQL_TERM_BIND || base_slice_equal(limit->text, BASE_SLICE_LIT("1")));
 }
@@ -267,8 +267,8 @@ static int prepare_change(struct cqli_prepare *outer, const struct cql_statement
     return rc == BASE_OK ? cqli_modify_prepare(&p, out) : rc;
 }
 
-/* Exposes the first statement's partition key markers so that drivers can route the transaction,
- * unless it spans several tables. */
+/* Exposes the first statement's partition key bind markers so that drivers can route the
+ * transaction, unless it spans several tables. */
 static void inherit_pk_binds(const struct cqli_transaction *t, struct cql_prepared *out)
 {
     const struct cql_prepared *first = t->let_count ? &t->lets[0].select

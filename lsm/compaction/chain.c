@@ -13,7 +13,7 @@ struct link {
 
 struct chain {
     struct model_source source;
-    struct lsmi_chains *owner;
+    struct lsmi_chains *parent;
     struct link *current, *last; /* `current` is NULL at the end */
     struct lsmi_sst_source file; /* reads `current` if is_open is set */
     bool is_open;
@@ -44,14 +44,14 @@ static int read_partition(struct model_source *source, struct model_partition *o
         struct lsm_sstable *sst = chain->current->sst;
         int rc = chain->is_open
                      ? BASE_OK
-                     : lsmi_sst_source_init_scan(&chain->file, sst, &chain->owner->all, err);
+                     : lsmi_sst_source_init_scan(&chain->file, sst, &chain->parent->all, err);
         chain->is_open = rc == BASE_OK;
         if (rc == BASE_OK)
             rc = chain->file.source.ops->partition(&chain->file.source, out, err);
         if (rc != BASE_OK || out->pkey.len > 0)
             return rc;
         close_file(chain);
-        chain->owner->finished_bytes += sst->footer.index_offset;
+        chain->parent->finished_bytes += sst->footer.index_offset;
     }
     return BASE_OK;
 }
@@ -87,7 +87,7 @@ static void add_link(struct lsmi_chains *c, struct link *link)
         chain->last = chain->last->next = link;
         return;
     }
-    *chain = (struct chain){.source = {&ops}, .owner = c, .current = link, .last = link};
+    *chain = (struct chain){.source = {&ops}, .parent = c, .current = link, .last = link};
     c->sources[c->chain_count++] = &chain->source;
 }
 

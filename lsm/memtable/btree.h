@@ -2,8 +2,8 @@
  * single-item tree has no nodes, and a small tree has one growing leaf, so the same structure suits
  * a partition of one row and one of ten million.
  *
- * Items are never removed or moved. The tree is not thread-safe, so its owner must lock it. Lookups
- * do not modify it. */
+ * Items are never removed or moved. The tree is not thread-safe, so its caller must lock it.
+ * Lookups do not modify it. */
 #ifndef LSM_MEMTABLE_BTREE_H
 #define LSM_MEMTABLE_BTREE_H
 

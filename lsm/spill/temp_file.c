@@ -84,8 +84,8 @@ struct lsmi_temp_file *lsmi_temp_file_append(struct lsmi_temp_file *previous)
     if (!temp)
         return NULL;
     temp->file = previous->file;
-    temp->owner = previous->owner ? previous->owner : previous;
-    temp->owner->refs++;
+    temp->parent = previous->parent ? previous->parent : previous;
+    temp->parent->refs++;
     temp->offset = previous->offset + previous->size;
     return temp;
 }
@@ -113,8 +113,8 @@ void lsmi_temp_file_release(struct lsmi_temp_file *temp)
 {
     if (!temp || --temp->refs > 0)
         return;
-    if (temp->owner)
-        lsmi_temp_file_release(temp->owner);
+    if (temp->parent)
+        lsmi_temp_file_release(temp->parent);
     else
         base_file_close(temp->file);
     free(temp);

@@ -12,10 +12,10 @@ struct base_random;
 
 struct lsmi_temp_file {
     struct base_fs fs;
-    struct base_file handle;      /* what `fs` opens; each open adds a reference */
-    struct base_file *file;       /* the real file */
-    struct lsmi_temp_file *owner; /* holds `file` if that is shared, and is otherwise NULL */
-    uint64_t offset, size;        /* the bytes of `file` that belong to this one */
+    struct base_file handle;       /* what `fs` opens; each open adds a reference */
+    struct base_file *file;        /* the real file */
+    struct lsmi_temp_file *parent; /* holds `file` if that is shared, and is otherwise NULL */
+    uint64_t offset, size;         /* the bytes of `file` that belong to this one */
     unsigned refs;
 };
 

@@ -210,13 +210,13 @@ struct lsmi_component {
 };
 
 struct lsm_sstable {
-    /* Called by lsmi_sst_report_corruption() with `owner` as its first argument; may be NULL. The
-     * SSTable's owner, that is, the store that opened it, sets both before the SSTable is
+    /* Called by lsmi_sst_report_corruption() with `corrupt_ctx` as its first argument; may be NULL.
+     * The store that opened the SSTable sets both before the SSTable is
      * shared. */
-    void (*on_corrupt)(void *owner, struct lsm_sstable *sst, int64_t first, int64_t last,
+    void (*on_corrupt)(void *ctx, struct lsm_sstable *sst, int64_t first, int64_t last,
                        struct base_err *err);
-    void *owner;
-    _Atomic int health; /* the owner's record of known corruption (enum lsmi_health); initially 0 */
+    void *corrupt_ctx;
+    _Atomic int health; /* the store's record of known corruption (enum lsmi_health); initially 0 */
     /* Set if the store must preserve the corrupt file when it replaces it with a new SSTable of the
      * readable data, because the file may hold the only copy of the rest. */
     _Atomic bool keep;
@@ -283,8 +283,8 @@ BASE_MUST int lsmi_sst_open_placeholder(struct base_fs *fs, const char *path,
                                         struct lsm_sstable **out, struct base_err *err);
 /* Returns the checksum seed of the SSTable with this table_id, host_id and id. */
 uint64_t lsmi_sst_salt(const struct lsm_sstable_info *info);
-/* Notifies the owner that the tokens [first, last] cannot be read. If first > last, the corruption
- * affects no data, as with a corrupt Bloom filter. `err` (may be NULL) holds the cause; the owner
+/* Notifies the store that the tokens [first, last] cannot be read. If first > last, the corruption
+ * affects no data, as with a corrupt Bloom filter. `err` (may be NULL) holds the cause; the store
  * may add to its text. */
 void lsmi_sst_report_corruption(struct lsm_sstable *sst, int64_t first, int64_t last,
                                 struct base_err *err);

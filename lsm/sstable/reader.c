@@ -33,7 +33,7 @@ void lsmi_sst_report_corruption(struct lsm_sstable *sst, int64_t first, int64_t 
                                 struct base_err *err)
 {
     if (sst->on_corrupt)
-        sst->on_corrupt(sst->owner, sst, first, last, err);
+        sst->on_corrupt(sst->corrupt_ctx, sst, first, last, err);
 }
 
 /* Frames. */

@@ -78,21 +78,21 @@ static bool decode_row(struct base_slice ckey, struct base_slice encoded, int64_
     int more;
     if (!model_row_decode(encoded, &row) || model_row_is_empty(&row))
         return false;
-    struct model_cell marker = {.ts = model_row_liveness_ts(&row)};
+    struct model_cell row_marker = {.ts = model_row_liveness_ts(&row)};
     if (row.flags & MODEL_ROW_LIVENESS_TTL)
-        marker = (struct model_cell){.flags = MODEL_CELL_EXPIRING,
-                                     .ts = marker.ts,
-                                     .ttl = row.ttl,
-                                     .local_s = row.expires_s};
+        row_marker = (struct model_cell){.flags = MODEL_CELL_EXPIRING,
+                                         .ts = row_marker.ts,
+                                         .ttl = row.ttl,
+                                         .local_s = row.expires_s};
     *event = (struct model_event){.ckey = ckey,
                                   .end_ckey = ckey,
                                   .row = row,
-                                  .writetime_us = marker.ts,
+                                  .writetime_us = row_marker.ts,
                                   .deleted_ts = covering_ts > row.deletion.ts ? covering_ts
                                                                               : row.deletion.ts};
-    if (marker.ts <= event->deleted_ts)
-        marker = (struct model_cell){.ts = MODEL_TS_NONE};
-    event->ttl_s = marker.ttl;
+    if (row_marker.ts <= event->deleted_ts)
+        row_marker = (struct model_cell){.ts = MODEL_TS_NONE};
+    event->ttl_s = row_marker.ttl;
     *deleted_ts = row.deletion.ts;
     struct model_cells cells = model_cells_begin(&row);
     while ((more = model_cells_next(&cells, &cell)) > 0) {
@@ -102,15 +102,15 @@ static bool decode_row(struct base_slice ckey, struct base_slice encoded, int64_
             return true;
         }
         if (cell.column == MODEL_COLUMN_VIEW_LIVENESS)
-            marker = cell;
+            row_marker = cell;
         if (cell.ts > event->writetime_us)
             event->writetime_us = cell.ts;
         if ((cell.flags & MODEL_CELL_EXPIRING) && cell.ts > event->deleted_ts &&
             cell.ttl > event->ttl_s)
             event->ttl_s = cell.ttl;
     }
-    event->marker = marker;
-    event->op = marker.ts == MODEL_TS_NONE ? MODEL_EVENT_UPDATE : MODEL_EVENT_INSERT;
+    event->row_marker = row_marker;
+    event->op = row_marker.ts == MODEL_TS_NONE ? MODEL_EVENT_UPDATE : MODEL_EVENT_INSERT;
     return more == 0;
 }
 

@@ -39,10 +39,10 @@ struct model_event {
     /* The first and the last clustering position that the event affects. They are equal unless it
      * deletes a range or a partition. */
     struct base_slice ckey, end_ckey;
-    struct model_row row;     /* INSERT, UPDATE and DELETE */
-    struct model_cell marker; /* INSERT: `ts`, and with the flag EXPIRING `ttl` and `local_s` */
-    int64_t writetime_us;     /* the greatest timestamp in the event */
-    int32_t ttl_s;            /* the greatest TTL in the event, or 0 if nothing expires */
+    struct model_row row;         /* INSERT, UPDATE and DELETE */
+    struct model_cell row_marker; /* INSERT: `ts`, and with the flag EXPIRING `ttl` and `local_s` */
+    int64_t writetime_us;         /* the greatest timestamp in the event */
+    int32_t ttl_s;                /* the greatest TTL in the event, or 0 if nothing expires */
     /* INSERT and UPDATE: the change deletes the row up to this timestamp, or MODEL_TS_NONE. The
      * cells of `row` that are not newer are no part of the event. */
     int64_t deleted_ts;

@@ -436,7 +436,7 @@ static void put_mutation_members(struct formatter *f)
     base_json_i64(&f->json, "writetime", event->writetime_us);
     if (event->op == MODEL_EVENT_INSERT) {
         base_json_open_object(&f->json, "marker");
-        put_lifetime(f, &event->marker);
+        put_lifetime(f, &event->row_marker);
         base_json_close_object(&f->json);
     }
     base_json_open_object(&f->json, "after");

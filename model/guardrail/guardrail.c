@@ -151,14 +151,14 @@ static void format_message(struct model_violation *v, struct base_slice subject,
     const char *at = fails && guardrail_texts[v->id].failure ? guardrail_texts[v->id].failure
                                                              : guardrail_texts[v->id].warning;
     snprintf(v->text, sizeof v->text, "Guardrail %s violated: ", guardrail_texts[v->id].name);
-    for (const char *marker; (marker = strchr(at, '$')); at = marker + 2) {
-        append(v, "%.*s", (int)(marker - at), at);
-        if (marker[1] == 's')
+    for (const char *dollar; (dollar = strchr(at, '$')); at = dollar + 2) {
+        append(v, "%.*s", (int)(dollar - at), at);
+        if (dollar[1] == 's')
             append(v, "%.*s", BASE_SLICE_ARG(subject));
-        else if (marker[1] == 'l')
+        else if (dollar[1] == 'l')
             append(v, "%s", fails ? "failure" : "warning");
         else
-            append_number(v, marker[1] == 'v' ? value : threshold);
+            append_number(v, dollar[1] == 'v' ? value : threshold);
     }
     append(v, "%s", at);
 }

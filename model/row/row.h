@@ -153,7 +153,7 @@ static inline int64_t model_row_liveness_ts(const struct model_row *row)
 }
 
 /* Iterator over a row's cells. A cell has a path or a value if that slice is not empty. An encoded
- * path is never empty, because an empty element has a marker byte (model/type/key.h). A live cell
+ * path is never empty, because an empty element has a tag byte (model/type/key.h). A live cell
  * without value bytes holds the empty value. */
 struct model_cells {
     struct base_reader reader;

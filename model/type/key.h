@@ -22,7 +22,7 @@
 
 #define MODEL_COLUMNS_MAX 2000 /* per table; SQLite has the same limit for virtual tables */
 
-/* The position bytes and component markers of a ckey, in sort order. */
+/* The position bytes and component tags of a ckey, in sort order. */
 enum model_key_byte {
     MODEL_KEY_STATIC = 0x08,          /* the entire ckey of the static row */
     MODEL_KEY_BEFORE = 0x10,          /* before every row with this prefix */

@@ -9,7 +9,7 @@
  *  3. On failure the length of `out` is unchanged. */
 #include "model/type/kind.h"
 
-/* The marker before each element of a collection, tuple or vector. MARK_END ends a collection. In a
+/* The tag before each element of a collection, tuple or vector. MARK_END ends a collection. In a
  * tuple it also replaces trailing null fields, so existing keys stay valid when a type gains a
  * field. */
 enum { MARK_END = 0x01, MARK_NULL = 0x02, MARK_EMPTY = 0x03, MARK_VALUE = 0x04 };
@@ -109,7 +109,7 @@ static int scalar_get(const struct model_type *type, struct base_reader *in, boo
 
 /* Elements. */
 
-/* Appends the marker and the encoding of a non-null element. Clears *exact if it is not
+/* Appends the tag and the encoding of a non-null element. Clears *exact if it is not
  * canonical. */
 static int element_put(const struct model_type *type, struct base_slice value, struct base_buf *out,
                        bool *exact, struct base_err *err)

@@ -353,7 +353,7 @@ BASE_MUST int model_value_from_json(const struct model_type *type, struct base_s
  * non-empty values as model_value_compare() orders the values, and no encoding is a prefix of
  * another. Sets *exact (`exact` may be NULL) to whether decoding reproduces the same bytes; decimal
  * 1.00, for example, decodes to the canonical form of 1.0. Returns CORRUPT if `value` is invalid or
- * is empty at the top level (the empty value has its own marker byte in model/type/key.h). */
+ * is empty at the top level (the empty value has its own tag byte in model/type/key.h). */
 BASE_MUST int model_order_encode(const struct model_type *type, struct base_slice value,
                                  struct base_buf *out, bool *exact, struct base_err *err);
 /* Decodes one value from the reader and appends its canonical serialized bytes. Set `inverted` for

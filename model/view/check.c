@@ -136,18 +136,18 @@ static int compare_with_moving_column(struct comparison *c, struct base_buf *out
  * the row is live. */
 static int compare_without_moving_column(struct comparison *c, struct base_buf *out)
 {
-    const int64_t now_s = c->check->writer.now_s, marker_ts = model_row_liveness_ts(&c->found);
-    c->deletes = (c->found.flags & MODEL_ROW_LIVENESS) && may_delete(c, marker_ts) &&
+    const int64_t now_s = c->check->writer.now_s, row_marker_ts = model_row_liveness_ts(&c->found);
+    c->deletes = (c->found.flags & MODEL_ROW_LIVENESS) && may_delete(c, row_marker_ts) &&
                  (c->is_misplaced || !(c->base.flags & MODEL_ROW_LIVENESS));
-    /* There are two ways to remove the view row's marker. A row deletion removes any marker, but
+    /* There are two ways to remove the view's row marker. A row deletion removes any marker, but
      * also hides all cells up to its timestamp. It is used if the whole view row is misplaced, or
      * if the base row has a deletion that is at least as new. Otherwise it could hide cells that
      * the base row still has, so an expired marker is written instead. That wins against a marker
      * without a TTL, but does not remove one with a TTL. */
-    const bool deletes_row = c->deletes && (c->is_misplaced || marker_ts <= c->deletion.ts);
+    const bool deletes_row = c->deletes && (c->is_misplaced || row_marker_ts <= c->deletion.ts);
     int rc = model_row_begin(&c->out, out, c->found.row_ts);
     if (rc == BASE_OK && deletes_row)
-        rc = model_row_put_deletion(&c->out, (struct model_deletion){marker_ts, now_s});
+        rc = model_row_put_deletion(&c->out, (struct model_deletion){row_marker_ts, now_s});
     else if (rc == BASE_OK && c->deletes)
         rc = model_row_put_liveness(&c->out, 1, now_s);
     if (rc == BASE_OK)

@@ -54,9 +54,9 @@ static void update_keyspace_ranges(struct lsm_store *store, struct base_uuid hos
     ring_placement_release(placement);
 }
 
-/* Also schedules a cleanup, which removes unowned rows, if some range has changed owners in the
- * past and none is moving now. The ring's `fence` is the last epoch at which a member gained or
- * lost a range. */
+/* Also schedules a cleanup, which removes unowned rows, if some range has changed replicas in the
+ * past and none is moving now. The ring's `placement_epoch` is the last epoch at which a member
+ * gained or lost a range. */
 void nodei_update_owned_ranges(struct lsm_store *store, const struct base_uuid *host_id,
                                const struct model_schema *schema, struct ring_state *ring,
                                struct base_log *log)
@@ -66,6 +66,7 @@ void nodei_update_owned_ranges(struct lsm_store *store, const struct base_uuid *
         return; /* a node that is not a member (yet) drops nothing */
     for (size_t i = 0; i < schema->keyspace_count; i++)
         update_keyspace_ranges(store, *host_id, &schema->keyspaces[i], ring);
-    if (ring->moves_count == 0 && ring->fence && lsm_schedule_cleanup(store, &err) != BASE_OK)
+    if (ring->moves_count == 0 && ring->placement_epoch &&
+        lsm_schedule_cleanup(store, &err) != BASE_OK)
         base_logf(log, BASE_LOG_WARN, "cannot schedule cleanup: %s", err.text);
 }

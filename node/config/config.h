@@ -43,8 +43,8 @@ struct node_config {
      * its owner, but returns CONFIG instead of becoming the owner. A node that is already open in
      * this process keeps the trust that it was opened with. */
     bool untrusted;
-    /* The file whose owner and group a new directory gets when root creates it; may be NULL. */
-    const char *owner_file;
+    /* The file whose user and group a new directory gets when root creates it; may be NULL. */
+    const char *uid_gid_file;
     /* If not NULL, the node is a client of this cluster: it stores nothing and ignores `dir`.
      * Callers share a client only if both the location and the credentials are equal. */
     const struct node_location *location;

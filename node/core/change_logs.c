@@ -11,7 +11,7 @@
 #include "node/core/core.h"
 #include "node/os/os.h"
 
-#define MARKER_NAME "cdc_raw_is_elsewhere"
+#define FLAG_DIR_NAME "cdc_raw_is_elsewhere"
 
 /* In a directory that an option names, the logs have a subdirectory that depends on the host ID and
  * the data directory's path. Neither another node nor a copy of this one can then change them.
@@ -31,8 +31,8 @@ static void choose_directory(const struct node *node, char *path, size_t size)
              (unsigned)base_checksum(node->dir, strlen(node->dir)));
 }
 
-/* Creates a directory with the owner and the permissions of the data directory, so that every user
- * who can open the store can also open its logs. */
+/* Creates a directory with the owning user and the permissions of the data directory, so that every
+ * user who can open the store can also open its logs. */
 static int create_directory(void *ctx, const char *path, struct base_err *err)
 {
     const struct node *node = ctx;
@@ -53,26 +53,26 @@ static bool has_cdc_table(const struct model_schema *schema)
 }
 
 /* An owner that lacks cdc_raw_directory would begin new logs, and so invalidate the existing ones.
- * A marker prevents that. It holds no path, because the data directory may be untrusted. */
-static int check_marker(struct node *node, struct base_err *err)
+ * A flag directory prevents that. It holds no path, because the data directory may be untrusted. */
+static int check_flag_dir(struct node *node, struct base_err *err)
 {
-    char path[NODEI_PATH_LEN_MAX + sizeof MARKER_NAME];
+    char path[NODEI_PATH_LEN_MAX + sizeof FLAG_DIR_NAME];
     struct stat st;
-    snprintf(path, sizeof path, "%s/" MARKER_NAME, node->dir);
-    const bool has_marker = lstat(path, &st) == 0;
+    snprintf(path, sizeof path, "%s/" FLAG_DIR_NAME, node->dir);
+    const bool has_flag_dir = lstat(path, &st) == 0;
     if (node->settings.cdc_raw_directory[0]) {
         /* A full disk must not prevent the start. The next start tries again. */
-        if (!has_marker && create_directory(node, path, NULL) == BASE_OK)
+        if (!has_flag_dir && create_directory(node, path, NULL) == BASE_OK)
             (void)!base_fs_sync_dir(node->fs, node->dir, NULL);
         return BASE_OK;
     }
-    if (has_marker && node->settings.cdc_enabled && has_cdc_table(node->schema))
+    if (has_flag_dir && node->settings.cdc_enabled && has_cdc_table(node->schema))
         return base_err_set(err, BASE_E_CONFIG,
                             "the change logs are outside the data directory; set cdc_raw_directory "
                             "as before, for all commands in its ringlet.yaml, or remove %s to "
                             "discard them",
                             path);
-    return has_marker ? base_fs_rmdir(node->fs, path, err) : BASE_OK;
+    return has_flag_dir ? base_fs_rmdir(node->fs, path, err) : BASE_OK;
 }
 
 int nodei_change_logs_configure(struct node *node, struct base_err *err)
@@ -86,6 +86,6 @@ int nodei_change_logs_configure(struct node *node, struct base_err *err)
                                                 .create_directory = create_directory,
                                                 .ctx = node};
     choose_directory(node, path, sizeof path);
-    const int rc = node->backups ? check_marker(node, err) : BASE_OK; /* only an owner has them */
+    const int rc = node->backups ? check_flag_dir(node, err) : BASE_OK; /* only an owner has them */
     return rc == BASE_OK ? lsm_changes_configure(node->store, &options, err) : rc;
 }

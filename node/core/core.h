@@ -516,7 +516,7 @@ bool nodei_was_truncated(const struct model_table *before, const struct model_ta
  * the two schemas. Call it before the tables' data is removed and before `after` is published. */
 void nodei_refuse_truncated_writes(struct lsm_store *store, const struct model_schema *before,
                                    const struct model_schema *after);
-/* A metadata log entry or checkpoint as it affects one node's store. All pointers are borrowed. */
+/* A metadata log entry or snapshot as it affects one node's store. All pointers are borrowed. */
 struct nodei_ring_change {
     struct lsm_store *store;
     struct base_log *log;
@@ -550,9 +550,9 @@ void nodei_schema_publish(struct node *node, struct model_schema *schema);
 /* Adopts a snapshot received from the directory's owner, unless it is already outdated. Takes over
  * the reference. */
 void nodei_schema_follow(struct node *node, struct model_schema *schema);
-/* Applies a log entry that the cluster has chosen (REPL_META_APPEND), or installs a checkpoint in
- * place of the local log (REPL_META_INSTALL). On success the change is durable, applied to the
- * store and published. */
+/* Applies a log entry that the cluster has chosen (REPL_META_APPEND), or installs a metadata
+ * snapshot in place of the local log (REPL_META_INSTALL). On success the change is durable, applied
+ * to the store and published. */
 BASE_MUST int nodei_schema_append(struct node *node, const struct repl_meta_op *op,
                                   struct base_err *err);
 #define NODEI_CHANGE_SIZE_MAX (64u << 20)

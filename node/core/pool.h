@@ -13,7 +13,7 @@ struct nodei_pool_entry {                   /* embedded in a connection */
     struct nodei_pool_entry *older, *newer; /* links in the list of all connections */
 };
 struct nodei_pool {
-    pthread_mutex_t mutex; /* held briefly; may also protect data of the pool's owner */
+    pthread_mutex_t mutex; /* held briefly; may also protect data of the pool's user */
     struct nodei_pool_entry *all, *idle;
     atomic_uint count;
     unsigned idle_count, idle_max; /* an idle_max of 0 means 32 */

@@ -134,8 +134,8 @@ static int identify_directory(const struct node_config *config, char dir[NODEI_P
                                   "data directory %s is a symbolic link that cannot be resolved; "
                                   "create its target, or remove it",
                                   dir);
-    if (rc == BASE_OK && geteuid() == 0 && config->owner_file &&
-        stat(config->owner_file, st) == 0 && st->st_uid != 0)
+    if (rc == BASE_OK && geteuid() == 0 && config->uid_gid_file &&
+        stat(config->uid_gid_file, st) == 0 && st->st_uid != 0)
         rc = nodei_create_directory(dir, st, 0700, err);
     if (rc == BASE_OK)
         rc = base_fs_mkdir(node_posix_fs(), dir, err);

@@ -15,9 +15,9 @@
  *    local state. If a start finds that the last log entry is a TRUNCATE later than that epoch, it
  *    repeats the truncation. This may remove writes made since the first attempt, which is correct
  *    because the TRUNCATE had not finished when they were made.
- *  - Installing a checkpoint, which replaces log entries that are no longer retained, opens the new
- *    tables first, like CREATE. The catalog transaction that follows also lists the tables that
- *    were truncated in between ("truncating"), so that the next start can truncate them. The
+ *  - Installing a metadata snapshot, which replaces log entries that are no longer retained, opens
+ *    the new tables first, like CREATE. The catalog transaction that follows also lists the tables
+ *    that were truncated in between ("truncating"), so that the next start can truncate them. The
  *    remaining steps are those of ALTER and DROP.
  *  - A node that was excluded from repair may have rows whose tombstones the other replicas have
  *    purged. These stale rows are removed at every start while the exclusion lasts
@@ -375,9 +375,9 @@ static int discard_stale_rows(struct node *node, struct base_err *err)
     return rc;
 }
 
-/* Completes the truncations of an interrupted checkpoint installation. If the store has already
- * applied the checkpoint, only clears their list. */
-static int recover_checkpoint_install(struct node *node, bool is_applied, struct base_err *err)
+/* Completes the truncations of an interrupted metadata snapshot installation. If the store has
+ * already applied the snapshot, only clears their list. */
+static int recover_metadata_install(struct node *node, bool is_applied, struct base_err *err)
 {
     struct base_buf ids;
     base_buf_init(&ids, NODEI_CHANGE_SIZE_MAX);
@@ -394,7 +394,7 @@ static int recover_checkpoint_install(struct node *node, bool is_applied, struct
 }
 
 /* Sets *out if the local log contains the entry that produced the current schema. It does not after
- * a checkpoint was installed. */
+ * a metadata snapshot was installed. */
 static int has_last_entry(struct node *node, bool *out, struct base_err *err)
 {
     uint64_t first = 0;
@@ -412,7 +412,7 @@ static int recover_truncations(struct node *node, struct base_err *err)
     if (epoch == 0)
         return BASE_OK;
     const bool is_applied = nodei_progress_read(node).epoch >= epoch;
-    int rc = recover_checkpoint_install(node, is_applied, err);
+    int rc = recover_metadata_install(node, is_applied, err);
     if (rc == BASE_OK)
         rc = has_last_entry(node, &has_entry, err);
     if (rc != BASE_OK || !has_entry)
@@ -664,7 +664,8 @@ static int record_and_apply(struct node *node, const struct model_change *change
                  change->kind == MODEL_CHANGE_KEYSPACE_DROP || replaces;
     bool new_view = after->view_count > before->view_count;
     /* Only a standalone store renames tables, and no member may replay the log across a rename.
-     * Without the earlier entries, a node that joins the store later starts from a checkpoint. */
+     * Without the earlier entries, a node that joins the store later starts from a metadata
+     * snapshot. */
     const bool renames = change->kind == MODEL_CHANGE_TABLE_ALTER &&
                          !model_schema_table(before, change->keyspace, change->name);
     /* Likewise, the entry of a standalone TRUNCATE does not show that it recorded its epoch, and
@@ -679,7 +680,7 @@ static int record_and_apply(struct node *node, const struct model_change *change
         const struct cat_log_retention keep = {
             .entries = prevents_replay ? 1 : node->settings.metadata_log_entries,
             .bytes = REPL_LOG_BYTES_MAX,
-            .state_bytes_max = REPL_CHECKPOINT_SIZE_MAX};
+            .state_bytes_max = REPL_SNAPSHOT_SIZE_MAX};
         rc = cat_log_append(node->catalog, after->epoch, entry, after, ring, &keep, err);
         if (rc == BASE_E_STALE && is_recorded(node, after->epoch, entry))
             rc = BASE_OK;
@@ -739,7 +740,7 @@ int nodei_schema_apply_change(struct node *node, const struct model_change *chan
     return rc;
 }
 
-/* Installing a checkpoint. */
+/* Installing a metadata snapshot. */
 
 static bool is_missing_from(const struct model_schema *before, const struct model_table *table)
 {
@@ -748,9 +749,9 @@ static bool is_missing_from(const struct model_schema *before, const struct mode
 
 /* Opens the new tables and appends the ids of the truncated ones to `truncated`. Runs before the
  * catalog is updated. On failure the new tables are dropped again. */
-static int prepare_checkpoint(struct node *node, const struct model_schema *before,
-                              const struct model_schema *after, struct base_buf *truncated,
-                              struct base_err *err)
+static int prepare_metadata_snapshot(struct node *node, const struct model_schema *before,
+                                     const struct model_schema *after, struct base_buf *truncated,
+                                     struct base_err *err)
 {
     int rc = BASE_OK;
     size_t i = 0;
@@ -770,9 +771,9 @@ static int prepare_checkpoint(struct node *node, const struct model_schema *befo
 
 /* Truncates and alters the existing tables. Runs after the catalog is updated and before the schema
  * is published. */
-static int apply_checkpoint_to_store(struct node *node, const struct model_schema *before,
-                                     const struct model_schema *after, struct base_slice truncated,
-                                     struct base_err *err)
+static int apply_metadata_to_store(struct node *node, const struct model_schema *before,
+                                   const struct model_schema *after, struct base_slice truncated,
+                                   struct base_err *err)
 {
     announce_removals(node, before, after);
     nodei_refuse_truncated_writes(node->store, before, after);
@@ -783,15 +784,15 @@ static int apply_checkpoint_to_store(struct node *node, const struct model_schem
     return rc == BASE_OK ? nodei_changes_note_schema(node->store, after, err) : rc;
 }
 
-/* Installs a checkpoint: replaces the catalog's log with `after` and `ring`, updates the store's
- * tables and publishes `after`. The caller holds ddl_mutex. */
-static int install_checkpoint(struct node *node, struct model_schema *after, struct base_slice ring,
-                              struct base_err *err)
+/* Installs a metadata snapshot: replaces the catalog's log with `after` and `ring`, updates the
+ * store's tables and publishes `after`. The caller holds ddl_mutex. */
+static int install_metadata_snapshot(struct node *node, struct model_schema *after,
+                                     struct base_slice ring, struct base_err *err)
 {
     struct model_schema *before = model_schema_acquire(node->schema);
     struct base_buf truncated;
     base_buf_init(&truncated, NODEI_CHANGE_SIZE_MAX);
-    int rc = prepare_checkpoint(node, before, after, &truncated, err);
+    int rc = prepare_metadata_snapshot(node, before, after, &truncated, err);
     if (rc == BASE_OK) {
         rc = cat_log_install(node->catalog, after, ring, TRUNCATING_KEY, base_buf_view(&truncated),
                              err);
@@ -804,7 +805,7 @@ static int install_checkpoint(struct node *node, struct model_schema *after, str
                 drop_table(node, after->tables_by_id[i]->id);
     }
     if (rc == BASE_OK)
-        rc = apply_checkpoint_to_store(node, before, after, base_buf_view(&truncated), err);
+        rc = apply_metadata_to_store(node, before, after, base_buf_view(&truncated), err);
     if (rc == BASE_OK) {
         nodei_progress_advance(node, after->epoch, 0);
         nodei_schema_publish(node, model_schema_acquire(after));
@@ -872,7 +873,7 @@ int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct
     if (rc == BASE_OK && !is_published)
         rc = nodei_discard_before_change(&change, err);
     if (rc == BASE_OK && !is_published && op->kind == REPL_META_INSTALL)
-        rc = install_checkpoint(node, op->schema_after, base_buf_view(&ring), err);
+        rc = install_metadata_snapshot(node, op->schema_after, base_buf_view(&ring), err);
     else if (rc == BASE_OK && !is_published)
         rc = record_and_apply(node, op->change, op->entry, base_buf_view(&ring), op->schema_after,
                               err);

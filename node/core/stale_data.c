@@ -30,7 +30,7 @@ struct token_set {
 /* How a change affects this node's rows in one keyspace. */
 struct stale_ranges {
     struct token_set regained; /* other nodes owned these in the meantime */
-    struct token_set orphaned; /* regained, but all other owners are gone */
+    struct token_set orphaned; /* regained, but all other replicas are gone */
     struct token_set excluded; /* to be fetched again after exclusion from repair */
     bool has_valid_ranges;     /* this node owns a range that is in none of the sets */
     bool has_sole_ranges;      /* it is the only replica of such a range */
@@ -76,9 +76,9 @@ static int classify_ranges(const struct ring_placement *old, const struct ring_p
         const bool is_new = before->write.count && !ring_set_has(&before->write, old_index);
         const bool must_stream =
             move && ring_set_has(&move->lacking, self) && !ring_set_has(&move->from, self);
-        /* A checkpoint skips epochs. The node may have lost the range and regained it during those,
-         * although both placements list it as an owner. Assume so if it has to stream the range and
-         * the move changed after the old epoch. */
+        /* A metadata snapshot skips epochs. The node may have lost the range and regained it during
+         * those, although both placements list it as a replica. Assume so if it has to stream the
+         * range and the move changed after the old epoch. */
         const bool may_be_new = skips_epochs && must_stream && move->since > old->state->epoch;
         if (must_stream && now->state->members[self].excluded) {
             rc = add_range(&out->excluded, after, upto);
@@ -199,8 +199,8 @@ static int discard_stale_ranges(const struct nodei_ring_change *change,
 }
 
 /* A joining node discards all of its rows. A member has to examine its ranges only if the change
- * moves some. The ring's `fence` is the last epoch at which any member gained or lost a range, so
- * that is the case if the new fence is later than the old epoch. */
+ * moves some. The ring's `placement_epoch` is the last epoch at which any member gained or lost a
+ * range, so that is the case if the new placement epoch is later than the old epoch. */
 int nodei_discard_before_change(const struct nodei_ring_change *change, struct base_err *err)
 {
     const struct ring_state *before = change->ring_before, *after = change->ring_after;
@@ -214,7 +214,7 @@ int nodei_discard_before_change(const struct nodei_ring_change *change, struct b
                                         model_schema_keyspace(change->schema_after, old->name);
         if (joins)
             rc = discard_rows(change, old, NULL, err);
-        else if (keyspace && after->fence > before->epoch)
+        else if (keyspace && after->placement_epoch > before->epoch)
             rc = discard_stale_ranges(change, old, keyspace, err);
     }
     return rc;

@@ -497,7 +497,7 @@ static int make_listener(struct nodei_ipc_server *sharing, struct base_err *err)
         listen(sharing->listener, 128) != 0)
         rc = report_errno(err, "listen on " NODEI_IPC_SOCKET);
     else
-        nodei_grant_socket_to_dir_owner(dir, NODEI_IPC_SOCKET);
+        nodei_grant_socket_to_dir_user(dir, NODEI_IPC_SOCKET);
     close(dir);
     return rc;
 }

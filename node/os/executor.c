@@ -11,7 +11,7 @@
  *     An idle node therefore has no wake-ups (counted in node_lane_stats.wakeups).
  *  4. The jobs of a lane run round-robin, one step at a time, in the order of posting. A job is in
  *     one queue or on one thread at a time, and is not accessed after it returns DONE, because its
- *     owner may have freed it.
+ *     submitter may have freed it.
  *  5. The flush, compaction and auth (password hashing) threads have a higher nice value than the
  *     host, so that requests take priority. Only the sync thread keeps the host's. They still get a
  *     share of a busy machine, so that writers do not stall on full memtables.

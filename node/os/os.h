@@ -143,14 +143,15 @@ bool nodei_read_boot_id(char out[NODEI_BOOT_ID_SIZE]);
 
 /* Opens a file for reading and writing like openat(2) with O_CREAT, O_NOFOLLOW, O_CLOEXEC and
  * `flags`. A new file has mode 0600 plus the read and write permissions that its directory gives to
- * group and others. It gets the directory's group and, if the caller is root, its owner. Returns
+ * group and others. It gets the directory's group and, if the caller is root, its user. Returns
  * the descriptor, or -1 with errno set. */
 int nodei_create_file(int dir_fd, const char *name, int flags);
-/* Creates a directory, unless the name exists, with `mode`, the group of `owner` and, if the caller
+/* Creates a directory, unless the name exists, with `mode`, the group of `like` and, if the caller
  * is root, its user. */
-BASE_MUST int nodei_create_directory(const char *path, const struct stat *owner, mode_t mode,
+BASE_MUST int nodei_create_directory(const char *path, const struct stat *like, mode_t mode,
                                      struct base_err *err);
-/* Lets the directory's owner connect to a socket that another user has bound in the directory. */
-void nodei_grant_socket_to_dir_owner(int dir_fd, const char *name);
+/* Lets the directory's owning user connect to a socket that another user has bound in the
+ * directory. */
+void nodei_grant_socket_to_dir_user(int dir_fd, const char *name);
 
 #endif

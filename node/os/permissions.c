@@ -1,9 +1,10 @@
 /* Ownership and permissions of new files in a data directory (docs/decisions/0041).
  *
- * A new file must not lock out the directory's owner, or users to whom the directory was opened up.
- * It therefore inherits from its directory, and it gets its name only afterwards, so that a process
- * that is killed in between leaves nothing inaccessible. Only inodes that were just created are
- * changed, through their descriptors: root must not follow a link that another user planted. */
+ * A new file must not lock out the directory's owning user, or users to whom the directory was
+ * opened up. It therefore inherits from its directory, and it gets its name only afterwards, so
+ * that a process that is killed in between leaves nothing inaccessible. Only inodes that were just
+ * created are changed, through their descriptors: root must not follow a link that another user
+ * planted. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -15,8 +16,8 @@
 #include "base/err.h"
 #include "node/os/os.h"
 
-/* Gives `fd` the group of `from`, its owner too if this process is root, and `mode`. Failures are
- * ignored: the file then stays private, as on file systems without permissions. */
+/* Gives `fd` the group of `from`, its owning user too if this process is root, and `mode`. Failures
+ * are ignored: the file then stays private, as on file systems without permissions. */
 static void inherit_permissions(int fd, const struct stat *from, mode_t mode)
 {
     if (fchown(fd, geteuid() == 0 ? from->st_uid : (uid_t)-1, from->st_gid) != 0)
@@ -62,9 +63,9 @@ int nodei_create_file(int dir_fd, const char *name, int flags)
     return fd < 0 && errno == EEXIST ? openat(dir_fd, name, existing) : fd;
 }
 
-/* Creates the directory under a temporary name, sets its owner and mode, and renames it. Returns 0,
- * also if the name exists, or an errno. */
-static int create_directory_at(int parent, const char *name, const struct stat *owner, mode_t mode)
+/* Creates the directory under a temporary name, sets its owning user and mode, and renames it.
+ * Returns 0, also if the name exists, or an errno. */
+static int create_directory_at(int parent, const char *name, const struct stat *like, mode_t mode)
 {
     char temporary[NODEI_PATH_LEN_MAX];
     struct stat existing;
@@ -77,7 +78,7 @@ static int create_directory_at(int parent, const char *name, const struct stat *
         return errno;
     int fd = open(temporary, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd >= 0) {
-        inherit_permissions(fd, owner, mode);
+        inherit_permissions(fd, like, mode);
         close(fd);
     }
     if (renameat2(AT_FDCWD, temporary, parent, name, RENAME_NOREPLACE) == 0 ||
@@ -88,7 +89,7 @@ static int create_directory_at(int parent, const char *name, const struct stat *
     return errnum;
 }
 
-int nodei_create_directory(const char *path, const struct stat *owner, mode_t mode,
+int nodei_create_directory(const char *path, const struct stat *like, mode_t mode,
                            struct base_err *err)
 {
     const char *name;
@@ -96,13 +97,13 @@ int nodei_create_directory(const char *path, const struct stat *owner, mode_t mo
     int rc = nodei_open_parent(path, &parent, &name, err);
     if (rc != BASE_OK)
         return rc;
-    errno = create_directory_at(parent, name, owner, mode);
+    errno = create_directory_at(parent, name, like, mode);
     rc = errno ? base_err_errno(err, "make directory", path) : BASE_OK;
     close(parent);
     return rc;
 }
 
-void nodei_grant_socket_to_dir_owner(int dir_fd, const char *name)
+void nodei_grant_socket_to_dir_user(int dir_fd, const char *name)
 {
     struct stat dir;
     if (fstat(dir_fd, &dir) != 0 || dir.st_uid == geteuid())

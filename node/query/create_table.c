@@ -242,10 +242,10 @@ static int analyze_create(struct node_session *session, struct base_arena *arena
                   BASE_SLICE_ARG(d->keyspace), BASE_SLICE_ARG(d->name), ddl.warnings[i]);
     struct model_table *table = add_definition(arena, change->table_new, d->sql);
     change->table_new = table;
-    if (table && d->owner)
+    if (table && d->owning_db)
         table->id = d->id;
-    return table && (!d->owner ||
-                     node_set_table_owner(arena, table, d->owner, d->is_uncommitted) == BASE_OK)
+    return table && (!d->owning_db ||
+                     node_set_owning_db(arena, table, d->owning_db, d->is_uncommitted) == BASE_OK)
                ? BASE_OK
                : base_err_no_memory(err, NULL);
 }

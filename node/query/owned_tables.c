@@ -2,9 +2,10 @@
  * (docs/decisions/0057). This file has the operations on the store. vtab/table/owned.c decides when
  * to call them.
  *
- * A table's owner is recorded in its `extensions` option, after the table's ID. A table that is
- * created from the output of DESCRIBE has another ID, and so has no owner. Every change here tests
- * the owner against the snapshot on which the change is based, so it cannot affect any other table.
+ * A table's owning database is recorded in its `extensions` option, after the table's ID. A table
+ * that is created from the output of DESCRIBE has another ID, and so has no owning database. Every
+ * change here tests the owning database against the snapshot on which the change is based, so it
+ * cannot affect any other table.
  */
 #include "node/query/owned_tables.h"
 
@@ -19,11 +20,11 @@
 #include "node/core/core.h"
 #include "node/session/ddl.h"
 
-#define OWNER_KEY "sqlite_owner"
+#define OWNING_DB_KEY "sqlite_owner"
 #define RESTORED_KEY "sqlite_restored_as" /* its value is the name that the restore chose */
 #define UNCOMMITTED_KEY "sqlite_uncommitted"
 #define ORIGINAL_KEY "sqlite_original_id"
-#define PREFIX_LEN 37 /* of the owner's entry: the table's ID and a space */
+#define PREFIX_LEN 37 /* of the owning database's entry: the table's ID and a space */
 #define ID_SUFFIX_BYTES 6
 #define STEM_LEN_MAX (MODEL_NAME_LEN_MAX - 1 - 2 * ID_SUFFIX_BYTES)
 
@@ -79,7 +80,7 @@ struct base_slice node_get_name_stem(const struct model_table *table)
         len--;
     const bool has_id =
         name.len - len == 2 * ID_SUFFIX_BYTES && len > 0 && name.data[len - 1] == '_';
-    return base_slice(name.data, has_id && node_has_table_owner(table) ? len : 0);
+    return base_slice(name.data, has_id && node_is_owned_table(table) ? len : 0);
 }
 
 struct base_uuid node_make_adopted_id(const struct model_table *table, const char *sql_name)
@@ -99,9 +100,9 @@ static void format_prefix(struct base_uuid id, char *text)
     text[PREFIX_LEN - 1] = ' ';
 }
 
-struct base_slice node_get_table_owner(const struct model_table *table)
+struct base_slice node_get_owning_db(const struct model_table *table)
 {
-    const struct base_slice recorded = model_options_get(&table->options.extensions, OWNER_KEY);
+    const struct base_slice recorded = model_options_get(&table->options.extensions, OWNING_DB_KEY);
     char prefix[PREFIX_LEN];
     format_prefix(table->id, prefix);
     return recorded.len > PREFIX_LEN && memcmp(recorded.data, prefix, PREFIX_LEN) == 0
@@ -109,22 +110,22 @@ struct base_slice node_get_table_owner(const struct model_table *table)
                : BASE_SLICE_LIT("");
 }
 
-bool node_has_table_owner(const struct model_table *table)
+bool node_is_owned_table(const struct model_table *table)
 {
-    return node_get_table_owner(table).len > 0;
+    return node_get_owning_db(table).len > 0;
 }
 
-bool node_is_table_owner(const struct model_table *table, const char *owner)
+bool node_is_owned_by(const struct model_table *table, const char *owning_db)
 {
-    return owner[0] && base_slice_equal(node_get_table_owner(table), base_slice_str(owner));
+    return owning_db[0] && base_slice_equal(node_get_owning_db(table), base_slice_str(owning_db));
 }
 
 struct base_uuid node_get_original_id(const struct model_table *table)
 {
     const struct base_slice text = model_options_get(&table->options.extensions, ORIGINAL_KEY);
     struct base_uuid id;
-    return text.len > 0 && node_has_table_owner(table) && base_uuid_parse(text, &id) ? id
-                                                                                     : table->id;
+    return text.len > 0 && node_is_owned_table(table) && base_uuid_parse(text, &id) ? id
+                                                                                    : table->id;
 }
 
 const struct model_table *node_find_by_original_id(const struct model_schema *schema,
@@ -151,7 +152,7 @@ bool node_is_uncommitted_table(const struct model_table *table)
 /* The arguments of a schema change. Each change uses only some of them. */
 struct request {
     struct base_uuid id;
-    const char *owner;
+    const char *owning_db;
     struct base_slice name;
     struct base_uuid original_id;
 };
@@ -177,15 +178,16 @@ int node_set_extension(struct base_arena *arena, struct model_options *extension
     return BASE_OK;
 }
 
-static int set_owner(struct base_arena *arena, struct model_table *table, struct base_slice owner)
+static int set_owning_db(struct base_arena *arena, struct model_table *table,
+                         struct base_slice owning_db)
 {
-    char *value = base_arena_alloc(arena, PREFIX_LEN + owner.len);
+    char *value = base_arena_alloc(arena, PREFIX_LEN + owning_db.len);
     if (!value)
         return BASE_E_NOMEM;
     format_prefix(table->id, value);
-    memcpy(value + PREFIX_LEN, owner.data, owner.len);
-    return node_set_extension(arena, &table->options.extensions, BASE_SLICE_LIT(OWNER_KEY),
-                              base_slice(value, PREFIX_LEN + owner.len));
+    memcpy(value + PREFIX_LEN, owning_db.data, owning_db.len);
+    return node_set_extension(arena, &table->options.extensions, BASE_SLICE_LIT(OWNING_DB_KEY),
+                              base_slice(value, PREFIX_LEN + owning_db.len));
 }
 
 static int set_uncommitted(struct base_arena *arena, struct model_table *table, bool is_uncommitted)
@@ -194,12 +196,12 @@ static int set_uncommitted(struct base_arena *arena, struct model_table *table, 
                               base_slice_str(is_uncommitted ? "true" : ""));
 }
 
-int node_set_table_owner(struct base_arena *arena, struct model_table *table, const char *owner,
-                         bool is_uncommitted)
+int node_set_owning_db(struct base_arena *arena, struct model_table *table, const char *owning_db,
+                       bool is_uncommitted)
 {
-    int rc = node_remove_table_owner(arena, table);
+    int rc = node_remove_owning_db(arena, table);
     if (rc == BASE_OK)
-        rc = set_owner(arena, table, base_slice_str(owner));
+        rc = set_owning_db(arena, table, base_slice_str(owning_db));
     return rc == BASE_OK ? set_uncommitted(arena, table, is_uncommitted) : rc;
 }
 
@@ -220,21 +222,21 @@ int node_set_original_id(struct base_arena *arena, struct model_table *table,
 int node_assign_restored_id(struct base_arena *arena, struct model_table *table,
                             struct base_uuid id)
 {
-    const struct base_slice owner = node_get_table_owner(table);
+    const struct base_slice owning_db = node_get_owning_db(table);
     table->id = id;
-    if (!owner.len || !base_slice_equal(table->keyspace, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)))
+    if (!owning_db.len || !base_slice_equal(table->keyspace, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)))
         return BASE_OK;
-    const int rc = set_owner(arena, table, owner);
+    const int rc = set_owning_db(arena, table, owning_db);
     return rc == BASE_OK ? node_set_extension(arena, &table->options.extensions,
                                               BASE_SLICE_LIT(RESTORED_KEY), table->name)
                          : rc;
 }
 
-int node_remove_table_owner(struct base_arena *arena, struct model_table *table)
+int node_remove_owning_db(struct base_arena *arena, struct model_table *table)
 {
     struct model_options *extensions = &table->options.extensions;
     const struct base_slice none = {0};
-    int rc = node_set_extension(arena, extensions, BASE_SLICE_LIT(OWNER_KEY), none);
+    int rc = node_set_extension(arena, extensions, BASE_SLICE_LIT(OWNING_DB_KEY), none);
     if (rc == BASE_OK)
         rc = node_set_original_id(arena, table, NULL);
     if (rc == BASE_OK)
@@ -251,7 +253,7 @@ static const struct model_table *find_table(const struct node_session *session,
                                             const struct request *request)
 {
     const struct model_table *table = model_schema_table_by_id(schema, request->id);
-    return table && node_is_table_owner(table, request->owner) && node_is_standalone(session->node)
+    return table && node_is_owned_by(table, request->owning_db) && node_is_standalone(session->node)
                ? table
                : NULL;
 }
@@ -322,7 +324,7 @@ static int analyze_adopt(struct node_session *session, struct base_arena *arena,
     if (!table || !node_is_standalone(session->node))
         return base_err_set(err, BASE_E_CONFLICT, "the table was dropped meanwhile; try again");
     struct model_table *copy = begin_alter(arena, schema, table, change);
-    return copy && node_set_table_owner(arena, copy, request->owner, false) == BASE_OK &&
+    return copy && node_set_owning_db(arena, copy, request->owning_db, false) == BASE_OK &&
                    node_set_original_id(arena, copy, &request->original_id) == BASE_OK
                ? BASE_OK
                : base_err_no_memory(err, NULL);
@@ -340,10 +342,10 @@ static int run_change(struct node *node, nodei_ddl_fn *analyze, struct request *
     return rc;
 }
 
-int node_drop_owned_table(struct node *node, struct base_uuid id, const char *owner,
+int node_drop_owned_table(struct node *node, struct base_uuid id, const char *owning_db,
                           struct base_err *err)
 {
-    struct request request = {.id = id, .owner = owner};
+    struct request request = {.id = id, .owning_db = owning_db};
     struct model_schema *schema = node_schema(node);
     const struct model_table *table = model_schema_table_by_id(schema, id);
     const size_t change_count = table ? table->view_count + 1 : 0;
@@ -354,17 +356,17 @@ int node_drop_owned_table(struct node *node, struct base_uuid id, const char *ow
     return rc;
 }
 
-int node_rename_owned_table(struct node *node, struct base_uuid id, const char *owner,
+int node_rename_owned_table(struct node *node, struct base_uuid id, const char *owning_db,
                             struct base_slice name, struct base_err *err)
 {
-    struct request request = {.id = id, .owner = owner, .name = name};
+    struct request request = {.id = id, .owning_db = owning_db, .name = name};
     return run_change(node, analyze_rename, &request, err);
 }
 
-int node_adopt_table(struct node *node, struct base_uuid id, const char *owner,
+int node_adopt_table(struct node *node, struct base_uuid id, const char *owning_db,
                      struct base_uuid original_id, struct base_err *err)
 {
-    struct request request = {.id = id, .owner = owner, .original_id = original_id};
+    struct request request = {.id = id, .owning_db = owning_db, .original_id = original_id};
     return run_change(node, analyze_adopt, &request, err);
 }
 

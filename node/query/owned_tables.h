@@ -1,4 +1,4 @@
-/* The names and owners of owned tables (docs/decisions/0057). node/client.h has the other
+/* The names and owning databases of owned tables (docs/decisions/0057). node/client.h has the other
  * operations on owned tables. These functions may be called from any thread. */
 #ifndef NODE_QUERY_OWNED_TABLES_H
 #define NODE_QUERY_OWNED_TABLES_H
@@ -31,21 +31,22 @@ struct base_uuid node_make_adopted_id(const struct model_table *table, const cha
  * Returns OK or NOMEM. */
 BASE_MUST int node_set_extension(struct base_arena *arena, struct model_options *extensions,
                                  struct base_slice key, struct base_slice value);
-/* Returns the table's owner, which is untrusted, or an empty slice. */
-struct base_slice node_get_table_owner(const struct model_table *table);
-/* Gives `table`, a definition that is not in a snapshot, a new owner, and marks it if
+/* Returns the table's owning database, which is untrusted, or an empty slice. */
+struct base_slice node_get_owning_db(const struct model_table *table);
+/* Gives `table`, a definition that is not in a snapshot, a new owning database, and marks it if
  * `is_uncommitted` is set. The new options are allocated in `arena`. Returns OK or NOMEM. */
-BASE_MUST int node_set_table_owner(struct base_arena *arena, struct model_table *table,
-                                   const char *owner, bool is_uncommitted);
+BASE_MUST int node_set_owning_db(struct base_arena *arena, struct model_table *table,
+                                 const char *owning_db, bool is_uncommitted);
 /* Returns true if the table is marked, because the SQLite transaction that created it is not known
  * to have committed. node_rename_owned_table() removes the mark. */
 bool node_is_uncommitted_table(const struct model_table *table);
-/* Makes `owner` the owner of a table in a standalone store, and sets its original ID. The caller
- * must have checked that it may write. Returns CONFLICT if the table no longer exists. */
-BASE_MUST int node_adopt_table(struct node *node, struct base_uuid id, const char *owner,
+/* Makes `owning_db` the owning database of a table in a standalone store, and sets its original ID.
+ * The caller must have checked that it may write. Returns CONFLICT if the table no longer
+ * exists. */
+BASE_MUST int node_adopt_table(struct node *node, struct base_uuid id, const char *owning_db,
                                struct base_uuid original_id, struct base_err *err);
 /* Returns true if the table belongs to any SQLite database. */
-bool node_has_table_owner(const struct model_table *table);
+bool node_is_owned_table(const struct model_table *table);
 /* Returns the ID by which the registry knows an owned table. That is the ID of the table that its
  * definition first created, however often a restore has replaced it since. For any other table,
  * the function returns table->id. */
@@ -57,16 +58,16 @@ const struct model_table *node_find_by_original_id(const struct model_schema *sc
  * options are allocated in `arena`. Returns OK or NOMEM. */
 BASE_MUST int node_set_original_id(struct base_arena *arena, struct model_table *table,
                                    const struct base_uuid *id);
-/* Returns true if a restore created the table under its present name. The registry of its owner
- * may then have no record of it. */
+/* Returns true if a restore created the table under its present name. The registry of its owning
+ * database may then have no record of it. */
 bool node_is_restored_table(const struct model_table *table);
-/* Gives `table`, a definition from a backup, the ID `id`. If it has an owner and is in the default
- * keyspace, it keeps that owner and is marked as restored. The new options are allocated in
- * `arena`. Returns OK or NOMEM. */
+/* Gives `table`, a definition from a backup, the ID `id`. If it has an owning database and is in
+ * the default keyspace, it keeps that owning database and is marked as restored. The new options
+ * are allocated in `arena`. Returns OK or NOMEM. */
 BASE_MUST int node_assign_restored_id(struct base_arena *arena, struct model_table *table,
                                       struct base_uuid id);
-/* Removes the owner from a copy of a definition. The new options are allocated in `arena`. Returns
- * OK or NOMEM. */
-BASE_MUST int node_remove_table_owner(struct base_arena *arena, struct model_table *table);
+/* Removes the owning database from a copy of a definition. The new options are allocated in
+ * `arena`. Returns OK or NOMEM. */
+BASE_MUST int node_remove_owning_db(struct base_arena *arena, struct model_table *table);
 
 #endif

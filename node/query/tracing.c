@@ -75,7 +75,7 @@ struct nodei_trace {
     struct event *events, **events_end;
     size_t event_count;
     bool events_at_any; /* the write at QUORUM failed */
-    struct nodei_client *owner;
+    struct nodei_client *requester;
     struct repl_trace_observer observer;
     struct nodei_query write;
     /* With `has_parent`, spans go to OpenTelemetry. With `is_export_only`, nothing goes to
@@ -194,7 +194,7 @@ static void on_replica_request(struct repl_trace_observer *observer, const char 
     char text[256];
     record_request(trace, verb, address);
     snprintf(text, sizeof text, "%s asked of %.*s", verb, BASE_SLICE_ARG(address));
-    nodei_trace_event(trace->owner, text);
+    nodei_trace_event(trace->requester, text);
 }
 
 static void on_replica_response(struct repl_trace_observer *observer, const char *verb,
@@ -205,7 +205,7 @@ static void on_replica_response(struct repl_trace_observer *observer, const char
     record_response(trace, verb, address, rc);
     snprintf(text, sizeof text, "%s answered by %.*s%s%s", verb, BASE_SLICE_ARG(address),
              rc == BASE_OK ? "" : ": ", rc == BASE_OK ? "" : base_err_describe(rc));
-    nodei_trace_event(trace->owner, text);
+    nodei_trace_event(trace->requester, text);
 }
 
 uint64_t nodei_trace_install_observer(const struct nodei_client *client)
@@ -246,7 +246,7 @@ int nodei_trace_begin(struct nodei_client *client, struct base_slice query, stru
         return base_err_no_memory(err, "trace");
     }
     client->trace = trace;
-    trace->owner = client;
+    trace->requester = client;
     trace->observer = (struct repl_trace_observer){.on_request = on_replica_request,
                                                    .on_response = on_replica_response};
     repl_trace_observer_begin(node->cluster->repl, &trace->observer);

@@ -422,16 +422,16 @@ struct async {
     struct net_task task;
     struct nodei_cluster *cluster;
     struct repl_write write;
-    struct node_async_write *owner;
+    struct node_async_write *parent;
 };
 
 static void async_done(struct repl_write *write)
 {
     struct async *async = BASE_CONTAINER(write, struct async, write);
-    struct node_async_write *owner = async->owner;
+    struct node_async_write *parent = async->parent;
     nodei_write_check_dropped(async->cluster->node, write);
-    owner->rc = copy_outcome_error(&write->outcome, &owner->err);
-    owner->done(owner);
+    parent->rc = copy_outcome_error(&write->outcome, &parent->err);
+    parent->done(parent);
 }
 
 static void async_start(struct net_task *task)
@@ -453,7 +453,7 @@ int node_write_start(struct node *node, struct node_async_write *write, struct b
     *async = (struct async){
         .task.run = async_start,
         .cluster = node->cluster,
-        .owner = write,
+        .parent = write,
         .write = {.spec = write->spec, .done = async_done},
     };
     if (nodei_cluster_is_on_loop(node->cluster))

@@ -152,10 +152,10 @@ static int put_members(const struct ring_state *ring, struct base_buf *out)
     return rc;
 }
 
-/* Appends the replicas of each range. For a pending range those are its previous owners, which have
- * taken part in its writes both before and during the move, unless it gets more owners, as after a
- * removal. A write then waits for a quorum of those, so the fewer previous owners would understate
- * the number of its logs. */
+/* Appends the replicas of each range. For a pending range those are its previous replicas, which
+ * have taken part in its writes both before and during the move, unless it gets more replicas, as
+ * after a removal. A write then waits for a quorum of those, so the fewer previous replicas would
+ * understate the number of its logs. */
 static int put_replica_sets(const struct ring_placement *placement, struct base_buf *out)
 {
     for (size_t i = 0; i < placement->range_count; i++) {

@@ -54,7 +54,8 @@ static void finish_store_op(struct repl *repl, struct repl_store_op *op)
     BASE_ASSERT(repl->store_ops > 0 && (op->kind != REPL_STORE_WRITE || repl->store_writes > 0));
     repl->store_ops--;
     repl->store_writes -= op->kind == REPL_STORE_WRITE;
-    repl->writes_before_move -= op->kind == REPL_STORE_WRITE && op->epoch < repl->ring->fence;
+    repl->writes_before_move -=
+        op->kind == REPL_STORE_WRITE && op->epoch < repl->ring->placement_epoch;
     repl->writes_before_views -= op->kind == REPL_STORE_WRITE && op->epoch < repl->views_epoch;
     op->done = op->submitter_done;
     if (BASE_UNLIKELY(repl->undecided) && op->kind == REPL_STORE_WRITE && op->rc == BASE_OK)
@@ -63,7 +64,7 @@ static void finish_store_op(struct repl *repl, struct repl_store_op *op)
 
 static void store_op_done(struct repl_store_op *op)
 {
-    struct repl *repl = op->owner;
+    struct repl *repl = op->repl;
     repli_event_begin(repl);
     finish_store_op(repl, op);
     uint64_t observer = repl_trace_observer_set(repl, op->observer);
@@ -97,7 +98,7 @@ enum repl_progress repli_store_submit(struct repl *repl, struct repl_store_op *o
     BASE_ASSERT(repl->ports.store && op->done != store_op_done);
     repl->store_ops++;
     repl->store_writes += op->kind == REPL_STORE_WRITE;
-    op->owner = repl;
+    op->repl = repl;
     op->epoch = repl_epoch(repl);
     if (op->kind == REPL_STORE_WRITE && !op->accepted_epoch)
         op->accepted_epoch = op->epoch;

@@ -4,15 +4,15 @@
  * Invariants:
  *  1. The requirement derives from the replication factor, not from the number of members. A
  *     cluster that is too small for it is unavailable.
- *  2. A write to a pending range (one that is moving to new owners, `range->move`) must meet its
- *     level among both the previous and the future owners, so a later read of either set sees it.
+ *  2. A write to a pending range (one that is moving to new replicas, `range->move`) must meet its
+ *     level among both the previous and the future replicas, so a later read of either set sees it.
  *     Each set's requirement derives from its size, because the replication options describe only
- *     the future owners. (Cassandra instead waits for one more acknowledgment per pending replica,
- *     which means all three when the factor goes from 1 to 3.)
+ *     the future replicas. (Cassandra instead waits for one more acknowledgment per pending
+ *     replica, which means all three when the factor goes from 1 to 3.)
  *  3. At a local level such as LOCAL_QUORUM, one of those two sets may have no replica in the local
  *     data centre, for example while that data centre is being added. The set's replicas in all
- *     data centres then count. Otherwise a write could be acknowledged by new owners alone, and be
- *     lost with them before it is copied. */
+ *     data centres then count. Otherwise a write could be acknowledged by new replicas alone, and
+ *     be lost with them before it is copied. */
 #include "base/consistency.h"
 #include "replication/core/core.h"
 #include "replication/replication.h"

@@ -301,7 +301,7 @@ struct repl {
     struct repli_timer deferred_timer;
     size_t client_requests; /* writes, reads and metadata changes in flight */
     /* Pending store operations: all of them, the writes, and the writes submitted before range
-     * ownership last changed (`ring->fence`). */
+     * ownership last changed (`ring->placement_epoch`). */
     size_t store_ops, store_writes, writes_before_move;
     /* Pending writes submitted before the current schema, which may have a view that they do not
      * update. */
@@ -388,7 +388,7 @@ static inline bool repli_is_coordinator_only(const struct repl *repl)
 bool repli_is_self(const struct repl *repl, struct base_uuid host_id);
 /* Returns this node's index in the ring, or -1 if it is not a member. */
 int repli_self_index(const struct repl *repl);
-/* Returns whether a request planned at `epoch` must be planned again, because owners have changed
+/* Returns whether a request planned at `epoch` must be planned again, because replicas have changed
  * or a table was truncated since. */
 bool repli_is_outdated(const struct repl *repl, uint64_t epoch);
 /* Returns STALE if a peer's request at `epoch` is from before the purge horizon last moved (see
@@ -410,7 +410,7 @@ void repli_publish_snapshots(struct repl *repl, struct model_schema *schema,
 void repli_placements_clear(struct repl *repl);
 /* Notifies the subsystems that the node `peer_id` has reached `epoch`. */
 void repli_note_peer_epoch(struct repl *repl, struct base_uuid peer_id, uint64_t epoch);
-/* Notifies the subsystems and the owner that a member's liveness has changed. Called by
+/* Notifies the subsystems and the embedder that a member's liveness has changed. Called by
  * replication/gossip/gossip.c and replication/metadata/coordinator_only.c. */
 void repli_liveness_changed(struct repl *repl, size_t member, bool alive);
 
@@ -466,9 +466,9 @@ struct repli_requirement {
 BASE_MUST int repli_get_requirement(const struct repl *repl, const struct ring_placement *placement,
                                     int consistency, bool is_write, struct repli_requirement *out,
                                     struct base_err *err);
-/* Returns how many members of `set` must respond. `set` holds the range's owners or, for a pending
- * range, either its previous or its future owners. If `dc` is not NULL, returns the number for that
- * data centre (EACH_QUORUM). */
+/* Returns how many members of `set` must respond. `set` holds the range's replicas or, for a
+ * pending range, either its previous or its future replicas. If `dc` is not NULL, returns the
+ * number for that data centre (EACH_QUORUM). */
 unsigned repli_count_required(const struct repl *repl, const struct repli_requirement *need,
                               const struct ring_placement *placement,
                               const struct ring_range *range, const struct ring_set *set,

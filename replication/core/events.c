@@ -12,7 +12,7 @@ void repli_event_begin(struct repl *repl)
         repl->now_ns = base_clock_mono(repl->ports.clock).ns;
 }
 
-/* Asks the owner to call repl_tick() when the earliest timer is due, unless that is already
+/* Asks the embedder to call repl_tick() when the earliest timer is due, unless that is already
  * arranged. */
 static void set_alarm(struct repl *repl)
 {

@@ -122,7 +122,7 @@ bool repli_fences_are_healing(struct repl *repl, struct base_uuid table_id)
  * they stream from. Streaming normally waits for a fenced source to heal, but a sole replica has
  * nowhere to refetch from. The new replica then fences the keys in its own store so that the move
  * can finish, and later fetches what the source can still read. This requires that the range has a
- * single previous owner, that this owner remains a replica, and that some new replica has yet to
+ * single previous replica, that this member remains a replica, and that some new replica has yet to
  * stream the range. */
 bool repli_can_move_inherit_fences(const struct ring_move *move)
 {

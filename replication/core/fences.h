@@ -1,10 +1,9 @@
 /* The fences of the local store, as replication sees them (decision 47).
  *
  * A fence quarantines a key range of a table in which this replica may have lost data, for example
- * in a corrupt SSTable. It is unrelated to ring_state.fence, which is an epoch. This file keeps a
- * copy of the store's list. The subsystems react to changes in their `on_fences` function. To heal
- * a fence is to fetch its range from other replicas again and then clear it, which
- * replication/repair/heal.c does. */
+ * in a corrupt SSTable. This file keeps a copy of the store's list. The subsystems react to changes
+ * in their `on_fences` function. To heal a fence is to fetch its range from other replicas again
+ * and then clear it, which replication/repair/heal.c does. */
 #ifndef REPLICATION_CORE_FENCES_H
 #define REPLICATION_CORE_FENCES_H
 

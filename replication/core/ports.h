@@ -1,5 +1,5 @@
-/* The ports (injected interfaces) that the replication module needs from its owner, and the types
- * of its configuration, client requests and results. */
+/* The ports (injected interfaces) that the replication module needs from its embedder, and the
+ * types of its configuration, client requests and results. */
 #ifndef REPLICATION_CORE_PORTS_H
 #define REPLICATION_CORE_PORTS_H
 
@@ -200,7 +200,7 @@ struct repl_store_op {
     struct repl_store_op *next; /* for the implementation, while pending */
     /* Set by repli_store_submit(): the submitter's `done`, saved while the operation is pending. */
     void (*submitter_done)(struct repl_store_op *op);
-    struct repl *owner;
+    struct repl *repl;
     uint64_t epoch;    /* epoch at submission */
     uint64_t observer; /* trace observer id, or 0 */
 };
@@ -250,9 +250,9 @@ struct repl_meta_op {
  * bytes (replication/metadata/entry.c). */
 #define REPL_ENTRY_SIZE_MAX ((size_t)64 << 20) /* limit on one encoded change */
 
-/* The log is truncated only while a checkpoint of the whole state fits in this size, because peers
- * receive the checkpoint instead of the truncated entries. */
-#define REPL_CHECKPOINT_SIZE_MAX ((size_t)64 << 20)
+/* The log is truncated only while a metadata snapshot of the whole state fits in this size, because
+ * peers receive the snapshot instead of the truncated entries. */
+#define REPL_SNAPSHOT_SIZE_MAX ((size_t)64 << 20)
 #define REPL_LOG_BYTES_MAX (UINT64_C(64) << 20)
 
 struct repl_meta {

@@ -1,8 +1,8 @@
 /* The current schema and ring snapshots, which share one epoch, the cache of replica placements
  * derived from them, and the status of members.
  *
- * `ring->fence` is the last epoch at which range ownership changed. `horizon_epoch` is an epoch
- * since which no further repair has been recorded, so that no more tombstones have become
+ * `ring->placement_epoch` is the last epoch at which range ownership changed. `horizon_epoch` is an
+ * epoch since which no further repair has been recorded, so that no more tombstones have become
  * purgeable. */
 #include "base/health/degraded.h"
 #include "model/schema/tombstone_gc.h"
@@ -46,7 +46,7 @@ int repli_self_index(const struct repl *repl)
 
 bool repli_is_outdated(const struct repl *repl, uint64_t epoch)
 {
-    return epoch < repl->ring->fence || model_schema_truncated_since(repl->schema, epoch);
+    return epoch < repl->ring->placement_epoch || model_schema_truncated_since(repl->schema, epoch);
 }
 
 /* Returns STALE if the sender's `epoch` is before `horizon_epoch`. The sender may have been
@@ -115,7 +115,7 @@ void repli_publish_snapshots(struct repl *repl, struct model_schema *schema,
     struct model_schema *old_schema = repl->schema;
     struct ring_state *old_ring = repl->ring;
     repli_placements_clear(repl);
-    if (ring->fence > old_ring->fence)
+    if (ring->placement_epoch > old_ring->placement_epoch)
         repl->writes_before_move = repl->store_writes;
     if (ring_repaired_s(ring) != ring_repaired_s(old_ring))
         repl->horizon_epoch = ring->epoch;

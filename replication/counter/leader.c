@@ -86,9 +86,9 @@ struct repli_counter_leader {
     size_t count;         /* updates queued or in progress */
     struct base_uuid counter_id;
     uint64_t started_ns;
-    bool has_counter_id;     /* `counter_id` is valid; otherwise a new id is generated on demand */
-    struct ring_state *ring; /* the previous ring state, if it had pending ranges */
-    uint64_t fence;          /* the last known epoch at which ownership changed */
+    bool has_counter_id;      /* `counter_id` is valid; otherwise a new id is generated on demand */
+    struct ring_state *ring;  /* the previous ring state, if it had pending ranges */
+    uint64_t placement_epoch; /* the last known epoch at which ownership changed */
 };
 
 /* Completing updates. */
@@ -331,7 +331,8 @@ static int check_round(struct repl *repl, struct round *r, struct repl_outcome *
 static bool is_outdated(const struct repl *repl, const struct round *r)
 {
     const struct model_table *table = model_schema_table_by_id(repl->schema, r->cmd.table_id);
-    return r->epoch < repl->ring->fence || !table || table->truncated_us != r->truncated_us;
+    return r->epoch < repl->ring->placement_epoch || !table ||
+           table->truncated_us != r->truncated_us;
 }
 
 /* Advances a queue's round by one stage. After DONE, the round is at another stage or has left the
@@ -614,7 +615,7 @@ static bool was_acquiring(const struct ring_state *before, struct base_uuid host
     return false;
 }
 
-/* Returns whether this node is a pending owner of some range that it was not yet acquiring in the
+/* Returns whether this node is a pending replica of some range that it was not yet acquiring in the
  * ring state `before`, which may be NULL. */
 static bool is_acquiring_new_range(const struct repl *repl, const struct ring_state *before)
 {
@@ -635,9 +636,9 @@ static bool is_acquiring_new_range(const struct repl *repl, const struct ring_st
 static void leader_on_epoch(struct repl *repl)
 {
     struct repli_counter_leader *leader = repl->counter_leader;
-    if (!leader || repl->ring->fence == leader->fence)
+    if (!leader || repl->ring->placement_epoch == leader->placement_epoch)
         return;
-    leader->fence = repl->ring->fence;
+    leader->placement_epoch = repl->ring->placement_epoch;
     if (leader->has_counter_id && is_acquiring_new_range(repl, leader->ring))
         leader->has_counter_id = false;
     if (leader->ring)
@@ -669,7 +670,7 @@ static int leader_open(struct repl *repl, struct base_err *err)
     leader->started_ns = repli_now(repl);
     leader->counter_id = repl->config.initial_counter_id;
     leader->has_counter_id = !base_uuid_equal(leader->counter_id, none);
-    leader->fence = repl->ring->fence;
+    leader->placement_epoch = repl->ring->placement_epoch;
     leader->ring = repl->ring->moves_count ? ring_state_acquire(repl->ring) : NULL;
     return BASE_OK;
 }

@@ -358,7 +358,7 @@ static enum repl_progress start_request(struct repl *repl, struct request *reque
  * range ownership has not changed, and otherwise completes the request. */
 static enum repl_progress submit_write_or_finish(struct repl *repl, struct request *request, int rc)
 {
-    if (rc == BASE_OK && request->epoch < repl->ring->fence)
+    if (rc == BASE_OK && request->epoch < repl->ring->placement_epoch)
         rc = base_err_set(&request->store_op.err, BASE_E_STALE,
                           "range ownership changed during the request");
     if (rc == BASE_OK && request->evaluation.holds)
@@ -436,7 +436,7 @@ static bool prepare_request(struct repl *repl, struct request *request, int *rc,
         return false;
     }
     const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, table->keyspace);
-    if (request->in && request->in->message.epoch < repl->ring->fence) {
+    if (request->in && request->in->message.epoch < repl->ring->placement_epoch) {
         *rc = base_err_set(err, BASE_E_STALE,
                            "range ownership changed after the request was planned");
         return false;

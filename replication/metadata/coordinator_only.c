@@ -1,7 +1,7 @@
 /* Coordinator-only nodes, which own no tokens, store nothing and take no part in gossip. Such a
  * node depends on one cluster member at a time, its contact. It gets the ring and schema from the
- * contact's checkpoint and then from the following log entries (META_FETCH). It gets liveness
- * reports, which say which members are up, with LIVENESS. It forwards schema changes with
+ * contact's metadata snapshot and then from the following log entries (META_FETCH). It gets
+ * liveness reports, which say which members are up, with LIVENESS. It forwards schema changes with
  * META_PROPOSE.
  *
  * Invariants:
@@ -40,7 +40,7 @@
 #define WAIT_MIN_NS UINT64_C(20000000)
 #define WAIT_MAX_NS UINT64_C(2000000000)
 #define ATTEMPTS_MAX 16u /* consecutive failures before a ready node stops retrying */
-#define ENTRIES_MAX 64u  /* when further behind, fetch a checkpoint instead */
+#define ENTRIES_MAX 64u  /* when further behind, fetch a metadata snapshot instead */
 
 /* A client's schema change that has been sent to a contact, which proposes it. */
 struct forwarded_change {
@@ -62,11 +62,11 @@ struct repli_coordinator_only {
     struct repli_timer poll;  /* polls liveness while a member is down */
     unsigned attempts;        /* consecutive failed requests */
     uint64_t target_epoch;    /* the epoch to catch up to */
-    /* The next fetch requests a checkpoint instead of entries; a new liveness report is needed;
-     * invariant 1 is satisfied; at least one report has arrived. */
-    bool checkpoint_wanted, liveness_wanted, ready, has_liveness;
-    struct repli_incoming_checkpoint incoming; /* the partially received checkpoint */
-    uint64_t report_received_ns;               /* when the latest report arrived */
+    /* The next fetch requests a metadata snapshot instead of entries; a new liveness report is
+     * needed; invariant 1 is satisfied; at least one report has arrived. */
+    bool snapshot_wanted, liveness_wanted, ready, has_liveness;
+    struct repli_incoming_snapshot incoming; /* the partially received metadata snapshot */
+    uint64_t report_received_ns;             /* when the latest report arrived */
     /* the epoch of the latest report, and the end of its schema lease */
     uint64_t lease_epoch, lease_end_ns;
     /* A sweep queries the contacts in turn, without backoff, until one returns a liveness
@@ -276,7 +276,7 @@ static void publish(struct repl *repl, struct model_schema *schema, struct ring_
     repli_publish_snapshots(repl, schema, ring);
 }
 
-/* Consumes a checkpoint piece, and publishes the checkpoint once it is complete. Sets *more if
+/* Consumes a metadata snapshot piece, and publishes the snapshot once it is complete. Sets *more if
  * another piece is needed. Returns false if the data is unusable. */
 static bool receive_piece(struct repl *repl, struct base_reader *in, bool *more)
 {
@@ -372,8 +372,8 @@ static void on_fetch_response(struct repl *repl, struct repli_call *call, int rc
         if (repli_failure_get(reply, &detail, &text) == BASE_E_INVALID)
             repli_coordinator_only_record_other_cluster(repl);
     }
-    /* If the entries could not be applied, fetch a checkpoint instead. */
-    node->checkpoint_wanted = more || (rc == BASE_OK && !ok && before > 0);
+    /* If the entries could not be applied, fetch a metadata snapshot instead. */
+    node->snapshot_wanted = more || (rc == BASE_OK && !ok && before > 0);
     if (ok && reply->epoch > node->target_epoch)
         node->target_epoch = reply->epoch;
     ok &= more || repl_epoch(repl) > before || repl_epoch(repl) >= node->target_epoch;
@@ -486,12 +486,12 @@ static void fetch_entries(struct repl *repl)
 {
     struct repli_coordinator_only *node = repl->coordinator_only;
     struct base_buf body;
-    bool needs_checkpoint = node->checkpoint_wanted || repl->ring->member_count == 0 ||
-                            node->target_epoch - repl_epoch(repl) > ENTRIES_MAX;
+    bool needs_snapshot = node->snapshot_wanted || repl->ring->member_count == 0 ||
+                          node->target_epoch - repl_epoch(repl) > ENTRIES_MAX;
     struct repli_peer to = contact_peer(repl, node->contact);
     base_buf_init(&body, 128);
     if (repli_fetch_request_put(&body, repl->ring->cluster_id, repl_epoch(repl),
-                                needs_checkpoint ? &node->incoming : NULL) == BASE_OK) {
+                                needs_snapshot ? &node->incoming : NULL) == BASE_OK) {
         node->fetch_call.done = on_fetch_response;
         repl->stats.metadata_fetches++;
         repli_call_start(repl, &node->fetch_call, to, REPL_LANE_GOSSIP, REPL_VERB_META_FETCH,

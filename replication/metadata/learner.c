@@ -12,15 +12,15 @@
  *  4. An entry that fails to apply is dropped and fetched again. After APPLY_FAILURES_MAX failures
  *     the log stops on this node.
  *  5. A quorum recovery entry (RING_CHANGE_RECOVER) jumps to a much higher epoch. It cannot be
- *     appended to the earlier entries, so its result is installed like a checkpoint.
- *  6. A checkpoint replaces all entries up to its epoch. It is installed when it is complete and
+ *     appended to the earlier entries, so its result is installed like a metadata snapshot.
+ *  6. A snapshot replaces all entries up to its epoch. It is installed when it is complete and
  *     still ahead of this node. No entry is made durable meanwhile (`current` is one or the other).
  *  7. While `target` is beyond the entries held, an RPC or the timer is pending, or entries are
  *     being applied. Attempts are limited, and start again when a peer reports a higher epoch.
  *  8. If `current` cannot be made durable, the same operation is repeated until it succeeds. The
  *     node neither votes nor proposes meanwhile, because the entry may already be on the disk.
  *  9. An entry is applied only on top of the entry that precedes it in the log that it comes from,
- *     and a checkpoint only if its history includes this node's last entry (divergence.c). */
+ *     and a snapshot only if its history includes this node's last entry (divergence.c). */
 #include "base/clock.h"
 #include "base/log.h"
 #include "replication/gossip/gossip.h"
@@ -173,7 +173,7 @@ static void finish_append(struct repl *repl)
     repli_applied_fini(&l->applied);
     base_trace(repl->ports.log, "entry %llu: applied", (unsigned long long)current->epoch);
     if (!current->entry.len)
-        repli_metadata_publish_checkpoint(repl, schema, ring);
+        repli_metadata_publish_snapshot(repl, schema, ring);
     else
         repli_metadata_publish_entry(repl, base_buf_view(&current->entry), schema, ring);
     repli_acceptor_process_queue(repl);
@@ -250,10 +250,10 @@ static bool is_excluded_by_recovery(const struct repl *repl, const struct ring_s
            ring_member_find(ring, repl->config.host_id) < 0;
 }
 
-/* Returns true if the entry or checkpoint for `epoch` must not be applied because of an unfinished
- * quorum recovery. That is the case if this node has accepted a RECOVER for the next entry, which
- * may have been chosen, and `epoch` continues the old log instead (quorum_recovery.c, invariant 4).
- * The function then discards the queue and resumes the recovery. */
+/* Returns true if the entry or metadata snapshot for `epoch` must not be applied because of an
+ * unfinished quorum recovery. That is the case if this node has accepted a RECOVER for the next
+ * entry, which may have been chosen, and `epoch` continues the old log instead (quorum_recovery.c,
+ * invariant 4). The function then discards the queue and resumes the recovery. */
 static bool defer_to_recovery(struct repl *repl, uint64_t epoch)
 {
     struct repli_learner *l = learner_of(repl);
@@ -321,10 +321,10 @@ static bool apply_first(struct repl *repl)
     return true;
 }
 
-static void discard_checkpoint(struct repli_learner *l)
+static void discard_snapshot(struct repli_learner *l)
 {
     repli_incoming_reset(&l->incoming);
-    l->needs_checkpoint = false;
+    l->needs_snapshot = false;
     if (l->schema)
         model_schema_release(l->schema);
     if (l->ring)
@@ -333,8 +333,8 @@ static void discard_checkpoint(struct repli_learner *l)
     l->ring = NULL;
 }
 
-/* Prepares the write that installs the received checkpoint. Returns false if the checkpoint was
- * discarded or must be retried later. */
+/* Prepares the write that installs the received metadata snapshot. Returns false if the snapshot
+ * was discarded or must be retried later. */
 static bool begin_install(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
@@ -342,7 +342,7 @@ static bool begin_install(struct repl *repl)
     if (epoch <= repl_epoch(repl) ||
         !matches_last_entry(repl, ring_history_get_hash(l->ring, repl_epoch(repl))) ||
         defer_to_recovery(repl, epoch)) {
-        discard_checkpoint(l);
+        discard_snapshot(l);
         return false;
     }
     l->current = calloc(1, sizeof *l->current);
@@ -361,7 +361,7 @@ static bool begin_install(struct repl *repl)
     l->applied.ring = l->ring;
     l->schema = NULL;
     l->ring = NULL;
-    discard_checkpoint(l);
+    discard_snapshot(l);
     l->append = (struct repl_meta_op){
         .kind = REPL_META_INSTALL,
         .done = append_done,
@@ -374,8 +374,8 @@ static bool begin_install(struct repl *repl)
     return true;
 }
 
-/* Prepares the write of the received checkpoint or else of the next entry. Returns false if there
- * is nothing to write now. */
+/* Prepares the write of the received metadata snapshot or else of the next entry. Returns false if
+ * there is nothing to write now. */
 static bool begin_next(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
@@ -436,7 +436,7 @@ static bool choose_source(struct repl *repl)
 }
 
 int repli_fetch_request_put(struct base_buf *out, struct base_uuid cluster_id, uint64_t after,
-                            const struct repli_incoming_checkpoint *incoming)
+                            const struct repli_incoming_snapshot *incoming)
 {
     base_buf_add(out, cluster_id.b, sizeof cluster_id.b);
     base_buf_add_varint(out, after);
@@ -478,14 +478,14 @@ static struct base_uuid get_cluster_id(const struct repl *repl)
                                     : repli_acceptor_get_followed_cluster(repl);
 }
 
-/* Consumes a checkpoint piece. Returns 1 on progress, 0 if the checkpoint is complete but of no
- * use, and -1 if it is corrupt. */
+/* Consumes a metadata snapshot piece. Returns 1 on progress, 0 if the snapshot is complete but of
+ * no use, and -1 if it is corrupt. */
 static int receive_piece(struct repl *repl, struct base_reader *in)
 {
     struct repli_learner *l = learner_of(repl);
     struct base_err err = {0};
     enum repli_piece_result piece =
-        l->needs_checkpoint ? repli_incoming_add_piece(&l->incoming, in) : REPLI_PIECE_BAD;
+        l->needs_snapshot ? repli_incoming_add_piece(&l->incoming, in) : REPLI_PIECE_BAD;
     if (piece == REPLI_PIECE_MORE)
         return 1;
     int rc = BASE_E_CORRUPT;
@@ -500,20 +500,20 @@ static int receive_piece(struct repl *repl, struct base_reader *in)
                       (unsigned long long)l->incoming.epoch, err.text);
     }
     if (rc == BASE_OK && is_excluded_by_recovery(repl, l->ring)) {
-        discard_checkpoint(l);
+        discard_snapshot(l);
         repli_join_handle_exclusion(repl);
         return 0;
     }
     if (rc == BASE_OK) {
         repli_incoming_reset(&l->incoming);
-        l->needs_checkpoint = false;
+        l->needs_snapshot = false;
         return 1;
     }
     if (useful || piece == REPLI_PIECE_BAD) { /* another peer's copy may be intact */
         repli_incoming_reset(&l->incoming);
         return -1;
     }
-    discard_checkpoint(l);
+    discard_snapshot(l);
     return 0;
 }
 
@@ -531,7 +531,7 @@ static int process_fetch_response(struct repl *repl, const struct base_message *
     case REPLI_FETCH_PIECE:
         return receive_piece(repl, &in);
     case REPLI_FETCH_TRUNCATED:
-        learner_of(repl)->needs_checkpoint = true;
+        learner_of(repl)->needs_snapshot = true;
         return 1;
     default:
         return -1;
@@ -573,7 +573,7 @@ static void on_fetch_response(struct repl *repl, struct repli_call *call, int rc
     apply_pending(repl);
 }
 
-/* Sends META_FETCH for the missing entries, or for the next piece of a checkpoint. */
+/* Sends META_FETCH for the missing entries, or for the next piece of a metadata snapshot. */
 static void send_fetch(struct repl *repl, struct repli_timer *timer)
 {
     (void)timer;
@@ -592,7 +592,7 @@ static void send_fetch(struct repl *repl, struct repli_timer *timer)
     struct base_buf body;
     base_buf_init(&body, 128);
     if (repli_fetch_request_put(&body, get_cluster_id(repl), last_contiguous_epoch(repl),
-                                l->needs_checkpoint ? &l->incoming : NULL) == BASE_OK) {
+                                l->needs_snapshot ? &l->incoming : NULL) == BASE_OK) {
         l->prefer_source = false;
         l->call.done = on_fetch_response;
         l->call_parent = ring_history_get_hash(repl->ring, repl_epoch(repl));
@@ -616,7 +616,7 @@ static void schedule_fetch(struct repl *repl)
         l->queue_bytes > QUEUE_BYTES_MAX / 2 || l->queue_count > QUEUE_COUNT_MAX / 2)
         return;
     if (l->attempts >= ATTEMPTS_MAX) {
-        discard_checkpoint(l);
+        discard_snapshot(l);
         l->attempts = 0;
         l->target = last_contiguous_epoch(repl);
         return;
@@ -709,8 +709,8 @@ static void serve_piece(struct repl *repl, struct repl_inbound *in, uint64_t aft
     base_buf_init(&body, REPLI_PIECE_BYTES + 128);
     int rc = base_buf_put_u8(&body, REPLI_FETCH_PIECE);
     if (rc == BASE_OK)
-        rc = repli_checkpoint_put(repl, &learner_of(repl)->checkpoint, after, epoch, offset,
-                                  bytes_max, &body);
+        rc = repli_snapshot_put(repl, &learner_of(repl)->snapshot, after, epoch, offset, bytes_max,
+                                &body);
     if (rc == BASE_OK)
         repli_reply(repl, in, base_buf_view(&body));
     else
@@ -790,7 +790,7 @@ void repli_learner_open(struct repl *repl)
     l->retry.fired = retry_fired;
     l->wait.fired = send_fetch;
     repli_incoming_init(&l->incoming);
-    repli_checkpoint_open(&l->checkpoint);
+    repli_snapshot_open(&l->snapshot);
 }
 
 void repli_learner_close(struct repl *repl)
@@ -804,9 +804,9 @@ void repli_learner_close(struct repl *repl)
     }
     while (l->queue)
         chosen_entry_free(queue_pop(l));
-    discard_checkpoint(l);
+    discard_snapshot(l);
     base_buf_fini(&l->incoming.bytes);
-    repli_checkpoint_close(repl, &l->checkpoint);
+    repli_snapshot_close(repl, &l->snapshot);
     repli_call_cancel(repl, &l->call);
     repli_timer_disarm(repl, &l->wait);
     repli_timer_disarm(repl, &l->retry);

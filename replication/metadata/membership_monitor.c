@@ -33,7 +33,7 @@ static struct base_uuid find_dead_joining_node(const struct repl *repl)
     return zero_id;
 }
 
-/* Returns true if the member is the only future owner of a pending range. While it is down, no
+/* Returns true if the member is the only future replica of a pending range. While it is down, no
  * write to that range can succeed at any consistency level. */
 static bool blocks_all_writes(const struct ring_state *ring, struct base_uuid host_id)
 {

@@ -132,8 +132,8 @@ void repli_metadata_publish_entry(struct repl *repl, struct base_slice entry,
     repli_proposer_start_if_idle(repl);
 }
 
-void repli_metadata_publish_checkpoint(struct repl *repl, struct model_schema *schema,
-                                       struct ring_state *ring)
+void repli_metadata_publish_snapshot(struct repl *repl, struct model_schema *schema,
+                                     struct ring_state *ring)
 {
     uint64_t epoch = ring->epoch;
     struct repli_proposal *list = detach_proposals(repl);

@@ -4,7 +4,7 @@
  * - proposer.c: the Paxos proposer for the next entry
  * - acceptor.c: the Paxos acceptor and its durable state
  * - learner.c: applies chosen entries in order; fetches and serves missing ones
- * - checkpoint.c: snapshot transfer to nodes that need entries which were truncated
+ * - snapshot.c: snapshot transfer to nodes that need entries which were truncated
  * - apply.c: the pure state transition function
  * - freshness.c: the degraded states `isolated` and `metadata_stale`
  * - divergence.c: detection of logs that have different entries for one epoch
@@ -131,43 +131,42 @@ BASE_MUST int repli_entry_apply(const struct model_schema *schema, const struct 
 /* Releases the arena and any snapshots that the caller has not taken. */
 void repli_applied_fini(struct repli_applied *applied);
 
-/* Checkpoints (checkpoint.c): the serialized schema and ring of one epoch, sent in pieces. */
+/* Metadata snapshots (snapshot.c): the serialized schema and ring of one epoch, sent in pieces. */
 
 #define REPLI_PIECE_BYTES ((size_t)1 << 20)
-/* The checkpoint that this node serves. It is built on demand and freed after a period of
+/* The metadata snapshot that this node serves. It is built on demand and freed after a period of
  * disuse. */
-struct repli_checkpoint {
+struct repli_snapshot {
     uint64_t epoch, digest;
-    struct base_buf bytes; /* empty if there is no checkpoint */
+    struct base_buf bytes; /* empty if there is no metadata snapshot */
     struct repli_timer expiry;
 };
-void repli_checkpoint_open(struct repli_checkpoint *checkpoint);
-void repli_checkpoint_close(struct repl *repl, struct repli_checkpoint *checkpoint);
-/* Appends one piece of the checkpoint to the response `body`. The piece starts at `offset` if
- * `epoch` is that of the checkpoint being served, and otherwise at 0. `after` is the requester's
- * epoch. Returns LIMIT if the checkpoint is too large, or NOMEM. */
-BASE_MUST int repli_checkpoint_put(struct repl *repl, struct repli_checkpoint *checkpoint,
-                                   uint64_t after, uint64_t epoch, uint64_t offset,
-                                   uint64_t bytes_max, struct base_buf *body);
+void repli_snapshot_open(struct repli_snapshot *snapshot);
+void repli_snapshot_close(struct repl *repl, struct repli_snapshot *snapshot);
+/* Appends one piece of the metadata snapshot to the response `body`. The piece starts at `offset`
+ * if `epoch` is that of the snapshot being served, and otherwise at 0. `after` is the requester's
+ * epoch. Returns LIMIT if the snapshot is too large, or NOMEM. */
+BASE_MUST int repli_snapshot_put(struct repl *repl, struct repli_snapshot *snapshot, uint64_t after,
+                                 uint64_t epoch, uint64_t offset, uint64_t bytes_max,
+                                 struct base_buf *body);
 
-/* A checkpoint that is being received. */
-struct repli_incoming_checkpoint {
+/* A metadata snapshot that is being received. */
+struct repli_incoming_snapshot {
     uint64_t epoch, digest, total;
     struct base_buf bytes; /* grows only by the bytes actually received */
 };
-/* The result of receiving a piece: it is invalid, more are needed, or the checkpoint is
+/* The result of receiving a piece: it is invalid, more are needed, or the metadata snapshot is
  * complete. */
 enum repli_piece_result { REPLI_PIECE_BAD, REPLI_PIECE_MORE, REPLI_PIECE_COMPLETE };
-void repli_incoming_init(struct repli_incoming_checkpoint *incoming);
-void repli_incoming_reset(
-    struct repli_incoming_checkpoint *incoming); /* frees the received bytes */
+void repli_incoming_init(struct repli_incoming_snapshot *incoming);
+void repli_incoming_reset(struct repli_incoming_snapshot *incoming); /* frees the received bytes */
 /* Consumes one piece. `in` is the response body after its first byte. Returns REPLI_PIECE_BAD, and
  * discards everything received, if the piece is malformed or the final digest does not match. */
-enum repli_piece_result repli_incoming_add_piece(struct repli_incoming_checkpoint *incoming,
+enum repli_piece_result repli_incoming_add_piece(struct repli_incoming_snapshot *incoming,
                                                  struct base_reader *in);
-/* Decodes a complete checkpoint into new references that the caller must release. Returns INVALID
- * if `cluster_id` is nonzero and names another cluster, or CORRUPT, VERSION or NOMEM. */
-BASE_MUST int repli_incoming_decode(const struct repli_incoming_checkpoint *incoming,
+/* Decodes a complete metadata snapshot into new references that the caller must release. Returns
+ * INVALID if `cluster_id` is nonzero and names another cluster, or CORRUPT, VERSION or NOMEM. */
+BASE_MUST int repli_incoming_decode(const struct repli_incoming_snapshot *incoming,
                                     struct base_uuid cluster_id, struct model_schema **schema,
                                     struct ring_state **ring, struct base_err *err);
 
@@ -184,7 +183,8 @@ struct repli_fetch_request; /* a META_FETCH that is being served from the log */
 struct repli_learner {
     struct repli_chosen_entry *queue; /* in ascending epoch order, all beyond the current epoch */
     size_t queue_count, queue_bytes;
-    /* The entry that is being made durable. An empty one stands for a checkpoint installation. */
+    /* The entry that is being made durable. An empty one stands for a metadata snapshot
+     * installation. */
     struct repli_chosen_entry *current;
     struct repli_applied applied; /* the result of applying `current` */
     struct repl_meta_op append;   /* the durable write of `current` */
@@ -207,13 +207,14 @@ struct repli_learner {
     uint8_t source_address[RING_ADDRESS_LEN_MAX + 1];
     bool prefer_source;    /* query `source` next */
     uint64_t recovered_ns; /* start of the last recovery round */
-    /* The source has truncated the missing entries, so a checkpoint is being fetched. */
-    bool needs_checkpoint;
-    struct repli_incoming_checkpoint incoming; /* the pieces of that checkpoint received so far */
-    struct model_schema *schema; /* the checkpoint that awaits installation, or NULL */
+    /* The source has truncated the missing entries, so a metadata snapshot is being fetched. */
+    bool needs_snapshot;
+    struct repli_incoming_snapshot
+        incoming;                /* the pieces of that metadata snapshot received so far */
+    struct model_schema *schema; /* the metadata snapshot that awaits installation, or NULL */
     struct ring_state *ring;
     /* Serving META_FETCH. */
-    struct repli_checkpoint checkpoint;
+    struct repli_snapshot snapshot;
     struct repli_fetch_request *serving; /* the peers' requests whose entries are being read */
     size_t serving_count;
 };
@@ -225,7 +226,7 @@ const char *repli_learner_get_failure(const struct repl *repl);
 void repli_learner_fetch_from(struct repl *repl, struct repli_peer source, uint64_t epoch);
 /* The first byte of a META_FETCH response. REPLI_FETCH_TRUNCATED means that the entry following
  * `after` has been truncated. In a request's flags, bit 0 (REPLI_FETCH_PIECE) requests a piece of a
- * checkpoint. */
+ * metadata snapshot. */
 enum { REPLI_FETCH_ENTRIES = 0, REPLI_FETCH_PIECE = 1, REPLI_FETCH_TRUNCATED = 2 };
 /* Handles META_FETCH. */
 void repli_fetch_handle(struct repl *repl, struct repl_inbound *in);
@@ -233,7 +234,7 @@ void repli_fetch_handle(struct repl *repl, struct repl_inbound *in);
  * following `after` if `incoming` is NULL. */
 BASE_MUST int repli_fetch_request_put(struct base_buf *out, struct base_uuid cluster_id,
                                       uint64_t after,
-                                      const struct repli_incoming_checkpoint *incoming);
+                                      const struct repli_incoming_snapshot *incoming);
 
 /* The proposer (proposer.c). */
 
@@ -409,10 +410,10 @@ void repli_proposal_abandon(struct repl *repl, struct repli_proposal *proposal);
  * rest. */
 void repli_metadata_publish_entry(struct repl *repl, struct base_slice entry,
                                   struct model_schema *schema, struct ring_state *ring);
-/* Publishes a durable checkpoint, and takes over the references. Waiting proposals end as STALE, or
- * as UNKNOWN if they may have been chosen. */
-void repli_metadata_publish_checkpoint(struct repl *repl, struct model_schema *schema,
-                                       struct ring_state *ring);
+/* Publishes a durable metadata snapshot, and takes over the references. Waiting proposals end as
+ * STALE, or as UNKNOWN if they may have been chosen. */
+void repli_metadata_publish_snapshot(struct repl *repl, struct model_schema *schema,
+                                     struct ring_state *ring);
 /* Ends all proposals with `text`: as UNKNOWN if they may still be chosen, and otherwise with `rc`.
  * Also resumes the acceptor requests that were waiting for the learner. */
 void repli_metadata_fail_proposals(struct repl *repl, int rc, const char *text);

@@ -56,7 +56,7 @@ struct repli_paxos_request {
     struct repl_inbound *in;         /* a peer's request; a local one uses `done` */
     void (*done)(struct repl *repl, void *ctx, int rc, struct base_slice response);
     void *ctx;
-    struct repli_paxos_request **owner; /* the local caller's handle, cleared at the end */
+    struct repli_paxos_request **handle; /* the local caller's handle, cleared at the end */
     struct base_shared *shared;
     struct base_slice body;
     /* `previous_ballot` is the proposer's previous ballot, and `epoch` is that of its plan. */
@@ -91,8 +91,8 @@ struct repli_paxos_request {
 static void request_free(struct repl *repl, struct repli_paxos_request *request)
 {
     struct repli_instance *i = request->instance;
-    if (request->owner)
-        *request->owner = NULL;
+    if (request->handle)
+        *request->handle = NULL;
     if (request->admitted_bytes)
         repli_release_admission(repl, request->admitted_bytes);
     base_shared_release(request->shared);
@@ -126,9 +126,9 @@ static void send_response(struct repl *repl, struct repli_paxos_request *request
     if (request->done) {
         void (*done)(struct repl *, void *, int, struct base_slice) = request->done;
         request->done = NULL;
-        if (request->owner)
-            *request->owner = NULL;
-        request->owner = NULL;
+        if (request->handle)
+            *request->handle = NULL;
+        request->handle = NULL;
         done(repl, request->ctx, rc, body);
     }
     request_free(repl, request);
@@ -391,7 +391,7 @@ struct reserving {
 };
 
 /* Decides a PREPARE: fails or rejects it, makes it wait, returns only the rows, or promises. The
- * ring's fence is the last epoch in which range ownership changed. */
+ * ring's placement epoch is the last epoch in which range ownership changed. */
 static void try_promise(struct repl *repl, struct repli_paxos_request *request);
 
 /* Completes the write of a reservation and frees it. The PREPAREs that waited for it are tried
@@ -505,8 +505,8 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
         i->promised > subsystem->floor ? i->promised : subsystem->floor;
     if (!(request->in ? !repli_is_expired(repl, request->in) : request->done != NULL)) {
         send_response(repl, request, BASE_E_TIMEOUT, (struct base_slice){0},
-                      "");                           /* expired or cancelled */
-    } else if (request->epoch < repl->ring->fence) { /* owners changed meanwhile */
+                      "");                                     /* expired or cancelled */
+    } else if (request->epoch < repl->ring->placement_epoch) { /* replicas changed meanwhile */
         send_response(repl, request, BASE_E_STALE, (struct base_slice){0},
                       "range ownership changed after the request was planned");
     } else if (request->ballot <= promised_ballot || is_abandoned(i, request->ballot)) {
@@ -720,7 +720,7 @@ static int decode_request(struct repl *repl, struct repli_paxos_request *request
         return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
     const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, table->keyspace);
     request->epoch = request->in ? request->in->message.epoch : repl_epoch(repl);
-    if (request->epoch < repl->ring->fence)
+    if (request->epoch < repl->ring->placement_epoch)
         return base_err_set(err, BASE_E_STALE,
                             "range ownership changed after the request was planned");
     if (!request->accept && repli_check_purge_horizon(repl, request->epoch, err) != BASE_OK)
@@ -845,7 +845,7 @@ void repli_paxos_submit_local(struct repl *repl, enum repl_verb verb, struct bas
     request->deadline_ns = repli_now(repl) + timeout_ns;
     request->done = done;
     request->ctx = ctx;
-    request->owner = out;
+    request->handle = out;
     *out = request;
     start_request(repl, request);
 }
@@ -855,7 +855,7 @@ void repli_paxos_request_cancel(struct repli_paxos_request *request)
     if (!request)
         return;
     request->done = NULL;
-    request->owner = NULL;
+    request->handle = NULL;
 }
 
 /* Local writes and shutdown. */

@@ -97,7 +97,7 @@ bool repli_instance_is_locally_replicated(struct repl *repl, const struct repli_
 
 bool repli_instance_predates_ring_change(const struct repl *repl, const struct repli_instance *i)
 {
-    return i->accepted && (i->epoch < repl->ring->fence || i->first_accepted_ns == 0);
+    return i->accepted && (i->epoch < repl->ring->placement_epoch || i->first_accepted_ns == 0);
 }
 
 void repli_instance_resume_reads(struct repl *repl, struct repli_instance *i)

@@ -59,13 +59,13 @@ static bool await_accepted(struct repl *repl, struct base_uuid table_id, uint64_
     return true;
 }
 
-/* Returns whether a value accepted before the last change of range ownership (the ring's fence
- * epoch) may still be unresolved. */
+/* Returns whether a value accepted before the last change of range ownership (the ring's placement
+ * epoch epoch) may still be unresolved. */
 static bool has_unresolved_before_move(const struct repl *repl)
 {
     const struct repli_paxos *subsystem = repl->paxos;
     BASE_HASH_FOREACH (const struct repli_instance, i, &subsystem->instances, by_key)
-        if (i->accepted && i->epoch < repl->ring->fence)
+        if (i->accepted && i->epoch < repl->ring->placement_epoch)
             return true;
     return !subsystem->loaded || repli_paxos_awaits_live_members(repl);
 }

@@ -370,7 +370,7 @@ struct repli_vote {
     struct repli_promise promise; /* borrows from `response` */
 };
 struct repli_round {
-    /* Set by the owner of the round: */
+    /* Set by the initiator of the round: */
     struct base_uuid table_id;
     struct base_slice pkey;
     uint64_t deadline_ns; /* the round postpones it while the pieces of a large row arrive */
@@ -397,7 +397,7 @@ struct repli_round {
     struct repli_vote *votes;
     size_t vote_count;
     struct repli_round *next_in_queue; /* next in the contention queue */
-    struct repli_timer *call;          /* wakes the owner; NULL if not queued */
+    struct repli_timer *call;          /* wakes the initiator; NULL if not queued */
 };
 #define REPLI_BALLOT_LEN 8u
 /* Selects the replicas from the current schema and ring. `level` is the client's consistency level,

@@ -283,8 +283,8 @@ static bool should_contact(const struct repl *repl, const struct repli_round *r,
            (!r->serial.local_only || base_slice_equal(member->dc, repl->config.dc));
 }
 
-/* Stores a replica's response or failure in its vote, and notifies the owner of the round unless
- * requests are still being sent. */
+/* Stores a replica's response or failure in its vote, and notifies the initiator of the round
+ * unless requests are still being sent. */
 static void record_vote(struct repl *repl, struct repli_vote *vote, int rc, struct base_slice body)
 {
     struct repli_round *r = vote->of;

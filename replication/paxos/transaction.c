@@ -11,8 +11,8 @@
  * If this is interrupted, a node that finds a part resolves the transaction under its own ballot.
  * If every partition has its part, the parts are proposed again and then written. If a partition
  * lacks its part, it first accepts a later value so that it can never accept the part: an abort
- * marker (`aborted`), or once more the value that it holds from another proposer. The other
- * partitions then accept abort markers.
+ * record (`aborted`), or once more the value that it holds from another proposer. The other
+ * partitions then accept abort records.
  *
  * Invariants:
  *  1. A transaction is committed if and only if a majority of each partition has accepted its part.
@@ -51,12 +51,12 @@ enum phase {
     PHASE_RESOLVE,       /* resolution: find out which partitions have their parts */
     PHASE_REACCEPT,      /* resolution: propose the parts again, then write them */
     PHASE_ABORT_MISSING, /* abort, step 1: partitions without a part accept a later value */
-    PHASE_ABORT_REST,    /* abort, step 2: the others accept an abort marker */
+    PHASE_ABORT_REST,    /* abort, step 2: the others accept an abort record */
     PHASE_WAITING,       /* no votes are expected: a retry or the commit is pending */
 };
 
 /* What resolution found in a partition: no value of this transaction, its part, or its abort
- * marker. */
+ * record. */
 enum found { FOUND_NOTHING, FOUND_PART, FOUND_ABORT };
 
 /* The transaction's state in one partition. `is_contacted` is set if the partition takes part in
@@ -676,8 +676,8 @@ static int classify_promises(struct transaction *t, struct part *part, bool *is_
  *  - Some partition still has the same replicas, and its promises show that nothing has been chosen
  *    since our ACCEPT, not even our part.
  *
- * An abort marker is no proof. A node that starts to resolve the transaction after it was completed
- * finds no part, and proposes abort markers too. */
+ * An abort record is no proof. A node that starts to resolve the transaction after it was completed
+ * finds no part, and proposes abort records too. */
 static bool is_resolution_conclusive(struct repl *repl, struct transaction *t)
 {
     if (repli_now(repl) - t->proposed_ns < REPLI_PAXOS_RECOVER_NS)
@@ -709,9 +709,9 @@ static void finish_abort(struct repl *repl, struct transaction *t)
     }
 }
 
-/* Sets the part's `value` to an abort marker: an empty mutation with the transaction's description,
+/* Sets the part's `value` to an abort record: an empty mutation with the transaction's description,
  * flagged as aborted. */
-static int put_abort_marker(struct transaction *t, struct part *part)
+static int put_abort_record(struct transaction *t, struct part *part)
 {
     struct base_buf value;
     base_buf_init_in_arena(&value, &t->arena, SIZE_MAX / 2);
@@ -739,7 +739,7 @@ static void commit_or_abort(struct repl *repl, struct transaction *t)
         struct part *part = &t->parts[i];
         part->is_contacted = (part->found == FOUND_PART) == is_committed;
         if (part->is_contacted && part->holds_own_value && part->found == FOUND_NOTHING)
-            rc = put_abort_marker(t, part);
+            rc = put_abort_record(t, part);
     }
     if (rc == BASE_OK)
         accept_all(repl, t, is_committed ? PHASE_REACCEPT : PHASE_ABORT_MISSING);
@@ -747,7 +747,7 @@ static void commit_or_abort(struct repl *repl, struct transaction *t)
         fail_transaction(repl, t, rc, "out of memory");
 }
 
-/* Proposes abort markers in the partitions that have a part, after the others have ruled out
+/* Proposes abort records in the partitions that have a part, after the others have ruled out
  * theirs. */
 static void abort_remaining_parts(struct repl *repl, struct transaction *t)
 {
@@ -756,7 +756,7 @@ static void abort_remaining_parts(struct repl *repl, struct transaction *t)
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
         t->parts[i].is_contacted = t->parts[i].found == FOUND_PART;
         if (t->parts[i].is_contacted)
-            rc = put_abort_marker(t, &t->parts[i]);
+            rc = put_abort_record(t, &t->parts[i]);
         count += t->parts[i].is_contacted;
     }
     if (rc != BASE_OK)

@@ -779,7 +779,7 @@ static void fetch_step(struct repli_fetch *f)
     f->is_stepping = true;
     while (f->needs_step && f->phase != REPLI_FETCH_FINISHED && f->phase != REPLI_FETCH_IDLE) {
         f->needs_step = false;
-        if (f->ring->epoch < f->repl->ring->fence)
+        if (f->ring->epoch < f->repl->ring->placement_epoch)
             finish(f, base_err_set(&f->err, BASE_E_STALE,
                                    "range ownership changed during the request"));
         else if (f->phase == REPLI_FETCH_CHOOSE_INDEX)

@@ -443,7 +443,7 @@ static int save_page_end_after_slot(struct repli_range *range, const struct slot
     return save_page_end(range, base_slice(key, sizeof key), (struct base_slice){0});
 }
 
-/* Appends the fetch's page, without its end marker, to the output page. */
+/* Appends the fetch's page, without its end record, to the output page. */
 static int append_fetched_page(struct repli_range *range, struct repli_fetch *f)
 {
     if (range->out.len)

@@ -48,9 +48,9 @@ struct repli_replica_read {
      * follows. */
     struct model_read partition, range;
     bool has_partition, has_range;
-    bool salvage;   /* Return what is left inside fences instead of failing with CORRUPT. */
-    uint64_t fence; /* the last epoch that changed range ownership, as of admission */
-    uint64_t epoch; /* the coordinator's epoch */
+    bool salvage; /* Return what is left inside fences instead of failing with CORRUPT. */
+    uint64_t placement_epoch;    /* the last epoch that changed range ownership, as of admission */
+    uint64_t epoch;              /* the coordinator's epoch */
     struct model_schema *schema; /* index reads: keeps the table alive for another thread */
     struct model_page_writer writer;
     bool writing; /* `writer` has an unfinished page */

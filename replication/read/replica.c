@@ -133,7 +133,7 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
 {
     const struct model_read *cmd = &r->request.cmd;
     const struct model_table *table = model_schema_table_by_id(repl->schema, cmd->table_id);
-    if (r->in && r->in->message.epoch < repl->ring->fence)
+    if (r->in && r->in->message.epoch < repl->ring->placement_epoch)
         return base_err_set(&r->err, BASE_E_STALE,
                             "range ownership changed after the request was planned");
     if (r->in && repli_check_purge_horizon(repl, r->in->message.epoch, &r->err) != BASE_OK)
@@ -153,7 +153,7 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
         return base_err_set(&r->err, BASE_E_STALE,
                             "this node is not a read replica for that range of table %.*s.%.*s",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
-    r->fence = repl->ring->fence;
+    r->placement_epoch = repl->ring->placement_epoch;
     r->epoch = r->in ? r->in->message.epoch : repl_epoch(repl);
     return r->request.by_index ? admit_index(repl, r, table) : BASE_OK;
 }
@@ -328,7 +328,7 @@ static void reply_to_peer(struct repl *repl, struct repli_replica_read *r)
     struct repl_inbound *in = r->in;
     /* Range ownership changed while the read was running, so cleanup may have removed rows that
      * this node no longer owns. */
-    if (r->rc == BASE_OK && r->fence < repl->ring->fence)
+    if (r->rc == BASE_OK && r->placement_epoch < repl->ring->placement_epoch)
         r->rc = base_err_set(&r->err, BASE_E_STALE, "range ownership changed during the request");
     if (repli_is_expired(repl, in)) {
         repl->stats.messages_expired++;
@@ -473,7 +473,7 @@ enum repl_progress repli_replica_read_start(struct repl *repl, struct base_slice
 }
 
 /* The polling interval for deferred COPY requests, with which a new replica streams a range. Writes
- * that were planned before it became an owner are not sent to it, so it can get them only by
+ * that were planned before it became a replica are not sent to it, so it can get them only by
  * streaming. Its request therefore waits until this node has stored all such writes. It also waits
  * for the throttle, so that streaming does not delay clients. */
 #define COPIES_POLL_NS UINT64_C(1000000)

@@ -62,7 +62,8 @@ static void on_report_decided(struct repl *repl, struct repli_topology_proposal 
     bool no_majority = outcome->rc == BASE_E_UNAVAILABLE || outcome->rc == BASE_E_UNKNOWN ||
                        outcome->rc == BASE_E_TIMEOUT;
     if ((outcome->rc != BASE_E_STALE && !no_majority) || repl->closing) {
-        subsystem->auto_repair_running = false; /* recorded, or invalidated by a change of owners */
+        subsystem->auto_repair_running =
+            false; /* recorded, or invalidated by a change of replicas */
         schedule_run(repl);
         return;
     }
@@ -156,7 +157,7 @@ static void schedule_run(struct repl *repl)
                           left + 1 + base_random_u64(repl->ports.random) % (jitter + 1));
 }
 
-/* Stops the run because owners are changing. Its result would no longer count, and streaming
+/* Stops the run because replicas are changing. Its result would no longer count, and streaming
  * already puts load on all members. */
 static void interrupt_run(struct repl *repl, struct repli_timer *timer)
 {

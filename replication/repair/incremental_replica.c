@@ -238,7 +238,7 @@ void repli_incremental_replica_handle(struct repl *repl, struct repl_inbound *in
 {
     static const struct base_slice none;
     struct replica_step *m;
-    if (!repl->repairs || in->message.epoch < repl->ring->fence)
+    if (!repl->repairs || in->message.epoch < repl->ring->placement_epoch)
         repli_reply_failure(repl, in, BASE_E_STALE, none,
                             "range ownership changed during the request");
     else if (repl->repairs->replica_step_count >= REPLICA_STEPS_MAX)

@@ -73,7 +73,7 @@ struct repli_repair_job {
     size_t job_range_count, job_range_cap, at; /* `at` is the index of the range being repaired. */
     /* The last epoch that changed range ownership, as of the job's start. Nothing is marked
      * repaired once it changes. */
-    uint64_t fence;
+    uint64_t placement_epoch;
     struct repli_incremental session; /* the incremental repair session */
     uint64_t reported_ns;             /* when the last step of the session ended */
     struct repli_keyspace_scan scan;
@@ -354,7 +354,8 @@ static void on_session_step_done(struct repli_incremental *session)
 {
     struct repli_repair_job *job = BASE_CONTAINER(session, struct repli_repair_job, session);
     struct repl *repl = job->repl;
-    if (session->step == REPLI_INCREMENTAL_SYNC && repl->ring->fence == job->fence) {
+    if (session->step == REPLI_INCREMENTAL_SYNC &&
+        repl->ring->placement_epoch == job->placement_epoch) {
         repli_incremental_end(session, put_repaired_ranges, job);
         return;
     }
@@ -371,7 +372,7 @@ static bool is_marking_due(const struct repli_repair_job *job)
     for (size_t i = 0; i < job->at && !any; i++)
         any = job->job_ranges[i].done && !job->job_ranges[i].is_reported &&
               job->job_ranges[i].member_count;
-    return any && job->repl->ring->fence == job->fence &&
+    return any && job->repl->ring->placement_epoch == job->placement_epoch &&
            (job->at == job->job_range_count ||
             repli_now(job->repl) - job->reported_ns >= MARK_INTERVAL_NS);
 }
@@ -451,7 +452,7 @@ static bool has_all_watermarks(const struct repli_repair_job *job,
     bool all = job_range->member_count && job->job_keyspaces[job_range->job_keyspace].is_durable;
     for (size_t i = 0; i < job_range->member_count && all; i++)
         all = job->session.members[job_range->members[i]]->has_watermark;
-    return all && job->repl->ring->fence == job->fence;
+    return all && job->repl->ring->placement_epoch == job->placement_epoch;
 }
 
 /* Configures the read of a table. It covers only unrepaired data where that is possible and
@@ -610,7 +611,7 @@ static void start_job(struct repl *repl, struct repl_repair *repair, bool is_reb
             .next = repairs->jobs,
             .number = ++repairs->next_number,
             .is_rebuild = is_rebuild,
-            .fence = repl->ring->fence,
+            .placement_epoch = repl->ring->placement_epoch,
             .session = {.repl = repl,
                         .at_s = now_s,
                         .since_s = now_s > REPAIRED_TTL_S ? now_s - REPAIRED_TTL_S : 1,

@@ -1,4 +1,4 @@
-/* Sending side of a stream session. It serves whole SSTable blocks to the new owners of ranges
+/* Sending side of a stream session. It serves whole SSTable blocks to the new replicas of ranges
  * (BLOCKS in docs/formats/messages.md). OPEN creates an export, which retains the files of a
  * table's token ranges, and each READ returns one piece of it.
  *
@@ -36,7 +36,7 @@ struct task {
     struct repl_store_op op;
     struct repl_blocks blocks;
     struct repl_span spans[REPL_BLOCKS_SPANS_MAX];
-    uint64_t fence;             /* the last epoch that changed ownership, when the task began */
+    uint64_t placement_epoch;   /* the last epoch that changed ownership, when the task began */
     struct base_buf body, next; /* the reply's body; the position of the next piece */
 };
 struct repli_blocks_out {
@@ -152,7 +152,7 @@ static int register_export(struct task *task)
     out->exports = open_export;
     if (!repli_timer_is_armed(&out->idle_timer))
         repli_timer_arm_after(repl, &out->idle_timer, IDLE_NS / 4);
-    if (!task->in || task->fence < repl->ring->fence) { /* invariant 1 */
+    if (!task->in || task->placement_epoch < repl->ring->placement_epoch) { /* invariant 1 */
         close_export(repl, blocks->number);
         return base_err_set(&task->op.err, BASE_E_STALE,
                             "range ownership changed during the request");
@@ -248,7 +248,7 @@ static int check_open_request(struct repl *repl, struct task *task,
     const struct model_table *table = model_schema_table_by_id(repl->schema, request->table_id);
     const struct model_keyspace *keyspace =
         table ? model_schema_keyspace(repl->schema, table->keyspace) : NULL;
-    if (task->in->message.epoch < repl->ring->fence)
+    if (task->in->message.epoch < repl->ring->placement_epoch)
         return base_err_set(err, BASE_E_STALE,
                             "range ownership changed after the request was planned");
     if (!keyspace || table->truncated_us != request->truncated_us)
@@ -301,7 +301,7 @@ static void execute_request(struct repl *repl, struct repl_inbound *in,
         task_free(task);
         return;
     }
-    task->fence = repl->ring->fence;
+    task->placement_epoch = repl->ring->placement_epoch;
     blocks->number = request->number;
     blocks->table_id = request->table_id;
     blocks->span_count = request->span_count;

@@ -7,7 +7,7 @@
 
 #define POLL_NS UINT64_C(50000000)
 
-/* Returns whether this node is a previous or future owner of any pending range. */
+/* Returns whether this node is a previous or future replica of any pending range. */
 static bool has_pending_ranges(const struct ring_state *ring, int self)
 {
     for (size_t g = 0; g < ring->moves_count; g++)

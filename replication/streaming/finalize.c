@@ -1,15 +1,15 @@
-/* Finalization of range movements. Once a range has been streamed, reads go to its new owners, but
- * writes still go to the previous owners too. Finalizing the movement stops those writes.
+/* Finalization of range movements. Once a range has been streamed, reads go to its new replicas,
+ * but writes still go to the previous replicas too. Finalizing the movement stops those writes.
  *
- * A coordinator with an outdated ring may still try to read from the previous owners, and would
- * miss the writes that they no longer receive. A previous owner that knows of the change rejects
- * such a read. A movement is therefore finalized only after a majority of the previous owners in
+ * A coordinator with an outdated ring may still try to read from the previous replicas, and would
+ * miss the writes that they no longer receive. A previous replica that knows of the change rejects
+ * such a read. A movement is therefore finalized only after a majority of the previous replicas in
  * each data centre knows that reads have moved.
  *
- * The first live new owner proposes RING_CHANGE_FINALIZED. The others do so after a delay if it has
- * not. Every message carries its sender's epoch, which shows what the sender knows. A previous
- * owner that seems to be behind is sent an ECHO, to which it replies once it has reached the
- * sender's epoch. Dead owners are not waited for. */
+ * The first live new replica proposes RING_CHANGE_FINALIZED. The others do so after a delay if it
+ * has not. Every message carries its sender's epoch, which shows what the sender knows. A previous
+ * replica that seems to be behind is sent an ECHO, to which it replies once it has reached the
+ * sender's epoch. Dead replicas are not waited for. */
 #include "base/clock.h"
 #include "replication/streaming/streaming_private.h"
 
@@ -20,7 +20,7 @@
 #define POLL_NS UINT64_C(5000000)
 #define POLL_MAX_NS UINT64_C(500000000)
 #define ECHO_TIMEOUT_NS UINT64_C(1000000000)
-#define RANK_DELAY_NS UINT64_C(2000000000) /* delay per live new owner that precedes this node */
+#define RANK_DELAY_NS UINT64_C(2000000000) /* delay per live new replica that precedes this node */
 
 static bool has_reached_epoch(const struct repl *repl, uint16_t member, uint64_t epoch)
 {
@@ -32,8 +32,8 @@ static bool has_reached_epoch(const struct repl *repl, uint16_t member, uint64_t
     return info.epoch >= epoch;
 }
 
-/* Returns whether a majority of the previous owners has reached the epoch `move->since`. If `dc` is
- * not NULL, only the owners in that data centre count. */
+/* Returns whether a majority of the previous replicas has reached the epoch `move->since`. If `dc`
+ * is not NULL, only the replicas in that data centre count. */
 static bool majority_has_epoch(const struct repl *repl, const struct ring_move *move,
                                const struct base_slice *dc)
 {
@@ -48,7 +48,7 @@ static bool majority_has_epoch(const struct repl *repl, const struct ring_move *
     return known > all / 2;
 }
 
-/* Returns whether a majority of the previous owners knows of the move, both overall and in each
+/* Returns whether a majority of the previous replicas knows of the move, both overall and in each
  * data centre. */
 static bool can_finalize(const struct repl *repl, const struct ring_move *move)
 {
@@ -58,7 +58,7 @@ static bool can_finalize(const struct repl *repl, const struct ring_move *move)
     return known;
 }
 
-/* Returns whether all new owners have the range's data and the move changes its replicas. */
+/* Returns whether all new replicas have the range's data and the move changes its replicas. */
 static bool is_streamed(const struct ring_move *move)
 {
     return move->lacking.count == 0 && (move->from.count != move->to.count ||
@@ -66,7 +66,8 @@ static bool is_streamed(const struct ring_move *move)
                                                move->to.count * sizeof *move->to.members) != 0);
 }
 
-/* Returns the number of live new owners that precede this node, or -1 if it is not a new owner. */
+/* Returns the number of live new replicas that precede this node, or -1 if it is not a new
+ * replica. */
 static int proposer_rank(const struct repl *repl, const struct ring_move *move)
 {
     int rank = 0;

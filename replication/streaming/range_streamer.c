@@ -1,7 +1,7 @@
 /* Range streaming (Cassandra: RangeStreamer). Fetches the pending ranges that this node will own,
  * and proposes READY to the metadata log once a range is complete and durable. A "copy" is the
  * transfer of one token range of one keyspace. A "move" is the ring's record of a pending range,
- * with its previous owners (`from`) and new owners (`to`).
+ * with its previous replicas (`from`) and new replicas (`to`).
  *
  * If a single member has all the required data, its ranges are streamed together as whole SSTable
  * blocks (blocks_in.c). Otherwise, or if that fails, each range is copied by rows, table by table.
@@ -9,17 +9,17 @@
  * replaces, whose pages are applied as local mutations. The responses are merged, so a replica that
  * missed a write does no harm. The read at EACH_QUORUM also needs a response from every other live
  * replica, including those of a departing data centre. Concurrent writes reach this node as they
- * reach any owner. Tables with materialized views are always copied by rows, after the blocks of
+ * reach any replica. Tables with materialized views are always copied by rows, after the blocks of
  * the other tables.
  *
  * After the rows, a copy fetches the records of completed Paxos rounds from every live replica
  * (replication/paxos/handover.c).
  *
  * Invariants:
- *  1. A copy's range has been pending for this node, with the same new owners, in every ring
+ *  1. A copy's range has been pending for this node, with the same new replicas, in every ring
  *     snapshot since the copy began. Every QUORUM write since then has thus reached a majority of
- *     exactly those owners. Skipping a snapshot cancels all copies. A snapshot that makes the local
- *     data of a keyspace stale (ring_is_data_stale()) cancels that keyspace's copies.
+ *     exactly those replicas. Skipping a snapshot cancels all copies. A snapshot that makes the
+ *     local data of a keyspace stale (ring_is_data_stale()) cancels that keyspace's copies.
  *  2. READY names only ranges whose rows and records are durable. It becomes the very next log
  *     entry, or fails.
  *  3. A copy that is closed during a store operation is freed when the operation completes.
@@ -296,9 +296,10 @@ static void set_single_source(struct repli_copy *copy, struct base_uuid source)
     copy->source = source;
 }
 
-/* Returns whether `move` has the same new owners as the copy's range had in the snapshot `before`.
- * Otherwise the copy is outdated: this node may have missed a write that a majority of the earlier
- * set acknowledged, and may form a majority of the new set with others that lack it too. */
+/* Returns whether `move` has the same new replicas as the copy's range had in the snapshot
+ * `before`. Otherwise the copy is outdated: this node may have missed a write that a majority of
+ * the earlier set acknowledged, and may form a majority of the new set with others that lack it
+ * too. */
 static bool has_same_target(const struct repl *repl, const struct ring_state *before,
                             const struct repli_copy *copy, const struct ring_move *move)
 {
@@ -373,7 +374,7 @@ static void end_fencing(struct repl_store_op *op)
 }
 
 /* Handles a source that reports corruption which it cannot repair. If it is the range's only
- * previous owner and remains a replica, waiting would block the move forever. This function then
+ * previous replica and remains a replica, waiting would block the move forever. This function then
  * fences the uncopied rest of the range in the local store, so that the scan can skip it and the
  * move can finish. Healing later fetches the keys that the source can still read (decision 47).
  * Returns false if the copy has to wait for the source instead. */
@@ -514,7 +515,7 @@ static bool has_records_of(const struct repl *repl, const struct repli_copy *cop
     return repli_is_self(repl, host_id);
 }
 
-/* Returns whether the Paxos records fetched so far are sufficient. A previous owner that is down
+/* Returns whether the Paxos records fetched so far are sufficient. A previous replica that is down
  * and remains a replica may still hold an accepted value that a later round has superseded. This
  * node needs the record of that later round to recognize the value as outdated. The records are
  * sufficient if they include those of the replica that this node replaces or, for each such absent
@@ -547,7 +548,7 @@ static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
     return placement != NULL;
 }
 
-/* Requests the next page of Paxos records from a live previous owner. If none is left, makes the
+/* Requests the next page of Paxos records from a live previous replica. If none is left, makes the
  * copy ready, or requeues it if the records are insufficient. */
 static void request_records(struct repl *repl, struct repli_timer *timer)
 {
@@ -801,7 +802,7 @@ static bool needs_complete_join(const struct repl *repl, const struct repli_copy
 }
 
 /* Returns true if the range has a local fence and this node will be its only replica. Such a range
- * must not be announced yet: the missing data can be refetched only from the previous owners, and
+ * must not be announced yet: the missing data can be refetched only from the previous replicas, and
  * they may delete it once the move has finished. */
 static bool must_heal_first(const struct repl *repl, const struct repli_copy *copy)
 {

@@ -1,4 +1,4 @@
-/* The streaming subsystem, which transfers the rows of pending ranges to their new owners. */
+/* The streaming subsystem, which transfers the rows of pending ranges to their new replicas. */
 #ifndef REPLICATION_STREAMING_STREAMING_H
 #define REPLICATION_STREAMING_STREAMING_H
 

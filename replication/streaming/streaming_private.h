@@ -16,7 +16,8 @@ struct repli_log_handover;
 struct repli_stream_session;
 
 #define REPLI_ECHOES_MAX 32
-/* An ECHO request, which checks that a previous owner of a range has reached this node's epoch. */
+/* An ECHO request, which checks that a previous replica of a range has reached this node's
+ * epoch. */
 struct repli_echo {
     struct repli_call call;
     uint64_t sent_ns;
@@ -35,7 +36,7 @@ struct repli_streaming {
     struct repli_topology_proposal ready; /* the READY proposal for the copied ranges */
     struct repli_timer finalize_timer;    /* checks for ranges that can be finalized */
     uint64_t waited_ns;                   /* time spent waiting to finalize in this epoch */
-    /* The RING_CHANGE_FINALIZED proposal, which stops writes to the previous owners of streamed
+    /* The RING_CHANGE_FINALIZED proposal, which stops writes to the previous replicas of streamed
      * ranges. */
     struct repli_topology_proposal finalized;
     struct repli_echo echoes[REPLI_ECHOES_MAX];

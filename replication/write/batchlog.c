@@ -334,7 +334,7 @@ bool repli_batchlog_is_applied(const struct repl *repl, const uint8_t id[ID_LEN]
 {
     const struct repli_batchlog_entry *entry = find_entry(repl->batchlog, id);
     return entry && entry->stored && entry->applied_epoch &&
-           entry->applied_epoch >= repl->ring->fence;
+           entry->applied_epoch >= repl->ring->placement_epoch;
 }
 
 int repli_batchlog_record(struct repl *repl, const uint8_t head[REPLI_BATCH_HEADER_LEN],

@@ -275,7 +275,7 @@ static int route_hint(struct repl *repl, struct repli_hint_pass *pass, struct ba
     struct model_mutation m;
     struct base_slice bytes;
     while (rc == BASE_OK && repli_deferred_next(repl, &in, created_us, now_s, &m, &bytes)) {
-        bool to_host = pass->step_upto_us >= repl->hints->fence_us &&
+        bool to_host = pass->step_upto_us >= repl->hints->placement_changed_us &&
                        can_send_to_host(repl, pass->host, member, &m);
         rc = base_buf_put_slice(to_host ? &pass->send : &pass->rewrite, bytes);
         pass->rewrite_count += !to_host;
@@ -555,9 +555,10 @@ void repli_hints_on_alive(struct repl *repl, struct base_uuid host_id)
 void repli_hints_on_epoch(struct repl *repl)
 {
     struct repli_hints *hints = repl->hints;
-    if (hints && !repli_is_coordinator_only(repl) && hints->fence != repl->ring->fence) {
-        hints->fence = repl->ring->fence;
-        hints->fence_us = repli_take_sequence(repl);
+    if (hints && !repli_is_coordinator_only(repl) &&
+        hints->placement_epoch != repl->ring->placement_epoch) {
+        hints->placement_epoch = repl->ring->placement_epoch;
+        hints->placement_changed_us = repli_take_sequence(repl);
     }
     if (hints && hints->scanned)
         repli_hint_dispatch_all(repl);

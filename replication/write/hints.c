@@ -772,8 +772,8 @@ static void hints_start(struct repl *repl)
 {
     if (repli_is_coordinator_only(repl))
         return;
-    repl->hints->fence = repl->ring->fence;
-    repl->hints->fence_us = repl->ring->fence ? repli_take_sequence(repl) : 0;
+    repl->hints->placement_epoch = repl->ring->placement_epoch;
+    repl->hints->placement_changed_us = repl->ring->placement_epoch ? repli_take_sequence(repl) : 0;
     count_start(repl, NULL);
 }
 

@@ -53,8 +53,8 @@ struct repli_hints {
     /* The last epoch that changed range ownership, and the time at which this node learned of it
      * (or started). Older hints may have the wrong target, so they are sent to all current
      * replicas. */
-    uint64_t fence;
-    int64_t fence_us;
+    uint64_t placement_epoch;
+    int64_t placement_changed_us;
     uint64_t pending_bytes;     /* size of the hint writes in flight */
     unsigned passes;            /* delivery passes in progress */
     uint64_t throttle_until_ns; /* no hints are sent before this time */

@@ -159,7 +159,7 @@ static bool validate_mutations(struct repl *repl, const struct repl_inbound *in,
     bool is_older_epoch = in->message.epoch < repl_epoch(repl),
          is_hint_or_repair_message = is_hint_or_repair(in);
     *out = (struct validation){0};
-    if (in->message.epoch < repl->ring->fence)
+    if (in->message.epoch < repl->ring->placement_epoch)
         return refuse(out, BASE_E_STALE, "range ownership changed after the request was planned");
     const struct model_table *table = NULL;
     const struct model_keyspace *keyspace = NULL;

@@ -29,7 +29,7 @@ enum { CHANGE_TIMEOUT_MS = 3600 * 1000, READ_TIMEOUT_MS = 10 * 1000 };
 /* A forwarded request that is in flight. */
 struct forward {
     struct net_http_call call; /* the outgoing request to the member */
-    struct serveri_forwards *owner;
+    struct serveri_forwards *parent;
     struct net_http_request *request; /* the client's request, which gets the member's response */
     struct base_buf url;
     char token[NET_CREDENTIAL_LEN_MAX + 1]; /* the bearer token sent to the member */
@@ -49,7 +49,7 @@ static void forward_free(struct forward *f)
     *f->prev = f->next;
     if (f->next)
         f->next->prev = f->prev;
-    f->owner->count--;
+    f->parent->count--;
     base_buf_fini(&f->url);
     base_buf_fini(&f->call.response_body);
     explicit_bzero(f->token, sizeof f->token);
@@ -73,7 +73,7 @@ static int build_url(struct forward *f, const struct ring_member *member, const 
 {
     static const char unreserved[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-";
-    const struct nodei_settings *settings = &f->owner->cluster->node->settings;
+    const struct nodei_settings *settings = &f->parent->cluster->node->settings;
     struct base_slice args = net_http_param(f->request, "args");
     char host_id[37];
     base_uuid_print(member->host_id, host_id);
@@ -90,7 +90,7 @@ static int build_url(struct forward *f, const struct ring_member *member, const 
 /* Sets the call's bearer token to this node's credential for the member at `address`. */
 static int set_bearer_token(struct forward *f, const char *address, struct base_err *err)
 {
-    struct nodei_cluster *cluster = f->owner->cluster;
+    struct nodei_cluster *cluster = f->parent->cluster;
     char host[64];
     uint16_t port = cluster->port;
     bool is_secret;
@@ -121,7 +121,7 @@ static int start_forward(struct serveri_forwards *forwards, struct net_http_requ
     struct forward *f = rc == BASE_OK ? calloc(1, sizeof *f) : NULL;
     if (!f)
         return rc == BASE_OK ? base_err_no_memory(err, "forward") : rc;
-    f->owner = forwards;
+    f->parent = forwards;
     f->request = request;
     f->next = forwards->first;
     f->prev = &forwards->first;

@@ -41,8 +41,8 @@ struct serveri_prepared {
     uint8_t metadata_id[BASE_DIGEST_LEN], binds_id[BASE_DIGEST_LEN];
     uint8_t definition_id[BASE_DIGEST_LEN]; /* digest of its tables' definitions */
     unsigned refs;                          /* the cache and requests in progress */
-    char owner[AUTH_ROLE_LEN_MAX + 1];      /* the only role that may use it, or empty */
-    int64_t owner_since_us;                 /* that role's `login_since_us` */
+    char role[AUTH_ROLE_LEN_MAX + 1];       /* the only role that may use it, or empty */
+    int64_t role_since_us;                  /* that role's `login_since_us` */
     struct base_hash_entry by_id;
     TAILQ_ENTRY(serveri_prepared) lru_link;
     struct serveri_prepared_cache *cache; /* NULL if it is not cached */

@@ -135,10 +135,10 @@ static struct serveri_prepared *find_prepared(struct serveri_prepared_cache *cac
                              by_id) {
         if (memcmp(p->id, id, BASE_DIGEST_LEN) != 0)
             continue;
-        if (!p->owner[0])
+        if (!p->role[0])
             shared = p;
-        else if (principal && p->owner_since_us == principal->login_since_us &&
-                 strcmp(p->owner, principal->role) == 0)
+        else if (principal && p->role_since_us == principal->login_since_us &&
+                 strcmp(p->role, principal->role) == 0)
             return p;
     }
     return shared;
@@ -285,7 +285,7 @@ int serveri_prepared_make(struct node *node, struct base_slice text, struct base
 }
 
 /* Adds `replacement` to the cache and records whether the metadata has changed since `old`, which
- * it replaces if both have the same owner. */
+ * it replaces if both have the same role. */
 static void replace_entry(struct serveri_prepared_cache *cache, struct serveri_prepared *old,
                           struct serveri_prepared *replacement)
 {
@@ -294,7 +294,7 @@ static void replace_entry(struct serveri_prepared_cache *cache, struct serveri_p
         memcmp(replacement->metadata_id, old->metadata_id, BASE_DIGEST_LEN) != 0;
     replacement->binds_changed =
         old->binds_changed || memcmp(replacement->binds_id, old->binds_id, BASE_DIGEST_LEN) != 0;
-    if (strcmp(old->owner, replacement->owner) == 0)
+    if (strcmp(old->role, replacement->role) == 0)
         remove_entry(cache, old);
     insert_entry(cache, replacement);
 }
@@ -305,9 +305,9 @@ struct serveri_prepared *serveri_prepared_intern(struct serveri_prepared_cache *
 {
     struct serveri_prepared *old = find_prepared(cache, principal, made->id);
     /* A role that has become a superuser must still replace its own entry, which it finds first. */
-    if (auth_principal_get_rights(principal) != AUTH_RIGHTS_SUPERUSER || (old && old->owner[0])) {
-        memcpy(made->owner, principal->role, sizeof made->owner);
-        made->owner_since_us = principal->login_since_us;
+    if (auth_principal_get_rights(principal) != AUTH_RIGHTS_SUPERUSER || (old && old->role[0])) {
+        memcpy(made->role, principal->role, sizeof made->role);
+        made->role_since_us = principal->login_since_us;
     }
     if (old && old->epoch == made->epoch && !old->is_invalidated) {
         serveri_prepared_release(made);
@@ -331,8 +331,8 @@ static struct serveri_prepared *reprepare(struct serveri_prepared_cache *cache, 
     int rc = serveri_prepared_make(node, old->text, old->keyspace, &reprepared, NULL);
     if (rc == BASE_OK &&
         memcmp(reprepared->definition_id, old->definition_id, BASE_DIGEST_LEN) == 0) {
-        memcpy(reprepared->owner, old->owner, sizeof old->owner);
-        reprepared->owner_since_us = old->owner_since_us;
+        memcpy(reprepared->role, old->role, sizeof old->role);
+        reprepared->role_since_us = old->role_since_us;
         replace_entry(cache, old, reprepared);
         return reprepared;
     }

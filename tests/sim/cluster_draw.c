@@ -70,9 +70,9 @@ static void draw_changes(struct run *r, struct rng *rng)
     r->faults.at_entry_percent = (unsigned)rng_below(rng, 60);
 }
 
-/* In most runs, limits the metadata log so that a returning node needs a checkpoint. This and the
- * following functions use separate generators, so that they do not change the other options of a
- * seed. */
+/* In most runs, limits the metadata log so that a returning node needs a metadata snapshot. This
+ * and the following functions use separate generators, so that they do not change the other options
+ * of a seed. */
 static void draw_log(struct run *r, uint64_t seed)
 {
     struct rng apart = rng_seeded(seed ^ 0x6d657461646174);

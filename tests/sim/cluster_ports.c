@@ -514,7 +514,7 @@ struct cat_log_retention cluster_log_keep(const struct cluster_world *w)
 {
     return (struct cat_log_retention){.entries = w->options.config.metadata_log_entries,
                                       .bytes = REPL_LOG_BYTES_MAX,
-                                      .state_bytes_max = REPL_CHECKPOINT_SIZE_MAX};
+                                      .state_bytes_max = REPL_SNAPSHOT_SIZE_MAX};
 }
 
 /* Reports a state that is in the node's catalog, even if the operation returned an error. */
@@ -582,8 +582,8 @@ static int meta_append(struct cluster_node *node, struct repl_meta_op *op)
     return rc;
 }
 
-/* Writes a checkpoint, or the first entry of a quorum recovery, to the catalog. The process may end
- * before the store is updated. */
+/* Writes a metadata snapshot, or the first entry of a quorum recovery, to the catalog. The process
+ * may end before the store is updated. */
 static int install_in_catalog(struct cluster_node *node, struct repl_meta_op *op)
 {
     struct base_buf ring;

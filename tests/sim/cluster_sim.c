@@ -39,7 +39,7 @@ static void print_end(const struct cluster_world *w, const struct cl_load *load)
     wl_print_outcomes(load->workloads, stdout);
     if (w->options.late)
         printf("  %zu members at the end, epoch of the last move %" PRIu64 "\n",
-               load->log.ring->member_count, load->log.ring->fence);
+               load->log.ring->member_count, load->log.ring->placement_epoch);
     printf("  cache hits before restarts: keys %" PRIu64 " rows %" PRIu64 " counters %" PRIu64 "\n",
            w->cache_hits[LSM_CACHE_KEY], w->cache_hits[LSM_CACHE_ROW],
            w->cache_hits[LSM_CACHE_COUNTER]);

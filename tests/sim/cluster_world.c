@@ -662,7 +662,7 @@ static void forget_messages(struct cluster_world *w)
         struct cluster_event *event = w->heap[1];
         heap_remove(w, event);
         if (event->fire != alarm_fired && event->fire != work_fired)
-            event->fire(w, event); /* its owner sees that all are down, and frees it */
+            event->fire(w, event); /* its creator sees that all are down, and frees it */
     }
 }
 

@@ -97,7 +97,7 @@ enum cluster_canary {
     CLUSTER_CANARY_NO_REFETCH,     /* a fence is cleared without the refetched rows */
     CLUSTER_CANARY_OLD_COPY,       /* an old copy of a node is taken for current */
     /* These three concern pending ranges and must stay last. */
-    CLUSTER_CANARY_OLD_EPOCH,  /* writes planned for the previous owners are accepted */
+    CLUSTER_CANARY_OLD_EPOCH,  /* writes planned for the previous replicas are accepted */
     CLUSTER_CANARY_PENDING,    /* a streaming node acknowledges but drops writes */
     CLUSTER_CANARY_READ_EARLY, /* streaming completes without any rows */
     CLUSTER_CANARY_COUNT,
@@ -224,7 +224,7 @@ struct cluster_world {
     uint64_t now_ns;
     struct cluster_event **heap;
     size_t heap_count, heap_cap;
-    uint64_t next_seq, events, installs; /* installs: checkpoints installed */
+    uint64_t next_seq, events, installs; /* installs: metadata snapshots installed */
     struct cluster_node *nodes;          /* members first, then coordinator-only nodes */
     size_t node_count;                   /* including coordinator-only nodes */
     struct cluster_link *links;          /* [from * node_count + to]; NULL: all are open */
@@ -236,8 +236,8 @@ struct cluster_world {
     void (*on_changed)(struct cluster_node *node);
     /* Called when a node has appended an entry to its metadata log. */
     void (*on_append)(struct cluster_node *node, uint64_t epoch, struct base_slice entry);
-    /* Called when a node reaches `epoch` through an entry or a checkpoint. `digest` is the hash of
-     * its encoded state. */
+    /* Called when a node reaches `epoch` through an entry or a metadata snapshot. `digest` is the
+     * hash of its encoded state. */
     void (*on_state)(struct cluster_node *node, uint64_t epoch, uint64_t digest);
     void (*on_fail)(struct cluster_world *w); /* prints more details before a failure exits */
     void *ctx;

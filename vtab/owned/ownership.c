@@ -52,31 +52,31 @@ const struct model_table *vtabi_find_recorded_table(const struct model_schema *s
 }
 
 bool vtabi_lacks_record(const struct model_table *table, const struct vtabi_records *records,
-                        const char *owner)
+                        const char *owning_db)
 {
-    return node_is_table_owner(table, owner) && !vtabi_find_record(records, table);
+    return node_is_owned_by(table, owning_db) && !vtabi_find_record(records, table);
 }
 
 bool vtabi_is_orphan(const struct model_table *table, const struct vtabi_records *records,
-                     const char *owner)
+                     const char *owning_db)
 {
-    return vtabi_lacks_record(table, records, owner) && node_is_uncommitted_table(table) &&
+    return vtabi_lacks_record(table, records, owning_db) && node_is_uncommitted_table(table) &&
            !node_is_restored_table(table);
 }
 
 bool vtabi_is_abandoned(const struct model_table *table, const char *dir)
 {
-    const struct base_slice owner = node_get_table_owner(table);
+    const struct base_slice owning_db = node_get_owning_db(table);
     const char *suffix = strrchr(dir, '-');
     char path[PATH_MAX];
-    if (base_slice_equal(owner, BASE_SLICE_LIT("."))) {
+    if (base_slice_equal(owning_db, BASE_SLICE_LIT("."))) {
         if (!suffix || strcmp(suffix, "-ringlet") != 0)
             return true;
         snprintf(path, sizeof path, "%.*s", (int)(suffix - dir), dir);
     } else {
-        snprintf(path, sizeof path, "%s/%.*s", dir, BASE_SLICE_ARG(owner));
+        snprintf(path, sizeof path, "%s/%.*s", dir, BASE_SLICE_ARG(owning_db));
     }
-    return !owner.len || (access(path, F_OK) != 0 && errno == ENOENT);
+    return !owning_db.len || (access(path, F_OK) != 0 && errno == ENOENT);
 }
 
 /* Returns true if a record refers to `table`, or to the table of which it is a copy. */
@@ -202,13 +202,13 @@ static bool is_named_after(const struct model_table *table, const char *sql_name
 
 /* Appends a record for the definition `name` if a table without one is named after it. `records`
  * has room for all such tables. */
-static int add_lost_record(const char *name, const struct model_schema *store, const char *owner,
-                           struct base_arena *arena, struct vtabi_records *records,
-                           struct base_err *err)
+static int add_lost_record(const char *name, const struct model_schema *store,
+                           const char *owning_db, struct base_arena *arena,
+                           struct vtabi_records *records, struct base_err *err)
 {
     for (size_t i = 0; i < store->table_count; i++) {
         const struct model_table *table = store->tables_by_id[i];
-        if (!vtabi_lacks_record(table, records, owner) || !is_named_after(table, name))
+        if (!vtabi_lacks_record(table, records, owning_db) || !is_named_after(table, name))
             continue;
         const char *copy = base_arena_strdup(arena, base_slice_str(name));
         if (!copy)
@@ -221,13 +221,13 @@ static int add_lost_record(const char *name, const struct model_schema *store, c
 }
 
 int vtabi_read_ownership(sqlite3 *db, const char *schema, const struct model_schema *store,
-                         const char *owner, struct base_arena *arena, struct vtabi_records *out,
+                         const char *owning_db, struct base_arena *arena, struct vtabi_records *out,
                          struct base_err *err)
 {
     size_t unrecorded_count = 0;
     int rc = vtabi_registry_read(db, schema, arena, out, err);
     for (size_t i = 0; rc == BASE_OK && i < store->table_count; i++)
-        unrecorded_count += vtabi_lacks_record(store->tables_by_id[i], out, owner);
+        unrecorded_count += vtabi_lacks_record(store->tables_by_id[i], out, owning_db);
     if (rc != BASE_OK || !unrecorded_count)
         return rc;
     struct vtabi_record *items =
@@ -243,7 +243,7 @@ int vtabi_read_ownership(sqlite3 *db, const char *schema, const struct model_sch
     while (rc == BASE_OK && sqlite3_step(definitions) == SQLITE_ROW) {
         const char *name = (const char *)sqlite3_column_text(definitions, 0);
         if (name && !vtabi_records_find_name(out, name))
-            rc = add_lost_record(name, store, owner, arena, out, err);
+            rc = add_lost_record(name, store, owning_db, arena, out, err);
     }
     if (rc == BASE_OK)
         return vtabi_finalize(db, definitions, err);

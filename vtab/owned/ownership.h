@@ -16,14 +16,14 @@ const struct vtabi_record *vtabi_find_record(const struct vtabi_records *records
 /* Returns the table that `record` refers to, or NULL. */
 const struct model_table *vtabi_find_recorded_table(const struct model_schema *store,
                                                     const struct vtabi_record *record);
-/* Returns true if `table` belongs to `owner`, but has no record. */
+/* Returns true if `table` belongs to `owning_db`, but has no record. */
 bool vtabi_lacks_record(const struct model_table *table, const struct vtabi_records *records,
-                        const char *owner);
+                        const char *owning_db);
 /* Returns true if `table` was left by a CREATE that did not commit, and may be set aside. */
 bool vtabi_is_orphan(const struct model_table *table, const struct vtabi_records *records,
-                     const char *owner);
-/* Returns true if no database file claims `table`: it has no owner, or its owner, seen from the
- * store's directory `dir`, does not exist. */
+                     const char *owning_db);
+/* Returns true if no database file claims `table`: it has no owning database, or that file, seen
+ * from the store's directory `dir`, does not exist. */
 bool vtabi_is_abandoned(const struct model_table *table, const char *dir);
 /* Sets *out to the table that has the CQL name of the virtual table `sql_name`, or to NULL. If that
  * name contains an ID, any ID matches, except in a table that one of `records` refers to. Returns
@@ -45,9 +45,9 @@ BASE_MUST int vtabi_check_tables_present(sqlite3 *db, const char *schema,
 
 /* Works like vtabi_registry_read(), and adds the records that the registry has lost, because SQLite
  * cannot prevent a user from dropping it. A definition without a record gets the table of `store`
- * that belongs to `owner`, has no record either, and is named after the definition. */
+ * that belongs to `owning_db`, has no record either, and is named after the definition. */
 BASE_MUST int vtabi_read_ownership(sqlite3 *db, const char *schema,
-                                   const struct model_schema *store, const char *owner,
+                                   const struct model_schema *store, const char *owning_db,
                                    struct base_arena *arena, struct vtabi_records *out,
                                    struct base_err *err);
 

@@ -1,14 +1,15 @@
-/* Transaction markers (boundary.h). A marker is a lock on a private in-memory database, whose
+/* Transaction sentinels (boundary.h). A sentinel is a lock on a private in-memory database, whose
  * release shows that the SQL transaction has ended.
  *
- * A read lock is the usual marker: it needs no write permission and does not make the commit hook
+ * A read lock is the usual sentinel: it needs no write permission and does not make the commit hook
  * fire. But SQLite keeps read locks across COMMIT while another statement is still running, so in
- * that case the marker is a write lock, which SQLite always gives up.
+ * that case the sentinel is a write lock, which SQLite always gives up.
  *
  * A read lock that has become a write lock is ambiguous: BEGIN IMMEDIATE has started a new
- * transaction, or a statement such as ANALYZE has run in the old one. Setting the marker therefore
- * also raises the change counter in the database's header, as another process would. SQLite notices
- * that only when it starts a new transaction, and then reports a new data version. */
+ * transaction, or a statement such as ANALYZE has run in the old one. Setting the sentinel
+ * therefore also raises the change counter in the database's header, as another process would.
+ * SQLite notices that only when it starts a new transaction, and then reports a new data
+ * version. */
 #include "vtab/sqlite/boundary.h"
 
 #include <stddef.h>
@@ -19,7 +20,7 @@
 
 SQLITE_EXTENSION_INIT3
 
-#define MARKER_SCHEMA "ringlet_transaction"
+#define SENTINEL_SCHEMA "ringlet_transaction"
 /* See "Database File Format" in SQLite's documentation. */
 #define PAGE_SIZE_BYTES 512
 #define CHANGE_COUNTER_OFFSET 24
@@ -33,13 +34,13 @@ static bool exec_sql(sqlite3 *db, const char *sql)
 /* Returns SQLITE_TXN_*, or -1 if the database is not attached. */
 static int get_lock(sqlite3 *db)
 {
-    return sqlite3_txn_state(db, MARKER_SCHEMA);
+    return sqlite3_txn_state(db, SENTINEL_SCHEMA);
 }
 
 static unsigned get_data_version(sqlite3 *db)
 {
     unsigned version = 0;
-    (void)sqlite3_file_control(db, MARKER_SCHEMA, SQLITE_FCNTL_DATA_VERSION, &version);
+    (void)sqlite3_file_control(db, SENTINEL_SCHEMA, SQLITE_FCNTL_DATA_VERSION, &version);
     return version;
 }
 
@@ -54,7 +55,7 @@ static bool load_empty_database(sqlite3 *db)
     memset(page, 0, PAGE_SIZE_BYTES);
     memcpy(page, header, sizeof header);
     memcpy(page + ROOT_PAGE_OFFSET, empty_leaf, sizeof empty_leaf);
-    return sqlite3_deserialize(db, MARKER_SCHEMA, page, PAGE_SIZE_BYTES, PAGE_SIZE_BYTES,
+    return sqlite3_deserialize(db, SENTINEL_SCHEMA, page, PAGE_SIZE_BYTES, PAGE_SIZE_BYTES,
                                SQLITE_DESERIALIZE_FREEONCLOSE | SQLITE_DESERIALIZE_RESIZEABLE) ==
            SQLITE_OK;
 }
@@ -64,46 +65,47 @@ static bool load_empty_database(sqlite3 *db)
 static bool increment_change_counter(sqlite3 *db)
 {
     sqlite3_int64 size;
-    unsigned char *page = sqlite3_serialize(db, MARKER_SCHEMA, &size, SQLITE_SERIALIZE_NOCOPY);
+    unsigned char *page = sqlite3_serialize(db, SENTINEL_SCHEMA, &size, SQLITE_SERIALIZE_NOCOPY);
     if (!page || size < PAGE_SIZE_BYTES)
         return false;
     base_put_be32(page + CHANGE_COUNTER_OFFSET, base_get_be32(page + CHANGE_COUNTER_OFFSET) + 1);
     return true;
 }
 
-void vtabi_txn_marker_set(struct vtabi_txn_marker *marker, sqlite3 *db)
+void vtabi_txn_sentinel_set(struct vtabi_txn_sentinel *sentinel, sqlite3 *db)
 {
     const bool needs_write_lock = vtabi_running_statement_count(db) > 1;
     if (get_lock(db) < 0)
-        marker->has_own_buffer =
-            exec_sql(db, "ATTACH ':memory:' AS " MARKER_SCHEMA) && load_empty_database(db);
+        sentinel->has_own_buffer =
+            exec_sql(db, "ATTACH ':memory:' AS " SENTINEL_SCHEMA) && load_empty_database(db);
     if (get_lock(db) == SQLITE_TXN_NONE)
-        (void)exec_sql(db, "PRAGMA " MARKER_SCHEMA ".user_version");
+        (void)exec_sql(db, "PRAGMA " SENTINEL_SCHEMA ".user_version");
     if (get_lock(db) == SQLITE_TXN_READ && needs_write_lock)
-        (void)exec_sql(db, "PRAGMA " MARKER_SCHEMA ".user_version = 0");
-    marker->is_set = true;
-    marker->lock = get_lock(db);
-    if (marker->lock == SQLITE_TXN_READ) {
-        marker->has_own_buffer = marker->has_own_buffer && increment_change_counter(db);
-        marker->version = get_data_version(db);
+        (void)exec_sql(db, "PRAGMA " SENTINEL_SCHEMA ".user_version = 0");
+    sentinel->is_set = true;
+    sentinel->lock = get_lock(db);
+    if (sentinel->lock == SQLITE_TXN_READ) {
+        sentinel->has_own_buffer = sentinel->has_own_buffer && increment_change_counter(db);
+        sentinel->version = get_data_version(db);
     }
-    marker->is_exact = marker->lock == SQLITE_TXN_READ
-                           ? !needs_write_lock
-                           : marker->lock == SQLITE_TXN_WRITE && !vtabi_txn_marker_is_ambiguous(db);
+    sentinel->is_exact =
+        sentinel->lock == SQLITE_TXN_READ
+            ? !needs_write_lock
+            : sentinel->lock == SQLITE_TXN_WRITE && !vtabi_txn_sentinel_is_ambiguous(db);
 }
 
-bool vtabi_txn_marker_has_ended(const struct vtabi_txn_marker *marker, sqlite3 *db)
+bool vtabi_txn_sentinel_has_ended(const struct vtabi_txn_sentinel *sentinel, sqlite3 *db)
 {
-    if (!marker->is_set || marker->lock <= SQLITE_TXN_NONE)
-        return !marker->is_set;
-    return get_lock(db) < marker->lock ||
-           (marker->lock == SQLITE_TXN_READ && get_data_version(db) != marker->version);
+    if (!sentinel->is_set || sentinel->lock <= SQLITE_TXN_NONE)
+        return !sentinel->is_set;
+    return get_lock(db) < sentinel->lock ||
+           (sentinel->lock == SQLITE_TXN_READ && get_data_version(db) != sentinel->version);
 }
 
 /* Returns true if the transaction may have begun with BEGIN IMMEDIATE or EXCLUSIVE. These take a
- * write lock on every attached database, so the marker cannot tell two such transactions in a row
+ * write lock on every attached database, so the sentinel cannot tell two such transactions in a row
  * apart. */
-bool vtabi_txn_marker_is_ambiguous(sqlite3 *db)
+bool vtabi_txn_sentinel_is_ambiguous(sqlite3 *db)
 {
     return get_lock(db) == SQLITE_TXN_WRITE && sqlite3_txn_state(db, "main") == SQLITE_TXN_WRITE;
 }

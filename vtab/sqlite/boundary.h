@@ -2,7 +2,7 @@
  * xCommit and xRollback only on tables that were written, and the commit and rollback hooks belong
  * to the application.
  *
- * A marker is a lock on a private in-memory database, attached at first use. SQLite releases the
+ * A sentinel is a lock on a private in-memory database, attached at first use. SQLite releases the
  * lock when the transaction ends. See docs/decisions/0039. */
 #ifndef VTAB_SQLITE_BOUNDARY_H
 #define VTAB_SQLITE_BOUNDARY_H
@@ -11,24 +11,24 @@
 #include <stdbool.h>
 
 /* One per connection. Zero-initialize it. */
-struct vtabi_txn_marker {
+struct vtabi_txn_sentinel {
     bool is_set;   /* the other members describe a transaction */
     bool is_exact; /* The end of the transaction is certain to be detected. */
-    int lock;      /* the lock on the private database when the marker was set (SQLITE_TXN_*) */
+    int lock;      /* the lock on the private database when the sentinel was set (SQLITE_TXN_*) */
     /* The private database is held in our own buffer, so we can increment the change counter in its
      * header to detect a new transaction. */
     bool has_own_buffer;
-    unsigned version; /* the database's data version when the marker was set */
+    unsigned version; /* the database's data version when the sentinel was set */
 };
 
-/* Sets the marker in the current transaction. It cannot fail, but leaves is_exact false if the
+/* Sets the sentinel in the current transaction. It cannot fail, but leaves is_exact false if the
  * connection does not allow the lock that is needed. It does not affect changes(). */
-void vtabi_txn_marker_set(struct vtabi_txn_marker *marker, sqlite3 *db);
-/* Returns true if the transaction in which the marker was set has ended, or if it was never set.
- * The result true is certain. The result false is certain only if the marker is exact. */
-bool vtabi_txn_marker_has_ended(const struct vtabi_txn_marker *marker, sqlite3 *db);
+void vtabi_txn_sentinel_set(struct vtabi_txn_sentinel *sentinel, sqlite3 *db);
+/* Returns true if the transaction in which the sentinel was set has ended, or if it was never set.
+ * The result true is certain. The result false is certain only if the sentinel is exact. */
+bool vtabi_txn_sentinel_has_ended(const struct vtabi_txn_sentinel *sentinel, sqlite3 *db);
 /* Returns true if the transaction may have begun with BEGIN IMMEDIATE or EXCLUSIVE. These lock
- * every attached database, so two such transactions in a row look the same to the marker. */
-bool vtabi_txn_marker_is_ambiguous(sqlite3 *db);
+ * every attached database, so two such transactions in a row look the same to the sentinel. */
+bool vtabi_txn_sentinel_is_ambiguous(sqlite3 *db);
 
 #endif

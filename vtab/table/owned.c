@@ -1,7 +1,7 @@
 /* Owned tables: what DDL statements record, and what happens when their transaction ends.
  *
  * A table is removed from the store in exactly three cases, and only if it has this database as its
- * owner:
+ * owning database:
  *  1. A committed record says that it was dropped.
  *  2. This connection created it, and its record is gone when the transaction ends. If a COMMIT
  *     was attempted, the table must also be empty. xSync has then applied the transaction's writes,
@@ -29,7 +29,7 @@
 struct vtabi_owned_changes {
     struct vtabi_owned_changes *next;
     struct base_arena arena; /* holds the strings and the records */
-    const char *schema, *owner;
+    const char *schema, *owning_db;
     pid_t pid;                    /* a child of fork() must not act on its parent's changes */
     struct base_buf created;      /* array of struct base_uuid: the tables of case 2 */
     struct vtabi_records records; /* the registry at the latest xSync */
@@ -37,23 +37,24 @@ struct vtabi_owned_changes {
     bool is_in_doubt; /* a COMMIT has failed after xSync since a table in `created` was created */
 };
 
-/* Returns the string that identifies a database as the owner of tables in the link's store, or NULL
+/* Returns the string that identifies the database that owns tables in the link's store, or NULL
  * if memory is exhausted. A database cannot choose it: it follows from where the file is. The path
  * is relative, so that the file and the store can be moved or copied together. */
-static const char *make_owner(const struct vtabi_link *link, const char *schema,
-                              struct base_arena *arena)
+static const char *identify_database(const struct vtabi_link *link, const char *schema,
+                                     struct base_arena *arena)
 {
     const char *file = sqlite3_db_filename(link->host->db, schema);
     if (file && file[0])
         return vtabi_is_own_directory(link, schema)
                    ? "."
                    : vtabi_make_relative_path(node_dir(link->node), file, arena);
-    /* A forked child has its own copy of a database without a file, and so is another owner. */
+    /* A forked child has its own copy of a database without a file, and so counts as another
+     * one. */
     const unsigned long long id = link->host->random_id + (uint64_t)getpid();
     char *text = sqlite3_mprintf("%s:%llx", schema, id);
-    const char *owner = text ? base_arena_strdup(arena, base_slice_str(text)) : NULL;
+    const char *owning_db = text ? base_arena_strdup(arena, base_slice_str(text)) : NULL;
     sqlite3_free(text);
-    return owner;
+    return owning_db;
 }
 
 const struct model_table *vtabi_owned_find(const struct vtabi_table *table,
@@ -71,8 +72,8 @@ const struct model_table *vtabi_owned_find(const struct vtabi_table *table,
      * snapshot or an older copy of the file does not have. */
     struct base_arena arena;
     base_arena_init(&arena);
-    const char *owner = make_owner(link, table->schema, &arena);
-    const bool is_copy = owner && !node_is_table_owner(found, owner);
+    const char *owning_db = identify_database(link, table->schema, &arena);
+    const bool is_copy = owning_db && !node_is_owned_by(found, owning_db);
     base_arena_fini(&arena);
     return is_copy ? found : NULL;
 }
@@ -134,19 +135,19 @@ static struct vtabi_owned_changes *get_changes(struct vtabi_link *link, const ch
     base_arena_init(&changes->arena);
     base_buf_init(&changes->created, VTABI_BUF_MAX);
     changes->schema = base_arena_strdup(&changes->arena, base_slice_str(schema));
-    changes->owner = make_owner(link, schema, &changes->arena);
-    if (changes->schema && changes->owner)
+    changes->owning_db = identify_database(link, schema, &changes->arena);
+    if (changes->schema && changes->owning_db)
         return *at = changes;
     free_changes(changes);
     return NULL;
 }
 
 /* Reads the records of the database `schema`, as the transaction sees them. */
-static int read_records(const struct vtabi_link *link, const char *schema, const char *owner,
+static int read_records(const struct vtabi_link *link, const char *schema, const char *owning_db,
                         struct base_arena *arena, struct vtabi_records *out, struct base_err *err)
 {
     struct model_schema *store = node_schema(link->node);
-    const int rc = vtabi_read_ownership(link->host->db, schema, store, owner, arena, out, err);
+    const int rc = vtabi_read_ownership(link->host->db, schema, store, owning_db, arena, out, err);
     model_schema_release(store);
     return rc;
 }
@@ -219,9 +220,9 @@ int vtabi_owned_check_cql(const struct vtabi_link *link, struct base_slice text,
         struct base_arena arena;
         struct vtabi_records records;
         base_arena_init(&arena);
-        rc = read_records(link, c->schema, c->owner, &arena, &records, err);
+        rc = read_records(link, c->schema, c->owning_db, &arena, &records, err);
         for (size_t i = 0; rc == BASE_OK && i < store->table_count; i++)
-            if (node_is_table_owner(store->tables_by_id[i], c->owner))
+            if (node_is_owned_by(store->tables_by_id[i], c->owning_db))
                 rc = check_table_settled(c, &records, store->tables_by_id[i], text, err);
         base_arena_fini(&arena);
         model_schema_release(store);
@@ -265,10 +266,11 @@ static int remove_leftovers(const struct vtabi_table *table, struct vtabi_link *
                                       table->node_spec, err);
     for (size_t i = 0; rc == BASE_OK && i < schema->table_count; i++) {
         const struct model_table *orphan = schema->tables_by_id[i];
-        if (vtabi_is_orphan(orphan, records, changes->owner) && !was_created(changes, orphan->id) &&
+        if (vtabi_is_orphan(orphan, records, changes->owning_db) &&
+            !was_created(changes, orphan->id) &&
             !vtabi_may_be_attached(link->host->db, table->schema, orphan) &&
             is_empty_table(link, orphan->id))
-            rc = node_drop_owned_table(link->node, orphan->id, changes->owner, err);
+            rc = node_drop_owned_table(link->node, orphan->id, changes->owning_db, err);
     }
     model_schema_release(schema);
     return rc;
@@ -279,8 +281,8 @@ static int remove_leftovers(const struct vtabi_table *table, struct vtabi_link *
 static bool is_owned_by_sibling(const struct vtabi_table *table, const struct vtabi_link *link,
                                 const struct model_table *holder, struct base_arena *arena)
 {
-    const char *owner = make_owner(link, table->is_temporary ? "main" : "temp", arena);
-    return owner && node_is_table_owner(holder, owner);
+    const char *owning_db = identify_database(link, table->is_temporary ? "main" : "temp", arena);
+    return owning_db && node_is_owned_by(holder, owning_db);
 }
 
 static int fail_name_taken(const struct vtabi_link *link, const struct model_table *holder,
@@ -294,8 +296,8 @@ static int fail_name_taken(const struct vtabi_link *link, const struct model_tab
                         BASE_SLICE_ARG(holder->name), BASE_SLICE_ARG(holder->name));
 }
 
-/* Returns true if the table's database may take over `stored` from another owner, or from none. A
- * database without a file may not, unless the store ends with it. */
+/* Returns true if the table's database may take over `stored` from another owning database, or from
+ * none. A database without a file may not, unless the store ends with it. */
 static bool may_take_over(const struct vtabi_table *table, const struct vtabi_link *link,
                           const struct model_table *stored)
 {
@@ -318,11 +320,11 @@ static int record_name(const struct vtabi_table *table, const char *name, struct
 /* Makes a new definition use `holder`, a table of its name that was restored or copied, or whose
  * database file was lost. A ROLLBACK removes only the record. */
 static int adopt_table(struct vtabi_table *table, const struct vtabi_definition *definition,
-                       const char *owner, const struct model_schema *schema,
+                       const char *owning_db, const struct model_schema *schema,
                        const struct model_table *holder, struct base_err *err)
 {
     const struct vtabi_link *link = table->link;
-    const bool is_own = node_is_table_owner(holder, owner);
+    const bool is_own = node_is_owned_by(holder, owning_db);
     if (!is_own && (table->is_temporary || !vtabi_is_abandoned(holder, node_dir(link->node))))
         return fail_name_taken(link, holder, "belongs to another database", err);
     int rc = vtabi_check_definition(table, definition, schema, holder, err);
@@ -339,7 +341,7 @@ static int adopt_table(struct vtabi_table *table, const struct vtabi_definition 
     table->id = is_own ? node_get_original_id(holder) : node_make_adopted_id(holder, table->name);
     rc = record_name(table, table->name, err);
     return rc == BASE_OK && !is_own
-               ? node_adopt_table(link->node, holder->id, owner, table->id, err)
+               ? node_adopt_table(link->node, holder->id, owning_db, table->id, err)
                : rc;
 }
 
@@ -359,7 +361,7 @@ static int claim_name(struct vtabi_table *table, struct vtabi_link *link, const 
                       struct base_err *err)
 {
     const struct vtabi_owned_changes *changes = *find_changes(link, table->schema);
-    const char *owner = changes->owner;
+    const char *owning_db = changes->owning_db;
     const struct model_table *holder = NULL;
     sqlite3 *db = table->host->db;
     struct base_arena arena;
@@ -367,7 +369,7 @@ static int claim_name(struct vtabi_table *table, struct vtabi_link *link, const 
     base_arena_init(&arena);
     int rc = record_name(table, name, err);
     if (rc == BASE_OK)
-        rc = read_records(link, table->schema, owner, &arena, &records, err);
+        rc = read_records(link, table->schema, owning_db, &arena, &records, err);
     if (rc == BASE_OK)
         rc = remove_leftovers(table, link, changes, &records, err);
     struct model_schema *schema = node_schema(link->node);
@@ -378,7 +380,7 @@ static int claim_name(struct vtabi_table *table, struct vtabi_link *link, const 
                                            table->node_spec, holder != NULL, err);
     if (rc != BASE_OK || !holder) {
         *claim = CLAIM_FREE;
-    } else if (node_is_table_owner(holder, owner)
+    } else if (node_is_owned_by(holder, owning_db)
                    ? vtabi_find_record(&records, holder) != NULL
                    : is_owned_by_sibling(table, link, holder, &arena)) {
         *claim = CLAIM_PENDING;
@@ -387,13 +389,13 @@ static int claim_name(struct vtabi_table *table, struct vtabi_link *link, const 
                           "table " NODE_DEFAULT_KEYSPACE ".%.*s already exists in %s, and another "
                           "virtual table is attached to it; choose another name",
                           BASE_SLICE_ARG(holder->name), link->dir);
-    } else if (vtabi_is_orphan(holder, &records, owner)) {
+    } else if (vtabi_is_orphan(holder, &records, owning_db)) {
         *claim = CLAIM_FREE;
-        rc = vtabi_set_orphan_aside(link->node, holder, owner, err);
+        rc = vtabi_set_orphan_aside(link->node, holder, owning_db, err);
     } else {
         *claim = CLAIM_ADOPTED;
         rc = definition
-                 ? adopt_table(table, definition, owner, schema, holder, err)
+                 ? adopt_table(table, definition, owning_db, schema, holder, err)
                  : fail_name_taken(link, holder, "no definition in this database owns it", err);
     }
     model_schema_release(schema);
@@ -434,7 +436,7 @@ int vtabi_owned_create(struct vtabi_table *table, const struct vtabi_definition 
                                         .columns = definition->columns,
                                         .with = definition->with,
                                         .sql = definition->stored_text,
-                                        .owner = changes->owner,
+                                        .owning_db = changes->owning_db,
                                         .id = table->id,
                                         .is_uncommitted = !sqlite3_get_autocommit(table->host->db)};
     bool exists;
@@ -494,30 +496,32 @@ void vtabi_owned_cancel_create(struct vtabi_table *table)
         return; /* it was adopted */
     changes->created.len -= sizeof table->id;
     log_failure(table->link,
-                node_drop_owned_table(table->link->node, table->id, changes->owner, &err), &err);
+                node_drop_owned_table(table->link->node, table->id, changes->owning_db, &err),
+                &err);
 }
 
 /* Sets *is_own if the definition may drop or rename `stored`, the table that it uses. A restored or
  * copied table must match the definition, and must not have the record of another one. The
  * definition takes over a table that no other database claims. */
 static int test_ownership(struct vtabi_table *table, const struct vtabi_link *link,
-                          const char *owner, const struct model_table *stored, bool *is_own,
+                          const char *owning_db, const struct model_table *stored, bool *is_own,
                           struct base_err *err)
 {
     struct base_err mismatch = {0};
-    *is_own = node_is_table_owner(stored, owner);
+    *is_own = node_is_owned_by(stored, owning_db);
     if (!*is_own && may_take_over(table, link, stored) &&
         vtabi_table_bind_for_plan(table, &mismatch) == BASE_OK) {
         *is_own = true;
         const int rc = node_prepare_write(link->session, err);
-        return rc == BASE_OK ? node_adopt_table(link->node, stored->id, owner, table->id, err) : rc;
+        return rc == BASE_OK ? node_adopt_table(link->node, stored->id, owning_db, table->id, err)
+                             : rc;
     }
     if (!*is_own || base_uuid_equal(stored->id, table->id))
         return BASE_OK;
     struct base_arena arena;
     struct vtabi_records records;
     base_arena_init(&arena);
-    const int rc = read_records(link, table->schema, owner, &arena, &records, err);
+    const int rc = read_records(link, table->schema, owning_db, &arena, &records, err);
     *is_own = rc == BASE_OK &&
               (base_uuid_equal(node_get_original_id(stored), table->id) ||
                !vtabi_find_record(&records, stored)) &&
@@ -529,16 +533,16 @@ static int test_ownership(struct vtabi_table *table, const struct vtabi_link *li
 /* Sets *id to the ID for the record of a DROP or RENAME, if the definition owns a table. Returns
  * INVALID for a RENAME if it uses a table that it does not own, whose CQL name would not follow. */
 static int choose_record_id(struct vtabi_table *table, const struct vtabi_link *link,
-                            const char *owner, bool is_drop, struct base_uuid *id,
+                            const char *owning_db, bool is_drop, struct base_uuid *id,
                             struct base_err *err)
 {
     struct model_schema *schema = node_schema(link->node);
     const struct model_table *stored = vtabi_owned_find(table, link, schema);
     bool is_own = false;
-    int rc = stored ? test_ownership(table, link, owner, stored, &is_own, err) : BASE_OK;
+    int rc = stored ? test_ownership(table, link, owning_db, stored, &is_own, err) : BASE_OK;
     if (is_own && is_drop)
         *id = stored->id;
-    else if (is_own && node_is_table_owner(stored, owner)) /* it has not just been taken over */
+    else if (is_own && node_is_owned_by(stored, owning_db)) /* it has not just been taken over */
         *id = node_get_original_id(stored);
     else if (rc == BASE_OK && stored && is_drop)
         rc = vtabi_registry_put_detached(table->host->db, table->schema, table->cql_name,
@@ -560,7 +564,7 @@ static int record_change(struct vtabi_table *table, struct vtabi_link *link, con
     enum claim claim;
     int rc = link && !changes ? base_err_no_memory(err, NULL) : BASE_OK;
     if (rc == BASE_OK && link)
-        rc = choose_record_id(table, link, changes->owner, !name, &id, err);
+        rc = choose_record_id(table, link, changes->owning_db, !name, &id, err);
     if (rc == BASE_OK && !base_uuid_equal(id, table->id))
         rc = vtabi_registry_forget(table->host->db, table->schema, table->name, err);
     if (rc == BASE_OK && link)
@@ -589,11 +593,12 @@ int vtabi_owned_find_lost_record(struct vtabi_table *table, struct base_err *err
     struct base_arena arena;
     struct vtabi_records records;
     base_arena_init(&arena);
-    const char *owner = make_owner(table->link, table->schema, &arena);
-    const int rc = owner ? read_records(table->link, table->schema, owner, &arena, &records, err)
-                         : base_err_no_memory(err, NULL);
+    const char *owning_db = identify_database(table->link, table->schema, &arena);
+    const int rc = owning_db
+                       ? read_records(table->link, table->schema, owning_db, &arena, &records, err)
+                       : base_err_no_memory(err, NULL);
     const struct vtabi_record *record =
-        owner && rc == BASE_OK ? vtabi_records_find_name(&records, table->name) : NULL;
+        owning_db && rc == BASE_OK ? vtabi_records_find_name(&records, table->name) : NULL;
     if (record) {
         table->is_owned = true;
         table->id = record->id;
@@ -613,7 +618,7 @@ int vtabi_owned_prepare_commit(struct vtabi_link *link, struct base_err *err)
         if (sqlite3_txn_state(db, c->schema) != SQLITE_TXN_WRITE)
             continue;
         c->is_in_doubt |= c->is_prepared; /* COMMIT is being retried */
-        rc = read_records(link, c->schema, c->owner, &c->arena, &c->records, err);
+        rc = read_records(link, c->schema, c->owning_db, &c->arena, &c->records, err);
         c->is_prepared = rc == BASE_OK;
     }
     return rc;
@@ -632,10 +637,10 @@ static void apply_changes(const struct vtabi_link *link, const struct vtabi_owne
         memcpy(&id, changes->created.data + at, sizeof id);
         if (!vtabi_records_find_id(records, id) &&
             ((!changes->is_prepared && !changes->is_in_doubt) || is_empty_table(link, id)))
-            rc = node_drop_owned_table(link->node, id, changes->owner, &err);
+            rc = node_drop_owned_table(link->node, id, changes->owning_db, &err);
     }
     if (rc == BASE_OK)
-        rc = vtabi_reconcile(link->node, records, changes->owner, &err);
+        rc = vtabi_reconcile(link->node, records, changes->owning_db, &err);
     log_failure(link, rc, &err);
 }
 
@@ -682,11 +687,11 @@ static bool find_unfinished_changes(struct vtabi_link *link, struct vtabi_owned_
     struct model_schema *schema = node_schema(link->node);
     bool owns_tables = false, lags = changes->created.len > 0;
     for (size_t i = 0; !owns_tables && i < schema->table_count; i++)
-        owns_tables = node_is_table_owner(schema->tables_by_id[i], changes->owner);
-    const bool is_read = owns_tables && read_records(link, changes->schema, changes->owner,
+        owns_tables = node_is_owned_by(schema->tables_by_id[i], changes->owning_db);
+    const bool is_read = owns_tables && read_records(link, changes->schema, changes->owning_db,
                                                      &changes->arena, records, NULL) == BASE_OK;
     for (size_t i = 0; is_read && !lags && i < records->count; i++)
-        lags = vtabi_needs_reconciling(schema, &records->items[i], changes->owner);
+        lags = vtabi_needs_reconciling(schema, &records->items[i], changes->owning_db);
     model_schema_release(schema);
     return is_read && lags;
 }

@@ -136,12 +136,12 @@ struct vtabi_host {
     int consistency, serial_consistency;
     bool unlogged; /* transactions are written as unlogged batches; set by ringlet_batch() */
     /* detects the end of the explicit transaction that last read without writing */
-    struct vtabi_txn_marker marker;
+    struct vtabi_txn_sentinel sentinel;
     /* the link that a write to the internal table ringlet_enlist is adding to the transaction */
     struct vtabi_link *enlisting_link;
     bool last_write_wins;         /* set by ringlet_last_write_wins() */
     bool allows_filtering;        /* set by ringlet_allow_filtering() */
-    uint64_t random_id;           /* identifies the connection as an owner of tables */
+    uint64_t random_id;           /* identifies the connection in the tables that it owns */
     int encoding;                 /* SQLITE_UTF8 or SQLITE_UTF16; 0 until it is needed */
     uint64_t uuid_ticks;          /* timestamp of the last timeuuid, in 100 ns units */
     int64_t interrupt_checked_us; /* time of the last check for an interrupt */

@@ -18,8 +18,8 @@
  *    must not be set again. xRollbackTo may name a level that was never announced; the session then
  *    undoes everything since the next lower savepoint.
  * 5. No table is notified of a read-only transaction, but its recorded reads must be discarded when
- *    it ends. A marker detects that: a lock on a private database, which SQLite releases at the end
- *    (vtab/sqlite/boundary.h). */
+ *    it ends. A sentinel detects that: a lock on a private database, which SQLite releases at the
+ *    end (vtab/sqlite/boundary.h). */
 #include "vtab/table/table.h"
 
 #include <unistd.h>
@@ -44,10 +44,10 @@ void vtabi_txn_end_statement(struct vtabi_link *link)
 /* Discards the reads of a read-only transaction if it has ended since they were made. */
 static void discard_ended_reads(struct vtabi_host *host)
 {
-    if (!host->marker.is_set ||
-        (!sqlite3_get_autocommit(host->db) && !vtabi_txn_marker_has_ended(&host->marker, host->db)))
+    if (!host->sentinel.is_set || (!sqlite3_get_autocommit(host->db) &&
+                                   !vtabi_txn_sentinel_has_ended(&host->sentinel, host->db)))
         return;
-    host->marker.is_set = false;
+    host->sentinel.is_set = false;
     for (struct vtabi_link *link = host->links; link; link = link->next)
         if (!link->joined_count)
             discard_reads(link);
@@ -230,18 +230,19 @@ int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table,
 static void watch_for_end(struct vtabi_link *link)
 {
     struct vtabi_host *host = link->host;
-    /* After BEGIN IMMEDIATE, SQLite locks every database, so a marker cannot tell this transaction
-     * from the next. Join instead. If that fails, an inexact marker is used. */
-    if (vtabi_txn_marker_is_ambiguous(host->db))
+    /* After BEGIN IMMEDIATE, SQLite locks every database, so a sentinel cannot tell this
+     * transaction from the next. Join instead. If that fails, an inexact sentinel is used. */
+    if (vtabi_txn_sentinel_is_ambiguous(host->db))
         (void)!vtabi_txn_enlist(link, NULL);
     if (!link->joined_count)
-        vtabi_txn_marker_set(&host->marker, host->db);
+        vtabi_txn_sentinel_set(&host->sentinel, host->db);
 }
 
 /* The session calls this before it reads or, if `writes` is set, writes a transactional table. It
  * chooses which reads the session records for validation. An autocommit SELECT records only its
  * lookups by whole primary key. An explicit transaction records all reads, so its end must be
- * detected: by xCommit or xRollback if the link has joined, and otherwise by a marker (fact 5). */
+ * detected: by xCommit or xRollback if the link has joined, and otherwise by a sentinel (fact
+ * 5). */
 int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
 {
     struct vtabi_link *link = arg;
@@ -265,8 +266,8 @@ int vtabi_txn_prepare_access(void *arg, bool writes, struct base_err *err)
         return rc;
     if (!link->joined_count)
         watch_for_end(link);
-    link->recorded_scope = link->joined_count || host->marker.is_exact ? NODE_READS_TRANSACTION
-                                                                       : NODE_READS_UNKNOWN_START;
+    link->recorded_scope = link->joined_count || host->sentinel.is_exact ? NODE_READS_TRANSACTION
+                                                                         : NODE_READS_UNKNOWN_START;
     node_txn_set_read_scope(link->session, autocommit ? NODE_READS_SEPARATE : link->recorded_scope);
     return BASE_OK;
 }
@@ -293,7 +294,7 @@ static enum node_tracking choose_tracking(void *arg, const struct model_table *s
     if (sqlite3_get_autocommit(host->db))
         return link->joined_count && is_written(link, schema) ? NODE_TRACK_LOCKED : NODE_TRACK_NONE;
     discard_ended_reads(host);
-    if (!link->joined_count && !host->marker.is_set)
+    if (!link->joined_count && !host->sentinel.is_set)
         watch_for_end(link);
     return NODE_TRACK_RECORDED;
 }

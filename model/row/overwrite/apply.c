@@ -28,8 +28,8 @@ static int64_t max_time(int64_t a, int64_t b)
  * partition, range, row or collection. */
 enum kind { KIND_VALUE, KIND_DEAD_CELL, KIND_DELETION };
 
-/* Returns the new timestamp for a cell, marker or tombstone that has `ts`. It starts from `ts` or
- * the commit time, as the rule specifies, and is then raised above `floor_us` if necessary. */
+/* Returns the new timestamp for a cell, row marker or tombstone that has `ts`. It starts from `ts`
+ * or the commit time, as the rule specifies, and is then raised above `floor_us` if necessary. */
 static int64_t raise_time(struct raiser *r, enum kind kind, int64_t ts, int64_t floor_us)
 {
     if (r->rule->time != MODEL_OVERWRITE_OWN_TIME) {
@@ -196,14 +196,14 @@ static int raise_row(struct raiser *r, struct base_slice *encoded, struct base_s
     const struct model_deletion deletion =
         raise_deletion(r, row.deletion, max_time(floor_us, stats.ts_max));
     floor_us = max_time(floor_us, max_time(deletion.ts, stored.deletion.ts));
-    const bool has_marker = row.flags & MODEL_ROW_LIVENESS;
-    const int64_t row_ts = has_marker
+    const bool has_row_marker = row.flags & MODEL_ROW_LIVENESS;
+    const int64_t row_ts = has_row_marker
                                ? raise_time(r, KIND_VALUE, row.row_ts,
                                             max_time(floor_us, model_row_liveness_ts(&stored)))
                                : raise_time(r, KIND_DEAD_CELL, row.row_ts, floor_us);
     base_buf_init_in_arena(&raised, r->arena, SIZE_MAX / 2);
     rc = model_row_begin(&builder, &raised, row_ts);
-    if (rc == BASE_OK && has_marker)
+    if (rc == BASE_OK && has_row_marker)
         rc = model_row_put_liveness(&builder, row.ttl, row.expires_s);
     if (rc == BASE_OK && !model_deletion_is_none(deletion))
         rc = model_row_put_deletion(&builder, deletion);

@@ -269,7 +269,7 @@ TEST(create_can_be_killed_at_every_step)
         verify(0);
         const size_t file_count = count_objects("files/" HOST "/store/");
         OK(create_second());
-        if (file_count == 6) /* the new SSTable and its marker had arrived */
+        if (file_count == 6) /* the new SSTable and its sidecar had arrived */
             ck_assert_uint_eq(copy.sent_bytes, CATALOG_SIZE);
         check_cleanup();
         OK(PRUNE(.ids = &(const char *){last_id}, .id_count = 1, .is_forced = true));

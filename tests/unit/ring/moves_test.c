@@ -95,7 +95,7 @@ static void lose_some(struct ring_state *state, const struct model_schema *schem
     if (c.host_count == 0 || c.host_count == state->member_count ||
         ring_state_apply(state, &c, state->epoch + 1, schema, &next, &err) != BASE_OK)
         return; /* no member is lost, or no joined member survives */
-    ck_assert(ring_state_check(next) && next->epoch == c.since && next->fence == c.since);
+    ck_assert(ring_state_check(next) && next->epoch == c.since && next->placement_epoch == c.since);
     ck_assert_uint_le(next->member_count, state->member_count - c.host_count);
     base_buf_init(&bytes, 1u << 24);
     ck_assert_int_eq(ring_state_encode(next, &bytes), BASE_OK);

@@ -1,5 +1,5 @@
-/* Tests the token ring. Without these tests, a token could have no owner or two, the wraparound
- * range could be lost, or the first node's tokens could be unbalanced. */
+/* Tests the token ring. Without these tests, a token could have no primary replica or two, the
+ * wraparound range could be lost, or the first node's tokens could be unbalanced. */
 #include "ring/ring.h"
 #include "tests/lib/ck.h"
 
@@ -33,29 +33,29 @@ TEST(first_tokens_are_ascending_and_evenly_spread)
 
 TEST(every_token_has_its_owner)
 {
-    const struct ring_owner ring[] = {{-100, a}, {0, b}, {100, c}};
+    const struct ring_token_entry ring[] = {{-100, a}, {0, b}, {100, c}};
     static const struct {
         int64_t token;
-        size_t owner;
+        size_t primary;
     } cases[] = {{-100, 0}, {-99, 1},       {0, 1},         {1, 2},   {100, 2},
                  {101, 0},  {INT64_MAX, 0}, {INT64_MIN, 0}, {-101, 0}};
     for (size_t i = 0; i < BASE_COUNT(cases); i++)
-        ck_assert_ptr_eq(ring_lookup(ring, 3, cases[i].token), &ring[cases[i].owner]);
+        ck_assert_ptr_eq(ring_lookup(ring, 3, cases[i].token), &ring[cases[i].primary]);
     ck_assert_ptr_eq(ring_lookup(ring, 1, 55), &ring[0]);
 }
 
 /* Compares ring_lookup() with a linear search on every ring made from five candidate tokens. */
 TEST(lookup_agrees_with_the_definition)
 {
-    struct ring_owner ring[5];
+    struct ring_token_entry ring[5];
     for (unsigned set = 1; set < 1u << 5; set++) {
         size_t n = 0;
         for (unsigned k = 0; k < 5; k++)
             if (set & 1u << k)
-                ring[n++] = (struct ring_owner){(int64_t)k * 2 - 4, a};
+                ring[n++] = (struct ring_token_entry){(int64_t)k * 2 - 4, a};
         ck_assert(ring_check(ring, n));
         for (int64_t token = -6; token <= 6; token++) {
-            const struct ring_owner *want = &ring[0];
+            const struct ring_token_entry *want = &ring[0];
             for (size_t i = n; i-- > 0;)
                 if (ring[i].token >= token)
                     want = &ring[i];
@@ -66,7 +66,7 @@ TEST(lookup_agrees_with_the_definition)
 
 TEST(shares_add_up)
 {
-    const struct ring_owner ring[] = {
+    const struct ring_token_entry ring[] = {
         {INT64_MIN / 2, a}, {0, b}, {INT64_MAX / 2 + 1, a}, {INT64_MAX, c}};
     ck_assert_double_eq_tol(ring_get_ownership(ring, 4, a), 0.5, 1e-9);
     ck_assert_double_eq_tol(ring_get_ownership(ring, 4, b), 0.25, 1e-9);
@@ -79,7 +79,7 @@ TEST(shares_add_up)
 
 TEST(invalid_rings_are_rejected)
 {
-    const struct ring_owner twice[] = {{1, a}, {1, b}}, unsorted[] = {{2, a}, {1, b}};
+    const struct ring_token_entry twice[] = {{1, a}, {1, b}}, unsorted[] = {{2, a}, {1, b}};
     ck_assert(!ring_check(twice, 2));
     ck_assert(!ring_check(unsorted, 2));
     ck_assert(!ring_check(NULL, 0));

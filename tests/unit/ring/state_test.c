@@ -334,7 +334,8 @@ TEST(changes_as_bytes)
 static void assert_same(const struct ring_state *a, const struct ring_state *b)
 {
     ck_assert_uint_eq(a->epoch, b->epoch);
-    ck_assert(base_uuid_equal(a->cluster_id, b->cluster_id) && a->fence == b->fence);
+    ck_assert(base_uuid_equal(a->cluster_id, b->cluster_id) &&
+              a->placement_epoch == b->placement_epoch);
     ck_assert(base_slice_equal(a->cluster_name, b->cluster_name));
     ck_assert_uint_eq(a->member_count, b->member_count);
     ck_assert_uint_eq(a->ring_count, b->ring_count);
@@ -415,7 +416,7 @@ TEST(invalid_snapshots_are_rejected)
             members[2].tokens = second, members[2].token_count = 2;
             break;
         case 5:
-            odd.fence = odd.epoch + 1;
+            odd.placement_epoch = odd.epoch + 1;
             break;
         case 6:
             members[0].state = RING_MEMBER_JOINING;
@@ -527,7 +528,7 @@ TEST(check_detects_invalid_state)
     add(&state, 2, "dc1", "r1", second, 2);
     add(&state, 3, "dc1", "r1", third + 1, 2);
     struct ring_state odd = *state;
-    odd.fence = odd.epoch + 1;
+    odd.placement_epoch = odd.epoch + 1;
     ck_assert(!ring_state_check(&odd));
     odd = *state;
     odd.ring_count--;

@@ -245,7 +245,8 @@ TEST(simple_strategy_over_two_data_centres)
     end();
 }
 
-/* A write to a pending range must meet its level among both the current and the pending owners. */
+/* A write to a pending range must meet its level among both the current and the pending
+ * replicas. */
 TEST(pending_range_needs_current_and_pending_owners)
 {
     begin(2, 3, WORDS("class", "NetworkTopologyStrategy", "dc1", "2", "dc2", "2"));
@@ -283,7 +284,7 @@ TEST(pending_range_needs_current_and_pending_owners)
                                                &placement->dcs[i].dc),
                           2);
     ck_assert_uint_eq(repli_count_required_for_read(&repl, &need, placement, &range), 4);
-    /* Two pending owners are down: three are required and two are alive. */
+    /* Two pending replicas are down: three are required and two are alive. */
     dead(3);
     dead(6);
     struct repl_outcome outcome = {0};

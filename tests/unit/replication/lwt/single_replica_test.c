@@ -287,15 +287,15 @@ TEST(no_retry_after_the_deadline)
         ck_assert_uint_eq(wt_owners(0, k, &owner), 1);
         const size_t coordinator = (owner + 1) % 3;
         struct ring_state *ring = w.nodes[owner].repl->ring;
-        const uint64_t fence = ring->fence;
-        ring->fence = UINT64_MAX;
+        const uint64_t placement_epoch = ring->placement_epoch;
+        ring->placement_epoch = UINT64_MAX;
         wt_init_if_not_exists(&t, coordinator, k, "x");
         t.write.timeout_ns = 100 * CLUSTER_MS;
         wt_begin(&t, coordinator);
         cluster_run(&w, (uint64_t)k * CLUSTER_MS);
         cluster_node_pause(&w.nodes[coordinator]);
         cluster_run(&w, 200 * CLUSTER_MS);
-        ring->fence = fence;
+        ring->placement_epoch = placement_epoch;
         cluster_node_resume(&w.nodes[coordinator]);
         const int rc = wt_finish(&t);
         ck_assert_msg(rc == BASE_E_TIMEOUT || rc == BASE_E_STALE, "%s", base_err_describe(rc));

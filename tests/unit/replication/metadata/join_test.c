@@ -1,6 +1,6 @@
 /* Tests cluster formation and bootstrap. Guards against two clusters forming instead of one,
- * incomplete joins, rows left without an owner by a join, a copied data directory that impersonates
- * another node, and a coordinator-only node that never becomes ready. */
+ * incomplete joins, rows left without a replica by a join, a copied data directory that
+ * impersonates another node, and a coordinator-only node that never becomes ready. */
 #include <stdio.h>
 #include <unistd.h>
 
@@ -293,7 +293,7 @@ static bool join_is_cancelled(struct cluster_world *w, void *ctx)
     return member >= 0 && ring->members[member].gone;
 }
 
-/* Blocks one pending range of three replicas: stops the owner that is to be displaced, and one of
+/* Blocks one pending range of three replicas: stops the replica that is to be displaced, and one of
  * those that stay. Node 0 keeps running. */
 static void stop_owners_of_one_move(void)
 {

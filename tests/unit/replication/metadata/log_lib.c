@@ -42,7 +42,7 @@ static void watch_append(struct cluster_node *node, uint64_t epoch, struct base_
 }
 
 /* Checks that all nodes have the same state at an epoch, including those that install a
- * checkpoint. */
+ * metadata snapshot. */
 static void watch_state(struct cluster_node *node, uint64_t epoch, uint64_t digest)
 {
     epoch = place_of(node, epoch);

@@ -189,7 +189,7 @@ static void good_body(enum repl_verb verb, struct base_buf *body)
               repl_entry_put(body, repl_epoch(t.repl) + 2, base_buf_view(&entry));
         break;
     case REPL_VERB_META_FETCH: {
-        struct repli_incoming_checkpoint incoming = {.epoch = base_random_u64(&t.random.base) % 3};
+        struct repli_incoming_snapshot incoming = {.epoch = base_random_u64(&t.random.base) % 3};
         rc |= repli_fetch_request_put(body, cluster_id, 0,
                                       base_random_u64(&t.random.base) & 1 ? &incoming : NULL);
         break;

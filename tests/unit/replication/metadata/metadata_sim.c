@@ -8,7 +8,7 @@
  *
  * Invariants:
  *  1. No two nodes ever append different entries at one epoch, or have different states there,
- *     whether from entries or from a checkpoint (log_lib.c).
+ *     whether from entries or from a metadata snapshot (log_lib.c).
  *  2. An acknowledged change stays in every node's schema. A refused change (STALE, UNAVAILABLE,
  *     EXISTS, BUSY …) never appears, which can be checked because each name is created once. Only
  *     an UNKNOWN change may go either way, and all nodes agree on it.
@@ -59,7 +59,7 @@ static void draw_options(struct cluster_options *o, struct rng *rng, uint64_t se
     }
     o->disk_max_ns = (1 + rng_below(rng, 20)) * CLUSTER_MS;
     /* A separate RNG leaves the other draws unchanged. The log is often so short that most
-     * returning nodes need a checkpoint. */
+     * returning nodes need a metadata snapshot. */
     struct rng apart = rng_seeded(seed * 104729 + 3);
     if (rng_chance(&apart, 60))
         o->config.metadata_log_entries = 1 + rng_below(&apart, 10);

@@ -151,7 +151,7 @@ static uint64_t kept_from(size_t node)
     return first;
 }
 
-/* Creates tables so large that a checkpoint needs several pieces. */
+/* Creates tables so large that a metadata snapshot needs several pieces. */
 static void create_large_tables(int n)
 {
     char *comment = malloc(400001);
@@ -174,7 +174,8 @@ static void create_large_tables(int n)
     free(comment);
 }
 
-/* A node installs a checkpoint if the entries that it lacks have been truncated on all peers. */
+/* A node installs a metadata snapshot if the entries that it lacks have been truncated on all
+ * peers. */
 TEST(node_behind_truncation_installs_checkpoint)
 {
     begin_keeping(5, 5);
@@ -203,7 +204,7 @@ TEST(node_behind_truncation_installs_checkpoint)
     log_world_end();
 }
 
-/* Kills the sender or the receiver of a checkpoint at each point of the transfer. */
+/* Kills the sender or the receiver of a metadata snapshot at each point of the transfer. */
 TEST(a_checkpoint_that_is_cut_short)
 {
     unsigned installed = 0;
@@ -227,8 +228,8 @@ TEST(a_checkpoint_that_is_cut_short)
     ck_assert_uint_eq(installed, 40);
 }
 
-/* A checkpoint skips the epoch for which a change is waiting. The change was never proposed to any
- * node, so it never applies, and the client gets BASE_E_STALE. */
+/* A metadata snapshot skips the epoch for which a change is waiting. The change was never proposed
+ * to any node, so it never applies, and the client gets BASE_E_STALE. */
 TEST(change_skipped_by_checkpoint_is_stale)
 {
     begin_keeping(3, 2);
@@ -260,8 +261,8 @@ static void reply_damaged(struct repl_transport *transport, struct repl_inbound 
     free(body);
 }
 
-/* Corrupt checkpoints are retried with increasing backoff. The node catches up once a peer sends a
- * valid one. */
+/* Corrupt metadata snapshots are retried with increasing backoff. The node catches up once a peer
+ * sends a valid one. */
 TEST(damaged_checkpoints)
 {
     struct repl_transport_ops ops = cluster_transport_ops;
@@ -286,8 +287,8 @@ TEST(damaged_checkpoints)
 TEST(pieces_are_checked)
 {
     struct rng rng = rng_seeded(5);
-    struct repli_checkpoint served;
-    struct repli_incoming_checkpoint incoming;
+    struct repli_snapshot served;
+    struct repli_incoming_snapshot incoming;
     struct model_schema *schema;
     struct ring_state *ring;
     struct base_err err;
@@ -300,15 +301,15 @@ TEST(pieces_are_checked)
     for (int round = 0; round < 3000; round++) {
         enum repli_piece_result piece = REPLI_PIECE_MORE;
         bool bent = false;
-        repli_checkpoint_open(&served);
+        repli_snapshot_open(&served);
         repli_incoming_init(&incoming);
         repli_event_begin(repl);
-        served.expiry.fired = repl->metadata->learner.checkpoint.expiry.fired;
+        served.expiry.fired = repl->metadata->learner.snapshot.expiry.fired;
         while (piece == REPLI_PIECE_MORE && !bent) {
             base_buf_reset(&body);
-            ck_assert_int_eq(repli_checkpoint_put(repl, &served, 0, incoming.epoch,
-                                                  incoming.bytes.len, 1 + rng_below(&rng, 200),
-                                                  &body),
+            ck_assert_int_eq(repli_snapshot_put(repl, &served, 0, incoming.epoch,
+                                                incoming.bytes.len, 1 + rng_below(&rng, 200),
+                                                &body),
                              BASE_OK);
             bent = rng_one_in(&rng, 4);
             if (bent && rng_one_in(&rng, 2))
@@ -332,7 +333,7 @@ TEST(pieces_are_checked)
             ck_fails(repli_incoming_decode(&incoming, any, &schema, &ring, &err), BASE_E_CORRUPT,
                      err);
         }
-        repli_checkpoint_close(repl, &served);
+        repli_snapshot_close(repl, &served);
         repli_event_end(repl);
         base_buf_fini(&incoming.bytes);
     }
@@ -449,7 +450,7 @@ TEST(a_catalog_that_fails)
     }
 }
 
-/* The catalog fails while a checkpoint is being installed. */
+/* The catalog fails while a metadata snapshot is being installed. */
 TEST(a_checkpoint_that_cannot_be_made_durable)
 {
     static const struct repl_meta_ops ops = {fail_some};

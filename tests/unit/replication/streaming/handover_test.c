@@ -177,7 +177,7 @@ TEST(a_change_of_the_future_replicas_raises_the_fence)
     for (size_t i = 0; i < BASE_COUNT(factors); i++) {
         const uint64_t epoch = repl_epoch(w.nodes[1].repl);
         set_factors(factors[i], "0");
-        ck_assert_uint_gt(repl_ring(w.nodes[1].repl)->fence, epoch);
+        ck_assert_uint_gt(repl_ring(w.nodes[1].repl)->placement_epoch, epoch);
     }
     wt_isolate(0, false);
     await_moves();
