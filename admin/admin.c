@@ -143,14 +143,12 @@ int admin_list_commands(struct base_buf *json, struct base_err *err)
                      {"long", LONG_RUNNING},
                      {"final", IRREVERSIBLE}};
         base_json_open_object(&w, NULL);
-        for (size_t k = 0; k < BASE_COUNT(texts); k++) {
+        for (size_t k = 0; k < BASE_COUNT(texts); k++)
             base_json_str(&w, texts[k].key, texts[k].text);
-        }
         base_json_key(&w, "help");
         rc = put_help(&w, &command->about);
-        for (size_t k = 0; k < BASE_COUNT(flags); k++) {
+        for (size_t k = 0; k < BASE_COUNT(flags); k++)
             base_json_bool(&w, flags[k].key, command->flags & flags[k].flag);
-        }
         base_json_close_object(&w);
     }
     base_json_close_array(&w);

@@ -388,9 +388,8 @@ static int report_auto_compaction(struct admini_call *call, bool lists_tables)
 {
     struct auto_compaction status = {.lists_tables = lists_tables};
     base_json_open_object(&call->json, NULL);
-    if (status.lists_tables) {
+    if (status.lists_tables)
         base_json_open_array(&call->json, "tables");
-    }
     int rc = admini_each_table(call, put_auto_compaction, &status);
     if (status.lists_tables)
         base_json_close_array(&call->json);

@@ -146,9 +146,8 @@ static int print_option(void *ctx, const struct node_option_info *option)
                                       {"source", option->source},
                                       {"what", option->what}};
     base_json_open_object(&t->json, NULL);
-    for (size_t i = 0; i < BASE_COUNT(members); i++) {
+    for (size_t i = 0; i < BASE_COUNT(members); i++)
         base_json_str(&t->json, members[i][0], members[i][1]);
-    }
     base_json_close_object(&t->json);
     return BASE_OK;
 }

@@ -219,9 +219,8 @@ static int print_verify_result(struct tool *tool, const char *path,
         base_json_open_object(&json, NULL);
         base_json_str(&json, "file", path);
         base_json_bool(&json, "ok", !corruption);
-        if (corruption) {
+        if (corruption)
             base_json_str(&json, "error", base_err_text(corruption));
-        }
         base_json_close_object(&json);
         rc = base_json_finish(&json);
         if (rc == BASE_OK)

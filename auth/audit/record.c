@@ -200,9 +200,8 @@ void auth_audit_put_options(struct base_json_writer *w, const struct nodei_audit
     base_json_bool(w, "block", options->block);
     base_json_u64(w, "max_log_size", options->log_size_max);
     base_json_u64(w, "max_queue_weight", options->queue_size_max);
-    for (size_t i = 0; i < BASE_COUNT(texts); i++) {
+    for (size_t i = 0; i < BASE_COUNT(texts); i++)
         base_json_str(w, texts[i][0], texts[i][1]);
-    }
     put_categories(w, "included_categories", options->included_categories);
     put_categories(w, "excluded_categories", options->excluded_categories);
     base_json_close_object(w);

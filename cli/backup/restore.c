@@ -94,18 +94,16 @@ static void put_result(struct restore *r)
     base_json_str(json, "taken_at", cli_backup_format_time(r->request.backup->taken_us, text));
     base_json_str(json, "method", r->result.is_copy ? "copy" : "load");
     base_json_u64(json, "recovered_mutations", r->result.recovered_count);
-    if (!r->result.is_copy) {
+    if (!r->result.is_copy)
         base_json_u64(json, "roles", r->result.role_count);
-    }
     base_json_open_array(json, "tables");
     for (size_t i = 0; i < r->result.table_count; i++) {
         const struct backup_target_table *t = &r->result.tables[i];
         snprintf(text, sizeof text, BACKUP_NAME_FMT, BACKUP_NAME_ARG(t));
         base_json_open_object(json, NULL);
         base_json_str(json, "name", text);
-        if (!r->result.is_copy && t->state != BACKUP_TARGET_LOADED) {
+        if (!r->result.is_copy && t->state != BACKUP_TARGET_LOADED)
             base_json_u64(json, "rows", t->row_count);
-        }
         base_json_close_object(json);
     }
     base_json_close_array(json);

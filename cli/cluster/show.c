@@ -30,9 +30,8 @@ void cli_cluster_show_json(const struct cli_cluster *cluster,
                                   {"dc", node->dc},
                                   {"rack", node->rack}};
         base_json_open_object(&json, NULL);
-        for (size_t k = 0; k < BASE_COUNT(pairs); k++) {
+        for (size_t k = 0; k < BASE_COUNT(pairs); k++)
             base_json_str(&json, pairs[k][0], pairs[k][1]);
-        }
         base_json_i64(&json, "process_id", pid);
         base_json_close_object(&json);
     }

@@ -256,9 +256,8 @@ static int show_json(const struct cli_stress_workload *work,
     base_json_u64(&w, "protocol_version", r->version);
     base_json_u64(&w, "operations", sum);
     base_json_open_object(&w, "operations_by_name");
-    for (size_t i = 0; i < work->statement_count; i++) {
+    for (size_t i = 0; i < work->statement_count; i++)
         base_json_u64(&w, work->statements[i].name, r->total.operations[i]);
-    }
     base_json_close_object(&w);
     put_double(&w, "seconds", r->seconds);
     put_double(&w, "operations_per_second", (double)sum / r->seconds);

@@ -210,9 +210,8 @@ static void respond_with_session(struct serveri_logins *logins, struct net_http_
     base_buf_init(&json, 4096);
     base_json_writer_init(&w, &json);
     base_json_open_object(&w, NULL);
-    if (token) {
+    if (token)
         base_json_str(&w, "token", token);
-    }
     base_json_bool(&w, "known", rights != AUTH_RIGHTS_NONE);
     base_json_bool(&w, "superuser", rights == AUTH_RIGHTS_SUPERUSER);
     base_json_str(&w, "role",
